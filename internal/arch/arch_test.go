@@ -53,6 +53,7 @@ var diagram = []struct{ pkg, imports string }{
 	{"index", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs", ""},
+	{"internal/child", ""}, // for the tests of adapters
 	{"internal/scale", ""},
 	{"internal/arch", ""},
 }
@@ -65,7 +66,7 @@ var diagram = []struct{ pkg, imports string }{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... wal/files fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/child wal/files fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,
