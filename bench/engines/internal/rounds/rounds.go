@@ -1,0 +1,144 @@
+// Package rounds compares Tidemark with its rivals on a noisy machine. In each round the targets
+// take turns in a new random order, each in an empty directory. A ratio is always that of two
+// results of the same round.
+package rounds
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// Table is one comparison.
+type Table struct {
+	Unit    string   // of the results, such as "µs" or "commits/s". If it ends with "/s", more is better
+	Targets []string // the columns. The first one is compared with each of the others
+	Rows    []Row
+}
+
+// Row is one workload.
+type Row struct {
+	Name string
+
+	// Measure runs the workload on a target for about d, in the empty directory dir.
+	Measure func(target, dir string, d time.Duration) (float64, error)
+}
+
+// Plan says where and how long to measure.
+type Plan struct {
+	Dir    string
+	Rounds int
+	For    time.Duration // of one target in one round
+	Rows   string        // a regular expression that selects rows by name
+}
+
+// Main reads a plan from the flags, and prints the tables.
+func Main(tables ...Table) {
+	var p Plan
+	flag.StringVar(&p.Dir, "dir", ".", "a `directory` on the disk to measure")
+	flag.IntVar(&p.Rounds, "rounds", 9, "how often to measure each target")
+	flag.DurationVar(&p.For, "for", 300*time.Millisecond, "how long a target works in one round")
+	flag.StringVar(&p.Rows, "run", "", "measure only the rows that match this `regexp`")
+	flag.Parse()
+	if err := p.Run(os.Stdout, tables...); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+}
+
+// Run measures the tables and writes them as Markdown.
+func (p Plan) Run(w io.Writer, tables ...Table) error {
+	selected, err := regexp.Compile(p.Rows)
+	if err != nil {
+		return fmt.Errorf("-run: %w", err)
+	}
+	if p.Rounds < 1 {
+		return fmt.Errorf("-rounds is %d, want at least 1", p.Rounds)
+	}
+	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. In brackets: how many times as fast the first column is, and the quartiles of that.\n",
+		load.Machine(p.Dir), p.Rounds, p.For)
+	err = fmt.Errorf("-run: no row matches %q", p.Rows)
+	for _, t := range tables {
+		head := fmt.Sprintf("\n| %s | %s |\n|---|%s\n", t.Unit, strings.Join(t.Targets, " | "), strings.Repeat("---|", len(t.Targets)))
+		for _, row := range t.Rows {
+			if !selected.MatchString(row.Name) {
+				continue
+			}
+			var results [][]float64
+			if results, err = p.measure(t.Targets, row); err != nil {
+				return err
+			}
+			fmt.Fprintf(w, "%s| %s | %s |\n", head, row.Name, strings.Join(t.cells(results), " | "))
+			head = ""
+		}
+	}
+	return err
+}
+
+// measure returns the results by target and round.
+func (p Plan) measure(targets []string, row Row) ([][]float64, error) {
+	results := make([][]float64, len(targets))
+	for range p.Rounds {
+		for _, i := range rand.Perm(len(targets)) {
+			dir, err := os.MkdirTemp(p.Dir, "rounds-")
+			if err != nil {
+				return nil, err
+			}
+			result, err := row.Measure(targets[i], dir, p.For)
+			if err := errors.Join(err, os.RemoveAll(dir), settle(p.Dir)); err != nil {
+				return nil, fmt.Errorf("%s, %s: %w", row.Name, targets[i], err)
+			}
+			results[i] = append(results[i], result)
+		}
+	}
+	return results, nil
+}
+
+// settle keeps the next target from paying for the garbage and the removed files of the last one.
+func settle(dir string) error {
+	runtime.GC()
+	return files.OS().SyncDir(dir)
+}
+
+func (t Table) cells(results [][]float64) []string {
+	cells := []string{number(Quantile(results[0], 0.5))}
+	for _, rival := range results[1:] {
+		ratios := make([]float64, len(rival))
+		for round, ours := range results[0] {
+			ratios[round] = rival[round] / ours
+			if strings.HasSuffix(t.Unit, "/s") {
+				ratios[round] = ours / rival[round]
+			}
+		}
+		cells = append(cells, fmt.Sprintf("%s (%.2f, %.2f to %.2f)",
+			number(Quantile(rival, 0.5)), Quantile(ratios, 0.5), Quantile(ratios, 0.25), Quantile(ratios, 0.75)))
+	}
+	return cells
+}
+
+func number(x float64) string {
+	if x < 100 {
+		return fmt.Sprintf("%.3g", x)
+	}
+	return fmt.Sprintf("%.0f", x)
+}
+
+// Quantile returns the value that a share q of the values does not exceed: 0.5 for the median. It
+// interpolates between two values.
+func Quantile(values []float64, q float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	at := q * float64(len(sorted)-1)
+	below, above := sorted[int(at)], sorted[min(int(at)+1, len(sorted)-1)]
+	return below + (above-below)*(at-float64(int(at)))
+}
