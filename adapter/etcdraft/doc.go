@@ -1,0 +1,57 @@
+// Package etcdraft stores a node of go.etcd.io/raft/v3 on disk: its entries, term, vote, members
+// and snapshot. One [Storage] does the work of raft.MemoryStorage and of etcd's packages wal and
+// snap. It keeps no entries in memory, and [Open] does not replay them.
+//
+// # Start
+//
+// Open the storage, and load the state of the application from [Storage.Snapshot]. In raft.Config,
+// set Storage, and set Applied to the index of that snapshot. To found a group, save its members
+// once on each node as [Update.ConfState], or use raft.StartNode.
+//
+// # The plain loop
+//
+// For each raft.Ready, call [Storage.Save] with its HardState, Entries and Snapshot. Then send the
+// messages, apply the committed entries, and call Advance. The example of Storage does that.
+//
+// # The pipelined loop
+//
+// With AsyncStorageWrites in raft.Config, raft goes on while the disk syncs, and the leader syncs
+// at the same time as its followers. Pass each MsgStorageAppend to an [Appender], which returns the
+// responses once they may be sent. The program in examples/kv is a whole server of this kind.
+//
+// # Snapshots
+//
+// From time to time, pass the state of the application to [Storage.CreateSnapshot]. Then drop old
+// entries with [Storage.Compact]. Raft needs this order of indexes, and the storage keeps it
+// through any crash:
+//
+//	compacted <= snapshot <= commit <= last
+//
+// # The commit index
+//
+// Raft may forget its commit index in a crash, so a new commit index alone costs no write. It
+// becomes durable with the next write, with [Storage.Sync], or with Close. If the application
+// stores its applied index in files of its own, it must call Sync before it writes them. Otherwise
+// Applied may be above the commit index after a crash, and raft panics.
+//
+// # Errors
+//
+// A call that breaks a rule of raft returns [ErrInvalid] and changes nothing.
+//
+// If a save fails on the disk, all later saves return the same error, even if the disk was only
+// full. So the node acknowledges nothing that follows a lost update. Reads go on. Stop the node,
+// close the storage, remove the cause, and start again. The failed update may then be there or not.
+//
+// Raft panics if it cannot read an entry, or if the snapshot is damaged. It also panics if it reads
+// a closed storage, so stop the node first.
+//
+// Never start a node on an older copy of its directory, or on an empty one in its place. It has
+// forgotten entries and votes that other nodes rely on. Remove it from the group, and add it under
+// a new id. Options.Log.MustExist makes a missing directory an error.
+//
+// # Files
+//
+// The directory is a log of package [wal], which the command walctl can inspect. Each record is a
+// raftpb.Entry as a protocol buffer, and its LSN is the index. The log's meta has the rest of the
+// state, and names the snapshot. The snapshot is the file snapshot-INDEX in the same directory.
+package etcdraft

@@ -1,0 +1,124 @@
+package etcdraft
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// snapshots is the snapshot files in the directory of a log. The lock of the log covers them too. A
+// file counts only while the meta names it. It has, in this order:
+//
+//	snapshotLine
+//	the size of the metadata in bytes, as an unsigned varint
+//	the metadata, a raftpb.SnapshotMetadata
+//	the data
+//	the CRC-32C of all that, in 4 bytes, little-endian
+type snapshots struct {
+	fs  files.FS
+	dir string
+}
+
+const snapshotLine = "etcdraft snapshot/1\n"
+
+var (
+	castagnoli   = crc32.MakeTable(crc32.Castagnoli)
+	snapshotName = regexp.MustCompile(`^snapshot-\d{20}(` + regexp.QuoteMeta(files.TempSuffix) + `)?$`)
+)
+
+func (s snapshots) path(index uint64) string {
+	return filepath.Join(s.dir, fmt.Sprintf("snapshot-%020d", index))
+}
+
+// write returns once the file of snap is durable. The meta must not name that file yet.
+func (s snapshots) write(snap *pb.Snapshot) error {
+	metadata, err := proto.Marshal(snap.GetMetadata())
+	if err != nil {
+		return err
+	}
+	head := protowire.AppendBytes([]byte(snapshotLine), metadata)
+	checksum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, snap.GetData())
+	parts := [][]byte{head, snap.GetData(), binary.LittleEndian.AppendUint32(nil, checksum)}
+	index := snap.GetMetadata().GetIndex()
+	err = files.Replace(s.fs, s.path(index), 0o600, func(w io.Writer) error {
+		for _, part := range parts {
+			if _, err := w.Write(part); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		s.remove(index)
+	}
+	return err
+}
+
+func (s snapshots) read(index uint64) (*pb.Snapshot, error) {
+	path := s.path(index)
+	file, err := s.fs.ReadFile(path)
+	if err != nil {
+		return nil, corruptIfMissing(err)
+	}
+	end := len(file) - crc32.Size
+	if end < 0 || crc32.Checksum(file[:end], castagnoli) != binary.LittleEndian.Uint32(file[end:]) {
+		return nil, fmt.Errorf("%w: %s: checksum mismatch", wal.ErrCorrupt, path)
+	}
+	rest, ok := bytes.CutPrefix(file[:end], []byte(snapshotLine))
+	metadata, size := protowire.ConsumeBytes(rest)
+	m := new(pb.SnapshotMetadata)
+	if !ok || size < 0 || proto.Unmarshal(metadata, m) != nil || m.GetIndex() != index {
+		return nil, fmt.Errorf("%w: %s is not snapshot %d", wal.ErrCorrupt, path, index)
+	}
+	snap := &pb.Snapshot{Metadata: m}
+	if size < len(rest) {
+		snap.Data = rest[size:]
+	}
+	return pb.EnsureSnapshot(snap), nil
+}
+
+// remove removes a file that the meta does not name. If that fails, the next Open tries again.
+func (s snapshots) remove(index uint64) {
+	if index != 0 {
+		_ = s.fs.Remove(s.path(index))
+	}
+}
+
+// keepOnly removes the files that a crash has left. If the file of index is missing, it removes
+// nothing, and returns an error.
+func (s snapshots) keepOnly(index uint64) error {
+	if index != 0 {
+		if _, err := s.fs.Stat(s.path(index)); err != nil {
+			return corruptIfMissing(err)
+		}
+	}
+	list, err := s.fs.ReadDir(s.dir)
+	for _, file := range list {
+		path := filepath.Join(s.dir, file.Name())
+		if snapshotName.MatchString(file.Name()) && path != s.path(index) {
+			_ = s.fs.Remove(path) // it only takes space
+		}
+	}
+	return err
+}
+
+// corruptIfMissing hides fs.ErrNotExist, which would tell the caller of Open that the node is new.
+func corruptIfMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: the snapshot is missing: %v", wal.ErrCorrupt, err)
+	}
+	return err
+}

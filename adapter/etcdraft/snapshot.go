@@ -1,0 +1,152 @@
+package etcdraft
+
+import (
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Snapshot reads the newest snapshot from its file, and verifies it. The result belongs to the
+// caller. If there is no snapshot, the result is an empty one with index 0.
+//
+// If the file is damaged or missing, the error is [wal.ErrCorrupt]. If it cannot be read for
+// another reason, the error is raft.ErrSnapshotTemporarilyUnavailable, and raft tries again later.
+// Options.Log.Logger then gets the cause.
+func (s *Storage) Snapshot() (*pb.Snapshot, error) {
+	st, err := s.durable()
+	if err != nil {
+		return nil, err
+	}
+	if st.snapshot == 0 {
+		return pb.EnsureSnapshot(nil), nil
+	}
+	snap, err := s.snapshots.read(st.snapshot)
+	switch now, _ := s.durable(); {
+	case err == nil:
+		return snap, nil
+	case now.snapshot != st.snapshot: // a newer one has replaced the file
+		return s.Snapshot()
+	case errors.Is(err, wal.ErrCorrupt):
+		return nil, fmt.Errorf("etcdraft: %w", err)
+	}
+	s.logger.Error("etcdraft: the snapshot cannot be read", "err", err)
+	return nil, raft.ErrSnapshotTemporarilyUnavailable
+}
+
+// CreateSnapshot stores data as the state of the application after the entry with that index, and
+// removes the snapshot before. It returns once the snapshot and the commit index are durable. It
+// drops no entries: see [Storage.Compact]. Saves go on meanwhile. The storage does not keep data.
+//
+// members is the result of the last ApplyConfChange up to index, and replaces the stored ConfState.
+// If it is nil, the snapshot gets the stored ConfState. A node ignores a snapshot that does not
+// list it, so create a snapshot after you add a member.
+//
+// The errors are those of [Storage.Save], and these, after which the storage goes on:
+//   - raft.ErrSnapOutOfDate: the storage has a snapshot at that index or a later one. That is
+//     normal if the leader has just sent one.
+//   - [ErrInvalid]: index is above the commit index of the last Save or SaveAsync.
+//   - An error of the file system, such as syscall.ENOSPC, from the snapshot file.
+func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byte) error {
+	s.upkeep.Lock()
+	defer s.upkeep.Unlock()
+	conf, err := encodeConf(members)
+	if err != nil {
+		return err
+	}
+	metadata, err := s.describe(index, members)
+	if err != nil {
+		return err
+	}
+	// The writer may install a snapshot meanwhile. That one is above the commit index, so its file
+	// has another name.
+	if err := s.snapshots.write(&pb.Snapshot{Metadata: metadata, Data: data}); err != nil {
+		return fmt.Errorf("etcdraft: create snapshot %d: %w", index, err)
+	}
+	needless := index
+	err = s.submitAndWait(func() error {
+		st := &s.mu.accepted
+		if index <= st.snapshot {
+			return raft.ErrSnapOutOfDate
+		}
+		needless, st.snapshot = st.snapshot, index
+		if members != nil {
+			st.conf = conf
+		}
+		s.queue(step{after: *st})
+		return nil
+	})
+	if err == nil || needless == index { // after a failed write, the meta may name either file
+		s.snapshots.remove(needless)
+	}
+	return err
+}
+
+// describe returns the metadata for a new snapshot at index.
+func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMetadata, error) {
+	st, err := s.settled()
+	switch {
+	case err != nil:
+		return nil, err
+	case index <= st.snapshot:
+		return nil, raft.ErrSnapOutOfDate
+	case index > st.commit:
+		return nil, invalid("wrong order: snapshot %d is above the commit index, %d: "+
+			"save the HardState first", index, st.commit)
+	case members == nil:
+		if members, err = decodeConf(st.conf); err != nil {
+			return nil, err
+		}
+	}
+	term, err := s.Term(index)
+	if err == raft.ErrCompacted {
+		err = raft.ErrSnapOutOfDate
+	}
+	return &pb.SnapshotMetadata{Index: &index, Term: &term, ConfState: members}, err
+}
+
+// Compact drops the entries up to and including index, and returns once that is durable. A follower
+// that needs them gets the snapshot instead. The log frees their space in whole segments.
+//
+// The errors are those of [Storage.Save], and:
+//   - raft.ErrCompacted: the storage has dropped these entries already.
+//   - [ErrInvalid]: index is above that of the snapshot. If the application makes its snapshots on
+//     demand, call CreateSnapshot without data first.
+//   - An error of [wal.Log.TruncateFront]. The entries are dropped, and the next Compact that drops
+//     more frees their space.
+func (s *Storage) Compact(index uint64) error {
+	s.upkeep.Lock()
+	defer s.upkeep.Unlock()
+	st, err := s.settled()
+	if err != nil {
+		return err
+	}
+	if index > st.snapshot {
+		return invalid("wrong order: Compact to %d is above the snapshot, %d: "+
+			"call CreateSnapshot first", index, st.snapshot)
+	}
+	term, err := s.Term(index)
+	if err != nil {
+		return err
+	}
+	// The meta must have the term before the log drops the entry.
+	err = s.submitAndWait(func() error {
+		st := &s.mu.accepted
+		if index <= st.compacted {
+			return raft.ErrCompacted
+		}
+		st.compacted, st.compactedTerm = index, term
+		s.queue(step{after: *st})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.log.TruncateFront(wal.LSN(index + 1)); err != nil {
+		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
+	}
+	return nil
+}

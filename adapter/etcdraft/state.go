@@ -1,0 +1,100 @@
+package etcdraft
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// MaxAppState is the most bytes that [Update.AppState] may have.
+const MaxAppState = 4 << 10
+
+const (
+	metaName = "etcdraft/"
+	metaLine = metaName + "1\n"
+
+	maxConfState = 2 << 10                          // bytes: at least 180 members
+	maxMeta      = MaxAppState + maxConfState + 128 // bytes, with metaLine and the numbers
+)
+
+// state is all that a storage knows, except for the entries and the content of the snapshot. Each
+// batch has it as its meta, so it always agrees with the records.
+//
+// Invariant: compacted <= snapshot <= commit <= last.
+type state struct {
+	term, vote, commit uint64 // raft's HardState
+
+	compacted, compactedTerm uint64 // the entry before the first one
+	last, lastTerm           uint64 // the newest entry; the compacted one if there is none
+	lastTermFrom             uint64 // all entries from this index on have lastTerm
+	snapshot                 uint64 // its index; 0: there is none
+
+	// Copies of a state share these bytes, which never change.
+	conf []byte // a raftpb.ConfState
+	app  []byte
+}
+
+func (st *state) numbers() [9]*uint64 {
+	return [...]*uint64{
+		&st.term, &st.vote, &st.commit, &st.compacted, &st.compactedTerm,
+		&st.last, &st.lastTerm, &st.lastTermFrom, &st.snapshot,
+	}
+}
+
+// encode appends the meta to b: metaLine, the numbers and the size of conf as unsigned varints,
+// conf, and app.
+func (st *state) encode(b []byte) []byte {
+	b = append(b, metaLine...)
+	for _, number := range st.numbers() {
+		b = binary.AppendUvarint(b, *number)
+	}
+	b = binary.AppendUvarint(b, uint64(len(st.conf)))
+	return append(append(b, st.conf...), st.app...)
+}
+
+// decodeState is the reverse of encode. The result shares the bytes of meta.
+func decodeState(meta []byte) (state, error) {
+	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
+	if !ok {
+		kind := ErrForeign
+		if bytes.HasPrefix(meta, []byte(metaName)) {
+			kind = wal.ErrVersion
+		}
+		return state{}, fmt.Errorf("%w: the meta begins with %.16q, want %q", kind, meta, metaLine)
+	}
+	next := func() uint64 {
+		number, size := binary.Uvarint(rest)
+		rest, ok = rest[max(size, 0):], ok && size > 0
+		return number
+	}
+	var st state
+	for _, number := range st.numbers() {
+		*number = next()
+	}
+	size := next()
+	ordered := st.compacted <= st.snapshot && st.snapshot <= st.commit && st.commit <= st.last
+	if !ok || size > uint64(len(rest)) || !ordered {
+		return state{}, fmt.Errorf("%w: the meta %.64q is not valid", wal.ErrCorrupt, meta)
+	}
+	st.conf, st.app = rest[:size], rest[size:]
+	return st, nil
+}
+
+// install replaces all entries by a snapshot.
+func (st *state) install(index, term uint64) {
+	st.compacted, st.snapshot, st.commit = index, index, index
+	st.last, st.lastTermFrom = index, index
+	st.compactedTerm, st.lastTerm = term, term
+}
+
+// add makes e the last entry.
+func (st *state) add(e *pb.Entry) {
+	if e.GetTerm() != st.lastTerm || e.GetIndex() < st.lastTermFrom {
+		st.lastTermFrom = e.GetIndex()
+	}
+	st.last, st.lastTerm = e.GetIndex(), e.GetTerm()
+}

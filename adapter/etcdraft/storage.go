@@ -1,0 +1,215 @@
+package etcdraft
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"go.etcd.io/raft/v3"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// The errors of this package. Test them, and those of package wal, with errors.Is.
+var (
+	// ErrForeign: the directory belongs to another kind of store. Open has dropped nothing.
+	ErrForeign = errors.New("the directory belongs to another store")
+
+	// ErrInvalid: the call breaks a rule of raft, and has changed nothing. The text names the rule.
+	ErrInvalid = errors.New("etcdraft: invalid call")
+)
+
+var errClosed = fmt.Errorf("etcdraft: %w", wal.ErrClosed)
+
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
+}
+
+// Options are the options of [Open]. The zero value and a nil pointer are safe defaults.
+type Options struct {
+	// Log has the options of the log. Open refuses those with which a node could break its word:
+	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
+	Log wal.Options
+
+	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
+	// Log.FS, or neither. A Disk of package waltest has both.
+	Files files.FS
+
+	// Notify, if not nil, is called after each write, once its [Pending] is done. With it, one
+	// goroutine can serve many groups without a select over all of them. Notify must not block or
+	// call the storage. Calls may overlap, and the last one may come after Close has returned.
+	Notify func()
+}
+
+func (o *Options) check() error {
+	var name string
+	switch l := &o.Log; {
+	case (o.Files == nil) != (l.FS == nil):
+		return errors.New("set both Options.Files and Options.Log.FS, or neither")
+	case l.ReadOnly:
+		name = "ReadOnly"
+	case l.Sync != wal.SyncAlways:
+		name = "Sync"
+	case l.Recovery == wal.PointInTime:
+		name = "Recovery"
+	case l.ReuseLSNs:
+		name = "ReuseLSNs"
+	case l.CoveredLSN != 0:
+		name = "CoveredLSN"
+	case l.FirstLSN > 1:
+		name = "FirstLSN"
+	default:
+		return nil
+	}
+	return fmt.Errorf("leave Options.Log.%s unset: a raft node must keep every entry and vote", name)
+}
+
+// Storage is the durable state of one node in one raft group. Its methods are safe for concurrent
+// use. Reads of entries and of the snapshot show durable updates only, and never wait for a sync.
+type Storage struct {
+	// Set by Open, then read-only.
+	log       *wal.Log
+	snapshots snapshots
+	limits    limits
+	logger    *slog.Logger
+	notify    func()
+	close     func() error
+
+	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Lock it before mu.
+	upkeep sync.Mutex
+
+	// Nobody holds mu during I/O.
+	mu struct {
+		sync.Mutex
+		accepted state    // after all updates so far: the next update must fit it
+		durable  state    // after the last write that has succeeded: readers see it
+		queue    []*write // the writes that have not begun, oldest first
+		newest   *write   // in the queue, under way or done; never nil
+		writing  bool     // a goroutine is the writer, and sees to it that the queue gets empty
+		failed   error    // of the first write that has failed
+		closed   bool
+	}
+}
+
+var _ raft.Storage = (*Storage)(nil)
+
+// Open opens the storage in dir. If there is none, it creates the storage, and dir too. Open reads
+// only the part of the log that a crash can have touched. It copies opts, which may be nil.
+//
+// The errors are those of [wal.Open], and:
+//   - [ErrForeign]: dir has the log of another program, or the files of etcd's wal.
+//   - [wal.ErrVersion]: a newer version of this package has written the storage.
+//   - [wal.ErrCorrupt]: entries or the snapshot are missing. Let the node join under a new id.
+//   - An error that names a refused option.
+func Open(dir string, opts *Options) (*Storage, error) {
+	s, err := open(dir, *cmp.Or(opts, &Options{}))
+	if err != nil {
+		return nil, fmt.Errorf("etcdraft: open %s: %w", dir, err)
+	}
+	return s, nil
+}
+
+func open(dir string, o Options) (s *Storage, err error) {
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	if dir == "" {
+		return nil, errors.New("the name of the directory is empty")
+	}
+	if o.Files == nil {
+		o.Files = files.OS()
+		if dir, err = filepath.Abs(dir); err != nil {
+			return nil, err
+		}
+	}
+	if err := refuseEtcd(o.Files, dir); err != nil {
+		return nil, err
+	}
+	log, err := wal.Open(dir, &o.Log)
+	if err != nil {
+		return nil, err
+	}
+	s = &Storage{
+		log:       log,
+		snapshots: snapshots{o.Files, dir},
+		limits:    limitsOf(&o.Log),
+		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
+		notify:    o.Notify,
+	}
+	st, err := loadState(log)
+	if err == nil {
+		err = s.snapshots.keepOnly(st.snapshot)
+	}
+	if err != nil {
+		_ = log.Close() // err is the one to report
+		return nil, err
+	}
+	s.close = sync.OnceValue(s.shutDown)
+	s.mu.accepted, s.mu.durable = st, st
+	s.mu.newest = &write{step: step{after: st}, done: make(chan struct{})}
+	close(s.mu.newest.done)
+	return s, nil
+}
+
+// refuseEtcd returns an error if dir has the files of etcd's packages wal and snap, or is the data
+// directory of an etcd server.
+func refuseEtcd(on files.FS, dir string) error {
+	list, err := on.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, file := range list {
+		name := file.Name()
+		if name == "member" || strings.HasSuffix(name, ".wal") || strings.HasSuffix(name, ".snap") {
+			return fmt.Errorf("%w: %s looks like a file of etcd: read the state with etcd's "+
+				"packages, and pass it to Save of a storage in a new directory", ErrForeign, name)
+		}
+	}
+	return nil
+}
+
+// loadState returns the state in the meta of log. The log may still have compacted entries, after a
+// crash or because of a hold. The next Compact drops them.
+func loadState(log *wal.Log) (state, error) {
+	first, last := log.Bounds()
+	if len(log.Meta()) == 0 && last == 0 {
+		return state{}, nil
+	}
+	st, err := decodeState(log.Meta())
+	if err == nil && (uint64(first) > st.compacted+1 || uint64(last) != st.last) {
+		err = fmt.Errorf("%w: the log has entries %d to %d, want %d to %d",
+			wal.ErrCorrupt, first, last, st.compacted+1, st.last)
+	}
+	return st, err
+}
+
+// Log returns the log, for its Stats, readers, holds and checkpoints. A checkpoint does not include
+// the snapshot file. Do not append to the log, truncate it or close it.
+func (s *Storage) Log() *wal.Log { return s.log }
+
+// Close makes all earlier updates and the commit index durable, and unlocks the directory. If a
+// save has failed, Close returns that error. Further calls return the same result. After Close the
+// other methods return [wal.ErrClosed].
+func (s *Storage) Close() error { return s.close() }
+
+func (s *Storage) shutDown() error {
+	s.upkeep.Lock()
+	defer s.upkeep.Unlock()
+	saveErr := s.submitAndWait(func() error {
+		s.mu.closed = true
+		return s.queueCommit()
+	})
+	s.mu.Lock()
+	s.mu.closed = true // a failed storage has not called the function above
+	s.mu.Unlock()
+	if err := s.log.Close(); err != nil && saveErr == nil {
+		return fmt.Errorf("etcdraft: close: %w", err)
+	}
+	return saveErr
+}

@@ -1,0 +1,193 @@
+package etcdraft
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Update is a change of a storage. A field that is nil changes nothing. The first three fields are
+// those of raft.Ready.
+//
+// After a crash the storage has all of an update or nothing. There is one exception. If the entries
+// exceed the log's limit for a batch, 64 MiB by default, a crash may leave only the first ones. The
+// commit index is then at most the last of them. To raft that looks like a shorter message of the
+// leader. ConfState and AppState go with the Snapshot if there is one, or else with the last entry.
+type Update struct {
+	// HardState must not lower the term or the commit index, nor change a vote within its term. The
+	// commit index must not be above the last entry. An empty HardState is the same as nil.
+	HardState *pb.HardState
+
+	// Entries have consecutive indexes, and leave no gap after the stored ones. They replace all
+	// stored entries from their first index on, which must not be committed. Entries that the
+	// storage has already compacted are ignored.
+	Entries []*pb.Entry
+
+	// Snapshot replaces all stored entries and the ConfState, before Entries are added. Its index
+	// must be above the stored commit index, and raises it. If the index is 0, only the ConfState
+	// counts, and only if it has voters.
+	Snapshot *pb.Snapshot
+
+	// ConfState replaces the members that InitialState returns. They must be the members as of
+	// raft.Config.Applied. So an application that restarts from the snapshot sets ConfState only to
+	// found a group.
+	ConfState *pb.ConfState
+
+	// AppState replaces the value that [Storage.AppState] returns, such as the id of the node. It
+	// has at most [MaxAppState] bytes. Keep it small, since each write repeats it.
+	AppState []byte
+}
+
+// step is the content of one batch of the log.
+type step struct {
+	snapshot *pb.Snapshot // to install before the entries; may be nil
+	entries  []*pb.Entry
+	size     int64 // bytes of the entries
+	after    state
+}
+
+// from returns the index of the first entry, or the index that it would have.
+func (p *step) from() uint64 { return p.after.last + 1 - uint64(len(p.entries)) }
+
+// limits has the most bytes that one entry, and all entries of a step, may have.
+type limits struct{ entry, step int64 }
+
+func limitsOf(o *wal.Options) limits {
+	record := int64(cmp.Or(o.MaxRecordSize, wal.DefaultMaxRecordSize))
+	step := max(cmp.Or(o.SegmentSize, wal.DefaultSegmentSize), record) - maxMeta
+	return limits{entry: min(record, step), step: step}
+}
+
+// plan checks u against the state st, and returns the steps that store it: at least one.
+func plan(st state, u Update, most limits) ([]step, error) {
+	conf, app, err := u.values(&st)
+	if err != nil {
+		return nil, err
+	}
+	var p step
+	if m := u.Snapshot.GetMetadata(); m.GetIndex() != 0 {
+		if m.GetIndex() <= st.commit {
+			return nil, raft.ErrSnapOutOfDate
+		}
+		if m.GetIndex() >= wal.MaxFirstLSN {
+			return nil, invalid("a snapshot at index %d, want less than 2^63", m.GetIndex())
+		}
+		st.install(m.GetIndex(), m.GetTerm())
+		p.snapshot, st.conf, st.app = u.Snapshot, conf, app
+	}
+	entries, err := newEntries(&st, u.Entries)
+	if err != nil {
+		return nil, err
+	}
+	commit := st.commit
+	if hard := u.HardState; !raft.IsEmptyHardState(hard) {
+		if err := checkHardState(&st, hard); err != nil {
+			return nil, err
+		}
+		st.term, st.vote, commit = hard.GetTerm(), hard.GetVote(), hard.GetCommit()
+	}
+
+	var steps []step
+	for i, e := range entries {
+		size := int64(proto.Size(e))
+		if size > most.entry {
+			return nil, fmt.Errorf("etcdraft: %w: entry %d has %d bytes, want at most %d: "+
+				"raise Options.Log.MaxRecordSize", wal.ErrTooLarge, e.GetIndex(), size, most.entry)
+		}
+		if p.size+size > most.step {
+			st.commit = min(commit, st.last)
+			p.after = st
+			steps, p = append(steps, p), step{}
+		}
+		p.entries = entries[i-len(p.entries) : i+1 : i+1] // an append must not change u.Entries
+		p.size += size
+		st.add(e)
+	}
+	if commit > st.last {
+		return nil, invalid("commit index %d is above the last entry, %d", commit, st.last)
+	}
+	st.commit, st.conf, st.app = commit, conf, app
+	p.after = st
+	return append(steps, p), nil
+}
+
+// values returns the fields conf and app of st as they are after u.
+func (u *Update) values(st *state) (conf, app []byte, err error) {
+	if len(u.AppState) > MaxAppState {
+		return nil, nil, fmt.Errorf("etcdraft: %w: an AppState of %d bytes, want at most %d",
+			wal.ErrTooLarge, len(u.AppState), MaxAppState)
+	}
+	conf, app = st.conf, st.app
+	if u.AppState != nil {
+		app = bytes.Clone(u.AppState)
+	}
+	switch m := u.Snapshot.GetMetadata(); {
+	case u.ConfState != nil:
+		conf, err = encodeConf(u.ConfState)
+	case m.GetIndex() != 0 || len(m.GetConfState().GetVoters()) > 0:
+		conf, err = encodeConf(m.GetConfState())
+	}
+	return conf, app, err
+}
+
+func encodeConf(members *pb.ConfState) ([]byte, error) {
+	conf, err := proto.Marshal(members)
+	if len(conf) > maxConfState {
+		err = fmt.Errorf("%w: %d bytes, want at most %d", wal.ErrTooLarge, len(conf), maxConfState)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("etcdraft: ConfState: %w", err)
+	}
+	return conf, nil
+}
+
+// newEntries checks the indexes of entries, and returns the entries that st has not compacted.
+func newEntries(st *state, entries []*pb.Entry) ([]*pb.Entry, error) {
+	for i, e := range entries {
+		if e.GetIndex() == 0 {
+			return nil, invalid("Entries[%d] is nil or has no index", i)
+		}
+		if want := entries[0].GetIndex() + uint64(i); e.GetIndex() != want {
+			return nil, invalid("gap or wrong order: entry %d follows entry %d", e.GetIndex(), want-1)
+		}
+	}
+	for len(entries) > 0 && entries[0].GetIndex() <= st.compacted {
+		entries = entries[1:]
+	}
+	if len(entries) == 0 {
+		return nil, nil
+	}
+	switch first := entries[0].GetIndex(); {
+	case first > st.last+1:
+		return nil, invalid("gap: entry %d follows the last stored entry, %d", first, st.last)
+	case first <= st.commit:
+		return nil, invalid("entry %d replaces a committed one: the commit index is %d", first, st.commit)
+	}
+	return entries, nil
+}
+
+func checkHardState(st *state, hard *pb.HardState) error {
+	switch {
+	case hard.GetTerm() < st.term:
+		return invalid("wrong order: term %d follows term %d", hard.GetTerm(), st.term)
+	case hard.GetCommit() < st.commit:
+		return invalid("wrong order: commit index %d follows %d", hard.GetCommit(), st.commit)
+	case hard.GetTerm() == st.term && st.vote != raft.None && hard.GetVote() != st.vote:
+		return invalid("the vote in term %d changes from %d to %d", st.term, st.vote, hard.GetVote())
+	}
+	return nil
+}
+
+// mustSync reports whether p changes more of st than the commit index. It extends raft.MustSync to
+// the other fields of an Update.
+func (p *step) mustSync(st *state) bool {
+	return len(p.entries) > 0 || p.snapshot != nil ||
+		p.after.term != st.term || p.after.vote != st.vote ||
+		!bytes.Equal(p.after.conf, st.conf) || !bytes.Equal(p.after.app, st.app)
+}

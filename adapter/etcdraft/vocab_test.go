@@ -1,0 +1,130 @@
+package etcdraft_test
+
+import (
+	"fmt"
+	"hash/crc32"
+	"math"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+const (
+	dir     = "node"
+	noLimit = math.MaxUint64
+)
+
+type update = etcdraft.Update
+
+func on(d *waltest.Disk) *etcdraft.Options {
+	return &etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS(), SegmentSize: 16 << 10}}
+}
+
+func open(t testing.TB, o *etcdraft.Options) *etcdraft.Storage {
+	t.Helper()
+	s, err := etcdraft.Open(dir, o)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+// filled returns a new storage after the updates, and its disk.
+func filled(t testing.TB, updates ...update) (*etcdraft.Storage, *waltest.Disk) {
+	t.Helper()
+	d := waltest.New(512)
+	s := open(t, on(d))
+	for _, u := range updates {
+		require.NoError(t, s.Save(u))
+	}
+	return s, d
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func errOf[T any](_ T, err error) error { return err }
+
+func hard(term, vote, commit uint64) *pb.HardState {
+	return &pb.HardState{Term: &term, Vote: &vote, Commit: &commit}
+}
+
+func voters(ids ...uint64) *pb.ConfState { return &pb.ConfState{Voters: ids} }
+
+// entries returns an entry for each of the terms.
+func entries(from uint64, terms ...uint64) (list []*pb.Entry) {
+	for i, term := range terms {
+		list = append(list, &pb.Entry{Index: new(from + uint64(i)), Term: &term, Data: []byte("data")})
+	}
+	return list
+}
+
+func snapshot(index, term uint64) *pb.Snapshot {
+	return &pb.Snapshot{
+		Metadata: &pb.SnapshotMetadata{Index: &index, Term: &term, ConfState: voters(1, index+2)},
+		Data:     fmt.Appendf(nil, "state at %d", index),
+	}
+}
+
+// dump returns all that raft can learn from s.
+func dump(s raft.Storage) string {
+	st, members, err := s.InitialState()
+	must(0, err)
+	snap := must(s.Snapshot())
+	return fmt.Sprintf("term %d, vote %d, commit %d\n%s\nsnapshot %s %q\n%s",
+		st.GetTerm(), st.GetVote(), st.GetCommit(), raft.DescribeConfState(members),
+		raft.DescribeSnapshot(snap), snap.GetData(), dumpLog(s))
+}
+
+func dumpLog(s raft.Storage) string {
+	var b strings.Builder
+	first, last := must(s.FirstIndex()), must(s.LastIndex())
+	for i := first - 1; i <= last; i++ {
+		fmt.Fprintf(&b, "%d/%d ", i, must(s.Term(i)))
+	}
+	if first <= last {
+		b.WriteString(describe(must(s.Entries(first, last+1, noLimit))))
+	}
+	return b.String()
+}
+
+func describe(list []*pb.Entry) string {
+	var b strings.Builder
+	for _, e := range list {
+		fmt.Fprintf(&b, "\n%d/%d type %d %x", *e.Index, *e.Term, e.GetType(), crc32.ChecksumIEEE(e.Data))
+	}
+	return b.String()
+}
+
+func snapshotFiles(d *waltest.Disk) (paths []string) {
+	for _, file := range must(d.ReadDir(dir)) {
+		if strings.HasPrefix(file.Name(), "snapshot") {
+			paths = append(paths, dir+"/"+file.Name())
+		}
+	}
+	return paths
+}
+
+// stall makes the next sync of d hang until resume is called.
+func stall(t testing.TB, d *waltest.Disk) (resume func()) {
+	gate := make(chan struct{})
+	d.OnChange(func(c waltest.Call) {
+		if c.Op == waltest.Sync {
+			<-gate
+		}
+	})
+	resume = sync.OnceFunc(func() { close(gate) })
+	t.Cleanup(resume)
+	return resume
+}
