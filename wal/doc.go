@@ -109,8 +109,8 @@
 // other processes. Its records up to [Log.DurableLSN] are durable. The writer may still be syncing
 // those after it, and a power loss may take them. The log then gives their LSNs to other records.
 // If another user must read the log, create the directory with the right permissions before the
-// first Open. The files get the same ones. If root opens a log, new files belong to the owner of the
-// directory.
+// first Open. The files get the same ones, or Options.FilePerm. If root opens a log, new files
+// belong to the owner of the directory.
 //
 // The directory must be on a local file system, because a network file system may honour neither
 // the lock nor the syncs. On Unix the lock is flock of the directory. The log locks the file LOCK

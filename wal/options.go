@@ -3,6 +3,7 @@ package wal
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"time"
 
@@ -102,6 +103,7 @@ const (
 // goes on.
 type Options struct {
 	FS            FS            // nil: the operating system
+	FilePerm      fs.FileMode   // of new files on Unix, with 0600 added, before the umask; 0: the directory's
 	SegmentSize   int64         // bytes, from MinSegmentSize to MaxSegmentSize; 0: 64 MiB
 	MaxRecordSize int           // bytes, at most 1 GiB; 0: 16 MiB
 	FirstLSN      LSN           // of a log that this Open creates; 0: 1. Ignored if there is a log
@@ -158,7 +160,7 @@ func (o *Options) withDefaults() (Options, error) {
 		c = *o
 	}
 	if c.FS == nil {
-		c.FS = vfs.OS()
+		c.FS = vfs.OSWithPerm(c.FilePerm)
 	}
 	c.SegmentSize = cmp.Or(c.SegmentSize, DefaultSegmentSize)
 	c.MaxRecordSize = cmp.Or(c.MaxRecordSize, DefaultMaxRecordSize)

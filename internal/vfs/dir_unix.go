@@ -43,7 +43,7 @@ func (d *osDir) open(name string, flag int, elsewhere func(name string) (File, e
 	}
 	file, perm := 0, uint32(0)
 	if flag&os.O_CREATE != 0 {
-		perm = uint32(permIn(d.dir))
+		perm = uint32(d.permIn(d.dir))
 	}
 	err := d.at(func(fd int) (err error) {
 		file, err = unix.Openat(fd, filepath.Base(name), flag|unix.O_CLOEXEC, perm)
@@ -52,7 +52,7 @@ func (d *osDir) open(name string, flag int, elsewhere func(name string) (File, e
 	if err != nil {
 		return nil, pathError("open", name, err)
 	}
-	if perm&^filePerm != 0 { // the umask may have removed rights
+	if d.perm == 0 && perm&^filePerm != 0 { // the umask may have removed rights
 		_ = unix.Fchmod(file, perm) // some file systems have no modes
 	}
 	f := os.NewFile(uintptr(file), name)

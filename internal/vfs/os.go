@@ -37,7 +37,19 @@ func OS() FS { return system }
 
 var system = newPool(osFS{}, sync.OnceValue(func() int { return min(max(16, osDescriptors()/4), 512) }))
 
-type osFS struct{ Sealed }
+// OSWithPerm is like [OS], but new files in a [LockedDir] get the permissions perm, before the umask.
+// Their owner may always read and write them. If perm is 0, it returns OS().
+func OSWithPerm(perm fs.FileMode) FS {
+	if perm == 0 {
+		return system
+	}
+	return &Pool{osFS{perm: filePerm | perm.Perm()}, system.descriptors}
+}
+
+type osFS struct {
+	Sealed
+	perm fs.FileMode // of new files in a locked directory; 0: those of the directory
+}
 
 // Abs implements [FS]. It returns the cleaned name if the user may not search a directory above the
 // working directory, since the absolute path would not work.
@@ -113,24 +125,24 @@ func (osFS) ListedAt(dir string) (at time.Time, ok bool) {
 }
 
 // Lock implements [FS].
-func (osFS) Lock(name string) (LockedDir, error) {
+func (o osFS) Lock(name string) (LockedDir, error) {
 	path := filepath.Dir(name)
 	dir, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
-	perm := permIn(dir)
+	perm := o.permIn(dir)
 	file, err := osOpen(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err == nil { // it is new: another one may be a link to any file
 		osGive(file, dir)
-		if perm != filePerm {
+		if o.perm == 0 && perm != filePerm {
 			_ = file.Chmod(perm) // despite the umask; some file systems have no modes
 		}
 	} else if file, err = osOpen(name, os.O_RDWR|os.O_CREATE, perm); err != nil {
 		dir.Close()
 		return nil, err
 	}
-	d, what, spare := &osDir{path: path, real: path, dir: dir, locked: dir}, path, file
+	d, what, spare := &osDir{osFS: o, path: path, real: path, dir: dir, locked: dir}, path, file
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		d.real = real
 	}
@@ -165,8 +177,12 @@ type osDir struct {
 // has reports whether name is in the directory.
 func (d *osDir) has(name string) bool { return filepath.Dir(name) == d.path }
 
-// permIn returns the permissions of new files in dir: users who may read dir may read its files.
-func permIn(dir *os.File) fs.FileMode {
+// permIn returns the permissions of new files in dir. By default, users who may read dir may read
+// its files.
+func (o osFS) permIn(dir *os.File) fs.FileMode {
+	if o.perm != 0 {
+		return o.perm
+	}
 	info, err := dir.Stat()
 	if err != nil {
 		return filePerm
