@@ -34,6 +34,7 @@ func TestRefusedAppendsTellTheirCause(t *testing.T) {
 			}
 			require.Len(t, out.with("refused"), round+1)
 			require.Equal(t, c.full, full, "calls of the hook")
+			require.EqualValues(t, c.full, l.Stats().NoSpace)
 		}
 	})
 }

@@ -15,6 +15,7 @@ type Stats struct {
 	Groups    uint64 // groups written; a group has the records of one write
 	Syncs     uint64 // syncs of segments, without those of FRONT, seals and headers
 	Rotations uint64 // segments begun
+	NoSpace   uint64 // times that the log ran out of space, as for Hooks.NoSpace; not each refused append
 
 	Scrubbed uint64 // bytes that the scrub has read
 	Passes   uint64 // passes that the scrub has finished
@@ -22,7 +23,7 @@ type Stats struct {
 
 	DroppedCalls uint64 // calls of hooks and of the Logger's handler that were dropped: see Hooks
 
-	QueuedBytes int // bytes of appends that are not written yet
+	QueuedBytes int // bytes of appends that wait for a write to begin
 	Segments    int // segments that the log has now
 	Holds       int // holds that are not released
 
@@ -64,7 +65,15 @@ func (s *statistics) snapshot() Stats {
 	return s.stats
 }
 
-// Stats returns the counters as they are now.
+// noSpace counts and reports that the log has run out of space.
+func (l *Log) noSpace(err error) {
+	l.stats.mu.Lock()
+	l.stats.stats.NoSpace++
+	l.stats.mu.Unlock()
+	l.hooks.noSpace(err)
+}
+
+// Stats returns the counters as they are now. It does no I/O, and works after Close too.
 func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
 	s.Segments = len(*l.chain.List())
