@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
@@ -39,6 +40,8 @@ type Disk struct {
 	}
 
 	killed atomic.Bool // set under turn, and never cleared
+
+	syncTime atomic.Int64 // nanoseconds
 }
 
 // New returns an empty file system. sector is 512 or 4096, the size in bytes of the pieces that
@@ -142,8 +145,16 @@ func (d *Disk) Used() int64 { return d.core.Used() }
 // the cause.
 func (d *Disk) Trace() string { return d.trace.Take() }
 
+// SetSyncTime makes each later Sync of a file sleep for took before it begins, as on a slow disk.
+// Other calls go on meanwhile, so it works in a bubble of testing/synctest. The default is 0, also
+// for the next process after Kill.
+func (d *Disk) SetSyncTime(took time.Duration) { d.syncTime.Store(int64(took)) }
+
 // handle is called for every call.
 func (d *Disk) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
+	if c.Op == vfs.Sync {
+		time.Sleep(time.Duration(d.syncTime.Load()))
+	}
 	if !c.Op.Mutates() && c.Op != vfs.Lock { // Lock may create a file
 		return d.perform(c, do)
 	}

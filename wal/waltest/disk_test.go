@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -375,4 +377,20 @@ func TestCallsOfTheLogAndTheEngineAreOfOneKind(t *testing.T) {
 	}
 	require.Greater(t, d.Matched(), 100)
 	require.Zero(t, d.Failed())
+}
+
+func TestSlowSyncDelaysNoOtherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, began := waltest.New(512), time.Now()
+		d.SetSyncTime(time.Minute)
+		f, err := d.Create("file")
+		require.NoError(t, err)
+		synced := make(chan error)
+		go func() { synced <- f.Sync() }()
+		synctest.Wait()
+		require.NoError(t, d.Mkdir("dir", 0o700))
+		require.Zero(t, time.Since(began))
+		require.NoError(t, <-synced)
+		require.Equal(t, time.Minute, time.Since(began))
+	})
 }
