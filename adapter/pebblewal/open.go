@@ -1,0 +1,253 @@
+package pebblewal
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Open opens the database in dir, and replays the batches that Pebble has not flushed. If there is
+// no database, it creates one. Pebble's files are in dir/pebble, and the log is in dir/log. A nil
+// opts means the zero Options. Open does not change opts.
+//
+// After [ErrForeign], [ErrNoLog] and [ErrMismatch], Open has dropped no batch and changed no key.
+// The other errors name an invalid option, or are those of [wal.Open] and [pebble.Open]. If the
+// database is open elsewhere, the error is wal.ErrLocked.
+func Open(dir string, opts *Options) (*DB, error) {
+	db, err := open(dir, opts, toUse)
+	if err != nil {
+		return nil, wrap("open "+dir, err)
+	}
+	db.calls.Go(db.trimLoop)
+	return db, nil
+}
+
+// Attach gives a new log to the Pebble database in dir/pebble, which must be closed. Then [Open]
+// accepts dir. The database keeps its data, including the writes in Pebble's own WAL. That data
+// counts as one batch that the log has already dropped.
+//
+// Attach also revives a database that has lost its log. The batches that Pebble had not flushed
+// stay lost. The database gets a new [ID], so its replicas need a new checkpoint.
+//
+// If the database has its log, Attach keeps that. After a crash or an error, call Attach again. The
+// errors are those of Open, and fs.ErrNotExist if dir/pebble has no database.
+func Attach(dir string, opts *Options) error {
+	db, err := open(dir, opts, toAttach)
+	if err == nil {
+		err = db.shut()
+	}
+	return wrap("attach "+dir, err)
+}
+
+// Detach turns dir/pebble into a plain Pebble database, with all batches and without the applied
+// key. The database must be closed. The log is empty afterwards, and the caller may remove it.
+//
+// After a crash or an error, call Detach again. The errors are those of [Attach].
+func Detach(dir string, opts *Options) error {
+	db, err := open(dir, opts, toDetach)
+	if err == nil {
+		err = errors.Join(db.unbind(), db.shut())
+	}
+	return wrap("detach "+dir, err)
+}
+
+// A purpose says why a database is opened.
+type purpose int
+
+const (
+	toUse purpose = iota
+	toAttach
+	toDetach
+)
+
+func open(dir string, opts *Options, why purpose) (*DB, error) {
+	o, err := resolve(dir, opts)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkLayout(o.fs(), dir); err != nil {
+		return nil, err
+	}
+	db := &DB{
+		opts:        o,
+		pebbleDir:   filepath.Join(dir, pebbleName),
+		isApplied:   func(key []byte) bool { return bytes.Equal(key, o.AppliedKey) },
+		flushEnded:  make(chan struct{}, 1),
+		flushWanted: make(chan struct{}, 1),
+		closed:      make(chan struct{}),
+	}
+	db.shutOnce = sync.OnceValue(db.shut)
+	if err := db.start(why); err != nil {
+		return nil, errors.Join(err, db.shut())
+	}
+	return db, nil
+}
+
+// checkLayout refuses a directory that is itself a Pebble database or a log. A new, empty database
+// in there would look like a loss of all data.
+func checkLayout(on vfs.FS, dir string) error {
+	names, err := on.List(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	slices.Sort(names)
+	for _, name := range names {
+		switch {
+		case strings.HasPrefix(name, "MANIFEST-"):
+			return fmt.Errorf("%w: %s is a file of plain Pebble: move that database to %s, and call Attach",
+				ErrForeign, name, filepath.Join(dir, pebbleName))
+		case name == "FRONT", strings.HasSuffix(name, ".seg"):
+			return fmt.Errorf("%w: %s is a file of a log: want the directory that has %s and %s in it",
+				ErrForeign, name, pebbleName, logName)
+		}
+	}
+	return nil
+}
+
+func (db *DB) start(why purpose) error {
+	if err := db.openLog(why); err != nil {
+		return err
+	}
+	if err := db.openPebble(); err != nil {
+		return err
+	}
+	m, err := db.flushedMark()
+	switch {
+	case err != nil:
+		return err
+	case db.id != ID{}:
+		return db.replay(m)
+	case why != toUse:
+		return db.bind(m.applied + 1)
+	}
+	it, err := db.pebble.NewIter(db.IterOptions(&pebble.IterOptions{KeyTypes: pebble.IterKeyTypePointsAndRanges}))
+	if err != nil {
+		return err
+	}
+	hasKeys := it.First()
+	if err := it.Close(); err != nil {
+		return err
+	}
+	if hasKeys || m.applied > 0 {
+		return db.noLog()
+	}
+	return db.bind(0)
+}
+
+// openLog opens the log and reads its ID. A new database gets its log first. So a crash never
+// leaves Pebble's files without one.
+func (db *DB) openLog(why purpose) error {
+	desc, err := db.peek()
+	if err != nil {
+		return err
+	}
+	if !desc.Exists && (why != toUse || db.opts.Pebble.ErrorIfNotExists) {
+		return fmt.Errorf("%w: %s: %w", pebble.ErrDBDoesNotExist, db.pebbleDir, fs.ErrNotExist)
+	}
+	o := db.opts.Log
+	o.MustExist = (o.MustExist || desc.Exists) && why != toAttach
+	db.log, err = wal.Open(db.opts.LogDir, &o)
+	if desc.Exists && errors.Is(err, fs.ErrNotExist) && !errors.Is(err, wal.ErrCorrupt) {
+		return db.noLog()
+	}
+	if err != nil {
+		return err
+	}
+	db.id, err = owner(db.log)
+	return err
+}
+
+func (db *DB) noLog() error {
+	return fmt.Errorf("%w in %s: put the log back, or call Attach to go on with Pebble's data alone",
+		ErrNoLog, db.opts.LogDir)
+}
+
+func (db *DB) peek() (*pebble.DBDesc, error) {
+	desc, err := pebble.Peek(db.pebbleDir, db.opts.fs())
+	if errors.Is(err, fs.ErrNotExist) {
+		return &pebble.DBDesc{}, nil
+	}
+	return desc, err
+}
+
+func (db *DB) openPebble() error {
+	desc, err := db.peek() // again, now under the lock of the log
+	if err != nil {
+		return err
+	}
+	if !desc.Exists && db.id != (ID{}) {
+		return fmt.Errorf("%w: %s has a log, and %s has no database", ErrMismatch, db.opts.LogDir, db.pebbleDir)
+	}
+	db.opts.Pebble.EventListener = db.listener(db.opts.Pebble.EventListener)
+	db.pebble, err = pebble.Open(db.pebbleDir, db.opts.Pebble)
+	return err
+}
+
+// replay verifies that the log continues the tables with the mark m, and applies the rest of it.
+func (db *DB) replay(m mark) error {
+	first, last := db.log.Bounds()
+	switch {
+	case m == mark{}:
+		return fmt.Errorf("%w: Pebble lacks the key %q: it is another database, or Options.AppliedKey has changed",
+			ErrMismatch, db.opts.AppliedKey)
+	case m.id != db.id:
+		return fmt.Errorf("%w: the log belongs to database %x, and Pebble's files to %x", ErrMismatch, db.id, m.id)
+	case first > m.applied+1:
+		return fmt.Errorf("%w: Pebble ends at LSN %d, and the log begins at %d: Pebble's files are an older copy",
+			ErrMismatch, m.applied, first)
+	case last < m.durable:
+		return fmt.Errorf("%w: the log ends at LSN %d, and LSN %d was durable: the log is an older copy, or damaged",
+			ErrMismatch, last, m.durable)
+	}
+	db.applied.Store(uint64(m.applied))
+	if last < m.applied {
+		// A power loss took records that Pebble had flushed. If new batches got their LSNs, the
+		// next replay would skip those batches.
+		return db.restartLog(db.id.meta())
+	}
+	return db.catchUp(last)
+}
+
+// bind gives Pebble and an unused log a new ID. The meta of the log is the commit point.
+func (db *DB) bind(applied wal.LSN) error {
+	rand.Read(db.id[:])
+	db.applied.Store(uint64(applied))
+	return db.restartLog(db.id.meta())
+}
+
+// unbind is the reverse of bind.
+func (db *DB) unbind() error {
+	if err := db.restartLog([]byte{}); err != nil {
+		return err
+	}
+	if err := db.pebble.Delete(db.opts.AppliedKey, pebble.NoSync); err != nil {
+		return err
+	}
+	return db.pebble.Flush()
+}
+
+// restartLog makes Pebble durable. Then it empties the log and sets its meta, in one step.
+func (db *DB) restartLog(meta []byte) error {
+	if err := db.flush(context.Background()); err != nil {
+		return err
+	}
+	var b wal.Batch
+	b.TruncateAll(db.Applied() + 1)
+	b.SetMeta(meta)
+	if _, err := db.log.AppendBatch(&b); err != nil {
+		return err
+	}
+	return db.log.Sync()
+}

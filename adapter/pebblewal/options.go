@@ -1,0 +1,102 @@
+package pebblewal
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// DefaultAppliedKey is the default of Options.AppliedKey.
+const DefaultAppliedKey = "\xff\xff\xff\xffpebblewal"
+
+// The two directories of a database.
+const (
+	pebbleName = "pebble"
+	logName    = "log"
+)
+
+// Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
+// write is durable before it returns, and before any reader sees it.
+type Options struct {
+	// Pebble has the options of Pebble; nil: its defaults. Open sets DisableWAL in a copy, and
+	// refuses ReadOnly. The log does not use Pebble.FS, so an FS that encrypts does not encrypt the
+	// log.
+	Pebble *pebble.Options
+
+	// Log has the options of the log. Log.Sync decides what pebble.NoSync means: see the package
+	// comment. Log.MaxRecordSize limits the size of a batch, to 16 MiB by default. Open refuses
+	// ReadOnly, FirstLSN, ExpectLSN, CoveredLSN and the recovery mode PointInTime.
+	Log wal.Options
+
+	// LogDir is the directory of the log, for example on another disk; "": dir/log.
+	LogDir string
+
+	// AppliedKey is the key under which Pebble stores how much of the log it has; empty:
+	// DefaultAppliedKey. It must be the same at each Open. With a custom Comparer it is required,
+	// and must be valid for that Comparer. Choose a key that sorts after all of your own.
+	AppliedKey []byte
+
+	// Retain is how many batches the log keeps although Pebble has flushed them. A replica that is
+	// at most so far behind can resume after it was disconnected, or after a restart of this DB.
+	Retain uint64
+
+	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
+	// The database does not store this option: to promote a replica, open it without.
+	Replica bool
+}
+
+// resolve returns a copy of opts with the defaults filled in, or an error that names an option.
+func resolve(dir string, opts *Options) (Options, error) {
+	var o Options
+	if opts != nil {
+		o = *opts
+	}
+	o.Pebble = o.Pebble.Clone()
+	o.Pebble.DisableWAL = true
+	o.Pebble.Comparer = o.Pebble.Comparer.EnsureDefaults()
+	if o.Pebble.MemTableSize == 0 {
+		o.Pebble.MemTableSize = 4 << 20 // as in Pebble
+	}
+	if o.LogDir == "" {
+		o.LogDir = filepath.Join(dir, logName)
+	}
+	o.AppliedKey = bytes.Clone(o.AppliedKey)
+	if len(o.AppliedKey) == 0 && o.Pebble.Comparer.Name == pebble.DefaultComparer.Name {
+		o.AppliedKey = []byte(DefaultAppliedKey)
+	}
+	return o, o.check(dir)
+}
+
+func (o *Options) check(dir string) error {
+	switch {
+	case dir == "":
+		return errNoName
+	case o.Pebble.ReadOnly, o.Log.ReadOnly:
+		return errors.New("Options.Pebble.ReadOnly and Options.Log.ReadOnly must be false: Open replays the log")
+	case o.Log.FirstLSN != 0, o.Log.ExpectLSN != 0, o.Log.CoveredLSN != 0:
+		return errors.New("Options.Log.FirstLSN, ExpectLSN and CoveredLSN must be 0: Open reads them from Pebble")
+	case o.Log.Recovery == wal.PointInTime:
+		return errors.New("Options.Log.Recovery must not be PointInTime, which drops batches: use walctl")
+	case len(o.AppliedKey) == 0:
+		return fmt.Errorf("Options.AppliedKey is required with the Comparer %q", o.Pebble.Comparer.Name)
+	}
+	if err := o.Pebble.Comparer.ValidateKey.Validate(o.AppliedKey); err != nil {
+		return fmt.Errorf("Options.AppliedKey: %w", err)
+	}
+	return nil
+}
+
+// fs returns the file system of Pebble. A nil Pebble.FS stays nil, because only then does Pebble
+// watch for a slow disk.
+func (o *Options) fs() vfs.FS {
+	if o.Pebble.FS == nil {
+		return vfs.Default
+	}
+	return o.Pebble.FS
+}

@@ -1,0 +1,147 @@
+package pebblewal
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// trimRetry is the time between attempts to truncate the log, while a hold or an error prevents it.
+const trimRetry = time.Second
+
+// Flush writes Pebble's memtables to tables. Then it truncates the log, as far as holds and
+// Options.Retain allow. Both also happen in the background, and no write needs them to be durable.
+//
+// Pebble repeats a flush that fails. If ctx ends or the DB is closed first, Flush returns the error
+// of ctx or wal.ErrClosed. Neither ends a wait in a write stall of Pebble. The other errors are
+// those of [wal.Log.TruncateFront].
+func (db *DB) Flush(ctx context.Context) error {
+	if err := db.enter(); err != nil {
+		return wrap("flush", err)
+	}
+	defer db.calls.Done()
+	err := db.flush(ctx)
+	if err == nil {
+		_, err = db.trim()
+	}
+	return wrap("flush", err)
+}
+
+// flush returns once Pebble's tables have all applied batches, and their mark.
+func (db *DB) flush(ctx context.Context) error {
+	db.feed.Lock()
+	err := db.applyMarked(new(pebble.Batch), db.Applied())
+	db.feed.Unlock()
+	if err != nil {
+		return err
+	}
+	done, err := db.pebble.AsyncFlush()
+	if err != nil {
+		return err
+	}
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-db.closed:
+		return wal.ErrClosed
+	}
+}
+
+// trim drops the flushed batches from the log, and returns the first LSN that it wants to keep.
+//
+// A flush must have ended since Open. Until then, the flushed mark may come from a manifest that
+// the last process wrote and never synced.
+func (db *DB) trim() (first wal.LSN, err error) {
+	m, err := db.flushedMark()
+	if err != nil {
+		return 0, err
+	}
+	first = m.applied + 1 - min(m.applied, wal.LSN(db.opts.Retain))
+	db.front.Lock()
+	defer db.front.Unlock()
+	if first <= db.log.FirstLSN() {
+		return first, nil // TruncateFront would sync
+	}
+	return first, db.log.TruncateFront(first)
+}
+
+// trimLoop keeps the log short until Close.
+func (db *DB) trimLoop() {
+	var retry <-chan time.Time
+	var forced wal.LSN // Applied at the last flush that this loop asked for
+	for {
+		select {
+		case <-db.closed:
+			return
+		case <-db.flushWanted:
+			if applied := db.Applied(); applied > forced && db.canFlush() {
+				forced = applied
+				db.warn("flush", db.flush(context.Background()))
+			}
+			continue
+		case <-db.flushEnded:
+		case <-retry:
+		}
+		first, err := db.trim()
+		db.warn("truncate the log", err)
+		retry = nil
+		if (err != nil || db.log.FirstLSN() < first) && !errors.Is(db.log.Err(), wal.ErrFailed) {
+			retry = time.After(trimRetry)
+		}
+	}
+}
+
+// canFlush reports whether Pebble's disk may have space for a flush. Pebble repeats a failed flush
+// without a pause, and ends the process if it cannot write its manifest.
+func (db *DB) canFlush() bool {
+	usage, err := db.opts.fs().GetDiskUsage(db.pebbleDir)
+	return err != nil || usage.AvailBytes > 2*db.opts.Pebble.MemTableSize
+}
+
+// refused returns the error of an append. If the disk is full, it asks for a flush: without writes
+// the memtable never fills, so the log would never get shorter.
+func (db *DB) refused(err error) error {
+	if errors.Is(err, wal.ErrNoSpace) || errors.Is(db.log.Err(), wal.ErrNoSpace) {
+		signal(db.flushWanted)
+	}
+	return err
+}
+
+func (db *DB) warn(op string, err error) {
+	if l := db.opts.Log.Logger; l != nil && err != nil && !errors.Is(err, wal.ErrClosed) {
+		l.Warn("pebblewal: "+op, "dir", db.opts.LogDir, "err", err)
+	}
+}
+
+// listener returns a copy of the caller's listener that also wakes trimLoop. pebble.TeeEventListener
+// would add default handlers, and the one for DataCorruption ends the process.
+func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
+	var l pebble.EventListener
+	if callers != nil {
+		l = *callers
+	}
+	next := l.FlushEnd
+	l.FlushEnd = func(info pebble.FlushInfo) {
+		if info.Err == nil {
+			db.unflushed.Store(0)
+			signal(db.flushEnded)
+		}
+		if next != nil {
+			next(info)
+		}
+	}
+	return &l
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
