@@ -34,6 +34,9 @@
 // stores its applied index in files of its own, it must call Sync before it writes them. Otherwise
 // Applied may be above the commit index after a crash, and raft panics.
 //
+// In a group of one voter, raft answers ReadIndex at once, even with a commit index that a crash
+// has set back. So serve a read only after you have applied an entry of the current term.
+//
 // # Errors
 //
 // A call that breaks a rule of raft returns [ErrInvalid] and changes nothing.

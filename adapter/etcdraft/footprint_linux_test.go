@@ -74,10 +74,10 @@ func TestFootprintOfALongLog(t *testing.T) {
 	written := int(s.Log().Stats().Bytes)
 	require.NoError(t, s.Close())
 
-	before, start := used(), time.Now()
+	before, began := used(), time.Now()
 	s = must(etcdraft.Open(path, o))
 	defer s.Close()
-	took, u := time.Since(start), used().minus(before)
+	took, u := time.Since(began), used().minus(before)
 	t.Logf("%d entries, %d MiB: Open takes %v, reads %d KiB and keeps %d KiB",
 		terms*each, written>>20, took, u.read>>10, u.heap>>10)
 	require.Less(t, u.read, written/4)

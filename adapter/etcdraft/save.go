@@ -227,8 +227,9 @@ func (enc *encoder) encode(p *step) (err error) {
 	b.SetFirst(from)
 	enc.buf = p.after.encode(enc.buf[:0])
 	b.SetMeta(enc.buf)
+	sized := proto.MarshalOptions{UseCachedSize: true, AllowPartial: true} // plan has called Size
 	for _, e := range p.entries {
-		if enc.buf, err = (proto.MarshalOptions{}).MarshalAppend(enc.buf[:0], e); err != nil {
+		if enc.buf, err = sized.MarshalAppend(enc.buf[:0], e); err != nil {
 			return err
 		}
 		b.Add(enc.buf)

@@ -1,0 +1,117 @@
+package etcdraft_test
+
+import (
+	"fmt"
+	"io"
+	"log"
+	"os"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// start opens the only node of a group, and lets it campaign.
+func start(dir string, c raft.Config) (*etcdraft.Storage, *raft.RawNode) {
+	storage, err := etcdraft.Open(dir, nil)
+	check(err)
+	check(storage.Save(etcdraft.Update{ConfState: &raftpb.ConfState{Voters: []uint64{1}}}))
+	snap, err := storage.Snapshot()
+	check(err)
+	if !raft.IsEmptySnap(snap) {
+		fmt.Printf("load %q\n", snap.GetData())
+	}
+	c.ID, c.Storage, c.Applied = 1, storage, snap.GetMetadata().GetIndex()
+	c.ElectionTick, c.HeartbeatTick, c.MaxSizePerMsg, c.MaxInflightMsgs = 10, 1, 1<<20, 256
+	c.Logger = &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}
+	node, err := raft.NewRawNode(&c)
+	check(err)
+	check(node.Campaign())
+	return storage, node
+}
+
+func apply(entries []*raftpb.Entry) {
+	for _, e := range entries {
+		if len(e.GetData()) > 0 {
+			fmt.Printf("apply %d %q\n", e.GetIndex(), e.GetData())
+		}
+	}
+}
+
+// The plain loop, a snapshot, and a restart.
+func ExampleStorage() {
+	dir, err := os.MkdirTemp("", "node")
+	check(err)
+	defer os.RemoveAll(dir)
+	storage, node := start(dir, raft.Config{})
+	loop := func() {
+		for node.HasReady() {
+			rd := node.Ready()
+			check(storage.Save(etcdraft.Update{HardState: rd.HardState, Entries: rd.Entries, Snapshot: rd.Snapshot}))
+			// In a larger group, send rd.Messages and load rd.Snapshot here.
+			apply(rd.CommittedEntries)
+			node.Advance(rd)
+		}
+	}
+	loop()
+	check(node.Propose([]byte("red")))
+	check(node.Propose([]byte("blue")))
+	loop()
+
+	check(storage.CreateSnapshot(2, nil, []byte("the state after red")))
+	check(storage.Compact(2))
+	check(storage.Close())
+
+	storage, node = start(dir, raft.Config{})
+	loop()
+	check(storage.Close())
+	// Output:
+	// apply 2 "red"
+	// apply 3 "blue"
+	// load "the state after red"
+	// apply 3 "blue"
+}
+
+// The pipelined loop.
+func ExampleAppender() {
+	dir, err := os.MkdirTemp("", "node")
+	check(err)
+	defer os.RemoveAll(dir)
+	storage, node := start(dir, raft.Config{AsyncStorageWrites: true})
+	appender := etcdraft.NewAppender(storage)
+
+	var route func([]*raftpb.Message)
+	route = func(messages []*raftpb.Message) {
+		for _, m := range messages {
+			switch m.GetTo() {
+			case raft.LocalAppendThread:
+				check(appender.Append(m))
+			case raft.LocalApplyThread:
+				apply(m.GetEntries())
+				route(m.GetResponses())
+			case 1: // this node; in a larger group, send all other messages
+				check(node.Step(m))
+			}
+		}
+	}
+	loop := func() {
+		for route(node.Ready().Messages); appender.Done() != nil; route(node.Ready().Messages) {
+			<-appender.Done() // a server also selects on ticks, messages and proposals
+			responses, err := appender.Responses()
+			check(err)
+			route(responses)
+		}
+	}
+	loop()
+	check(node.Propose([]byte("red")))
+	loop()
+	check(storage.Close())
+	// Output: apply 2 "red"
+}
