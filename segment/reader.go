@@ -133,6 +133,34 @@ func (f *File) Locate(limit int64, lsn LSN) (end int64, chain uint64, err error)
 	}
 	var s Scanner
 	s.Start(f, limit)
+	return s.locate(lsn)
+}
+
+// LocateBy is [File.Locate], and reads little more than the group of the record. It does not notice
+// damage before that part. If x is nil or does not help, it calls Locate.
+func (f *File) LocateBy(x *Index, limit int64, lsn LSN) (end int64, chain uint64, err error) {
+	var s Scanner
+	base := f.First.Base
+	// The index has no headers. So each scan begins earlier, until one passes that of the group.
+	for back := LSN(1); x != nil && lsn >= base && back <= lsn-base; back *= 4 {
+		at, _, ok := x.Find(uint32(lsn - base - back))
+		if !ok || at.Off >= limit {
+			break
+		}
+		s.StartAt(f, limit, at.Off, base+LSN(at.Ordinal), 2*readNext)
+		if end, chain, err = s.locate(lsn); err != nil {
+			break
+		}
+		if s.inGroup {
+			return end, chain, nil
+		}
+		back = lsn - base - LSN(at.Ordinal)
+	}
+	return f.Locate(limit, lsn)
+}
+
+// locate scans up to record lsn.
+func (s *Scanner) locate(lsn LSN) (end int64, chain uint64, err error) {
 	for {
 		switch s.Next() {
 		case StepGroup:
@@ -147,7 +175,7 @@ func (f *File) Locate(limit int64, lsn LSN) (end int64, chain uint64, err error)
 			if s.stop.Err != nil {
 				return 0, 0, s.stop.Err
 			}
-			return 0, 0, &CorruptError{Path: f.Path, Offset: s.off, LSN: lsn, Reason: "the segment ends before the record"}
+			return 0, 0, &CorruptError{Path: s.file.Path, Offset: s.off, LSN: lsn, Reason: "the segment ends before the record"}
 		}
 	}
 }

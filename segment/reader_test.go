@@ -483,3 +483,23 @@ type failing struct{}
 func (failing) ReadAt([]byte, int64) (int, error) { return 0, errRead }
 
 var _ io.ReaderAt = failing{}
+
+func TestLocateByFindsWhatLocateFinds(t *testing.T) {
+	eachUnit(t, func(t *testing.T, unit int64) {
+		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(3))
+		for _, n := range []int{1, 200, 1, 1, 30, 2, 90} {
+			s.group(slices.Repeat([]item{rec(300), meta("m")}, n)...).sync().mark().group(rec(5000))
+		}
+		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
+		require.NoError(t, err)
+		f, wrong := fileOf(s.w.File(), "x", s.w.Header(), first), new(Index)
+		wrong.Add(7, s.records()[8].Off)
+		for lsn := first.Base - 1; lsn <= s.w.Next(); lsn++ {
+			wantEnd, wantChain, wantErr := f.Locate(s.w.Off(), lsn)
+			for _, x := range []*Index{s.w.Index(), wrong, nil} {
+				end, chain, err := f.LocateBy(x, s.w.Off(), lsn)
+				require.Equal(t, []any{wantEnd, wantChain, wantErr}, []any{end, chain, err}, "LSN %d", lsn)
+			}
+		}
+	})
+}

@@ -50,15 +50,30 @@ func sized(t *testing.T, fsys FS) (l *testLog, places []LSN) {
 	return l, append(places, l.LastLSN())
 }
 
-func TestReadingOneRecordReadsLittle(t *testing.T) {
-	var read atomic.Int64
-	l, places := sized(t, vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+// countingReads returns a file system that adds the bytes of each read to read.
+func countingReads(read *atomic.Int64) FS {
+	return vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		n, err := do(int(c.Size))
 		if c.Op == vfs.ReadAt {
 			read.Add(int64(n))
 		}
 		return n, err
-	}))
+	})
+}
+
+func TestTruncateBackReadsLittle(t *testing.T) {
+	var read atomic.Int64
+	l, _ := sized(t, countingReads(&read))
+	last := l.Segments()[2].First - 5
+	read.Store(0)
+	require.NoError(t, l.TruncateBack(last))
+	require.Less(t, read.Load(), int64(16<<10), "bytes read")
+	require.Equal(t, last, l.reopen().LastLSN())
+}
+
+func TestReadingOneRecordReadsLittle(t *testing.T) {
+	var read atomic.Int64
+	l, places := sized(t, countingReads(&read))
 	kept := l.reader(1, l.LastLSN())
 	size := int64(segment.FrameSize(256) + segment.GroupHeaderSize) // each record has a group
 	for name, one := range shortReads {

@@ -172,7 +172,7 @@ func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
 		return segment.Pin{}, err
 	}
 	s := l[at]
-	end, sum, err := s.Locate(s.End.Load(), last)
+	end, sum, err := s.LocateBy(s.index.Load(), s.End.Load(), last)
 	return segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: end, Durable: end, Chain: sum, Last: last}, err
 }
 
