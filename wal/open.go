@@ -181,9 +181,10 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
-		Always: !relaxed, Logger: l.logger, Go: o.background})
+		Always: !relaxed, Early: o.KeepReady, Logger: l.logger, Go: o.background})
 	l.lock, l.id = lock, front.Log
 	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Most: o.SegmentSize, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
+		Early:  o.KeepReady,
 		Events: tail.Events{Rotated: l.hooks.rotated, Sealed: l.hooks.sealed, Truncated: l.hooks.truncated, SlowSync: l.hooks.slowSync}},
 		l.chain, next, plan, front, file)
 	if err := l.tail.Resume(plan); err != nil {
@@ -200,6 +201,9 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	if err := l.cover(o.CoveredLSN); err != nil {
 		_, _ = l.line.Close(), l.tail.Close() // err is the cause
 		return nil, err
+	}
+	if o.KeepReady {
+		next.MakeNow()
 	}
 	logRecovery(l.logger, plan)
 	l.hooks.recovered(l.report)

@@ -96,6 +96,12 @@ const (
 // files instead. It keeps up to two such files, each of about SegmentSize, until Close. It never
 // reuses a file that has a hard link.
 //
+// KeepReady is for raft. The first append after Open begins a segment, and so does each batch that
+// truncates. If the log must first make that segment, the append waits for three or four syncs
+// instead of one. With KeepReady, Open begins a segment and makes the next one, which takes six
+// syncs. Later the log makes the next segment as soon as it has begun one. The ready segment takes
+// disk space and one descriptor. Open succeeds on a full disk too.
+//
 // With a ScrubRate the log verifies its files in the background, so that you learn of damage while
 // you still have a copy to restore from. This scrub verifies the file FRONT, and every record,
 // group and header of the segments that take no more appends. A pass starts at Open and then every
@@ -112,6 +118,7 @@ type Options struct {
 	SyncEvery     time.Duration // a sync starts so long after a write that no caller waits for; 0: see below
 	SlowSync      time.Duration // report a sync that takes longer; 0: 1 s
 	ScrubRate     int64         // bytes a second that the scrub reads at most; 0: no scrub
+	KeepReady     bool          // always have the next segment ready: see below
 	ReadOnly      bool          // change nothing on disk and take no lock; works beside a writer
 	Recovery      RecoveryMode  // the default is Strict
 	ExpectLSN     LSN           // this LSN was durable: if the log ends before it, return a CorruptError

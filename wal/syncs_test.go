@@ -2,6 +2,7 @@ package wal
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -36,6 +37,7 @@ func TestSyncsOfEachOperation(t *testing.T) {
 		{name: "append", do: func(t *testing.T, l *testLog) { l.append("x") }},
 		{name: "first append of a new log", fresh: true, do: func(t *testing.T, l *testLog) { l.append("x") }},
 		{name: "first append after a restart", do: func(t *testing.T, l *testLog) { l.append("x") }},
+		{name: "with KeepReady, first append after a restart", opts: Options{KeepReady: true}, do: func(t *testing.T, l *testLog) { l.append("x") }},
 		{name: "append that nobody waits for", do: func(t *testing.T, l *testLog) { l.async("x") }},
 		{name: "proposal of raft: entries, commit index, rest", do: proposal},
 		{name: "proposal of raft, with SyncEvery of a minute", opts: Options{SyncEvery: time.Minute}, do: proposal},
@@ -69,6 +71,36 @@ func TestSyncsOfEachOperation(t *testing.T) {
 		})
 	}
 	golden(t, "syncs", table.String())
+}
+
+func TestKeepReadyHasTheSegmentForATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		l := open(t, Options{FS: fsys, KeepReady: true})
+		l.append("one", "two", "three", "four")
+		for _, truncate := range []func(*Batch){func(b *Batch) { b.TruncateBack(3) }, func(b *Batch) { b.TruncateAll(9) }} {
+			pass(time.Second)
+			names, err := fsys.List(filepath.Dir(l.Segments()[0].Path))
+			require.NoError(t, err)
+			var b Batch
+			truncate(&b)
+			b.Add([]byte("new"))
+			require.NoError(t, second(l.AppendBatch(&b)))
+			all := l.Segments()
+			require.Contains(t, names, filepath.Base(all[len(all)-1].Path), "the segment was not ready")
+		}
+	})
+}
+
+func TestKeepReadyLetsSegmentsGrow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, Options{FS: vfs.NewMem(), KeepReady: true, SegmentSize: 4 << 20})
+		for range 1000 {
+			l.append(strings.Repeat("x", 8<<10))
+			synctest.Wait()
+		}
+		require.Equal(t, 6, l.Stats().Segments, "two of 128 KiB, two of 1 MiB, then 2 and 4 MiB")
+	})
 }
 
 // proposal appends a raft entry, and then the commit index, which nobody waits for.

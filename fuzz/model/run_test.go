@@ -228,7 +228,7 @@ func (r *run) openIn(p *process, exists bool) error {
 
 func (r *run) options(fsys wal.FS, exists bool) *wal.Options {
 	o := &wal.Options{FS: fsys, SegmentSize: r.segment, MaxRecordSize: maxRecord, FirstLSN: r.first, Sync: r.policy,
-		SyncEvery: syncEvery, MustExist: exists, CoveredLSN: r.covered}
+		SyncEvery: syncEvery, MustExist: exists, CoveredLSN: r.covered, KeepReady: r.seed%4 == 3}
 	if exists { // what certainly is durable
 		o.ExpectLSN = noRewind
 		for _, v := range r.line.views[r.line.durable:] {

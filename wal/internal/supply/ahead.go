@@ -34,13 +34,13 @@ func (s *Supply) zerosPay(unsynced int64) bool {
 
 // MakeAhead begins to make the next segment in the background once w, the active one, is half full.
 // While segments are still growing, it begins at a quarter, because the larger next one takes
-// longer to make. If appends wait for no sync and w has its full size, it begins at once. Only the
-// leader may call it.
+// longer to make. If appends wait for no sync and w has its full size, it begins at once. So it
+// does with Config.Early. Only the leader may call it.
 func (s *Supply) MakeAhead(w *segment.Writer) {
 	off, size := w.Off(), w.Header().Size
 	s.filled.Store(off)
 	switch full := size >= s.most; {
-	case full && !s.always:
+	case s.early, full && !s.always:
 	case off < size/4, off < size/2 && full:
 		return
 	}

@@ -25,6 +25,7 @@ type Config struct {
 	First  int64         // size of the first segment, in bytes; 0: 128 KiB
 	Most   int64         // largest size of a segment, in bytes; one group may need more
 	Always bool          // the log syncs each group at once
+	Early  bool          // begin to make the next segment with the first write to the active one
 	Logger *slog.Logger
 
 	// Go runs f on a new goroutine; nil: go f(). Tests use it to see the background work.
@@ -44,6 +45,7 @@ type Supply struct {
 	first  int64
 	most   int64
 	always bool
+	early  bool
 	logger *slog.Logger
 	spawn  func(f func())
 
@@ -61,6 +63,7 @@ type Supply struct {
 		err       error           // of the last makeAhead, until await returns it or drops it
 		nextID    uint64
 		size      int64    // of the newest segment, in bytes; 0: none was made
+		before    int64    // with early: bytes in the segment before the active one
 		spares    []string // paths of the files kept for reuse
 		scarce    bool     // the disk was full: keep no files
 		closed    bool
@@ -91,7 +94,7 @@ const OpeningRoom = 3 * segment.GroupHeaderSize
 // New returns a Supply. It makes no segment until it is asked.
 func New(c Config) *Supply {
 	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
-		hurry: make(chan struct{}, 1)}
+		early: c.Early, hurry: make(chan struct{}, 1)}
 	if s.spawn = c.Go; s.spawn == nil {
 		s.spawn = func(f func()) { go f() }
 	}
@@ -116,10 +119,11 @@ func (s *Supply) NextSize(need int64) int64 {
 }
 
 // sizeFor returns the size for the next segment, if its first group takes need bytes. If the log
-// has used little of the active segment, the next one is not larger. Requires mu.
+// has used little of the active segment, the next one is not larger. With early it is too soon to
+// know that, and the segment before it counts too. Requires mu.
 func (s *Supply) sizeFor(need int64) int64 {
 	size := s.mu.size
-	if s.filled.Load() >= size/4 {
+	if max(s.filled.Load(), s.mu.before) >= size/4 {
 		size = max(growth*size, min(fastGrowth*size, fastMost))
 	}
 	return min(s.most, max(s.first, size, growth*need))
@@ -134,6 +138,9 @@ func (s *Supply) Take(need int64, maxSeals int) (*segment.Writer, error) {
 	defer s.mu.Unlock()
 	w := s.mu.ready
 	s.mu.ready = nil
+	if s.early {
+		s.mu.before = s.filled.Load()
+	}
 	return w, nil
 }
 

@@ -19,7 +19,7 @@ import (
 // On a full disk Resume may leave that segment to the first append. It returns an error only if the
 // log cannot go on. A checkpoint always needs that segment: see [Tail.unend].
 func (t *Tail) Resume(plan *recovery.Plan) error {
-	if err := t.repairFront(plan); err != nil || !plan.Renew {
+	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.Early {
 		return err
 	}
 	err := t.renew(plan)
