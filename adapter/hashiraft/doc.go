@@ -1,0 +1,43 @@
+// Package hashiraft stores the entries, the term and the vote of a hashicorp/raft node in one
+// Tidemark log. It takes the place of raft-boltdb or raft-wal.
+//
+// [Open] returns a [Store]. Pass it to raft.NewRaft as the LogStore and as the StableStore. Shut
+// raft down before you close the store. To move an existing node here, see [Import].
+//
+// # What is durable
+//
+// StoreLogs, Set, SetUint64 and DeleteRange return once their change survives a power loss. If a
+// crash interrupts one of them, the store has all of that change or nothing. Every GetLog verifies
+// the checksum of its entry.
+//
+// There are two exceptions. The deletion of a suffix becomes durable with the entries that replace
+// it: see [Store.DeleteRange]. A StoreLogs of more than MaxRecordSize, by default 1 GiB, takes
+// several steps: see [Store.StoreLogs].
+//
+// # Snapshots
+//
+// The indexes in a store have no gaps. So raft deletes all entries after it has installed the
+// snapshot of another node. If the node dies between these two steps, it restarts with a new
+// snapshot and old entries. The store sees that in the snapshot store, and replaces the old entries
+// with the next ones that it gets. So the leader need not send the snapshot again.
+//
+// One case needs a restart. A follower may install a snapshot that ends before its own conflicting
+// entries do. Raft 1.7 then remembers the old last index, and asks for snapshots again and again.
+// That ends with a restart, or with a snapshot after that index.
+//
+// # Errors
+//
+// If an entry is absent, GetLog returns raft.ErrLogNotFound itself. Test all other errors with
+// errors.Is:
+//
+//   - [wal.ErrNoSpace], [wal.ErrNotReady]: the change was not made, and the store goes on. A leader
+//     steps down, and a follower gets the entries again. But raft panics if it cannot store a new
+//     term.
+//   - [wal.ErrUnknownOutcome], [wal.ErrFailed]: a write or a sync has failed. Restart the node.
+//     Raft does not stop by itself after a failed StoreLogs, so set Options.Log.Hooks.Failed.
+//   - [wal.ErrCorrupt]: durable data is damaged. Stop the node and run walctl repair. If that is not
+//     enough, remove the node from the cluster, and add an empty one with a new ID.
+//
+// Never start a node on an older copy of its store, nor on one that has lost entries. It could vote
+// twice in one term, or for a leader that lacks committed entries.
+package hashiraft

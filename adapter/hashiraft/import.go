@@ -1,0 +1,241 @@
+package hashiraft
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Source is the store that [Import] copies. If a node has two stores, embed both in a struct.
+type Source interface {
+	raft.LogStore
+	raft.StableStore
+}
+
+// ImportOptions are the options of [Import]. The zero value and a nil pointer are safe defaults.
+type ImportOptions struct {
+	// Log has the options of the new log, as in [Options].
+	Log wal.Options
+
+	// Snapshots is the snapshot store of the node. Import needs it only if the source has a gap
+	// between its entries. It refuses a gap that no snapshot covers, with [ErrIndex].
+	Snapshots raft.SnapshotStore
+
+	// Keys and Uint64Keys are the keys that the application has stored with Set and with SetUint64.
+	// A StableStore cannot list them. Import always copies the term and the vote.
+	Keys, Uint64Keys []string
+
+	// Progress gets the number of entries that each step has done, after each entry. The steps are
+	// "scan", "copy" and "verify". It may be nil.
+	Progress func(step string, done, total uint64)
+}
+
+// Imported describes the result of [Import].
+type Imported struct {
+	First, Last uint64 // indexes of the entries in the new store; 0: it has none
+
+	// Gap says that the source has older entries, which a gap separates from First. Raft leaves such
+	// a gap in raft-boltdb when it installs a snapshot, and no longer needs the entries before it.
+	Gap bool
+}
+
+// Import copies the entries, the term and the vote of a stopped node to a new store in dir. Then it
+// compares each entry of the copy with the source. It only reads src. The module migrate, below
+// this one, calls it for the files of raft-boltdb and raft-wal, and has a command.
+//
+// If Import returns nil, the store is complete and durable. After an error or a crash, call Import
+// again. Until then, [Open] returns [ErrIncomplete]. If the copy had not even begun, there is no
+// store, and Open creates an empty one unless MustExist is set. If dir has a store, the error of
+// Import is fs.ErrExist.
+//
+// Once the node has run on the new store, it must never run on the source again.
+func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_ Imported, err error) {
+	defer wrap(&err, "import to "+dir)
+	if src == nil {
+		return Imported{}, errors.New("the source is nil")
+	}
+	opts = cmp.Or(opts, &ImportOptions{})
+	dst, err := openLog(dir, opts.Snapshots, opts.Log)
+	if err != nil {
+		return Imported{}, err
+	}
+	result, err := importer{ctx, opts, src, dst}.run()
+	return result, cmp.Or(err, dst.log.Close())
+}
+
+type importer struct {
+	ctx  context.Context
+	opts *ImportOptions
+	src  Source
+	dst  *Store
+}
+
+func (m importer) run() (result Imported, err error) {
+	if err := m.begin(); err != nil {
+		return result, err
+	}
+	meta, err := m.readKeys()
+	if err != nil {
+		return result, err
+	}
+	if result, err = m.scan(); err != nil {
+		return result, err
+	}
+	if entries := (span{result.First, result.Last}); result.Last != 0 {
+		if err := m.checkTerm(meta, result.Last); err != nil {
+			return result, err
+		}
+		if err := m.copy(entries); err != nil {
+			return result, err
+		}
+		if err := m.each("verify", entries, m.compare); err != nil {
+			return result, err
+		}
+	}
+	return result, m.dst.setMeta(meta) // the commit point
+}
+
+// begin leaves an empty log that Open refuses.
+func (m importer) begin() error {
+	switch err := checkMeta(m.dst.log.Meta()); {
+	case m.dst.isBlank():
+		return m.dst.setMeta([]byte(metaImporting))
+	case err == nil:
+		return fmt.Errorf("the directory has a store: %w", fs.ErrExist)
+	case err == ErrIncomplete:
+		return m.dst.keep(span{m.dst.stored().last + 1, m.dst.stored().last})
+	default:
+		return err
+	}
+}
+
+// readKeys returns the meta of the new store.
+func (m importer) readKeys() ([]byte, error) {
+	meta := []byte(metaHead)
+	numbers := append([]string{"CurrentTerm", "LastVoteTerm"}, m.opts.Uint64Keys...)
+	for _, key := range slices.Concat(numbers, []string{"LastVoteCand"}, m.opts.Keys) {
+		value, err := m.src.Get([]byte(key))
+		if slices.Contains(numbers, key) { // the order of its bytes depends on the store
+			var n uint64
+			n, err = m.src.GetUint64([]byte(key))
+			value = uint64Bytes(n)
+		}
+		switch {
+		case err == nil:
+			meta = withKey(meta, []byte(key), value)
+		case err.Error() != "not found": // raft knows an absent key by this text too
+			return nil, fmt.Errorf("read key %q of the source: %w", key, err)
+		}
+	}
+	return meta, nil
+}
+
+// scan finds the entries after the last gap of the source.
+func (m importer) scan() (Imported, error) {
+	first, errFirst := m.src.FirstIndex()
+	last, errLast := m.src.LastIndex()
+	if err := cmp.Or(errFirst, errLast); err != nil {
+		return Imported{}, fmt.Errorf("read the indexes of the source: %w", err)
+	}
+	for index := last; index >= max(first, 1); index-- {
+		_, err := m.read(index)
+		if errors.Is(err, raft.ErrLogNotFound) && index < last {
+			return Imported{First: index + 1, Last: last, Gap: true}, m.checkCovered(index)
+		}
+		if err != nil {
+			return Imported{}, err
+		}
+		m.progress("scan", last-index+1, span{first, last})
+	}
+	return Imported{First: first, Last: last}, nil
+}
+
+// checkCovered returns nil if a snapshot has the entries up to index.
+func (m importer) checkCovered(index uint64) error {
+	snapshots, err := m.dst.listSnapshots()
+	if err == nil && (len(snapshots) == 0 || snapshots[0].Index < index) {
+		err = fmt.Errorf("%w: the source lacks entry %d, and no known snapshot covers it", ErrIndex, index)
+	}
+	return err
+}
+
+// checkTerm notices a source that was only the LogStore of its node.
+func (m importer) checkTerm(meta []byte, last uint64) error {
+	e, err := m.read(last)
+	if _, term, _ := cutKey(meta, []byte("CurrentTerm")); err == nil && bytes.Compare(term, uint64Bytes(e.Term)) < 0 {
+		err = fmt.Errorf("entry %d has term %d, but the CurrentTerm of the source is lower: does the node keep its vote in another store?", last, e.Term)
+	}
+	return err
+}
+
+// importBatch is about the size of one StoreLogs of an import, in bytes.
+const importBatch = keptBatch / 2
+
+func (m importer) copy(entries span) error {
+	var batch []*raft.Log
+	size := 0
+	return m.each("copy", entries, func(e *raft.Log) error {
+		batch = append(batch, e)
+		if size += 32 + len(e.Data) + len(e.Extensions); size < importBatch && e.Index < entries.last {
+			return nil
+		}
+		err := m.dst.StoreLogs(batch)
+		batch, size = nil, 0
+		return err
+	})
+}
+
+func (m importer) compare(want *raft.Log) error {
+	got, _, err := m.dst.read(want.Index)
+	if err != nil {
+		return fmt.Errorf("read entry %d of the copy: %w", want.Index, err)
+	}
+	if got.Term != want.Term || got.Type != want.Type || !got.AppendedAt.Equal(want.AppendedAt) ||
+		!bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) {
+		return fmt.Errorf("entry %d of the copy differs from the source: is the node still running?", want.Index)
+	}
+	return nil
+}
+
+// each calls f with these entries of the source, in order.
+func (m importer) each(step string, entries span, f func(*raft.Log) error) error {
+	for index := entries.first; index <= entries.last; index++ {
+		e, err := m.read(index)
+		if err != nil {
+			return err
+		}
+		if err := f(e); err != nil {
+			return err
+		}
+		m.progress(step, index-entries.first+1, entries)
+	}
+	return nil
+}
+
+func (m importer) read(index uint64) (*raft.Log, error) {
+	if err := m.ctx.Err(); err != nil {
+		return nil, err
+	}
+	var e raft.Log
+	if err := m.src.GetLog(index, &e); err != nil {
+		return nil, fmt.Errorf("read entry %d of the source: %w", index, err)
+	}
+	if e.Index != index {
+		return nil, fmt.Errorf("the source is damaged: its entry %d has the index %d", index, e.Index)
+	}
+	return &e, nil
+}
+
+func (m importer) progress(step string, done uint64, of span) {
+	if m.opts.Progress != nil {
+		m.opts.Progress(step, done, of.last-of.first+1)
+	}
+}

@@ -1,0 +1,64 @@
+package hashiraft
+
+import (
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// This file repairs a node that has died after it stored a snapshot, and before it deleted its
+// entries.
+//
+// Open must not simply finish the deletion. If raft cannot restore the snapshot, it goes on with an
+// older one and with these entries, and it may have acknowledged them. So they stay until raft
+// appends right after the snapshot, which shows that it has restored it.
+
+// checkGap returns nil if a snapshot covers the entries between last and next.
+func (s *Store) checkGap(last, next uint64) error {
+	snapshots, err := s.listSnapshots()
+	if err != nil {
+		return err
+	}
+	for _, snapshot := range snapshots {
+		if snapshot.Index+1 == next {
+			return nil
+		}
+	}
+	return fmt.Errorf("%w: got index %d, want %d, and no snapshot fills the gap", ErrIndex, next, last+1)
+}
+
+// hideConflict looks at the entry with the index of the newest snapshot. If its term is older than
+// that of the snapshot, neither it nor any later entry can ever be committed. Raft would still take
+// them for the end of its log, and refuse the entries after the snapshot.
+//
+// A newer term proves nothing: the snapshot may be left from a Restore that failed.
+func (s *Store) hideConflict() error {
+	snapshot, term, err := s.snapshotIn(s.stored())
+	if err == nil && snapshot != nil && term < snapshot.Term {
+		s.show(span{s.stored().first, snapshot.Index - 1})
+	}
+	return err
+}
+
+// snapshotIn returns the newest snapshot, and the term of the stored entry with its index. If that
+// index is not among the entries, it returns nil.
+func (s *Store) snapshotIn(entries span) (_ *raft.SnapshotMeta, term uint64, _ error) {
+	snapshots, err := s.listSnapshots()
+	if err != nil || len(snapshots) == 0 || !entries.has(snapshots[0].Index) {
+		return nil, 0, err
+	}
+	e, _, err := s.readStored(snapshots[0].Index)
+	return snapshots[0], e.Term, err
+}
+
+// listSnapshots returns the newest one first.
+func (s *Store) listSnapshots() ([]*raft.SnapshotMeta, error) {
+	if s.snapshots == nil {
+		return nil, nil
+	}
+	snapshots, err := s.snapshots.List()
+	if err != nil {
+		return nil, fmt.Errorf("list the snapshots: %w", err)
+	}
+	return snapshots, nil
+}

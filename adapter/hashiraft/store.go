@@ -1,0 +1,207 @@
+package hashiraft
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// The errors of this package. Test them with errors.Is.
+var (
+	// ErrIndex: the call would leave a gap between indexes, or store an index twice. It has changed
+	// nothing.
+	ErrIndex = errors.New("indexes must be consecutive")
+
+	// ErrForeign: the directory has the files of another store, or the log of another program.
+	ErrForeign = errors.New("not a hashiraft store")
+
+	// ErrIncomplete: an [Import] into the directory has failed or was interrupted.
+	ErrIncomplete = errors.New("an import has not finished: run it again")
+)
+
+// Options are the options of [Open]. The zero value and a nil pointer are safe defaults.
+type Options struct {
+	// Log has the options of the log. MaxRecordSize is 1 GiB by default, since raft has no limit
+	// for an entry. Set MustExist if the node has run before: an empty store has forgotten its vote.
+	// KeepReady is always on.
+	//
+	// Open refuses ReadOnly, CoveredLSN, PointInTime, and any policy other than SyncAlways.
+	Log wal.Options
+}
+
+// Store is the raft.LogStore and the raft.StableStore of one node. Its methods are safe for
+// concurrent use. Reads do not wait for a sync, so the store needs no raft.LogCache.
+type Store struct {
+	// Set by Open, then read-only.
+	log       *wal.Log
+	snapshots raft.SnapshotStore // may be nil
+	maxBatch  int                // bytes
+
+	// write is held during each change, its sync included.
+	write struct {
+		sync.Mutex
+		batch     wal.Batch
+		commit    uint64 // the staged commit index
+		undelete  uint64 // the last index before DeleteRange has hidden a suffix; 0: it has hidden none
+		uncertain bool   // the last change of the meta has failed, and may appear after a crash
+	}
+
+	// mu is never held during I/O. A change of its fields also needs write.
+	mu struct {
+		sync.Mutex
+		shown  span
+		closed bool
+	}
+}
+
+var (
+	_ raft.LogStore          = (*Store)(nil)
+	_ raft.StableStore       = (*Store)(nil)
+	_ raft.MonotonicLogStore = (*Store)(nil)
+)
+
+// Open opens the store in dir, or creates it. After a crash it recovers the store. The store needs
+// the directory for itself. An existing store also opens on a full disk.
+//
+// snapshots is the snapshot store of the same node. The store calls only its method List: see
+// Snapshots in the package comment. A program that runs no raft node may pass nil.
+//
+// The errors are [ErrForeign], [ErrIncomplete], one that names an invalid option, and those of
+// [wal.Open].
+func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, err error) {
+	defer wrap(&err, "open "+dir)
+	opts = cmp.Or(opts, &Options{})
+	s, err := openLog(dir, snapshots, opts.Log)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case !s.isBlank():
+		err = s.resume()
+	case opts.Log.MustExist:
+		err = fmt.Errorf("the log is empty, and Options.Log.MustExist is set: %w", fs.ErrNotExist)
+	default:
+		err = s.setMeta([]byte(metaHead))
+	}
+	if err != nil {
+		_ = s.log.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// openLog returns a store on the log in dir, whatever that log has.
+func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, error) {
+	switch {
+	case o.ReadOnly:
+		return nil, errors.New("Options.Log.ReadOnly is set, but raft writes to its store")
+	case o.Sync != wal.SyncAlways:
+		return nil, errors.New("Options.Log.Sync must be SyncAlways: raft relies on every entry and vote")
+	case o.Recovery == wal.PointInTime:
+		return nil, errors.New("Options.Log.Recovery is PointInTime, which gives up entries and votes that other nodes rely on")
+	case o.CoveredLSN != 0:
+		return nil, errors.New("Options.Log.CoveredLSN is set, but only raft may drop entries")
+	}
+	o.MaxRecordSize, o.KeepReady = cmp.Or(o.MaxRecordSize, 1<<30), true
+	log, err := wal.Open(dir, &o)
+	if err != nil {
+		if o.FS == nil {
+			err = cmp.Or(otherStore(dir), err)
+		}
+		return nil, err
+	}
+	s := &Store{log: log, snapshots: snapshots, maxBatch: o.MaxRecordSize}
+	s.show(s.stored())
+	return s, nil
+}
+
+// otherStore returns an error if dir has the files of raft-boltdb or raft-wal.
+func otherStore(dir string) error {
+	for _, other := range []struct{ file, store string }{{"raft.db", "raft-boltdb"}, {"wal-meta.db", "raft-wal"}} {
+		if _, err := os.Stat(filepath.Join(dir, other.file)); err == nil {
+			return fmt.Errorf("%w: it has the file %s of %s; copy that store to a new directory with hashiraft-migrate",
+				ErrForeign, other.file, other.store)
+		}
+	}
+	return nil
+}
+
+func (s *Store) isBlank() bool { return s.log.Meta() == nil && s.stored().isEmpty() }
+
+// resume prepares a store of an earlier run.
+func (s *Store) resume() (err error) {
+	if err := checkMeta(s.log.Meta()); err != nil {
+		return err
+	}
+	if err := s.hideConflict(); err != nil {
+		return err
+	}
+	s.write.commit, err = s.commitIndex()
+	return err
+}
+
+// Log returns the log of the store, for metrics and checkpoints. Do not append to it, truncate it
+// or close it.
+func (s *Store) Log() *wal.Log { return s.log }
+
+// Close makes the deletion of a suffix durable, if one is pending, and closes the log. Afterwards
+// the other methods return [wal.ErrClosed]. Further calls of Close do nothing.
+func (s *Store) Close() (err error) {
+	defer wrap(&err, "close")
+	s.write.Lock()
+	defer s.write.Unlock()
+	shown, closed := s.shown()
+	if closed != nil {
+		return nil
+	}
+	s.mu.Lock()
+	s.mu.closed = true
+	s.mu.Unlock()
+	if s.write.undelete != 0 {
+		err = s.log.TruncateBack(wal.LSN(shown.last))
+	}
+	return cmp.Or(s.log.Close(), err)
+}
+
+// A span is the indexes from first to last. If it is empty, last is first-1.
+type span struct{ first, last uint64 }
+
+func (p span) isEmpty() bool         { return p.last < p.first }
+func (p span) has(index uint64) bool { return p.first <= index && index <= p.last }
+
+// stored returns the entries in the log.
+func (s *Store) stored() span {
+	first, last := s.log.Bounds()
+	return span{uint64(first), uint64(last)}
+}
+
+// shown returns the entries that raft sees, or ErrClosed. They are a prefix of the stored entries.
+// The rest is hidden: the next StoreLogs drops it from the log.
+func (s *Store) shown() (span, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.closed {
+		return span{}, wal.ErrClosed
+	}
+	return s.mu.shown, nil
+}
+
+func (s *Store) show(p span) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.shown = p
+}
+
+func wrap(err *error, op string) {
+	if *err != nil {
+		*err = fmt.Errorf("hashiraft: %s: %w", op, *err)
+	}
+}

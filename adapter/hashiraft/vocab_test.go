@@ -1,0 +1,127 @@
+package hashiraft
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+var (
+	keyTerm = []byte("CurrentTerm")
+	keyVote = []byte("LastVoteCand")
+)
+
+// on returns the options for a store on disk, with many small segments.
+func on(disk *waltest.Disk) Options {
+	return Options{Log: wal.Options{FS: disk.FS(), SegmentSize: wal.MinSegmentSize}}
+}
+
+type testStore struct {
+	*Store
+	t    testing.TB
+	disk *waltest.Disk
+	opts Options
+
+	snapshots raft.SnapshotStore // for the next open
+}
+
+// create returns a store on a disk of its own, with the entries 1 to last of term 1.
+func create(t testing.TB, last uint64, change ...func(*Options)) *testStore {
+	s := &testStore{t: t, disk: waltest.New(512)}
+	s.opts = on(s.disk)
+	for _, f := range change {
+		f(&s.opts)
+	}
+	s.open().add(1, last, 1)
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+func (s *testStore) open() *testStore {
+	s.t.Helper()
+	s.opts.Log.FS = s.disk.FS()
+	opened, err := Open("raft", s.snapshots, &s.opts)
+	require.NoError(s.t, err)
+	s.Store = opened
+	return s
+}
+
+func (s *testStore) reopen() *testStore {
+	s.t.Helper()
+	require.NoError(s.t, s.Close())
+	return s.open()
+}
+
+func (s *testStore) losePower() *testStore {
+	s.t.Helper()
+	s.disk = s.disk.Kill().State().Oldest().Disk()
+	_ = s.Close()
+	return s.open()
+}
+
+func (s *testStore) add(first, last, term uint64) *testStore {
+	s.t.Helper()
+	require.NoError(s.t, s.StoreLogs(entries(first, last, term)))
+	return s
+}
+
+func (s *testStore) delete(first, last uint64) *testStore {
+	s.t.Helper()
+	require.NoError(s.t, s.DeleteRange(first, last))
+	return s
+}
+
+// has requires exactly these entries.
+func (s *testStore) has(parts ...[]*raft.Log) *testStore {
+	s.t.Helper()
+	require.Equal(s.t, slices.Concat(parts...), all(s.t, s))
+	return s
+}
+
+func entries(first, last, term uint64) (list []*raft.Log) {
+	for index := first; index <= last; index++ {
+		list = append(list, &raft.Log{
+			Index: index, Term: term, Type: raft.LogType(index % 2),
+			Data:       bytes.Repeat(fmt.Appendf(nil, "%d in %d.", index, term), int(1+index%30)),
+			Extensions: fmt.Append(nil, index*term),
+			AppendedAt: time.Unix(1_800_000_000+int64(term), int64(index%1e9)),
+		})
+	}
+	return list
+}
+
+// all returns the entries of s, and requires that it finds none before or after them.
+func all(t testing.TB, s raft.LogStore) (list []*raft.Log) {
+	t.Helper()
+	first, last := must(s.FirstIndex()), must(s.LastIndex())
+	require.Equal(t, first == 0, last == 0, "first %d, last %d", first, last)
+	for index := max(first, 1); index <= last; index++ {
+		list = append(list, new(raft.Log))
+		if err := s.GetLog(index, list[len(list)-1]); err != nil {
+			t.Fatalf("entry %d: %v", index, err)
+		}
+	}
+	for _, index := range []uint64{0, first - 1, last + 1} {
+		if err := s.GetLog(index, new(raft.Log)); err != raft.ErrLogNotFound {
+			t.Fatalf("entry %d, with %d to %d: got %v, want ErrLogNotFound itself", index, first, last, err)
+		}
+	}
+	return list
+}
+
+func must[T any](result T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return result
+}
+
+func second[T any](_ T, err error) error { return err }
