@@ -1,0 +1,96 @@
+// The command hashiraft-migrate copies a store of raft-boltdb or raft-wal to one of package
+// hashiraft. Run it with -h for its usage.
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/tidemark/tidemark/adapter/hashiraft"
+	"github.com/tidemark/tidemark/adapter/hashiraft/migrate"
+)
+
+const usage = `usage: hashiraft-migrate [flags] OLD NEW
+
+Copies the entries, the term, the vote and all other keys of a stopped raft node, and verifies the
+copy. OLD is the file of raft-boltdb, or the directory of raft-wal. NEW is a new directory.
+
+Run it as the user of the node. If it is interrupted, run it again.
+The exit code is 0 if the copy is complete, 1 if not, and 2 for wrong arguments.
+
+`
+
+func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+
+func run(args []string, stdout, stderr io.Writer) (exit int) {
+	opts := hashiraft.ImportOptions{Progress: func(step string, done, total uint64) {
+		if done == total || total >= 10_000 && done*10/total > (done-1)*10/total {
+			fmt.Fprintf(stderr, "%-6s %3d %%  %d of %d entries\n", step, done*100/total, done, total)
+		}
+	}}
+	flags := flag.NewFlagSet("", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
+	base := flags.String("base", "", "the `directory` that has the node's directory \"snapshots\"; the default is the one that has OLD")
+	flags.Func("uint64", "a `key` in raft-wal that the application sets with SetUint64; may be repeated", appendTo(&opts.Uint64Keys))
+	flags.Func("bytes", "a `key` in raft-wal with 8 bytes that the application sets with Set; may be repeated", appendTo(&opts.Keys))
+	switch err := flags.Parse(args); {
+	case err == flag.ErrHelp:
+		return 0
+	case err != nil:
+		return 2
+	case flags.NArg() != 2:
+		flags.Usage()
+		return 2
+	}
+
+	old, dir := flags.Arg(0), flags.Arg(1)
+	opts.Snapshots = snapshotFiles{base: cmp.Or(*base, filepath.Join(old, ".."))}
+	got, err := migrate.From(context.Background(), old, dir, &opts)
+	if errors.Is(err, migrate.ErrAmbiguous) {
+		err = fmt.Errorf("%w; name it with -uint64 or -bytes", err)
+	}
+	if err != nil {
+		fmt.Fprintln(stderr, err)
+		return 1
+	}
+	if got.Gap {
+		fmt.Fprintf(stdout, "The entries before %d were left out. A gap follows them, and a snapshot covers them.\n", got.First)
+	}
+	entries := "no entries"
+	if got.Last != 0 {
+		entries = fmt.Sprintf("the entries %d to %d", got.First, got.Last)
+	}
+	fmt.Fprintf(stdout, "%s has the term, the vote and %s.\nOnce the node has run there, never start it on %s again.\n", dir, entries, old)
+	return 0
+}
+
+func appendTo(list *[]string) func(string) error {
+	return func(s string) error { *list = append(*list, s); return nil }
+}
+
+// snapshotFiles opens raft's snapshot store only if the import meets a gap. Raft writes to the
+// directory when it opens the store.
+type snapshotFiles struct {
+	raft.SnapshotStore
+	base string
+}
+
+func (s snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
+	if _, err := os.Stat(filepath.Join(s.base, "snapshots")); err != nil {
+		return nil, fmt.Errorf("%w; a snapshot must cover the gap between the entries: set -base", err)
+	}
+	store, err := raft.NewFileSnapshotStore(s.base, 1, io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	return store.List()
+}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"github.com/stretchr/testify/require"
+)
+
+func TestCommand(t *testing.T) {
+	t.Chdir(t.TempDir())
+	says := func(args string, exit int, texts ...string) {
+		t.Helper()
+		var out strings.Builder
+		require.Equal(t, exit, run(strings.Fields(args), &out, &out), &out)
+		for _, text := range texts {
+			require.Contains(t, out.String(), text)
+		}
+	}
+	says("-h", 0, "usage:", "-uint64 key")
+	says("raft.db", 2, "usage:")
+	says("raft.db log", 1, "open raft.db")
+
+	old, err := raftboltdb.NewBoltStore("raft.db")
+	require.NoError(t, err)
+	entries := []*raft.Log{{Index: 1, Term: 1}}
+	for i := range uint64(10_000) {
+		entries = append(entries, &raft.Log{Index: 51 + i, Term: 1})
+	}
+	require.NoError(t, old.StoreLogs(entries))
+	require.NoError(t, old.SetUint64([]byte("CurrentTerm"), 1))
+	says("raft.db log", 1, "stop its node")
+	require.NoError(t, old.Close())
+	says("raft.db log", 1, "set -base")
+
+	snapshots, err := raft.NewFileSnapshotStore(".", 1, io.Discard)
+	require.NoError(t, err)
+	sink, err := snapshots.Create(1, 50, 1, raft.Configuration{}, 0, nil)
+	require.NoError(t, err)
+	require.NoError(t, sink.Close())
+	says("raft.db log", 0, "copy    30 %  3000 of 10000 entries", "verify 100 %", "before 51 were left out", "the entries 51 to 10050")
+	says("raft.db log", 1, "has a store")
+}
