@@ -24,7 +24,7 @@ type DB struct {
 
 	// The goroutine that holds feed is the only one that writes to Pebble.
 	feed struct {
-		sync.Mutex
+		turn
 		reader *wal.Reader // at applied+1; nil before the first batch and after an error
 	}
 	applied atomic.Uint64 // written under feed; applied <= log.LastLSN()

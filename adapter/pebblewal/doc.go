@@ -66,5 +66,5 @@
 //
 // A record is the Repr of a batch. The meta of the log is "pebblewal/1\n" and the 16 bytes of the
 // ID. The value of the applied key is that meta and two LSNs of 8 bytes, little-endian. The first
-// is that of the last applied batch. The second says how many of these batches were durable then.
+// is that of the last applied batch. The second is that of the last one known to be durable then.
 package pebblewal

@@ -3,6 +3,7 @@ package pebblewal
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -28,16 +29,19 @@ func (db *DB) finish(lsn wal.LSN, o *pebble.WriteOptions) error {
 // Pebble, for writers, replicas and Open alike. After a sync, the first writer to get here applies
 // the batches of all.
 func (db *DB) catchUp(lsn wal.LSN) error {
-	if db.Applied() >= lsn {
-		return nil
-	}
-	db.feed.Lock()
-	defer db.feed.Unlock()
 	for db.Applied() < lsn {
-		if err := db.applyNext(); err != nil {
-			db.feed.reader = nil // it has passed records that Pebble lacks
-			return err
+		if !db.feed.takeOrWait() {
+			continue
 		}
+		var err error
+		for err == nil && db.Applied() < lsn {
+			err = db.applyNext()
+		}
+		if err != nil {
+			db.feed.reader = nil // it has passed records that Pebble lacks
+		}
+		db.feed.release()
+		return err
 	}
 	return nil
 }
@@ -99,3 +103,26 @@ func (db *DB) applyMarked(b *pebble.Batch, last wal.LSN) error {
 	}
 	return nil
 }
+
+// A turn is a lock that wakes all of its waiters at once. Most of them then find their batch
+// applied. With a sync.Mutex they would still take the lock, one after the other.
+type turn struct {
+	ended atomic.Pointer[chan struct{}] // nil while the turn is free
+}
+
+// takeOrWait takes the turn and returns true, or waits for the end of another and returns false.
+func (t *turn) takeOrWait() bool {
+	if ended := t.ended.Load(); ended != nil {
+		<-*ended
+		return false
+	}
+	ended := make(chan struct{})
+	return t.ended.CompareAndSwap(nil, &ended)
+}
+
+func (t *turn) take() {
+	for !t.takeOrWait() {
+	}
+}
+
+func (t *turn) release() { close(*t.ended.Swap(nil)) }

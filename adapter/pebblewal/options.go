@@ -30,8 +30,9 @@ type Options struct {
 	Pebble *pebble.Options
 
 	// Log has the options of the log. Log.Sync decides what pebble.NoSync means: see the package
-	// comment. Log.MaxRecordSize limits the size of a batch, to 16 MiB by default. Open refuses
-	// ReadOnly, FirstLSN, ExpectLSN, CoveredLSN and the recovery mode PointInTime.
+	// comment. Log.MaxRecordSize limits the size of a batch, to 16 MiB by default. The default of
+	// Log.SegmentSize is Pebble.MemTableSize, within 1 to 64 MiB. Open refuses ReadOnly, FirstLSN,
+	// ExpectLSN, CoveredLSN and the recovery mode PointInTime.
 	Log wal.Options
 
 	// LogDir is the directory of the log, for example on another disk; "": dir/log.
@@ -62,6 +63,9 @@ func resolve(dir string, opts *Options) (Options, error) {
 	o.Pebble.Comparer = o.Pebble.Comparer.EnsureDefaults()
 	if o.Pebble.MemTableSize == 0 {
 		o.Pebble.MemTableSize = 4 << 20 // as in Pebble
+	}
+	if o.Log.SegmentSize == 0 { // each flush then frees about one file, which the log reuses
+		o.Log.SegmentSize = int64(min(max(o.Pebble.MemTableSize, 1<<20), wal.DefaultSegmentSize))
 	}
 	if o.LogDir == "" {
 		o.LogDir = filepath.Join(dir, logName)

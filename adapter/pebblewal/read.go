@@ -49,8 +49,8 @@ func (db *DB) NewSnapshot() (pebble.Reader, wal.LSN, error) {
 		return nil, 0, wrap("snapshot", err)
 	}
 	defer db.calls.Done()
-	db.feed.Lock()
-	defer db.feed.Unlock()
+	db.feed.take()
+	defer db.feed.release()
 	return &view{db, db.pebble.NewSnapshot()}, db.Applied(), nil
 }
 

@@ -33,9 +33,9 @@ func (db *DB) Flush(ctx context.Context) error {
 
 // flush returns once Pebble's tables have all applied batches, and their mark.
 func (db *DB) flush(ctx context.Context) error {
-	db.feed.Lock()
+	db.feed.take()
 	err := db.applyMarked(new(pebble.Batch), db.Applied())
-	db.feed.Unlock()
+	db.feed.release()
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (db *DB) warn(op string, err error) {
 	}
 }
 
-// listener returns a copy of the caller's listener that also wakes trimLoop. pebble.TeeEventListener
+// listener returns a copy of the caller's listener that also wakes trimLoop. TeeEventListener
 // would add default handlers, and the one for DataCorruption ends the process.
 func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
 	var l pebble.EventListener
