@@ -1,0 +1,152 @@
+package pebblewal_test
+
+import (
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/adapter/pebblewal"
+	"github.com/tidemark/tidemark/wal"
+)
+
+func TestNilOptionsAndSecondOpen(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "a new", "db")
+	db := open(t, dir, nil)
+	add(t, db, "a=1")
+	fails(t, errOf(pebblewal.Open(dir, nil)), wal.ErrLocked, dir)
+	fails(t, pebblewal.Attach(dir, nil), wal.ErrLocked, dir)
+	fails(t, pebblewal.Detach(dir, nil), wal.ErrLocked, dir)
+	require.NoError(t, db.Close())
+	require.Equal(t, "a=1", dump(t, open(t, dir, nil)))
+}
+
+func TestBadOptionsAreNamed(t *testing.T) {
+	for name, o := range map[string]pebblewal.Options{
+		"Pebble.ReadOnly":        {Pebble: &pebble.Options{ReadOnly: true}},
+		"Log.ReadOnly":           {Log: wal.Options{ReadOnly: true}},
+		"FirstLSN":               {Log: wal.Options{FirstLSN: 2}},
+		"ExpectLSN":              {Log: wal.Options{ExpectLSN: 2}},
+		"CoveredLSN":             {Log: wal.Options{CoveredLSN: 2}},
+		"PointInTime":            {Log: wal.Options{Recovery: wal.PointInTime}},
+		"SegmentSize":            {Log: wal.Options{SegmentSize: 1}},
+		"AppliedKey is required": {Pebble: &pebble.Options{Comparer: caseless()}},
+		"AppliedKey: a space":    {Pebble: &pebble.Options{Comparer: caseless()}, AppliedKey: []byte(" ")},
+	} {
+		dir := filepath.Join(t.TempDir(), "db")
+		require.ErrorContains(t, errOf(pebblewal.Open(dir, &o)), name)
+		require.NoDirExists(t, dir)
+	}
+	require.ErrorContains(t, errOf(pebblewal.Open("", nil)), "empty")
+}
+
+func TestMissingDatabase(t *testing.T) {
+	d, o := fresh()
+	fails(t, pebblewal.Attach("db", o), fs.ErrNotExist, "pebble")
+	fails(t, pebblewal.Detach("db", o), fs.ErrNotExist, "pebble")
+	o.Log.MustExist = true
+	fails(t, errOf(pebblewal.Open("db", o)), fs.ErrNotExist, "log")
+	o.Log.MustExist, o.Pebble.ErrorIfNotExists = false, true
+	fails(t, errOf(pebblewal.Open("db", o)), pebble.ErrDBDoesNotExist, "pebble")
+	require.Zero(t, d.Used())
+}
+
+func TestForeignLogKeepsItsRecords(t *testing.T) {
+	for meta, want := range map[string]error{
+		"":            pebblewal.ErrForeign,
+		"hashiraft/1": pebblewal.ErrForeign,
+		"pebblewal/2": wal.ErrVersion,
+	} {
+		_, o := fresh()
+		log, err := wal.Open("db/log", &o.Log)
+		require.NoError(t, err)
+		var b wal.Batch
+		b.Add([]byte("theirs"))
+		if meta != "" {
+			b.SetMeta([]byte(meta + "\n"))
+		}
+		require.NoError(t, errOf(log.AppendBatch(&b)))
+		require.NoError(t, log.Close())
+
+		fails(t, errOf(pebblewal.Open("db", o)), want, `begins with "`+meta)
+		fails(t, errOf(pebblewal.Open("db/log", o)), pebblewal.ErrForeign, "a file of a log")
+		log, err = wal.Open("db/log", &o.Log)
+		require.NoError(t, err)
+		require.NoError(t, errOf(log.Read(1, nil)))
+		require.NoError(t, log.Close())
+	}
+}
+
+func TestMixedDirectoriesAreRefused(t *testing.T) {
+	t.Chdir(t.TempDir())
+	o := onRealDisk()
+	db, other := open(t, "db", o), open(t, "other", o)
+	add(t, other, "b=1", "b=2", "b=3", "b=4")
+	add(t, db, "a=1")
+	require.NoError(t, errOf(db.Checkpoint("old")))
+	add(t, db, "a=2")
+	flush(t, db)
+	add(t, db, "a=3")
+	require.NoError(t, db.Close())
+	require.NoError(t, other.Close())
+	require.NoError(t, os.Mkdir("empty", 0o777))
+
+	for _, c := range []struct {
+		dir, logDir string
+		want        error
+		text        string
+	}{
+		{"db", "other/log", pebblewal.ErrMismatch, "belongs to database"},
+		{"db", "old/log", pebblewal.ErrMismatch, "the log is an older copy"},
+		{"old", "db/log", pebblewal.ErrMismatch, "Pebble's files are an older copy"},
+		{"missing", "db/log", pebblewal.ErrMismatch, "has no database"},
+		{"db", "missing", pebblewal.ErrNoLog, "put the log back"},
+		{"db", "empty", pebblewal.ErrNoLog, "put the log back"},
+		{"db/pebble", "", pebblewal.ErrForeign, "plain Pebble"},
+	} {
+		o.LogDir = c.logDir
+		fails(t, errOf(pebblewal.Open(c.dir, o)), c.want, c.text)
+	}
+	o.AppliedKey = []byte("new")
+	fails(t, errOf(pebblewal.Open("db", o)), pebblewal.ErrMismatch, "AppliedKey has changed")
+	o.AppliedKey = []byte("a")
+	fails(t, errOf(pebblewal.Open("db", o)), pebblewal.ErrMismatch, "AppliedKey has other data")
+	require.NoDirExists(t, "missing")
+	for dir, want := range map[string]string{"db": "a=123", "old": "a=1", "other": "b=1234"} {
+		require.Equal(t, want, dump(t, open(t, dir, onRealDisk())))
+	}
+}
+
+func TestAttachAfterTheLossOfTheLog(t *testing.T) {
+	d, o := fresh()
+	db := open(t, "db", o)
+	add(t, db, "a=1")
+	flush(t, db)
+	add(t, db, "a=lost")
+	before := firstRun(t, db, 2)
+	require.NoError(t, db.Close())
+	require.NoError(t, d.RemoveAll("db/log"))
+	fails(t, pebblewal.Detach("db", o), pebblewal.ErrNoLog, "Attach")
+	require.NoError(t, pebblewal.Attach("db", o))
+	db = open(t, "db", o)
+	add(t, db, "a=2")
+	require.NotEqual(t, before.ID, firstRun(t, db, 3).ID)
+	require.Equal(t, "a=12", dump(t, reopen(t, db, o)))
+}
+
+func TestRestartsLeaveNoFiles(t *testing.T) {
+	d, o := fresh()
+	db := open(t, "db", o)
+	for range 40 {
+		add(t, db, "a=1")
+		db = reopen(t, db, o)
+	}
+	flush(t, db)
+	require.NoError(t, db.Close())
+	names, err := diskFS{d}.List("db/pebble")
+	require.NoError(t, err)
+	require.Less(t, len(names), 20, names)
+}
