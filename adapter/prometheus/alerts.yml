@@ -1,0 +1,81 @@
+# Alert rules for Tidemark logs. Name this file under rule_files in prometheus.yml.
+# They need a scrape at least once a minute. The steps for each fault are in
+# https://github.com/tidemark/tidemark/blob/main/docs/operating.md
+groups:
+  - name: tidemark
+    rules:
+      - alert: TidemarkLogFailed
+        expr: tidemark_wal_state{state="failed"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} has failed and takes no appends.
+          description: Look for disk errors in the messages of the operating system. Then start the program again.
+
+      # The counter finds a disk that was full only between two scrapes.
+      - alert: TidemarkDiskFull
+        expr: |
+          max without (state) (tidemark_wal_state{state="no_space"}) == 1
+          or increase(tidemark_wal_no_space_total[5m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} has run out of space.
+          description: Free disk space, and appends succeed again. Never delete files of the log.
+
+      - alert: TidemarkLogNotReady
+        expr: tidemark_wal_state{state="not_ready"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} cannot make or read a file.
+          description: The program's error has the cause. Often too many files are open.
+
+      # A sync that never ends is in no histogram. The appends that queue up after it show it.
+      - alert: TidemarkAppendsStuck
+        expr: tidemark_wal_queued_bytes > 0 and rate(tidemark_wal_written_bytes_total[2m30s]) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} writes nothing while appends wait.
+          description: A write or a sync hangs. Check the disk, and the network if the disk is remote.
+
+      # Not increase(): the scrub starts at Open, and may find the damage before the first scrape.
+      - alert: TidemarkLogDamaged
+        expr: tidemark_wal_scrub_damaged_files_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} has a damaged or missing file.
+          description: Keep your backups, and run walctl verify. The alert lasts until the log is opened again.
+
+      - alert: TidemarkLogClosed
+        expr: tidemark_wal_state{state="closed"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} is closed.
+          description: Look for an error of Open. If the program no longer needs the log, it must call Collector.Remove.
+
+      # For another limit, choose a bound of the histogram: 0.017, 0.068, 0.27, 1.1 or 4.3 seconds.
+      - alert: TidemarkSyncsSlow
+        expr: histogram_quantile(0.99, rate(tidemark_wal_sync_duration_seconds_bucket[5m])) > 0.27
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: More than 1 % of the syncs of log {{ $labels.log }} on {{ $labels.instance }} are slow.
+          description: The disk is overloaded, throttled or worn out. Look for other programs that write to it.
+
+      # 16 segments are 1 GiB by default. If the program truncates less often than every 6 hours,
+      # make the offset and the second range longer.
+      - alert: TidemarkLogGrowing
+        expr: min_over_time(tidemark_wal_segments[1h]) > max_over_time(tidemark_wal_segments[6h] offset 6h) + 16
+        labels: {severity: warning}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} has grown to {{ $value }} segments or more.
+          description: The program drops too few old records, or a hold keeps them. Run walctl holds.
+
+      # The gauge stays until the next Open. The alert ends after an hour.
+      - alert: TidemarkRecoveryAmbiguous
+        expr: tidemark_wal_recovery_ambiguous == 1 unless last_over_time(tidemark_wal_recovery_ambiguous[1h] offset 1h) == 1
+        labels: {severity: info}
+        annotations:
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} had an ambiguous end when it was opened.
+          description: This is common after a power loss. Without one, the disk may have damaged the newest records.

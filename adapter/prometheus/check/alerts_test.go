@@ -1,0 +1,189 @@
+package check
+
+import (
+	"log/slog"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/prometheus/prometheus/model/rulefmt"
+	"github.com/prometheus/prometheus/promql"
+	"github.com/prometheus/prometheus/template"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+// A story happens to a new log. It fires its alert and no other one, and ends with all alerts off.
+type story struct {
+	name, alert string
+	run         func(p *program)
+}
+
+var stories = []story{
+	{"idle", "", func(p *program) { p.watch(time.Hour) }},
+	{"busy for 13 hours", "", func(p *program) { busy(p); p.watch(13 * time.Hour) }},
+	{"killed", "", func(p *program) { busy(p); p.restart(); busy(p) }},
+	{"closed for a moment", "", func(p *program) { closeFor(p, 2*time.Minute) }},
+	{"slow for a moment", "", func(p *program) { slowFor(p, time.Second, 2*time.Minute) }},
+	{"syncs of 250 ms", "", func(p *program) { slowFor(p, 250*time.Millisecond, 20*time.Minute) }},
+	{"held for an hour", "", func(p *program) { holdFor(p, time.Hour) }},
+
+	{"closed", "TidemarkLogClosed", func(p *program) { closeFor(p, 10*time.Minute) }},
+	{"syncs of 300 ms", "TidemarkSyncsSlow", func(p *program) { slowFor(p, 300*time.Millisecond, 20*time.Minute) }},
+	{"sync hangs", "TidemarkAppendsStuck", func(p *program) {
+		p.repeat(50*time.Second, func() { _, _ = p.log.AppendAsync(record) })
+		slowFor(p, 8*time.Minute, 2*time.Minute)
+		p.watch(10 * time.Minute)
+	}},
+	{"held for 3 hours", "TidemarkLogGrowing", func(p *program) { holdFor(p, 3*time.Hour) }},
+	{"sync fails", "TidemarkLogFailed", func(p *program) {
+		busy(p)
+		p.fail(waltest.Sync, syscall.EIO)
+		p.watch(10 * time.Minute)
+		p.restart()
+	}},
+	{"too many open files", "TidemarkLogNotReady", func(p *program) {
+		p.fail(waltest.Create, syscall.EMFILE)
+		busy(p)
+		p.watch(10 * time.Minute)
+		p.disk.Heal()
+	}},
+	{"full before the first scrape", "TidemarkDiskFull", func(p *program) {
+		overflow(p)
+		p.watch(10 * time.Minute)
+		p.disk.SetLimit(0)
+		busy(p)
+	}},
+	{"full between two scrapes", "TidemarkDiskFull", fullBetweenScrapes},
+	{"old record damaged", "TidemarkLogDamaged", func(p *program) {
+		p.appendDamaged()
+		p.hold()
+		busy(p)
+		p.watch(time.Hour)
+		p.restart()
+		require.NoError(p.t, p.log.TruncateFront(p.log.LastLSN()))
+		p.restart()
+	}},
+	{"newest record damaged", "TidemarkRecoveryAmbiguous", func(p *program) {
+		p.appendDamaged()
+		p.restart()
+		p.watch(time.Hour)
+	}},
+}
+
+func busy(p *program) {
+	p.load(10, 35*time.Second)
+	p.watch(3 * time.Minute)
+}
+
+func closeFor(p *program, d time.Duration) {
+	require.NoError(p.t, p.log.Close())
+	p.watch(d)
+	p.open()
+}
+
+func slowFor(p *program, syncTime, d time.Duration) {
+	busy(p)
+	p.disk.SetSyncTime(syncTime)
+	p.watch(d)
+	p.disk.SetSyncTime(0)
+}
+
+func holdFor(p *program, d time.Duration) {
+	busy(p)
+	p.watch(7 * time.Hour) // the rule compares with the past
+	h := p.hold()
+	p.watch(d)
+	h.Release()
+}
+
+func fullBetweenScrapes(p *program) {
+	p.watch(5 * time.Minute)
+	overflow(p)
+	p.disk.SetLimit(0)
+	busy(p)
+	require.Empty(p.t, p.query(`tidemark_wal_state{state="ok"} == 0`))
+}
+
+func overflow(p *program) {
+	p.disk.SetLimit(1)
+	_, err := p.log.Append(make([]byte, 1<<20))
+	require.ErrorIs(p.t, err, wal.ErrNoSpace)
+}
+
+// loadRules checks the file as "promtool check rules" does.
+func loadRules(t *testing.T) []rulefmt.Rule {
+	file, errs := rulefmt.ParseFile("../alerts.yml", false, model.LegacyValidation, promQL, slog.Default())
+	require.Empty(t, errs)
+	require.Len(t, file.Groups, 1)
+	return file.Groups[0].Rules
+}
+
+func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
+	document, err := os.ReadFile("../../../docs/operating.md")
+	require.NoError(t, err)
+	for _, r := range loadRules(t) {
+		require.True(t, slices.ContainsFunc(stories, func(s story) bool { return s.alert == r.Alert }), r.Alert)
+		require.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"], r.Alert)
+		require.NotEmpty(t, r.Annotations["description"], r.Alert)
+		require.Contains(t, string(document), "`"+r.Alert+"`")
+	}
+}
+
+func TestAlertsFireOnTheirFaultAlone(t *testing.T) {
+	rules := loadRules(t)
+	for _, s := range stories {
+		t.Run(s.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m := newMonitor(t, time.Minute)
+				m.start("bystander", wal.Options{})
+				s.run(m.start("orders", wal.Options{SegmentSize: wal.MinSegmentSize}))
+				m.watch(10 * time.Minute)
+				require.Equal(t, s.alert, m.fired(rules))
+			})
+		})
+	}
+}
+
+// fired returns the names of all alerts that have fired. Each must have ended, and name its log.
+func (m *monitor) fired(rules []rulefmt.Rule) (names string) {
+	for _, r := range rules {
+		for _, s := range m.query(r.Expr) {
+			points := m.firing(s.Floats, time.Duration(r.For))
+			if len(points) == 0 {
+				continue
+			}
+			names += r.Alert
+			last := time.UnixMilli(points[len(points)-1].T)
+			require.Greater(m.t, time.Since(last), m.every, "%s still fires", r.Alert)
+
+			text := "{{$labels := .Labels}}{{$value := .Value}}" + r.Annotations["summary"]
+			data := template.AlertTemplateData(s.Metric.Map(), nil, "", promql.Sample{F: points[0].F})
+			summary, err := template.NewTemplateExpander(m.t.Context(), text, r.Alert, data, 0, nil, nil, nil).Expand()
+			require.NoError(m.t, err)
+			require.Contains(m.t, summary, "orders on "+instance)
+			m.t.Logf("%s for %v: %s", r.Alert, time.Duration(len(points))*m.every, summary)
+		}
+	}
+	return names
+}
+
+// firing applies the "for" of a rule: it returns the points that end a run of at least d.
+func (m *monitor) firing(points []promql.FPoint, d time.Duration) (firing []promql.FPoint) {
+	var since int64
+	for i, p := range points {
+		if i == 0 || p.T-points[i-1].T > m.every.Milliseconds() {
+			since = p.T
+		}
+		if p.T-since >= d.Milliseconds() {
+			firing = append(firing, p)
+		}
+	}
+	return firing
+}

@@ -1,0 +1,106 @@
+package check
+
+import (
+	"bytes"
+	"math/rand/v2"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+var record = bytes.Repeat([]byte("r"), 100)
+
+// program has a log on a disk of its own, which a monitor watches.
+type program struct {
+	*monitor
+	name string
+	opts wal.Options
+	disk *waltest.Disk
+	log  *wal.Log
+}
+
+func (m *monitor) start(name string, o wal.Options) *program {
+	p := &program{monitor: m, name: name, opts: o, disk: waltest.New(4096)}
+	p.disk.SetSyncTime(2 * time.Millisecond)
+	p.opts.FS, p.opts.ScrubRate = p.disk.FS(), 1<<20
+	p.open()
+	return p
+}
+
+func (p *program) open() {
+	l, err := wal.Open("log", &p.opts)
+	require.NoError(p.t, err)
+	require.NoError(p.t, p.logs.Add(p.name, l))
+	p.t.Cleanup(func() { _ = l.Close() }) // it may have failed
+	p.log = l
+}
+
+// load starts two writers. On average, each appends a batch of n records after each pause. The log
+// is truncated every 5 minutes. Errors are ignored: the monitor has to notice them.
+func (p *program) load(n int, pause time.Duration) {
+	l := p.log
+	for seed := range uint64(2) {
+		random := rand.New(rand.NewPCG(seed, uint64(n)))
+		p.repeat(pause, func() {
+			var b wal.Batch
+			for range 1 + random.IntN(2*n-1) {
+				b.Add(record)
+			}
+			_, _ = l.AppendBatch(&b)
+		})
+	}
+	p.repeat(5*time.Minute, func() { _ = l.TruncateFront(l.LastLSN()) })
+}
+
+// repeat calls f after each pause, on a goroutine, until the test ends.
+func (p *program) repeat(pause time.Duration, f func()) {
+	var wg sync.WaitGroup
+	p.t.Cleanup(wg.Wait)
+	wg.Go(func() {
+		for {
+			select {
+			case <-p.t.Context().Done():
+				return
+			case <-time.After(pause):
+				f()
+			}
+		}
+	})
+}
+
+// fail makes all calls of op fail until the disk is healed.
+func (p *program) fail(op waltest.Op, err error) {
+	p.disk.Fail(waltest.Fault{Match: func(c waltest.Call) bool { return c.Op == op }, Sticky: true, Err: err})
+}
+
+func (p *program) hold() *wal.Hold {
+	h, err := p.log.Hold("replica", p.log.FirstLSN())
+	require.NoError(p.t, err)
+	return h
+}
+
+// appendDamaged appends a record, and then changes it on the disk.
+func (p *program) appendDamaged() {
+	_, err := p.log.Append(record)
+	require.NoError(p.t, err)
+	segments := p.log.Segments()
+	last := segments[len(segments)-1]
+	f, err := p.disk.OpenFile(last.Path, os.O_RDWR, 0)
+	require.NoError(p.t, err)
+	_, err = f.WriteAt([]byte("damage"), last.Size-int64(len(record)/2))
+	require.NoError(p.t, err)
+	require.NoError(p.t, f.Close())
+}
+
+// restart kills the program, and opens the log again.
+func (p *program) restart() {
+	p.disk = p.disk.Kill()
+	_ = p.log.Close() // its files are gone
+	p.opts.FS = p.disk.FS()
+	p.open()
+}

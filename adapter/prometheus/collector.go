@@ -1,0 +1,101 @@
+package walprom
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// ErrDuplicate says that a [Collector] already has the log, or an open log with the same name.
+var ErrDuplicate = errors.New("walprom: duplicate")
+
+// Collector is a [prometheus.Collector] for any number of logs. The zero value has no logs and is
+// ready to use. Its methods are safe for concurrent use, also beside the Close of a log.
+//
+// A registry takes one Collector. For more than one, give each another value of a label with
+// [prometheus.WrapRegistererWith].
+type Collector struct {
+	mu struct {
+		sync.Mutex
+		logs map[string]*wal.Log // by name
+	}
+}
+
+// NewCollector returns a Collector without logs. The caller registers it.
+func NewCollector() *Collector { return new(Collector) }
+
+// Add reports l from the next scrape on, with name as its label "log". The name is any UTF-8 text
+// that is not empty. The caller still owns the log, and closes it.
+//
+// If the name belongs to a closed log, l replaces that log. So a program that opens a log again
+// only has to call Add again.
+//
+// Add returns [ErrDuplicate], [wal.ErrClosed] if l is closed, or an error that names an invalid
+// argument. After an error nothing has changed.
+func (c *Collector) Add(name string, l *wal.Log) error {
+	switch {
+	case name == "" || !utf8.ValidString(name):
+		return fmt.Errorf("walprom: the name of the log is %q, want UTF-8 that is not empty", name)
+	case l == nil:
+		return fmt.Errorf("walprom: log %q is nil, want a log from wal.Open", name)
+	case isClosed(l):
+		return fmt.Errorf("walprom: log %q: %w", name, wal.ErrClosed)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for other, added := range c.mu.logs {
+		if added == l { // a total over all logs would count it twice
+			return fmt.Errorf("%w: log %q is already added as %q", ErrDuplicate, name, other)
+		}
+	}
+	if old := c.mu.logs[name]; old != nil && !isClosed(old) {
+		return fmt.Errorf("%w: another open log has the name %q", ErrDuplicate, name)
+	}
+	if c.mu.logs == nil {
+		c.mu.logs = map[string]*wal.Log{}
+	}
+	c.mu.logs[name] = l
+	return nil
+}
+
+// Remove ends the series of the named log, and reports whether there was such a log. It does not
+// close the log. A scrape that has already begun may still report it.
+//
+// Call Remove when the program no longer needs the log. Otherwise the Collector keeps it in memory
+// and reports it as closed, which is how an operator learns that a log could not be opened again.
+func (c *Collector) Remove(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_, found := c.mu.logs[name]
+	delete(c.mu.logs, name)
+	return found
+}
+
+// Describe sends the descriptions of all metrics, even if there is no log. The registry calls it.
+func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, m := range metrics {
+		ch <- m.desc
+	}
+}
+
+// Collect sends the series of all logs. The registry calls it for each scrape. Add and Remove do
+// not wait for it.
+func (c *Collector) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	logs := maps.Clone(c.mu.logs)
+	c.mu.Unlock()
+	for name, l := range logs {
+		s := snapshotOf(name, l)
+		for _, m := range metrics {
+			m.send(ch, s)
+		}
+	}
+}
+
+func isClosed(l *wal.Log) bool { return errors.Is(l.Err(), wal.ErrClosed) }

@@ -1,0 +1,50 @@
+// Package walprom reports Tidemark logs to Prometheus.
+//
+// A program makes one [Collector], registers it, and adds each log under a name. It may add and
+// remove logs at any time. The package registers nothing by itself, starts no goroutine, and needs
+// none of the log's hooks.
+//
+// The directory of the package has alert rules in alerts.yml, and a Grafana dashboard in
+// dashboard.json.
+//
+// # Metrics
+//
+// Each series has the label "log", with the name from [Collector.Add]. A log has 41 series.
+// Counters and histograms start at 0 when the log is opened.
+//
+//	tidemark_wal_state                      1 for the current state, 0 for the other four
+//	tidemark_wal_no_space_total             times that the log ran out of space
+//	tidemark_wal_scrub_damaged_files_total  damaged or missing files; needs wal.Options.ScrubRate
+//	tidemark_wal_recovery_ambiguous         1 if Open found an end that may be damage, otherwise 0
+//	tidemark_wal_written_records_total      records written
+//	tidemark_wal_written_bytes_total        bytes written, with headers and padding
+//	tidemark_wal_queued_bytes               bytes of appends that wait for a write to begin
+//	tidemark_wal_records                    records that the log has now
+//	tidemark_wal_unsynced_records           visible records that a power loss may lose
+//	tidemark_wal_held_records               records that holds protect from TruncateFront
+//	tidemark_wal_segments                   segments that the log has now
+//	tidemark_wal_sync_duration_seconds      histogram of syncs
+//	tidemark_wal_commit_duration_seconds    histogram of the longest wait in each group commit
+//
+// The label "state" follows [wal.Log.Err]:
+//
+//	ok         the log takes appends, or a read-only log can be read
+//	no_space   the last append found the disk full
+//	not_ready  the last append could not make or read a file, or a read-only log cannot be read
+//	failed     the log takes no appends until it is opened again
+//	closed     the log is closed, and the program has not removed or replaced it
+//
+// # Histograms
+//
+// The histograms have ten bounds, from 66 µs to 17 s. Each is four times the one before. They are
+// powers of two in nanoseconds, since [wal.Histogram] has these bounds too. So the counts are not
+// interpolated. A duration that equals a bound to the nanosecond counts in the next bucket.
+//
+// A percentile that Prometheus computes is in the right bucket, so it may be off by a factor of up
+// to four. The mean is exact.
+//
+// # Cost
+//
+// A scrape reads memory only, and returns even while the disk hangs. Read-only logs are the
+// exception: they look at their directory for new records, and the scrape waits for that.
+package walprom

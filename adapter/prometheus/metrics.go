@@ -1,0 +1,104 @@
+package walprom
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// metric is a family of series. send cannot panic, since Add has checked the name of the log.
+type metric struct {
+	desc *prometheus.Desc
+	send func(chan<- prometheus.Metric, *snapshot)
+}
+
+const (
+	counter = prometheus.CounterValue
+	gauge   = prometheus.GaugeValue
+)
+
+var metrics = []metric{
+	stateSet("state", "1 for the current state of the log, 0 for the others."),
+	number(counter, "no_space_total", "Times that the log ran out of space.",
+		func(s *snapshot) uint64 { return s.stats.NoSpace }),
+	number(counter, "scrub_damaged_files_total", "Damaged or missing files. Each pass of the scrub counts them again.",
+		func(s *snapshot) uint64 { return s.stats.Damaged }),
+	number(gauge, "recovery_ambiguous", "1 if Open found an end that is an interrupted write or damage, otherwise 0.",
+		func(s *snapshot) uint64 { return s.ambiguous }),
+
+	number(counter, "written_records_total", "Records written.",
+		func(s *snapshot) uint64 { return s.stats.Records }),
+	number(counter, "written_bytes_total", "Bytes written, with headers and padding.",
+		func(s *snapshot) uint64 { return s.stats.Bytes }),
+	number(gauge, "queued_bytes", "Bytes of appends that wait for a write to begin.",
+		func(s *snapshot) uint64 { return uint64(s.stats.QueuedBytes) }),
+
+	number(gauge, "records", "Records that the log has now.",
+		func(s *snapshot) uint64 { return s.retained }),
+	number(gauge, "unsynced_records", "Visible records that a power loss may lose.",
+		func(s *snapshot) uint64 { return s.unsynced }),
+	number(gauge, "held_records", "Records that holds protect from TruncateFront.",
+		func(s *snapshot) uint64 { return s.held }),
+	number(gauge, "segments", "Segments that the log has now.",
+		func(s *snapshot) uint64 { return uint64(s.stats.Segments) }),
+
+	histogram("sync_duration_seconds", "Duration of each sync of a segment.",
+		func(s *snapshot) *wal.Histogram { return &s.stats.SyncTime }),
+	histogram("commit_duration_seconds", "Longest wait of a caller in each group commit.",
+		func(s *snapshot) *wal.Histogram { return &s.stats.CommitTime }),
+}
+
+func describe(name, help string, labels ...string) *prometheus.Desc {
+	return prometheus.NewDesc("tidemark_wal_"+name, help, labels, nil)
+}
+
+func number(kind prometheus.ValueType, name, help string, value func(*snapshot) uint64) metric {
+	desc := describe(name, help, "log")
+	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
+		ch <- prometheus.MustNewConstMetric(desc, kind, float64(value(s)), s.name)
+	}}
+}
+
+// stateSet has a series for each state at all times, so that a count of failed logs is 0 rather
+// than missing.
+func stateSet(name, help string) metric {
+	desc := describe(name, help, "log", "state")
+	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
+		for _, state := range states {
+			value := 0.0
+			if state == s.state {
+				value = 1
+			}
+			ch <- prometheus.MustNewConstMetric(desc, gauge, value, s.name, state)
+		}
+	}}
+}
+
+func histogram(name, help string, value func(*snapshot) *wal.Histogram) metric {
+	desc := describe(name, help, "log")
+	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
+		h := value(s)
+		ch <- prometheus.MustNewConstHistogram(desc, h.Count, h.Sum.Seconds(), reduce(h), s.name)
+	}}
+}
+
+// Each of these bounds is also one of wal.Histogram.
+const (
+	firstBound  time.Duration = 1 << 16 // 66 µs
+	boundFactor               = 4
+	boundCount                = 10 // the last one is 17 s
+)
+
+// reduce returns the cumulative counts of h by their bounds in seconds.
+func reduce(h *wal.Histogram) map[float64]uint64 {
+	buckets, next := make(map[float64]uint64, boundCount), firstBound
+	for bound, n := range h.Buckets() {
+		if bound == next && len(buckets) < boundCount {
+			buckets[bound.Seconds()] = n
+			next *= boundFactor
+		}
+	}
+	return buckets
+}
