@@ -1,0 +1,39 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestOutputAndExitCode(t *testing.T) {
+	const line = `{"index":"7","data":"+a"}` + "\n"
+	for _, c := range []struct {
+		file, args     string
+		code           int
+		stdout, stderr string
+	}{
+		{"\x01a\x01b", "old new", 0, "entries 7 to 8", "copy  100 % of 4 bytes\ncheck 100 % of 4 bytes\n"},
+		{"\x01a\x05b", "old new", 0, "incomplete entry: 2 bytes at offset 2", ""},
+		{"\x01a\x00\x00", "old new", 0, "from 8 on are empty", ""},
+		{"", "old new", 0, "The next index is 7", "100 %"},
+		{line, "-json old new", 0, "entries 7 to 7", ""},
+		{line, "old new", 1, "", "format JSON"},
+		{"", "old", 2, "", "usage:"},
+		{"", "-x", 2, "", "usage:"},
+		{"", "-h", 0, "", "usage:"},
+	} {
+		t.Run(c.args, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			require.NoError(t, os.Mkdir("old", 0o700))
+			require.NoError(t, os.WriteFile(filepath.Join("old", "00000000000000000007"), []byte(c.file), 0o600))
+			var stdout, stderr strings.Builder
+			require.Equal(t, c.code, run(strings.Fields(c.args), &stdout, &stderr), stderr.String())
+			require.Contains(t, stdout.String(), c.stdout)
+			require.Contains(t, stderr.String(), c.stderr)
+		})
+	}
+}
