@@ -109,6 +109,9 @@ func (db *DB) checkRangeKey(kind pebble.InternalKeyKind, start, value []byte) er
 	if err := db.checkRange(start, end); err != nil {
 		return err
 	}
+	if len(start) == 0 { // Pebble takes it, and breaks an invariant when it reads it from a table
+		return errors.New("a range key must not start at the empty key")
+	}
 	if split := db.opts.Pebble.Comparer.Split; split(start) != len(start) || split(end) != len(end) {
 		return fmt.Errorf("the bounds of a range key, %q and %q, must have no suffix", start, end)
 	}

@@ -128,6 +128,24 @@ func TestCustomComparer(t *testing.T) {
 	require.Equal(t, "a=12 z=1", dump(t, reopen(t, db, o)))
 }
 
+func TestTablesEndBeforeTheAppliedKey(t *testing.T) {
+	_, o := fresh()
+	o.Pebble.DisableAutomaticCompactions = true
+	span := pebble.KeyRange{Start: []byte("b"), End: []byte("c")}
+	o.Pebble.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, span, pebble.SpanPolicy{})
+	var ends []string
+	o.Pebble.EventListener = &pebble.EventListener{FlushEnd: func(info pebble.FlushInfo) {
+		ends = nil
+		for _, table := range info.Output {
+			ends = append(ends, string(table.Largest.UserKey))
+		}
+	}}
+	db := open(t, "db", o)
+	add(t, db, "a=1", "c=1", "d=1")
+	flush(t, db)
+	require.Equal(t, []string{"a", "d", pebblewal.DefaultAppliedKey}, ends)
+}
+
 func rawBatch(t testing.TB, count byte, entries string) *pebble.Batch {
 	var b pebble.Batch
 	require.NoError(t, b.SetRepr(append([]byte{8: count, 11: 0}, entries...)))
@@ -144,6 +162,7 @@ func TestBadBatchStaysOutOfTheLog(t *testing.T) {
 		"cut short":          db.Apply(rawBatch(t, 1, "\x01\x01a"), nil),
 		"malformed":          db.Apply(rawBatch(t, 1, "\x15\x01a\x03\x01b\x09"), nil),
 		"unsupported kind":   db.Apply(rawBatch(t, 1, "\x18\x01a\x01b"), nil),
+		"the empty key":      db.RangeKeySet(nil, []byte("b"), nil, nil, nil),
 		"after its end":      db.DeleteRange([]byte("b"), []byte("a"), nil),
 		"FormatMajorVersion": db.DeleteSized([]byte("a"), 1, nil),
 	} {
@@ -166,7 +185,7 @@ func FuzzBatch(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, count byte, entries string, newest bool) {
 		_, o := fresh()
-		if newest {
+		if newest && !scale.Race { // there Pebble asserts that the first key of a table is not empty
 			o.Pebble.FormatMajorVersion = pebble.FormatNewest
 		}
 		o.Pebble.EventListener = &pebble.EventListener{BackgroundError: func(err error) { panic(err) }}

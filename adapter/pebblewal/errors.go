@@ -19,7 +19,8 @@ var (
 	// [DB.Replicate] returns it for the batches of another database.
 	ErrMismatch = errors.New("the log does not match the database")
 
-	// ErrInvalidBatch: Pebble cannot apply the batch, or the batch writes Options.AppliedKey.
+	// ErrInvalidBatch: Pebble cannot apply the batch, or the batch writes Options.AppliedKey. A
+	// range that starts after its end is invalid too, and so is a range key with an empty start.
 	ErrInvalidBatch = errors.New("invalid batch")
 
 	// ErrRole: a replica got a write of its own, or a DB that is no replica got [DB.Replicate].

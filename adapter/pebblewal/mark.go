@@ -82,3 +82,18 @@ func (db *DB) flushedMark() (m mark, err error) {
 	}
 	return m, errors.Join(err, it.Close())
 }
+
+// splitAtMark returns the caller's policy, which may be nil, and also ends each table before the
+// applied key. Otherwise the last table of each flush overlaps all later, higher keys.
+func (db *DB) splitAtMark(callers pebble.SpanPolicyFunc) pebble.SpanPolicyFunc {
+	key, compare := db.opts.AppliedKey, db.opts.Pebble.Comparer.Compare
+	return func(start []byte) (policy pebble.SpanPolicy, end []byte, err error) {
+		if callers != nil {
+			policy, end, err = callers(start)
+		}
+		if compare(start, key) < 0 && (len(end) == 0 || compare(key, end) < 0) {
+			end = key
+		}
+		return policy, end, err
+	}
+}

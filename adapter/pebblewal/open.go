@@ -190,8 +190,10 @@ func (db *DB) openPebble() error {
 	if !desc.Exists && db.id != (ID{}) {
 		return fmt.Errorf("%w: %s has a log, and %s has no database", ErrMismatch, db.opts.LogDir, db.pebbleDir)
 	}
-	db.opts.Pebble.EventListener = db.listener(db.opts.Pebble.EventListener)
-	db.pebble, err = pebble.Open(db.pebbleDir, db.opts.Pebble)
+	o := db.opts.Pebble
+	o.EventListener = db.listener(o.EventListener)
+	o.Experimental.SpanPolicyFunc = db.splitAtMark(o.Experimental.SpanPolicyFunc)
+	db.pebble, err = pebble.Open(db.pebbleDir, o)
 	return err
 }
 

@@ -17,6 +17,9 @@ func (db *DB) Get(key []byte) ([]byte, io.Closer, error) {
 
 // NewIter returns an iterator, as [pebble.DB.NewIter] does. It skips the applied key. To give it
 // other options later, see [DB.IterOptions].
+//
+// Set an UpperBound if you can. An iterator that reaches the applied key steps over all of its
+// versions in the memtables. There is about one for each sync.
 func (db *DB) NewIter(o *pebble.IterOptions) (*pebble.Iterator, error) {
 	return db.NewIterWithContext(context.Background(), o)
 }
