@@ -30,7 +30,7 @@ var metrics = []metric{
 
 	number(counter, "written_records_total", "Records written.",
 		func(s *snapshot) uint64 { return s.stats.Records }),
-	number(counter, "written_bytes_total", "Bytes written, with headers and padding.",
+	number(counter, "written_bytes_total", "Bytes written, with frame headers and padding.",
 		func(s *snapshot) uint64 { return s.stats.Bytes }),
 	number(gauge, "queued_bytes", "Bytes of appends that wait for a write to begin.",
 		func(s *snapshot) uint64 { return uint64(s.stats.QueuedBytes) }),

@@ -44,7 +44,7 @@ func panels() []cog.Builder[dashboard.Panel] {
 		latency("Sync time, mean", rate("sync_duration_seconds_sum")+" / "+rate("sync_duration_seconds_count"), "It is exact."),
 
 		graph("Records written per second", "short", rate("written_records_total"), "Each record of a batch counts."),
-		graph("Bytes written per second", "Bps", rate("written_bytes_total"), "With headers and padding."),
+		graph("Bytes written per second", "Bps", rate("written_bytes_total"), "With frame headers and padding."),
 		graph("Bytes that wait for a write", "decbytes", series("queued_bytes"), "If it stays high, the disk is too slow or hangs."),
 
 		graph("Segments", "short", series("segments"), "Each takes up to about Options.SegmentSize: 64 MiB by default."),
