@@ -23,7 +23,7 @@ type Stats struct {
 
 	DroppedCalls uint64 // calls of hooks and of the Logger's handler that were dropped: see Hooks
 
-	QueuedBytes int // bytes of appends that wait for a write to begin
+	QueuedBytes int // bytes of appends that wait for their group commit, or are in one now
 	Segments    int // segments that the log has now
 	Holds       int // holds that are not released
 

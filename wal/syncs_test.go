@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // syncs counts the syncs of files and directories among calls.
@@ -100,6 +102,22 @@ func TestKeepReadyLetsSegmentsGrow(t *testing.T) {
 			synctest.Wait()
 		}
 		require.Equal(t, 6, l.Stats().Segments, "two of 128 KiB, two of 1 MiB, then 2 and 4 MiB")
+	})
+}
+
+func TestStatsShowALoneAppendDuringItsSync(t *testing.T) {
+	var l *testLog
+	var queued atomic.Int64
+	synctest.Test(t, func(t *testing.T) {
+		l = open(t, Options{FS: vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if c.Op == vfs.Sync && l != nil {
+				queued.Store(int64(l.Stats().QueuedBytes))
+			}
+			return do(int(c.Size))
+		})})
+		l.append("12345678")
+		require.EqualValues(t, segment.FrameSize(8), queued.Load())
+		require.Zero(t, l.Stats().QueuedBytes)
 	})
 }
 

@@ -29,7 +29,7 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} cannot make or read a file.
           description: The program's error has the cause. Often too many files are open.
 
-      # A sync that never ends is in no histogram. The appends that queue up after it show it.
+      # A sync that never ends is in no histogram. The appends that wait for it show it.
       - alert: TidemarkAppendsStuck
         expr: tidemark_wal_queued_bytes > 0 and rate(tidemark_wal_written_bytes_total[2m30s]) == 0
         for: 1m

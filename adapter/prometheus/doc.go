@@ -18,7 +18,7 @@
 //	tidemark_wal_recovery_ambiguous         1 if Open found an end that may be damage, otherwise 0
 //	tidemark_wal_written_records_total      records written
 //	tidemark_wal_written_bytes_total        bytes written, with frame headers and padding
-//	tidemark_wal_queued_bytes               bytes of appends that wait for a write to begin
+//	tidemark_wal_queued_bytes               bytes of appends before or in a group commit
 //	tidemark_wal_records                    records that the log has now
 //	tidemark_wal_unsynced_records           visible records that a power loss may lose
 //	tidemark_wal_held_records               records that holds protect from TruncateFront

@@ -32,7 +32,7 @@ var metrics = []metric{
 		func(s *snapshot) uint64 { return s.stats.Records }),
 	number(counter, "written_bytes_total", "Bytes written, with frame headers and padding.",
 		func(s *snapshot) uint64 { return s.stats.Bytes }),
-	number(gauge, "queued_bytes", "Bytes of appends that wait for a write to begin.",
+	number(gauge, "queued_bytes", "Bytes of appends before or in a group commit.",
 		func(s *snapshot) uint64 { return uint64(s.stats.QueuedBytes) }),
 
 	number(gauge, "records", "Records that the log has now.",

@@ -36,8 +36,7 @@ var stories = []story{
 
 	{"closed", "TidemarkLogClosed", func(p *program) { closeFor(p, 10*time.Minute) }},
 	{"syncs of 300 ms", "TidemarkSyncsSlow", func(p *program) { slowFor(p, 300*time.Millisecond, 20*time.Minute) }},
-	{"sync hangs", "TidemarkAppendsStuck", func(p *program) {
-		p.repeat(50*time.Second, func() { _, _ = p.log.AppendAsync(record) })
+	{"sync of a lone writer hangs", "TidemarkAppendsStuck", func(p *program) {
 		slowFor(p, 8*time.Minute, 2*time.Minute)
 		p.watch(10 * time.Minute)
 	}},

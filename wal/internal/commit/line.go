@@ -199,7 +199,7 @@ func (l *Line) Failure() error {
 
 // Status is the state of a Line at one moment.
 type Status struct {
-	Queued int       // bytes in the queue
+	Queued int       // bytes in the queue, and in the turn of the leader
 	Holds  int       // number of holds
 	Memory int       // bytes of memory that the queue has allocated
 	Turned time.Time // when the last turn ended
@@ -210,6 +210,10 @@ type Status struct {
 func (l *Line) Status() Status {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Status{len(l.mu.queue.buf) - segment.GroupHeaderSize, len(l.mu.holds), cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
+	queued := len(l.mu.queue.buf) - segment.GroupHeaderSize
+	if n := len(l.mu.turn); n > 0 {
+		queued += l.mu.turn[n-1].End - segment.GroupHeaderSize
+	}
+	return Status{queued, len(l.mu.holds), cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
 		l.mu.due.turned, l.mu.due.armed.IsZero()}
 }
