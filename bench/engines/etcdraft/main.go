@@ -1,0 +1,45 @@
+// Etcdraft compares package etcdraft with etcd's own wal, and raft loops with each other.
+//
+//	go run ./etcdraft -dir /on/the/disk
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+)
+
+const entrySize = 256 // bytes of data
+
+func main() { rounds.Main(tables()...) }
+
+func tables() []rounds.Table {
+	saves := rounds.Table{Unit: "saves/s", Targets: []string{tidemark, etcd}}
+	for _, load := range []saveLoad{
+		{1, 1, true}, {64, 1, true}, {64, 16, true},
+		{1, 1, false}, {1, 16, false}, {64, 1, false}, {64, 16, false},
+	} {
+		age := "new log"
+		if load.inUse {
+			age = "log in use"
+		}
+		name := fmt.Sprintf("%s, %d x %d B, %d in flight", age, load.entries, entrySize, load.inFlight)
+		saves.Rows = append(saves.Rows, rounds.Row{Name: name, Measure: load.measure})
+	}
+
+	loops := []string{pipelined, plain, sendsFirst, unpaced, eager}
+	commits := rounds.Table{Unit: "commits/s", Targets: loops}
+	for _, sync := range []time.Duration{0, 2 * time.Millisecond} {
+		for _, writers := range []int{1, 64, 256} {
+			load := clusterLoad{writers, sync}
+			commits.Rows = append(commits.Rows, load.row("cluster", func(c counts) float64 { return c.commits / c.seconds }))
+		}
+	}
+	busy := clusterLoad{writers: 64}
+	causes := rounds.Table{Unit: "per 100 commits", Targets: loops, Rows: []rounds.Row{
+		busy.row("messages", func(c counts) float64 { return 100 * c.messages / c.commits }),
+		busy.row("syncs", func(c counts) float64 { return 100 * c.syncs / c.commits }),
+	}}
+	return []rounds.Table{saves, commits, causes}
+}
