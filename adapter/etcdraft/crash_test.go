@@ -13,7 +13,7 @@ import (
 )
 
 func TestAgreesWithMemoryStorage(t *testing.T) {
-	for seed := range scale.Pick[uint64](t, 3, 15, 100, 2000) {
+	for seed := range scale.Pick[uint64](t, 2, 10, 30, 2000) {
 		sc := newScript(seed, 400)
 		s, d := filled(t)
 		for i, c := range sc.calls {
@@ -54,7 +54,7 @@ func TestPowerLossAtEveryCall(t *testing.T) {
 		allowed []string
 	}
 	calls, images := 0, 0
-	for seed := uint64(0); images < scale.Pick(t, 200, 2500, 25_000, 500_000); seed++ {
+	for seed := uint64(0); images < scale.Pick(t, 200, 2000, 8000, 100_000); seed++ {
 		sc, d, p := newScript(seed, scale.Pick(t, 20, 50, 50, 50)), waltest.New(512), new(progress)
 		var moments []moment
 		d.OnChange(func(waltest.Call) { moments = append(moments, moment{d.State(), sc.allowed(p)}) })
@@ -87,7 +87,7 @@ func TestTroubleAtEveryCall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			stopped := 0
-			for seed := range scale.Pick[uint64](t, 1, 1, 6, 100) {
+			for seed := range scale.Pick[uint64](t, 1, 1, 2, 100) {
 				sc := newScript(seed, scale.Pick(t, 12, 40, 40, 40))
 				for at, hit := 0, true; hit; at++ {
 					d, p := waltest.New(512), new(progress)

@@ -28,7 +28,7 @@ func (n *node) handler() http.Handler {
 	return http.NewCrossOriginProtection().Handler(mux)
 }
 
-// serveRead answers once this node has applied every write that was acknowledged before the request.
+// serveRead answers once this node has applied all writes acknowledged before the request.
 func (n *node) serveRead(w http.ResponseWriter, r *http.Request) {
 	if err := newRequest(r.Context()).do(n.reads); err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
