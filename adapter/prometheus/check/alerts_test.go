@@ -37,7 +37,11 @@ var stories = []story{
 	{"closed", "TidemarkLogClosed", func(p *program) { closeFor(p, 10*time.Minute) }},
 	{"syncs of 300 ms", "TidemarkSyncsSlow", func(p *program) { slowFor(p, 300*time.Millisecond, 20*time.Minute) }},
 	{"sync of a lone writer hangs", "TidemarkAppendsStuck", func(p *program) {
-		slowFor(p, 8*time.Minute, 2*time.Minute)
+		p.repeat(30*time.Second, func() { _, _ = p.log.Append(record) })
+		p.watch(3 * time.Minute)
+		p.disk.SetSyncTime(8 * time.Minute)
+		p.watch(2 * time.Minute)
+		p.disk.SetSyncTime(0)
 		p.watch(10 * time.Minute)
 	}},
 	{"held for 3 hours", "TidemarkLogGrowing", func(p *program) { holdFor(p, 3*time.Hour) }},
