@@ -91,7 +91,7 @@ const (
 // earlier writes too. Readers see such an append after its sync. SyncNone ignores SyncEvery.
 //
 // Under SyncAlways, on ext4 and XFS, the log fills each new segment with zeros in the background
-// if a sync makes less than 128 KiB durable on average. Syncs are then faster, and the
+// if a sync makes less than 32 KiB durable on average. Syncs are then faster, and the
 // disk writes twice as much. If TruncateFront drops segments as the log grows, the log reuses their
 // files instead. It keeps up to two such files, each of about SegmentSize, until Close. It never
 // reuses a file that has a hard link.

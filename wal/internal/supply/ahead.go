@@ -12,7 +12,8 @@ import (
 // zerosBelow is a size in bytes. If the average sync writes less, the Supply fills segments with
 // zeros before the log uses them. The disk then writes each byte twice. In return, a sync needs no
 // commit of the file system's journal: on ext4 on an NVMe disk it takes 113 µs instead of 145.
-const zerosBelow = 128 << 10
+// With 64 KiB a sync, the zeros take as much time as they save, and double the 99th percentile.
+const zerosBelow = 32 << 10
 
 // fillFunc reports whether segment.Create is to write one more piece of zeros. written is how many
 // of the file's size bytes it has written so far. A nil fillFunc means no zeros.
