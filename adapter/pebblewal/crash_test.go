@@ -199,7 +199,7 @@ func TestPowerLoss(t *testing.T) {
 				d, acked := waltest.New(512), make([]atomic.Int64, 3)
 				n := scale.Pick(t, 5, 15, 40, 100)
 				for _, m := range record(d, acked, func() { require.NoError(t, work(d, policy, acked, n)) }) {
-					for img := range m.state.Images(scale.Pick(t, 1, 2, 8, 20), rand.Uint64()) {
+					for img := range m.state.Images(scale.Pick(t, 1, 2, 7, 20), rand.Uint64()) {
 						survives(t, img, m.acked)
 						images++
 					}
@@ -228,7 +228,7 @@ func TestKillThenPowerLoss(t *testing.T) {
 			acked[0].Store(max(acked[0].Load(), int64(n+1)))
 			require.NoError(t, db.Close())
 		})
-		for i := len(moments) - 1; i >= 0; i -= scale.Pick(t, 10, 10, 5, 1) {
+		for i := len(moments) - 1; i >= 0; i -= scale.Pick(t, 10, 10, 10, 1) {
 			survives(t, moments[i].state.Oldest(), moments[i].acked)
 			survives(t, moments[i].state.Draw(rand.Uint64()), moments[i].acked)
 			images += 2

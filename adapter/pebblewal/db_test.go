@@ -93,16 +93,17 @@ func TestAppliedKeyIsHidden(t *testing.T) {
 	require.NoError(t, it.Close())
 }
 
-// caseless returns a Comparer for which "a" and "A" are one key, and a space is invalid.
+// caseless returns a Comparer for which "a@x" and "a@X" are one key, and a space is invalid.
 func caseless() *pebble.Comparer {
+	compare := func(a, b []byte) int { return bytes.Compare(bytes.ToLower(a), bytes.ToLower(b)) }
 	return &pebble.Comparer{
-		Name:           "caseless",
-		Compare:        func(a, b []byte) int { return bytes.Compare(bytes.ToLower(a), bytes.ToLower(b)) },
-		Equal:          bytes.EqualFold,
-		AbbreviatedKey: func([]byte) uint64 { return 0 },
-		Separator:      func(dst, a, _ []byte) []byte { return append(dst, a...) },
-		Successor:      func(dst, a []byte) []byte { return append(dst, a...) },
-		Split:          func(key []byte) int { return len(bytes.TrimSuffix(key, []byte("@"))) },
+		Name:                 "caseless",
+		ComparePointSuffixes: compare,
+		CompareRangeSuffixes: compare,
+		AbbreviatedKey:       func([]byte) uint64 { return 0 },
+		Separator:            func(dst, a, _ []byte) []byte { return append(dst, a...) },
+		Successor:            func(dst, a []byte) []byte { return append(dst, a...) },
+		Split:                func(key []byte) int { return len(bytes.Split(key, []byte("@"))[0]) },
 		ValidateKey: func(key []byte) error {
 			if bytes.Contains(key, []byte(" ")) {
 				return errors.New("a space")
@@ -114,14 +115,14 @@ func caseless() *pebble.Comparer {
 
 func TestCustomComparer(t *testing.T) {
 	_, o := fresh()
-	o.Pebble.Comparer, o.AppliedKey = caseless(), []byte("mark")
+	o.Pebble.Comparer, o.AppliedKey = caseless(), []byte("m@x")
 	db := open(t, "db", o)
 	add(t, db, "a=1", "n=1", "z=1")
-	fails(t, db.Set([]byte("MARK"), nil, nil), pebblewal.ErrInvalidBatch, "reserved")
+	fails(t, db.Set([]byte("m@X"), nil, nil), pebblewal.ErrInvalidBatch, "reserved")
 	fails(t, db.Set([]byte("a b"), nil, nil), pebblewal.ErrInvalidBatch, "a space")
 	fails(t, db.DeleteRange([]byte("a"), []byte("a b"), nil), pebblewal.ErrInvalidBatch, "a space")
 	fails(t, db.RangeKeyDelete([]byte("a@"), []byte("b"), nil), pebblewal.ErrInvalidBatch, "suffix")
-	require.Empty(t, get(t, db, "MARK"))
+	require.Empty(t, get(t, db, "m@X"))
 	require.NoError(t, db.DeleteRange([]byte("b"), []byte("y"), nil))
 	flush(t, db)
 	add(t, db, "a=2")
