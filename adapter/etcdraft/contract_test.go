@@ -97,7 +97,7 @@ func TestContractOfCreateSnapshotAndCompact(t *testing.T) {
 			sameError(t, errOf(m.CreateSnapshot(at, members, data)), s.CreateSnapshot(at, members, data))
 			sameError(t, m.Compact(upTo), s.Compact(upTo))
 			require.Equal(t, dump(m), dump(s))
-			require.EqualValues(t, must(m.FirstIndex()), s.Log().FirstLSN())
+			require.GreaterOrEqual(t, uint64(s.Log().FirstLSN()), must(m.FirstIndex())-1)
 		}
 	}
 }

@@ -1,9 +1,13 @@
 package etcdraft_test
 
 import (
+	"bytes"
+	"runtime/debug"
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -138,4 +142,53 @@ func TestPowerLossLeavesTheStartOfAnUpdateThatExceedsABatch(t *testing.T) {
 		ends = append(ends, last)
 	}
 	require.Equal(t, []uint64{3, 5, 7, 9}, slices.Compact(ends))
+}
+
+func TestCompactFreesAFullDisk(t *testing.T) {
+	s, d := filled(t)
+	grow := func() error {
+		list := entries(must(s.LastIndex())+1, 1)
+		list[0].Data = make([]byte, 1000)
+		return s.Save(update{HardState: hard(1, 0, list[0].GetIndex()), Entries: list})
+	}
+	for range 100 {
+		require.NoError(t, grow())
+	}
+	require.NoError(t, s.CreateSnapshot(100, voters(1), nil))
+	require.NoError(t, s.Close())
+	d.SetLimit(d.Used())
+	s = open(t, on(d))
+	require.ErrorIs(t, grow(), syscall.ENOSPC)
+	require.Error(t, s.Close())
+
+	s = open(t, on(d))
+	require.NoError(t, s.Compact(100))
+	require.NoError(t, grow())
+}
+
+func TestSyncsOfASaveWithKeepReady(t *testing.T) {
+	for _, c := range []struct {
+		update
+		syncs int
+	}{
+		{update{HardState: hard(2, 0, 1), Entries: entries(4, 2)}, 1},
+		{update{HardState: hard(2, 0, 1), Entries: entries(2, 2)}, 1},
+		{update{HardState: hard(2, 0, 9), Entries: entries(10, 2), Snapshot: snapshot(9, 2)}, 1 + 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := waltest.New(512)
+			o := on(d)
+			o.Log.KeepReady = true
+			s, waited := open(t, o), 0
+			require.NoError(t, s.Save(update{Entries: entries(1, 1, 1, 1)}))
+			time.Sleep(time.Second)
+			d.OnChange(func(c waltest.Call) { // a lone caller makes its syncs on its own goroutine
+				if (c.Op == waltest.Sync || c.Op == waltest.SyncDir) && bytes.Contains(debug.Stack(), []byte(").Save(")) {
+					waited++
+				}
+			})
+			require.NoError(t, s.Save(c.update))
+			require.Equal(t, c.syncs, waited)
+		})
+	}
 }

@@ -34,6 +34,9 @@
 // stores its applied index in files of its own, it must call Sync before it writes them. Otherwise
 // Applied may be above the commit index after a crash, and raft panics.
 //
+// While a change of members is not committed, each new commit index is written. The pipelined loop
+// may apply the change before that write is done, so call Sync there before ApplyConfChange.
+//
 // In a group of one voter, raft answers ReadIndex at once, even with a commit index that a crash
 // has set back. So serve a read only after you have applied an entry of the current term.
 //

@@ -28,8 +28,9 @@ import (
 //	the data
 //	the CRC-32C of all that, in 4 bytes, little-endian
 type snapshots struct {
-	fs  files.FS
-	dir string
+	fs   files.FS
+	dir  string
+	perm fs.FileMode
 }
 
 const snapshotLine = "etcdraft snapshot/1\n"
@@ -53,7 +54,7 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 	checksum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, snap.GetData())
 	parts := [][]byte{head, snap.GetData(), binary.LittleEndian.AppendUint32(nil, checksum)}
 	index := snap.GetMetadata().GetIndex()
-	err = files.Replace(s.fs, s.path(index), 0o600, func(w io.Writer) error {
+	err = files.Replace(s.fs, s.path(index), s.perm, func(w io.Writer) error {
 		for _, part := range parts {
 			if _, err := w.Write(part); err != nil {
 				return err

@@ -41,14 +41,16 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 // removes the snapshot before. It returns once the snapshot and the commit index are durable. It
 // drops no entries: see [Storage.Compact]. Saves go on meanwhile. The storage does not keep data.
 //
-// members is the result of the last ApplyConfChange up to index, and replaces the stored ConfState.
-// If it is nil, the snapshot gets the stored ConfState. A node ignores a snapshot that does not
-// list it, so create a snapshot after you add a member.
+// members is the result of the last ApplyConfChange up to index. It replaces the stored ConfState,
+// unless [Update.ConfState] has set that at a later commit index. If the members have never
+// changed, pass nil for the stored ConfState. A node ignores a snapshot that does not list it, so
+// create a snapshot after you add a member.
 //
 // The errors are those of [Storage.Save], and these, after which the storage goes on:
 //   - raft.ErrSnapOutOfDate: the storage has a snapshot at that index or a later one. That is
 //     normal if the leader has just sent one.
-//   - [ErrInvalid]: index is above the commit index of the last Save or SaveAsync.
+//   - [ErrInvalid]: index is above the commit index of the last Save or SaveAsync, or the snapshot
+//     would have no voters.
 //   - An error of the file system, such as syscall.ENOSPC, from the snapshot file.
 func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byte) error {
 	s.upkeep.Lock()
@@ -73,7 +75,7 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 			return raft.ErrSnapOutOfDate
 		}
 		needless, st.snapshot = st.snapshot, index
-		if members != nil {
+		if members != nil && index >= st.confSaved {
 			st.conf = conf
 		}
 		s.queue(step{after: *st})
@@ -101,6 +103,9 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 			return nil, err
 		}
 	}
+	if len(members.GetVoters()) == 0 {
+		return nil, invalid("snapshot %d has no voters: pass the result of ApplyConfChange", index)
+	}
 	term, err := s.Term(index)
 	if err == raft.ErrCompacted {
 		err = raft.ErrSnapOutOfDate
@@ -111,16 +116,21 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 // Compact drops the entries up to and including index, and returns once that is durable. A follower
 // that needs them gets the snapshot instead. The log frees their space in whole segments.
 //
+// If the disk is full, open the storage again and call Compact before any save. It then frees the
+// space before it needs any.
+//
 // The errors are those of [Storage.Save], and:
 //   - raft.ErrCompacted: the storage has dropped these entries already.
 //   - [ErrInvalid]: index is above that of the snapshot. If the application makes its snapshots on
 //     demand, call CreateSnapshot without data first.
-//   - An error of [wal.Log.TruncateFront]. The entries are dropped, and the next Compact that drops
-//     more frees their space.
+//   - An error of [wal.Log.TruncateFront].
 func (s *Storage) Compact(index uint64) error {
 	s.upkeep.Lock()
 	defer s.upkeep.Unlock()
-	st, err := s.settled()
+	if err := s.Sync(); err != nil {
+		return err
+	}
+	st, err := s.durable()
 	if err != nil {
 		return err
 	}
@@ -132,8 +142,11 @@ func (s *Storage) Compact(index uint64) error {
 	if err != nil {
 		return err
 	}
-	// The meta must have the term before the log drops the entry.
-	err = s.submitAndWait(func() error {
+	// The log keeps the entry at index. After a crash, Open reads its term from there.
+	if err := s.log.TruncateFront(wal.LSN(index)); err != nil {
+		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
+	}
+	return s.submitAndWait(func() error {
 		st := &s.mu.accepted
 		if index <= st.compacted {
 			return raft.ErrCompacted
@@ -142,11 +155,4 @@ func (s *Storage) Compact(index uint64) error {
 		s.queue(step{after: *st})
 		return nil
 	})
-	if err != nil {
-		return err
-	}
-	if err := s.log.TruncateFront(wal.LSN(index + 1)); err != nil {
-		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
-	}
-	return nil
 }

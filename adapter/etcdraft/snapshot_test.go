@@ -27,7 +27,7 @@ func TestFormatStaysTheSame(t *testing.T) {
 		Snapshot: snapshot(3, 2), Entries: entries(4, 5, 6, 6), HardState: hard(7, 1, 4), AppState: []byte("app"),
 	})
 	const members = "\x04\x08\x01\x08\x05"
-	require.Equal(t, "etcdraft/1\n\x07\x01\x04\x03\x02\x06\x06\x05\x03"+members+"app", string(s.Log().Meta()))
+	require.Equal(t, "etcdraft/1\n\x07\x01\x04\x03\x02\x06\x06\x05\x03\x00\x00"+members+"app", string(s.Log().Meta()))
 	require.Equal(t, "\x10\x05\x18\x04\x22\x04data", string(must(s.Log().Read(4, nil))))
 	require.Equal(t, "etcdraft snapshot/1\n\x0a\x0a"+members+"\x10\x03\x18\x02state at 3\x62\x3e\xe5\xc1",
 		string(must(d.ReadFile(dir+"/snapshot-00000000000000000003"))))
@@ -107,7 +107,7 @@ func TestHoldKeepsRecordsButNoEntries(t *testing.T) {
 	require.EqualValues(t, 1, s.Log().FirstLSN())
 	sameError(t, raft.ErrCompacted, errOf(s.Entries(2, 3, 0)))
 	require.NoError(t, s.Compact(3))
-	require.EqualValues(t, 4, s.Log().FirstLSN())
+	require.EqualValues(t, 3, s.Log().FirstLSN())
 }
 
 // Raft panics on any other error than its own, and on ErrUnavailable for a committed entry.
@@ -120,7 +120,7 @@ func TestReadsAndUpkeepBesideSavesAndClose(t *testing.T) {
 			func(i uint64) error { return errOf(s.Term(i)) },
 			func(uint64) error { return errOf(s.Snapshot()) },
 			func(i uint64) error {
-				if err := s.CreateSnapshot(i, nil, nil); err != nil {
+				if err := s.CreateSnapshot(i, voters(1), nil); err != nil {
 					return err
 				}
 				return s.Compact(i - min(i, i%5))

@@ -18,7 +18,7 @@ const (
 	metaLine = metaName + "1\n"
 
 	maxConfState = 2 << 10                          // bytes: at least 180 members
-	maxMeta      = MaxAppState + maxConfState + 128 // bytes, with metaLine and the numbers
+	maxMeta      = MaxAppState + maxConfState + 160 // bytes, with metaLine and the numbers
 )
 
 // state is all that a storage knows, except for the entries and the content of the snapshot. Each
@@ -33,15 +33,18 @@ type state struct {
 	lastTermFrom             uint64 // all entries from this index on have lastTerm
 	snapshot                 uint64 // its index; 0: there is none
 
+	confChange uint64 // no later entry changes the members
+	confSaved  uint64 // the commit index at the last Update.ConfState
+
 	// Copies of a state share these bytes, which never change.
 	conf []byte // a raftpb.ConfState
 	app  []byte
 }
 
-func (st *state) numbers() [9]*uint64 {
+func (st *state) numbers() [11]*uint64 {
 	return [...]*uint64{
 		&st.term, &st.vote, &st.commit, &st.compacted, &st.compactedTerm,
-		&st.last, &st.lastTerm, &st.lastTermFrom, &st.snapshot,
+		&st.last, &st.lastTerm, &st.lastTermFrom, &st.snapshot, &st.confChange, &st.confSaved,
 	}
 }
 
@@ -95,6 +98,9 @@ func (st *state) install(index, term uint64) {
 func (st *state) add(e *pb.Entry) {
 	if e.GetTerm() != st.lastTerm || e.GetIndex() < st.lastTermFrom {
 		st.lastTermFrom = e.GetIndex()
+	}
+	if e.GetType() != pb.EntryNormal {
+		st.confChange = e.GetIndex()
 	}
 	st.last, st.lastTerm = e.GetIndex(), e.GetTerm()
 }

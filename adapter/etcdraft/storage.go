@@ -35,6 +35,9 @@ func invalid(format string, args ...any) error {
 type Options struct {
 	// Log has the options of the log. Open refuses those with which a node could break its word:
 	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
+	//
+	// With KeepReady, a Save that replaces entries waits for one sync, and the group takes one more
+	// descriptor. FilePerm also holds for snapshots, which by default only their owner can read.
 	Log wal.Options
 
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
@@ -137,12 +140,12 @@ func open(dir string, o Options) (s *Storage, err error) {
 	}
 	s = &Storage{
 		log:       log,
-		snapshots: snapshots{o.Files, dir},
+		snapshots: snapshots{o.Files, dir, o.Log.FilePerm | 0o600},
 		limits:    limitsOf(&o.Log),
 		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
 		notify:    o.Notify,
 	}
-	st, err := loadState(log)
+	st, err := s.loadState()
 	if err == nil {
 		err = s.snapshots.keepOnly(st.snapshot)
 	}
@@ -174,19 +177,29 @@ func refuseEtcd(on files.FS, dir string) error {
 	return nil
 }
 
-// loadState returns the state in the meta of log. The log may still have compacted entries, after a
-// crash or because of a hold. The next Compact drops them.
-func loadState(log *wal.Log) (state, error) {
-	first, last := log.Bounds()
-	if len(log.Meta()) == 0 && last == 0 {
+// loadState returns the state in the meta of the log. The log may still have compacted entries,
+// because of a hold. The next Compact drops them.
+func (s *Storage) loadState() (state, error) {
+	firstLSN, lastLSN := s.log.Bounds()
+	first, last := uint64(firstLSN), uint64(lastLSN)
+	if len(s.log.Meta()) == 0 && last == 0 {
 		return state{}, nil
 	}
-	st, err := decodeState(log.Meta())
-	if err == nil && (uint64(first) > st.compacted+1 || uint64(last) != st.last) {
-		err = fmt.Errorf("%w: the log has entries %d to %d, want %d to %d",
+	st, err := decodeState(s.log.Meta())
+	switch {
+	case err != nil:
+		return st, err
+	case first > max(st.compacted+1, st.snapshot) || last != st.last:
+		return st, fmt.Errorf("%w: the log has entries %d to %d, want %d to %d",
 			wal.ErrCorrupt, first, last, st.compacted+1, st.last)
+	case first > st.compacted+1: // a Compact has ended before it wrote the meta
+		entries, err := s.read(first, first+1, 0)
+		if err != nil {
+			return st, err
+		}
+		st.compacted, st.compactedTerm = first, entries[0].GetTerm()
 	}
-	return st, err
+	return st, nil
 }
 
 // Log returns the log, for its Stats, readers, holds and checkpoints. A checkpoint does not include

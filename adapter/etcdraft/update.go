@@ -113,6 +113,9 @@ func plan(st state, u Update, most limits) ([]step, error) {
 		return nil, invalid("commit index %d is above the last entry, %d", commit, st.last)
 	}
 	st.commit, st.conf, st.app = commit, conf, app
+	if u.ConfState != nil {
+		st.confSaved = commit
+	}
 	p.after = st
 	return append(steps, p), nil
 }
@@ -186,8 +189,12 @@ func checkHardState(st *state, hard *pb.HardState) error {
 
 // mustSync reports whether p changes more of st than the commit index. It extends raft.MustSync to
 // the other fields of an Update.
+//
+// The commit of a change of members needs a sync too. A node that forgot it would restart with the
+// old members, and might wait for ever for the vote of a removed one.
 func (p *step) mustSync(st *state) bool {
 	return len(p.entries) > 0 || p.snapshot != nil ||
+		p.after.commit > st.commit && st.commit < st.confChange ||
 		p.after.term != st.term || p.after.vote != st.vote ||
 		!bytes.Equal(p.after.conf, st.conf) || !bytes.Equal(p.after.app, st.app)
 }

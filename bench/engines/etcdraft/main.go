@@ -17,7 +17,7 @@ func main() { rounds.Main(tables()...) }
 func tables() []rounds.Table {
 	saves := rounds.Table{Unit: "saves/s", Targets: []string{tidemark, etcd}}
 	for _, load := range []saveLoad{
-		{1, 1, true}, {64, 1, true}, {64, 16, true},
+		{1, 1, true}, {1, 16, true}, {64, 1, true}, {64, 16, true},
 		{1, 1, false}, {1, 16, false}, {64, 1, false}, {64, 16, false},
 	} {
 		age := "new log"

@@ -99,7 +99,7 @@ func (o ours) begin(u etcdraft.Update) func() error {
 }
 
 func (o ours) compact(index uint64) error {
-	return errors.Join(o.CreateSnapshot(index, nil, nil), o.Compact(index))
+	return errors.Join(o.CreateSnapshot(index, &pb.ConfState{Voters: []uint64{1}}, nil), o.Compact(index))
 }
 
 // theirs is etcd's wal, without the MemoryStorage that a node would also have to fill. It has no
