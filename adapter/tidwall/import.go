@@ -69,7 +69,7 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 //   - [ErrCorrupt]: the old log is damaged, lacks a file, or has the other format. The error says
 //     where.
 //   - [fs.ErrNotExist]: from has no log.
-//   - [fs.ErrExist]: to has a log already, which may be that of an import that has finished.
+//   - [fs.ErrExist]: to has a log that has taken entries, from an import or from a program.
 //   - The error of ctx, of Tidemark, or of the file system, or one that says that the logs differ.
 func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported, error) {
 	found, err := importFrom(ctx, files.OS(), from, to, *cmp.Or(opts, &ImportOptions{}))
@@ -116,7 +116,9 @@ type importer struct {
 }
 
 func (im *importer) run(ctx context.Context, from, to string) (Imported, error) {
-	if !isNew(im.log) && string(im.log.Meta()) != metaImporting {
+	meta := string(im.log.Meta())
+	unused := meta == metaReady && im.log.LastLSN() == 0 // the program was started too early
+	if !isNew(im.log) && !unused && meta != metaImporting {
 		return Imported{}, fmt.Errorf("%s has a log, want a new directory: %w", to, fs.ErrExist)
 	}
 	if err := im.begin(); err != nil {

@@ -165,6 +165,15 @@ func TestImportEndsWithItsContext(t *testing.T) {
 	}
 }
 
+func TestImportReplacesALogThatNeverHadEntries(t *testing.T) {
+	old, dir := oldLog(t, Binary, 1, 3), t.TempDir()
+	require.NoError(t, must(Open(dir, nil)).Close())
+	must(Import(t.Context(), old, dir, nil))
+	l := must(Open(dir, nil))
+	defer l.Close()
+	require.EqualValues(t, 3, must(l.LastIndex()))
+}
+
 func TestBadUseOfImportIsNamed(t *testing.T) {
 	old := oldLog(t, Binary, 1, 3)
 	_, err := Import(t.Context(), old, old, nil)

@@ -197,7 +197,7 @@ func (l *Log) ClearCache() error {
 }
 
 // Log returns the Tidemark log, for metrics, checkpoints and readers that follow it. Do not append
-// to it, truncate it or close it.
+// to it, truncate it or close it. A hold on it keeps entries from TruncateFront.
 func (l *Log) Log() *tidemark.Log { return l.log }
 
 // Close waits for the calls under way, makes all writes durable, and unlocks the directory. The log
