@@ -38,8 +38,8 @@ func Open(dir string, opts *Options) (*DB, error) {
 // accepts dir. The database keeps its data, including the writes in Pebble's own WAL. That data
 // counts as one batch that the log has already dropped.
 //
-// Attach also revives a database that has lost its log. The batches that Pebble had not flushed
-// stay lost. The database gets a new [ID], so its replicas need a new checkpoint.
+// With Options.LogIsLost, Attach also revives a database that has lost its log. The database gets a
+// new [ID], so its replicas need a new checkpoint.
 //
 // If the database has its log, Attach keeps that. After a crash or an error, call Attach again. The
 // errors are those of Open, and fs.ErrNotExist if dir/pebble has no database.
@@ -80,6 +80,9 @@ func open(dir string, opts *Options, why purpose) (*DB, error) {
 	if err := checkLayout(o.fs(), dir); err != nil {
 		return nil, err
 	}
+	if err := checkLogDir(o.fs(), dir, o.LogDir); err != nil {
+		return nil, err
+	}
 	db := &DB{
 		opts:        o,
 		pebbleDir:   filepath.Join(dir, pebbleName),
@@ -116,6 +119,17 @@ func checkLayout(on vfs.FS, dir string) error {
 	return nil
 }
 
+// checkLogDir refuses to pass over a log in dir. A checkpoint has the ID of its original, and with
+// the original's options it would take over the original's log.
+func checkLogDir(on vfs.FS, dir, logDir string) error {
+	own := filepath.Join(dir, logName)
+	if names, _ := on.List(own); slices.Contains(names, "FRONT") && filepath.Clean(logDir) != own {
+		return fmt.Errorf("%w: Options.LogDir is %s, but %s has a log: leave LogDir empty, or move that log",
+			ErrMismatch, logDir, own)
+	}
+	return nil
+}
+
 func (db *DB) start(why purpose) error {
 	if err := db.openLog(why); err != nil {
 		return err
@@ -124,6 +138,9 @@ func (db *DB) start(why purpose) error {
 		return err
 	}
 	m, err := db.flushedMark()
+	if err == nil && db.log == nil {
+		err = db.createLog(m)
+	}
 	switch {
 	case err != nil:
 		return err
@@ -147,7 +164,7 @@ func (db *DB) start(why purpose) error {
 }
 
 // openLog opens the log and reads its ID. A new database gets its log first. So a crash never
-// leaves Pebble's files without one.
+// leaves Pebble's files without one. For Attach, db.log stays nil if there is no log.
 func (db *DB) openLog(why purpose) error {
 	desc, err := db.peek()
 	if err != nil {
@@ -157,15 +174,30 @@ func (db *DB) openLog(why purpose) error {
 		return fmt.Errorf("%w: %s: %w", pebble.ErrDBDoesNotExist, db.pebbleDir, fs.ErrNotExist)
 	}
 	o := db.opts.Log
-	o.MustExist = (o.MustExist || desc.Exists) && why != toAttach
+	o.MustExist = o.MustExist || desc.Exists
 	db.log, err = wal.Open(db.opts.LogDir, &o)
 	if desc.Exists && errors.Is(err, fs.ErrNotExist) && !errors.Is(err, wal.ErrCorrupt) {
+		if why == toAttach {
+			return nil
+		}
 		return db.noLog()
 	}
 	if err != nil {
 		return err
 	}
 	db.id, err = owner(db.log)
+	return err
+}
+
+// createLog creates the log for Attach. If Pebble has a mark, its log may just be elsewhere.
+func (db *DB) createLog(m mark) (err error) {
+	if m != (mark{}) && !db.opts.LogIsLost {
+		return fmt.Errorf("%w in %s, and has had one: check Options.LogDir, or set Options.LogIsLost",
+			ErrNoLog, db.opts.LogDir)
+	}
+	o := db.opts.Log
+	o.MustExist = false
+	db.log, err = wal.Open(db.opts.LogDir, &o)
 	return err
 }
 

@@ -93,16 +93,21 @@ func TestMixedDirectoriesAreRefused(t *testing.T) {
 	require.NoError(t, db.Close())
 	require.NoError(t, other.Close())
 	require.NoError(t, os.Mkdir("empty", 0o777))
+	o.LogDir = "db/log"
+	fails(t, pebblewal.Detach("old", o), pebblewal.ErrMismatch, "leave LogDir empty")
+	for _, dir := range []string{"db", "old", "other"} {
+		require.NoError(t, os.Rename(dir+"/log", dir+".log"))
+	}
 
 	for _, c := range []struct {
 		dir, logDir string
 		want        error
 		text        string
 	}{
-		{"db", "other/log", pebblewal.ErrMismatch, "belongs to database"},
-		{"db", "old/log", pebblewal.ErrMismatch, "the log is an older copy"},
-		{"old", "db/log", pebblewal.ErrMismatch, "Pebble's files are an older copy"},
-		{"missing", "db/log", pebblewal.ErrMismatch, "has no database"},
+		{"db", "other.log", pebblewal.ErrMismatch, "belongs to database"},
+		{"db", "old.log", pebblewal.ErrMismatch, "the log is an older copy"},
+		{"old", "db.log", pebblewal.ErrMismatch, "Pebble's files are an older copy"},
+		{"missing", "db.log", pebblewal.ErrMismatch, "has no database"},
 		{"db", "missing", pebblewal.ErrNoLog, "put the log back"},
 		{"db", "empty", pebblewal.ErrNoLog, "put the log back"},
 		{"db/pebble", "", pebblewal.ErrForeign, "plain Pebble"},
@@ -110,13 +115,14 @@ func TestMixedDirectoriesAreRefused(t *testing.T) {
 		o.LogDir = c.logDir
 		fails(t, errOf(pebblewal.Open(c.dir, o)), c.want, c.text)
 	}
-	o.AppliedKey = []byte("new")
+	o.LogDir, o.AppliedKey = "db.log", []byte("new")
 	fails(t, errOf(pebblewal.Open("db", o)), pebblewal.ErrMismatch, "AppliedKey has changed")
 	o.AppliedKey = []byte("a")
 	fails(t, errOf(pebblewal.Open("db", o)), pebblewal.ErrMismatch, "AppliedKey has other data")
 	require.NoDirExists(t, "missing")
 	for dir, want := range map[string]string{"db": "a=123", "old": "a=1", "other": "b=1234"} {
-		require.Equal(t, want, dump(t, open(t, dir, onRealDisk())))
+		o.LogDir, o.AppliedKey = dir+".log", nil
+		require.Equal(t, want, dump(t, open(t, dir, o)))
 	}
 }
 
@@ -130,11 +136,26 @@ func TestAttachAfterTheLossOfTheLog(t *testing.T) {
 	require.NoError(t, db.Close())
 	require.NoError(t, d.RemoveAll("db/log"))
 	fails(t, pebblewal.Detach("db", o), pebblewal.ErrNoLog, "Attach")
+	for range 2 {
+		fails(t, pebblewal.Attach("db", o), pebblewal.ErrNoLog, "LogIsLost")
+	}
+	o.LogIsLost = true
 	require.NoError(t, pebblewal.Attach("db", o))
 	db = open(t, "db", o)
 	add(t, db, "a=2")
 	require.NotEqual(t, before.ID, firstRun(t, db, 3).ID)
 	require.Equal(t, "a=12", dump(t, reopen(t, db, o)))
+}
+
+func TestWritesGoOnWithoutAutomaticCompactions(t *testing.T) {
+	_, o := fresh()
+	o.Pebble.DisableAutomaticCompactions = true
+	db := open(t, "db", o)
+	for range 20 { // by default, Pebble stops writes at 12 overlapping flushes
+		add(t, db, "a=1")
+		flush(t, db)
+	}
+	require.Len(t, get(t, reopen(t, db, o), "a"), 20)
 }
 
 func TestRestartsLeaveNoFiles(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -26,7 +27,7 @@ const (
 type Options struct {
 	// Pebble has the options of Pebble; nil: its defaults. Open sets DisableWAL in a copy, and
 	// refuses ReadOnly. The log does not use Pebble.FS, so an FS that encrypts does not encrypt the
-	// log.
+	// log. With DisableAutomaticCompactions, Open ignores L0StopWritesThreshold.
 	Pebble *pebble.Options
 
 	// Log has the options of the log. Log.Sync decides what pebble.NoSync means: see the package
@@ -35,8 +36,13 @@ type Options struct {
 	// ExpectLSN, CoveredLSN and the recovery mode PointInTime.
 	Log wal.Options
 
-	// LogDir is the directory of the log, for example on another disk; "": dir/log.
+	// LogDir is the directory of the log, for example on another disk; "": dir/log. Open refuses
+	// another directory if dir/log has a log, as it does in a checkpoint.
 	LogDir string
+
+	// LogIsLost lets [Attach] give a new log to a database that has had one. That gives up the
+	// batches that Pebble has not flushed, even after a clean Close.
+	LogIsLost bool
 
 	// AppliedKey is the key under which Pebble stores how much of the log it has; empty:
 	// DefaultAppliedKey. It must be the same at each Open. With a custom Comparer it is required,
@@ -45,6 +51,7 @@ type Options struct {
 
 	// Retain is how many batches the log keeps although Pebble has flushed them. A replica that is
 	// at most so far behind can resume after it was disconnected, or after a restart of this DB.
+	// Under SyncInterval and SyncNone, a power loss may drop all of them.
 	Retain uint64
 
 	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
@@ -63,6 +70,10 @@ func resolve(dir string, opts *Options) (Options, error) {
 	o.Pebble.Comparer = o.Pebble.Comparer.EnsureDefaults()
 	if o.Pebble.MemTableSize == 0 {
 		o.Pebble.MemTableSize = 4 << 20 // as in Pebble
+	}
+	if o.Pebble.DisableAutomaticCompactions {
+		// The applied key makes all flushes overlap. Nothing would end a stall, not even in a replay.
+		o.Pebble.L0StopWritesThreshold = math.MaxInt32
 	}
 	if o.Log.SegmentSize == 0 { // each flush then frees about one file, which the log reuses
 		o.Log.SegmentSize = int64(min(max(o.Pebble.MemTableSize, 1<<20), wal.DefaultSegmentSize))
