@@ -1,0 +1,14 @@
+package main
+
+import (
+	"io"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+)
+
+func TestEachRowRuns(t *testing.T) {
+	require.NoError(t, rounds.Plan{Dir: t.TempDir(), Rounds: 1}.Run(io.Discard, table))
+}
