@@ -28,7 +28,8 @@ func NewAppender(s *Storage) *Appender { return &Appender{storage: s} }
 
 // Append begins to save m, a message to raft.LocalAppendThread. Pass all such messages, in raft's
 // order, and do not change them afterwards. A message without entries, snapshot, new term or new
-// vote costs no sync. Its responses wait only for the messages before it.
+// vote normally costs no sync, and its responses wait only for the earlier messages. While a change
+// of members is uncommitted, a new commit index costs a sync too.
 //
 // The errors are those of [Storage.SaveAsync]. After any error all later calls fail, since their
 // responses would also acknowledge m. Stop the node.
@@ -61,7 +62,7 @@ func (a *Appender) append(m *pb.Message) error {
 
 // Done returns a channel that is closed once the oldest message is saved, or has failed. Then call
 // [Appender.Responses]. If no message is left, the channel is nil, and a select ignores it. Call
-// Done anew for each select.
+// Done again for each select.
 func (a *Appender) Done() <-chan struct{} {
 	if len(a.held) == 0 {
 		return nil

@@ -5,7 +5,7 @@
 // # Start
 //
 // Open the storage, and load the state of the application from [Storage.Snapshot]. In raft.Config,
-// set Storage, and set Applied to the index of that snapshot. To found a group, save its members
+// set Storage, and set Applied to the index of that snapshot. To create a group, save its members
 // once on each node as [Update.ConfState], or use raft.StartNode.
 //
 // # The plain loop
@@ -29,13 +29,14 @@
 //
 // # The commit index
 //
-// Raft may forget its commit index in a crash, so a new commit index alone costs no write. It
-// becomes durable with the next write, with [Storage.Sync], or with Close. If the application
+// Raft may forget its commit index in a crash, so a new commit index alone normally costs no write.
+// It becomes durable with the next write, with [Storage.Sync], or with Close. If the application
 // stores its applied index in files of its own, it must call Sync before it writes them. Otherwise
 // Applied may be above the commit index after a crash, and raft panics.
 //
-// While a change of members is not committed, each new commit index is written. The pipelined loop
-// may apply the change before that write is done, so call Sync there before ApplyConfChange.
+// There is one exception: while a change of members is uncommitted, the storage writes each new
+// commit index. That includes the index that commits the change. The pipelined loop may apply the
+// change before that write is done, so call Sync there before ApplyConfChange.
 //
 // In a group of one voter, raft answers ReadIndex at once, even with a commit index that a crash
 // has set back. So serve a read only after you have applied an entry of the current term.
@@ -46,7 +47,7 @@
 //
 // If a save fails on the disk, all later saves return the same error, even if the disk was only
 // full. So the node acknowledges nothing that follows a lost update. Reads go on. Stop the node,
-// close the storage, remove the cause, and start again. The failed update may then be there or not.
+// close the storage, remove the cause, and start again. The failed update may or may not be stored.
 //
 // Raft panics if it cannot read an entry, or if the snapshot is damaged. It also panics if it reads
 // a closed storage, so stop the node first.

@@ -16,7 +16,7 @@ import (
 
 // InitialState waits for all earlier updates, and returns the HardState and the ConfState. Both are
 // empty in a new storage, and belong to the caller. The ConfState is the last one that Save or
-// CreateSnapshot got. If a save has failed, InitialState returns that error.
+// CreateSnapshot has stored. If a save has failed, InitialState returns that error.
 func (s *Storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	st, err := s.settled()
 	if err != nil {

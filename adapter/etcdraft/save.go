@@ -18,7 +18,8 @@ import (
 
 // Save stores u, and returns once u and all earlier updates are durable. New entries and a
 // HardState take one sync together. To replace entries or to install a snapshot takes a few more,
-// for new files. A commit index alone takes none, and is not durable yet: see [Storage.Sync].
+// for new files. A commit index alone takes none, and is not durable yet: see [Storage.Sync]. The
+// exception is a new commit index while a change of members is uncommitted: Save syncs it.
 //
 // After these errors nothing has changed, and the storage goes on:
 //   - [ErrInvalid]: u breaks a rule of [Update].
@@ -30,7 +31,7 @@ func (s *Storage) Save(u Update) error {
 	return s.submitAndWait(func() error { return s.accept(u) })
 }
 
-// SaveAsync is [Storage.Save] without the wait. It checks u, gives it its place after all earlier
+// SaveAsync is [Storage.Save] without the wait. It checks u, queues it after all earlier
 // updates, and returns. It never waits for the disk. Updates that arrive during a sync share the
 // next one. Errors of the disk come from [Pending.Wait].
 //

@@ -38,13 +38,14 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 }
 
 // CreateSnapshot stores data as the state of the application after the entry with that index, and
-// removes the snapshot before. It returns once the snapshot and the commit index are durable. It
-// drops no entries: see [Storage.Compact]. Saves go on meanwhile. The storage does not keep data.
+// removes the previous snapshot. It returns once the snapshot and the commit index are durable. It
+// drops no entries: see [Storage.Compact]. Saves go on meanwhile. The storage keeps no reference to
+// data.
 //
-// members is the result of the last ApplyConfChange up to index. It replaces the stored ConfState,
-// unless [Update.ConfState] has set that at a later commit index. If the members have never
-// changed, pass nil for the stored ConfState. A node ignores a snapshot that does not list it, so
-// create a snapshot after you add a member.
+// members is the result of the last ApplyConfChange up to index. It replaces the stored ConfState.
+// If [Update.ConfState] was saved at a commit index above index, the stored ConfState stays. If the
+// members have never changed, pass nil to use the stored ConfState. A node ignores a snapshot that
+// does not list it, so create a snapshot after you add a member.
 //
 // The errors are those of [Storage.Save], and these, after which the storage goes on:
 //   - raft.ErrSnapOutOfDate: the storage has a snapshot at that index or a later one. That is
@@ -116,8 +117,8 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 // Compact drops the entries up to and including index, and returns once that is durable. A follower
 // that needs them gets the snapshot instead. The log frees their space in whole segments.
 //
-// If the disk is full, open the storage again and call Compact before any save. It then frees the
-// space before it needs any.
+// If the disk is full, open the storage again and call Compact before any save. Compact then frees
+// the space of the entries before it needs space for its own write.
 //
 // The errors are those of [Storage.Save], and:
 //   - raft.ErrCompacted: the storage has dropped these entries already.

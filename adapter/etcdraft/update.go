@@ -25,8 +25,8 @@ type Update struct {
 	HardState *pb.HardState
 
 	// Entries have consecutive indexes, and leave no gap after the stored ones. They replace all
-	// stored entries from their first index on, which must not be committed. Entries that the
-	// storage has already compacted are ignored.
+	// stored entries from their first index on. That index must be above the stored commit index.
+	// Entries that the storage has already compacted are ignored.
 	Entries []*pb.Entry
 
 	// Snapshot replaces all stored entries and the ConfState, before Entries are added. Its index
@@ -36,7 +36,7 @@ type Update struct {
 
 	// ConfState replaces the members that InitialState returns. They must be the members as of
 	// raft.Config.Applied. So an application that restarts from the snapshot sets ConfState only to
-	// found a group.
+	// create a group.
 	ConfState *pb.ConfState
 
 	// AppState replaces the value that [Storage.AppState] returns, such as the id of the node. It

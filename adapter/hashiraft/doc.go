@@ -10,9 +10,9 @@
 // crash interrupts one of them, the store has all of that change or nothing. Every GetLog verifies
 // the checksum of its entry.
 //
-// There are two exceptions. The deletion of a suffix becomes durable with the entries that replace
-// it: see [Store.DeleteRange]. A StoreLogs of more than MaxRecordSize, by default 1 GiB, takes
-// several steps: see [Store.StoreLogs].
+// Two changes are exceptions to these rules of durability. The deletion of a suffix becomes durable
+// with the entries that replace it: see [Store.DeleteRange]. A StoreLogs of more than
+// MaxRecordSize, by default 1 GiB, takes several steps: see [Store.StoreLogs].
 //
 // # Snapshots
 //
@@ -21,9 +21,9 @@
 // snapshot and old entries. The store sees that in the snapshot store, and replaces the old entries
 // with the next ones that it gets. So the leader need not send the snapshot again.
 //
-// One case needs a restart. A follower may install a snapshot that ends before its own conflicting
-// entries do. Raft 1.7 then remembers the old last index, and asks for snapshots again and again.
-// That ends with a restart, or with a snapshot after that index.
+// One case needs a restart. A follower may install a snapshot while it has conflicting entries
+// after the index of that snapshot. Raft 1.7 then remembers the old last index, and asks for
+// snapshots again and again. That ends with a restart, or with a snapshot after the old last index.
 //
 // # Errors
 //

@@ -81,7 +81,8 @@ func (s *Store) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log
 //
 // Their indexes must be consecutive, and the first one must be LastIndex+1. Otherwise the error is
 // [ErrIndex]. An empty store takes any first index from 1 to 1<<63. The entries may also begin
-// right after a snapshot that is newer than all stored entries. Then they replace these.
+// right after a snapshot that is newer than all stored entries. Then they replace the stored
+// entries.
 //
 // After a crash the store has all of the entries or none. If together they are larger than
 // Options.Log.MaxRecordSize, it may have only the first ones. If one entry is larger, the error is
@@ -201,8 +202,8 @@ func (s *Store) appendBatch() error {
 //
 // Raft deletes a suffix only to replace it. So DeleteRange only hides a suffix, and the next
 // StoreLogs drops it in the same step in which it appends. Close drops it too. If a crash comes
-// first, the suffix is back, and raft finds the conflict again. If that StoreLogs fails, the suffix
-// is back too, or else the error asks for a restart.
+// first, the suffix is back, and raft finds the conflict again. If that StoreLogs fails, the store
+// shows the suffix again. If it cannot do that safely, the error asks for a restart.
 func (s *Store) DeleteRange(first, last uint64) (err error) {
 	defer wrap(&err, fmt.Sprintf("delete entries %d to %d", first, last))
 	s.write.Lock()

@@ -33,8 +33,8 @@ type ImportOptions struct {
 	// A StableStore cannot list them. Import always copies the term and the vote.
 	Keys, Uint64Keys []string
 
-	// Progress gets the number of entries that each step has done, after each entry. The steps are
-	// "scan", "copy" and "verify". It may be nil.
+	// Progress is called after each entry, with the number of entries that the step has done. The
+	// steps are "scan", "copy" and "verify". It may be nil.
 	Progress func(step string, done, total uint64)
 }
 
@@ -48,8 +48,8 @@ type Imported struct {
 }
 
 // Import copies the entries, the term and the vote of a stopped node to a new store in dir. Then it
-// compares each entry of the copy with the source. It only reads src. The module migrate, below
-// this one, calls it for the files of raft-boltdb and raft-wal, and has a command.
+// compares each entry of the copy with the source. It only reads src. The module hashiraft/migrate
+// calls Import for the files of raft-boltdb and raft-wal, and has a command.
 //
 // If Import returns nil, the store is complete and durable. After an error or a crash, call Import
 // again. Until then, [Open] returns [ErrIncomplete]. If the copy had not even begun, there is no

@@ -12,9 +12,9 @@ import (
 // Set gives key the value, and returns once that is durable. It copies both. A nil value removes
 // the key.
 //
-// Each change writes all keys and values again. Together they have at most [wal.MaxMetaSize] bytes,
-// and raft needs about 100 of them. Above that the error is [wal.ErrTooLarge]. The other errors are
-// those of [wal.Log.AppendBatch].
+// Each change writes all keys and values again. Together they have at most [wal.MaxMetaSize] bytes.
+// Above that the error is [wal.ErrTooLarge]. Raft itself needs about 100 bytes. The other errors
+// are those of [wal.Log.AppendBatch].
 func (s *Store) Set(key, value []byte) (err error) {
 	defer wrap(&err, fmt.Sprintf("set %.64q", key))
 	s.write.Lock()

@@ -54,7 +54,7 @@ var (
 func (db *DB) Log() *wal.Log { return db.log }
 
 // Applied returns the LSN of a batch that readers can see, with all earlier ones. It is at least
-// that of every write that has returned nil. It is 0 in a new database.
+// the LSN of every write that has succeeded. It is 0 in a new database.
 func (db *DB) Applied() wal.LSN { return wal.LSN(db.applied.Load()) }
 
 // Metrics returns the metrics of Pebble. The only error is wal.ErrClosed.

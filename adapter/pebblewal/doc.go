@@ -1,9 +1,9 @@
 // Package pebblewal runs Pebble with Tidemark in place of its own write-ahead log. Concurrent
 // writers share more of their syncs, and the log is a stream of batches for replicas.
 //
-// [Open] opens both and replays the log. A [DB] is a pebble.Reader and a pebble.Writer. It never
-// returns the *pebble.DB, because a write around the log would be lost in a crash. For the same
-// reason it has no Ingest and no Excise.
+// [Open] opens Pebble and the log, and replays the log. A [DB] is a pebble.Reader and a
+// pebble.Writer. It never returns the *pebble.DB, because a write that bypasses the log would be
+// lost in a crash. For the same reason it has no Ingest and no Excise.
 //
 // # How it works
 //
@@ -12,10 +12,10 @@
 // sync, one writer reads the new records and applies them as one batch. Open replays the log in the
 // same way.
 //
-// Each batch that Pebble gets ends with a write of the applied key, which has the LSN. So Pebble's
-// tables always say where the replay must start, and each Merge counts exactly once. After a flush,
-// the DB drops the records that the tables have. It forces a flush if the log has taken four times
-// MemTableSize without one.
+// Each batch that Pebble gets ends with a write of a reserved key, the applied key. Its value has
+// the LSN of the batch. So Pebble's tables always say where the replay must start, and each Merge
+// counts exactly once. After a flush, the DB drops the records that the tables have. It forces a
+// flush if the log has taken four times MemTableSize without one.
 //
 // Reads skip the applied key, writes of it fail, and a DeleteRange over it does no harm. The
 // Comparer, the KeySchema and block property collectors do see it. See Options.AppliedKey.
@@ -50,11 +50,12 @@
 // Options.Replica. Call [DB.Follow] on the original from the replica's Applied()+1, and pass each
 // [Run] to [DB.Replicate]. Set Options.Retain on the original: it keeps batches while no Follow
 // runs, such as just after the checkpoint. The replica needs the same Comparer, Merger and
-// AppliedKey, and no lower FormatMajorVersion or MaxRecordSize.
+// AppliedKey. Its FormatMajorVersion and MaxRecordSize must be at least those of the original.
 //
 // All copies have one [ID]. Once a copy takes writes of its own, it uses the same LSNs for other
 // batches, and this package cannot tell the two apart. So when you restore a backup or promote a
-// replica, give it a new ID with [Detach] and [Attach]. Open and Replicate then refuse any mixture.
+// replica, give it a new ID with [Detach] and [Attach]. Open and Replicate then refuse to mix its
+// data with that of the other copies.
 //
 // # From and to plain Pebble
 //

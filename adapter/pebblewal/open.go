@@ -38,11 +38,12 @@ func Open(dir string, opts *Options) (*DB, error) {
 // accepts dir. The database keeps its data, including the writes in Pebble's own WAL. That data
 // counts as one batch that the log has already dropped.
 //
-// With Options.LogIsLost, Attach also revives a database that has lost its log. The database gets a
-// new [ID], so its replicas need a new checkpoint.
+// If the database has lost its log, Attach returns [ErrNoLog]. To go on without the batches that
+// Pebble has not flushed, set Options.LogIsLost. The database then gets a new [ID], so its replicas
+// need a new checkpoint.
 //
-// If the database has its log, Attach keeps that. After a crash or an error, call Attach again. The
-// errors are those of Open, and fs.ErrNotExist if dir/pebble has no database.
+// If the database has its log, Attach keeps that log. After a crash or an error, call Attach again.
+// The errors are those of Open, and fs.ErrNotExist if dir/pebble has no database.
 func Attach(dir string, opts *Options) error {
 	db, err := open(dir, opts, toAttach)
 	if err == nil {

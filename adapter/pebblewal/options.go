@@ -36,12 +36,12 @@ type Options struct {
 	// ExpectLSN, CoveredLSN and the recovery mode PointInTime.
 	Log wal.Options
 
-	// LogDir is the directory of the log, for example on another disk; "": dir/log. Open refuses
-	// another directory if dir/log has a log, as it does in a checkpoint.
+	// LogDir is the directory of the log, for example on another disk; "": dir/log. If dir/log has
+	// a log, Open refuses any other LogDir. A checkpoint always has its log in dir/log.
 	LogDir string
 
-	// LogIsLost lets [Attach] give a new log to a database that has had one. That gives up the
-	// batches that Pebble has not flushed, even after a clean Close.
+	// LogIsLost lets [Attach] give a new log to a database that has lost its log. The database then
+	// loses the batches that Pebble has not flushed, even after a clean Close.
 	LogIsLost bool
 
 	// AppliedKey is the key under which Pebble stores how much of the log it has; empty:
@@ -49,13 +49,13 @@ type Options struct {
 	// and must be valid for that Comparer. Choose a key that sorts after all of your own.
 	AppliedKey []byte
 
-	// Retain is how many batches the log keeps although Pebble has flushed them. A replica that is
-	// at most so far behind can resume after it was disconnected, or after a restart of this DB.
-	// Under SyncInterval and SyncNone, a power loss may drop all of them.
+	// Retain is how many batches the log keeps although Pebble has flushed them. A replica that
+	// lags by at most that many batches can resume after it was disconnected, or after a restart of
+	// this DB. Under SyncInterval and SyncNone, a power loss may drop all of them.
 	Retain uint64
 
 	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
-	// The database does not store this option: to promote a replica, open it without.
+	// The database does not store this option: to promote a replica, open it without Replica.
 	Replica bool
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // Get returns the value of the key, as [pebble.DB.Get] does. The value is valid until the caller
-// closes the Closer. If there is none, the error is pebble.ErrNotFound itself.
+// closes the Closer. If the key is absent, the error is pebble.ErrNotFound itself.
 func (db *DB) Get(key []byte) ([]byte, io.Closer, error) {
 	return (&view{db, db.pebble}).Get(key)
 }
@@ -60,7 +60,7 @@ func (db *DB) NewSnapshot() (pebble.Reader, wal.LSN, error) {
 // Update calls fill with an indexed batch. If fill returns nil, Update commits the batch as
 // [DB.Commit] does. Otherwise it returns the error of fill, and the batch has no effect.
 //
-// The batch is no transaction: other writes go on meanwhile, and its reads see them. Before fill
+// The batch is not a transaction: other writes go on meanwhile, and its reads see them. Before fill
 // returns, it must close its iterators. It must not keep the batch.
 func (db *DB) Update(fill func(IndexedBatch) error, o *pebble.WriteOptions) (wal.LSN, error) {
 	b := db.pebble.NewIndexedBatch()

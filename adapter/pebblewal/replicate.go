@@ -23,16 +23,17 @@ type Run struct {
 	Batches [][]byte // the Repr of each batch, as it was committed; package batchrepr decodes it
 }
 
-// Follow returns an iterator over the durable batches from that LSN on, and waits for new ones at
-// the end. Each Run has the batches that are ready: at least one, and no further one after 512 KiB.
-// It belongs to the caller. Follow may return a batch just before readers of the DB see it.
+// Follow returns an iterator over the durable batches, starting at the LSN from. At the end of the
+// log, the iterator waits for new batches. Each Run has the batches that are ready, at least one.
+// It takes no more once it has 512 KiB. The Run belongs to the caller. Follow may return a batch
+// just before readers of the DB see it.
 //
 // From the start of the loop, a hold keeps the batches that its body has not finished. So the log
 // grows while the body hangs. The hold ends with the loop, or as soon as ctx ends.
 //
 // The last step has an error:
-//   - wal.ErrTruncated: the log no longer has the batch from. Start again with a checkpoint, and
-//     consider Options.Retain.
+//   - wal.ErrTruncated: the log no longer has the first batch that you asked for. Start again with
+//     a checkpoint, and consider Options.Retain.
 //   - wal.ErrNotFound: from is above the LSN of the next batch.
 //   - The error of ctx, wal.ErrClosed, or another error of [wal.Reader.Wait].
 func (db *DB) Follow(ctx context.Context, from wal.LSN) iter.Seq2[Run, error] {
@@ -124,9 +125,9 @@ func (db *DB) appendRun(run Run) error {
 }
 
 // Checkpoint copies the database to dir, as a backup or as the start of a replica. The DB stays in
-// use. The copy has every write that returned before the call, and ends with the batch last. It is
-// durable when Checkpoint returns. On the same file system it consists mostly of hard links. Its
-// log is in dir/log, whatever Options.LogDir is.
+// use. The copy has every write that returned before the call, and last is the LSN of its last
+// batch. The copy is durable when Checkpoint returns. On the same file system it consists mostly of
+// hard links. Its log is in dir/log, whatever Options.LogDir is.
 //
 // If dir exists, the error is fs.ErrExist. The other errors are those of [pebble.DB.Checkpoint] and
 // [wal.Log.Checkpoint]. After one of these or a crash, the copy is incomplete: remove dir.

@@ -14,7 +14,7 @@ import (
 const trimRetry = time.Second
 
 // Flush writes Pebble's memtables to tables. Then it truncates the log, as far as holds and
-// Options.Retain allow. Both also happen in the background, and no write needs them to be durable.
+// Options.Retain allow. Both also happen in the background. Writes are durable without them.
 //
 // Pebble repeats a flush that fails. If ctx ends or the DB is closed first, Flush returns the error
 // of ctx or wal.ErrClosed. Neither ends a wait in a write stall of Pebble. The other errors are

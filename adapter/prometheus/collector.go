@@ -16,9 +16,9 @@ import (
 var ErrDuplicate = errors.New("walprom: duplicate")
 
 // Collector is a [prometheus.Collector] for any number of logs. The zero value has no logs and is
-// ready to use. Its methods are safe for concurrent use, also beside the Close of a log.
+// ready to use. Its methods are safe for concurrent use, even while a log is being closed.
 //
-// A registry takes one Collector. For more than one, give each another value of a label with
+// A registry takes one Collector. For more than one, give each a different label value with
 // [prometheus.WrapRegistererWith].
 type Collector struct {
 	mu struct {
@@ -68,7 +68,7 @@ func (c *Collector) Add(name string, l *wal.Log) error {
 // close the log. A scrape that has already begun may still report it.
 //
 // Call Remove when the program no longer needs the log. Otherwise the Collector keeps it in memory
-// and reports it as closed, which is how an operator learns that a log could not be opened again.
+// and reports it as closed. That is how an operator learns that a log could not be opened again.
 func (c *Collector) Remove(name string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

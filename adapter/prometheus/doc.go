@@ -40,7 +40,7 @@
 // powers of two in nanoseconds, since [wal.Histogram] has these bounds too. So the counts are not
 // interpolated. A duration that equals a bound to the nanosecond counts in the next bucket.
 //
-// A percentile that Prometheus computes is in the right bucket, so it may be off by a factor of up
+// A percentile that Prometheus computes is in the right bucket, but it may be off by a factor of up
 // to four. The mean is exact.
 //
 // # Cost

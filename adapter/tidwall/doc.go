@@ -12,7 +12,7 @@
 // # Durability
 //
 // A write returns when it is durable. With Options.NoSync it returns when the operating system has
-// it. A power loss may then take the writes since the last [Log.Sync], newest first. Truncations
+// it. A power loss may then lose the writes since the last [Log.Sync], newest first. Truncations
 // and Close are always durable when they return.
 //
 // # Concurrency
@@ -24,12 +24,12 @@
 // # Differences from tidwall/wal
 //
 //   - Open locks the directory. A second Open fails until the first Log is closed.
-//   - Open creates no log in a directory with other files, except for hidden ones.
+//   - Open creates no log in a directory with other files or directories, except for hidden ones.
 //   - An entry or a batch has at most 1 GiB of data.
 //   - The options LogFormat, SegmentCacheSize and NoCopy do not change how the log works.
 //   - Options has one more field, and cannot be compared with ==. Open does not change it.
 //   - After an I/O error in a write or a sync, all writes fail until the log is opened again. A
-//     full disk is no such error.
+//     full disk does not have this effect.
 //   - A Log has goroutines, which end with Close.
 //
 // Never open the directory with tidwall/wal. It ignores these files, and begins an empty log.

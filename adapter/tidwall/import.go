@@ -52,12 +52,12 @@ const (
 
 var errChanged = errors.New("stop the program that writes the old log, and import again")
 
-// Import copies the log of tidwall/wal in the directory from to a new log in the directory to. It
-// then reads both logs again and compares every entry. When it returns nil, the new log is durable.
-// It has the permissions of the old one, before the umask.
+// Import copies a log of tidwall/wal to a new log. The arguments from and to are their directories.
+// Import then reads both logs again and compares every entry. When it returns nil, the new log is
+// durable. It has the permissions of the old one, before the umask.
 //
 // Import never changes the old log, and no program may write to it meanwhile. It holds one old file
-// in memory at a time. From before the first entry until after the comparison, [Open] refuses the
+// in memory at a time. During the copy and the comparison, [Open] refuses the
 // new log with [ErrNotImported]. After an error or a crash, call Import again, and it starts over.
 //
 // If the newest file ends inside an entry, Import leaves that entry out and reports it. The old

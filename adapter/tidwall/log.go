@@ -49,7 +49,7 @@ func (b *Batch) Clear() {
 
 var batches = sync.Pool{New: func() any { return new(Batch) }}
 
-// Write is [Log.WriteBatch] for one entry. The log does not keep data.
+// Write is [Log.WriteBatch] for one entry. The log keeps no reference to data.
 func (l *Log) Write(index uint64, data []byte) error {
 	b := batches.Get().(*Batch)
 	defer batches.Put(b)
@@ -150,7 +150,7 @@ func (l *Log) bounds() (first, last uint64, err error) {
 func asIndexes(first, last tidemark.LSN) (uint64, uint64) { return uint64(first), uint64(last) }
 
 // TruncateFront drops the entries below index, and returns when that is durable. The index must be
-// that of an entry, or with Options.AllowEmpty LastIndex()+1. Otherwise the error is
+// that of an entry. With Options.AllowEmpty it may also be LastIndex()+1. Otherwise the error is
 // [ErrOutOfRange]. Other errors are those of [tidemark.Log.TruncateFront].
 func (l *Log) TruncateFront(index uint64) error {
 	l.mu.Lock()
@@ -169,7 +169,7 @@ func (l *Log) TruncateFront(index uint64) error {
 }
 
 // TruncateBack drops the entries above index, and returns when that is durable. The index must be
-// that of an entry, or with Options.AllowEmpty FirstIndex()-1. Otherwise the error is
+// that of an entry. With Options.AllowEmpty it may also be FirstIndex()-1. Otherwise the error is
 // [ErrOutOfRange]. Other errors are those of [tidemark.Log.TruncateBack].
 func (l *Log) TruncateBack(index uint64) error {
 	l.mu.Lock()
@@ -197,7 +197,7 @@ func (l *Log) ClearCache() error {
 }
 
 // Log returns the Tidemark log, for metrics, checkpoints and readers that follow it. Do not append
-// to it, truncate it or close it. A hold on it keeps entries from TruncateFront.
+// to it, truncate it or close it. A hold on it protects entries from TruncateFront.
 func (l *Log) Log() *tidemark.Log { return l.log }
 
 // Close waits for the calls under way, makes all writes durable, and unlocks the directory. The log
