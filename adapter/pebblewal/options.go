@@ -56,6 +56,7 @@ type Options struct {
 
 	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
 	// The database does not store this option: to promote a replica, open it without Replica.
+	// Give it a new ID first: see the package comment.
 	Replica bool
 }
 
