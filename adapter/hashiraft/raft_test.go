@@ -89,7 +89,7 @@ func TestSnapshotThatWasNotNeededDeletesNoLaterEntry(t *testing.T) {
 			s := create(t, 0).add(1, 70, term)
 			s.snapshots = raft.NewInmemSnapshotStore()
 			follow(t, s.reopen().Store, s.snapshots, func(leader *raft.InmemTransport) { install(t, leader) })
-			s.losePower().has(want)
+			s.has(want).losePower().has(want)
 		})
 	}
 }

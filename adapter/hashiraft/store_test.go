@@ -91,6 +91,7 @@ func TestDeletedSuffixIsDurableWithTheNextEntriesOrClose(t *testing.T) {
 func TestCompactionMeetsADeletedSuffix(t *testing.T) {
 	create(t, 9).delete(6, 9).delete(1, 2).has(entries(3, 5, 1)).add(6, 6, 2).losePower().has(entries(3, 5, 1), entries(6, 6, 2))
 	create(t, 9).delete(6, 9).delete(1, 5).has().add(6, 6, 2).losePower().has(entries(6, 6, 2))
+	create(t, 9).delete(6, 9).delete(1, 5).losePower().has(entries(6, 9, 1))
 }
 
 // full makes every write fail, as on a full disk.
@@ -126,15 +127,32 @@ func TestNodeStartsAndCompactsOnAFullDisk(t *testing.T) {
 	s.delete(1, 4).has(entries(5, 9, 1)).delete(5, 9).losePower().has()
 }
 
+// On btrfs the log may lack the space to clear a failed write.
+func TestSetOfTheOldValueUndoesAnUnknownOutcome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := create(t, 0)
+		require.NoError(t, s.SetUint64(keyTerm, 1))
+		s.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Short: 1 << 20, Match: func(c waltest.Call) bool {
+			return full.Match(c) || c.Op == waltest.Clear
+		}})
+		require.ErrorIs(t, s.SetUint64(keyTerm, 2), wal.ErrUnknownOutcome)
+		s.disk.Heal()
+		require.NoError(t, s.SetUint64(keyTerm, 1))
+		require.EqualValues(t, 1, must(s.losePower().GetUint64(keyTerm)))
+	})
+}
+
 func TestFailedSyncEndsWritesAndNoReads(t *testing.T) {
-	s := create(t, 3)
-	require.NoError(t, s.SetUint64(keyTerm, 1))
-	s.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync }})
-	require.ErrorIs(t, s.StoreLogs(entries(4, 4, 1)), syscall.EIO)
-	s.disk.Heal()
-	require.ErrorIs(t, s.StoreLogs(entries(4, 4, 1)), wal.ErrFailed)
-	require.ErrorIs(t, s.SetUint64(keyTerm, 1), wal.ErrFailed)
-	require.ErrorIs(t, s.has(entries(1, 3, 1)).Close(), wal.ErrFailed)
+	synctest.Test(t, func(t *testing.T) {
+		s := create(t, 3)
+		require.NoError(t, s.SetUint64(keyTerm, 1))
+		s.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync }})
+		require.ErrorIs(t, s.StoreLogs(entries(4, 4, 1)), syscall.EIO)
+		s.disk.Heal()
+		require.ErrorIs(t, s.StoreLogs(entries(4, 4, 1)), wal.ErrFailed)
+		require.ErrorIs(t, s.SetUint64(keyTerm, 1), wal.ErrFailed)
+		require.ErrorIs(t, s.has(entries(1, 3, 1)).Close(), wal.ErrFailed)
+	})
 }
 
 func TestEntriesAboveTheLimitOfABatchTakeSeveral(t *testing.T) {
