@@ -109,7 +109,7 @@ func (m importer) begin() error {
 	case m.dst.isBlank():
 		return m.dst.setMeta([]byte(metaImporting))
 	case err == nil:
-		return fmt.Errorf("the directory has a store: %w", fs.ErrExist)
+		return fmt.Errorf("nothing was copied: the directory has a store, from an earlier import or a start of the node: %w", fs.ErrExist)
 	case err == ErrIncomplete:
 		return m.dst.keep(span{m.dst.stored().last + 1, m.dst.stored().last})
 	default:

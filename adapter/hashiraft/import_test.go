@@ -52,6 +52,14 @@ func TestImportRefusesEntriesWithoutTheirTerm(t *testing.T) {
 	require.ErrorContains(t, second(Import(t.Context(), t.TempDir(), src, nil)), "vote in another store")
 }
 
+func TestNodeWithASnapshotMustImportBeforeItStarts(t *testing.T) {
+	dir, snapshots := t.TempDir(), raft.NewInmemSnapshotStore()
+	must(snapshots.Create(1, 5, 1, raft.Configuration{}, 0, nil))
+	require.ErrorIs(t, second(Open(dir, snapshots, nil)), fs.ErrNotExist)
+	must(Import(t.Context(), dir, source(t, 1, 9), nil))
+	require.NoError(t, must(Open(dir, snapshots, nil)).Close())
+}
+
 func TestImportOfAnEmptyOrNoSource(t *testing.T) {
 	require.Zero(t, must(Import(t.Context(), t.TempDir(), newModel(), nil)))
 	require.ErrorContains(t, second(Import(t.Context(), t.TempDir(), nil, nil)), "the source is nil")

@@ -74,8 +74,11 @@ var (
 // snapshots is the snapshot store of the same node. The store calls only its method List: see
 // Snapshots in the package comment. A program that runs no raft node may pass nil.
 //
-// The errors are [ErrForeign], [ErrIncomplete], one that names an invalid option, and those of
-// [wal.Open].
+// A node with a snapshot has run before. Open creates no store for it, and returns fs.ErrNotExist.
+// To rebuild a cluster from a snapshot with raft.RecoverCluster, pass nil once.
+//
+// The other errors are [ErrForeign], [ErrIncomplete], one that names an invalid option, and those
+// of [wal.Open].
 func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, err error) {
 	defer wrap(&err, "open "+dir)
 	opts = cmp.Or(opts, &Options{})
@@ -89,7 +92,7 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	case opts.Log.MustExist:
 		err = fmt.Errorf("the log is empty, and Options.Log.MustExist is set: %w", fs.ErrNotExist)
 	default:
-		err = s.setMeta([]byte(metaHead))
+		err = s.create()
 	}
 	if err != nil {
 		_ = s.log.Close()
@@ -125,6 +128,9 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 
 // otherStore returns an error if dir has the files of raft-boltdb or raft-wal.
 func otherStore(dir string) error {
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+		return fmt.Errorf("%w: it is a file, want a directory; copy a file of raft-boltdb with hashiraft-migrate", ErrForeign)
+	}
 	for _, other := range []struct{ file, store string }{{"raft.db", "raft-boltdb"}, {"wal-meta.db", "raft-wal"}} {
 		if _, err := os.Stat(filepath.Join(dir, other.file)); err == nil {
 			return fmt.Errorf("%w: it has the file %s of %s; copy that store to a new directory with hashiraft-migrate",
@@ -135,6 +141,19 @@ func otherStore(dir string) error {
 }
 
 func (s *Store) isBlank() bool { return s.log.Meta() == nil && s.stored().isEmpty() }
+
+// create makes a store of a blank log.
+func (s *Store) create() error {
+	snapshots, err := s.listSnapshots()
+	if err != nil {
+		return err
+	}
+	if len(snapshots) > 0 {
+		return fmt.Errorf("the node has a snapshot and no store: copy its old store here with hashiraft-migrate, "+
+			"or add an empty node with a new ID: %w", fs.ErrNotExist)
+	}
+	return s.setMeta([]byte(metaHead))
+}
 
 // resume prepares a store of an earlier run.
 func (s *Store) resume() (err error) {

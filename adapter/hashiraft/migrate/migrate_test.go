@@ -81,9 +81,11 @@ func TestFromCopiesEverything(t *testing.T) {
 			require.ErrorIs(t, err, ErrInUse)
 			require.NoError(t, old.Close())
 
-			_, err = hashiraft.Open(home, nil, nil)
-			require.ErrorIs(t, err, hashiraft.ErrForeign)
-			require.ErrorContains(t, err, " of "+name)
+			for _, wrong := range []string{home, path} {
+				_, err = hashiraft.Open(wrong, nil, nil)
+				require.ErrorIs(t, err, hashiraft.ErrForeign)
+				require.ErrorContains(t, err, " of "+name)
+			}
 
 			if _, err = From(t.Context(), path, dir, nil); name == "raft-wal" {
 				require.ErrorIs(t, err, ErrAmbiguous)
