@@ -109,6 +109,9 @@ func checkLayout(on vfs.FS, dir string) error {
 	slices.Sort(names)
 	for _, name := range names {
 		switch {
+		case strings.HasPrefix(name, "MANIFEST-") && slices.Contains(names, pebbleName):
+			return fmt.Errorf("%w: %s belongs to a second, plain database beside %s: "+
+				"move its files elsewhere, and never mix the two", ErrForeign, name, filepath.Join(dir, pebbleName))
 		case strings.HasPrefix(name, "MANIFEST-"):
 			return fmt.Errorf("%w: %s is a file of plain Pebble: move that database to %s, and call Attach",
 				ErrForeign, name, filepath.Join(dir, pebbleName))

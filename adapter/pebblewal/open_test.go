@@ -158,6 +158,15 @@ func TestWritesGoOnWithoutAutomaticCompactions(t *testing.T) {
 	require.Len(t, get(t, reopen(t, db, o), "a"), 20)
 }
 
+func TestSecondDatabaseInTheDirectoryIsNotToBeAttached(t *testing.T) {
+	_, o := fresh()
+	require.NoError(t, open(t, "db", o).Close())
+	plain, err := pebble.Open("db", o.Pebble)
+	require.NoError(t, err)
+	require.NoError(t, plain.Close())
+	fails(t, errOf(pebblewal.Open("db", o)), pebblewal.ErrForeign, "never mix the two")
+}
+
 func TestRestartsLeaveNoFiles(t *testing.T) {
 	d, o := fresh()
 	db := open(t, "db", o)
