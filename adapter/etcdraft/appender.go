@@ -11,6 +11,7 @@ import (
 // so the loop that handles raft.Ready calls them itself.
 //
 // An Appender is for one goroutine at a time. It has no goroutine of its own, and needs no Close.
+// Its saves go on after the node has stopped: [Storage.Sync] and [Storage.Close] wait for them.
 type Appender struct {
 	storage *Storage
 	held    []held // oldest first

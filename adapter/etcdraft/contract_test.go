@@ -110,12 +110,3 @@ func TestContractOfApplySnapshot(t *testing.T) {
 		require.Equal(t, dump(m), dump(s))
 	}
 }
-
-func TestContractOfTheFirstMembers(t *testing.T) {
-	for _, u := range []update{{Snapshot: snapshot(0, 0)}, {ConfState: voters(1, 2)}} {
-		_, d := filled(t, u)
-		_, members, err := open(t, on(d.State().Oldest().Disk())).InitialState()
-		require.NoError(t, err)
-		require.Equal(t, []uint64{1, 2}, members.Voters)
-	}
-}

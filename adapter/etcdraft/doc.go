@@ -5,8 +5,11 @@
 // # Start
 //
 // Open the storage, and load the state of the application from [Storage.Snapshot]. In raft.Config,
-// set Storage, and set Applied to the index of that snapshot. To create a group, save its members
-// once on each node as [Update.ConfState], or use raft.StartNode.
+// set Storage, and set Applied to the index of that snapshot. To create a group, first save
+// [NewGroup] on each founding node, or use raft.StartNode.
+//
+// To start a node on a storage that an earlier node has used since Open, call [Storage.Sync] first.
+// Raft panics if a save of the earlier node ends while the new one starts.
 //
 // # The plain loop
 //
@@ -26,6 +29,9 @@
 // through any crash:
 //
 //	compacted <= snapshot <= commit <= last
+//
+// Raft also reads all entries that it does not yet know as applied. So compact an entry only after
+// Advance, or after the Step of the MsgStorageApplyResp for it. Otherwise raft may panic.
 //
 // # The commit index
 //

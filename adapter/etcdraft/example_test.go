@@ -22,12 +22,12 @@ func check(err error) {
 func start(dir string, c raft.Config) (*etcdraft.Storage, *raft.RawNode) {
 	storage, err := etcdraft.Open(dir, nil)
 	check(err)
-	check(storage.Save(etcdraft.Update{ConfState: &raftpb.ConfState{Voters: []uint64{1}}}))
+	if last, _ := storage.LastIndex(); last == 0 { // it fails only after Close
+		check(storage.Save(etcdraft.NewGroup(&raftpb.ConfState{Voters: []uint64{1}}, []byte("the first state"))))
+	}
 	snap, err := storage.Snapshot()
 	check(err)
-	if !raft.IsEmptySnap(snap) {
-		fmt.Printf("load %q\n", snap.GetData())
-	}
+	fmt.Printf("load %q\n", snap.GetData())
 	c.ID, c.Storage, c.Applied = 1, storage, snap.GetMetadata().GetIndex()
 	c.ElectionTick, c.HeartbeatTick, c.MaxSizePerMsg, c.MaxInflightMsgs = 10, 1, 1<<20, 256
 	c.Logger = &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}
@@ -65,18 +65,19 @@ func ExampleStorage() {
 	check(node.Propose([]byte("blue")))
 	loop()
 
-	check(storage.CreateSnapshot(2, nil, []byte("the state after red")))
-	check(storage.Compact(2))
+	check(storage.CreateSnapshot(3, nil, []byte("the state after red")))
+	check(storage.Compact(3))
 	check(storage.Close())
 
 	storage, node = start(dir, raft.Config{})
 	loop()
 	check(storage.Close())
 	// Output:
-	// apply 2 "red"
-	// apply 3 "blue"
+	// load "the first state"
+	// apply 3 "red"
+	// apply 4 "blue"
 	// load "the state after red"
-	// apply 3 "blue"
+	// apply 4 "blue"
 }
 
 // The pipelined loop.
@@ -113,5 +114,7 @@ func ExampleAppender() {
 	check(node.Propose([]byte("red")))
 	loop()
 	check(storage.Close())
-	// Output: apply 2 "red"
+	// Output:
+	// load "the first state"
+	// apply 3 "red"
 }

@@ -35,20 +35,23 @@ func (u usage) minus(v usage) usage {
 }
 
 func TestFootprintOfIdleGroups(t *testing.T) {
+	const each = 300 // entries: so many that each log has its next segment ready
 	groups, root, before := scale.Pick(t, 50, 50, 1000, 1000), t.TempDir(), used()
 	var appenders []*etcdraft.Appender
 	for i := range groups {
 		s := must(etcdraft.Open(filepath.Join(root, fmt.Sprint(i)), nil))
 		defer s.Close()
-		list := entries(1, slices.Repeat([]uint64{1}, 100)...)
+		list := entries(1, slices.Repeat([]uint64{1}, each)...)
 		for _, e := range list {
 			e.Data = make([]byte, 256)
 		}
 		a := etcdraft.NewAppender(s)
-		require.NoError(t, a.Append(message("a", update{Entries: list, HardState: hard(1, 1, 100)})))
-		<-a.Done()
-		must(a.Responses())
-		must(s.Entries(1, 101, noLimit))
+		for part := range slices.Chunk(list, 100) {
+			require.NoError(t, a.Append(message("a", update{Entries: part, HardState: hard(1, 1, part[0].GetIndex())})))
+			<-a.Done()
+			must(a.Responses())
+		}
+		must(s.Entries(1, each+1, noLimit))
 		appenders = append(appenders, a)
 	}
 	var u usage
@@ -56,7 +59,7 @@ func TestFootprintOfIdleGroups(t *testing.T) {
 		const others = 5 // of the test and the runtime
 		u = used().minus(before)
 		assert.LessOrEqual(t, u.heap, groups*(32<<10))
-		assert.LessOrEqual(t, u.descriptors, 3*groups+others)
+		assert.LessOrEqual(t, u.descriptors, 4*groups+others)
 		assert.LessOrEqual(t, u.goroutines, groups+others)
 	}, time.Minute, 1100*time.Millisecond)
 	t.Logf("%d groups: %d KiB of heap, %d descriptors, %d goroutines", groups, u.heap>>10, u.descriptors, u.goroutines)

@@ -117,6 +117,8 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 // Compact drops the entries up to and including index, and returns once that is durable. A follower
 // that needs them gets the snapshot instead. The log frees their space in whole segments.
 //
+// Raft must know that the entry at index is applied: see Snapshots in the package comment.
+//
 // If the disk is full, open the storage again and call Compact before any save. Compact then frees
 // the space of the entries before it needs space for its own write.
 //

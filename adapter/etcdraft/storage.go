@@ -36,8 +36,8 @@ type Options struct {
 	// Log has the options of the log. Open refuses the options that could lose an entry or a vote:
 	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
 	//
-	// With KeepReady, a Save that replaces entries waits for one sync, and the group takes one more
-	// descriptor. FilePerm also applies to snapshots, which by default only their owner can read.
+	// With KeepReady, a Save that replaces entries waits for one sync. FilePerm also applies to
+	// snapshots, which by default only their owner can read.
 	Log wal.Options
 
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and

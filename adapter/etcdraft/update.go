@@ -30,18 +30,32 @@ type Update struct {
 	Entries []*pb.Entry
 
 	// Snapshot replaces all stored entries and the ConfState, before Entries are added. Its index
-	// must be above the stored commit index, and raises it. If the index is 0, only the ConfState
-	// counts, and only if it has voters.
+	// must be above the stored commit index, and raises it. An empty Snapshot is the same as nil.
 	Snapshot *pb.Snapshot
 
 	// ConfState replaces the members that InitialState returns. They must be the members as of
-	// raft.Config.Applied. So an application that restarts from the snapshot sets ConfState only to
-	// create a group.
+	// raft.Config.Applied. So an application that restarts from the snapshot never sets ConfState.
+	// To create a group, see [NewGroup].
 	ConfState *pb.ConfState
 
 	// AppState replaces the value that [Storage.AppState] returns, such as the id of the node. It
 	// has at most [MaxAppState] bytes. Keep it small, since each write repeats it.
 	AppState []byte
+}
+
+// NewGroup returns the first update of a node that founds a group. It has a snapshot at index 1,
+// with the members and with data as the first state of the application. Pass the same arguments on
+// each founding node. A node that joins later starts with an empty storage instead, and gets the
+// members with a snapshot of the leader.
+//
+// If the storage already has a committed entry or a snapshot, Save returns raft.ErrSnapOutOfDate
+// for this update and changes nothing.
+func NewGroup(members *pb.ConfState, data []byte) Update {
+	const first uint64 = 1
+	return Update{
+		HardState: &pb.HardState{Term: new(first), Commit: new(first)},
+		Snapshot:  &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(first), Term: new(first), ConfState: members}, Data: data},
+	}
 }
 
 // step is the content of one batch of the log.
@@ -78,6 +92,9 @@ func plan(st state, u Update, most limits) ([]step, error) {
 		if m.GetIndex() >= wal.MaxFirstLSN {
 			return nil, invalid("a snapshot at index %d, want less than 2^63", m.GetIndex())
 		}
+		if len(m.GetConfState().GetVoters()) == 0 {
+			return nil, invalid("snapshot %d has no voters", m.GetIndex())
+		}
 		st.install(m.GetIndex(), m.GetTerm())
 		p.snapshot, st.conf, st.app = u.Snapshot, conf, app
 	}
@@ -111,6 +128,10 @@ func plan(st state, u Update, most limits) ([]step, error) {
 	}
 	if commit > st.last {
 		return nil, invalid("commit index %d is above the last entry, %d", commit, st.last)
+	}
+	if st.last == 0 && len(conf) > 0 {
+		// A node that joins would never learn these members, and could elect itself.
+		return nil, invalid("the members are in no entry and no snapshot: create the group with NewGroup")
 	}
 	st.commit, st.conf, st.app = commit, conf, app
 	if u.ConfState != nil {

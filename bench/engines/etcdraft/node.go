@@ -36,7 +36,7 @@ type node struct {
 }
 
 func newNode(c *cluster, id uint64, s *etcdraft.Storage) (*node, error) {
-	if err := s.Save(etcdraft.Update{ConfState: &pb.ConfState{Voters: []uint64{1, 2, 3}}}); err != nil {
+	if err := s.Save(etcdraft.NewGroup(&pb.ConfState{Voters: []uint64{1, 2, 3}}, nil)); err != nil {
 		return nil, err
 	}
 	r, err := raft.NewRawNode(&raft.Config{

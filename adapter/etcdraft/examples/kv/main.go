@@ -133,5 +133,7 @@ func claim(storage *etcdraft.Storage, c config) error {
 	for i := range c.members {
 		members.Voters = append(members.Voters, uint64(i+1))
 	}
-	return storage.Save(etcdraft.Update{ConfState: members, AppState: []byte(self)})
+	first := etcdraft.NewGroup(members, []byte("{}")) // a store without keys
+	first.AppState = []byte(self)
+	return storage.Save(first)
 }
