@@ -257,11 +257,14 @@ func TestPowerLossInAttachAndDetach(t *testing.T) {
 	require.NoError(t, plain.Close())
 	for _, m := range record(d, nil, func() { require.NoError(t, pebblewal.Attach("db", o)) }) {
 		for img := range m.state.Images(scale.Pick(t, 1, 2, 6, 50), 1) {
-			o := on(img.Disk())
+			d := img.Disk()
+			o := on(d)
 			require.NoError(t, pebblewal.Attach("db", o), img)
 			db := open(t, "db", o)
 			require.Equal(t, "a=12", dump(t, db), img)
 			require.NoError(t, db.Close())
+			require.NoError(t, d.RemoveAll("db/log"))
+			fails(t, pebblewal.Attach("db", o), pebblewal.ErrNoLog, "LogIsLost")
 		}
 	}
 	db := open(t, "db", o)

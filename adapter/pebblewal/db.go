@@ -18,6 +18,7 @@ type DB struct {
 	opts      Options
 	pebbleDir string
 	id        ID
+	loose     bool // see mark; false once Open has returned
 	log       *wal.Log
 	pebble    *pebble.DB
 	isApplied func(key []byte) bool // reports whether a key in Pebble is the applied key
@@ -33,7 +34,7 @@ type DB struct {
 	replicating sync.Mutex // one Replicate at a time, because log.Sync reports a loss only once
 
 	// Signals for trimLoop.
-	flushEnded  chan struct{}
+	trimWanted  chan struct{}
 	flushWanted chan struct{}
 	unflushed   atomic.Uint64 // bytes that Pebble got since a flush last ended
 

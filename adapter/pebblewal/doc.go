@@ -66,6 +66,7 @@
 // # Format
 //
 // A record is the Repr of a batch. The meta of the log is "pebblewal/1\n" and the 16 bytes of the
-// ID. The value of the applied key is that meta and two LSNs of 8 bytes, little-endian. The first
-// is that of the last applied batch. The second is that of the last one known to be durable then.
+// ID. The value of the applied key is that meta, two LSNs of 8 bytes, little-endian, and one byte.
+// The first LSN is that of the last applied batch. The second is that of the last one known to be
+// durable then. The byte is 1 while the database gets a log or gives it up, and otherwise 0.
 package pebblewal

@@ -88,7 +88,7 @@ func (db *DB) applyNext() (err error) {
 
 // applyMarked applies b, which has the records up to last, with its mark. The caller holds db.feed.
 func (db *DB) applyMarked(b *pebble.Batch, last wal.LSN) error {
-	m := mark{id: db.id, applied: last, durable: min(last, db.log.DurableLSN())}
+	m := mark{id: db.id, applied: last, durable: min(last, db.log.DurableLSN()), loose: db.loose}
 	if err := b.Set(db.opts.AppliedKey, m.append(make([]byte, 0, markSize)), nil); err != nil {
 		return err
 	}

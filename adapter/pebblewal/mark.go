@@ -45,14 +45,21 @@ type mark struct {
 	id      ID
 	applied wal.LSN // Pebble has the batches up to this one, and no later one
 	durable wal.LSN // the log was durable up to here; at most applied
+
+	// loose says that no log has a later batch. Only then may Pebble get another log without a loss.
+	loose bool
 }
 
-const markSize = len(magic) + len(ID{}) + 8 + 8
+const markSize = len(magic) + len(ID{}) + 8 + 8 + 1
 
 func (m mark) append(b []byte) []byte {
 	b = append(append(b, magic...), m.id[:]...)
 	b = binary.LittleEndian.AppendUint64(b, uint64(m.applied))
-	return binary.LittleEndian.AppendUint64(b, uint64(m.durable))
+	b = binary.LittleEndian.AppendUint64(b, uint64(m.durable))
+	if m.loose {
+		return append(b, 1)
+	}
+	return append(b, 0)
 }
 
 func parseMark(value []byte) (mark, error) {
@@ -64,6 +71,7 @@ func parseMark(value []byte) (mark, error) {
 		id:      ID(b),
 		applied: wal.LSN(binary.LittleEndian.Uint64(b[16:])),
 		durable: wal.LSN(binary.LittleEndian.Uint64(b[24:])),
+		loose:   b[32] == 1,
 	}, nil
 }
 

@@ -18,6 +18,10 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
+// manySegments is the number of segments above which Open flushes. Each run that writes adds one.
+// A program that starts often and writes little would never fill a memtable, and keep them all.
+const manySegments = 32
+
 // Open opens the database in dir, and replays the batches that Pebble has not flushed. If there is
 // no database, it creates one. Pebble's files are in dir/pebble, and the log is in dir/log. A nil
 // opts means the zero Options. Open does not change opts.
@@ -31,6 +35,9 @@ func Open(dir string, opts *Options) (*DB, error) {
 		return nil, wrap("open "+dir, err)
 	}
 	db.calls.Go(db.trimLoop)
+	if len(db.log.Segments()) > manySegments && db.canFlush() {
+		db.warn("flush", db.Flush(context.Background()))
+	}
 	return db, nil
 }
 
@@ -81,14 +88,14 @@ func open(dir string, opts *Options, why purpose) (*DB, error) {
 	if err := checkLayout(o.fs(), dir); err != nil {
 		return nil, err
 	}
-	if err := checkLogDir(o.fs(), dir, o.LogDir); err != nil {
+	if err := checkLogDir(&o, dir); err != nil {
 		return nil, err
 	}
 	db := &DB{
 		opts:        o,
 		pebbleDir:   filepath.Join(dir, pebbleName),
 		isApplied:   func(key []byte) bool { return bytes.Equal(key, o.AppliedKey) },
-		flushEnded:  make(chan struct{}, 1),
+		trimWanted:  make(chan struct{}, 1),
 		flushWanted: make(chan struct{}, 1),
 		closed:      make(chan struct{}),
 	}
@@ -125,11 +132,11 @@ func checkLayout(on vfs.FS, dir string) error {
 
 // checkLogDir refuses to pass over a log in dir. A checkpoint has the ID of its original, and with
 // the original's options it would take over the original's log.
-func checkLogDir(on vfs.FS, dir, logDir string) error {
+func checkLogDir(o *Options, dir string) error {
 	own := filepath.Join(dir, logName)
-	if names, _ := on.List(own); slices.Contains(names, "FRONT") && filepath.Clean(logDir) != own {
+	if names, _ := o.fs().List(own); slices.Contains(names, "FRONT") && !o.isLogDir(own) {
 		return fmt.Errorf("%w: Options.LogDir is %s, but %s has a log: leave LogDir empty, or move that log",
-			ErrMismatch, logDir, own)
+			ErrMismatch, o.LogDir, own)
 	}
 	return nil
 }
@@ -142,14 +149,14 @@ func (db *DB) start(why purpose) error {
 		return err
 	}
 	m, err := db.flushedMark()
-	if err == nil && db.log == nil {
-		err = db.createLog(m)
-	}
 	switch {
 	case err != nil:
 		return err
 	case db.id != ID{}:
 		return db.replay(m)
+	case m != mark{} && !m.loose && !(why == toAttach && db.opts.LogIsLost):
+		return fmt.Errorf("%w in %s, and has had one: check Options.LogDir, put the log back, "+
+			"or call Attach with Options.LogIsLost", ErrNoLog, db.opts.LogDir)
 	case why != toUse:
 		return db.bind(m.applied + 1)
 	}
@@ -190,18 +197,6 @@ func (db *DB) openLog(why purpose) error {
 		return err
 	}
 	db.id, err = owner(db.log)
-	return err
-}
-
-// createLog creates the log for Attach. If Pebble has a mark, its log may just be elsewhere.
-func (db *DB) createLog(m mark) (err error) {
-	if m != (mark{}) && !db.opts.LogIsLost {
-		return fmt.Errorf("%w in %s, and has had one: check Options.LogDir, or set Options.LogIsLost",
-			ErrNoLog, db.opts.LogDir)
-	}
-	o := db.opts.Log
-	o.MustExist = false
-	db.log, err = wal.Open(db.opts.LogDir, &o)
 	return err
 }
 
@@ -255,18 +250,38 @@ func (db *DB) replay(m mark) error {
 		// next replay would skip those batches.
 		return db.restartLog(db.id.meta())
 	}
-	return db.catchUp(last)
+	if err := db.catchUp(last); err != nil {
+		return err
+	}
+	if m.loose { // a crash has interrupted bind or unbind
+		return db.flush(context.Background())
+	}
+	return nil
 }
 
-// bind gives Pebble and an unused log a new ID. The meta of the log is the commit point.
-func (db *DB) bind(applied wal.LSN) error {
+// bind gives Pebble and an unused log a new ID. It creates the log if there is none. The meta of
+// the log is the commit point. Until then the mark is loose, so that bind may be repeated.
+func (db *DB) bind(applied wal.LSN) (err error) {
+	if db.log == nil {
+		o := db.opts.Log
+		o.MustExist = false
+		if db.log, err = wal.Open(db.opts.LogDir, &o); err != nil {
+			return err
+		}
+	}
 	rand.Read(db.id[:])
 	db.applied.Store(uint64(applied))
-	return db.restartLog(db.id.meta())
+	db.loose = true
+	if err := db.restartLog(db.id.meta()); err != nil {
+		return err
+	}
+	db.loose = false
+	return db.flush(context.Background())
 }
 
 // unbind is the reverse of bind.
 func (db *DB) unbind() error {
+	db.loose = true
 	if err := db.restartLog([]byte{}); err != nil {
 		return err
 	}

@@ -1,10 +1,12 @@
 package pebblewal_test
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
@@ -170,13 +172,65 @@ func TestSecondDatabaseInTheDirectoryIsNotToBeAttached(t *testing.T) {
 func TestRestartsLeaveNoFiles(t *testing.T) {
 	d, o := fresh()
 	db := open(t, "db", o)
-	for range 40 {
+	for range 80 {
 		add(t, db, "a=1")
 		db = reopen(t, db, o)
 	}
-	flush(t, db)
+	require.Len(t, get(t, db, "a"), 80)
 	require.NoError(t, db.Close())
-	names, err := diskFS{d}.List("db/pebble")
-	require.NoError(t, err)
-	require.Less(t, len(names), 20, names)
+	for dir, most := range map[string]int{"db/pebble": 20, "db/log": 40} {
+		names, err := diskFS{d}.List(dir)
+		require.NoError(t, err)
+		require.Less(t, len(names), most, names)
+	}
+}
+
+func TestEmptyLogDoesNotReplaceTheRealOne(t *testing.T) {
+	_, o := fresh()
+	o.LogDir = "old"
+	require.NoError(t, open(t, "other", o).Close())
+	require.NoError(t, pebblewal.Detach("other", o)) // leaves an empty log
+	o.LogDir = "new"
+	db := open(t, "db", o)
+	add(t, db, "a=1")
+	require.NoError(t, db.Close())
+
+	o.LogDir = "old"
+	for _, err := range []error{errOf(pebblewal.Open("db", o)), pebblewal.Attach("db", o), pebblewal.Detach("db", o)} {
+		fails(t, err, pebblewal.ErrNoLog, "has had one")
+	}
+	o.LogDir = "new"
+	require.Equal(t, "a=1", dump(t, open(t, "db", o)))
+}
+
+func TestLogDirMayBeAnotherNameOfTheDefault(t *testing.T) {
+	root := t.TempDir()
+	t.Chdir(root)
+	require.NoError(t, errors.Join(os.Mkdir("db", 0o777), os.Mkdir("fast", 0o777), os.Symlink("../fast", "db/log")))
+	o := onRealDisk()
+	for _, o.LogDir = range []string{"fast", filepath.Join(root, "db", "log"), "fast", ""} {
+		db := open(t, "db", o)
+		add(t, db, "a=1")
+		require.NoError(t, db.Close())
+	}
+	require.Equal(t, "a=1111", dump(t, open(t, "db", o)))
+	for _, o.LogDir = range []string{filepath.Join(root, "new"), "new/pebble"} {
+		require.ErrorContains(t, errOf(pebblewal.Open("new", o)), "for the log alone")
+	}
+	require.NoDirExists(t, "new")
+}
+
+func TestOpenDropsWhatAnEarlierRunHasFlushed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, o := fresh()
+		o.Retain = 10
+		db := open(t, "db", o)
+		add(t, db, "a=1", "a=2")
+		flush(t, db)
+		add(t, db, "a=3")
+		o.Retain = 0
+		db = reopen(t, db, o)
+		synctest.Wait()
+		require.EqualValues(t, 3, db.Log().FirstLSN())
+	})
 }

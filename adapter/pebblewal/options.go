@@ -93,6 +93,8 @@ func (o *Options) check(dir string) error {
 	switch {
 	case dir == "":
 		return errNoName
+	case o.isLogDir(dir), o.isLogDir(filepath.Join(dir, pebbleName)):
+		return fmt.Errorf("Options.LogDir is %s, want a directory for the log alone", o.LogDir)
 	case o.Pebble.ReadOnly, o.Log.ReadOnly:
 		return errors.New("Options.Pebble.ReadOnly and Options.Log.ReadOnly must be false: Open replays the log")
 	case o.Log.FirstLSN != 0, o.Log.ExpectLSN != 0, o.Log.CoveredLSN != 0:
@@ -106,6 +108,25 @@ func (o *Options) check(dir string) error {
 		return fmt.Errorf("Options.AppliedKey: %w", err)
 	}
 	return nil
+}
+
+// isLogDir reports whether path names the directory LogDir, also through a symbolic link.
+func (o *Options) isLogDir(path string) bool {
+	if o.Log.FS != nil {
+		return filepath.Clean(path) == filepath.Clean(o.LogDir)
+	}
+	return realPath(path) == realPath(o.LogDir)
+}
+
+// realPath returns path in absolute form. If the file exists, the result has no symbolic links.
+func realPath(path string) string {
+	if abs, err := filepath.Abs(path); err == nil {
+		path = abs
+	}
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	return path
 }
 
 // fs returns the file system of Pebble. A nil Pebble.FS stays nil, because only then does Pebble

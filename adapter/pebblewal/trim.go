@@ -55,8 +55,8 @@ func (db *DB) flush(ctx context.Context) error {
 
 // trim drops the flushed batches from the log, and returns the first LSN that it wants to keep.
 //
-// A flush must have ended since Open. Until then, the flushed mark may come from a manifest that
-// the last process wrote and never synced.
+// Pebble must have synced a manifest since Open. Until then, the flushed mark may come from one
+// that the last process wrote and never synced.
 func (db *DB) trim() (first wal.LSN, err error) {
 	m, err := db.flushedMark()
 	if err != nil {
@@ -85,7 +85,7 @@ func (db *DB) trimLoop() {
 				db.warn("flush", db.flush(context.Background()))
 			}
 			continue
-		case <-db.flushEnded:
+		case <-db.trimWanted:
 		case <-retry:
 		}
 		first, err := db.trim()
@@ -126,14 +126,24 @@ func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
 	if callers != nil {
 		l = *callers
 	}
-	next := l.FlushEnd
+	flushEnd, manifestCreated := l.FlushEnd, l.ManifestCreated
 	l.FlushEnd = func(info pebble.FlushInfo) {
 		if info.Err == nil {
 			db.unflushed.Store(0)
-			signal(db.flushEnded)
+			signal(db.trimWanted)
 		}
-		if next != nil {
-			next(info)
+		if flushEnd != nil {
+			flushEnd(info)
+		}
+	}
+	// Pebble creates a manifest when it opens. So the log loses what an earlier run has flushed and
+	// not dropped, even on a disk that is too full for a flush.
+	l.ManifestCreated = func(info pebble.ManifestCreateInfo) {
+		if info.Err == nil {
+			signal(db.trimWanted)
+		}
+		if manifestCreated != nil {
+			manifestCreated(info)
 		}
 	}
 	return &l
