@@ -3,7 +3,6 @@ package wal
 import (
 	"errors"
 	"io"
-	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -148,11 +147,8 @@ func checkImport(t *testing.T, img waltest.Image, want content) string {
 		require.NoError(t, l.Close())
 	}
 	d := img.Disk()
-	if _, err := importOn(t, d, Binary); left == "complete" {
-		require.ErrorIs(t, err, fs.ErrExist)
-	} else {
-		require.NoError(t, err, img)
-	}
+	_, err := importOn(t, d, Binary)
+	require.NoError(t, err, img)
 	l := must(Open("log", onDisk(d)))
 	defer l.Close()
 	require.Equal(t, want, contentOf(l), img)

@@ -50,11 +50,12 @@ type renamedError struct {
 func (e *renamedError) Error() string { return e.text }
 func (e *renamedError) Unwrap() error { return e.cause }
 
-// translate returns the error of this package for an error of Tidemark, or nil for nil.
+// translate returns the error of this package for an error of Tidemark, or nil for nil. The
+// caller must not hold Log.mu, since the logger may call the log.
 func (o *Options) translate(err error) error {
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, err == ErrOutOfRange:
+		return err
 	case errors.Is(err, tidemark.ErrClosed):
 		return ErrClosed
 	case errors.Is(err, tidemark.ErrConflict):

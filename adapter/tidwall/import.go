@@ -57,8 +57,9 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 // durable. It has the permissions of the old one, before the umask.
 //
 // Import never changes the old log, and no program may write to it meanwhile. It holds one old file
-// in memory at a time. During the copy and the comparison, [Open] refuses the
-// new log with [ErrNotImported]. After an error or a crash, call Import again, and it starts over.
+// in memory at a time. During the copy and the comparison, [Open] refuses the new log with
+// [ErrNotImported]. After an error or a crash, call Import again. If the new log is already a
+// complete copy, Import only compares it. Otherwise it starts over.
 //
 // If the newest file ends inside an entry, Import leaves that entry out and reports it. The old
 // files have no checksums. So Import cannot notice damage to the data of an entry. In the Binary
@@ -69,7 +70,7 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 //   - [ErrCorrupt]: the old log is damaged, lacks a file, or has the other format. The error says
 //     where.
 //   - [fs.ErrNotExist]: from has no log.
-//   - [fs.ErrExist]: to has a log that has taken entries, from an import or from a program.
+//   - [fs.ErrExist]: to has a log with other entries, or the log of another program.
 //   - The error of ctx, of Tidemark, or of the file system, or one that says that the logs differ.
 func Import(ctx context.Context, from, to string, opts *ImportOptions) (Imported, error) {
 	found, err := importFrom(ctx, files.OS(), from, to, *cmp.Or(opts, &ImportOptions{}))
@@ -116,10 +117,19 @@ type importer struct {
 }
 
 func (im *importer) run(ctx context.Context, from, to string) (Imported, error) {
-	meta := string(im.log.Meta())
-	unused := meta == metaReady && im.log.LastLSN() == 0 // the program was started too early
-	if !isNew(im.log) && !unused && meta != metaImporting {
-		return Imported{}, fmt.Errorf("%s has a log, want a new directory: %w", to, fs.ErrExist)
+	exists := fmt.Errorf("%s has another log, want a new directory: %w", to, fs.ErrExist)
+	switch meta := string(im.log.Meta()); {
+	case isNew(im.log), meta == metaImporting:
+	case meta == metaReady && im.log.LastLSN() == 0: // the program was started too early
+	case meta == metaReady && uint64(im.log.FirstLSN()) == im.old.files[0].first:
+		// An earlier import may have failed after its commit point.
+		found, err := im.check(ctx)
+		if errors.Is(err, errChanged) {
+			err = exists
+		}
+		return found, err
+	default:
+		return Imported{}, exists
 	}
 	if err := im.begin(); err != nil {
 		return Imported{}, err

@@ -3,6 +3,7 @@ package wal
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -172,6 +173,20 @@ func TestImportReplacesALogThatNeverHadEntries(t *testing.T) {
 	l := must(Open(dir, nil))
 	defer l.Close()
 	require.EqualValues(t, 3, must(l.LastIndex()))
+}
+
+func TestImportKeepsALogThatIsNoCopy(t *testing.T) {
+	old, dir := oldLog(t, Binary, 1, 3), t.TempDir()
+	must(Import(t.Context(), old, dir, nil))
+	l := must(Open(dir, nil))
+	require.NoError(t, errors.Join(l.Write(4, []byte("new")), l.Close()))
+	for _, from := range []string{old, oldLog(t, Binary, 2, 4), oldLog(t, Binary, 1, 5)} {
+		_, err := Import(t.Context(), from, dir, nil)
+		require.ErrorIs(t, err, fs.ErrExist)
+	}
+	l = must(Open(dir, nil))
+	defer l.Close()
+	require.Equal(t, "new", string(must(l.Read(4))))
 }
 
 func TestBadUseOfImportIsNamed(t *testing.T) {

@@ -152,7 +152,9 @@ func asIndexes(first, last tidemark.LSN) (uint64, uint64) { return uint64(first)
 // TruncateFront drops the entries below index, and returns when that is durable. The index must be
 // that of an entry. With Options.AllowEmpty it may also be LastIndex()+1. Otherwise the error is
 // [ErrOutOfRange]. Other errors are those of [tidemark.Log.TruncateFront].
-func (l *Log) TruncateFront(index uint64) error {
+func (l *Log) TruncateFront(index uint64) error { return l.opts.translate(l.truncateFront(index)) }
+
+func (l *Log) truncateFront(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	first, last := asIndexes(l.log.Bounds())
@@ -165,13 +167,15 @@ func (l *Log) TruncateFront(index uint64) error {
 	case index < first || index > last:
 		return ErrOutOfRange
 	}
-	return l.opts.translate(l.log.TruncateFront(tidemark.LSN(index)))
+	return l.log.TruncateFront(tidemark.LSN(index))
 }
 
 // TruncateBack drops the entries above index, and returns when that is durable. The index must be
 // that of an entry. With Options.AllowEmpty it may also be FirstIndex()-1. Otherwise the error is
 // [ErrOutOfRange]. Other errors are those of [tidemark.Log.TruncateBack].
-func (l *Log) TruncateBack(index uint64) error {
+func (l *Log) TruncateBack(index uint64) error { return l.opts.translate(l.truncateBack(index)) }
+
+func (l *Log) truncateBack(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	first, last := asIndexes(l.log.Bounds())
@@ -184,7 +188,7 @@ func (l *Log) TruncateBack(index uint64) error {
 	case index < first || index > last:
 		return ErrOutOfRange
 	}
-	return l.opts.translate(l.log.TruncateBack(tidemark.LSN(index)))
+	return l.log.TruncateBack(tidemark.LSN(index))
 }
 
 // Sync returns when all earlier writes are durable. Only a log with Options.NoSync needs it.

@@ -88,8 +88,15 @@ func TestBadUseOfADirectoryIsNamed(t *testing.T) {
 
 func TestDamageIsErrCorruptAndTheLoggerSaysWhere(t *testing.T) {
 	var lines bytes.Buffer
-	l := open(t, t.TempDir(), &Options{Log: tidemark.Options{
-		Logger: slog.New(slog.NewTextHandler(&lines, nil)),
+	var l *Log
+	callTheLog := func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == "err" {
+			_, _ = l.LastIndex()
+		}
+		return a
+	}
+	l = open(t, t.TempDir(), &Options{Log: tidemark.Options{
+		Logger: slog.New(slog.NewTextHandler(&lines, &slog.HandlerOptions{ReplaceAttr: callTheLog})),
 	}})
 	write(t, l, 1, 9)
 	path := l.Log().Segments()[0].Path
@@ -98,6 +105,7 @@ func TestDamageIsErrCorruptAndTheLoggerSaysWhere(t *testing.T) {
 	must(f.WriteAt([]byte("?"), int64(bytes.Index(must(os.ReadFile(path)), entry(5)))))
 	_, err := l.Read(5)
 	require.Same(t, ErrCorrupt, err)
+	require.Same(t, ErrCorrupt, l.TruncateBack(5))
 	require.NoError(t, l.Close())
 	require.Regexp(t, "log corrupt.*"+filepath.Base(path), lines.String())
 }
