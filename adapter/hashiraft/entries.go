@@ -197,8 +197,8 @@ func (s *Store) appendBatch() error {
 // entries of a prefix, but does not prevent the deletion of all.
 //
 // Raft deletes all entries after it has installed a snapshot, even one that the node did not need.
-// If the store has the last entry of the newest snapshot and later ones, it keeps them. The node
-// may have acknowledged them.
+// If the entries continue the newest snapshot, the store keeps all of them. The node may have
+// acknowledged them.
 //
 // Raft deletes a suffix only to replace it. So DeleteRange only hides a suffix, and the next
 // StoreLogs drops it in the same step in which it appends. Close drops it too. If a crash comes
@@ -233,12 +233,9 @@ func (s *Store) keep(rest span) error {
 
 // deleteAll prefers TruncateFront to Reset, which needs space for a segment. Requires write.
 func (s *Store) deleteAll(shown span) error {
-	snapshot, term, err := s.snapshotIn(span{shown.first, shown.last - 1})
-	if err != nil {
+	needed, err := s.continuesSnapshot(shown)
+	if err != nil || needed {
 		return err
-	}
-	if snapshot != nil && snapshot.Term == term {
-		return s.keep(span{snapshot.Index, shown.last})
 	}
 	next := s.log.LastLSN() + 1
 	if len(s.log.Holds()) == 0 {

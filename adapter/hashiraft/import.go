@@ -53,8 +53,8 @@ type Imported struct {
 //
 // If Import returns nil, the store is complete and durable. After an error or a crash, call Import
 // again. Until then, [Open] returns [ErrIncomplete]. If the copy had not even begun, there is no
-// store, and Open creates an empty one unless MustExist is set. If dir has a store, the error of
-// Import is fs.ErrExist.
+// store, and Open creates an empty one unless MustExist is set. If dir already has a store, Import
+// only compares it with the source. If they differ, the error is fs.ErrExist.
 //
 // Once the node has run on the new store, it must never run on the source again.
 func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_ Imported, err error) {
@@ -71,6 +71,8 @@ func Import(ctx context.Context, dir string, src Source, opts *ImportOptions) (_
 	return result, cmp.Or(err, dst.log.Close())
 }
 
+var errDiffers = errors.New("the copy differs from the source")
+
 type importer struct {
 	ctx  context.Context
 	opts *ImportOptions
@@ -79,8 +81,11 @@ type importer struct {
 }
 
 func (m importer) run() (result Imported, err error) {
-	if err := m.begin(); err != nil {
-		return result, err
+	exists := checkMeta(m.dst.log.Meta()) == nil // an earlier import may have failed after its commit point
+	if !exists {
+		if err := m.begin(); err != nil {
+			return result, err
+		}
 	}
 	meta, err := m.readKeys()
 	if err != nil {
@@ -89,7 +94,11 @@ func (m importer) run() (result Imported, err error) {
 	if result, err = m.scan(); err != nil {
 		return result, err
 	}
-	if entries := (span{result.First, result.Last}); result.Last != 0 {
+	entries := span{max(result.First, 1), result.Last}
+	if exists {
+		return result, m.checkCopy(meta, entries)
+	}
+	if !entries.isEmpty() {
 		if err := m.checkTerm(meta, result.Last); err != nil {
 			return result, err
 		}
@@ -108,8 +117,6 @@ func (m importer) begin() error {
 	switch err := checkMeta(m.dst.log.Meta()); {
 	case m.dst.isBlank():
 		return m.dst.setMeta([]byte(metaImporting))
-	case err == nil:
-		return fmt.Errorf("nothing was copied: the directory has a store, from an earlier import or a start of the node: %w", fs.ErrExist)
 	case err == ErrIncomplete:
 		return m.dst.keep(span{m.dst.stored().last + 1, m.dst.stored().last})
 	default:
@@ -117,10 +124,22 @@ func (m importer) begin() error {
 	}
 }
 
+// checkCopy returns nil if the store has this meta, and exactly these entries of the source.
+func (m importer) checkCopy(meta []byte, entries span) error {
+	stored, err := m.dst.stored(), errDiffers
+	if bytes.Equal(meta, m.dst.log.Meta()) && (stored == entries || stored.isEmpty() && entries.isEmpty()) {
+		err = m.each("verify", entries, m.compare)
+	}
+	if errors.Is(err, errDiffers) {
+		return fmt.Errorf("nothing was copied: the directory has another store, or the node has run on it: %w", fs.ErrExist)
+	}
+	return err
+}
+
 // readKeys returns the meta of the new store.
 func (m importer) readKeys() ([]byte, error) {
 	meta := []byte(metaHead)
-	numbers := append([]string{"CurrentTerm", "LastVoteTerm"}, m.opts.Uint64Keys...)
+	numbers := append([]string{termKey, "LastVoteTerm"}, m.opts.Uint64Keys...)
 	for _, key := range slices.Concat(numbers, []string{"LastVoteCand"}, m.opts.Keys) {
 		value, err := m.src.Get([]byte(key))
 		if slices.Contains(numbers, key) { // the order of its bytes depends on the store
@@ -170,7 +189,7 @@ func (m importer) checkCovered(index uint64) error {
 // checkTerm notices a source that was only the LogStore of its node.
 func (m importer) checkTerm(meta []byte, last uint64) error {
 	e, err := m.read(last)
-	if _, term, _ := cutKey(meta, []byte("CurrentTerm")); err == nil && bytes.Compare(term, uint64Bytes(e.Term)) < 0 {
+	if _, term, _ := cutKey(meta, []byte(termKey)); err == nil && bytes.Compare(term, uint64Bytes(e.Term)) < 0 {
 		err = fmt.Errorf("entry %d has term %d, but the CurrentTerm of the source is lower: does the node keep its vote in another store?", last, e.Term)
 	}
 	return err
@@ -200,7 +219,7 @@ func (m importer) compare(want *raft.Log) error {
 	}
 	if got.Term != want.Term || got.Type != want.Type || !got.AppendedAt.Equal(want.AppendedAt) ||
 		!bytes.Equal(got.Data, want.Data) || !bytes.Equal(got.Extensions, want.Extensions) {
-		return fmt.Errorf("entry %d of the copy differs from the source: is the node still running?", want.Index)
+		return fmt.Errorf("entry %d of %w: is the node still running?", want.Index, errDiffers)
 	}
 	return nil
 }

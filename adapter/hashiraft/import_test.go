@@ -36,6 +36,17 @@ func TestImportCopiesEntriesAndKeys(t *testing.T) {
 	require.Nil(t, must(s.Get([]byte("absent"))))
 }
 
+func TestImportKeepsAStoreThatIsNoCopy(t *testing.T) {
+	src, dir := source(t, 1, 9), t.TempDir()
+	must(Import(t.Context(), dir, src, nil))
+	voted, changed := source(t, 1, 9), source(t, 1, 9)
+	require.NoError(t, errors.Join(voted.Set(keyVote, []byte("c")), changed.StoreLogs(entries(9, 9, 2))))
+	for _, other := range []*model{voted, changed, source(t, 1, 8), source(t, 2, 9), source(t, 1, 10)} {
+		require.ErrorIs(t, second(Import(t.Context(), dir, other, nil)), fs.ErrExist)
+	}
+	require.Equal(t, Imported{First: 1, Last: 9}, must(Import(t.Context(), dir, src, nil)))
+}
+
 func TestImportSkipsOnlyAGapThatASnapshotCovers(t *testing.T) {
 	src, dir, snapshots := source(t, 1, 9), t.TempDir(), raft.NewInmemSnapshotStore()
 	require.NoError(t, src.StoreLogs(entries(51, 60, 2)))
@@ -106,6 +117,7 @@ func TestPowerLossDuringAnImport(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, stateOf(t, src), stateOf(t, s))
 			require.NoError(t, s.Close())
+			importTo(left) // the caller cannot know that the copy was complete
 		}
 	}
 }

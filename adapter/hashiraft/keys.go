@@ -9,6 +9,9 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
+// termKey is the key under which raft stores its term.
+const termKey = "CurrentTerm"
+
 // Set gives key the value, and returns once that is durable. It copies both. A nil value removes
 // the key.
 //

@@ -52,8 +52,8 @@ func install(t *testing.T, leader *raft.InmemTransport) {
 	require.True(t, answer.Success)
 }
 
-// takesEntries sends the entries after that snapshot. A leader sends the snapshot again only if the
-// follower refuses them.
+// takesEntries sends the entries after that snapshot, as a new leader does. It would send the
+// snapshot again if the follower refused them.
 func takesEntries(t *testing.T, leader *raft.InmemTransport) bool {
 	var answer raft.AppendEntriesResponse
 	require.NoError(t, leader.AppendEntries("follower", "follower", &raft.AppendEntriesRequest{
@@ -83,12 +83,26 @@ func TestFollowerKilledAfterASnapshotNeedsNoSecondOne(t *testing.T) {
 	}
 }
 
-func TestSnapshotThatWasNotNeededDeletesNoLaterEntry(t *testing.T) {
-	for term, want := range map[uint64][]*raft.Log{1: nil, 2: entries(50, 70, 2)} {
+func TestSnapshotThatWasNotNeededDeletesNoEntry(t *testing.T) {
+	for term, want := range map[uint64][]*raft.Log{1: nil, 2: entries(1, 70, 2)} {
 		synctest.Test(t, func(t *testing.T) {
 			s := create(t, 0).add(1, 70, term)
 			s.snapshots = raft.NewInmemSnapshotStore()
 			follow(t, s.reopen().Store, s.snapshots, func(leader *raft.InmemTransport) { install(t, leader) })
+			s.has(want).losePower().has(want)
+		})
+	}
+}
+
+func TestSnapshotThatArrivesTwiceDeletesNoEntryOfTheLeader(t *testing.T) {
+	for term, want := range map[uint64][]*raft.Log{1: nil, 2: entries(51, 53, 2)} {
+		synctest.Test(t, func(t *testing.T) {
+			s := create(t, 0).add(51, 53, term)
+			s.snapshots = raft.NewInmemSnapshotStore()
+			s.reopen()
+			sink := must(s.snapshots.Create(1, 50, 2, membersOf("leader", "follower"), 1, new(raft.InmemTransport)))
+			require.NoError(t, sink.Close())
+			follow(t, s.Store, s.snapshots, func(leader *raft.InmemTransport) { install(t, leader) })
 			s.has(want).losePower().has(want)
 		})
 	}

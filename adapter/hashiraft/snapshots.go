@@ -33,22 +33,45 @@ func (s *Store) checkGap(last, next uint64) error {
 //
 // A newer term proves nothing: the snapshot may be left from a Restore that failed.
 func (s *Store) hideConflict() error {
-	snapshot, term, err := s.snapshotIn(s.stored())
-	if err == nil && snapshot != nil && term < snapshot.Term {
+	snapshot, err := s.snapshotIn(s.stored())
+	if snapshot == nil {
+		return err
+	}
+	e, _, err := s.readStored(snapshot.Index)
+	if err == nil && e.Term < snapshot.Term {
 		s.show(span{s.stored().first, snapshot.Index - 1})
 	}
 	return err
 }
 
-// snapshotIn returns the newest snapshot, and the term of the stored entry with its index. If that
-// index is not among the entries, it returns nil.
-func (s *Store) snapshotIn(entries span) (_ *raft.SnapshotMeta, term uint64, _ error) {
+// continuesSnapshot reports whether the entries go on after the newest snapshot, and agree with it.
+//
+// If they begin right after it, the snapshot has arrived twice, and there is no term to compare.
+// Then they count only if the current leader has written the last one. Other entries may conflict
+// with that leader. Raft could never replace them, since it cannot read the entry before them.
+func (s *Store) continuesSnapshot(entries span) (bool, error) {
+	snapshot, err := s.snapshotIn(span{entries.first - 1, entries.last - 1})
+	if snapshot == nil {
+		return false, err
+	}
+	index, term := snapshot.Index, snapshot.Term
+	if !entries.has(index) {
+		index = entries.last
+		if term, err = s.GetUint64([]byte(termKey)); err != nil {
+			return false, err
+		}
+	}
+	e, _, err := s.readStored(index)
+	return e.Term == term, err
+}
+
+// snapshotIn returns the newest snapshot if its index is among the entries, or else nil.
+func (s *Store) snapshotIn(entries span) (*raft.SnapshotMeta, error) {
 	snapshots, err := s.listSnapshots()
 	if err != nil || len(snapshots) == 0 || !entries.has(snapshots[0].Index) {
-		return nil, 0, err
+		return nil, err
 	}
-	e, _, err := s.readStored(snapshots[0].Index)
-	return snapshots[0], e.Term, err
+	return snapshots[0], nil
 }
 
 // listSnapshots returns the newest one first.

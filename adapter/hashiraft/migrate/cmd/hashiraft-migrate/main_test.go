@@ -42,5 +42,5 @@ func TestCommand(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, sink.Close())
 	says("raft.db log", 0, "copy    30 %  3000 of 10000 entries", "verify 100 %", "before 51 were left out", "the entries 51 to 10050")
-	says("raft.db log", 1, "has a store")
+	says("raft.db log", 0, "verify 100 %", "the entries 51 to 10050")
 }
