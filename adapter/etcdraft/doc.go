@@ -6,7 +6,8 @@
 //
 // Open the storage, and load the state of the application from [Storage.Snapshot]. In raft.Config,
 // set Storage, and set Applied to the index of that snapshot. To create a group, first save
-// [NewGroup] on each founding node, or use raft.StartNode.
+// [NewGroup] on each founding node, or use raft.StartNode. Create a snapshot whenever you have
+// added a member: the new node cannot start from an older one.
 //
 // To start a node on a storage that an earlier node has used since Open, call [Storage.Sync] first.
 // Raft panics if a save of the earlier node ends while the new one starts.

@@ -30,8 +30,8 @@ func TestBadSnapshotWithoutVoters(t *testing.T) {
 }
 
 func TestOlderSnapshotLeavesNewerMembers(t *testing.T) {
-	s, _ := filled(t, update{HardState: hard(1, 0, 3), Entries: entries(1, 1, 1, 1), ConfState: voters(1, 2, 3)})
-	require.NoError(t, s.CreateSnapshot(1, voters(1), nil))
+	s, _ := filled(t, etcdraft.NewGroup(voters(1), nil), update{HardState: hard(1, 0, 3), Entries: entries(2, 1, 1), ConfState: voters(1, 2, 3)})
+	require.NoError(t, s.CreateSnapshot(2, voters(1), nil))
 	_, members, err := s.InitialState()
 	require.NoError(t, err)
 	require.Equal(t, []uint64{1, 2, 3}, members.GetVoters())
@@ -39,7 +39,7 @@ func TestOlderSnapshotLeavesNewerMembers(t *testing.T) {
 
 func TestBadWaysToCreateAGroup(t *testing.T) {
 	s, d := filled(t)
-	for _, u := range []update{{Snapshot: snapshot(0, 0)}, {ConfState: voters(1, 2)}} {
+	for _, u := range []update{{Snapshot: snapshot(0, 0)}, {ConfState: voters(1, 2)}, {ConfState: voters(1, 2), Entries: entries(1, 1)}} {
 		require.ErrorContains(t, s.Save(u), "create the group with NewGroup")
 	}
 	require.ErrorContains(t, s.Save(etcdraft.NewGroup(nil, nil)), "no voters")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/internal/scale"
@@ -99,7 +100,9 @@ func TestOwnSnapshotFailsOrLosesToThatOfTheLeader(t *testing.T) {
 }
 
 func TestHoldKeepsRecordsButNoEntries(t *testing.T) {
-	s, d := filled(t, update{Entries: entries(1, 1, 2, 3), HardState: hard(3, 0, 3), ConfState: voters(4)})
+	list := entries(1, 1, 2, 3)
+	list[0].Type = pb.EntryConfChange.Enum()
+	s, d := filled(t, update{Entries: list, HardState: hard(3, 0, 3), ConfState: voters(4)})
 	must(s.Log().Hold("reader", 1))
 	require.NoError(t, errors.Join(s.CreateSnapshot(3, nil, nil), s.Compact(2), s.Close()))
 	s = open(t, on(d))

@@ -46,7 +46,8 @@ type Update struct {
 // NewGroup returns the first update of a node that founds a group. It has a snapshot at index 1,
 // with the members and with data as the first state of the application. Pass the same arguments on
 // each founding node. A node that joins later starts with an empty storage instead, and gets the
-// members with a snapshot of the leader.
+// members with a snapshot of the leader. It ignores a snapshot that does not list it. So call
+// [Storage.CreateSnapshot] after each ApplyConfChange that adds a member.
 //
 // If the storage already has a committed entry or a snapshot, Save returns raft.ErrSnapOutOfDate
 // for this update and changes nothing.
@@ -57,6 +58,9 @@ func NewGroup(members *pb.ConfState, data []byte) Update {
 		Snapshot:  &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(first), Term: new(first), ConfState: members}, Data: data},
 	}
 }
+
+// A node that joins would never learn such members, and could elect itself.
+var errLooseMembers = invalid("the members are in no entry and no snapshot above index 0: create the group with NewGroup")
 
 // step is the content of one batch of the log.
 type step struct {
@@ -129,9 +133,8 @@ func plan(st state, u Update, most limits) ([]step, error) {
 	if commit > st.last {
 		return nil, invalid("commit index %d is above the last entry, %d", commit, st.last)
 	}
-	if st.last == 0 && len(conf) > 0 {
-		// A node that joins would never learn these members, and could elect itself.
-		return nil, invalid("the members are in no entry and no snapshot: create the group with NewGroup")
+	if len(conf) > 0 && st.snapshot == 0 && st.confChange == 0 {
+		return nil, errLooseMembers
 	}
 	st.commit, st.conf, st.app = commit, conf, app
 	if u.ConfState != nil {
@@ -154,8 +157,10 @@ func (u *Update) values(st *state) (conf, app []byte, err error) {
 	switch m := u.Snapshot.GetMetadata(); {
 	case u.ConfState != nil:
 		conf, err = encodeConf(u.ConfState)
-	case m.GetIndex() != 0 || len(m.GetConfState().GetVoters()) > 0:
+	case m.GetIndex() != 0:
 		conf, err = encodeConf(m.GetConfState())
+	case len(m.GetConfState().GetVoters()) > 0:
+		err = errLooseMembers
 	}
 	return conf, app, err
 }
