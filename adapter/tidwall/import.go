@@ -123,7 +123,7 @@ func (im *importer) run(ctx context.Context, from, to string) (Imported, error) 
 	case meta == metaReady && im.log.LastLSN() == 0: // the program was started too early
 	case meta == metaReady && uint64(im.log.FirstLSN()) == im.old.files[0].first:
 		// An earlier import may have failed after its commit point.
-		found, err := im.check(ctx)
+		found, err := im.check(ctx, from)
 		if errors.Is(err, errChanged) {
 			err = exists
 		}
@@ -137,12 +137,9 @@ func (im *importer) run(ctx context.Context, from, to string) (Imported, error) 
 	if err := im.copy(ctx); err != nil {
 		return Imported{}, err
 	}
-	found, err := im.check(ctx)
+	found, err := im.check(ctx, from)
 	if err != nil {
 		return Imported{}, err
-	}
-	if now, err := listSource(im.old.on, from); err != nil || !slices.Equal(now, im.old.files) {
-		return Imported{}, cmp.Or(err, fmt.Errorf("the files in %s have changed: %w", from, errChanged))
 	}
 	return found, markReady(im.log) // the commit point
 }
@@ -179,7 +176,7 @@ func (im *importer) copy(ctx context.Context) error {
 	return err
 }
 
-func (im *importer) check(ctx context.Context) (Imported, error) {
+func (im *importer) check(ctx context.Context, from string) (Imported, error) {
 	r, err := im.log.NewReader(tidemark.LSN(im.old.files[0].first))
 	if err != nil {
 		return Imported{}, err
@@ -191,10 +188,16 @@ func (im *importer) check(ctx context.Context) (Imported, error) {
 		}
 		return ctx.Err()
 	}, im.report("check"))
-	if last := uint64(im.log.LastLSN()); err == nil && last != found.Last {
-		err = fmt.Errorf("the copy ends with entry %d, want %d: %w", last, found.Last, errChanged)
+	if err != nil {
+		return Imported{}, err
 	}
-	return found, err
+	if last := uint64(im.log.LastLSN()); last != found.Last {
+		return Imported{}, fmt.Errorf("the copy ends with entry %d, want %d: %w", last, found.Last, errChanged)
+	}
+	if now, err := listSource(im.old.on, from); err != nil || !slices.Equal(now, im.old.files) {
+		return Imported{}, cmp.Or(err, fmt.Errorf("the files in %s have changed: %w", from, errChanged))
+	}
+	return found, nil
 }
 
 func (im *importer) report(stage string) func(done, total int64) {
