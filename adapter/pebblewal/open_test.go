@@ -214,7 +214,8 @@ func TestLogDirMayBeAnotherNameOfTheDefault(t *testing.T) {
 		require.NoError(t, db.Close())
 	}
 	require.Equal(t, "a=1111", dump(t, open(t, "db", o)))
-	for _, o.LogDir = range []string{filepath.Join(root, "new"), "new/pebble"} {
+	require.NoError(t, os.Symlink(".", "here"))
+	for _, o.LogDir = range []string{filepath.Join(root, "new"), "here/new", "new/pebble"} {
 		require.ErrorContains(t, errOf(pebblewal.Open("new", o)), "for the log alone")
 	}
 	require.NoDirExists(t, "new")

@@ -118,13 +118,16 @@ func (o *Options) isLogDir(path string) bool {
 	return realPath(path) == realPath(o.LogDir)
 }
 
-// realPath returns path in absolute form. If the file exists, the result has no symbolic links.
+// realPath returns path in absolute form and without symbolic links. The file need not exist.
 func realPath(path string) string {
 	if abs, err := filepath.Abs(path); err == nil {
 		path = abs
 	}
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
+	}
+	if parent := filepath.Dir(path); parent != path {
+		return filepath.Join(realPath(parent), filepath.Base(path))
 	}
 	return path
 }
