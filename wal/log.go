@@ -106,6 +106,9 @@ func (l *Log) Recovery() Report { return l.report }
 //   - [ErrFailed]: the log takes no more appends. The error wraps the cause.
 //   - [ErrClosed].
 //
+// On a nearly full disk, small appends may succeed while large ones fail. Err then returns nil, and
+// Stats.NoSpace rises.
+//
 // Err of a read-only log returns nil while the log can be read. If it could not be read for a
 // second, Err returns the cause until the log can be read again.
 func (l *Log) Err() error {

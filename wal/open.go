@@ -197,7 +197,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		return nil, err
 	}
 	l.line = commit.New(commit.Config{Relaxed: relaxed, SyncAfter: syncAfter(o), Logger: l.logger, Path: dir, NoGather: o.gatherOff,
-		Events: commit.Events{NoSpace: l.noSpace, Failed: l.hooks.failed, Turn: l.stats.add}}, l.chain, l.tail)
+		Events: commit.Events{NoSpace: l.hooks.noSpace, Failed: l.hooks.failed, Turn: l.stats.add}}, l.chain, l.tail)
 	if err := l.cover(o.CoveredLSN); err != nil {
 		_, _ = l.line.Close(), l.tail.Close() // err is the cause
 		return nil, err

@@ -34,7 +34,7 @@ func TestRefusedAppendsTellTheirCause(t *testing.T) {
 			}
 			require.Len(t, out.with("refused"), round+1)
 			require.Equal(t, c.full, full, "calls of the hook")
-			require.EqualValues(t, c.full, l.Stats().NoSpace)
+			require.EqualValues(t, 3*c.full, l.Stats().NoSpace)
 		}
 	})
 }
@@ -56,7 +56,12 @@ func TestLargeAppendWithoutSpaceRefusesNoSmallOne(t *testing.T) {
 		for range cap(errs) {
 			require.NoError(t, <-errs)
 		}
+		synctest.Wait()
+		before := l.Stats().NoSpace
+		require.ErrorIs(t, second(l.Append(large)), ErrNoSpace)
+		l.fill(1)
 		require.NoError(t, l.Err())
+		require.Equal(t, before+1, l.Stats().NoSpace)
 		l.spaceLeft(-1)
 		require.NoError(t, second(l.Append(large)))
 	})

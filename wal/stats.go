@@ -15,7 +15,7 @@ type Stats struct {
 	Groups    uint64 // groups written; a group has the records of one write
 	Syncs     uint64 // syncs of segments, without those of FRONT, seals and headers
 	Rotations uint64 // segments begun
-	NoSpace   uint64 // times that the log ran out of space, as for Hooks.NoSpace; not each refused append
+	NoSpace   uint64 // times that appends found no space; appends that fail together count once
 
 	Scrubbed uint64 // bytes that the scrub has read
 	Passes   uint64 // passes that the scrub has finished
@@ -65,14 +65,6 @@ func (s *statistics) snapshot() Stats {
 	return s.stats
 }
 
-// noSpace counts and reports that the log has run out of space.
-func (l *Log) noSpace(err error) {
-	l.stats.mu.Lock()
-	l.stats.stats.NoSpace++
-	l.stats.mu.Unlock()
-	l.hooks.noSpace(err)
-}
-
 // Stats returns the counters as they are now. It does no I/O, and works after Close too.
 func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
@@ -80,7 +72,7 @@ func (l *Log) Stats() Stats {
 	s.DroppedCalls = l.hooks.droppedCalls()
 	if l.line != nil {
 		now := l.line.Status()
-		s.QueuedBytes, s.Holds = now.Queued, now.Holds
+		s.QueuedBytes, s.Holds, s.NoSpace = now.Queued, now.Holds, now.NoSpace
 		s.Scrubbed, s.Passes, s.Damaged = l.scrub.bytes.Load(), l.scrub.passes.Load(), l.scrub.damaged.Load()
 	}
 	return s

@@ -90,6 +90,7 @@ type Line struct {
 		cuts       []cut  // the newest KeptCuts, oldest first
 		forgotten  uint64 // appends up to here may belong to a cut that is no longer in cuts
 		stall      stall
+		noSpace    uint64     // counts the turns that found no space
 		logged     error      // the cause of the refusals, as it was logged; nil: appends succeed
 		lost       error      // a loss that Wait or Sync must report before the log takes appends
 		unreported unreported // the lost appends that a Sync must report
@@ -199,11 +200,12 @@ func (l *Line) Failure() error {
 
 // Status is the state of a Line at one moment.
 type Status struct {
-	Queued int       // bytes in the queue, and in the turn of the leader
-	Holds  int       // number of holds
-	Memory int       // bytes of memory that the queue has allocated
-	Turned time.Time // when the last turn ended
-	Sleeps bool      // the flusher has no timer
+	Queued  int       // bytes in the queue, and in the turn of the leader
+	Holds   int       // number of holds
+	NoSpace uint64    // turns that found no space
+	Memory  int       // bytes of memory that the queue has allocated
+	Turned  time.Time // when the last turn ended
+	Sleeps  bool      // the flusher has no timer
 }
 
 // Status returns the current state.
@@ -214,6 +216,6 @@ func (l *Line) Status() Status {
 	if n := len(l.mu.turn); n > 0 {
 		queued += l.mu.turn[n-1].End - segment.GroupHeaderSize
 	}
-	return Status{queued, len(l.mu.holds), cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
+	return Status{queued, len(l.mu.holds), l.mu.noSpace, cap(l.mu.queue.buf) + cap(l.mu.spare.buf),
 		l.mu.due.turned, l.mu.due.armed.IsZero()}
 }

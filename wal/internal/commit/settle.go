@@ -59,6 +59,9 @@ func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	if t.searched > 0 && now.Failed == nil {
 		l.mu.stall.noteSearch(t.searched, t.noSpace)
 	}
+	if errors.Is(t.noSpace, tail.ErrNoSpace) || t.cut != nil && errors.Is(t.cut.Err, tail.ErrNoSpace) {
+		l.mu.noSpace++
+	}
 	l.logStall(t, now, counts)
 	l.Events.Turn(counts, l.longestWait(t, now))
 	if t.Round.Buf != nil {
