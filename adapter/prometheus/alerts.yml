@@ -11,7 +11,7 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} has failed and takes no appends.
           description: Look for disk errors in the messages of the operating system. Then start the program again.
 
-      # The counter finds a disk that was full only between two scrapes.
+      # The counter finds a disk that was full only between two scrapes, or only for large appends.
       - alert: TidemarkDiskFull
         expr: |
           max without (state) (tidemark_wal_state{state="no_space"}) == 1
@@ -63,8 +63,9 @@ groups:
           summary: More than 1 % of the syncs of log {{ $labels.log }} on {{ $labels.instance }} are slow.
           description: The disk is overloaded, throttled or worn out. Look for other programs that write to it.
 
-      # 16 segments are 1 GiB by default. If the program truncates less often than every 6 hours,
-      # make the offset and the second range longer.
+      # It fires at more than 16 new segments in 5 hours, which is 1 GiB by default. To find slower
+      # growth, or if the program truncates less often than every 6 hours, make the offset and the
+      # second range longer.
       - alert: TidemarkLogGrowing
         expr: min_over_time(tidemark_wal_segments[1h]) > max_over_time(tidemark_wal_segments[6h] offset 6h) + 16
         labels: {severity: warning}
@@ -72,9 +73,14 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} has grown to {{ $value }} segments or more.
           description: The program drops too few old records, or a hold keeps them. Run walctl holds.
 
-      # The gauge stays until the next Open. The alert ends after an hour.
+      # The gauge stays until the next Open. The alert ends after an hour. If the gauge was already 1
+      # before an Open, the reset of a counter shows that Open.
       - alert: TidemarkRecoveryAmbiguous
-        expr: tidemark_wal_recovery_ambiguous == 1 unless last_over_time(tidemark_wal_recovery_ambiguous[1h] offset 1h) == 1
+        expr: |
+          tidemark_wal_recovery_ambiguous == 1 unless (
+            last_over_time(tidemark_wal_recovery_ambiguous[1h] offset 1h) == 1
+            unless resets(tidemark_wal_written_bytes_total[1h]) > 0
+          )
         labels: {severity: info}
         annotations:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} had an ambiguous end when it was opened.

@@ -13,7 +13,7 @@
 // Counters and histograms start at 0 when the log is opened.
 //
 //	tidemark_wal_state                      1 for the current state, 0 for the other four
-//	tidemark_wal_no_space_total             times that the log ran out of space
+//	tidemark_wal_no_space_total             times that appends found no space
 //	tidemark_wal_scrub_damaged_files_total  damaged or missing files; needs wal.Options.ScrubRate
 //	tidemark_wal_recovery_ambiguous         1 if Open found an end that may be damage, otherwise 0
 //	tidemark_wal_written_records_total      records written
@@ -34,14 +34,18 @@
 //	failed     the log takes no appends until it is opened again
 //	closed     the log is closed, and the program has not removed or replaced it
 //
+// On a nearly full disk, small appends may succeed while large ones fail. The state is then "ok",
+// and no_space_total rises.
+//
 // # Histograms
 //
 // The histograms have ten bounds, from 66 µs to 17 s. Each is four times the one before. They are
 // powers of two in nanoseconds, since [wal.Histogram] has these bounds too. So the counts are not
 // interpolated. A duration that equals a bound to the nanosecond counts in the next bucket.
 //
-// A percentile that Prometheus computes is in the right bucket, but it may be off by a factor of up
-// to four. The mean is exact.
+// A percentile that Prometheus computes is in the right bucket. Between the first and the last
+// bound, it may be off by a factor of up to four. Outside them the error may be larger. The mean is
+// exact.
 //
 // # Cost
 //

@@ -21,7 +21,7 @@ const (
 
 var metrics = []metric{
 	stateSet("state", "1 for the current state of the log, 0 for the others."),
-	number(counter, "no_space_total", "Times that the log ran out of space.",
+	number(counter, "no_space_total", "Times that appends found no space.",
 		func(s *snapshot) uint64 { return s.stats.NoSpace }),
 	number(counter, "scrub_damaged_files_total", "Damaged or missing files. Each pass of the scrub counts them again.",
 		func(s *snapshot) uint64 { return s.stats.Damaged }),

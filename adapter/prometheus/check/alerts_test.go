@@ -154,6 +154,36 @@ func TestAlertsFireOnTheirFaultAlone(t *testing.T) {
 	}
 }
 
+func TestAlertFiresWhileItsFaultLastsOrReturns(t *testing.T) {
+	for alert, run := range map[string]func(*program){
+		"TidemarkDiskFull": func(p *program) { // only for large appends
+			p.disk.SetLimit(512 << 10)
+			p.repeat(10*time.Second, func() {
+				_, _ = p.log.Append(make([]byte, 1<<20))
+				_, _ = p.log.Append(record)
+			})
+		},
+		"TidemarkRecoveryAmbiguous": func(p *program) {
+			for range 2 {
+				_, _ = p.log.Append(record)
+				p.watch(3 * time.Hour)
+				p.appendDamaged()
+				p.restart()
+			}
+		},
+	} {
+		rules := loadRules(t)
+		rule := rules[slices.IndexFunc(rules, func(r rulefmt.Rule) bool { return r.Alert == alert })]
+		synctest.Test(t, func(t *testing.T) {
+			m := newMonitor(t, time.Minute)
+			run(m.start("orders", wal.Options{}))
+			m.watch(20 * time.Minute)
+			m.began = time.Now()
+			require.Len(t, m.query(rule.Expr), 1, alert)
+		})
+	}
+}
+
 // fired returns the names of all alerts that have fired. Each must have ended, and name its log.
 func (m *monitor) fired(rules []rulefmt.Rule) (names string) {
 	for _, r := range rules {
