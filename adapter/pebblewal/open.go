@@ -35,7 +35,7 @@ func Open(dir string, opts *Options) (*DB, error) {
 		return nil, wrap("open "+dir, err)
 	}
 	db.calls.Go(db.trimLoop)
-	if len(db.log.Segments()) > manySegments && db.canFlush() {
+	if db.log.Stats().Segments > manySegments && db.canFlush() {
 		db.warn("flush", db.Flush(context.Background()))
 	}
 	return db, nil
