@@ -9,8 +9,8 @@
 // [NewGroup] on each founding node, or use raft.StartNode. Create a snapshot whenever you have
 // added a member: the new node cannot start from an older one.
 //
-// To start a node on a storage that an earlier node has used since Open, call [Storage.Sync] first.
-// Raft panics if a save of the earlier node ends while the new one starts.
+// If you restart a node without reopening its storage, call [Storage.Sync] first. Raft panics if a
+// save of the old node ends while the new one starts.
 //
 // # The plain loop
 //
@@ -31,8 +31,8 @@
 //
 //	compacted <= snapshot <= commit <= last
 //
-// Raft also reads all entries that it does not yet know as applied. So compact an entry only after
-// Advance, or after the Step of the MsgStorageApplyResp for it. Otherwise raft may panic.
+// Raft may read an entry until you report it as applied. So compact an entry only after Advance, or
+// after the Step of the MsgStorageApplyResp for it. Otherwise raft may panic.
 //
 // # The commit index
 //

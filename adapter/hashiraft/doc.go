@@ -18,9 +18,9 @@
 //
 // The indexes in a store have no gaps. So raft deletes all entries after it has installed the
 // snapshot of another node. If the node dies between these two steps, it restarts with a new
-// snapshot and old entries. The store sees that in the snapshot store, and replaces the old entries
-// with the next ones that it gets. So the follower needs no second snapshot. A leader that still
-// waits for the answer to the first one sends it again all the same, as it does with any store.
+// snapshot and old entries. The store finds the newer snapshot in the SnapshotStore, and the next
+// StoreLogs replaces the old entries. So the follower needs no second snapshot. But a leader that
+// got no answer to a snapshot sends it again, with any store.
 //
 // One case needs a restart. A follower may install a snapshot while it has conflicting entries at
 // or after the index of that snapshot. Raft 1.7 then remembers the old last entry, and asks for

@@ -14,8 +14,9 @@
 //
 // Each batch that Pebble gets ends with a write of a reserved key, the applied key. Its value has
 // the LSN of the batch. So Pebble's tables always say where the replay must start, and each Merge
-// counts exactly once. After a flush, the DB drops the records that the tables have. It forces a
-// flush if the log has taken four times MemTableSize without one.
+// counts exactly once. After Pebble flushes, the DB drops the flushed records from the log. If the
+// log grows by four times MemTableSize without a flush, the DB forces one. Open also flushes if the
+// log has more than 32 segments.
 //
 // Reads skip the applied key, writes of it fail, and a DeleteRange over it does no harm. The
 // Comparer, the KeySchema and block property collectors do see it. See Options.AppliedKey.
@@ -67,6 +68,6 @@
 //
 // A record is the Repr of a batch. The meta of the log is "pebblewal/1\n" and the 16 bytes of the
 // ID. The value of the applied key is that meta, two LSNs of 8 bytes, little-endian, and one byte.
-// The first LSN is that of the last applied batch. The second is that of the last one known to be
-// durable then. The byte is 1 while the database gets a log or gives it up, and otherwise 0.
+// The first LSN is that of the last applied batch. The second is the log's durable LSN at that
+// time, but at most the first. The byte is 1 during the creation, Attach and Detach, and otherwise 0.
 package pebblewal

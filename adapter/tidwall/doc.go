@@ -17,9 +17,9 @@
 //
 // # Concurrency
 //
-// Any goroutine may call any method of a Log at any time. The write of an index may begin while the
-// write of the index before it still waits for the disk. Such writes share one sync. A program that
-// holds its own lock around each write shares none: use a [Batch] there.
+// Any goroutine may call any method of a Log at any time. A write of index n+1 may begin while the
+// write of index n waits for the disk. Such writes share one sync. A program that holds its own
+// lock around each write shares none: use a [Batch] there.
 //
 // # Differences from tidwall/wal
 //
