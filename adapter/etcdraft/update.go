@@ -53,9 +53,10 @@ type Update struct {
 // for this update and changes nothing.
 func NewGroup(members *pb.ConfState, data []byte) Update {
 	const first uint64 = 1
+	metadata := &pb.SnapshotMetadata{Index: new(first), Term: new(first), ConfState: members}
 	return Update{
 		HardState: &pb.HardState{Term: new(first), Commit: new(first)},
-		Snapshot:  &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(first), Term: new(first), ConfState: members}, Data: data},
+		Snapshot:  &pb.Snapshot{Metadata: metadata, Data: data},
 	}
 }
 
