@@ -189,6 +189,16 @@ func TestImportKeepsALogThatIsNoCopy(t *testing.T) {
 	require.Equal(t, "new", string(must(l.Read(4))))
 }
 
+func TestRepeatedImportNoticesAWriter(t *testing.T) {
+	old, dir := oldLog(t, Binary, 1, 3), t.TempDir()
+	must(Import(t.Context(), old, dir, nil))
+	_, err := Import(t.Context(), old, dir, &ImportOptions{Progress: func(Progress) { // after the only file
+		l := must(original.Open(old, originalOptions(Binary)))
+		require.NoError(t, errors.Join(l.Write(4, []byte("late")), l.Close()))
+	}})
+	require.ErrorIs(t, err, fs.ErrExist)
+}
+
 func TestBadUseOfImportIsNamed(t *testing.T) {
 	old := oldLog(t, Binary, 1, 3)
 	_, err := Import(t.Context(), old, old, nil)
