@@ -1,0 +1,158 @@
+package entry
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+)
+
+// Compression is the algorithm that has compressed a payload. The numbers are those of Kafka.
+type Compression uint8
+
+// The algorithms.
+const (
+	None Compression = iota
+	Gzip
+	Snappy
+	LZ4
+	Zstd
+)
+
+var compressionNames = []string{"none", "gzip", "snappy", "lz4", "zstd"}
+
+// ParseCompression returns the algorithm with that name. The empty name means None.
+func ParseCompression(name string) (Compression, error) {
+	i := slices.Index(compressionNames, name)
+	if i < 0 && name != "" {
+		return None, fmt.Errorf("unknown compression %.40q, want one of %s", name, strings.Join(compressionNames, ", "))
+	}
+	return Compression(max(i, 0)), nil
+}
+
+// String returns the name that ParseCompression accepts.
+func (c Compression) String() string {
+	if c > Zstd {
+		return fmt.Sprintf("compression %d", uint8(c))
+	}
+	return compressionNames[c]
+}
+
+const sizePrefix = 4 // bytes before the compressed data
+
+var (
+	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
+	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
+
+	// The constructors fail only for invalid options.
+	zstdWriter = sync.OnceValue(func() *zstd.Encoder {
+		w, _ := zstd.NewWriter(nil, zstd.WithWindowSize(MaxPayload), zstd.WithEncoderCRC(false))
+		return w
+	})
+	zstdReader = sync.OnceValue(func() *zstd.Decoder {
+		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxPayload), zstd.WithDecodeAllCapLimit(true))
+		return r
+	})
+)
+
+// compress returns the compressed payload for batch, or nil if that would not be smaller.
+func (c Compression) compress(batch []byte) []byte {
+	if c == None {
+		return nil
+	}
+	out := le.AppendUint32(make([]byte, 0, sizePrefix+len(batch)), uint32(len(batch)))
+	switch c {
+	case Gzip:
+		buffer := bytes.NewBuffer(out)
+		w := gzipWriters.Get().(*gzip.Writer)
+		w.Reset(buffer)
+		w.Write(batch) // a Buffer never fails
+		w.Close()
+		gzipWriters.Put(w)
+		out = buffer.Bytes()
+	case Snappy:
+		out = append(out, snappy.Encode(nil, batch)...)
+	case LZ4:
+		size, err := lz4.CompressBlock(batch, out[sizePrefix:cap(out)], nil)
+		if size == 0 || err != nil { // the block does not fit
+			return nil
+		}
+		out = out[:sizePrefix+size]
+	case Zstd:
+		out = zstdWriter().EncodeAll(batch, out)
+	default:
+		panic(fmt.Sprintf("entry: unknown %v", c))
+	}
+	if len(out) >= len(batch) {
+		return nil
+	}
+	return out
+}
+
+// expand undoes compress, by section 3 of the format.
+func (c Compression) expand(payload []byte) ([]byte, error) {
+	size := uint64(len(payload))
+	if c != None {
+		if len(payload) < sizePrefix {
+			return nil, malformed("%v: a payload of %d bytes has no size", c, len(payload))
+		}
+		size = uint64(le.Uint32(payload))
+	}
+	if size > MaxPayload {
+		return nil, malformed("the batch has %d bytes, more than %d", size, MaxPayload)
+	}
+	if c == None {
+		return payload, nil
+	}
+	batch, err := c.expandInto(make([]byte, size), payload[sizePrefix:])
+	if err != nil {
+		return nil, malformed("%v: %v", c, err)
+	}
+	if uint64(len(batch)) != size {
+		return nil, malformed("%v: the batch has %d bytes, want %d", c, len(batch), size)
+	}
+	return batch, nil
+}
+
+var errLonger = errors.New("the batch is longer than its size says")
+
+// expandInto decompresses src into dst, and never allocates a larger buffer.
+func (c Compression) expandInto(dst, src []byte) ([]byte, error) {
+	switch c {
+	case Gzip:
+		r := gzipReaders.Get().(*gzip.Reader)
+		defer gzipReaders.Put(r)
+		if err := r.Reset(bytes.NewReader(src)); err != nil {
+			return nil, err
+		}
+		if _, err := io.ReadFull(r, dst); err != nil {
+			return nil, err
+		}
+		n, err := io.ReadFull(r, make([]byte, 1))
+		if n > 0 {
+			return nil, errLonger
+		} else if err != io.EOF {
+			return nil, err
+		}
+		return dst, nil
+	case Snappy:
+		if size, err := snappy.DecodedLen(src); err == nil && size > len(dst) {
+			return nil, errLonger
+		}
+		return snappy.DecodeStrict(dst, src)
+	case LZ4:
+		size, err := lz4.UncompressBlock(src, dst)
+		return dst[:max(size, 0)], err
+	case Zstd:
+		return zstdReader().DecodeAll(src, dst[:0])
+	}
+	return nil, errors.New("unknown algorithm")
+}

@@ -1,0 +1,180 @@
+package entry
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/hex"
+	"os"
+	"regexp"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+var algorithms = []Compression{None, Gzip, Snappy, LZ4, Zstd}
+
+// worked returns the bytes of section 5 of the package comment.
+func worked(t testing.TB) []byte {
+	doc, err := os.ReadFile("doc.go")
+	require.NoError(t, err)
+	var data []byte
+	for _, line := range regexp.MustCompile(`(?m)^//\t([0-9a-f ]+)\|`).FindAllSubmatch(doc, -1) {
+		data, err = hex.AppendDecode(data, bytes.ReplaceAll(line[1], []byte(" "), nil))
+		require.NoError(t, err)
+	}
+	return data
+}
+
+func packed(t testing.TB, c Compression, records ...*pb.Record) Entry {
+	b, err := Pack(records, c)
+	require.NoError(t, err)
+	return Entry{Header{Kind: KindRecords, Codec: b.Codec, Compression: b.Compression, Count: b.Count}, b.Payload}
+}
+
+func collect(e Entry) (records []*pb.Record, err error) {
+	for r, err := range Records(e) {
+		if err != nil {
+			return records, err
+		}
+		records = append(records, r)
+	}
+	return records, nil
+}
+
+func requireRecords(t *testing.T, e Entry, want ...*pb.Record) {
+	t.Helper()
+	got, err := collect(e)
+	require.NoError(t, err)
+	require.True(t, proto.Equal(&pb.RecordBatch{Records: want}, &pb.RecordBatch{Records: got}), "got %v", got)
+}
+
+func TestWorkedBytesDecodeAndEncode(t *testing.T) {
+	want := packed(t, None, &pb.Record{Key: []byte("k"), Value: []byte("hi")}, &pb.Record{Value: []byte("!"), TimestampMs: 2000})
+	want.Term, want.Base, want.Time, want.MaxTime, want.Producer = 1, 5, 1000, 2000, Producer{7, 1, 9}
+	require.Equal(t, worked(t), want.Append(nil))
+	require.Len(t, worked(t), want.Size())
+
+	got, err := Decode(worked(t))
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+	requireRecords(t, got,
+		&pb.Record{Key: []byte("k"), Value: []byte("hi"), TimestampMs: 1000, Offset: 5},
+		&pb.Record{Value: []byte("!"), TimestampMs: 2000, Offset: 6})
+}
+
+func TestEachRuleRefuses(t *testing.T) {
+	with := func(at int, value byte) []byte { data := worked(t); data[at] = value; return data }
+	for name, c := range map[string]struct {
+		data []byte
+		want error
+	}{
+		"1 short":          {worked(t)[:39], ErrMalformed},
+		"1 short producer": {worked(t)[:55], ErrMalformed},
+		"2 format":         {with(0, 2), ErrVersion},
+		"2 kind":           {with(1, 2), ErrVersion},
+		"2 codec":          {with(2, 2), ErrVersion},
+		"2 flag":           {with(3, 3), ErrVersion},
+		"2 compression":    {with(3, 5<<2), ErrVersion},
+		"3 base":           {with(23, 0x80), ErrMalformed},
+		"4 id":             {with(40, 0), ErrMalformed},
+		"4 sequence":       {with(55, 0x80), ErrMalformed},
+		"5 count":          {with(4, 0), ErrMalformed},
+		"5 codec":          {with(2, 0), ErrMalformed},
+		"5 command":        {with(1, 5), ErrMalformed},
+		"5 trim":           {Trim(1).Append(nil), ErrMalformed},
+		"5 short trim":     {Trim(0).Append(nil)[:47], ErrMalformed},
+	} {
+		_, err := Decode(c.data)
+		require.ErrorIs(t, err, c.want, name)
+	}
+}
+
+func TestEachCompressionKeepsTheRecords(t *testing.T) {
+	records := []*pb.Record{
+		{Value: bytes.Repeat([]byte("tide"), 1000), TimestampMs: -5},
+		{Key: []byte{}, Value: []byte{}, TimestampMs: 1, Offset: 1},
+		{Key: []byte("tombstone"), Headers: []*pb.Header{{Key: "h"}}, TimestampMs: 1, Offset: 2},
+	}
+	noise := make([]byte, 1000)
+	rand.Read(noise)
+	for _, c := range algorithms {
+		parsed, err := ParseCompression(c.String())
+		require.NoError(t, err)
+		e := packed(t, parsed, records...)
+		require.Equal(t, c, e.Compression)
+		require.Equal(t, c != None, len(e.Payload) < 1000)
+		requireRecords(t, e, records...)
+		require.Equal(t, None, packed(t, c, &pb.Record{Value: noise}).Compression)
+
+		largest := &pb.Record{Value: make([]byte, MaxPayload-10)}
+		requireRecords(t, packed(t, c, largest), largest)
+	}
+}
+
+func TestPackRefuses(t *testing.T) {
+	for want, cases := range map[reason.Reason][][]*pb.Record{
+		reason.Invalid:  {nil, {{Headers: []*pb.Header{{Key: "\xff"}}}}},
+		reason.TooLarge: {{{Value: make([]byte, MaxPayload)}}, {{Headers: make([]*pb.Header, MaxItems)}}},
+	} {
+		for _, records := range cases {
+			_, err := Pack(records, None)
+			require.Equal(t, want, reason.Of(err))
+		}
+	}
+}
+
+func allocated(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func TestBombsAreRefusedWithLittleMemory(t *testing.T) {
+	huge := make([]byte, 64<<20)
+	manyRecords := bytes.Repeat([]byte{0x0a, 0}, MaxPayload/2)
+	manyHeaders := slices.Concat([]byte{0x0a, 0x80, 0x80, 0x80, 1}, bytes.Repeat([]byte{0x1a, 0}, 1<<20))
+	for _, c := range algorithms[1:] {
+		honest := c.compress(huge)
+		lying := slices.Concat(le.AppendUint32(nil, 1000), honest[sizePrefix:])
+		for name, e := range map[string]Entry{
+			"honest":  {Header{Count: 1}, honest},
+			"lying":   {Header{Count: 1}, lying},
+			"records": {Header{Count: MaxPayload / 2}, c.compress(manyRecords)},
+			"headers": {Header{Count: 1}, c.compress(manyHeaders)},
+		} {
+			e.Kind, e.Compression = KindRecords, c
+			var err error
+			require.Less(t, allocated(func() { _, err = collect(e) }), uint64(2*MaxPayload), "%v %s", c, name)
+			require.ErrorIs(t, err, ErrMalformed, "%v %s", c, name)
+		}
+	}
+}
+
+func FuzzEntry(f *testing.F) {
+	f.Add(worked(f))
+	f.Add(Trim(0).Append(nil))
+	for _, c := range algorithms {
+		f.Add(packed(f, c, &pb.Record{Value: []byte(strings.Repeat("ab", 100)), Headers: []*pb.Header{{Key: "h"}}}).Append(nil))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		e, err := Decode(data)
+		if err != nil {
+			return
+		}
+		require.Equal(t, data, e.Append(nil))
+		if records, err := collect(e); err == nil {
+			require.Len(t, records, int(e.Count))
+		} else {
+			require.ErrorIs(t, err, ErrMalformed)
+		}
+	})
+}

@@ -1,0 +1,197 @@
+// Package plain is the JSON of the HTTP routes and of the command's --json.
+//
+// It differs from the JSON of protobuf, which suits programs better than curl and jq. Names are
+// those of the proto files. Integers are numbers, also 64-bit ones. Fields with a zero value are
+// written too. A key or value of a record is a string if it is valid UTF-8. Otherwise it is in
+// base64, under a name that ends with "_base64".
+package plain
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Marshal returns m as one line of JSON, without a newline.
+func Marshal(m proto.Message) []byte { return appendMessage(nil, m.ProtoReflect()) }
+
+// Append appends the result of Marshal to dst.
+func Append(dst []byte, m proto.Message) []byte { return appendMessage(dst, m.ProtoReflect()) }
+
+func appendMessage(dst []byte, m protoreflect.Message) []byte {
+	switch m := m.Interface().(type) {
+	case *pb.Record:
+		return appendJSON(dst, fromRecord(m))
+	case *pb.ErrorInfo: // most of its fields belong to other reasons
+		return appendFields(dst, m.ProtoReflect(), func(f protoreflect.FieldDescriptor) bool { return errorHas(m, f) })
+	}
+	return appendFields(dst, m, func(f protoreflect.FieldDescriptor) bool { return !f.HasPresence() || m.Has(f) })
+}
+
+// errorHas reports whether a field of the error means something. Both numbers of a pair do if one
+// of them is not 0.
+func errorHas(info *pb.ErrorInfo, f protoreflect.FieldDescriptor) bool {
+	switch f.Name() {
+	case "expected", "actual":
+		return info.GetExpected() != 0 || info.GetActual() != 0
+	case "start_offset", "high_watermark":
+		return info.GetReason() == pb.ErrorInfo_TRIMMED || info.GetReason() == pb.ErrorInfo_BEYOND_END
+	}
+	return info.ProtoReflect().Has(f)
+}
+
+func appendFields(dst []byte, m protoreflect.Message, wanted func(protoreflect.FieldDescriptor) bool) []byte {
+	dst = append(dst, '{')
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		f := fields.Get(i)
+		if !wanted(f) {
+			continue
+		}
+		dst = fmt.Appendf(separate(dst), "%q:", f.Name())
+		if !f.IsList() {
+			dst = appendValue(dst, f, m.Get(f))
+			continue
+		}
+		dst = append(dst, '[')
+		for list, j := m.Get(f).List(), 0; j < list.Len(); j++ {
+			dst = appendValue(separate(dst), f, list.Get(j))
+		}
+		dst = append(dst, ']')
+	}
+	return append(dst, '}')
+}
+
+// separate appends a comma, except at the start of an object or an array.
+func separate(dst []byte) []byte {
+	if last := dst[len(dst)-1]; last == '{' || last == '[' {
+		return dst
+	}
+	return append(dst, ',')
+}
+
+func appendValue(dst []byte, f protoreflect.FieldDescriptor, v protoreflect.Value) []byte {
+	switch f.Kind() {
+	case protoreflect.MessageKind:
+		return appendMessage(dst, v.Message())
+	case protoreflect.EnumKind:
+		if known := f.Enum().Values().ByNumber(v.Enum()); known != nil {
+			return strconv.AppendQuote(dst, string(known.Name()))
+		}
+	}
+	return appendJSON(dst, v.Interface())
+}
+
+func appendJSON(dst []byte, v any) []byte {
+	buffer := bytes.NewBuffer(dst)
+	encoder := json.NewEncoder(buffer)
+	encoder.SetEscapeHTML(false)
+	encoder.Encode(v) // fails only for types that no message has
+	return bytes.TrimSuffix(buffer.Bytes(), []byte("\n"))
+}
+
+type record struct {
+	Offset      uint64   `json:"offset"`
+	TimestampMs int64    `json:"timestamp_ms"`
+	Key         *string  `json:"key,omitempty"`
+	KeyBase64   []byte   `json:"key_base64,omitempty"`
+	Value       *string  `json:"value,omitempty"`
+	ValueBase64 []byte   `json:"value_base64,omitempty"`
+	Headers     []header `json:"headers,omitempty"`
+}
+
+type header struct {
+	Key         string  `json:"key"`
+	Value       *string `json:"value,omitempty"`
+	ValueBase64 []byte  `json:"value_base64,omitempty"`
+}
+
+func fromRecord(r *pb.Record) record {
+	out := record{Offset: r.GetOffset(), TimestampMs: r.GetTimestampMs()}
+	out.Key, out.KeyBase64 = split(r.GetKey())
+	out.Value, out.ValueBase64 = split(r.GetValue())
+	for _, h := range r.GetHeaders() {
+		text, binary := split(h.GetValue())
+		out.Headers = append(out.Headers, header{h.GetKey(), text, binary})
+	}
+	return out
+}
+
+func split(data []byte) (text *string, binary []byte) {
+	if data == nil || !utf8.Valid(data) {
+		return nil, data
+	}
+	return new(string(data)), nil
+}
+
+// ParseRecord decodes one record, as Marshal writes it. It refuses unknown fields, and ignores the
+// offset. A record without a value is a tombstone.
+func ParseRecord(data []byte) (*pb.Record, error) {
+	var in *record
+	if err := Parse(data, &in); err != nil {
+		return nil, err
+	}
+	if in == nil {
+		return nil, errors.New("got null, want an object")
+	}
+	r := &pb.Record{TimestampMs: in.TimestampMs}
+	var err error
+	if r.Key, err = join("key", in.Key, in.KeyBase64); err != nil {
+		return nil, err
+	}
+	if r.Value, err = join("value", in.Value, in.ValueBase64); err != nil {
+		return nil, err
+	}
+	for _, h := range in.Headers {
+		value, err := join("value", h.Value, h.ValueBase64)
+		if err != nil {
+			return nil, fmt.Errorf("header %.40q: %w", h.Key, err)
+		}
+		r.Headers = append(r.Headers, &pb.Header{Key: h.Key, Value: value})
+	}
+	return r, nil
+}
+
+func join(name string, text *string, binary []byte) ([]byte, error) {
+	switch {
+	case text == nil:
+		return binary, nil
+	case binary == nil:
+		return append([]byte{}, *text...), nil
+	}
+	return nil, fmt.Errorf("got %s and %[1]s_base64, want one of them", name)
+}
+
+// Parse is a strict json.Unmarshal. It refuses unknown fields. It also refuses invalid UTF-8, which
+// json.Unmarshal would replace without a word.
+func Parse(data []byte, v any) error {
+	if !utf8.Valid(data) {
+		return errors.New("the JSON is not valid UTF-8")
+	}
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.DisallowUnknownFields()
+	err := decoder.Decode(v)
+	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		if mismatch.Field == "" {
+			return fmt.Errorf("got a JSON %s, want an object", mismatch.Value)
+		}
+		return fmt.Errorf("field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
+	} else if err == io.EOF {
+		return errors.New("got nothing, want a JSON object")
+	} else if err != nil {
+		return err
+	}
+	if _, err := decoder.Token(); err != io.EOF {
+		return errors.New("more text follows the JSON object")
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package plain
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+func TestMarshal(t *testing.T) {
+	for want, m := range map[string]proto.Message{
+		`{"records":[{"offset":0,"timestamp_ms":0,"key":"","value_base64":"/w==","headers":[{"key":"<"}]},{"offset":1,"timestamp_ms":0}],` +
+			`"next_offset":18446744073709551615,"start_offset":0,"high_watermark":0,"epoch":0}`: &pb.ReadResponse{
+			Records:    []*pb.Record{{Key: []byte{}, Value: []byte{0xff}, Headers: []*pb.Header{{Key: "<"}}}, {Offset: 1}},
+			NextOffset: 1<<64 - 1,
+		},
+		`{"logs":[]}`: &pb.ListLogsResponse{},
+		`{"reason":"CONFLICT","expected":0,"actual":2,"message":"m"}`: &pb.ErrorInfo{Reason: pb.ErrorInfo_CONFLICT, Actual: 2, Message: "m"},
+	} {
+		require.Equal(t, want, string(Marshal(m)))
+	}
+}
+
+func TestParseRecordRefuses(t *testing.T) {
+	for text, want := range map[string]string{
+		``:                                "got nothing",
+		`null`:                            "got null",
+		`[]`:                              "want an object",
+		`{"valeu":"a"}`:                   `unknown field "valeu"`,
+		`{"value":{}}`:                    `field "value" cannot be a JSON object`,
+		`{"value":"a","value_base64":""}`: "want one of them",
+		`{} {}`:                           "more text",
+		"{\"value\":\"\xff\"}":            "UTF-8",
+	} {
+		_, err := ParseRecord([]byte(text))
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func FuzzParseRecord(f *testing.F) {
+	f.Add([]byte(`{"key":"","value_base64":"/w==","headers":[{"key":"a","value":"\u0000"}],"timestamp_ms":-1}`))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		r, err := ParseRecord(data)
+		if err != nil {
+			return
+		}
+		again, err := ParseRecord(Marshal(r))
+		require.NoError(t, err)
+		require.True(t, proto.Equal(r, again))
+	})
+}

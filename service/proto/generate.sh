@@ -1,0 +1,17 @@
+#!/usr/bin/env bash
+# Writes the Go code in gen/ from the files in proto/. It needs protoc (Debian: protobuf-compiler).
+# go.mod pins the two plugins.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+messages=$(go tool -n protoc-gen-go)
+services=$(go tool -n protoc-gen-connect-go)
+rm -rf gen
+mkdir gen
+protoc -I proto \
+	--plugin=protoc-gen-go="$messages" --go_out=gen --go_opt=paths=source_relative \
+	--plugin=protoc-gen-connect-go="$services" --connect-go_out=gen --connect-go_opt=paths=source_relative \
+	proto/commitlog/v1/*.proto
+
+# The version of protoc differs between machines, and changes nothing else in the code.
+find gen -name '*.pb.go' -exec perl -ni -e 'print unless m{^// \tprotoc  }' {} +
