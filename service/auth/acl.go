@@ -1,0 +1,125 @@
+package auth
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Action is a kind of request that a rule allows or denies.
+type Action string
+
+// The actions. None implies another.
+const (
+	Append  Action = "append"  // append records to a log
+	Read    Action = "read"    // read or tail a log
+	Trim    Action = "trim"    // drop the oldest records of a log
+	Admin   Action = "admin"   // create, configure or delete a log
+	Monitor Action = "monitor" // see the metrics and the status of the server; has no log
+	Group   Action = "group"   // use consumer groups on a log
+	Cluster Action = "cluster" // manage the members of the cluster; has no log
+)
+
+var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster}
+
+func (a Action) hasLog() bool { return a != Monitor && a != Cluster }
+
+// Allow returns nil if p may do a on the log, and otherwise an error with [reason.Denied]. For
+// Monitor and Cluster, log is empty.
+func (g *Guard) Allow(p Principal, a Action, log string) error {
+	switch {
+	case p != "" && g.acl.Load().allows(p, a, log):
+		return nil
+	case log == "":
+		return reason.New(reason.Denied, "the ACL does not allow %q the action %s", p, a)
+	}
+	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on log %q", p, a, log)
+}
+
+// AllowSome returns nil if p may do a on at least one log, and otherwise an error with
+// [reason.Denied]. That log need not exist.
+func (g *Guard) AllowSome(p Principal, a Action) error {
+	if !a.hasLog() {
+		return g.Allow(p, a, "")
+	}
+	if p != "" && g.acl.Load().allowsSome(p, a) {
+		return nil
+	}
+	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on any log", p, a)
+}
+
+// An acl holds the rules of one file. The nil acl allows everything.
+type acl struct {
+	allow, deny []rule
+}
+
+type rule struct {
+	principals, logs patterns
+	actions          []Action
+}
+
+func (r *rule) concerns(p Principal, a Action) bool {
+	return slices.Contains(r.actions, a) && r.principals.match(string(p))
+}
+
+func (l *acl) allows(p Principal, a Action, log string) bool {
+	return l == nil || anyApplies(l.allow, p, a, log) && !anyApplies(l.deny, p, a, log)
+}
+
+// allowsSome tries each allowed pattern as if it were the name of a log. Only a wildcard of a deny
+// rule can match a * in that name. So the deny rule matches only if it covers the whole pattern.
+func (l *acl) allowsSome(p Principal, a Action) bool {
+	if l == nil {
+		return true
+	}
+	for _, r := range l.allow {
+		if !r.concerns(p, a) {
+			continue
+		}
+		for _, log := range r.logs {
+			if !anyApplies(l.deny, p, a, strings.Join(log, "*")) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (l *acl) mentions(p Principal) bool {
+	return slices.ContainsFunc(slices.Concat(l.allow, l.deny), func(r rule) bool {
+		return r.principals.match(string(p))
+	})
+}
+
+func anyApplies(rules []rule, p Principal, a Action, log string) bool {
+	for i := range rules {
+		if r := &rules[i]; r.concerns(p, a) && r.logs.match(log) {
+			return true
+		}
+	}
+	return false
+}
+
+// A pattern is the literal texts before, between and after its wildcards.
+type pattern []string
+
+func newPattern(text string) pattern { return strings.Split(text, "*") }
+
+// match never backtracks: the first occurrence of each part leaves the most room for the rest.
+func (p pattern) match(s string) bool {
+	if len(p) == 1 {
+		return s == p[0]
+	}
+	s, ok := strings.CutPrefix(s, p[0])
+	for i := 1; ok && i < len(p)-1; i++ {
+		_, s, ok = strings.Cut(s, p[i])
+	}
+	return ok && strings.HasSuffix(s, p[len(p)-1])
+}
+
+type patterns []pattern
+
+func (ps patterns) match(s string) bool {
+	return slices.ContainsFunc(ps, func(p pattern) bool { return p.match(s) })
+}

@@ -1,0 +1,105 @@
+package auth
+
+import (
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Description is the configuration in force. It holds no secrets.
+type Description struct {
+	Certificate *CertificateInfo  `json:"certificate,omitempty"` // nil without TLS
+	ClientCAs   []CertificateInfo `json:"client_cas,omitempty"`
+	CommonName  bool              `json:"common_name"` // a common name can identify a caller
+	Anonymous   bool              `json:"anonymous"`   // callers need no credentials
+	Tokens      int               `json:"tokens"`
+	Rules       int               `json:"rules"` // 0 only without an ACL file
+}
+
+// CertificateInfo describes one certificate.
+type CertificateInfo struct {
+	Names    []string  `json:"names"` // its DNS, IP and URI SANs; without any, its subject
+	NotAfter time.Time `json:"not_after"`
+}
+
+// Describe returns the configuration in force. It differs from the files while [Guard.Err] returns
+// an error.
+func (g *Guard) Describe() Description {
+	d := Description{CommonName: g.config.CommonName, Anonymous: g.config.anonymous()}
+	if pair := g.certificate.Load(); pair != nil {
+		d.Certificate = new(describeCertificate(pair.Leaf))
+	}
+	if cas := g.clientCAs.Load(); cas != nil {
+		for _, c := range cas.list {
+			d.ClientCAs = append(d.ClientCAs, describeCertificate(c))
+		}
+	}
+	if t := g.tokens.Load(); t != nil {
+		d.Tokens = len(t.byHash)
+	}
+	if l := g.acl.Load(); l != nil {
+		d.Rules = len(l.allow) + len(l.deny)
+	}
+	return d
+}
+
+// String returns a few lines for an operator, without a final newline.
+func (d Description) String() string {
+	lines := []string{"TLS: off"}
+	if d.Certificate != nil {
+		lines[0] = "TLS: " + d.Certificate.String()
+	}
+	for _, ca := range d.ClientCAs {
+		lines = append(lines, "Client CA: "+ca.String())
+	}
+	if d.CommonName {
+		lines = append(lines, "Common names: accepted if there is no URI or DNS SAN")
+	}
+	if d.Anonymous {
+		lines = append(lines, "Callers: anonymous, no credentials needed")
+	} else {
+		lines = append(lines, fmt.Sprintf("Tokens: %d", d.Tokens))
+	}
+	switch {
+	case d.Rules > 0:
+		lines = append(lines, "ACL: "+count(d.Rules, "rule")+", everything else is denied")
+	case d.Anonymous:
+		lines = append(lines, "ACL: none, every caller may do everything")
+	default:
+		lines = append(lines, "ACL: none, every identified caller may do everything")
+	}
+	return strings.Join(lines, "\n")
+}
+
+// String returns the names and the end of the validity, on one line.
+func (c CertificateInfo) String() string {
+	verb := "expires"
+	if time.Now().After(c.NotAfter) {
+		verb = "EXPIRED"
+	}
+	return fmt.Sprintf("%s (%s %s)", strings.Join(c.Names, ", "), verb,
+		c.NotAfter.UTC().Format("2006-01-02 15:04 MST"))
+}
+
+func describeCertificate(c *x509.Certificate) CertificateInfo {
+	names := slices.Clone(c.DNSNames)
+	for _, ip := range c.IPAddresses {
+		names = append(names, ip.String())
+	}
+	for _, uri := range c.URIs {
+		names = append(names, uri.String())
+	}
+	if len(names) == 0 {
+		names = []string{c.Subject.String()}
+	}
+	return CertificateInfo{Names: names, NotAfter: c.NotAfter}
+}
+
+func count(n int, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}

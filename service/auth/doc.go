@@ -1,0 +1,59 @@
+// Package auth decides who a caller is, and what the caller may do.
+//
+// A [Guard] holds the server's certificate, the client CAs, the tokens and the ACL. Each comes from
+// a file, and follows that file while the server runs.
+//
+// # Principals
+//
+// A principal starts with its source, so one source cannot impersonate another:
+//
+//	user:ann              a bearer token with the name ann
+//	spiffe://prod/orders  the URI SAN of a client certificate; any scheme except user, dns and cn
+//	dns:orders.prod       the first DNS SAN, in lower case, if there is no URI SAN
+//	cn:orders             the common name, if there is neither and Config.CommonName is set
+//	anonymous             every caller, if the server has neither client CAs nor tokens
+//
+// A certificate with several URI SANs is refused, as SPIFFE demands. So is a certificate whose URI
+// SAN has no scheme or a reserved one. Its other names do not help.
+//
+// If a caller shows both a certificate and a token, both must be valid, and the token names the
+// caller. So a proxy can connect with its own certificate and pass on the tokens of its users.
+//
+// # Tokens
+//
+// Each line of the tokens file has a name and the SHA-256 of a token, in hex. A # starts a comment.
+// A name may have several tokens, so that a new one can overlap with the old one. [NewToken] makes
+// a token and its line. Do not use a password as a token: SHA-256 does not slow down guessing.
+//
+// An empty file is an error, because a file is empty for a moment while an editor saves it. To
+// revoke the last token, leave a comment in the file.
+//
+// # ACL
+//
+// Without an ACL file, every principal may do everything. With one, a request needs a rule that
+// allows it, and no rule that denies it. The order of the rules does not matter.
+//
+//	{"rules": [
+//	  {"principals": ["spiffe://prod/*", "user:ann"], "actions": ["append", "read"],
+//	   "logs": ["orders", "audit-*"], "effect": "allow"},
+//	  {"principals": ["user:*"], "actions": ["*"], "logs": ["audit-*"], "effect": "deny"},
+//	  {"principals": ["dns:prometheus.prod"], "actions": ["monitor"], "effect": "allow"}
+//	]}
+//
+// A * matches any text, including slashes and dots. A pattern for principals is * alone, anonymous,
+// or starts with a source and a colon. No action implies another: admin does not include read.
+//
+// The actions monitor and cluster concern the whole server. A rule with only these actions needs no
+// "logs". In any other rule, they apply only if "logs" has the pattern *.
+//
+// # Reloading and revoking
+//
+// [Guard.Reload] compares the content of the files, not their times. If a file is bad or missing,
+// its last good version stays in force. Replace a file by renaming a new one over it: a list of
+// tokens or certificates that is cut between two entries looks complete.
+//
+// [Guard.Identify] checks against the files in force, not those at the time of the handshake. To
+// revoke a token or a CA, remove it from its file. To revoke one certificate, deny its principal in
+// the ACL: this package reads no revocation lists. To change the CA without refusing anybody, list
+// both CAs until the last connection with an old certificate has ended.
+package auth

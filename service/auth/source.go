@@ -1,0 +1,96 @@
+package auth
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+)
+
+// maxFileSize stops a wrong path from filling the memory, in bytes.
+const maxFileSize = 16 << 20
+
+// A source keeps the last good value parsed from a set of files. The files change together or not
+// at all, so a new certificate never meets an old key.
+type source[T any] struct {
+	atomic.Pointer[T] // the value in force; only reload stores it
+
+	// Set by init, then read-only.
+	what  string
+	paths []string
+	parse func(contents [][]byte) (*T, error)
+
+	// Under Guard.reloading.
+	contents [][]byte // of the value in force
+	problem  string   // the error logged last; empty while the files on disk are in force
+}
+
+func (s *source[T]) init(what string, parse func([][]byte) (*T, error), paths ...string) {
+	s.what, s.parse, s.paths = what, parse, paths
+}
+
+func oneFile[T any](parse func([]byte) (*T, error)) func([][]byte) (*T, error) {
+	return func(contents [][]byte) (*T, error) { return parse(contents[0]) }
+}
+
+func (s *source[T]) reload(logger *slog.Logger) error {
+	if s.paths[0] == "" {
+		return nil
+	}
+	before, paths := s.Load(), strings.Join(s.paths, " and ")
+	if err := s.read(); err != nil {
+		if err.Error() != s.problem {
+			s.problem = err.Error()
+			logger.Error("cannot use the "+s.what+"; the last good one stays in force",
+				"file", paths, "error", err)
+		}
+		return fmt.Errorf("auth: %s %s: %w", s.what, paths, err)
+	}
+	if s.problem != "" {
+		logger.Info("the "+s.what+" is good again, and in force", "file", paths)
+	} else if s.Load() != before {
+		logger.Info("reloaded the "+s.what, "file", paths)
+	}
+	s.problem = ""
+	return nil
+}
+
+// read parses bad files again on every call: a certificate that is not valid yet becomes valid
+// without a change.
+func (s *source[T]) read() error {
+	contents := make([][]byte, len(s.paths))
+	for i, path := range s.paths {
+		var err error
+		if contents[i], err = readFile(path); err != nil {
+			return err
+		}
+	}
+	if slices.EqualFunc(contents, s.contents, bytes.Equal) {
+		return nil
+	}
+	value, err := s.parse(contents)
+	if err != nil {
+		return err
+	}
+	s.Store(value)
+	s.contents = contents
+	return nil
+}
+
+func readFile(path string) ([]byte, error) {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular(): // opening a pipe would block, and it can be read only once
+		return nil, fmt.Errorf("%s is a directory, pipe or device, want a regular file", path)
+	case info.Size() > maxFileSize:
+		return nil, fmt.Errorf("%s is too large, want at most %d MiB", path, maxFileSize>>20)
+	}
+	data, err := os.ReadFile(path)
+	// Some editors on Windows start a text with a byte order mark.
+	return bytes.TrimPrefix(data, []byte("\uFEFF")), err
+}

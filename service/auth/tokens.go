@@ -1,0 +1,97 @@
+package auth
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// tokenPrefix makes a token easy to recognize, for people and for scanners of secrets.
+const tokenPrefix = "tidemark_"
+
+const wantTokenName = "1 to 128 characters of a-z A-Z 0-9 . _ @ + -"
+
+var tokenName = regexp.MustCompile(`^[a-zA-Z0-9._@+-]{1,128}$`)
+
+// NewToken returns a token with at least 128 random bits, and its line for the tokens file, without
+// a newline. The token identifies the principal "user:" + name. The line does not reveal the token.
+//
+// A name has 1 to 128 characters of a-z A-Z 0-9 . _ @ + -. Any other name is an error.
+func NewToken(name string) (token, line string, err error) {
+	if !tokenName.MatchString(name) {
+		return "", "", fmt.Errorf("auth: got the name %q, want %s", name, wantTokenName)
+	}
+	token = tokenPrefix + rand.Text()
+	return token, fmt.Sprintf("%s %x", name, sha256.Sum256([]byte(token))), nil
+}
+
+type tokenHash = [sha256.Size]byte
+
+type tokens struct {
+	byHash map[tokenHash]Principal
+}
+
+// lookup compares only hashes. So its duration does not depend on how close a guess is to a token.
+func (t *tokens) lookup(token string) (Principal, bool) {
+	p, ok := t.byHash[sha256.Sum256([]byte(token))]
+	return p, ok
+}
+
+// parseTokens never quotes the file in an error: a bad line may hold a token that was pasted by
+// mistake, and errors go to the log.
+func parseTokens(data []byte) (*tokens, error) {
+	text := string(data)
+	if strings.TrimSpace(text) == "" {
+		return nil, errors.New(`the file is empty, want lines of "name sha256hex"; ` +
+			`to accept no token, write a comment such as "# none"`)
+	}
+	t := &tokens{byHash: map[tokenHash]Principal{}}
+	lineOf := map[tokenHash]int{}
+	n := 0
+	for line := range strings.Lines(text) {
+		n++
+		line, _, _ = strings.Cut(line, "#")
+		fields := strings.Fields(line)
+		if len(fields) == 0 {
+			continue
+		}
+		p, hash, err := parseTokenLine(fields)
+		if err != nil {
+			return nil, fmt.Errorf("line %d: %w", n, err)
+		}
+		if first, ok := lineOf[hash]; ok {
+			return nil, fmt.Errorf("line %d: got the same hash as in line %d, want each token once", n, first)
+		}
+		t.byHash[hash], lineOf[hash] = p, n
+	}
+	return t, nil
+}
+
+func parseTokenLine(fields []string) (Principal, tokenHash, error) {
+	if len(fields) != 2 {
+		return "", tokenHash{}, fmt.Errorf(`got %s, want 2: "name sha256hex"`, count(len(fields), "field"))
+	}
+	name, digits := fields[0], fields[1]
+	hash, err := hex.DecodeString(digits)
+	switch {
+	case strings.HasPrefix(name, sourceToken+":"):
+		err = errors.New(`got a name that starts with "user:", want the name alone`)
+	case !tokenName.MatchString(name):
+		err = errors.New("got an illegal name, want " + wantTokenName)
+	case strings.HasPrefix(digits, tokenPrefix):
+		err = errors.New("got a token, want its SHA-256 as 64 hex digits")
+	case len(digits) != 2*sha256.Size:
+		err = fmt.Errorf("got a hash of %s, want 64 hex digits", count(len(digits), "character"))
+	case err != nil:
+		err = errors.New("got a hash with a character other than 0-9 a-f, want 64 hex digits")
+	case tokenHash(hash) == sha256.Sum256(nil): // a script has hashed a variable that was not set
+		err = errors.New("got the hash of the empty text, want the hash of a token")
+	default:
+		return Principal(sourceToken + ":" + name), tokenHash(hash), nil
+	}
+	return "", tokenHash{}, err
+}
