@@ -1,0 +1,46 @@
+// Package client is the Go client of a Tidemark server. It speaks gRPC over HTTP/2, with or without
+// TLS. A [Client] and its [Log] values are safe for concurrent use.
+//
+// # Batches
+//
+// All appends of one Client to one partition share one stream. The client sends a lone append at
+// once. Appends that queue up meanwhile go out as one batch, with up to five batches in flight.
+// If the server refuses one caller's record, the other appends of that batch still succeed.
+//
+// # Order
+//
+// Each append is atomic, and its records get consecutive offsets. If Append or AppendAsync returns
+// before another append to the same partition starts, its records come first. This holds for one
+// Client, across retries and server restarts.
+//
+// A failed append does not stop the later ones. If an append must depend on the one before, use
+// [Log.AppendAt], or wait for the earlier result.
+//
+// # Ownership
+//
+// The client encodes the records of an append before the call returns, and never changes them. So
+// the caller may then reuse the records and their slices. Records from Read and Tail belong to the
+// caller.
+//
+// # Errors
+//
+// An error of the server is a [*reason.Error]; test it with [reason.Of]. Other errors have no
+// reason. They wrap [ErrUnreachable], [ErrClosed] or the error of the context.
+//
+// If an append fails with [reason.UnknownOutcome], its records may be in the log, once. After any
+// other error they are not in the log, and never will be.
+//
+// # Retries
+//
+// The client numbers its batches, and the server remembers the last five numbers of each producer.
+// After a broken connection the client sends the unanswered batches again, and the server stores
+// each of them once. The client gives up after [Options.RetryFor] without progress.
+//
+// If the server refuses a repeated batch, its first copy may still arrive. So the appends in flight
+// then fail with UnknownOutcome. The client goes on with a higher epoch, which shuts out late
+// copies. Such an append therefore never follows a later one that has succeeded.
+//
+// The server forgets a producer after seven days, or when the log is deleted. It also keeps at most
+// 100,000 producers a partition. The client then starts its numbers again. If that happens between
+// two tries of the first batch of an epoch, the server stores the batch a second time.
+package client

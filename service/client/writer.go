@@ -1,0 +1,299 @@
+package client
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+)
+
+// pendingBytes is about the memory of a Pending and its channel. It counts against the buffer.
+const pendingBytes = 256
+
+type appendStream = commitlogv1connect.LogServiceAppendStreamClientStream
+
+// writer connects the outbox of one partition to the server. One goroutine opens streams and sends.
+// For each stream, a second one receives.
+type writer struct {
+	client *Client
+	partition
+	buffer *semaphore.Weighted // bytes of unfinished appends
+	wake   chan struct{}       // the outbox may have something to send
+
+	mu struct {
+		sync.Mutex
+		outbox
+		backoff   backoff
+		ending    bool     // an answer has ended the stream, so no batch may go out on it
+		lastAsync *Pending // async appends finish in order, so Flush waits only for this one
+		asyncErr  error    // the first since the last Flush
+	}
+}
+
+// writer returns the writer of p, and starts it if there is none.
+func (c *Client) writer(p partition) *writer {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if w := c.mu.writers[p]; w != nil {
+		return w
+	}
+	w := &writer{client: c, partition: p, wake: make(chan struct{}, 1)}
+	w.buffer = semaphore.NewWeighted(int64(c.options.BufferBytes))
+	w.mu.outbox = outbox{options: &c.options, finish: w.finish}
+	if !c.options.NoIdempotence && !w.mu.named() {
+		w.mu.producer = randomProducer()
+	}
+	if c.ctx.Err() != nil {
+		w.mu.final = ErrClosed
+		return w
+	}
+	c.mu.writers[p] = w
+	c.running.Go(w.run)
+	return w
+}
+
+func (w *writer) cost(p *Pending) int64 {
+	return int64(min(len(p.data)+pendingBytes, w.client.options.BufferBytes))
+}
+
+func (w *writer) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// add waits for room in the buffer, and queues p.
+func (w *writer) add(ctx context.Context, p *Pending) error {
+	if err := w.buffer.Acquire(ctx, w.cost(p)); err != nil {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.final != nil {
+		w.buffer.Release(w.cost(p))
+		return w.mu.final
+	}
+	w.mu.queue = append(w.mu.queue, p)
+	if p.async {
+		w.mu.lastAsync = p
+	}
+	if w.mu.hasRoom() {
+		w.signal()
+	}
+	return nil
+}
+
+// finish sets the result of p. The caller holds w.mu.
+func (w *writer) finish(p *Pending, offset uint64, err error) {
+	if p.async && w.mu.asyncErr == nil {
+		w.mu.asyncErr = err
+	}
+	w.buffer.Release(w.cost(p))
+	p.data, p.offset, p.err = nil, offset, err
+	close(p.done)
+}
+
+func (w *writer) withdraw(p *Pending, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.withdraw(p, err)
+}
+
+func (w *writer) flush(ctx context.Context) error {
+	w.mu.Lock()
+	last := w.mu.lastAsync
+	w.mu.Unlock()
+	if last != nil && !last.await(ctx) {
+		return unknown(ctx.Err())
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	err := w.mu.asyncErr
+	w.mu.asyncErr = nil
+	return err
+}
+
+// run opens a stream whenever there is work, until the Client is closed.
+func (w *writer) run() {
+	ctx := w.client.ctx
+	for ctx.Err() == nil {
+		w.mu.Lock()
+		idle := w.mu.idle()
+		if idle {
+			w.mu.backoff = backoff{}
+		}
+		w.mu.Unlock()
+		if idle {
+			w.sleep(ctx)
+		} else if w.identify(ctx) {
+			pause(ctx, w.recover(w.stream(ctx)))
+		}
+	}
+
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	n := len(w.mu.queue)
+	for _, b := range w.mu.flight {
+		n += len(b.appends)
+	}
+	w.client.abandoned.Add(int64(n))
+	w.mu.final = ErrClosed
+	w.mu.giveUp(ErrClosed)
+}
+
+func (w *writer) sleep(ctx context.Context) {
+	select {
+	case <-w.wake:
+	case <-ctx.Done():
+	}
+}
+
+// identify gets the id and the epoch of a named producer, once. It reports whether w has them.
+func (w *writer) identify(ctx context.Context) bool {
+	if w.client.options.Producer == "" {
+		return true
+	}
+	named, err := w.client.namedProducer(ctx)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == nil && w.mu.producer.ID == 0 {
+		w.mu.producer = entry.Producer{ID: named.Id, Epoch: named.Epoch}
+	} else if err != nil && ctx.Err() == nil {
+		w.mu.giveUp(err)
+	}
+	return err == nil
+}
+
+// recover decides how to go on after err has ended a stream, and returns the pause before the next.
+func (w *writer) recover(err error) time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err == ErrClosed {
+		return 0
+	}
+	w.mu.broken(err)
+	w.mu.ending = false
+	if err == errRestart {
+		w.mu.backoff = backoff{}
+		return 0
+	}
+	delay, ok := w.mu.backoff.next(w.client, err)
+	if !ok {
+		w.mu.giveUp(err)
+		w.mu.backoff = backoff{}
+	}
+	return delay
+}
+
+// stream runs one stream, and returns the error that has ended it.
+func (w *writer) stream(ctx context.Context) error {
+	live, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := w.client.logs.AppendStream(live)
+	if err != nil {
+		return w.client.explain(ctx, err)
+	}
+	defer stream.Close()
+	stream.SendHeaders() // Receive returns the error, if there is one.
+	// HTTP/2 notices a cancel only between two reads of the request.
+	context.AfterFunc(live, func() { stream.CloseSend() })
+
+	received := make(chan error)
+	go func() {
+		err := w.receive(ctx, stream)
+		cancel()
+		received <- err
+	}()
+	sendErr := w.send(live, stream)
+	err = <-received
+	if sendErr != nil {
+		w.mu.Lock()
+		w.mu.unsend()
+		w.mu.Unlock()
+	}
+	return err
+}
+
+// send sends batches until ctx ends. After an error, the last batch has not left in full.
+func (w *writer) send(ctx context.Context, stream appendStream) error {
+	request := &pb.AppendRequest{Log: w.name, Partition: w.index, Ack: w.client.options.Ack}
+	if !w.client.options.NoIdempotence {
+		request.Producer = new(pb.ProducerRef)
+	}
+	for ctx.Err() == nil {
+		if !w.fill(request) {
+			w.sleep(ctx)
+		} else if err := stream.Send(request); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill puts the next batch into request, and reports whether there is one.
+func (w *writer) fill(request *pb.AppendRequest) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.ending {
+		return false
+	}
+	b := w.mu.next()
+	if b == nil {
+		return false
+	}
+	if w.mu.doubt {
+		w.client.resent.Add(1)
+	}
+	// The records are encoded already. Protobuf copies unknown fields to the wire as they are.
+	records := request.ProtoReflect().GetUnknown()[:0]
+	for _, p := range b.appends {
+		records = append(records, p.data...)
+	}
+	request.ProtoReflect().SetUnknown(records)
+	request.ExpectNextOffset = b.appends[0].expect
+	if p := request.Producer; p != nil {
+		p.Id, p.Epoch, p.Sequence = b.producer.ID, b.producer.Epoch, b.producer.Sequence
+	}
+	return true
+}
+
+// receive applies answers until the stream ends, or must end.
+func (w *writer) receive(ctx context.Context, stream appendStream) error {
+	for {
+		response, err := stream.Receive()
+		if err != nil {
+			return w.client.explain(ctx, err)
+		}
+		if err := w.apply(response.Answers); err != nil {
+			return err
+		}
+	}
+}
+
+func (w *writer) apply(answers []*pb.AppendStreamResponse_Answer) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, a := range answers {
+		if stored := a.GetAppended(); stored != nil {
+			w.client.batches.Add(1)
+			if stored.Duplicate {
+				w.client.duplicates.Add(1)
+			}
+		}
+		if err := w.mu.answer(a); err != nil {
+			w.mu.ending = true
+			return err
+		}
+		w.mu.backoff = backoff{}
+	}
+	if len(w.mu.queue) > 0 {
+		w.signal()
+	}
+	return nil
+}
