@@ -25,8 +25,8 @@ var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster}
 
 func (a Action) hasLog() bool { return a != Monitor && a != Cluster }
 
-// Allow returns nil if p may do a on the log, and otherwise an error with [reason.Denied]. For
-// Monitor and Cluster, log is empty.
+// Allow returns nil if p may do a on the log, and otherwise an error with [reason.Denied]. The name
+// of the log must be empty for Monitor and Cluster, and only for them. An ACL denies anything else.
 func (g *Guard) Allow(p Principal, a Action, log string) error {
 	switch {
 	case p != "" && g.acl.Load().allows(p, a, log):
@@ -64,7 +64,14 @@ func (r *rule) concerns(p Principal, a Action) bool {
 }
 
 func (l *acl) allows(p Principal, a Action, log string) bool {
-	return l == nil || anyApplies(l.allow, p, a, log) && !anyApplies(l.deny, p, a, log)
+	if l == nil {
+		return true
+	}
+	// An empty name means the log "default" in a request, and would slip past a rule that denies it.
+	if a.hasLog() != (log != "") {
+		return false
+	}
+	return anyApplies(l.allow, p, a, log) && !anyApplies(l.deny, p, a, log)
 }
 
 // allowsSome tries each allowed pattern as if it were the name of a log. Only a wildcard of a deny

@@ -12,13 +12,13 @@ import (
 	"strings"
 )
 
-var (
-	logPattern    = regexp.MustCompile(`^[a-zA-Z0-9._*-]+$`)
-	sourcePattern = regexp.MustCompile(`^[a-z][a-z0-9+.-]*$`)
-)
+// maxLogName is the length of the longest name that a log may have, in characters.
+const maxLogName = 249
 
-// An aclParser walks the tokens of an ACL file. json.Unmarshal is too kind for this file: it ignores
-// case, accepts null and lets the last of two equal fields win. Each could turn a deny into an allow.
+var logPattern = regexp.MustCompile(`^[a-zA-Z0-9._*-]+$`)
+
+// An aclParser walks the tokens of an ACL file. json.Unmarshal is too lenient for this file. It
+// ignores case, accepts null and lets the last of two equal fields win: a deny rule could get lost.
 type aclParser struct {
 	decoder *json.Decoder
 	rule    int // the number of the current rule, from 1; 0 outside the rules
@@ -200,9 +200,10 @@ type draft struct {
 
 func (d *draft) addPrincipal(s string) error {
 	source, name, _ := strings.Cut(s, ":")
+	named := name != "" && (source == sourceToken || source == sourceDNS || source == sourceCN)
 	switch {
 	case s == "*" || s == string(Anonymous):
-	case name == "" || !sourcePattern.MatchString(source):
+	case !named && !uriPrincipal(s):
 		return errors.New(`want "user:NAME", "dns:NAME", "cn:NAME", ` +
 			`a URI such as "spiffe://prod/*", "anonymous" or "*"`)
 	case !printable(name) || strings.ContainsRune(name, '\uFFFD'):
@@ -237,6 +238,9 @@ func (d *draft) addAction(s string) error {
 func (d *draft) addLog(s string) error {
 	if !logPattern.MatchString(s) {
 		return errors.New("want a name of a-z A-Z 0-9 . _ - with * as the only wildcard")
+	}
+	if len(s)-strings.Count(s, "*") > maxLogName {
+		return fmt.Errorf("want a name of at most %d characters", maxLogName)
 	}
 	d.logs = append(d.logs, newPattern(s))
 	return nil

@@ -8,13 +8,13 @@
 // A principal starts with its source, so one source cannot impersonate another:
 //
 //	user:ann              a bearer token with the name ann
-//	spiffe://prod/orders  the URI SAN of a client certificate; any scheme except user, dns and cn
+//	spiffe://prod/orders  the URI SAN of a client certificate: SCHEME://NAME or urn:NAME
 //	dns:orders.prod       the first DNS SAN, in lower case, if there is no URI SAN
 //	cn:orders             the common name, if there is neither and Config.CommonName is set
 //	anonymous             every caller, if the server has neither client CAs nor tokens
 //
 // A certificate with several URI SANs is refused, as SPIFFE demands. So is a certificate whose URI
-// SAN has no scheme or a reserved one. Its other names do not help.
+// SAN has another form, or the scheme user, dns or cn. Its other names do not help.
 //
 // If a caller shows both a certificate and a token, both must be valid, and the token names the
 // caller. So a proxy can connect with its own certificate and pass on the tokens of its users.
@@ -40,8 +40,9 @@
 //	  {"principals": ["dns:prometheus.prod"], "actions": ["monitor"], "effect": "allow"}
 //	]}
 //
-// A * matches any text, including slashes and dots. A pattern for principals is * alone, anonymous,
-// or starts with a source and a colon. No action implies another: admin does not include read.
+// A * matches any text, including slashes and dots. A pattern for principals is * alone, or has one
+// of the forms above with its source or scheme written out: "dns:*.prod", not "*.prod". No action
+// implies another: admin does not include read.
 //
 // The actions monitor and cluster concern the whole server. A rule with only these actions needs no
 // "logs". In any other rule, they apply only if "logs" has the pattern *.

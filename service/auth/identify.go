@@ -73,10 +73,9 @@ func (g *Guard) identifyCertificate(c *x509.Certificate) (Principal, error) {
 		return refuse("the client certificate has %d URI SANs, want one", len(c.URIs))
 	case len(c.URIs) == 1:
 		name = c.URIs[0].String()
-		switch c.URIs[0].Scheme { // in lower case, since the URI was parsed
-		case "", sourceToken, sourceDNS, sourceCN:
+		if !uriPrincipal(name) {
 			return refuse("the client certificate has the URI SAN %q, "+
-				"want one with a scheme other than user, dns and cn", name)
+				"want urn:NAME or SCHEME://NAME with a scheme other than user, dns and cn", name)
 		}
 	case len(c.DNSNames) > 0:
 		name = sourceDNS + ":" + strings.ToLower(c.DNSNames[0])
@@ -91,6 +90,20 @@ func (g *Guard) identifyCertificate(c *x509.Certificate) (Principal, error) {
 		return refuse("the client certificate has the name %q, want printable characters", name)
 	}
 	return Principal(name), nil
+}
+
+// uriPrincipal reports whether s is a URI that may be a principal. It demands the slashes, so that
+// a typing error such as "usr:ann" in an ACL does not pass for a URI.
+func uriPrincipal(s string) bool {
+	scheme, rest, _ := strings.Cut(s, ":")
+	switch scheme {
+	case "", sourceToken, sourceDNS, sourceCN:
+		return false
+	case "urn":
+		return rest != ""
+	}
+	return strings.Trim(scheme, "abcdefghijklmnopqrstuvwxyz0123456789+.-") == "" &&
+		len(rest) > len("//") && strings.HasPrefix(rest, "//")
 }
 
 // wanted names the credentials that this server accepts.

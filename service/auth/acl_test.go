@@ -1,0 +1,226 @@
+package auth
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// ruleOf returns the JSON of a rule. Each list is separated by spaces; empty logs are left out.
+func ruleOf(effect, principals, actions, logs string) string {
+	list := func(s string) string { return "[" + quoteAll(strings.Fields(s)) + "]" }
+	if logs != "" {
+		logs = `"logs":` + list(logs) + ","
+	}
+	return fmt.Sprintf(`{"principals":%s,"actions":%s,%s"effect":%q}`,
+		list(principals), list(actions), logs, effect)
+}
+
+// aclOf puts rule n into line n+1.
+func aclOf(rules ...string) string { return "{\"rules\":[\n" + strings.Join(rules, ",\n") + "]}" }
+
+func guardOf(t *testing.T, text string) *Guard {
+	rules, err := parseACL([]byte(text))
+	require.NoError(t, err)
+	g := new(Guard)
+	g.acl.Store(rules)
+	return g
+}
+
+func TestExampleOfThePackageCommentGivesTheseRights(t *testing.T) {
+	doc, err := os.ReadFile("doc.go")
+	require.NoError(t, err)
+	example := regexp.MustCompile(`(?s)\{"rules".*\t\]\}`).Find(doc)
+	g := guardOf(t, strings.ReplaceAll(string(example), "\n//", "\n"))
+	for p, want := range map[Principal]string{
+		"spiffe://prod/a/b":   "append:orders append:audit-1 read:orders read:audit-1",
+		"user:ann":            "append:orders read:orders",
+		"dns:prometheus.prod": "monitor:",
+		"spiffe://prod2/a":    "",
+		"user:anna":           "",
+		"cn:user:ann":         "",
+		Anonymous:             "",
+	} {
+		var got []string
+		for _, a := range actions {
+			for _, log := range []string{"", "orders", "Orders", "orders2", "audit", "audit-1"} {
+				if err := g.Allow(p, a, log); err == nil {
+					got = append(got, string(a)+":"+log)
+				} else {
+					require.Equal(t, reason.Denied, reason.Of(err))
+				}
+			}
+		}
+		require.Equal(t, want, strings.Join(got, " "), p)
+	}
+}
+
+func TestDenyWinsInAnyOrder(t *testing.T) {
+	allow, deny := ruleOf("allow", "user:ann", "read", "a b"), ruleOf("deny", "*", "r*", "a*")
+	for _, text := range []string{aclOf(allow, deny), aclOf(deny, allow)} {
+		g := guardOf(t, text)
+		require.NoError(t, g.Allow("user:ann", Read, "b"))
+		require.EqualError(t, g.Allow("user:ann", Read, "a"),
+			`the ACL does not allow "user:ann" the action read on log "a" (DENIED)`)
+	}
+}
+
+func TestRightsOnSomeLogsDoNotCoverTheServer(t *testing.T) {
+	g := guardOf(t, aclOf(ruleOf("allow", "user:ann", "*", "a*"), ruleOf("allow", "user:root", "*", "*")))
+	for _, a := range []Action{Monitor, Cluster} {
+		require.Error(t, g.Allow("user:ann", a, ""))
+		require.Error(t, g.AllowSome("user:ann", a))
+		require.NoError(t, g.Allow("user:root", a, ""))
+		require.NoError(t, g.AllowSome("user:root", a))
+	}
+	require.Error(t, g.Allow("user:ann", Monitor, "a"))
+	require.Error(t, g.Allow("user:root", Read, ""))
+}
+
+func TestAllowSomeAgreesWithTryingEveryName(t *testing.T) {
+	some := []string{"*", "a", "ab", "a*", "*a", "*a*", "a*b", "ab*", "a*a", "*a*b*", "b*"}
+	names := []string{"a", "b", "x"}
+	for i := 0; len(names[i]) < 4; i++ {
+		names = append(names, names[i]+"a", names[i]+"b", names[i]+"x")
+	}
+	for _, allowed := range some {
+		for i, denied := range some {
+			denied += " " + some[(i+len(allowed))%len(some)]
+			g := guardOf(t, aclOf(ruleOf("allow", "user:ann", "read", allowed), ruleOf("deny", "*", "*", denied)))
+			want := slices.ContainsFunc(names, func(log string) bool { return g.Allow("user:ann", Read, log) == nil })
+			require.Equal(t, want, g.AllowSome("user:ann", Read) == nil, "allow %s, deny %s", allowed, denied)
+			require.Equal(t, reason.Denied, reason.Of(g.AllowSome("user:ann", Trim)))
+			require.Equal(t, reason.Denied, reason.Of(g.AllowSome("user:bob", Read)))
+		}
+	}
+}
+
+var goodRule = ruleOf("allow", "user:ann", "read", "orders")
+
+// typo returns a file whose second rule has a mistake.
+func typo(right, wrong string) string {
+	return aclOf(goodRule, strings.Replace(goodRule, right, wrong, 1), goodRule)
+}
+
+var badACLs = map[string]string{
+	" \n":                          "the file is empty",
+	`{}`:                           `line 1: got no field "rules"`,
+	`null`:                         `line 1: got null, want an object with "rules"`,
+	`[]`:                           `line 1: got a list, want an object`,
+	`{"rules":[]}`:                 "line 1: rules: got an empty list",
+	`{"rules":{}}`:                 "line 1: rules: got an object, want a list",
+	aclOf(goodRule) + "\n\n{}":     `line 4: got "{}" after the JSON`,
+	aclOf(goodRule, ""):            "line 3: invalid character ']'",
+	"{\n\"rules\":[\n":             "line 2: the file ends too early",
+	typo("}", `}],"rules":[{}`):    `line 3: got the field "rules" twice`,
+	typo("logs", "log"):            `line 3, rule 2: got the unknown field "log", want one of "principals"`,
+	typo("effect", "Effect"):       `unknown field "Effect"`,
+	typo("{", `{"effect":"deny",`): `rule 2: got the field "effect" twice`,
+	typo("allow", "Deny"):          `rule 2: effect: got "Deny", want "allow" or "deny"`,
+	typo(`"allow"`, "1e999"):       "effect: got 1e999, want a string",
+	typo("read", "write"):          `line 3, rule 2: actions: got "write", want one of "append", "read"`,
+	typo("read", "w*"):             `actions: got "w*"`,
+	typo(`["read"]`, `"read"`):     `actions: got "read", want a list`,
+	typo(`"read"`, ""):             "actions: got an empty list",
+	typo(`"read"`, "null"):         "actions: got null, want a string",
+	typo("read", "mon*"):           `got the action "monitor" for some logs`,
+	typo("read", `read","cluster`): `got the action "cluster" for some logs`,
+	typo("orders", ""):             `logs: got "", want a name`,
+	typo("orders", "a/*"):          `logs: got "a/*", want a name`,
+	typo("orders", "a?"):           `logs: got "a?", want a name`,
+	typo("user:ann", "ann"):        `principals: got "ann", want "user:NAME"`,
+	typo("user:ann", "usr:ann"):    `want "user:NAME"`,
+	typo("user:ann", "user:"):      `want "user:NAME"`,
+	typo("user:ann", "*.prod"):     `want "user:NAME"`,
+	typo("user:ann", "*://a"):      `want "user:NAME"`,
+	typo("user:ann", "user: a"):    "want no spaces",
+	typo("user:ann", "user:a,b"):   "want a name of 1 to 128",
+	typo("user:ann", "dns:A"):      "lower case",
+	typo("user:ann", "cn:\xe4"):    "UTF-8",
+
+	typo("orders", strings.Repeat("a", 250)): "at most 249 characters",
+	typo(`"principals":["user:ann"],`, ""):   `rule 2: got no field "principals"`,
+	typo(`"actions":["read"],`, ""):          `rule 2: got no field "actions"`,
+	typo(`"logs":["orders"],`, ""):           `rule 2: got no field "logs"`,
+	typo(`,"effect":"allow"`, ""):            `rule 2: got no field "effect"`,
+}
+
+func TestTypingErrorIsExplained(t *testing.T) {
+	for text, want := range badACLs {
+		_, err := parseACL([]byte(text))
+		require.ErrorContains(t, err, want, text)
+	}
+}
+
+func TestHalfWrittenACLIsRefused(t *testing.T) {
+	text := aclOf(goodRule, goodRule)
+	for n := range len(text) {
+		_, err := parseACL([]byte(text[:n]))
+		require.Error(t, err, text[:n])
+	}
+}
+
+func FuzzACL(f *testing.F) {
+	f.Add(readersACL)
+	f.Add(aclOf(goodRule, ruleOf("deny", "*", "monitor", "")))
+	for text := range badACLs {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		got, err := parseACL([]byte(text))
+		if err != nil {
+			require.Regexp(t, `^(line \d+|the file is empty).*want`, err.Error())
+			return
+		}
+		var want struct{ Rules []struct{ Effect string } }
+		require.NoError(t, json.Unmarshal([]byte(text), &want))
+		effects := map[string]int{}
+		for _, r := range want.Rules {
+			effects[r.Effect]++
+		}
+		require.Len(t, got.allow, effects["allow"])
+		require.Len(t, got.deny, len(want.Rules)-effects["allow"])
+	})
+}
+
+func FuzzPatternAgreesWithRegexp(f *testing.F) {
+	for _, p := range []string{"", "*", "a", "a*a", "a**b", "*ab*ab", "*b*a*", "a*/*"} {
+		for _, s := range []string{"", "a", "aa", "ab", "abab", "a/b/c"} {
+			f.Add(p, s)
+		}
+	}
+	f.Fuzz(func(t *testing.T, p, s string) {
+		p, s = strings.ToValidUTF8(p, "?"), strings.ToValidUTF8(s, "?")
+		want := regexp.MustCompile(`(?s)^` + strings.ReplaceAll(regexp.QuoteMeta(p), `\*`, ".*") + `$`)
+		require.Equal(t, want.MatchString(s), newPattern(p).match(s))
+	})
+}
+
+// BenchmarkIdentifyAndAllow measures the checks of one request. Only the last rule allows it.
+func BenchmarkIdentifyAndAllow(b *testing.B) {
+	f := newFixture(b)
+	callers := []Credentials{f.connect(issue(b, f.ca, uris(annURI))), {f.connect(nil).TLS, f.token}}
+	for _, n := range []int{10, 1000} {
+		others := slices.Repeat([]string{ruleOf("allow", "user:bob spiffe://test/*", "read", "*")}, n-1)
+		f.replace(f.files.ACLFile, aclOf(append(others, ruleOf("allow", "*", "read", "ord*"))...))
+		for i, name := range []string{"certificate", "token"} {
+			b.Run(fmt.Sprintf("%s/rules=%d", name, n), func(b *testing.B) {
+				b.ReportAllocs()
+				for b.Loop() {
+					p, _ := f.Identify(callers[i]) // after an error, Allow fails too
+					if err := f.Allow(p, Read, "orders"); err != nil {
+						b.Fatal(err)
+					}
+				}
+			})
+		}
+	}
+}
