@@ -67,7 +67,7 @@ func (l *acl) allows(p Principal, a Action, log string) bool {
 	if l == nil {
 		return true
 	}
-	// An empty name means the log "default" in a request, and would slip past a rule that denies it.
+	// In a request, an empty name means "default". It would slip past a rule that denies that log.
 	if a.hasLog() != (log != "") {
 		return false
 	}
