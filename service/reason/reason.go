@@ -22,7 +22,8 @@ import (
 // Reason says why a request failed.
 type Reason = pb.ErrorInfo_Reason
 
-// The reasons. Only after UnknownOutcome may the records of a failed append be in the log.
+// The reasons. After UnknownOutcome the records of a failed append may be in the log. After any
+// other, this attempt has added nothing. It says nothing about an earlier attempt without an answer.
 const (
 	None            = pb.ErrorInfo_REASON_UNSPECIFIED // no error, or one of the network or of a context
 	Trimmed         = pb.ErrorInfo_TRIMMED            // the offset is below StartOffset
@@ -94,10 +95,12 @@ type Error struct {
 // operand of %w. The caller may then set more fields of Info.
 func New(r Reason, format string, args ...any) *Error {
 	err := fmt.Errorf(format, args...)
-	// Protobuf refuses to encode other text, and a message may quote a path or a request.
-	message := strings.ToValidUTF8(err.Error(), "\uFFFD")
-	return &Error{Info: &pb.ErrorInfo{Reason: r, Message: message}, cause: err}
+	return &Error{Info: &pb.ErrorInfo{Reason: r, Message: Text(err.Error())}, cause: err}
 }
+
+// Text makes s fit for a field of Info. Protobuf encodes only valid UTF-8, and a path or a request
+// may have other bytes.
+func Text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
 // Compare sets the fields Expected and Actual of Info, and returns e.
 func (e *Error) Compare(expected, actual uint64) *Error {

@@ -26,7 +26,7 @@ const (
 	Ack_ACK_UNSPECIFIED Ack = 0 // as QUORUM
 	Ack_ACK_QUORUM      Ack = 1 // durable on a majority, which of one server is that server
 	Ack_ACK_LEADER      Ack = 2 // durable on the leader: a failover may lose it
-	Ack_ACK_NONE        Ack = 3 // ordered, not durable: a crash may lose it
+	Ack_ACK_NONE        Ack = 3 // ordered, not durable: a crash or a full disk may lose it, and reuse its offsets
 )
 
 // Enum value maps for Ack.
@@ -224,11 +224,13 @@ func (ErrorInfo_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_commitlog_v1_log_proto_rawDescGZIP(), []int{13, 0}
 }
 
+// ProducerRef makes an append safe to repeat. A partition remembers the last five batches of a
+// producer, and knows a batch by its sequence and its number of records, not by its content.
 type ProducerRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // any number above 0, best a random one; each principal has its own
 	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Sequence      uint32                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the first record; rises by one a record, wraps at 2^31
+	Sequence      uint32                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the first record; starts at 0, rises by one a record, wraps at 2^31
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -101,7 +101,8 @@ type LogServiceClient interface {
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
 	// message names log, partition and ack; later ones may leave them out. An append that fails
 	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
-	// one whose outcome is not certain ends the stream.
+	// one whose outcome is not certain ends the stream. So a later append may succeed after an
+	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
 	AppendStream(context.Context) (LogServiceAppendStreamClientStream, error)
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -186,7 +187,8 @@ type LogServiceHandler interface {
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
 	// message names log, partition and ack; later ones may leave them out. An append that fails
 	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
-	// one whose outcome is not certain ends the stream.
+	// one whose outcome is not certain ends the stream. So a later append may succeed after an
+	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
 	AppendStream(context.Context, LogServiceAppendStreamServerStream) error
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.

@@ -1,0 +1,40 @@
+// Package engine stores the logs of one server. It knows nothing of networks or of who calls it.
+//
+// An [Engine] has named logs. A [Log] has one or more partitions. A [Partition] is one write-ahead
+// log, in which each record is an entry of package entry. Errors are those of package reason.
+//
+// # Files
+//
+//	server.json                       the version of this layout, and the server's id and name
+//	meta/                             a write-ahead log of commands: which logs exist, and their settings
+//	logs/<id>/<partition>/wal/        the entries
+//	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
+//
+// Names of logs are only in the meta log, and an id is never used again. Each write-ahead log names
+// its server, log and partition in its meta. So Open notices a directory that belongs elsewhere.
+//
+// # What a crash can leave
+//
+//   - An append is one record of the write-ahead log. It is there whole or not at all.
+//   - Readers see only durable entries. So a crash never changes an offset that anyone has read.
+//   - A checkpoint covers only durable entries, and is replaced in one step. If it is missing or
+//     damaged, Open reads the entries instead. It then forgets producers that have only trimmed ones.
+//   - A trim is an entry. The files go later, after a checkpoint.
+//   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
+//   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
+//
+// If a partition cannot be opened, every call of it returns the cause. The other partitions work.
+//
+// # Where things are
+//
+//	engine.go      Open, Close and the background work; identity.go has server.json
+//	logs.go        Log, its configuration, and the calls that create, change and delete one
+//	meta.go        the meta log
+//	partition.go   the interface
+//	local.go       the partition on one write-ahead log: appends
+//	recover.go     opens such a partition; checkpoint.go has the file
+//	cursor.go      reads; search.go finds offsets and times
+//	trim.go        trims and retention
+//	producers.go   recognizes repeated appends
+//	store.go       disk or memory; reserve.go keeps space free
+package engine

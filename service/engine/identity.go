@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+const (
+	layout       = 1 // the version of the data directory
+	identityFile = "server.json"
+	metaDir      = "meta"
+	logsDir      = "logs"
+
+	ownerPrefix = "tidemark/1 server "
+	metaSuffix  = " meta"
+)
+
+// Identity is the content of server.json.
+type Identity struct {
+	Format   int    `json:"format"`
+	ServerID string `json:"server_id"`      // random
+	Name     string `json:"name,omitempty"` // see Options.Name
+}
+
+func (id Identity) metaOwner() string { return ownerPrefix + id.ServerID + metaSuffix }
+
+// readIdentity reads server.json. If there is none, the error is fs.ErrNotExist.
+func readIdentity(from store, dir string) (id Identity, err error) {
+	path := filepath.Join(dir, identityFile)
+	data, err := from.read(path)
+	if err != nil {
+		return id, err
+	}
+	err = json.Unmarshal(data, &id)
+	switch {
+	case id.Format > layout:
+		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, layout)
+	case err != nil:
+		return id, reason.New(reason.Corrupt, "%s: %w; restore it from a copy", path, err)
+	case id.Format != layout || id.ServerID == "":
+		return id, reason.New(reason.Corrupt, "%s lacks format or server_id; restore it from a copy", path)
+	}
+	return id, nil
+}
+
+// claim opens the meta log, which locks the data directory. It sets up a new directory: first the
+// meta log, and then server.json. So if there is a server.json, a missing meta log is an error.
+func (e *Engine) claim() (*wal.Log, error) {
+	dir := e.options.Dir
+	id, err := readIdentity(e.store, dir)
+	isNew := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case isNew:
+		err = e.checkUnused()
+	case err == nil && e.options.Name != "" && id.Name != "" && id.Name != e.options.Name:
+		err = reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", dir, id.Name, e.options.Name)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// With a segment ready, DeleteLog works even if the server has started on a full disk.
+	options := &wal.Options{MustExist: !isNew, SegmentSize: metaSegment, KeepReady: true, Logger: e.options.Logger, Name: metaName}
+	log, err := e.store.openLog(filepath.Join(dir, metaDir), options)
+	if errors.Is(err, wal.ErrLocked) {
+		return nil, reason.New(reason.Failed, "another server is using %s: %w", dir, err)
+	} else if err != nil {
+		return nil, translate(metaName, err)
+	}
+	if isNew {
+		id, err = e.newIdentity(log)
+	} else {
+		err = checkOwner(log, filepath.Join(dir, metaDir), id.metaOwner())
+	}
+	if err == nil && (isNew || id.Name == "" && e.options.Name != "") {
+		id.Name = e.options.Name
+		data, _ := json.Marshal(id)
+		err = e.store.replace(filepath.Join(dir, identityFile), append(data, '\n'))
+	}
+	if err != nil {
+		log.Close()
+		return nil, err
+	}
+	e.identity = id
+	return log, nil
+}
+
+// newIdentity gives a new meta log its server id. If a crash came after that, it keeps the id.
+func (e *Engine) newIdentity(log *wal.Log) (Identity, error) {
+	id := Identity{Format: layout, ServerID: strings.ToLower(rand.Text())}
+	if log.Meta() == nil && log.LastLSN() == 0 {
+		return id, translate(metaName, stamp(log, id.metaOwner()))
+	}
+	id.ServerID = strings.TrimSuffix(strings.TrimPrefix(string(log.Meta()), ownerPrefix), metaSuffix)
+	return id, checkOwner(log, filepath.Join(e.options.Dir, metaDir), id.metaOwner())
+}
+
+// checkUnused makes sure that a directory without server.json is not someone else's.
+func (e *Engine) checkUnused() error {
+	names, err := e.store.list(e.options.Dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		switch name {
+		case metaDir, identityFile + files.TempSuffix, "lost+found":
+		case logsDir:
+			return reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", e.options.Dir, identityFile)
+		default:
+			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", e.options.Dir, name)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,233 @@
+package engine
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	// MaxPartitions is the limit for all logs of an engine together. Each partition has its own
+	// syncs and about three descriptors.
+	MaxPartitions = 1000
+
+	// DefaultMaxRecord is the limit for the key, the value and the headers of a record, in bytes.
+	DefaultMaxRecord = 1 << 20
+)
+
+// Log is a named log as it was at one moment. UpdateLog makes a new Log with the same partitions.
+type Log struct {
+	Name   string
+	Config *pb.LogConfig // do not change it
+
+	compression entry.Compression
+	partitions  []partition
+}
+
+// Partition returns partition n, counted from 0. If there is none, the reason is NoSuchLog.
+func (l *Log) Partition(n uint32) (Partition, error) {
+	if uint64(n) >= uint64(len(l.partitions)) {
+		return nil, reason.New(reason.NoSuchLog, "log %s has no partition %d; the last one is %d", l.Name, n, len(l.partitions)-1)
+	}
+	return l.partitions[n], nil
+}
+
+// Stats returns the Stats of each partition.
+func (l *Log) Stats() []Stats {
+	stats := make([]Stats, len(l.partitions))
+	for i, p := range l.partitions {
+		stats[i] = p.Stats()
+	}
+	return stats
+}
+
+// Pack is [entry.Pack] with the compression and the limit on records that the log has.
+func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
+	limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord)
+	for i, r := range records {
+		if size := entry.RecordSize(r); size > limit {
+			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
+				l.Name, i, size, limit).Compare(uint64(limit), uint64(size))
+		}
+	}
+	return entry.Pack(records, l.compression)
+}
+
+var legalName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
+
+// CheckName returns an error with the reason Invalid unless a log may have that name.
+func CheckName(name string) error {
+	if !legalName.MatchString(name) || name == "." || name == ".." {
+		return reason.New(reason.Invalid, `%.60q is not the name of a log: want 1 to 249 of a-z, A-Z, 0-9, ".", "_" and "-", and not "." or ".."`, name)
+	}
+	return nil
+}
+
+func checkConfig(c *pb.LogConfig) error {
+	_, err := entry.ParseCompression(c.Compression)
+	bounded := c.RetentionMs != 0 || c.RetentionBytes != 0
+	switch {
+	case err != nil:
+		return reason.New(reason.Invalid, "%w", err)
+	case c.Compact || c.DeleteRetentionMs != 0 || c.MinCompactionLagMs != 0:
+		return reason.New(reason.Unsupported, "this version does not compact logs")
+	case bounded && !c.Delete:
+		return reason.New(reason.Invalid, "retention_ms and retention_bytes take effect only with delete: set it too, or leave them out")
+	case c.RetentionMs > math.MaxInt64 || c.RetentionBytes > math.MaxInt64:
+		return reason.New(reason.Invalid, "retention_ms and retention_bytes must be below 2^63; 0 means no limit")
+	case c.SegmentBytes != 0 && c.SegmentBytes < wal.MinSegmentSize:
+		return reason.New(reason.Invalid, "segment_bytes is %d, want at least %d", c.SegmentBytes, wal.MinSegmentSize)
+	case c.MaxRecordBytes > entry.MaxPayload:
+		return reason.New(reason.Invalid, "max_record_bytes is %d, want at most %d", c.MaxRecordBytes, entry.MaxPayload)
+	}
+	return nil
+}
+
+// Log returns the log with that name. The reason of an error is NoSuchLog or Invalid.
+func (e *Engine) Log(name string) (*Log, error) {
+	if log := (*e.logs.Load())[name]; log != nil {
+		return log, nil
+	}
+	return nil, cmp.Or(CheckName(name), noSuchLog(name))
+}
+
+func noSuchLog(name string) error { return reason.New(reason.NoSuchLog, "there is no log %s", name) }
+
+// Logs returns all logs, sorted by name.
+func (e *Engine) Logs() []*Log {
+	return slices.SortedFunc(maps.Values(*e.logs.Load()), func(a, b *Log) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// CreateLog creates a log, and returns once that is durable. A nil config means the defaults. The
+// reasons of an error include Invalid, LogExists, and TooLarge beyond MaxPartitions.
+func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
+	if err := CheckName(name); err != nil {
+		return nil, err
+	}
+	e.admin.Lock()
+	defer e.admin.Unlock()
+	if e.meta.logs[name] != nil {
+		return nil, reason.New(reason.LogExists, "log %s exists already", name)
+	}
+	c := &pb.LogCommand{LogId: e.meta.nextLogID, Log: name, Config: withPartitions(config, 1)}
+	return e.change(c, nil, &pb.Command{Command: &pb.Command_CreateLog{CreateLog: c}})
+}
+
+// UpdateLog replaces the configuration of a log, and returns once that is durable. The number of
+// partitions can only rise, and 0 keeps it.
+func (e *Engine) UpdateLog(name string, config *pb.LogConfig) (*Log, error) {
+	e.admin.Lock()
+	defer e.admin.Unlock()
+	old, err := e.Log(name)
+	if err != nil {
+		return nil, err
+	}
+	have := old.Config.Partitions
+	c := &pb.LogCommand{LogId: e.meta.logs[name].LogId, Log: name, Config: withPartitions(config, have)}
+	if c.Config.Partitions < have {
+		return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
+	}
+	return e.change(c, old.partitions, &pb.Command{Command: &pb.Command_UpdateLog{UpdateLog: c}})
+}
+
+// withPartitions returns a copy of config that has n partitions if config says 0.
+func withPartitions(config *pb.LogConfig, n uint32) *pb.LogConfig {
+	c := new(pb.LogConfig)
+	proto.Merge(c, config)
+	c.Partitions = cmp.Or(c.Partitions, n)
+	return c
+}
+
+// change makes the partitions that log c lacks, and commits the command. The caller holds admin.
+func (e *Engine) change(c *pb.LogCommand, old []partition, command *pb.Command) (_ *Log, err error) {
+	if err := cmp.Or(e.closed, checkConfig(c.Config), failure(metaName, e.meta.log)); err != nil {
+		return nil, err
+	}
+	total := uint64(c.Config.Partitions) - uint64(len(old))
+	for _, other := range e.meta.logs {
+		total += uint64(other.Config.Partitions)
+	}
+	if total > MaxPartitions {
+		return nil, reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d",
+			c.Log, total, MaxPartitions).Compare(MaxPartitions, total)
+	}
+
+	partitions := slices.Clone(old)
+	defer func() {
+		if err != nil {
+			closeAll(partitions[len(old):], noSuchLog(c.Log))
+		}
+	}()
+	for i := len(old); i < int(c.Config.Partitions); i++ {
+		p, err := e.createLocal(e.place(c, i), c.Config)
+		if err != nil {
+			return nil, err
+		}
+		partitions = append(partitions, p)
+	}
+	if err := e.meta.commit(command); err != nil { // the commit point
+		return nil, err
+	}
+	return e.publish(c, partitions), nil
+}
+
+func (e *Engine) place(c *pb.LogCommand, partition int) place {
+	return placeOf(e.options.Dir, e.identity.ServerID, c, partition)
+}
+
+// publish lets callers find log c. The caller holds admin.
+func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
+	log := &Log{Name: c.Log, Config: c.Config, partitions: partitions}
+	log.compression, _ = entry.ParseCompression(c.Config.Compression) // checkConfig has accepted it
+	for _, p := range partitions {
+		p.configure(c.Config)
+	}
+	logs := maps.Clone(*e.logs.Load())
+	logs[c.Log] = log
+	e.logs.Store(&logs)
+	return log
+}
+
+// DeleteLog deletes a log with all its records, and returns once that is durable.
+func (e *Engine) DeleteLog(name string) error {
+	e.admin.Lock()
+	defer e.admin.Unlock()
+	log, err := e.Log(name)
+	if err != nil {
+		return err
+	}
+	c := e.meta.logs[name]
+	if err := e.meta.commit(&pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: c}}); err != nil { // the commit point
+		return err
+	}
+	logs := maps.Clone(*e.logs.Load())
+	delete(logs, name)
+	e.logs.Store(&logs)
+
+	closeAll(log.partitions, reason.New(reason.NoSuchLog, "log %s was deleted", name))
+	e.removeLog(c.LogId)
+	return nil
+}
+
+func (e *Engine) removeLog(id uint64) {
+	if err := e.store.remove(logDir(e.options.Dir, id)); err != nil {
+		e.options.Logger.Warn("the files of a deleted log stay until the next start", "error", err)
+	}
+}
+
+func closeAll(partitions []partition, cause error) (err error) {
+	for _, p := range partitions {
+		err = errors.Join(err, p.close(cause))
+	}
+	return err
+}

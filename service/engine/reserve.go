@@ -1,0 +1,89 @@
+package engine
+
+import (
+	"sync"
+	"time"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	reserveShare = 20      // the default reserve is a twentieth of the file system,
+	maxReserve   = 5 << 30 // and at most so many bytes
+
+	measureEvery     = time.Second
+	measureWhenShort = 20 * time.Millisecond
+)
+
+// reserve refuses appends before the disk is full. The rest is for trims, checkpoints, the meta log,
+// and other programs.
+type reserve struct {
+	measure   func() (room int64, err error) // bytes that appends may still take; nil: no reserve
+	shortage  string                         // says what is short
+	mandatory bool                           // no log may ignore it
+
+	mu struct {
+		sync.Mutex
+		room     int64 // as measured, less the appends since
+		measured time.Time
+	}
+}
+
+// take books size bytes for an append to a log.
+func (r *reserve) take(where string, size int64, config *pb.LogConfig) error {
+	if r.measure == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	// If the bookings alone have used up the room, a trim may have freed more.
+	if age := time.Since(r.mu.measured); age > measureEvery || r.mu.room < size && age > measureWhenShort {
+		room, err := r.measure()
+		if err != nil { // the write-ahead log notices a full disk by itself
+			room = maxReserve
+		}
+		r.mu.room, r.mu.measured = room, time.Now()
+	}
+	if r.mu.room < size && (r.mandatory || !config.GetIgnoreReserve()) {
+		return reason.New(reason.NoSpace, "%s: %s; trim or delete a log", where, r.shortage)
+	}
+	r.mu.room -= size
+	return nil
+}
+
+func (e *Engine) reserveDisk(d *Disk) {
+	if d.Space == nil || e.options.Reserve < 0 {
+		return
+	}
+	e.reserve.shortage = "only the reserve is left on the disk"
+	e.reserve.measure = func() (int64, error) {
+		free, total, err := d.Space(e.options.Dir)
+		if e.options.Reserve > 0 {
+			return free - e.options.Reserve, err
+		}
+		return free - min(total/reserveShare, maxReserve), err
+	}
+}
+
+func (e *Engine) reserveMemory() {
+	e.reserve.shortage, e.reserve.mandatory = "the logs have reached the memory limit", true
+	e.reserve.measure = func() (int64, error) {
+		room := e.options.Memory
+		for _, log := range e.Logs() {
+			for _, p := range log.partitions {
+				room -= p.Stats().Bytes
+			}
+		}
+		return room, nil
+	}
+}
+
+// Space returns the free bytes and the size of the disk. Both are 0 if they are unknown, as in
+// memory.
+func (e *Engine) Space() (free, total int64) {
+	if d, ok := e.store.(*Disk); ok && d.Space != nil {
+		free, total, _ = d.Space(e.options.Dir)
+	}
+	return free, total
+}

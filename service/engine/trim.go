@@ -1,0 +1,144 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func (p *local) Trim(ctx context.Context, before uint64) (uint64, error) {
+	bounds, _, err := p.view()
+	if err != nil || before <= bounds.Start {
+		return bounds.Start, err
+	}
+	if err := outOfRange(p.name, before, bounds); err != nil {
+		return 0, err
+	}
+	err = p.appendTrim(ctx, before)
+	if reason.Of(err) == reason.NoSpace {
+		// Only the trim itself can make room for its entry.
+		if err = p.dropBelow(before); err == nil {
+			err = p.appendTrim(ctx, before)
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	if err := p.reclaim(); err != nil {
+		p.logger.Warn("the trim is durable, but its files stay for now", "error", err)
+	}
+	bounds, _, _ = p.view()
+	return bounds.Start, nil
+}
+
+func (p *local) appendTrim(ctx context.Context, before uint64) error {
+	t, err := p.submit(func(at position, _ int64) (entry.Entry, *ticket, error) {
+		e := entry.Trim(before)
+		e.MaxTime = at.maxTime
+		return e, nil, nil
+	})
+	if err != nil {
+		return err
+	}
+	return t.Wait(ctx)
+}
+
+// reclaim drops the trimmed entries from the log, if that frees a segment.
+func (p *local) reclaim() error {
+	bounds, last, err := p.view()
+	if err != nil || bounds.Start == 0 {
+		return err
+	}
+	segments := p.log.Segments()
+	if len(segments) < 2 || segments[1].First > last {
+		return nil
+	}
+	// If this entry is damaged, the search of dropBelow decides.
+	if h, err := p.header(segments[1].First, new([]byte)); err == nil && h.Base > bounds.Start {
+		return nil
+	}
+	return p.dropBelow(bounds.Start)
+}
+
+// dropBelow drops the entries that have only offsets below start. It keeps the last entry, since
+// without a checkpoint only an entry tells the next offset.
+func (p *local) dropBelow(start uint64) error {
+	p.upkeep.Lock()
+	defer p.upkeep.Unlock()
+	_, last, err := p.view()
+	if err != nil {
+		return err
+	}
+	first, err := p.find(start)
+	if err == nil && first.lsn > last {
+		var h entry.Header
+		h, err = p.header(last, new([]byte))
+		first = hit{lsn: last, base: h.Base}
+	}
+	if err != nil {
+		return err
+	}
+	// The checkpoint keeps the producers of these entries. On a full disk, space matters more.
+	if err := p.checkpoint(); err != nil {
+		p.logger.Warn("no checkpoint written; after a crash, a repeated append of a trimmed batch is not recognized", "error", err)
+	}
+	if err := p.log.TruncateFront(first.lsn); err != nil {
+		return translate(p.name, err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.mu.committed.start = max(p.mu.committed.start, first.base)
+	return nil
+}
+
+func (p *local) maintain(ctx context.Context) error {
+	if failure(p.name, p.log) != nil {
+		return nil
+	}
+	before, err := p.expired()
+	if err == nil {
+		_, err = p.Trim(ctx, before)
+	}
+	return errors.Join(err, p.reclaim(), p.checkpointIfDue())
+}
+
+// expired returns the offset below which retention drops the records. Age counts from the append,
+// whatever timestamps the client has sent.
+func (p *local) expired() (before uint64, err error) {
+	config := p.config.Load()
+	if !config.GetDelete() {
+		return 0, nil
+	}
+	if age := config.GetRetentionMs(); age > 0 {
+		oldest := time.Now().UnixMilli() - int64(age)
+		found, err := p.search(func(h entry.Header) bool { return h.Time >= oldest })
+		if err != nil {
+			return 0, err
+		} else if found.damage == nil { // otherwise the damaged entry may be young
+			before = found.base
+		}
+	}
+	if limit := config.GetRetentionBytes(); limit > 0 {
+		base, err := p.keepBytes(int64(limit))
+		return max(before, base), err
+	}
+	return before, nil
+}
+
+// keepBytes returns the first offset of the fewest newest segments that have at least size bytes.
+func (p *local) keepBytes(size int64) (uint64, error) {
+	_, last, _ := p.view()
+	segments := p.log.Segments()
+	for i := len(segments) - 1; i > 0; i-- {
+		if size -= segments[i].Size; size <= 0 && segments[i].First <= last {
+			h, err := p.header(segments[i].First, new([]byte))
+			if reason.Of(err) != reason.Corrupt { // otherwise keep one more segment
+				return h.Base, err
+			}
+		}
+	}
+	return 0, nil
+}
