@@ -1,0 +1,161 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func (a api) Trim(ctx context.Context, req *pb.TrimRequest) (*pb.TrimResponse, error) {
+	c := callOf(ctx)
+	p, err := a.partition(c, auth.Trim, req.Log, req.Partition)
+	if err != nil {
+		return nil, err
+	}
+	start, err := p.Trim(ctx, req.Before)
+	if err != nil {
+		return nil, err
+	}
+	c.logger().Info("trimmed", "log", c.right.Load().log, "partition", req.Partition, "start_offset", start)
+	return &pb.TrimResponse{StartOffset: start}, nil
+}
+
+// administer is authorize for a change of the log itself. An empty name is an error here, so that
+// an unset variable in a script does not delete the default log.
+func (a api) administer(c *call, name string) error {
+	if err := engine.CheckName(name); err != nil {
+		return err
+	}
+	return c.allow(auth.Admin, name)
+}
+
+func (a api) CreateLog(ctx context.Context, req *pb.CreateLogRequest) (*pb.LogInfo, error) {
+	c := callOf(ctx)
+	if err := a.administer(c, req.Log); err != nil {
+		return nil, err
+	}
+	log, err := a.create(c, req.Log, req.Config)
+	if err != nil {
+		return nil, err
+	}
+	return a.describe(log), nil
+}
+
+func (a api) create(c *call, name string, config *pb.LogConfig) (*engine.Log, error) {
+	log, err := a.config.Engine.CreateLog(name, config)
+	if err == nil {
+		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
+	}
+	return log, err
+}
+
+func (a api) UpdateLog(ctx context.Context, req *pb.UpdateLogRequest) (*pb.LogInfo, error) {
+	c := callOf(ctx)
+	if err := a.administer(c, req.Log); err != nil {
+		return nil, err
+	}
+	log, err := a.config.Engine.UpdateLog(req.Log, req.Config)
+	if err != nil {
+		return nil, err
+	}
+	c.logger().Info("log updated", "log", req.Log, "config", string(plain.Marshal(log.Config)))
+	return a.describe(log), nil
+}
+
+func (a api) DeleteLog(ctx context.Context, req *pb.DeleteLogRequest) (*pb.DeleteLogResponse, error) {
+	c := callOf(ctx)
+	if err := a.administer(c, req.Log); err != nil {
+		return nil, err
+	}
+	if err := a.config.Engine.DeleteLog(req.Log); err != nil {
+		return nil, err
+	}
+	c.logger().Info("log deleted", "log", req.Log)
+	return new(pb.DeleteLogResponse), nil
+}
+
+// ListLogs lists the logs to which the caller has any right.
+func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLogsResponse, error) {
+	answer := new(pb.ListLogsResponse)
+	for _, log := range a.config.Engine.Logs() {
+		if strings.HasPrefix(log.Name, req.Prefix) && a.sees(callOf(ctx), log.Name) {
+			answer.Logs = append(answer.Logs, a.describe(log))
+		}
+	}
+	return answer, nil
+}
+
+func (a api) sees(c *call, log string) bool {
+	return slices.ContainsFunc([]auth.Action{auth.Read, auth.Append, auth.Trim, auth.Admin}, func(action auth.Action) bool {
+		return a.config.Guard.Allow(c.principal, action, log) == nil
+	})
+}
+
+func (a api) describe(log *engine.Log) *pb.LogInfo {
+	info := &pb.LogInfo{Log: log.Name, Config: log.Config}
+	for n, s := range log.Stats() {
+		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
+			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
+			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
+			Leader: a.config.Engine.Identity().ServerID, Epoch: uint32(s.Epoch), Error: text(s.Err),
+		})
+	}
+	return info
+}
+
+func text(err error) string {
+	if err == nil {
+		return ""
+	}
+	return reason.Text(err.Error())
+}
+
+func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status, error) {
+	if err := callOf(ctx).allow(auth.Monitor, ""); err != nil {
+		return nil, err
+	}
+	id := a.config.Engine.Identity().ServerID
+	return &pb.Status{
+		ClusterId: id, ServerId: id, LeaderId: id, Version: a.config.Version,
+		Replication: "none", Epoch: 1, Failed: text(a.config.Engine.Err()),
+	}, nil
+}
+
+func noGroups() error { return reason.New(reason.Unsupported, "this version has no consumer groups") }
+func noCluster() error {
+	return reason.New(reason.Unsupported, "this version runs as one server, not as a cluster")
+}
+
+func (api) CommitOffsets(context.Context, *pb.CommitOffsetsRequest) (*pb.CommitOffsetsResponse, error) {
+	return nil, noGroups()
+}
+
+func (api) FetchOffsets(context.Context, *pb.FetchOffsetsRequest) (*pb.FetchOffsetsResponse, error) {
+	return nil, noGroups()
+}
+
+func (api) DeleteGroup(context.Context, *pb.DeleteGroupRequest) (*pb.DeleteGroupResponse, error) {
+	return nil, noGroups()
+}
+
+func (api) AddMember(context.Context, *pb.AddMemberRequest) (*pb.Status, error) {
+	return nil, noCluster()
+}
+
+func (api) RemoveMember(context.Context, *pb.RemoveMemberRequest) (*pb.Status, error) {
+	return nil, noCluster()
+}
+
+func (api) TransferLeadership(context.Context, *pb.TransferLeadershipRequest) (*pb.Status, error) {
+	return nil, noCluster()
+}
+
+func (api) Promote(context.Context, *pb.PromoteRequest) (*pb.Status, error) {
+	return nil, noCluster()
+}

@@ -1,0 +1,240 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// streamWindow is the number of appends of one stream that may wait for their answers. Beyond it,
+// the server reads no more of the stream.
+const streamWindow = 256
+
+// api has the methods of both services. Each protocol calls them with a context that has the call.
+type api struct{ *Server }
+
+// authorize checks the name of a log, and the caller's right to it. It comes before any look at the
+// engine, so that a caller without the right does not learn whether the log exists.
+func (a api) authorize(c *call, action auth.Action, name string) (string, error) {
+	name = cmp.Or(name, DefaultLog)
+	if had := c.right.Load(); had == nil || had.log != name {
+		if err := engine.CheckName(name); err != nil {
+			return "", err
+		}
+	}
+	return name, c.allow(action, name)
+}
+
+func (a api) partition(c *call, action auth.Action, name string, n uint32) (engine.Partition, error) {
+	name, err := a.authorize(c, action, name)
+	if err != nil {
+		return nil, err
+	}
+	log, err := a.config.Engine.Log(name)
+	if err != nil {
+		return nil, err
+	}
+	return log.Partition(n)
+}
+
+// ordered is an append that has its place, or was refused.
+type ordered struct {
+	ticket engine.Ticket
+	err    error
+	count  uint32
+	size   int
+	ack    pb.Ack
+	began  time.Time
+}
+
+// order gives an append its place.
+func (a api) order(c *call, req *pb.AppendRequest) ordered {
+	defer c.consumed()
+	o := ordered{ack: req.Ack, began: time.Now()}
+	p, batch, err := a.prepare(c, req)
+	if err != nil {
+		return ordered{err: err}
+	}
+	conditions := engine.Conditions{Expect: req.ExpectNextOffset}
+	if ref := req.Producer; ref != nil {
+		conditions.Producer = entry.Producer{ID: scope(c.principal, ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
+	}
+	o.count, o.size = batch.Count, len(batch.Payload)
+	o.ticket, o.err = p.Append(batch, conditions)
+	return o
+}
+
+func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entry.Batch, err error) {
+	name, err := a.authorize(c, auth.Append, req.Log)
+	switch {
+	case err != nil:
+		return nil, b, err
+	case pb.Ack_name[int32(req.Ack)] == "":
+		return nil, b, reason.New(reason.Invalid, "unknown ack %d", req.Ack)
+	case req.Producer != nil && req.Producer.Id == 0:
+		return nil, b, reason.New(reason.Invalid, "the id of the producer is 0, want any other number")
+	}
+	log, err := a.config.Engine.Log(name)
+	if reason.Of(err) == reason.NoSuchLog && a.config.AutoCreate && req.Partition == 0 && len(req.Records) > 0 {
+		if log, err = a.create(c, name, nil); reason.Of(err) == reason.LogExists {
+			log, err = a.config.Engine.Log(name)
+		}
+	}
+	if err != nil {
+		return nil, b, err
+	}
+	if p, err = log.Partition(req.Partition); err == nil {
+		b, err = log.Pack(req.Records)
+	}
+	return p, b, err
+}
+
+// scope maps a producer's id between a principal's view and the engine's, in either direction. Two
+// principals that both pick the id 1 then do not take each other's appends for repetitions.
+func scope(principal auth.Principal, id uint64) uint64 {
+	if principal == auth.Anonymous {
+		return id
+	}
+	return id ^ xxhash.Sum64String(string(principal))>>1
+}
+
+// ready reports whether answer would return at once.
+func (o ordered) ready() bool { return o.err != nil || o.ack == pb.Ack_ACK_NONE || o.ticket.Done() }
+
+// answer waits until the append is as durable as its caller wants.
+func (a api) answer(ctx context.Context, o ordered) (*pb.AppendResponse, error) {
+	if o.err == nil && o.ack != pb.Ack_ACK_NONE {
+		o.err = o.ticket.Wait(ctx)
+	}
+	if o.err != nil {
+		return nil, o.err
+	}
+	r := o.ticket.Result()
+	a.metrics.appended(o, r)
+	return &pb.AppendResponse{BaseOffset: r.Base, Count: o.count, Duplicate: r.Duplicate, AppendTimeMs: r.Time}, nil
+}
+
+func (a api) Append(ctx context.Context, req *pb.AppendRequest) (*pb.AppendResponse, error) {
+	return a.answer(ctx, a.order(callOf(ctx), req))
+}
+
+// AppendStream orders appends on one goroutine, and answers them on another. So the appends of one
+// stream share syncs.
+func (a api) AppendStream(ctx context.Context, stream rpc.LogServiceAppendStreamServerStream) error {
+	c := callOf(ctx)
+	if err := a.config.Guard.AllowSome(c.principal, auth.Append); err != nil {
+		return err
+	}
+	c.last()
+	queue := make(chan ordered, streamWindow)
+	var received error
+	go func() {
+		defer close(queue)
+		received = a.receiveAppends(c, stream, queue)
+	}()
+
+	err := a.sendAnswers(ctx, stream, queue)
+	if err != nil {
+		c.end(err)
+	}
+	for range queue { // the stream must not be read after the handler has returned
+	}
+	return cmp.Or(err, received)
+}
+
+func (a api) receiveAppends(c *call, stream rpc.LogServiceAppendStreamServerStream, queue chan<- ordered) error {
+	var first *pb.AppendRequest
+	for {
+		req, err := stream.Receive()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if first == nil {
+			first = &pb.AppendRequest{Log: cmp.Or(req.Log, DefaultLog), Partition: req.Partition, Ack: req.Ack}
+		}
+		req.Log, req.Partition, req.Ack = cmp.Or(req.Log, first.Log), cmp.Or(req.Partition, first.Partition), cmp.Or(req.Ack, first.Ack)
+		if req.Log != first.Log || req.Partition != first.Partition {
+			queue <- ordered{err: reason.New(reason.Invalid, "the stream belongs to log %.249s, partition %d: open another one", first.Log, first.Partition)}
+			continue
+		}
+		o := a.order(c, req)
+		if queue <- o; endsStream(o.err) {
+			return nil
+		}
+	}
+}
+
+func endsStream(err error) bool {
+	switch reason.Of(err) {
+	case reason.UnknownOutcome, reason.Denied, reason.Stopping:
+		return true
+	case reason.None:
+		return err != nil
+	}
+	return false
+}
+
+// sendAnswers sends the answers in order. One message has all that are ready.
+func (a api) sendAnswers(ctx context.Context, stream rpc.LogServiceAppendStreamServerStream, queue <-chan ordered) error {
+	var message pb.AppendStreamResponse
+	flush := func() error {
+		if len(message.Answers) == 0 {
+			return nil
+		}
+		err := stream.Send(&message)
+		message.Answers = message.Answers[:0]
+		return err
+	}
+	for o := range queue {
+		if !o.ready() {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+		answer := new(pb.AppendStreamResponse_Answer)
+		if appended, err := a.answer(ctx, o); err == nil {
+			answer.Result = &pb.AppendStreamResponse_Answer_Appended{Appended: appended}
+		} else if endsStream(err) {
+			return cmp.Or(flush(), err)
+		} else {
+			a.metrics.reject(err)
+			answer.Result = &pb.AppendStreamResponse_Answer_Error{Error: reason.InfoOf(err)}
+		}
+		if message.Answers = append(message.Answers, answer); len(queue) == 0 || len(message.Answers) == streamWindow {
+			if err := flush(); err != nil {
+				return err
+			}
+		}
+	}
+	return flush()
+}
+
+func (a api) InitProducer(ctx context.Context, req *pb.InitProducerRequest) (*pb.InitProducerResponse, error) {
+	c, name := callOf(ctx), req.Name
+	if err := a.config.Guard.AllowSome(c.principal, auth.Append); err != nil {
+		return nil, err
+	}
+	if len(name) > 249 {
+		return nil, reason.New(reason.Invalid, "the name of the producer has %d bytes, and the limit is 249", len(name))
+	} else if name != "" {
+		name = string(c.principal) + "\n" + name
+	}
+	p, err := a.config.Engine.InitProducer(name)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.InitProducerResponse{Id: scope(c.principal, p.ID), Epoch: p.Epoch}, nil
+}

@@ -1,0 +1,192 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"runtime"
+
+	"connectrpc.com/connect/v2"
+	"connectrpc.com/connect/v2/connectgzip"
+	"connectrpc.com/connect/v2/connectproto"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	recordsField = 3        // of AppendRequest
+	maxOther     = 64 << 10 // bytes of any other request
+)
+
+// strictCodec is a codec of connect with two more checks of requests. It counts their records
+// before it decodes them, since a decoded record may be 60 times as large. And it refuses unknown
+// fields: one may be a condition that a newer client relies on.
+type strictCodec struct {
+	connect.Codec
+	count  func(data []byte) int
+	decode func(data []byte, m proto.Message) error
+}
+
+func newBinaryCodec() connect.Codec {
+	return strictCodec{connectproto.NewBinaryCodec(), countBinary, decodeBinary}
+}
+
+func newJSONCodec() connect.Codec {
+	return strictCodec{connectproto.NewJSONCodec(), countJSON, protojson.Unmarshal}
+}
+
+func (s strictCodec) UnmarshalRead(ctx context.Context, src io.Reader, message any) error {
+	var data []byte
+	if buffer, ok := src.(*bytes.Buffer); ok {
+		data = buffer.Next(buffer.Len())
+	} else {
+		var err error
+		if data, err = io.ReadAll(src); err != nil {
+			return err
+		}
+	}
+	items := 0
+	if _, ok := message.(*pb.AppendRequest); ok {
+		items = s.count(data)
+	} else if len(data) > maxOther {
+		return reason.New(reason.TooLarge, "the request has %d bytes, and the limit is %d", len(data), maxOther)
+	}
+	if err := callOf(ctx).bookDecoded(len(data), items); err != nil {
+		return err
+	}
+	m := message.(proto.Message)
+	if err := s.decode(data, m); err != nil {
+		return reason.New(reason.Invalid, "decode %s: %.300v", m.ProtoReflect().Descriptor().Name(), err)
+	}
+	return nil
+}
+
+// bookDecoded books the memory that a request of size bytes and that many items will take.
+func (c *call) bookDecoded(size, items int) error {
+	if items > entry.MaxItems+2 { // JSON counts the request and its producer too
+		return entry.TooManyItems(items)
+	}
+	return c.book(size + itemCost*items)
+}
+
+func countBinary(data []byte) int {
+	records, headers := entry.CountItems(data, recordsField)
+	return records + headers
+}
+
+// countJSON counts the values in JSON that may become records or headers: objects, and any other
+// elements of arrays.
+func countJSON(data []byte) (items int) {
+	var nesting []byte
+	for i := 0; i < len(data); i++ {
+		inArray := len(nesting) > 0 && nesting[len(nesting)-1] == '['
+		switch data[i] {
+		case '"':
+			for i++; i < len(data) && data[i] != '"'; i++ {
+				if data[i] == '\\' {
+					i++
+				}
+			}
+		case '{', '[':
+			if nesting = append(nesting, data[i]); data[i] == '{' && !inArray || data[i] == '[' && !emptyArray(data[i+1:]) {
+				items++
+			}
+		case '}', ']':
+			nesting = nesting[:max(len(nesting)-1, 0)]
+		case ',':
+			if inArray {
+				items++
+			}
+		}
+	}
+	return items
+}
+
+func emptyArray(rest []byte) bool {
+	return bytes.HasPrefix(bytes.TrimLeft(rest, " \t\r\n"), []byte("]"))
+}
+
+func decodeBinary(data []byte, m proto.Message) error {
+	if err := proto.Unmarshal(data, m); err != nil {
+		return err
+	}
+	req, ok := m.(*pb.AppendRequest)
+	if !ok {
+		return checkKnown(m.ProtoReflect())
+	}
+	// The same as checkKnown, without its cost for each record.
+	err := checkOwnFields(req)
+	if err == nil && req.Producer != nil {
+		err = checkOwnFields(req.Producer)
+	}
+	for _, r := range req.Records {
+		if err == nil {
+			err = checkOwnFields(r)
+		}
+		for _, h := range r.Headers {
+			if err == nil {
+				err = checkOwnFields(h)
+			}
+		}
+	}
+	return err
+}
+
+func checkOwnFields(m proto.Message) error {
+	if unknown := m.ProtoReflect().GetUnknown(); len(unknown) > 0 {
+		number, _, _ := protowire.ConsumeTag(unknown)
+		return fmt.Errorf("this version knows no field %d of %s", number, m.ProtoReflect().Descriptor().Name())
+	}
+	return nil
+}
+
+func checkKnown(m protoreflect.Message) error {
+	err := checkOwnFields(m.Interface())
+	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+		if err == nil && f.Message() != nil && f.Cardinality() != protoreflect.Repeated { // only appends use a list
+			err = checkKnown(v.Message())
+		}
+		return err == nil
+	})
+	return err
+}
+
+// boundedGzip decompresses only a few requests at a time. The server can book a request's real size
+// only afterwards.
+type boundedGzip struct {
+	connect.Compressor
+	turns chan struct{}
+}
+
+func newGzip() connect.Compressor {
+	return boundedGzip{connectgzip.New(), make(chan struct{}, runtime.GOMAXPROCS(0))}
+}
+
+func (g boundedGzip) Decompress(src io.Reader) (io.ReadCloser, error) {
+	g.turns <- struct{}{}
+	r, err := g.Compressor.Decompress(src)
+	if err != nil {
+		<-g.turns
+		return nil, err
+	}
+	// connect would read a bomb to its end, to report its size.
+	return turn{io.LimitReader(r, maxRequest+1), r, g.turns}, nil
+}
+
+type turn struct {
+	io.Reader
+	closer io.Closer
+	turns  chan struct{}
+}
+
+func (t turn) Close() error {
+	<-t.turns
+	return t.closer.Close()
+}

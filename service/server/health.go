@@ -1,0 +1,105 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"connectrpc.com/connect/v2"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Probes have no credentials. So they need none here, and learn no names and no paths.
+
+const healthPath = "/grpc.health.v1.Health/"
+
+// unready returns why the server should get no requests, or "".
+func (s *Server) unready() string {
+	switch {
+	case s.stopping.Load():
+		return "the server is stopping"
+	case s.config.Engine.Err() != nil:
+		return "a write to the disk has failed: see the server's log, and restart it"
+	}
+	return ""
+}
+
+func (s *Server) livez(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
+
+func (s *Server) readyz(w http.ResponseWriter, _ *http.Request) {
+	if why := s.unready(); why != "" {
+		http.Error(w, why, http.StatusServiceUnavailable)
+		return
+	}
+	fmt.Fprintln(w, "ok")
+}
+
+func (s *Server) healthMethods() []connect.Method {
+	return []connect.Method{
+		{Spec: connect.Spec{Procedure: healthPath + "Check", StreamType: connect.StreamTypeUnary}, Handler: s.checkHealth},
+		{Spec: connect.Spec{Procedure: healthPath + "Watch", StreamType: connect.StreamTypeServer}, Handler: s.watchHealth},
+	}
+}
+
+func (s *Server) health(service string) pb.HealthResponse_State {
+	switch {
+	case service != "" && service != rpc.LogServiceName && service != rpc.AdminServiceName:
+		return pb.HealthResponse_SERVICE_UNKNOWN
+	case s.unready() != "":
+		return pb.HealthResponse_NOT_SERVING
+	}
+	return pb.HealthResponse_SERVING
+}
+
+func (s *Server) checkHealth(_ context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req pb.HealthRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	state := s.health(req.Service)
+	if state == pb.HealthResponse_SERVICE_UNKNOWN { // the protocol wants the code NOT_FOUND
+		return reason.New(reason.NoSuchLog, "there is no service %.100q", req.Service)
+	}
+	return stream.Send(&pb.HealthResponse{Status: state})
+}
+
+// maxWatches bounds the streams that callers without credentials can hold.
+const maxWatches = 1000
+
+func (s *Server) watchHealth(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	defer s.watches.Add(-1)
+	if s.watches.Add(1) > maxWatches {
+		return overloaded("the server has %d watches of its health, which is its limit", maxWatches)
+	}
+	var req pb.HealthRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	c := callOf(ctx)
+	c.consumed()
+	c.last()
+	ticker := time.NewTicker(s.config.Limits.Stall / checksPerStall)
+	defer ticker.Stop()
+	for sent := pb.HealthResponse_UNKNOWN; ; {
+		ended := context.Cause(c.ctx)
+		if state := s.health(req.Service); state != sent {
+			if err := stream.Send(&pb.HealthResponse{Status: state}); err != nil {
+				return err
+			}
+			sent = state
+		}
+		if ended != nil {
+			return ended
+		}
+		select {
+		case <-ticker.C:
+		case <-c.ctx.Done():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}

@@ -1,0 +1,294 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/auth"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// mountHTTP serves api over plain HTTP. Each route lists its query parameters.
+func (s *Server) mountHTTP() {
+	s.route("POST /v1/logs/{log}/records", (*exchange).append, "partition", "key", "ack")
+	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait")
+	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition")
+	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "from", "last", "timestamp_ms", "stop_at")
+	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms")
+	s.route("POST /v1/logs/{log}/trim", (*exchange).trim, "partition", "before")
+	s.route("GET /v1/logs", (*exchange).listLogs, "prefix")
+	s.route("GET /v1/logs/{log}", (*exchange).getLog)
+	s.route("PUT /v1/logs/{log}", (*exchange).putLog)
+	s.route("DELETE /v1/logs/{log}", (*exchange).deleteLog)
+	s.route("GET /metrics", (*exchange).metrics)
+	s.mux.HandleFunc("GET /livez", s.livez)
+	s.mux.HandleFunc("GET /readyz", s.readyz)
+}
+
+// exchange is a call over plain HTTP.
+type exchange struct {
+	api   api
+	call  *call
+	w     http.ResponseWriter
+	r     *http.Request
+	log   string
+	query url.Values
+	err   error // the first bad parameter; check it before a call of api
+}
+
+func (s *Server) route(pattern string, serve func(*exchange) error, parameters ...string) {
+	s.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		x := &exchange{api: api{s}, call: callOf(r.Context()), w: w, r: r, log: r.PathValue("log")}
+		w.Header().Set("Cache-Control", "no-store")
+		err := x.call.admit()
+		if err == nil {
+			err = x.parseQuery(parameters)
+		}
+		if err == nil {
+			err = serve(x)
+		}
+		if err != nil {
+			x.refuse(err)
+		}
+	})
+}
+
+func (x *exchange) parseQuery(known []string) (err error) {
+	if x.query, err = url.ParseQuery(x.r.URL.RawQuery); err != nil {
+		return reason.New(reason.Invalid, "the query: %.200v", err)
+	}
+	for name, values := range x.query {
+		if !slices.Contains(known, name) {
+			return reason.New(reason.Invalid, "unknown parameter %.40q; this route has: %s", name, cmp.Or(strings.Join(known, ", "), "none"))
+		} else if len(values) > 1 {
+			return reason.New(reason.Invalid, "the parameter %s is there %d times", name, len(values))
+		}
+	}
+	return nil
+}
+
+func (x *exchange) refuse(err error) {
+	e := x.call.fail(err)
+	if e == nil {
+		// The client may only have closed its half of the connection. It must not see a success.
+		panic(http.ErrAbortHandler)
+	}
+	if ms := e.Info.RetryAfterMs; ms > 0 {
+		x.w.Header().Set("Retry-After", fmt.Sprint((ms+999)/1000))
+	}
+	if e.Info.Reason == reason.Unauthenticated {
+		x.w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	x.write(reason.CodesOf(e.Info.Reason).HTTP, errorJSON(e))
+}
+
+func errorJSON(e *reason.Error) []byte { return append(plain.Append([]byte(`{"error":`), e.Info), '}') }
+
+func (x *exchange) write(status int, json []byte) {
+	x.w.Header().Set("Content-Type", "application/json")
+	x.w.Header().Set("Content-Length", fmt.Sprint(len(json)+1))
+	x.w.WriteHeader(status)
+	x.w.Write(append(json, '\n')) // after an error there is nobody to tell
+}
+
+// reply sends the answer of a method of api, or returns its error.
+func (x *exchange) reply(answer proto.Message, err error) error {
+	if err == nil {
+		x.write(http.StatusOK, plain.Marshal(answer))
+	}
+	return err
+}
+
+func (x *exchange) invalid(format string, args ...any) {
+	x.err = cmp.Or[error](x.err, reason.New(reason.Invalid, format, args...))
+}
+
+// number parses a parameter or a header.
+func (x *exchange) number(name, text string, limit uint64) uint64 {
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || n > limit {
+		x.invalid("%s is %.40q, want a number from 0 to %d", name, text, limit)
+	}
+	return n
+}
+
+// uint64 returns a parameter, or 0 if the query lacks it.
+func (x *exchange) uint64(name string) uint64 {
+	if !x.query.Has(name) {
+		return 0
+	}
+	return x.number(name, x.query.Get(name), math.MaxUint64)
+}
+
+func (x *exchange) uint32(name string) uint32 {
+	if !x.query.Has(name) {
+		return 0
+	}
+	return uint32(x.number(name, x.query.Get(name), math.MaxUint32))
+}
+
+func (x *exchange) timestamp() *int64 {
+	if !x.query.Has("timestamp_ms") {
+		return nil
+	}
+	ms, err := strconv.ParseInt(x.query.Get("timestamp_ms"), 10, 64)
+	if err != nil {
+		x.invalid("timestamp_ms is %.40q, want milliseconds since 1970", x.query.Get("timestamp_ms"))
+	}
+	return &ms
+}
+
+func (x *exchange) body() ([]byte, error) {
+	if encoding := x.r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
+		return nil, reason.New(reason.Unsupported, "Content-Encoding is %.40q; this route takes only uncompressed bodies", encoding)
+	} else if x.r.ContentLength > maxRequest {
+		return nil, errRequestTooLarge()
+	}
+	data, err := io.ReadAll(x.r.Body)
+	if err != nil {
+		return nil, x.call.explain(reason.New(reason.Invalid, "read the request: %v", err))
+	}
+	return data, nil
+}
+
+func (x *exchange) read() error {
+	req := &pb.ReadRequest{
+		Log: x.log, Partition: x.uint32("partition"),
+		MaxRecords: x.uint32("limit"), MaxBytes: x.uint32("max_bytes"), MinBytes: x.uint32("min_bytes"),
+	}
+	if x.query.Has("wait") {
+		wait, err := time.ParseDuration(x.query.Get("wait"))
+		if req.MaxWaitMs = uint32(wait.Milliseconds()); err != nil || wait < 0 || wait > maxWait {
+			x.invalid("wait is %.40q, want a time up to 60s, such as 500ms", x.query.Get("wait"))
+		}
+	}
+	earliest := !x.query.Has("from") || x.query.Get("from") == "earliest"
+	if !earliest {
+		req.Offset = x.uint64("from")
+	}
+	if x.err != nil {
+		return x.err
+	}
+	answer, err := x.api.Read(x.r.Context(), req)
+	for earliest && reason.Of(err) == reason.Trimmed {
+		req.Offset = reason.InfoOf(err).StartOffset
+		answer, err = x.api.Read(x.r.Context(), req)
+	}
+	return x.reply(answer, err)
+}
+
+func (x *exchange) readOne() error {
+	offset := x.number("the offset", x.r.PathValue("offset"), math.MaxUint64)
+	req := &pb.ReadRequest{Log: x.log, Partition: x.uint32("partition"), Offset: offset, MaxRecords: 1}
+	if x.err != nil {
+		return x.err
+	}
+	answer, err := x.api.Read(x.r.Context(), req)
+	if err != nil {
+		return err
+	} else if len(answer.Records) == 0 {
+		e := reason.New(reason.BeyondEnd, "log %s: offset %d is the end, and has no record yet", x.log, offset)
+		e.Info.StartOffset, e.Info.HighWatermark = answer.StartOffset, offset
+		return e
+	}
+	record, header := answer.Records[0], x.w.Header()
+	header.Set("Record-Timestamp-Ms", fmt.Sprint(record.TimestampMs))
+	if record.Key != nil && len(record.Key) <= 1024 { // clients limit the size of headers
+		header.Set("Record-Key-Base64", base64.StdEncoding.EncodeToString(record.Key))
+	}
+	if record.Value == nil {
+		x.w.WriteHeader(http.StatusNoContent)
+		return nil
+	}
+	header.Set("Content-Type", "application/octet-stream")
+	header.Set("Content-Length", fmt.Sprint(len(record.Value)))
+	x.w.Write(record.Value)
+	return nil
+}
+
+func (x *exchange) offsets() error {
+	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp()}
+	if x.err != nil {
+		return x.err
+	}
+	return x.reply(x.api.GetOffsets(x.r.Context(), req))
+}
+
+func (x *exchange) trim() error {
+	before := x.number("the parameter before", x.query.Get("before"), math.MaxUint64)
+	req := &pb.TrimRequest{Log: x.log, Partition: x.uint32("partition"), Before: before}
+	if x.err != nil {
+		return x.err
+	}
+	return x.reply(x.api.Trim(x.r.Context(), req))
+}
+
+func (x *exchange) listLogs() error {
+	return x.reply(x.api.ListLogs(x.r.Context(), &pb.ListLogsRequest{Prefix: x.query.Get("prefix")}))
+}
+
+func (x *exchange) getLog() error {
+	if _, err := x.api.authorize(x.call, auth.Read, x.log); err != nil && (reason.Of(err) != reason.Denied || !x.api.sees(x.call, x.log)) {
+		return err
+	}
+	log, err := x.api.config.Engine.Log(x.log)
+	if err != nil {
+		return err
+	}
+	return x.reply(x.api.describe(log), nil)
+}
+
+// putLog creates a log, or replaces its configuration. With "If-None-Match: *" it only creates.
+func (x *exchange) putLog() error {
+	if err := x.api.administer(x.call, x.log); err != nil {
+		return err
+	}
+	body, err := x.body()
+	if err != nil {
+		return err
+	}
+	config := new(pb.LogConfig)
+	if len(bytes.TrimSpace(body)) > 0 {
+		if err := protojson.Unmarshal(body, config); err != nil {
+			return reason.New(reason.Invalid, "the configuration: %.300v", err)
+		}
+	}
+	info, err := x.api.CreateLog(x.r.Context(), &pb.CreateLogRequest{Log: x.log, Config: config})
+	if reason.Of(err) == reason.LogExists && x.r.Header.Get("If-None-Match") != "*" {
+		return x.reply(x.api.UpdateLog(x.r.Context(), &pb.UpdateLogRequest{Log: x.log, Config: config}))
+	} else if err == nil {
+		x.write(http.StatusCreated, plain.Marshal(info))
+	}
+	return err
+}
+
+func (x *exchange) deleteLog() error {
+	_, err := x.api.DeleteLog(x.r.Context(), &pb.DeleteLogRequest{Log: x.log})
+	if err == nil {
+		x.w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+func (x *exchange) metrics() error {
+	err := x.call.allow(auth.Monitor, "")
+	if err == nil {
+		x.api.metrics.handler.ServeHTTP(x.w, x.r)
+	}
+	return err
+}

@@ -1,0 +1,120 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"strings"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/plain"
+)
+
+// feed is a format for a tail over plain HTTP. Each function appends to dst.
+type feed struct {
+	contentType string
+	record      func(dst []byte, r *pb.Record) []byte
+	heartbeat   func(dst []byte, next uint64) []byte
+	failure     string // a format for the JSON of an error
+	end         string // after stop_at
+}
+
+// events are server-sent events. The id is the last offset that the client has, so a browser
+// resumes at the right place even before its first record. -1 comes before offset 0.
+var events = feed{
+	contentType: "text/event-stream",
+	record: func(dst []byte, r *pb.Record) []byte {
+		return append(plain.Append(fmt.Appendf(dst, "id: %d\ndata: ", r.Offset), r), "\n\n"...)
+	},
+	heartbeat: func(dst []byte, next uint64) []byte { return fmt.Appendf(dst, "id: %d\n\n", int64(next)-1) },
+	failure:   "event: failure\ndata: %s\n\n",
+	end:       "event: end\ndata: {}\n\n",
+}
+
+var lines = feed{
+	contentType: ndjson,
+	record:      func(dst []byte, r *pb.Record) []byte { return append(plain.Append(dst, r), '\n') },
+	heartbeat:   func(dst []byte, _ uint64) []byte { return append(dst, '\n') },
+	failure:     "%s\n",
+}
+
+func (x *exchange) tail() error {
+	req := x.tailRequest()
+	if x.err != nil {
+		return x.err
+	}
+	format := events
+	if strings.Contains(x.r.Header.Get("Accept"), ndjson) {
+		format = lines
+	}
+	begun := false
+	err := x.api.tail(x.r.Context(), req, func(answer *pb.ReadResponse) error {
+		if !begun {
+			x.w.Header().Set("Content-Type", format.contentType)
+			x.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the records back
+			begun = true
+		}
+		return x.send(format, answer)
+	})
+	if !begun {
+		return err
+	}
+	if err == nil {
+		fmt.Fprint(x.w, format.end)
+	} else if e := x.call.fail(err); e != nil {
+		fmt.Fprintf(x.w, format.failure, errorJSON(e))
+	}
+	return nil
+}
+
+func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
+	var buffer []byte
+	if len(answer.Records) == 0 {
+		buffer = format.heartbeat(buffer, answer.NextOffset)
+	}
+	for _, r := range answer.Records {
+		if buffer = format.record(buffer, r); len(buffer) >= progress {
+			x.w.Write(buffer) // the last write fails too
+			buffer = buffer[:0]
+		}
+	}
+	_, err = x.w.Write(buffer)
+	if err = errors.Join(err, http.NewResponseController(x.w).Flush()); err != nil || x.r.Method == http.MethodHead {
+		return errors.Join(context.Canceled, err)
+	}
+	return nil
+}
+
+func (x *exchange) tailRequest() *pb.TailRequest {
+	req := &pb.TailRequest{Log: x.log, Partition: x.uint32("partition")}
+	if x.query.Has("stop_at") {
+		req.StopAt = new(x.uint64("stop_at"))
+	}
+	starts := 0
+	if x.query.Has("from") {
+		if starts++; x.query.Get("from") == "earliest" {
+			req.Start = &pb.TailRequest_Earliest{Earliest: true}
+		} else {
+			req.Start = &pb.TailRequest_Offset{Offset: x.uint64("from")}
+		}
+	}
+	if x.query.Has("last") {
+		starts, req.Start = starts+1, &pb.TailRequest_Last{Last: x.uint64("last")}
+	}
+	if ms := x.timestamp(); ms != nil {
+		starts, req.Start = starts+1, &pb.TailRequest_TimestampMs{TimestampMs: *ms}
+	}
+	if starts > 1 {
+		x.invalid("give only one of from, last and timestamp_ms")
+	}
+
+	// A browser repeats the URL when it connects again, so the header counts more.
+	if id := x.r.Header.Get("Last-Event-ID"); id == "-1" {
+		req.Start = &pb.TailRequest_Offset{Offset: 0}
+	} else if id != "" {
+		req.Start = &pb.TailRequest_Offset{Offset: x.number("Last-Event-ID", id, math.MaxInt64) + 1}
+	}
+	return req
+}

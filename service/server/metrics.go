@@ -1,0 +1,153 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	walprom "github.com/tidemark/tidemark/adapter/prometheus"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+type metrics struct {
+	handler http.Handler
+
+	appendTime      prometheus.Histogram
+	appendedRecords prometheus.Counter
+	appendedBytes   prometheus.Counter
+	duplicates      prometheus.Counter
+	readRecords     prometheus.Counter
+	rejected        *prometheus.CounterVec
+	tails           prometheus.Gauge
+	connections     prometheus.Gauge
+}
+
+func newMetrics(s *Server) *metrics {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), partitions{s.config.Engine})
+	with := promauto.With(registry)
+	counter := func(name, help string) prometheus.Counter {
+		return with.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	gauge := func(name, help string, value func() int64) {
+		with.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+	}
+	m := &metrics{
+		handler: promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: 4}),
+		appendTime: with.NewHistogram(prometheus.HistogramOpts{
+			Name: "tidemark_append_duration_seconds", Help: "Time from a decoded append to its answer.",
+			Buckets: prometheus.ExponentialBuckets(125e-6, 2, 17),
+		}),
+		appendedRecords: counter("tidemark_appended_records_total", "Records appended."),
+		appendedBytes:   counter("tidemark_appended_bytes_total", "Bytes of the batches appended, after compression."),
+		duplicates:      counter("tidemark_duplicate_appends_total", "Repeated appends that added nothing."),
+		readRecords:     counter("tidemark_read_records_total", "Records read for reads and tails."),
+		rejected:        with.NewCounterVec(prometheus.CounterOpts{Name: "tidemark_rejected_total", Help: "Errors sent to clients."}, []string{"reason"}),
+		tails:           with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_tails", Help: "Open tails."}),
+		connections:     with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_connections", Help: "Open connections."}),
+	}
+	for number, name := range pb.ErrorInfo_Reason_name { // so that rate() sees the first error
+		if reason.Reason(number) != reason.None {
+			m.rejected.WithLabelValues(name)
+		}
+	}
+	with.NewGauge(prometheus.GaugeOpts{
+		Name: "tidemark_build_info", Help: "Always 1.", ConstLabels: prometheus.Labels{"version": s.config.Version},
+	}).Set(1)
+	gauge("tidemark_calls", "Running requests and streams.", func() int64 { return int64(len(s.calls())) })
+	gauge("tidemark_request_memory_bytes", "Bytes that requests hold.", s.requests.used.Load)
+	gauge("tidemark_answer_memory_bytes", "Bytes that answers hold.", s.answers.used.Load)
+	gauge("tidemark_ready", "1 if /readyz says so.", func() int64 { return one(s.unready() == "") })
+	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file or ACL is refused.", func() int64 { return one(s.config.Guard.Err() == nil) })
+	if s.config.Guard.TLSConfig() != nil {
+		gauge("tidemark_certificate_expiry_timestamp_seconds", "When the server's certificate expires.", func() int64 {
+			return s.config.Guard.Describe().Certificate.NotAfter.Unix()
+		})
+	}
+	if _, total := s.config.Engine.Space(); total > 0 {
+		gauge("tidemark_disk_free_bytes", "Free bytes on the disk, with the reserve.", func() int64 { free, _ := s.config.Engine.Space(); return free })
+		gauge("tidemark_disk_size_bytes", "Size of the disk.", func() int64 { _, size := s.config.Engine.Space(); return size })
+	}
+	return m
+}
+
+func one(condition bool) int64 {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
+func (m *metrics) appended(o ordered, r engine.Result) {
+	m.appendTime.Observe(time.Since(o.began).Seconds())
+	if r.Duplicate {
+		m.duplicates.Inc()
+		return
+	}
+	m.appendedRecords.Add(float64(o.count))
+	m.appendedBytes.Add(float64(o.size))
+}
+
+func (m *metrics) reject(err error) { m.rejected.WithLabelValues(reason.Of(err).String()).Inc() }
+
+// partitions collects the metrics of the partitions that exist at the time of a scrape.
+type partitions struct{ engine *engine.Engine }
+
+type partitionMetric struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	value func(engine.Stats) float64
+}
+
+func perPartition(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc("tidemark_partition_"+name, help, []string{"log", "partition"}, nil)
+}
+
+var (
+	partitionOK      = perPartition("ok", "0 if the partition is damaged or has failed.")
+	partitionMetrics = []partitionMetric{
+		{perPartition("high_watermark", "Offset after the last readable record."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.HighWatermark) }},
+		{perPartition("start_offset", "Offset of the oldest record."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.Start) }},
+		{perPartition("size_bytes", "Bytes on disk, without space that is only allocated."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.Bytes) }},
+		{perPartition("producers", "Producers that the partition remembers."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.Producers) }},
+		{perPartition("lost_appends_total", "Appends that failed after they had their place. With ack none, no client learns of it."), prometheus.CounterValue,
+			func(s engine.Stats) float64 { return float64(s.Lost) }},
+	}
+)
+
+func (partitions) Describe(ch chan<- *prometheus.Desc) {
+	ch <- partitionOK
+	for _, m := range partitionMetrics {
+		ch <- m.desc
+	}
+	walprom.NewCollector().Describe(ch)
+}
+
+func (p partitions) Collect(ch chan<- prometheus.Metric) {
+	logs := walprom.NewCollector()
+	for _, log := range p.engine.Logs() {
+		for n, s := range log.Stats() {
+			partition := fmt.Sprint(n)
+			ch <- prometheus.MustNewConstMetric(partitionOK, prometheus.GaugeValue, float64(one(s.Err == nil)), log.Name, partition)
+			if s.WAL == nil {
+				continue
+			}
+			for _, m := range partitionMetrics {
+				ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s), log.Name, partition)
+			}
+			logs.Add(log.Name+"/"+partition, s.WAL) // fails only if the log was deleted just now
+		}
+	}
+	logs.Collect(ch)
+}

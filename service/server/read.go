@@ -1,0 +1,249 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"time"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	defaultMaxBytes = 1 << 20  // of keys, values and headers in one answer
+	largestAnswer   = 2 << 20  // bytes of memory, unless the first record is larger
+	smallestAnswer  = 16 << 10 // the same, when the budget is short
+
+	maxWait          = time.Minute
+	defaultHeartbeat = 5 * time.Second
+	minHeartbeat     = 10 * time.Millisecond
+)
+
+// reading fills answers from a partition.
+type reading struct {
+	call      *call
+	partition engine.Partition
+	cursor    engine.Cursor
+	stopAt    uint64
+	maxBytes  int
+
+	// The present answer.
+	records []*pb.Record
+	size    int  // of keys, values and headers
+	cost    int  // in memory
+	full    bool // it takes no further record
+}
+
+// fill adds the records that are there now. If it finds an error after a record, it leaves the error
+// for the next answer.
+func (r *reading) fill() error {
+	bounds, err := r.partition.Bounds()
+	if r.full = r.cursor.Offset() >= r.stopAt; err != nil || r.full || r.cursor.Offset() == bounds.HighWatermark {
+		return err
+	}
+	booking := &r.call.out
+	if len(r.records) == 0 {
+		if err := booking.budget.wait(r.call.ctx); err != nil {
+			return err
+		}
+	}
+	ceiling := largestAnswer
+	if booking.budget.used.Load() > booking.budget.limit/2 {
+		ceiling = smallestAnswer
+	}
+	before := r.cost
+	booking.add(int64(ceiling))
+	err = r.collect(ceiling)
+	booking.add(int64(r.cost - before - ceiling))
+	if err != nil && len(r.records) > 0 {
+		r.full, err = true, nil
+	}
+	return err
+}
+
+func (r *reading) collect(ceiling int) error {
+	for e, err := range r.cursor.Entries() {
+		if err != nil {
+			return err
+		}
+		for record, err := range entry.RecordsFrom(e, r.cursor.Offset()) {
+			if err != nil {
+				return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
+			}
+			size := entry.RecordSize(record)
+			cost := size + itemCost*(1+len(record.Headers))
+			if r.full = len(r.records) > 0 && (r.size+size > r.maxBytes || r.cost+cost > ceiling); r.full {
+				return nil
+			}
+			r.records, r.size, r.cost = append(r.records, record), r.size+size, r.cost+cost
+			r.cursor.Advance(record.Offset + 1)
+			if r.full = r.cursor.Offset() >= r.stopAt; r.full {
+				return nil
+			}
+		}
+	}
+	return nil
+}
+
+// take returns the present answer, and begins another.
+func (r *reading) take() *pb.ReadResponse {
+	b, _ := r.partition.Bounds() // the next fill returns an error
+	answer := &pb.ReadResponse{
+		Records: r.records, NextOffset: r.cursor.Offset(),
+		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: uint32(b.Epoch),
+	}
+	r.records, r.size, r.cost, r.full = nil, 0, 0, false
+	r.call.server.metrics.readRecords.Add(float64(len(answer.Records)))
+	return answer
+}
+
+// await fills the answer until it has a record and minBytes, until it is full, or until timeout.
+func (r *reading) await(minBytes int, timeout <-chan time.Time) error {
+	for {
+		changed := r.partition.Changed()
+		if err := r.fill(); err != nil || r.full || len(r.records) > 0 && r.size >= minBytes {
+			return err
+		}
+		select {
+		case <-changed:
+		case <-timeout:
+			return nil
+		case <-r.call.ctx.Done():
+			return context.Cause(r.call.ctx)
+		}
+	}
+}
+
+// checkConsistency accepts both levels. One server acknowledges an append only once it is readable.
+func checkConsistency(c pb.Consistency) error {
+	if pb.Consistency_name[int32(c)] == "" {
+		return reason.New(reason.Invalid, "unknown consistency %d", c)
+	}
+	return nil
+}
+
+func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, error) {
+	c := callOf(ctx)
+	p, err := a.partition(c, auth.Read, req.Log, req.Partition)
+	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
+		return nil, err
+	}
+	wait := time.Duration(req.MaxWaitMs) * time.Millisecond
+	if wait > maxWait {
+		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
+	}
+	r := &reading{call: c, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	if r.cursor, err = p.Cursor(req.Offset); err != nil {
+		return nil, err
+	}
+	defer r.cursor.Close()
+	if req.MaxRecords > 0 {
+		r.stopAt = req.Offset + uint64(req.MaxRecords)
+	}
+
+	if wait == 0 {
+		err = r.fill()
+	} else {
+		// The client's deadline is only in ctx.
+		defer context.AfterFunc(ctx, func() { c.cancel(ctx.Err()) })()
+		c.last()
+		err = r.await(int(min(req.MinBytes, largestAnswer)), time.After(wait))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r.take(), nil
+}
+
+func maxBytes(asked uint32) int { return int(min(cmp.Or(asked, defaultMaxBytes), largestAnswer)) }
+
+func (a api) Tail(ctx context.Context, req *pb.TailRequest, stream rpc.LogServiceTailServerStream) error {
+	return a.tail(ctx, req, stream.Send)
+}
+
+// tail calls send with each answer. The first comes at once. While send waits for a slow client,
+// the tail holds that one answer, and reads nothing.
+func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadResponse) error) error {
+	c := callOf(ctx)
+	p, err := a.partition(c, auth.Read, req.Log, req.Partition)
+	if err != nil {
+		return err
+	}
+	r := &reading{call: c, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	if r.cursor, err = startOfTail(ctx, p, req); err != nil {
+		return err
+	}
+	defer r.cursor.Close()
+	if req.StopAt != nil {
+		r.stopAt = *req.StopAt
+	}
+	defer context.AfterFunc(ctx, func() { c.cancel(ctx.Err()) })()
+	c.last()
+	a.metrics.tails.Inc()
+	defer a.metrics.tails.Dec()
+
+	pause := max(cmp.Or(time.Duration(req.HeartbeatMs)*time.Millisecond, defaultHeartbeat), minHeartbeat)
+	heartbeat := time.NewTimer(pause)
+	defer heartbeat.Stop()
+	for err = r.fill(); err == nil; err = cmp.Or(context.Cause(c.ctx), r.await(0, heartbeat.C)) {
+		if err := send(r.take()); err != nil {
+			return c.explain(err)
+		}
+		if c.out.release(); r.cursor.Offset() >= r.stopAt {
+			return nil
+		}
+		heartbeat.Reset(pause)
+	}
+	return err
+}
+
+func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (engine.Cursor, error) {
+	for {
+		b, err := p.Bounds()
+		offset := b.HighWatermark
+		switch start := req.Start.(type) {
+		case *pb.TailRequest_Offset:
+			return p.Cursor(start.Offset)
+		case *pb.TailRequest_TimestampMs:
+			offset, err = p.FindTime(ctx, start.TimestampMs)
+		case *pb.TailRequest_Last:
+			offset -= min(start.Last, b.HighWatermark-b.Start)
+		case *pb.TailRequest_Earliest:
+			if start.Earliest {
+				offset = b.Start
+			}
+		}
+		if err != nil {
+			return nil, err
+		}
+		if cursor, err := p.Cursor(offset); reason.Of(err) != reason.Trimmed { // a trim may come between
+			return cursor, err
+		}
+	}
+}
+
+func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.GetOffsetsResponse, error) {
+	p, err := a.partition(callOf(ctx), auth.Read, req.Log, req.Partition)
+	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
+		return nil, err
+	}
+	answer := new(pb.GetOffsetsResponse)
+	if req.TimestampMs != nil {
+		offset, err := p.FindTime(ctx, *req.TimestampMs)
+		if err != nil {
+			return nil, err
+		}
+		answer.OffsetAtTimestamp = &offset
+	}
+	b, err := p.Bounds()
+	if err != nil {
+		return nil, err
+	}
+	answer.StartOffset, answer.HighWatermark, answer.NextOffset, answer.Epoch = b.Start, b.HighWatermark, b.Next, uint32(b.Epoch)
+	return answer, nil
+}

@@ -1,0 +1,242 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/netutil"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// DefaultLog is the log of a request that names none.
+const DefaultLog = "default"
+
+// Config configures a [Server]. Only Engine is required.
+type Config struct {
+	Engine *engine.Engine // the caller closes it after Serve has returned
+	Guard  *auth.Guard    // nil: no TLS, and everybody may do everything
+	Logger *slog.Logger   // nil: no lines. Each request has one at level Debug or above
+
+	AutoCreate bool   // the first append to an unknown log creates it
+	Reflection bool   // serve gRPC's server reflection
+	Insecure   bool   // without TLS, serve addresses and host names beyond loopback too
+	Version    string // for GetStatus and the metrics
+
+	Limits Limits
+}
+
+// Limits bound what clients can make a server hold. 0 means the default.
+type Limits struct {
+	// Connections is the number of open connections. Further ones wait to be accepted. The default
+	// is 16,384, or less if the process would run out of descriptors for its logs.
+	Connections int
+
+	// Calls is the number of requests and streams at one time. Further ones get Overloaded. The
+	// default is 20,000.
+	Calls int
+
+	// RequestBytes is the budget for requests. Above it, a new request waits, and gets Overloaded
+	// after a sixth of Stall. Requests that have begun may take four times the budget. The default is
+	// 64 MiB.
+	RequestBytes int64
+
+	// AnswerBytes is the budget for records on their way to clients. Above half of it, answers shrink
+	// to 16 KiB or one record. Above all of it, reads wait as requests do. The default is 128 MiB.
+	AnswerBytes int64
+
+	// Stall is the time in which a client must send or take the next 64 KiB of a message. The default
+	// is 30 s. The server checks that 30 times in this time. Each time it also reloads the files of
+	// the Guard, and ends the streams that have lost their right.
+	Stall time.Duration
+
+	// Shutdown is the time that running requests get when the server stops. The default is 10 s.
+	Shutdown time.Duration
+}
+
+const checksPerStall = 30
+
+// Server serves one engine.
+type Server struct {
+	// Set by New.
+	config   Config
+	mux      *http.ServeMux
+	metrics  *metrics
+	requests budget
+	answers  budget
+
+	stopping atomic.Bool
+	watches  atomic.Int32 // streams of grpc.health.v1
+
+	mu struct {
+		sync.Mutex
+		calls  map[*call]struct{}
+		silent map[net.Conn]struct{} // connections that have not sent a request yet
+	}
+}
+
+// New returns a server. It does nothing until [Server.Serve].
+func New(config Config) *Server {
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
+	if config.Guard == nil {
+		config.Guard, _ = auth.Load(auth.Config{}) // reads no file
+	}
+	limits := &config.Limits
+	limits.Connections = cmp.Or(limits.Connections, defaultConnections())
+	limits.Calls = cmp.Or(limits.Calls, 20_000)
+	limits.RequestBytes = cmp.Or(limits.RequestBytes, 64<<20)
+	limits.AnswerBytes = cmp.Or(limits.AnswerBytes, 128<<20)
+	limits.Stall = cmp.Or(limits.Stall, 30*time.Second)
+	limits.Shutdown = cmp.Or(limits.Shutdown, 10*time.Second)
+
+	s := &Server{config: config, mux: http.NewServeMux()}
+	s.requests = budget{name: "requests", limit: limits.RequestBytes, patience: limits.Stall / 6}
+	s.answers = budget{name: "answers", limit: limits.AnswerBytes, patience: limits.Stall / 6}
+	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
+	s.metrics = newMetrics(s)
+	s.mountRPC()
+	s.mountHTTP()
+	return s
+}
+
+// defaultConnections leaves descriptors for the logs, which could not begin a segment without one.
+func defaultConnections() int {
+	descriptors := maxDescriptors()
+	return int(min(16_384, max(descriptors/2, descriptors-4*engine.MaxPartitions)))
+}
+
+// CheckAddress returns the error with which Serve refuses a listener at addr: without TLS it serves
+// only loopback, unless Insecure is set.
+func (c Config) CheckAddress(addr net.Addr) error {
+	if tcp, ok := addr.(*net.TCPAddr); ok && !tcp.IP.IsLoopback() && c.loopbackOnly() {
+		return fmt.Errorf("%v is beyond loopback, and without TLS anyone on the network could read and change all logs", addr)
+	}
+	return nil
+}
+
+func (c Config) loopbackOnly() bool {
+	return !c.Insecure && (c.Guard == nil || c.Guard.TLSConfig() == nil)
+}
+
+// Serve serves the connections of listener until ctx ends, and closes the listener. Call it once.
+//
+// When ctx ends, the server stops being ready and takes no new calls. It answers the appends that it
+// has taken, and ends streams with the reason Stopping. After Limits.Shutdown it closes the
+// connections that are left. Serve then returns nil.
+func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	defer listener.Close()
+	if err := s.config.CheckAddress(listener.Addr()); err != nil {
+		return err
+	}
+	web := s.newHTTPServer()
+	listener = netutil.LimitListener(listener, s.config.Limits.Connections)
+	served := make(chan error, 1)
+	go func() {
+		if web.TLSConfig != nil {
+			served <- web.ServeTLS(listener, "", "")
+		} else {
+			served <- web.Serve(listener)
+		}
+	}()
+
+	ticker := time.NewTicker(s.config.Limits.Stall / checksPerStall)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			s.config.Guard.Reload() // logs its errors
+			for _, c := range s.calls() {
+				c.check()
+			}
+		case err := <-served:
+			s.shutDown(web)
+			return err
+		case <-ctx.Done():
+			s.shutDown(web)
+			if err := <-served; !errors.Is(err, http.ErrServerClosed) {
+				return err
+			}
+			return nil
+		}
+	}
+}
+
+func (s *Server) newHTTPServer() *http.Server {
+	web := &http.Server{
+		Handler:           http.HandlerFunc(s.serveHTTP),
+		TLSConfig:         s.config.Guard.TLSConfig(),
+		Protocols:         new(http.Protocols),
+		ReadHeaderTimeout: s.config.Limits.Stall,
+		IdleTimeout:       5 * time.Minute,
+		MaxHeaderBytes:    32 << 10,
+		ConnState:         s.noteConnection,
+		ErrorLog:          slog.NewLogLogger(s.config.Logger.Handler(), slog.LevelInfo),
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams:          1000,
+			MaxReadFrameSize:              64 << 10, // each connection keeps a buffer for its largest frame
+			MaxReceiveBufferPerConnection: 2 << 20,
+			MaxReceiveBufferPerStream:     1 << 20,
+			WriteByteTimeout:              s.config.Limits.Stall,
+		},
+	}
+	web.Protocols.SetHTTP1(true)
+	web.Protocols.SetHTTP2(true)
+	web.Protocols.SetUnencryptedHTTP2(web.TLSConfig == nil)
+	return web
+}
+
+func (s *Server) noteConnection(conn net.Conn, state http.ConnState) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch delete(s.mu.silent, conn); state {
+	case http.StateNew:
+		s.mu.silent[conn] = struct{}{}
+		s.metrics.connections.Inc()
+	case http.StateClosed:
+		s.metrics.connections.Dec()
+	}
+}
+
+func (s *Server) calls() []*call {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	calls := make([]*call, 0, len(s.mu.calls))
+	for c := range s.mu.calls {
+		calls = append(calls, c)
+	}
+	return calls
+}
+
+func errStopping() error { return reason.New(reason.Stopping, "the server is stopping") }
+
+func (s *Server) shutDown(web *http.Server) {
+	s.stopping.Store(true)
+	for _, c := range s.calls() {
+		if c.lasting.Load() {
+			c.end(errStopping())
+		}
+	}
+	web.RegisterOnShutdown(func() { // Shutdown would wait five seconds for these
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		for conn := range s.mu.silent {
+			conn.SetDeadline(longAgo)
+		}
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), s.config.Limits.Shutdown)
+	defer cancel()
+	if web.Shutdown(ctx) != nil {
+		s.config.Logger.Warn("closing connections that have not finished in time", "calls", len(s.calls()))
+		web.Close()
+	}
+}
