@@ -1,0 +1,204 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"math"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"github.com/dustin/go-humanize"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/server"
+)
+
+const defaultData = "./tidemark-data"
+
+// serveFlags are the flags of "serve" and of "config check". Each has an environment variable, and a
+// key in the file of --config.
+type serveFlags struct {
+	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it."`
+	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address to listen on. Port 0 picks a free port."`
+	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it. The default is on for loopback, and otherwise off."`
+	Reflection bool   `env:"TIDEMARK_REFLECTION" help:"Serve gRPC server reflection, for tools such as grpcurl."`
+	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
+	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
+
+	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
+	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server. A directory that was used under another name is refused."`
+	Reserve     *size  `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free. The default is 5 % of the disk, and at most 5GiB."`
+	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
+	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
+
+	TLSCert    string `group:"Access" env:"TIDEMARK_TLS_CERT" placeholder:"FILE" predictor:"file" help:"Serve TLS with this certificate and its intermediates, in PEM."`
+	TLSKey     string `group:"Access" env:"TIDEMARK_TLS_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
+	ClientCA   string `group:"Access" env:"TIDEMARK_CLIENT_CA" placeholder:"FILE" predictor:"file" help:"Identify callers by certificates from these CAs."`
+	CommonName bool   `group:"Access" env:"TIDEMARK_COMMON_NAME" help:"Accept the common name of a client certificate that has no URI or DNS name."`
+	Tokens     string `group:"Access" env:"TIDEMARK_TOKENS" placeholder:"FILE" predictor:"file" help:"Identify callers by the bearer tokens in this file. See \"tidemark token\"."`
+	ACL        string `group:"Access" env:"TIDEMARK_ACL" placeholder:"FILE" predictor:"file" help:"Allow only the requests that the rules in this file allow."`
+	Insecure   bool   `group:"Access" env:"TIDEMARK_INSECURE" help:"Serve beyond loopback without TLS. Anyone on the network can then read and change the logs."`
+
+	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections; further ones wait. The default is 16384, or less if descriptors are short."`
+	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time."`
+	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"64MiB" help:"Memory for arriving requests. Above it, new ones wait."`
+	AnswerBudget    size          `group:"Limits" env:"TIDEMARK_ANSWER_BUDGET" default:"128MiB" help:"Memory for records on their way to clients."`
+	StallTimeout    time.Duration `group:"Limits" env:"TIDEMARK_STALL_TIMEOUT" default:"30s" help:"End a call whose client stops within a message for this long."`
+	ShutdownTimeout time.Duration `group:"Limits" env:"TIDEMARK_SHUTDOWN_TIMEOUT" default:"10s" help:"The time that running requests get when the server stops."`
+}
+
+// settings are the flags in the form that the packages take.
+type settings struct {
+	address *net.TCPAddr
+	auth    auth.Config
+	engine  engine.Options
+	server  server.Config // without Engine; load sets Guard
+}
+
+// settings checks the flags against each other. It reads no file.
+func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
+	switch {
+	case f.Memory && f.Data != defaultData:
+		return nil, errors.New("got --memory and --data, want one of them")
+	case f.Data == "":
+		return nil, errors.New("--data is empty, want a directory")
+	case f.Listen == "":
+		return nil, errors.New("--listen is empty, want an address such as 127.0.0.1:8080")
+	case f.MemoryLimit == 0 || f.MaxCalls == 0 || f.RequestBudget == 0 || f.AnswerBudget == 0 || f.ShutdownTimeout <= 0:
+		return nil, errors.New("--memory-limit, --max-calls, --request-budget, --answer-budget and --shutdown-timeout must be above 0")
+	case f.StallTimeout < time.Second:
+		return nil, fmt.Errorf("--stall-timeout is %v, want 1s or more", f.StallTimeout)
+	}
+	address, err := net.ResolveTCPAddr("tcp", f.Listen)
+	if err != nil {
+		return nil, fmt.Errorf("--listen: %w; want an address such as 127.0.0.1:8080", err)
+	}
+	logger := f.logger(logs)
+	s := &settings{
+		address: address,
+		auth: auth.Config{
+			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
+			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
+		},
+		engine: engine.Options{Dir: f.Data, Name: f.Name, Logger: logger},
+		server: server.Config{
+			AutoCreate: *cmp.Or(f.AutoCreate, new(address.IP.IsLoopback())),
+			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger,
+			Limits: server.Limits{
+				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
+				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),
+				Stall: f.StallTimeout, Shutdown: f.ShutdownTimeout,
+			},
+		},
+	}
+	if f.Memory {
+		s.engine.Dir, s.engine.Memory = "", int64(f.MemoryLimit)
+	}
+	if f.Reserve != nil {
+		s.engine.Reserve = cmp.Or(int64(*f.Reserve), -1) // for the engine, 0 is the default
+	}
+	return s, nil
+}
+
+func (f *serveFlags) logger(w io.Writer) *slog.Logger {
+	var level slog.Level
+	level.UnmarshalText([]byte(f.LogLevel)) // the parser has checked it
+	if f.LogFormat == "json" {
+		return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: level}))
+	}
+	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
+}
+
+// load returns the settings with their certificates, tokens and ACL. It changes no file.
+func (f *serveFlags) load(logs io.Writer) (*settings, error) {
+	s, err := f.settings(logs)
+	if err != nil {
+		return nil, err
+	}
+	if s.server.Guard, err = auth.Load(s.auth); err != nil {
+		return nil, err
+	}
+	if err := s.server.CheckAddress(s.address); err != nil {
+		return nil, fmt.Errorf("%w\nSet --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
+			"If something else protects the network, set --insecure.", err)
+	}
+	return s, nil
+}
+
+// BeforeResolve makes the file of --config a source of flags. Kong calls it.
+func (f *serveFlags) BeforeResolve(line *kong.Context) error {
+	flags := line.Selected().Flags
+	path := line.FlagValue(flags[slices.IndexFunc(flags, func(f *kong.Flag) bool { return f.Name == "config" })]).(string)
+	if path == "" {
+		return nil
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return fmt.Errorf("--config: %w", err)
+	}
+	values, err := parseConfig(data, flags)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	line.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
+		// Kong would prefer a resolver to the environment.
+		if value, ok := values[flag.Name]; ok && os.Getenv(flag.Envs[0]) == "" {
+			return value, nil
+		}
+		return nil, nil
+	}))
+	return nil
+}
+
+// parseConfig returns the values of a configuration file as a command line would have them.
+func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
+	var object map[string]json.RawMessage
+	if err := plain.Parse(data, &object); err != nil {
+		return nil, err
+	}
+	var known []string
+	for _, flag := range flags {
+		if flag.Name != "config" {
+			known = append(known, flag.Name)
+		}
+	}
+	values := make(map[string]string)
+	for _, key := range slices.Sorted(maps.Keys(object)) {
+		text := string(object[key])
+		switch {
+		case !slices.Contains(known, key):
+			return nil, fmt.Errorf("unknown key %q, want one of %s", key, strings.Join(known, ", "))
+		case text[0] == '"':
+			json.Unmarshal(object[key], &text) // Parse has checked it
+		case text[0] == '{' || text[0] == '[' || text == "null":
+			return nil, fmt.Errorf("key %q: want a string, a number, true or false", key)
+		}
+		values[key] = text
+	}
+	return values, nil
+}
+
+// size is a number of bytes, written as 4096, 10MB or 1GiB.
+type size int64
+
+func (s *size) UnmarshalText(text []byte) error {
+	n, err := humanize.ParseBytes(string(text))
+	if err != nil || n > math.MaxInt64/8 { // the server multiplies budgets
+		return fmt.Errorf("got %q, want a size such as 4096, 10MB or 1GiB", text)
+	}
+	*s = size(n)
+	return nil
+}
+
+func (s size) String() string { return humanize.IBytes(uint64(s)) }
