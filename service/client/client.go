@@ -81,7 +81,7 @@ type Options struct {
 	// appends in order, the client has only one batch in flight.
 	NoIdempotence bool
 
-	// Gzip compresses messages of 1 KiB or more on the wire.
+	// Gzip compresses requests of 1 KiB or more on the wire. The server does not compress answers.
 	Gzip bool
 }
 

@@ -169,6 +169,13 @@ func (o *outbox) unsend() {
 	}
 }
 
+// turnedAway takes back the flight after the server has refused a stream without taking an append.
+func (o *outbox) turnedAway() {
+	if len(o.flight) > 0 && !o.doubt {
+		o.requeue(0)
+	}
+}
+
 // broken prepares for a new stream, after err has ended the current one.
 func (o *outbox) broken(err error) {
 	if o.void > 0 {

@@ -47,7 +47,8 @@ type TailOptions struct {
 	MaxBytes uint32
 
 	// Heartbeat is how often an idle server sends a message. If three are missing, the client
-	// replaces the connection. The time in the body of the loop does not count. The default is 5 s.
+	// replaces the connection. The time in the body of the loop does not count. The default is 5 s,
+	// and the minimum 100 ms.
 	Heartbeat time.Duration
 }
 
@@ -61,10 +62,7 @@ type TailOptions struct {
 // An error is the last step of the iterator. The end of ctx is an error too.
 func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.Seq2[*Record, error] {
 	o := *cmp.Or(options, &TailOptions{})
-	heartbeat := milliseconds(o.Heartbeat)
-	if heartbeat == 0 {
-		heartbeat = 5000
-	}
+	heartbeat := milliseconds(max(cmp.Or(o.Heartbeat, 5*time.Second), 100*time.Millisecond))
 	return func(yield func(*Record, error) bool) {
 		t := tail{client: l.client, yield: yield, patience: 3 * time.Duration(heartbeat) * time.Millisecond}
 		t.request = &pb.TailRequest{

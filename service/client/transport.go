@@ -59,7 +59,7 @@ func newRPC(c *Client) *connect.Client {
 	}
 	t.http.Protocols.SetHTTP2(true)
 	t.http.Protocols.SetUnencryptedHTTP2(true)
-	compression := connecthttp.WithCompressors() // Otherwise the server would compress its answers.
+	compression := connecthttp.WithCompressors()
 	if c.options.Gzip {
 		compression = connecthttp.WithSendGzip()
 	}

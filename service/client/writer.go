@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // pendingBytes is about the memory of a Pending and its channel. It counts against the buffer.
@@ -29,6 +30,7 @@ type writer struct {
 		sync.Mutex
 		outbox
 		backoff   backoff
+		answered  bool     // the current stream has had an answer
 		ending    bool     // an answer has ended the stream, so no batch may go out on it
 		lastAsync *Pending // async appends finish in order, so Flush waits only for this one
 		asyncErr  error    // the first since the last Flush
@@ -132,7 +134,7 @@ func (w *writer) run() {
 		if idle {
 			w.sleep(ctx)
 		} else if w.identify(ctx) {
-			pause(ctx, w.recover(w.stream(ctx)))
+			pause(ctx, w.resume(w.stream(ctx)))
 		}
 	}
 
@@ -170,15 +172,19 @@ func (w *writer) identify(ctx context.Context) bool {
 	return err == nil
 }
 
-// recover decides how to go on after err has ended a stream, and returns the pause before the next.
-func (w *writer) recover(err error) time.Duration {
+// resume decides how to go on after err has ended a stream, and returns the pause before the next.
+func (w *writer) resume(err error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == ErrClosed {
 		return 0
 	}
+	// Before it ends a stream for one of these reasons, the server answers the appends it has taken.
+	if r := reason.Of(err); !w.mu.answered && (r == reason.Denied || r == reason.Unauthenticated) {
+		w.mu.turnedAway()
+	}
 	w.mu.broken(err)
-	w.mu.ending = false
+	w.mu.answered, w.mu.ending = false, false
 	if err == errRestart {
 		w.mu.backoff = backoff{}
 		return 0
@@ -279,6 +285,7 @@ func (w *writer) receive(ctx context.Context, stream appendStream) error {
 func (w *writer) apply(answers []*pb.AppendStreamResponse_Answer) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.mu.answered = true
 	for _, a := range answers {
 		if stored := a.GetAppended(); stored != nil {
 			w.client.batches.Add(1)
