@@ -70,11 +70,14 @@ func encodeCheckpoint(s state, owner string) []byte {
 		}
 		c.Producers = append(c.Producers, saved)
 	}
-	data, _ := proto.MarshalOptions{}.MarshalAppend(make([]byte, checkpointHeader), c) // owner is ASCII
-	message := data[checkpointHeader:]
-	binary.LittleEndian.PutUint32(data, uint32(len(message)))
-	binary.LittleEndian.PutUint32(data[4:], crc32.Checksum(message, castagnoli))
-	return data
+	message, _ := proto.Marshal(c) // fails only if owner is not UTF-8
+	return frameCheckpoint(message)
+}
+
+func frameCheckpoint(message []byte) []byte {
+	data := binary.LittleEndian.AppendUint32(nil, uint32(len(message)))
+	data = binary.LittleEndian.AppendUint32(data, crc32.Checksum(message, castagnoli))
+	return append(data, message...)
 }
 
 func decodeCheckpoint(data []byte, owner string) (state, error) {

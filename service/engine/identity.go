@@ -68,7 +68,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 		return nil, err
 	}
 
-	// With a segment ready, DeleteLog works even if the server has started on a full disk.
+	// With a segment ready, DeleteLog finds room when the disk fills up later.
 	options := &wal.Options{MustExist: !isNew, SegmentSize: metaSegment, KeepReady: true, Logger: e.options.Logger, Name: metaName}
 	log, err := e.store.openLog(filepath.Join(dir, metaDir), options)
 	if errors.Is(err, wal.ErrLocked) {

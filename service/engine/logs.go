@@ -3,10 +3,12 @@ package engine
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"maps"
 	"math"
 	"regexp"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -28,6 +30,7 @@ const (
 // Log is a named log as it was at one moment. UpdateLog makes a new Log with the same partitions.
 type Log struct {
 	Name   string
+	ID     string        // tells it from earlier logs of that name, also on other servers
 	Config *pb.LogConfig // do not change it
 
 	compression entry.Compression
@@ -187,7 +190,7 @@ func (e *Engine) place(c *pb.LogCommand, partition int) place {
 
 // publish lets callers find log c. The caller holds admin.
 func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
-	log := &Log{Name: c.Log, Config: c.Config, partitions: partitions}
+	log := &Log{Name: c.Log, ID: fmt.Sprintf("%.8s-%d", e.identity.ServerID, c.LogId), Config: c.Config, partitions: partitions}
 	log.compression, _ = entry.ParseCompression(c.Config.Compression) // checkConfig has accepted it
 	for _, p := range partitions {
 		p.configure(c.Config)
@@ -198,7 +201,8 @@ func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
 	return log
 }
 
-// DeleteLog deletes a log with all its records, and returns once that is durable.
+// DeleteLog deletes a log with all its records, and returns once that is durable. On a full disk it
+// first drops the records to make room, so these may be gone even after an error.
 func (e *Engine) DeleteLog(name string) error {
 	e.admin.Lock()
 	defer e.admin.Unlock()
@@ -207,7 +211,18 @@ func (e *Engine) DeleteLog(name string) error {
 		return err
 	}
 	c := e.meta.logs[name]
-	if err := e.meta.commit(&pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: c}}); err != nil { // the commit point
+	command := &pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: c}}
+	err = e.meta.commit(command) // the commit point
+	if reason.Of(err) == reason.NoSpace {
+		for _, p := range log.partitions {
+			if p, ok := p.(*local); ok {
+				bounds, _ := p.Bounds()
+				p.dropBelow(bounds.HighWatermark) // if this frees nothing, the commit fails again
+			}
+		}
+		err = e.commitOnceFreed(command)
+	}
+	if err != nil {
 		return err
 	}
 	logs := maps.Clone(*e.logs.Load())
@@ -217,6 +232,17 @@ func (e *Engine) DeleteLog(name string) error {
 	closeAll(log.partitions, reason.New(reason.NoSuchLog, "log %s was deleted", name))
 	e.removeLog(c.LogId)
 	return nil
+}
+
+// commitOnceFreed commits a command while write-ahead logs remove their dropped files. They do that
+// in the background, and do not say when they have finished.
+func (e *Engine) commitOnceFreed(c *pb.Command) error {
+	for pause := time.Millisecond; ; pause *= 2 {
+		if err := e.meta.commit(c); reason.Of(err) != reason.NoSpace || pause > time.Second {
+			return err
+		}
+		time.Sleep(pause)
+	}
 }
 
 func (e *Engine) removeLog(id uint64) {

@@ -20,7 +20,7 @@ import (
 
 const (
 	metaName    = "the meta log"
-	metaSegment = 1 << 20 // bytes
+	metaSegment = 128 << 10 // bytes
 
 	maxNamedProducers = 10_000
 	maxProducerName   = 1024 // bytes
@@ -66,6 +66,13 @@ func loadMeta(log *wal.Log) (*meta, error) {
 			return nil, translate(fmt.Sprintf("%s, LSN %d", metaName, record.LSN), err)
 		}
 		m.time = e.Time
+	}
+	for name, c := range m.logs {
+		if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(name) != nil {
+			return nil, reason.New(reason.Corrupt, "%s has a log %.60q with %d partitions", metaName, name, n)
+		} else if err := checkConfig(c.Config); err != nil {
+			return nil, reason.New(reason.Unsupported, "a newer version has configured log %s: %v", name, err)
+		}
 	}
 	return m, nil
 }

@@ -84,7 +84,9 @@ func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 	options := p.options()
 	options.MustExist, options.ExpectLSN = true, saved.lsn
 	if p.log, err = e.store.openLog(at.walDir(), options); err != nil {
-		if errors.Is(err, wal.ErrCorrupt) {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = reason.New(reason.Corrupt, "%s: its files are missing: %w; restore them, or delete the log", at.name, err)
+		} else if errors.Is(err, wal.ErrCorrupt) {
 			err = fmt.Errorf("%w; see walctl verify %q, and remove %q if the repair shortens the log", err, at.walDir(), at.checkpointFile())
 		}
 		return nil, translate(at.name, err)

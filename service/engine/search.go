@@ -96,6 +96,7 @@ func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
 	}
 	bounds, _, _ := p.view()
 	c := &cursor{partition: p, lsn: found.lsn, offset: max(found.base, bounds.Start)}
+	defer c.Close() // a read at that offset follows
 
 	// The first batch has the record, unless that one is trimmed. Then a later one may.
 	for e, err := range c.Entries() {
@@ -106,6 +107,7 @@ func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
 			if err != nil {
 				return 0, translate(p.name, err)
 			} else if r.TimestampMs >= ms {
+				c.Advance(r.Offset)
 				return r.Offset, nil
 			}
 		}
