@@ -13,6 +13,7 @@ import (
 	"time"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // Start says where a tail starts. The zero value is Last(0).
@@ -56,8 +57,8 @@ type TailOptions struct {
 // The options may be nil. The server fixes the start when the loop begins.
 //
 // After a broken connection or a restart of the server, Tail resumes at the next offset. It neither
-// skips nor repeats a record. If that offset was trimmed meanwhile, the reason is Trimmed. Tail
-// does not notice if the log was deleted and filled again while it had no connection.
+// skips nor repeats a record. If that offset was trimmed meanwhile, the reason is Trimmed. If
+// another log has taken the name meanwhile, the reason is NoSuchLog, or BeyondEnd if it is shorter.
 //
 // An error is the last step of the iterator. The end of ctx is an error too.
 func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.Seq2[*Record, error] {
@@ -83,6 +84,7 @@ type tail struct {
 	yield    func(*Record, error) bool
 	request  *pb.TailRequest // starts after the last record that the loop has got
 	patience time.Duration   // for one message
+	logID    string          // from the first message
 	backoff  backoff
 }
 
@@ -136,6 +138,9 @@ func (t *tail) stream(ctx context.Context) (err error) {
 			return err
 		}
 		watchdog.Stop()
+		if t.logID = cmp.Or(t.logID, page.LogId); page.LogId != t.logID {
+			return reason.New(reason.NoSuchLog, "log %s was replaced by another log of that name", t.request.Log)
+		}
 		for _, r := range page.Records {
 			if ctx.Err() != nil {
 				return ctx.Err()

@@ -120,3 +120,19 @@ func TestTailEndsWithItsContext(t *testing.T) {
 	defer cancel()
 	require.Equal(t, context.DeadlineExceeded, errorOf(collect(log.Tail(ctx, client.Earliest(), nil))))
 }
+
+func TestTailNoticesAnotherLogOfTheSameName(t *testing.T) {
+	s := startOnDisk(t)
+	log := connect(t, s.Addr, nil).Log("l")
+	put(t, log, "old")
+	next, stop := iter.Pull2(log.Tail(t.Context(), client.Earliest(), until(2)))
+	defer stop()
+	next()
+
+	s.Restart()
+	require.NoError(t, s.Engine.DeleteLog("l"))
+	must(s.Engine.CreateLog("l", nil))
+	put(t, log, "new 0", "new 1")
+	_, err, _ := next()
+	requireReason(t, reason.NoSuchLog, err)
+}

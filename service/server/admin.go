@@ -14,7 +14,7 @@ import (
 
 func (a api) Trim(ctx context.Context, req *pb.TrimRequest) (*pb.TrimResponse, error) {
 	c := callOf(ctx)
-	p, err := a.partition(c, auth.Trim, req.Log, req.Partition)
+	log, p, err := a.partition(c, auth.Trim, req.Log, req.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -22,7 +22,7 @@ func (a api) Trim(ctx context.Context, req *pb.TrimRequest) (*pb.TrimResponse, e
 	if err != nil {
 		return nil, err
 	}
-	c.logger().Info("trimmed", "log", c.right.Load().log, "partition", req.Partition, "start_offset", start)
+	c.logger().Info("trimmed", "log", log.Name, "partition", req.Partition, "start_offset", start)
 	return &pb.TrimResponse{StartOffset: start}, nil
 }
 

@@ -36,16 +36,14 @@ func (a api) authorize(c *call, action auth.Action, name string) (string, error)
 	return name, c.allow(action, name)
 }
 
-func (a api) partition(c *call, action auth.Action, name string, n uint32) (engine.Partition, error) {
-	name, err := a.authorize(c, action, name)
-	if err != nil {
-		return nil, err
+func (a api) partition(c *call, action auth.Action, name string, n uint32) (log *engine.Log, p engine.Partition, err error) {
+	if name, err = a.authorize(c, action, name); err != nil {
+		return nil, nil, err
 	}
-	log, err := a.config.Engine.Log(name)
-	if err != nil {
-		return nil, err
+	if log, err = a.config.Engine.Log(name); err == nil {
+		p, err = log.Partition(n)
 	}
-	return log.Partition(n)
+	return log, p, err
 }
 
 // ordered is an append that has its place, or was refused.

@@ -27,6 +27,7 @@ const (
 // reading fills answers from a partition.
 type reading struct {
 	call      *call
+	logID     string
 	partition engine.Partition
 	cursor    engine.Cursor
 	stopAt    uint64
@@ -94,7 +95,7 @@ func (r *reading) collect(ceiling int) error {
 func (r *reading) take() *pb.ReadResponse {
 	b, _ := r.partition.Bounds() // the next fill returns an error
 	answer := &pb.ReadResponse{
-		Records: r.records, NextOffset: r.cursor.Offset(),
+		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.logID,
 		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: uint32(b.Epoch),
 	}
 	r.records, r.size, r.cost, r.full = nil, 0, 0, false
@@ -129,7 +130,7 @@ func checkConsistency(c pb.Consistency) error {
 
 func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, error) {
 	c := callOf(ctx)
-	p, err := a.partition(c, auth.Read, req.Log, req.Partition)
+	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)
 	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
 		return nil, err
 	}
@@ -137,7 +138,7 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 	if wait > maxWait {
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
-	r := &reading{call: c, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	r := &reading{call: c, logID: log.ID, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
 	if r.cursor, err = p.Cursor(req.Offset); err != nil {
 		return nil, err
 	}
@@ -170,11 +171,11 @@ func (a api) Tail(ctx context.Context, req *pb.TailRequest, stream rpc.LogServic
 // the tail holds that one answer, and reads nothing.
 func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadResponse) error) error {
 	c := callOf(ctx)
-	p, err := a.partition(c, auth.Read, req.Log, req.Partition)
+	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)
 	if err != nil {
 		return err
 	}
-	r := &reading{call: c, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	r := &reading{call: c, logID: log.ID, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
 	if r.cursor, err = startOfTail(ctx, p, req); err != nil {
 		return err
 	}
@@ -197,9 +198,15 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 		if c.out.release(); r.cursor.Offset() >= r.stopAt {
 			return nil
 		}
-		heartbeat.Reset(pause)
+		heartbeat.Reset(untilHeartbeat(time.Now(), pause))
 	}
 	return err
+}
+
+// untilHeartbeat returns more than four fifths of pause, and at most all of it. It ends at a moment
+// that other tails choose too: waking the process costs more than a heartbeat does.
+func untilHeartbeat(now time.Time, pause time.Duration) time.Duration {
+	return pause - now.Sub(now.Truncate(pause/5))
 }
 
 func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (engine.Cursor, error) {
@@ -228,7 +235,7 @@ func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (
 }
 
 func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.GetOffsetsResponse, error) {
-	p, err := a.partition(callOf(ctx), auth.Read, req.Log, req.Partition)
+	_, p, err := a.partition(callOf(ctx), auth.Read, req.Log, req.Partition)
 	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
 		return nil, err
 	}

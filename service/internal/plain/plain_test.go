@@ -12,7 +12,7 @@ import (
 func TestMarshal(t *testing.T) {
 	for want, m := range map[string]proto.Message{
 		`{"records":[{"offset":0,"timestamp_ms":0,"key":"","value_base64":"/w==","headers":[{"key":"<"}]},{"offset":1,"timestamp_ms":0}],` +
-			`"next_offset":18446744073709551615,"start_offset":0,"high_watermark":0,"epoch":0}`: &pb.ReadResponse{
+			`"next_offset":18446744073709551615,"start_offset":0,"high_watermark":0,"epoch":0,"log_id":""}`: &pb.ReadResponse{
 			Records:    []*pb.Record{{Key: []byte{}, Value: []byte{0xff}, Headers: []*pb.Header{{Key: "<"}}}, {Offset: 1}},
 			NextOffset: 1<<64 - 1,
 		},

@@ -589,6 +589,7 @@ type ReadResponse struct {
 	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the oldest that is retained
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the next one to become readable
 	Epoch         uint32                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"` // differs if the log was deleted and made again, or lost with --memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -656,6 +657,13 @@ func (x *ReadResponse) GetEpoch() uint32 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *ReadResponse) GetLogId() string {
+	if x != nil {
+		return x.LogId
+	}
+	return ""
 }
 
 type TailRequest struct {
@@ -1401,14 +1409,15 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\rR\bmaxBytes\x12\x1b\n" +
 	"\tmin_bytes\x18\x06 \x01(\rR\bminBytes\x12\x1e\n" +
 	"\vmax_wait_ms\x18\a \x01(\rR\tmaxWaitMs\x12;\n" +
-	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\"\xbf\x01\n" +
+	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\"\xd6\x01\n" +
 	"\fReadResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.commitlog.v1.RecordR\arecords\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
 	"nextOffset\x12!\n" +
 	"\fstart_offset\x18\x03 \x01(\x04R\vstartOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x04 \x01(\x04R\rhighWatermark\x12\x14\n" +
-	"\x05epoch\x18\x05 \x01(\rR\x05epoch\"\xa3\x02\n" +
+	"\x05epoch\x18\x05 \x01(\rR\x05epoch\x12\x15\n" +
+	"\x06log_id\x18\x06 \x01(\tR\x05logId\"\xa3\x02\n" +
 	"\vTailRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +

@@ -103,6 +103,8 @@ type LogServiceClient interface {
 	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
 	// one whose outcome is not certain ends the stream. So a later append may succeed after an
 	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
+	// If the server ends the stream as DENIED or UNAUTHENTICATED, it first answers all appends that
+	// it has taken.
 	AppendStream(context.Context) (LogServiceAppendStreamClientStream, error)
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -189,6 +191,8 @@ type LogServiceHandler interface {
 	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
 	// one whose outcome is not certain ends the stream. So a later append may succeed after an
 	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
+	// If the server ends the stream as DENIED or UNAUTHENTICATED, it first answers all appends that
+	// it has taken.
 	AppendStream(context.Context, LogServiceAppendStreamServerStream) error
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
