@@ -134,6 +134,7 @@ func (a api) AppendStream(ctx context.Context, stream rpc.LogServiceAppendStream
 	if err := a.config.Guard.AllowSome(c.principal, auth.Append); err != nil {
 		return err
 	}
+	c.right.Store(&right{action: auth.Append}) // a revocation must also end a stream without an append
 	c.last()
 	queue := make(chan ordered, streamWindow)
 	var received error

@@ -64,7 +64,14 @@ type call struct {
 // right is what a call was allowed.
 type right struct {
 	action auth.Action
-	log    string
+	log    string // empty: at least one log, or the whole server
+}
+
+func (r *right) verify(guard *auth.Guard, principal auth.Principal) error {
+	if r.log == "" {
+		return guard.AllowSome(principal, r.action)
+	}
+	return guard.Allow(principal, r.action, r.log)
 }
 
 // stall tracks whether a call waits for its client.
@@ -232,7 +239,7 @@ func (c *call) check() {
 		if err == nil && principal != c.principal {
 			err = reason.New(reason.Unauthenticated, "the credentials no longer belong to %s", c.principal)
 		}
-		if err = cmp.Or(err, guard.Allow(principal, r.action, r.log)); err != nil {
+		if err = cmp.Or(err, r.verify(guard, principal)); err != nil {
 			c.end(err)
 		}
 	}
