@@ -1,0 +1,117 @@
+// Package peer builds servers and runs each in a process of its own. It needs the go command, a
+// working directory in this module, and Linux. On other systems [Start] returns an error.
+package peer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"time"
+)
+
+// The main packages of the servers.
+const (
+	Tidemark = "github.com/tidemark/tidemark/service/cmd/tidemark"
+	NATS     = "github.com/nats-io/nats-server/v2"
+)
+
+// patience is the time that a server gets to start, and to stop.
+const patience = 30 * time.Second
+
+// Build compiles main packages, and puts the programs into the directory bin.
+func Build(ctx context.Context, bin string, packages ...string) error {
+	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", bin + "/"}, packages...)
+	if output, err := exec.CommandContext(ctx, "go", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("go build, which must run in the directory service: %w\n%s", err, output)
+	}
+	syncDisks() // Otherwise the kernel would write the programs back during a measurement.
+	return nil
+}
+
+// Process is a running server. The kernel kills it when this process ends.
+type Process struct {
+	Address string // host:port
+	Data    string // the directory with all that the server stores
+
+	cmd    *exec.Cmd
+	output string // the name of a file
+	done   chan struct{}
+	err    error // of the exit; set before done is closed
+}
+
+// Serve runs "tidemark serve" from bin with its defaults. Its files go below dir.
+func Serve(bin, dir string) (*Process, error) {
+	return Start(dir, filepath.Join(bin, "tidemark"), "serve", "--listen", "127.0.0.1:0", "--data", "data")
+}
+
+var address = regexp.MustCompile(`(127\.0\.0\.1:[1-9]\d*)\D`)
+
+// Start runs a program in dir, and waits until it prints its address on loopback. The program must
+// keep its data in the subdirectory "data".
+func Start(dir, program string, args ...string) (*Process, error) {
+	p := &Process{Data: filepath.Join(dir, "data"), output: filepath.Join(dir, "output"), done: make(chan struct{})}
+	output, err := os.Create(p.output)
+	if err != nil {
+		return nil, err
+	}
+	defer output.Close()
+	p.cmd = exec.Command(program, args...)
+	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = dir, output, output
+	if err := startTied(p.cmd); err != nil {
+		return nil, err
+	}
+	go func() {
+		p.err = p.cmd.Wait()
+		close(p.done)
+	}()
+
+	for timeout := time.After(patience); ; {
+		if match := address.FindStringSubmatch(p.printed()); match != nil {
+			p.Address = match[1]
+			return p, nil
+		}
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-p.done:
+			return nil, p.explain(fmt.Errorf("ended before it listened: %v", p.cmd.ProcessState))
+		case <-timeout:
+			p.Kill()
+			return nil, p.explain(fmt.Errorf("no address after %v", patience))
+		}
+	}
+}
+
+// Stop interrupts the server and waits for it. It returns an error unless the exit code is 0.
+func (p *Process) Stop() error {
+	p.cmd.Process.Signal(os.Interrupt) // fails only if the server has ended
+	select {
+	case <-p.done:
+		return p.explain(p.err)
+	case <-time.After(patience):
+		p.Kill()
+		return p.explain(errors.New("it does not stop"))
+	}
+}
+
+// Kill ends the server at once. After Stop it does nothing.
+func (p *Process) Kill() {
+	p.cmd.Process.Kill()
+	<-p.done
+}
+
+func (p *Process) printed() string {
+	text, _ := os.ReadFile(p.output)
+	return string(text)
+}
+
+func (p *Process) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := p.printed()
+	return fmt.Errorf("%s: %w\n%s", filepath.Base(p.cmd.Path), err, text[max(0, len(text)-4096):])
+}

@@ -1,0 +1,21 @@
+//go:build !linux
+
+package peer
+
+import (
+	"errors"
+	"io/fs"
+	"os/exec"
+	"time"
+)
+
+var errNeedsLinux = errors.New("this measurement needs Linux")
+
+func startTied(*exec.Cmd) error { return errNeedsLinux }
+
+// CPU returns the user and system time of all threads of the server so far.
+func (p *Process) CPU() (time.Duration, error) { return 0, errNeedsLinux }
+
+func allocated(fs.FileInfo) int64 { return 0 }
+
+func syncDisks() {}

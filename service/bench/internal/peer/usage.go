@@ -1,0 +1,47 @@
+package peer
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+)
+
+// DiskBytes returns the space of all files and directories in p.Data. Each counts with its length
+// or its allocated blocks, whichever is more.
+func (p *Process) DiskBytes() (total int64, err error) {
+	err = filepath.WalkDir(p.Data, func(_ string, entry fs.DirEntry, err error) error {
+		var info fs.FileInfo
+		if err == nil {
+			info, err = entry.Info()
+		}
+		if err == nil {
+			total += max(info.Size(), allocated(info))
+		} else if errors.Is(err, fs.ErrNotExist) { // A running server removes files.
+			return nil
+		}
+		return err
+	})
+	return total, err
+}
+
+// Descriptors returns the files and sockets that the server has open, one name for each descriptor.
+func (p *Process) Descriptors() (names []string, err error) {
+	dir := fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid)
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if name, err := os.Readlink(filepath.Join(dir, entry.Name())); err == nil { // or it is closed by now
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, err
+}
+
+// Median returns the middle one of the values, or the mean of the two in the middle.
+func Median(values []float64) float64 {
+	sorted := slices.Sorted(slices.Values(values))
+	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+}

@@ -1,0 +1,159 @@
+// Bench compares "tidemark serve" with NATS JetStream, and says which bars it meets. Run it on
+// Linux, in the directory service:
+//
+//	go run ./bench
+//
+// It builds both servers. Each measurement gets a new server process and an empty directory on the
+// same disk. The clients run in the process of the bench, each with its own connection on loopback.
+// In each round the measurements of a row take turns in a new random order. A ratio is always that
+// of two results of the same round.
+//
+// After each measurement, the server must have exactly the records that it has acknowledged. It
+// must then stop cleanly, and its files must be at least as large as the records. Otherwise the exit
+// code is 1. A missed bar does not change the exit code.
+//
+// # Servers
+//
+// Tidemark and its client have their defaults: each append is idempotent, and durable before its
+// acknowledgement. JetStream has one stream with file storage and one replica. Its messages have no
+// ids, so it does not look for duplicates. With sync_always it syncs before each acknowledgement.
+// Without, it syncs every two minutes, which is its default.
+//
+// # Rows
+//
+// Records have 256 random bytes, except in the row "disk". Work that is measured for a time first
+// runs a fifth of that time as a warm-up. The CPU time is that of the server's process alone.
+//
+//	latency    One client appends a record and waits for the acknowledgement, again and again.
+//	clients    64 clients do the same.
+//	pipelined  Each of 4 clients keeps 16 batches of 64 records unacknowledged. Tidemark gets one
+//	           AppendAsync for a batch, and its client merges batches that queue up. JetStream gets
+//	           64 calls of PublishAsync; nats.go has no call for its batch protocols.
+//	disk       64 clients append random records of 1 KiB, one at a time. After a clean stop, all
+//	           files and directories in the data directory count, each with its length or its
+//	           allocated blocks, whichever is more. The divisor is the bytes of the values.
+//	idle       1,000 clients follow a log that gets no appends. They connect evenly over half of
+//	           -idle, so that they do not all ask for their heartbeats at one moment.
+//	tail       One client appends as in "latency", and another follows. The time runs from the call
+//	           of Append until the follower has the record. The divisor is an append without a tail.
+//
+// The rows "disk" and "idle" take long, and run only once.
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// plan says where and how long to measure.
+type plan struct {
+	dir     string
+	rounds  int
+	period  time.Duration // of one measurement
+	idle    time.Duration // of the row "idle"
+	diskMiB int           // of the row "disk"
+	only    string        // a regular expression that selects rows by name
+}
+
+func main() {
+	var p plan
+	flag.StringVar(&p.dir, "dir", ".", "a `directory` on the disk to measure")
+	flag.IntVar(&p.rounds, "rounds", 5, "how often to repeat each measurement")
+	flag.DurationVar(&p.period, "for", time.Second, "how long one measurement takes")
+	flag.DurationVar(&p.idle, "idle", 10*time.Second, "how long to measure the idle tails")
+	flag.IntVar(&p.diskMiB, "disk", 100, "how many `MiB` the row disk appends")
+	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := p.run(ctx, os.Stdout); err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+// run measures the rows, and writes them as a Markdown table.
+func (p plan) run(ctx context.Context, w io.Writer) error {
+	selected, err := p.selected()
+	if err != nil {
+		return err
+	}
+	root, err := os.MkdirTemp(p.dir, ".bench-")
+	if err == nil {
+		root, err = filepath.Abs(root)
+	}
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(root)
+	if err := peer.Build(ctx, root, peer.Tidemark, peer.NATS); err != nil {
+		return err
+	}
+
+	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. In brackets: the lowest and the highest round.\n\n%s",
+		load.Machine(p.dir), p.rounds, p.period, head)
+	for _, r := range selected {
+		results, err := p.measure(ctx, root, r)
+		if err != nil {
+			return err
+		}
+		r.print(w, results)
+	}
+	return nil
+}
+
+func (p plan) selected() ([]row, error) {
+	if p.rounds < 1 || p.period <= 0 || p.idle <= 0 || p.diskMiB < 1 {
+		return nil, errors.New("-rounds, -for, -idle and -disk must be above 0")
+	}
+	pattern, err := regexp.Compile(p.only)
+	if err != nil {
+		return nil, fmt.Errorf("-only: %w", err)
+	}
+	selected := slices.DeleteFunc(p.rows(), func(r row) bool { return !pattern.MatchString(r.name) })
+	if len(selected) == 0 {
+		return nil, fmt.Errorf("-only: no row matches %q", p.only)
+	}
+	return selected, nil
+}
+
+// measure returns the results by line and round. The programs are in root.
+func (p plan) measure(ctx context.Context, root string, r row) ([][]result, error) {
+	results := make([][]result, len(r.lines))
+	for range r.rounds {
+		for _, i := range rand.Perm(len(r.lines)) {
+			dir, err := os.MkdirTemp(root, "round-")
+			if err != nil {
+				return nil, err
+			}
+			result, err := r.lines[i].measure(ctx, root, dir)
+			if err := errors.Join(err, os.RemoveAll(dir), settle(root)); err != nil {
+				return nil, fmt.Errorf("%s, %s: %w", r.name, r.lines[i].name, err)
+			}
+			results[i] = append(results[i], result)
+		}
+	}
+	return results, nil
+}
+
+// settle keeps the next measurement from paying for the garbage and the removed files of the last.
+func settle(dir string) error {
+	runtime.GC()
+	return files.OS().SyncDir(dir)
+}
