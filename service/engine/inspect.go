@@ -1,0 +1,250 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Verdict sums up the findings about a log. A worse verdict is greater.
+type Verdict int
+
+// The verdicts.
+const (
+	Sound      Verdict = iota
+	Doubtful           // a server opens it, but something is not as a clean stop leaves it
+	Unreadable         // a file cannot be read, or a newer version has written it
+	Damaged            // durable data is damaged, missing or in the wrong place
+)
+
+func (v Verdict) String() string { return [...]string{"sound", "doubtful", "unreadable", "damaged"}[v] }
+
+// MarshalText returns the name of v.
+func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
+
+// Report describes one partition, or the meta log.
+type Report struct {
+	Log       string    `json:"log"` // "" for the meta log; "#" and the id if the meta log is damaged
+	Partition int       `json:"partition"`
+	Dir       string    `json:"dir"` // of the write-ahead log
+	Verdict   Verdict   `json:"verdict"`
+	Start     uint64    `json:"start_offset"`
+	Next      uint64    `json:"next_offset"` // after the last readable record
+	Findings  []Finding `json:"findings,omitempty"`
+}
+
+// Finding is one thing that is wrong.
+type Finding struct {
+	Verdict Verdict `json:"verdict"`
+	Problem string  `json:"problem"`
+	Offsets *Span   `json:"offsets,omitempty"` // of the records that it affects
+	Advice  string  `json:"advice"`
+}
+
+// Span is the offsets from From on and below Before.
+type Span struct {
+	From   uint64  `json:"from"`
+	Before *uint64 `json:"before"` // nil: up to the end of the log, wherever that was
+}
+
+func (r *Report) add(f Finding) {
+	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
+}
+
+// Verify reads and checks a whole data directory. It returns a report on the meta log, and then one
+// on each partition. It calls progress with the bytes that it has checked, and with their total.
+//
+// Verify changes nothing, takes no lock, and works beside a server. Damage is an error only in
+// server.json. The other errors are those of ctx, and of a directory that is no data directory.
+func Verify(ctx context.Context, dir string, progress func(done, total int64)) ([]Report, error) {
+	d, err := openDirectory(dir)
+	if err != nil {
+		return nil, err
+	}
+	head, logs := d.verifyMeta()
+	var checks []*partitionCheck
+	var done, total int64
+	for _, log := range logs {
+		for i := range int(log.Config.GetPartitions()) {
+			c := d.newCheck(log, i)
+			checks, total = append(checks, c), total+c.size
+		}
+	}
+	for _, c := range checks {
+		progress(done, total)
+		var read int64
+		err := c.run(ctx, func(_ wal.LSN, e entry.Entry) error {
+			read += int64(e.Size())
+			progress(done+min(read, c.size), total)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		done += c.size
+	}
+	progress(done, total)
+
+	reports := []Report{head}
+	now, err := d.loadMeta()
+	for _, c := range checks {
+		if err != nil || now.logs[c.report.Log].GetLogId() == c.logID { // else a server has deleted it meanwhile
+			reports = append(reports, c.report)
+		}
+	}
+	return reports, nil
+}
+
+// Dump checks one partition as [Verify] does, and passes each readable entry to visit. It goes on
+// after damage, and stops at an error of visit. It skips batches that are trimmed; the first one may
+// begin before start. The payload is valid until visit returns.
+//
+// The name of the log may be "#" and its id. That works without the meta log.
+func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	d, err := openDirectory(dir)
+	if err != nil {
+		return Report{}, err
+	}
+	logs := d.logsOnDisk()
+	i := slices.IndexFunc(logs, func(c *pb.LogCommand) bool { return c.Log == log })
+	var found *pb.LogCommand
+	if i >= 0 {
+		found = logs[i]
+	} else if m, err := d.loadMeta(); err != nil {
+		return Report{}, fmt.Errorf("%w; name the log by its directory instead: #1 is %s", err, logDir(dir, 1))
+	} else if found = m.logs[log]; found == nil {
+		return Report{}, noSuchLog(log)
+	}
+	if partition >= int(found.Config.GetPartitions()) {
+		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d", log, partition)
+	}
+	c := d.newCheck(found, partition)
+	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
+		if e.Kind == entry.KindRecords && e.Next() <= c.report.Start {
+			return nil
+		}
+		return visit(c.report.Start, lsn, e)
+	})
+	return c.report, err
+}
+
+// CheckDirectory returns an error if [Open] would refuse options.Dir because of its server.json, its
+// meta log or foreign files. It changes nothing, and ignores the lock of a running server.
+func CheckDirectory(options Options) error {
+	e := &Engine{options: options, store: osDisk()}
+	id, err := readIdentity(e.store, options.Dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return e.checkUnused()
+	} else if err != nil {
+		return err
+	}
+	if options.Name != "" && id.Name != "" && id.Name != options.Name {
+		return reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", options.Dir, id.Name, options.Name)
+	}
+	_, err = (&directory{options.Dir, e.store, id}).loadMeta()
+	return err
+}
+
+// directory is a data directory that a server may be changing.
+type directory struct {
+	path     string
+	store    store
+	identity Identity
+}
+
+func openDirectory(path string) (*directory, error) {
+	d := &directory{path: path, store: osDisk()}
+	var err error
+	if d.identity, err = readIdentity(d.store, path); errors.Is(err, fs.ErrNotExist) {
+		if len(d.logsOnDisk()) > 0 {
+			return nil, reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", path, identityFile)
+		}
+		return nil, fmt.Errorf("%s is not a data directory: %w", path, err)
+	}
+	return d, err
+}
+
+func (d *directory) loadMeta() (m *meta, err error) {
+	dir := filepath.Join(d.path, metaDir)
+	for range 2 { // a snapshot may replace the commands during the first try
+		var log *wal.Log
+		if log, err = d.store.openLog(dir, &wal.Options{ReadOnly: true}); err != nil {
+			return nil, translate(metaName, err)
+		}
+		if err = checkOwner(log, dir, d.identity.metaOwner()); err == nil {
+			m, err = loadMeta(log)
+		}
+		if log.Close(); err == nil {
+			break
+		}
+	}
+	return m, err
+}
+
+// verifyMeta returns the report on the meta log, and the logs to check.
+func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
+	report := Report{Dir: filepath.Join(d.path, metaDir)}
+	// A server makes the files of a log before its command, and takes records only after it. So look
+	// at the files first.
+	onDisk, used := d.logsOnDisk(), map[uint64]bool{}
+	for _, log := range onDisk {
+		used[log.LogId] = (&Engine{options: Options{Dir: d.path}, store: d.store}).hasRecords(log.LogId)
+	}
+	switch plan := report.examine(); {
+	case plan == nil:
+		return report, onDisk
+	case plan.Refusal() != nil:
+		report.add(Finding{Verdict: Damaged, Problem: plan.Refusal().Error(), Advice: repairAdvice(report.Dir)})
+		return report, onDisk
+	}
+	m, err := d.loadMeta()
+	if err != nil {
+		report.add(findingOf(err, nil))
+		return report, onDisk
+	}
+	for _, log := range onDisk {
+		if log.LogId > m.nextLogID || log.LogId == m.nextLogID && used[log.LogId] {
+			report.add(Finding{
+				Verdict: Damaged, Problem: logDir(d.path, log.LogId) + " is not in the meta log, which may be an older copy",
+				Advice: "Restore the newest meta log, or move that directory away.",
+			})
+		}
+	}
+	return report, slices.SortedFunc(maps.Values(m.logs), func(a, b *pb.LogCommand) int { return cmp.Compare(a.Log, b.Log) })
+}
+
+// logsOnDisk returns the logs that have a directory. The name of each is "#" and its id.
+func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
+	names, _ := d.store.list(filepath.Join(d.path, logsDir)) // the check of each partition reports errors
+	for _, name := range names {
+		if id, err := strconv.ParseUint(name, 10, 64); err == nil && strconv.FormatUint(id, 10) == name {
+			partitions, _ := d.store.list(logDir(d.path, id))
+			logs = append(logs, &pb.LogCommand{LogId: id, Log: "#" + name, Config: &pb.LogConfig{Partitions: uint32(len(partitions))}})
+		}
+	}
+	return logs
+}
+
+func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
+	c := &partitionCheck{place: placeOf(d.path, d.identity.ServerID, log, partition), store: d.store, logID: log.LogId}
+	c.report = Report{Log: log.Log, Partition: partition, Dir: c.walDir()}
+	files, _ := os.ReadDir(c.walDir()) // only for the progress
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			c.size += info.Size()
+		}
+	}
+	return c
+}

@@ -1,0 +1,219 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const restoreAdvice = "Stop the server, and restore the directory from a copy."
+
+func repairAdvice(dir string) string {
+	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
+		"It undoes a flipped bit. If records stay lost, it says which, and changes them only if you agree.", dir)
+}
+
+// findingOf describes an error from the files or the entries of a log.
+func findingOf(err error, offsets *Span) Finding {
+	f := Finding{Verdict: Unreadable, Problem: err.Error(), Offsets: offsets, Advice: "Make the files readable, and verify again."}
+	if info := reason.InfoOf(err); info != nil {
+		f.Problem = info.Message
+	}
+	switch r := cmp.Or(reason.Of(err), reasonOf(err)); {
+	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist):
+		f.Verdict, f.Advice = Damaged, restoreAdvice
+	case r == reason.Unsupported:
+		f.Advice = "Use a newer tidemark."
+	}
+	return f
+}
+
+// examine checks the files of the write-ahead log in r.Dir. It returns nil if there are no entries
+// to look at. The caller reports a refusal of the plan.
+func (r *Report) examine() *recovery.Plan {
+	plan, _, err := recovery.Inspect(r.Dir)
+	if err == nil && !plan.Exists && plan.Refusal() == nil {
+		err = fmt.Errorf("%s has no write-ahead log: %w", r.Dir, fs.ErrNotExist)
+	}
+	if err != nil {
+		r.add(findingOf(err, nil))
+		return nil
+	}
+	if plan.Refusal() != nil {
+		return plan
+	}
+	// A write in progress looks like an interrupted one. So a flaw counts only if it is there twice.
+	if first := flaws(r.Dir, plan); len(first) > 0 {
+		again, _, err := recovery.Inspect(r.Dir)
+		if err == nil && again.Report.Last != plan.Report.Last {
+			again.Report.Tail = recovery.TailClean
+		}
+		for _, f := range flaws(r.Dir, cmp.Or(again, plan)) {
+			if slices.Contains(first, f) {
+				r.add(f)
+			}
+		}
+	}
+	return plan
+}
+
+// flaws returns the findings about a write-ahead log that a server would open.
+func flaws(dir string, plan *recovery.Plan) (found []Finding) {
+	switch plan.Report.Tail {
+	case recovery.TailTorn:
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: "a crash interrupted a write to " + plan.Report.CutPath,
+			Advice: "Start the server. It cuts that write off, and no acknowledged record is lost.",
+		})
+	case recovery.TailAmbiguous:
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: plan.Report.CutPath + " ends in an interrupted write, or in damaged records",
+			Advice: fmt.Sprintf("That is common after a crash. The next start cuts that end off. Before it, run: walctl repair %q", dir),
+		})
+	}
+	repairs, _ := recovery.FindRepairs(recovery.Config{Dir: dir}, 0) // Inspect has read the same files
+	for _, repair := range repairs {
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: fmt.Sprintf("%s at %d: %s", repair.Path, repair.Offset, repair.Damage),
+			Advice: fmt.Sprintf("No record is lost. When the server is stopped, run: walctl repair %q", dir),
+		})
+	}
+	return found
+}
+
+// partitionCheck is one pass over a partition.
+type partitionCheck struct {
+	// Set by newCheck.
+	place
+	store store
+	logID uint64
+	size  int64 // bytes in the files
+
+	report   Report
+	saved    state   // of the checkpoint
+	state    state   // after the last entry; empty at the start and after damage
+	open     []*Span // of the damage since the last readable entry, which the next one closes
+	lastLost wal.LSN // the end of the last gap; if no entry follows, the checkpoint may know its offset
+	begun    bool    // there was an entry or damage
+}
+
+// run fills in the report. It returns only errors of ctx and of visit.
+func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
+	// The checkpoint comes first: a running server keeps the log ahead of it.
+	if c.saved, err = c.readCheckpoint(c.store); err != nil {
+		c.badCheckpoint(err.Error())
+	}
+	c.state, c.report.Start, c.report.Next = emptyState(), c.saved.start, c.saved.start
+	plan := c.report.examine()
+	if plan == nil {
+		return ctx.Err()
+	}
+	refusal := plan.Refusal()
+	if refusal == nil && string(plan.Meta) != c.owner {
+		c.report.add(Finding{
+			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.walDir(), plan.Meta, c.owner),
+			Advice: "Stop the server, and put the right directory in its place.",
+		})
+		return ctx.Err()
+	}
+	if err := c.walk(ctx, plan, visit); err != nil {
+		return err
+	}
+	for _, span := range c.open {
+		if c.saved.lsn > 0 && c.saved.lsn == c.lastLost {
+			span.Before = &c.saved.next
+		}
+	}
+	switch {
+	case refusal != nil && c.report.Verdict != Damaged:
+		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(c.walDir())})
+	case refusal == nil && plan.Report.Last < c.saved.lsn:
+		c.report.add(Finding{
+			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.next},
+			Problem: fmt.Sprintf("%s ends at LSN %d, but its checkpoint shows that LSN %d was durable", c.walDir(), plan.Report.Last, c.saved.lsn),
+			Advice:  fmt.Sprintf("%s\nTo give the records up and reuse their offsets, also remove %q.", repairAdvice(c.walDir()), c.checkpointFile()),
+		})
+	}
+	return nil
+}
+
+func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {
+	whole := plan.Refusal() == nil
+	for piece, err := range recovery.Rescue(recovery.Config{Dir: c.walDir(), Live: true}) {
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			c.report.add(findingOf(err, nil))
+		case whole && piece.LSN > plan.Report.Last: // a torn write, or an append since the examination
+			return nil
+		case piece.Kind == recovery.PieceGap && whole: // a trim since the examination
+			c.state = emptyState()
+		case piece.Kind == recovery.PieceGap:
+			f := findingOf(piece.Why, nil)
+			if f.Verdict == Damaged {
+				f.Advice = repairAdvice(c.walDir())
+			}
+			if piece.Last >= piece.LSN {
+				f.Offsets, c.lastLost = c.lose(), piece.Last
+			}
+			c.report.add(f)
+		case piece.Kind == recovery.PieceRecord:
+			if e, ok := c.check(wal.Record{LSN: piece.LSN, Data: piece.Data}); ok {
+				if err := visit(piece.LSN, e); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return ctx.Err()
+}
+
+// lose notes that entries are lost here, and returns their offsets. The next entry sets the end.
+func (c *partitionCheck) lose() *Span {
+	span := &Span{From: c.report.Next}
+	c.open, c.state, c.begun = append(c.open, span), emptyState(), true
+	return span
+}
+
+// check reports whether the record is the next entry, and whether its batch decodes.
+func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
+	e, err := c.state.follow(c.place, record)
+	if err != nil {
+		c.report.add(findingOf(err, c.lose()))
+		return e, false
+	}
+	for _, span := range c.open {
+		span.Before = new(max(span.From, e.Base))
+	}
+	if !c.begun {
+		c.report.Start = max(c.report.Start, e.Base)
+	}
+	c.open, c.begun = nil, true
+	c.report.Start, c.report.Next = max(c.report.Start, e.Start()), e.Next()
+	if record.LSN == c.saved.lsn && c.state.position != c.saved.position {
+		c.badCheckpoint(fmt.Sprintf("%s does not match the entry at LSN %d: it is of another copy of the log", c.checkpointFile(), record.LSN))
+	}
+	for _, err := range entry.Records(e) {
+		if err != nil {
+			c.report.add(findingOf(c.damaged(record.LSN, err), &Span{e.Base, new(e.Next())}))
+			return e, false
+		}
+	}
+	return e, true
+}
+
+func (c *partitionCheck) badCheckpoint(problem string) {
+	c.report.add(Finding{
+		Verdict: Doubtful, Problem: problem,
+		Advice: "No record is lost. The next start reads all entries instead, and writes a new checkpoint.",
+	})
+}
