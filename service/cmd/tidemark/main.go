@@ -10,57 +10,188 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
+	"slices"
 	"syscall"
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
+
+// commands is the grammar of the command line.
+type commands struct {
+	JSON bool `help:"Print JSON, one object a line. An error goes to stderr as {\"error\": ...}."`
+
+	Serve  serveCommand `cmd:"" group:"Run a server" help:"Serve logs over gRPC and HTTP."`
+	Config struct {
+		Check checkCommand `cmd:"" help:"Check the flags and files of serve, and change nothing."`
+	} `cmd:"" group:"Run a server" help:"Check a configuration."`
+	Certs struct {
+		Dev certsCommand `cmd:"" help:"Make a CA and certificates to try TLS."`
+	} `cmd:"" group:"Run a server" help:"Make certificates."`
+	Token tokenCommand `cmd:"" group:"Run a server" help:"Make a bearer token."`
+
+	Append  appendCommand  `cmd:"" group:"Use a server" help:"Append records from arguments or a file."`
+	Read    readCommand    `cmd:"" group:"Use a server" help:"Print records, up to the end of the log."`
+	Tail    tailCommand    `cmd:"" group:"Use a server" help:"Print the last records, and wait for more."`
+	Offsets offsetsCommand `cmd:"" group:"Use a server" help:"Print where a log starts and ends, or the offset at a time."`
+	Trim    trimCommand    `cmd:"" group:"Use a server" help:"Drop the records below an offset, for good."`
+	Logs    logsCommand    `cmd:"" group:"Use a server" help:"List, create, update and delete logs."`
+	Status  statusCommand  `cmd:"" group:"Use a server" help:"Print the version and the health of the server."`
+
+	Verify verifyCommand `cmd:"" group:"Look at a data directory" help:"Check all files; say what is damaged and what to do."`
+	Dump   dumpCommand   `cmd:"" group:"Look at a data directory" help:"Print the records that the files have, also after damage."`
+
+	Version    versionCommand    `cmd:"" group:"About tidemark" help:"Print the version."`
+	Completion completionCommand `cmd:"" group:"About tidemark" help:"Print the completion script for bash, zsh or fish."`
+}
 
 // The exit codes. exitCodes describes them.
 const (
 	exitDone        = 0
 	exitError       = 1
-	exitDamage      = 2
+	exitDamaged     = 2
+	exitDoubtful    = 3
+	exitConflict    = 4
+	exitUnknown     = 5
+	exitUnavailable = 6
 	exitInterrupted = 130
 )
 
-// commands is the grammar of the command line.
-type commands struct {
-	JSON bool `help:"Print JSON, one object a line. Errors go to stderr as {\"error\": ...}."`
-
-	Serve serveCommand `cmd:"" group:"server" help:"Serve logs over gRPC and HTTP."`
+// exitCodes is the table in the help and in the README.
+var exitCodes = []struct {
+	code int
+	text string
+}{
+	{exitDone, "done; also if a signal stopped serve, or the output's pipe was closed"},
+	{exitError, "bad usage, a refused request, or any other error"},
+	{exitDamaged, "stored data is damaged or missing"},
+	{exitDoubtful, "from verify and dump: a crash left a torn write, or a spare copy is bad"},
+	{exitConflict, "another writer came first: see --expect and --producer of append"},
+	{exitUnknown, "the change may or may not have happened"},
+	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},
+	{exitInterrupted, "interrupted by Ctrl-C or SIGTERM"},
 }
+
+// exit is the error of a command that has said everything already.
+type exit int
+
+func (e exit) Error() string { return fmt.Sprint("exit code ", int(e)) }
 
 func main() {
 	signal.Ignore(syscall.SIGPIPE) // a server must outlive the reader of its output
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal ends the program at once
-	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	signalled, restore := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, interrupt := context.WithCancel(context.Background())
+	context.AfterFunc(signalled, func() {
+		restore() // a second signal ends the program at once
+		interrupt()
+	})
+	t := &tool{ctx: ctx, program: programName(), stdin: os.Stdin, stdout: os.Stdout, stderr: os.Stderr}
+	os.Exit(t.run(os.Args[1:]))
 }
 
+// tool is one run of the program.
 type tool struct {
-	ctx    context.Context
-	stdout *bufio.Writer
-	stderr io.Writer
+	// Set by the caller of run.
+	ctx            context.Context // ends when the user interrupts the program
+	program        string          // starts this program in the user's shell
+	stdin          io.Reader
+	stdout, stderr io.Writer
+
+	// Set by run.
+	out  *bufio.Writer // to stdout; its first error stays
+	json bool
 }
 
-func run(ctx context.Context, args []string, _ io.Reader, stdout, stderr io.Writer) int {
-	t := &tool{ctx: ctx, stdout: bufio.NewWriter(stdout), stderr: stderr}
-	line, err := kong.Must(new(commands), kong.Name("tidemark"), kong.Writers(stdout, stderr)).Parse(args)
-	if err == nil {
-		err = line.Run(t)
+// run runs a command line, and returns the exit code.
+func (t *tool) run(args []string) int {
+	t.out = bufio.NewWriterSize(t.stdout, 64<<10)
+	err := t.dispatch(args)
+	if _, said := errors.AsType[exit](err); err == nil || said {
+		if failed := t.out.Flush(); failed != nil && !isClosedPipe(failed) {
+			err = failed
+		}
 	}
-	if err == nil {
+	broken := t.out.Flush()
+	if code, said := errors.AsType[exit](err); said {
+		return int(code)
+	} else if err == nil || isClosedPipe(broken) && errors.Is(err, broken) {
 		return exitDone
 	}
-	fmt.Fprintln(stderr, "tidemark:", strings.TrimSpace(err.Error()))
-	switch {
-	case reason.Of(err) == reason.Corrupt:
-		return exitDamage
-	case errors.Is(err, context.Canceled):
+	code := t.exitCode(err)
+	if code != exitInterrupted || err != context.Canceled {
+		t.printError(err)
+	}
+	return code
+}
+
+func (t *tool) dispatch(args []string) error {
+	if len(args) == 0 || args[0] == "help" {
+		args = slices.Concat(args[min(1, len(args)):], []string{"--help"})
+	}
+	// An error of the parser should be JSON too.
+	t.json = slices.Contains(args, "--json")
+
+	var grammar commands
+	finished := false // kong has printed the help
+	parser := newParser(&grammar, kong.Writers(t.out, t.stderr), kong.Exit(func(int) { finished = true }))
+	if complete(parser); finished {
+		return nil
+	}
+	line, err := parser.Parse(args)
+	if finished {
+		return nil
+	} else if err != nil {
+		return usageError(err)
+	}
+	t.json = grammar.JSON
+	return line.Selected().Target.Addr().Interface().(command).Run(t)
+}
+
+// command is a leaf of the grammar.
+type command interface{ Run(*tool) error }
+
+func newParser(grammar *commands, options ...kong.Option) *kong.Kong {
+	return kong.Must(grammar, append(options,
+		kong.Name("tidemark"),
+		kong.Description("A durable log over gRPC and HTTP. To begin, run \"tidemark serve\"."),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
+		kong.Help(printHelp),
+	)...)
+}
+
+func printHelp(options kong.HelpOptions, line *kong.Context) error {
+	if err := kong.DefaultHelpPrinter(options, line); err != nil || line.Selected() != nil {
+		return err
+	}
+	fmt.Fprintln(line.Stdout, "\nExit codes:")
+	for _, e := range exitCodes {
+		fmt.Fprintf(line.Stdout, "  %3d  %s\n", e.code, e.text)
+	}
+	return nil
+}
+
+func usageError(err error) error {
+	name := "tidemark"
+	if parse, ok := errors.AsType[*kong.ParseError](err); ok && parse.Context != nil && parse.Context.Selected() != nil {
+		name += " " + parse.Context.Selected().Path()
+	}
+	return advise(err, "See \"%s --help\".", name)
+}
+
+func (t *tool) exitCode(err error) int {
+	switch r := reason.Of(err); {
+	case r == reason.UnknownOutcome:
+		return exitUnknown
+	case t.ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return exitInterrupted
+	case r == reason.Corrupt:
+		return exitDamaged
+	case r == reason.Conflict || r == reason.Fenced:
+		return exitConflict
+	case r == reason.Stopping || r == reason.Overloaded || errors.Is(err, client.ErrUnreachable):
+		return exitUnavailable
 	}
 	return exitError
 }

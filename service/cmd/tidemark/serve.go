@@ -1,12 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"syscall"
 
 	"github.com/tidemark/tidemark/service/engine"
@@ -14,6 +13,12 @@ import (
 )
 
 type serveCommand struct{ serveFlags }
+
+func (*serveCommand) Help() string {
+	return "A flag overrides its environment variable, and that overrides the file of --config. " +
+		"The server follows changes to the certificates, the tokens and the ACL by itself; SIGHUP makes it look at once.\n\n" +
+		"After Ctrl-C or SIGTERM it answers the appends that it has taken, and stops. A second signal stops it at once."
+}
 
 func (c *serveCommand) Run(t *tool) (err error) {
 	hangups := make(chan os.Signal, 1)
@@ -28,7 +33,7 @@ func (c *serveCommand) Run(t *tool) (err error) {
 	}
 	listener, err := net.ListenTCP("tcp", s.address)
 	if err != nil {
-		return fmt.Errorf("%w\nChoose another address with --listen.", err)
+		return advise(err, "Choose another address with --listen, such as 127.0.0.1:0 for any free port.")
 	}
 	defer listener.Close()
 	s.address.Port = listener.Addr().(*net.TCPAddr).Port
@@ -50,18 +55,26 @@ func (c *serveCommand) Run(t *tool) (err error) {
 			s.server.Guard.Reload() // logs its errors
 		}
 	}()
-	scheme := "http"
-	if s.auth.CertFile != "" {
-		scheme = "https"
-	}
-	fmt.Fprintf(t.stdout, "Tidemark listens on %s://%s\n", scheme, s.address)
-	t.stdout.Flush()
+	t.put(s.summary(), "%s", s.banner(t.program))
+	t.out.Flush() // the server also runs if nobody reads this
+	defer context.AfterFunc(t.ctx, func() { s.server.Logger.Info("stopping; a second signal stops at once") })()
 	return server.New(s.server).Serve(t.ctx, listener)
 }
 
-func version() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
-		return info.Main.Version
+type checkCommand struct{ serveFlags }
+
+func (*checkCommand) Help() string {
+	return "It reads the configuration, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. " +
+		"It opens no port and takes no lock, so it works beside a running server."
+}
+
+func (c *checkCommand) Run(t *tool) error {
+	s, err := c.load(t.stderr)
+	if err == nil && !c.Memory {
+		err = engine.CheckDirectory(s.engine)
 	}
-	return "(devel)"
+	if err != nil {
+		return err
+	}
+	return t.put(s.summary(), "The configuration is good. The server would listen on %s.\n\n%s", s.address, s.promises())
 }

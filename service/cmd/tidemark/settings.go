@@ -130,8 +130,8 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 		return nil, err
 	}
 	if err := s.server.CheckAddress(s.address); err != nil {
-		return nil, fmt.Errorf("%w\nSet --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
-			"If something else protects the network, set --insecure.", err)
+		return nil, advise(err, "Set --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
+			"If something else protects the network, set --insecure.")
 	}
 	return s, nil
 }
@@ -153,8 +153,10 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	}
 	line.AddResolver(kong.ResolverFunc(func(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
 		// Kong would prefer a resolver to the environment.
-		if value, ok := values[flag.Name]; ok && os.Getenv(flag.Envs[0]) == "" {
-			return value, nil
+		if value, ok := values[flag.Name]; ok {
+			if _, set := os.LookupEnv(flag.Envs[0]); !set {
+				return value, nil
+			}
 		}
 		return nil, nil
 	}))

@@ -1,0 +1,318 @@
+package main
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/alecthomas/kong"
+	"github.com/schollz/progressbar/v3"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	batchBytes = 2 << 20
+	maxLine    = 6 * entry.MaxPayload // JSON may need six bytes for one of a value
+
+	// answerGrace is how long an interrupted append waits for the answer to its last batch.
+	answerGrace = 5 * time.Second
+)
+
+type appendCommand struct {
+	Values []verbatim `arg:"" optional:"" name:"value" help:"One record each. All are appended, or none."`
+
+	partitionFlags
+	File     string    `short:"f" placeholder:"FILE" predictor:"file" help:"Append one record for each line of this file; - is stdin."`
+	Key      *verbatim `short:"k" placeholder:"KEY" help:"The key of each record that has none."`
+	Records  bool      `help:"Each value or line is a whole record in JSON, as \"read --json\" prints it."`
+	Expect   *uint64   `placeholder:"OFFSET" help:"Append only if the first record gets this offset, and only while nobody else appends."`
+	Producer string    `placeholder:"NAME" help:"Write under this name. That ends all earlier writers with the name."`
+	remote
+}
+
+func (*appendCommand) Help() string {
+	return `It returns when the records are durable. With --file it stops at the first error, and says which lines are in the log. Those are always the first lines of the file, without a gap.
+
+Examples:
+
+	tidemark append hello world
+	tidemark append --log orders --key o-17 '{"item": "tea"}'
+	tidemark read --log orders --json | tidemark append --log copy --records -f -`
+}
+
+// verbatim is an argument with its exact bytes. For a string, kong replaces invalid UTF-8.
+type verbatim string
+
+func (v *verbatim) Decode(ctx *kong.DecodeContext) error {
+	token, err := ctx.Scan.PopValue("value")
+	*v = verbatim(token.String())
+	return err
+}
+
+// receipt says how far an append got.
+type receipt struct {
+	Count       uint64  `json:"count"` // of the records that are in the log
+	FirstOffset *uint64 `json:"first_offset,omitempty"`
+	LastOffset  *uint64 `json:"last_offset,omitempty"`
+	Lines       uint64  `json:"lines,omitempty"`         // of the file that are done
+	Unknown     uint64  `json:"unknown_lines,omitempty"` // after those, that may be in the log
+}
+
+func (c *appendCommand) Run(t *tool) error {
+	if (c.File == "") == (len(c.Values) == 0) {
+		return errors.New("append: give either values or --file; \"-f -\" reads stdin")
+	}
+	return c.callAs(c.Producer, func(server *client.Client) error {
+		ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
+		defer cancel()
+		defer context.AfterFunc(t.ctx, func() { time.AfterFunc(answerGrace, cancel) })()
+		a := &appender{ctx: ctx, log: c.of(server), expect: c.Expect}
+		var err error
+		if c.File != "" {
+			err = c.appendFile(t, a)
+		} else if err = c.appendValues(a); err != nil {
+			return err
+		}
+		if err == nil || t.json || a.Count > 0 {
+			t.put(a.receipt, "%s", c.describe(a.receipt)) // run reports an error of the output
+		}
+		return err
+	})
+}
+
+func (c *appendCommand) describe(r receipt) string {
+	text := fmt.Sprintf("Appended %s to %s", count(r.Count, "record"), c.partitionFlags)
+	if r.Count == 0 {
+		return text + "."
+	}
+	text += ": " + span("offset", *r.FirstOffset, *r.LastOffset-*r.FirstOffset+1)
+	if *r.LastOffset-*r.FirstOffset >= r.Count {
+		return text + ", among those of other writers."
+	}
+	return text + "."
+}
+
+func (c *appendCommand) record(data []byte) (r *client.Record, err error) {
+	if !c.Records {
+		r = &client.Record{Value: append([]byte{}, data...)}
+	} else if r, err = plain.ParseRecord(data); err != nil {
+		return nil, err
+	}
+	if r.Key == nil && c.Key != nil {
+		r.Key = []byte(*c.Key)
+	}
+	return r, nil
+}
+
+func (c *appendCommand) appendValues(a *appender) error {
+	var records []*client.Record
+	for i, value := range c.Values {
+		r, err := c.record([]byte(value))
+		if err != nil {
+			return fmt.Errorf("value %d: %w", i+1, err)
+		}
+		records = append(records, r)
+	}
+	return a.append(records)
+}
+
+// appendFile is a pipeline: it reads and gathers the next batch while the server stores one. It has
+// only one batch in flight, because the client would go on with a second after the first had failed.
+func (c *appendCommand) appendFile(t *tool, a *appender) error {
+	input, total := t.stdin, int64(-1)
+	if c.File != "-" {
+		file, err := os.Open(c.File)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
+			total = info.Size()
+		}
+		input = file
+	}
+	bar := progressbar.DefaultSilent(-1)
+	if !isTerminal(input) { // a bar would write over the user's typing
+		bar = t.progress("append", total)
+	}
+	defer bar.Finish()
+
+	ctx, stop := context.WithCancel(t.ctx)
+	defer stop()
+	lines, batches := make(chan line, 16), make(chan []line)
+	var failed error // set before lines is closed
+	go func() {
+		defer close(lines)
+		failed = c.scan(ctx, input, lines)
+	}()
+	go gather(ctx, lines, batches)
+	for batch := range batches {
+		if err := a.appendLines(batch); err != nil {
+			return a.explain(err)
+		}
+		bar.Set64(batch[len(batch)-1].end)
+	}
+	if t.ctx.Err() != nil {
+		return a.explain(fmt.Errorf("interrupted: %w", t.ctx.Err()))
+	}
+	return a.explain(failed)
+}
+
+// line is a record of the input.
+type line struct {
+	record *client.Record
+	number uint64 // from 1 on
+	end    int64  // the bytes of the input up to here
+}
+
+// scan sends the records of input to lines. A line ends at "\n"; a "\r" belongs to the value.
+func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- line) (err error) {
+	reader := bufio.NewReaderSize(input, 64<<10)
+	var data []byte
+	for l := (line{number: 1}); ; {
+		part, err := reader.ReadSlice('\n')
+		data, l.end = append(data, part...), l.end+int64(len(part))
+		switch {
+		case len(data) > maxLine:
+			return reason.New(reason.TooLarge, "line %d is longer than any record can be", l.number)
+		case err == bufio.ErrBufferFull:
+			continue
+		case err == io.EOF && len(data) == 0:
+			return nil
+		case err != nil && err != io.EOF: // the line may be incomplete
+			return fmt.Errorf("line %d: %w", l.number, err)
+		}
+		last := err == io.EOF
+		if !c.Records || len(bytes.TrimSpace(data)) > 0 {
+			if l.record, err = c.record(bytes.TrimSuffix(data, []byte("\n"))); err != nil {
+				return fmt.Errorf("line %d: %w", l.number, err)
+			}
+			select {
+			case lines <- l:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if data, l.number = data[:0], l.number+1; last {
+			return nil
+		}
+	}
+}
+
+// gather joins the lines that arrive while the receiver of batches is busy. It closes batches after
+// the last line, or when ctx ends.
+func gather(ctx context.Context, lines <-chan line, batches chan<- []line) {
+	defer close(batches)
+	var batch []line
+	var size, items int
+	for lines != nil || len(batch) > 0 {
+		out := batches
+		if len(batch) == 0 {
+			out = nil
+		}
+		select {
+		case out <- batch:
+			batch, size, items = nil, 0, 0
+		case l, ok := <-lines:
+			if !ok {
+				lines = nil
+				continue
+			}
+			lineSize, lineItems := proto.Size(l.record), 1+len(l.record.Headers)
+			if len(batch) > 0 && (size+lineSize > batchBytes || items+lineItems > entry.MaxItems) {
+				select {
+				case batches <- batch:
+					batch, size, items = nil, 0, 0
+				case <-ctx.Done():
+					return
+				}
+			}
+			batch, size, items = append(batch, l), size+lineSize, items+lineItems
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// appender appends batches, and keeps their receipt.
+type appender struct {
+	ctx    context.Context
+	log    *client.Log
+	expect *uint64 // of the next batch
+	receipt
+}
+
+func (a *appender) append(records []*client.Record) (err error) {
+	var offset uint64
+	if a.expect == nil {
+		offset, err = a.log.Append(a.ctx, records...)
+	} else {
+		offset, err = *a.expect, a.log.AppendAt(a.ctx, *a.expect, records...)
+	}
+	if err != nil {
+		return err
+	}
+	next := offset + uint64(len(records))
+	if a.FirstOffset == nil {
+		a.FirstOffset = &offset
+	}
+	if a.expect != nil {
+		a.expect = &next
+	}
+	a.Count, a.LastOffset = a.Count+uint64(len(records)), new(next-1)
+	return nil
+}
+
+// appendLines appends a batch. If a line is too large, it appends the lines before that one.
+func (a *appender) appendLines(batch []line) error {
+	records := make([]*client.Record, len(batch))
+	for i, l := range batch {
+		records[i] = l.record
+	}
+	err := a.append(records)
+	switch info := reason.InfoOf(err); {
+	case err == nil:
+		a.Lines = batch[len(batch)-1].number
+	case info.GetReason() == reason.UnknownOutcome:
+		a.Unknown = batch[len(batch)-1].number - a.Lines
+	case info.GetReason() == reason.TooLarge:
+		i := slices.IndexFunc(records, func(r *client.Record) bool { return uint64(entry.RecordSize(r)) > info.Expected })
+		if i < 0 || len(records[i].Headers) >= entry.MaxItems {
+			return err
+		} else if i > 0 {
+			if err := a.appendLines(batch[:i]); err != nil {
+				return err
+			}
+		}
+		size := uint64(entry.RecordSize(records[i]))
+		return reason.New(reason.TooLarge, "the record in line %d has %d bytes, and the limit is %d",
+			batch[i].number, size, info.Expected).Compare(info.Expected, size)
+	}
+	return err
+}
+
+// explain adds to an error which lines are in the log.
+func (a *appender) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	text := ""
+	if a.Lines > 0 {
+		text = fmt.Sprintf("In the log: %s. ", span("line", 1, a.Lines))
+	}
+	if a.Unknown > 0 {
+		text += fmt.Sprintf("Maybe in the log, all or none: %s. ", span("line", a.Lines+1, a.Unknown))
+	}
+	return advise(err, "%sNot in the log: everything from line %d on.", text, a.Lines+a.Unknown+1)
+}

@@ -1,0 +1,231 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+type logsCommand struct {
+	List   listCommand   `cmd:"" default:"withargs" help:"List the logs. \"tidemark logs\" does the same."`
+	Create createCommand `cmd:"" help:"Create a log."`
+	Update updateCommand `cmd:"" help:"Change the given settings of a log, and keep the others."`
+	Delete deleteCommand `cmd:"" help:"Delete a log and all its records, for good."`
+}
+
+type listCommand struct {
+	Prefix string `help:"List only the logs whose names start with this text."`
+	remote
+}
+
+func (c *listCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		logs, err := server.ListLogs(t.ctx, c.Prefix)
+		if err != nil {
+			return err
+		}
+		if t.json {
+			for _, log := range logs {
+				putJSON(t.out, log) // run reports an error of the output
+			}
+			return nil
+		}
+		if len(logs) == 0 {
+			return t.put(nil, "No logs.")
+		}
+		rows, problems := []string{"LOG\tPARTITION\tSTART\tEND\tSIZE\tRETENTION"}, ""
+		for _, log := range logs {
+			for _, p := range log.Partitions {
+				rows = append(rows, fmt.Sprintf("%s\t%d\t%d\t%d\t%s\t%s",
+					log.Log, p.Partition, p.StartOffset, p.HighWatermark, size(p.Bytes), retention(log.Config)))
+				if p.Error != "" {
+					problems += fmt.Sprintf("\n\n%s takes no appends: %s", partitionFlags{log.Log, p.Partition}, p.Error)
+				}
+			}
+		}
+		return t.put(nil, "%s%s", columns(rows...), problems)
+	})
+}
+
+func retention(c *client.LogConfig) string {
+	var limits []string
+	if ms := c.GetRetentionMs(); ms > 0 {
+		limits = append(limits, period(time.Duration(min(ms, math.MaxInt64/1_000_000))*time.Millisecond).String())
+	}
+	if c.GetRetentionBytes() > 0 {
+		limits = append(limits, size(c.GetRetentionBytes()).String())
+	}
+	return cmp.Or(strings.Join(limits, " or "), "for ever")
+}
+
+// logFlags are the settings of a log. Those that the user has not given are nil.
+type logFlags struct {
+	Partitions    *uint32 `placeholder:"N" help:"The number of partitions. It can only rise. The default is 1."`
+	Retention     *period `placeholder:"AGE" help:"Drop records that are older, such as 12h or 7d. The default, 0, keeps them."`
+	RetentionSize *size   `placeholder:"SIZE" help:"Drop the oldest segments of a partition above this size. The default, 0, keeps them."`
+	SegmentSize   *size   `placeholder:"SIZE" help:"The size of a file. A change counts from the next start of the server. The default is 64MiB."`
+	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record. The default is 1MiB."`
+	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
+	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
+}
+
+func (f logFlags) applyTo(c *client.LogConfig) error {
+	if f.Partitions != nil {
+		c.Partitions = *f.Partitions
+	}
+	if f.Retention != nil {
+		c.RetentionMs = uint64(time.Duration(*f.Retention).Milliseconds())
+	}
+	if f.RetentionSize != nil {
+		c.RetentionBytes = uint64(*f.RetentionSize)
+	}
+	if f.Retention != nil || f.RetentionSize != nil {
+		c.Delete = c.RetentionMs > 0 || c.RetentionBytes > 0
+	}
+	segment := *cmp.Or(f.SegmentSize, new(size(c.SegmentBytes)))
+	record := *cmp.Or(f.MaxRecord, new(size(c.MaxRecordBytes)))
+	if max(segment, record) > math.MaxUint32 {
+		return errors.New("--segment-size and --max-record must be below 4GiB")
+	}
+	c.SegmentBytes, c.MaxRecordBytes = uint32(segment), uint32(record)
+	c.Compression = *cmp.Or(f.Compression, &c.Compression)
+	c.IgnoreReserve = *cmp.Or(f.IgnoreReserve, &c.IgnoreReserve)
+	return nil
+}
+
+func (t *tool) putLog(verb string, log *client.LogInfo) error {
+	c := log.Config
+	rows := []string{
+		fmt.Sprintf("  Partitions\t%d", len(log.Partitions)),
+		"  Retention\t" + retention(c),
+		"  Segment size\t" + size(cmp.Or(c.GetSegmentBytes(), 64<<20)).String(),
+		"  Largest record\t" + size(cmp.Or(c.GetMaxRecordBytes(), engine.DefaultMaxRecord)).String(),
+		"  Compression\t" + cmp.Or(c.GetCompression(), "none"),
+	}
+	if c.GetIgnoreReserve() {
+		rows = append(rows, "  Disk reserve\tignored")
+	}
+	return t.put(log, "%s the log %s.\n%s", verb, log.Log, columns(rows...))
+}
+
+// logName is the argument of the commands that change a log.
+type logName struct {
+	Name string `arg:"" help:"The name of the log."`
+}
+
+// Validate refuses the empty name, which the server would take for "default". Kong calls it.
+func (n logName) Validate() error {
+	if n.Name == "" {
+		return errors.New("want the name of a log")
+	}
+	return nil
+}
+
+type createCommand struct {
+	logName
+	logFlags
+	remote
+}
+
+func (c *createCommand) Run(t *tool) error {
+	config := new(client.LogConfig)
+	if err := c.applyTo(config); err != nil {
+		return err
+	}
+	return c.call(func(server *client.Client) error {
+		log, err := server.CreateLog(t.ctx, c.Name, config)
+		if err != nil {
+			return err
+		}
+		return t.putLog("Created", log)
+	})
+}
+
+type updateCommand struct {
+	logName
+	logFlags
+	remote
+}
+
+func (*updateCommand) Help() string {
+	return "It reads the settings, and writes all of them back. So of two updates at the same time, one may be lost."
+}
+
+func (c *updateCommand) Run(t *tool) error {
+	if c.logFlags == (logFlags{}) {
+		return errors.New("logs update: give a setting to change, such as --retention 7d")
+	}
+	return c.call(func(server *client.Client) error {
+		logs, err := server.ListLogs(t.ctx, c.Name)
+		if err != nil {
+			return err
+		}
+		i := slices.IndexFunc(logs, func(log *client.LogInfo) bool { return log.Log == c.Name })
+		if i < 0 {
+			return reason.New(reason.NoSuchLog, "there is no log %s, or you have no right to it", c.Name)
+		}
+		config := cmp.Or(logs[i].Config, new(client.LogConfig))
+		if err := c.applyTo(config); err != nil {
+			return err
+		}
+		log, err := server.UpdateLog(t.ctx, c.Name, config)
+		if err != nil {
+			return err
+		}
+		return t.putLog("Updated", log)
+	})
+}
+
+type deleteCommand struct {
+	logName
+	remote
+}
+
+func (c *deleteCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		if err := server.DeleteLog(t.ctx, c.Name); err != nil {
+			return err
+		}
+		return t.put(map[string]string{"deleted": c.Name}, "Deleted the log %s.", c.Name)
+	})
+}
+
+type statusCommand struct{ remote }
+
+func (*statusCommand) Help() string {
+	return "The exit code is 1 if a write has failed, or if a log that you can see takes no appends."
+}
+
+func (c *statusCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		status, err := server.Status(t.ctx)
+		if err != nil {
+			return err
+		}
+		logs, err := server.ListLogs(t.ctx, "")
+		if err != nil {
+			return err
+		}
+		var bytes uint64
+		for _, log := range logs {
+			for _, p := range log.Partitions {
+				bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
+			}
+		}
+		t.put(status, "%s", columns("Server\t"+c.Server, "Id\t"+status.ServerId, "Version\t"+status.Version,
+			"Replication\t"+status.Replication, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)),
+			"Health\t"+cmp.Or(status.Failed, "good")))
+		if status.Failed != "" {
+			return exit(exitError)
+		}
+		return nil
+	})
+}

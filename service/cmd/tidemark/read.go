@@ -1,0 +1,210 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// selection are the flags that choose records.
+type selection struct {
+	From  *place  `xor:"start" placeholder:"OFFSET" help:"Start at this offset, or at \"earliest\"."`
+	Since *moment `xor:"start" placeholder:"TIME" help:"Start at a time such as 2026-01-31T12:00:00Z, or so long ago, such as 15m or 2d."`
+	Last  *uint64 `xor:"start" placeholder:"N" help:"Start N records before the end."`
+	Limit *uint64 `short:"n" placeholder:"N" help:"Stop after N records."`
+}
+
+func (s selection) start(fallback client.Start) client.Start {
+	switch {
+	case s.From != nil:
+		return s.From.start
+	case s.Since != nil:
+		return client.Since(s.Since.time)
+	case s.Last != nil:
+		return client.Last(*s.Last)
+	}
+	return fallback
+}
+
+// each passes the records from start on to do, up to the limit.
+func (s selection) each(t *tool, log *client.Log, start client.Start, options *client.TailOptions, do func(*client.Record) error) error {
+	left := uint64(math.MaxUint64)
+	if s.Limit != nil {
+		left = *s.Limit
+	}
+	if left == 0 {
+		return nil
+	}
+	for r, err := range log.Tail(t.ctx, start, options) {
+		if err == nil {
+			err = do(r)
+		}
+		if t.ctx.Err() != nil {
+			return t.ctx.Err()
+		} else if left--; err != nil || left == 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+type readCommand struct {
+	partitionFlags
+	selection
+	recordFormat
+	remote
+}
+
+func (*readCommand) Help() string {
+	return "It starts at the oldest record, unless a flag says otherwise. Each line has the offset, the time, " +
+		"the key in brackets, the value and the headers. Bytes that are not plain text are quoted."
+}
+
+func (c *readCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		log := c.of(server)
+		offsets, err := log.Offsets(t.ctx)
+		if err != nil {
+			return err
+		}
+		return c.each(t, log, c.start(client.Earliest()), &client.TailOptions{StopAt: &offsets.HighWatermark}, c.printer(t))
+	})
+}
+
+type tailCommand struct {
+	partitionFlags
+	selection
+	recordFormat
+	remote
+}
+
+func (*tailCommand) Help() string {
+	return "It starts 10 records before the end, unless a flag says otherwise. " +
+		"It goes on across a restart of the server, and neither skips nor repeats a record. Ctrl-C ends it."
+}
+
+func (c *tailCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		show := c.printer(t)
+		return c.each(t, c.of(server), c.start(client.Last(10)), nil, func(r *client.Record) error {
+			show(r) // Flush returns its error
+			return t.out.Flush()
+		})
+	})
+}
+
+type offsetsCommand struct {
+	partitionFlags
+	At *moment `placeholder:"TIME" help:"Also print the first offset with this time or a later one: 2026-01-31T12:00:00Z, or 15m for so long ago."`
+	remote
+}
+
+func (c *offsetsCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		log := c.of(server)
+		var at *uint64
+		if c.At != nil {
+			offset, err := log.OffsetAt(t.ctx, c.At.time)
+			if err != nil {
+				return err
+			}
+			at = &offset
+		}
+		o, err := log.Offsets(t.ctx)
+		if err != nil {
+			return err
+		}
+		rows := []string{
+			fmt.Sprintf("Start\t%d\tthe oldest record", o.StartOffset),
+			fmt.Sprintf("End\t%d\tthe high watermark: records below it are readable", o.HighWatermark),
+		}
+		if o.OffsetAtTimestamp = at; at != nil {
+			rows = append(rows, fmt.Sprintf("At\t%d\tearlier records are older than %s", *at, formatTime(c.At.time.UnixMilli())))
+		}
+		return t.put(o, "%s", columns(rows...))
+	})
+}
+
+type trimCommand struct {
+	partitionFlags
+	Before uint64 `required:"" placeholder:"OFFSET" help:"The first offset to keep. \"tidemark offsets --at\" finds it for a time."`
+	remote
+}
+
+func (c *trimCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		start, err := c.of(server).Trim(t.ctx, c.Before)
+		if reason.Of(err) == reason.UnknownOutcome {
+			return advise(err, "It is safe to run the command again.")
+		} else if err != nil {
+			return err
+		}
+		return t.put(map[string]uint64{"start_offset": start}, "Trimmed %s: it starts at offset %d.", c.partitionFlags, start)
+	})
+}
+
+// place is an offset, or "earliest".
+type place struct{ start client.Start }
+
+func (p *place) UnmarshalText(text []byte) error {
+	if string(text) == "earliest" {
+		p.start = client.Earliest()
+	} else if offset, err := strconv.ParseUint(string(text), 10, 63); err == nil {
+		p.start = client.From(offset)
+	} else {
+		return fmt.Errorf("got %q, want an offset or \"earliest\"", text)
+	}
+	return nil
+}
+
+// moment is a time in RFC 3339, a date in UTC, or a period before now.
+type moment struct{ time time.Time }
+
+func (m *moment) UnmarshalText(text []byte) (err error) {
+	for _, layout := range []string{time.RFC3339, time.DateOnly} {
+		if m.time, err = time.Parse(layout, string(text)); err == nil {
+			return nil
+		}
+	}
+	var ago period
+	if ago.UnmarshalText(text) != nil {
+		return fmt.Errorf("got %q, want a time such as 2026-01-31T12:00:00Z, a date, or a duration such as 15m", text)
+	}
+	m.time = time.Now().Add(-time.Duration(ago))
+	return nil
+}
+
+// period is a duration that is not negative. It may also be whole days, such as 7d.
+type period time.Duration
+
+const day = 24 * time.Hour
+
+func (p *period) UnmarshalText(text []byte) error {
+	d, err := time.ParseDuration(string(text))
+	if number, ok := strings.CutSuffix(string(text), "d"); ok {
+		var days uint64
+		days, err = strconv.ParseUint(number, 10, 16)
+		d = time.Duration(days) * day
+	}
+	if err != nil || d < 0 {
+		return fmt.Errorf("got %q, want a duration such as 90s, 12h or 7d", text)
+	} else if d > 0 && d < time.Millisecond { // it would become 0, which means no limit
+		return errors.New("the shortest duration is 1ms")
+	}
+	*p = period(d)
+	return nil
+}
+
+func (p period) String() string {
+	d := time.Duration(p)
+	if d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}

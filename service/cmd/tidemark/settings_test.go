@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func settingsOf(t *testing.T, args ...string) *settings {
+	t.Helper()
+	var grammar commands
+	_, err := newParser(&grammar).Parse(append([]string{"serve"}, args...))
+	require.NoError(t, err)
+	s, err := grammar.Serve.settings(io.Discard)
+	require.NoError(t, err)
+	return s
+}
+
+// An earlier commit log had the flag acl-model-file, and read the setting acl-mode-file.
+func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
+	cases := map[string]struct {
+		json, want string
+		got        func(*settings) any
+	}{
+		"listen":           {`"127.0.0.2:9"`, "127.0.0.2:9", func(s *settings) any { return s.address }},
+		"auto-create":      {`false`, "false", func(s *settings) any { return s.server.AutoCreate }},
+		"reflection":       {`true`, "true", func(s *settings) any { return s.server.Reflection }},
+		"log-level":        {`"debug"`, "true", func(s *settings) any { return s.server.Logger.Enabled(context.Background(), slog.LevelDebug) }},
+		"log-format":       {`"json"`, "*slog.JSONHandler", func(s *settings) any { return fmt.Sprintf("%T", s.engine.Logger.Handler()) }},
+		"data":             {`"d"`, "d", func(s *settings) any { return s.engine.Dir }},
+		"name":             {`"n"`, "n", func(s *settings) any { return s.engine.Name }},
+		"reserve":          {`0`, "-1", func(s *settings) any { return s.engine.Reserve }},
+		"memory":           {`true`, "1073741824", func(s *settings) any { return s.engine.Memory }},
+		"memory-limit":     {`"2MB"`, "2000000", func(s *settings) any { return s.engine.Memory }},
+		"tls-cert":         {`"c"`, "c", func(s *settings) any { return s.auth.CertFile }},
+		"tls-key":          {`"k"`, "k", func(s *settings) any { return s.auth.KeyFile }},
+		"client-ca":        {`"ca"`, "ca", func(s *settings) any { return s.auth.ClientCAFile }},
+		"common-name":      {`true`, "true", func(s *settings) any { return s.auth.CommonName }},
+		"tokens":           {`"t"`, "t", func(s *settings) any { return s.auth.TokensFile }},
+		"acl":              {`"a"`, "a", func(s *settings) any { return s.auth.ACLFile }},
+		"insecure":         {`true`, "true", func(s *settings) any { return s.server.Insecure }},
+		"max-connections":  {`7`, "7", func(s *settings) any { return s.server.Limits.Connections }},
+		"max-calls":        {`12000000`, "12000000", func(s *settings) any { return s.server.Limits.Calls }},
+		"request-budget":   {`"1KiB"`, "1024", func(s *settings) any { return s.server.Limits.RequestBytes }},
+		"answer-budget":    {`4096`, "4096", func(s *settings) any { return s.server.Limits.AnswerBytes }},
+		"stall-timeout":    {`"3s"`, "3s", func(s *settings) any { return s.server.Limits.Stall }},
+		"shutdown-timeout": {`"4s"`, "4s", func(s *settings) any { return s.server.Limits.Shutdown }},
+	}
+	for _, flag := range flagsOfServe() {
+		if flag.Name == "config" { // all others go through it
+			continue
+		}
+		t.Run(flag.Name, func(t *testing.T) {
+			c, ok := cases[flag.Name]
+			require.True(t, ok, "add a case for the flag")
+			if flag.Name == "memory-limit" {
+				t.Setenv("TIDEMARK_MEMORY", "true")
+			}
+			got := func(args ...string) string { return fmt.Sprint(c.got(settingsOf(t, args...))) }
+			value := strings.Trim(c.json, `"`)
+			file := write(t, filepath.Join(t.TempDir(), "c.json"), fmt.Sprintf(`{%q: %s}`, flag.Name, c.json))
+			require.NotEqual(t, c.want, got(), "the default")
+			require.Equal(t, c.want, got("--"+flag.Name+"="+value), "the flag")
+			require.Equal(t, c.want, got("--config", file), "the file")
+			t.Setenv("TIDEMARK_"+strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_")), value)
+			require.Equal(t, c.want, got(), "the environment")
+		})
+	}
+}
+
+func TestAFlagOverridesTheEnvironmentAndThatTheFile(t *testing.T) {
+	t.Setenv("TIDEMARK_CONFIG", write(t, filepath.Join(t.TempDir(), "c.json"), `{"name": "file"}`))
+	require.Equal(t, "file", settingsOf(t).engine.Name)
+	t.Setenv("TIDEMARK_NAME", "environment")
+	require.Equal(t, "environment", settingsOf(t).engine.Name)
+	require.Equal(t, "flag", settingsOf(t, "--name=flag").engine.Name)
+}
+
+func TestAutoCreateIsOnByDefaultOnlyForLoopback(t *testing.T) {
+	require.True(t, settingsOf(t, "--listen=[::1]:1").server.AutoCreate)
+	require.False(t, settingsOf(t, "--listen=:1").server.AutoCreate)
+	require.True(t, settingsOf(t, "--listen=:1", "--auto-create").server.AutoCreate)
+	require.False(t, settingsOf(t, "--no-auto-create").server.AutoCreate)
+}
+
+func TestABadConfigurationIsAnError(t *testing.T) {
+	for content, want := range map[string]string{
+		`{"acl-file": "a"}`:             `unknown key "acl-file"`,
+		`{"config": "other.json"}`:      `unknown key "config"`,
+		`{"acl": null}`:                 `key "acl": want a string`,
+		`{"acl": ["a"]}`:                `key "acl": want a string`,
+		`{"max-calls": -1}`:             "--max-calls",
+		`{"stall-timeout": 30}`:         "--stall-timeout",
+		`{"stall-timeout": "1ns"}`:      "want 1s or more",
+		`{"log-level": "loud"}`:         "--log-level",
+		`{"memory": true, "data": "d"}`: "want one of them",
+		`{"listen": "8080"}`:            "want an address",
+		`{} {}`:                         "more text follows",
+		``:                              "got nothing",
+	} {
+		file := write(t, filepath.Join(t.TempDir(), "c.json"), content)
+		tidemark("config", "check", "--config", file).fails(t, exitError, want)
+	}
+}
+
+func FuzzConfig(f *testing.F) {
+	f.Add([]byte(`{"listen": ":1", "memory": true, "max-calls": 5, "acl": {}}`))
+	flags := flagsOfServe()
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if values, err := parseConfig(data, flags); err == nil {
+			require.Less(t, len(values), len(flags))
+		}
+	})
+}

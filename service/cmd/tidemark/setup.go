@@ -1,0 +1,162 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+
+	"github.com/alecthomas/kong"
+	predict "github.com/posener/complete"
+	"github.com/willabides/kongplete"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/auth/devcert"
+)
+
+// The files of "certs dev".
+const (
+	caFile        = "ca.pem"
+	serverFile    = "server.pem"
+	serverKeyFile = "server-key.pem"
+	clientFile    = "client.pem"
+	clientKeyFile = "client-key.pem"
+)
+
+type certsCommand struct {
+	Dir       string   `arg:"" optional:"" default:"./tidemark-certs" predictor:"dir" help:"The directory for the files; ${default} by default."`
+	Host      []string `placeholder:"NAME" help:"More names or IP addresses of the server. It always has those of loopback."`
+	Principal string   `default:"spiffe://dev/client" help:"The URI that identifies the client."`
+}
+
+func (*certsCommand) Help() string {
+	return "The certificates are valid for a year. The key of the CA is not kept, so nobody can issue more of them."
+}
+
+func (c *certsCommand) Run(t *tool) error {
+	in := func(name string) string { return filepath.Join(c.Dir, name) }
+	for _, name := range []string{caFile, serverFile, serverKeyFile, clientFile, clientKeyFile} {
+		if _, err := os.Lstat(in(name)); err == nil {
+			return fmt.Errorf("%s exists: remove it, or name another directory", in(name))
+		}
+	}
+	spec := devcert.Localhost()
+	for _, host := range c.Host {
+		if net.ParseIP(host) != nil {
+			spec.IPs = append(spec.IPs, host)
+		} else {
+			spec.DNS = append(spec.DNS, host)
+		}
+	}
+	ca, err := devcert.NewCA()
+	if err != nil {
+		return err
+	}
+	server, err := ca.Issue(spec)
+	if err != nil {
+		return fmt.Errorf("--host: %w", err)
+	}
+	client, err := ca.Issue(devcert.Spec{Usage: devcert.Client, URIs: []string{c.Principal}})
+	if err != nil {
+		return fmt.Errorf("--principal: %w", err)
+	} else if client.TLS.Leaf.URIs[0].Scheme == "" {
+		return fmt.Errorf("--principal is %q, want a URI such as spiffe://dev/ann", c.Principal)
+	}
+	if err := os.MkdirAll(c.Dir, 0o750); err != nil {
+		return err
+	}
+	err = errors.Join(ca.WriteFile(in(caFile)), server.WriteFiles(in(serverFile), in(serverKeyFile)),
+		client.WriteFiles(in(clientFile), in(clientKeyFile)))
+	if err != nil {
+		return err
+	}
+	return t.put(map[string]string{
+		"ca": in(caFile), "server_cert": in(serverFile), "server_key": in(serverKeyFile),
+		"client_cert": in(clientFile), "client_key": in(clientKeyFile), "principal": c.Principal,
+	}, "Wrote a CA, a certificate for the server, and one for the client %s. To use them:\n\n"+
+		"  %s serve --tls-cert %s --tls-key %s --client-ca %s\n  %[2]s status --ca %[5]s --cert %s --cert-key %s",
+		c.Principal, t.program, quote(in(serverFile)), quote(in(serverKeyFile)), quote(in(caFile)), quote(in(clientFile)), quote(in(clientKeyFile)))
+}
+
+type tokenCommand struct {
+	Name   string `arg:"" help:"The name of the caller. In an ACL it is user:NAME."`
+	Tokens string `required:"" env:"TIDEMARK_TOKENS" placeholder:"FILE" predictor:"file" help:"The file of \"serve --tokens\". It is created if there is none."`
+}
+
+func (*tokenCommand) Help() string {
+	return `It prints the token, and adds its hash to the file. A running server accepts it within a second. To revoke it, remove its line.
+
+	tidemark token ann --tokens tokens.txt > ann.token`
+}
+
+func (c *tokenCommand) Run(t *tool) error {
+	token, line, err := auth.NewToken(c.Name)
+	if err != nil {
+		return err
+	}
+	old, err := os.ReadFile(c.Tokens)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	} else if len(old) > 0 && old[len(old)-1] != '\n' {
+		line = "\n" + line
+	}
+	file, err := os.OpenFile(c.Tokens, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteString(line + "\n")
+	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	return t.put(map[string]string{"token": token, "principal": "user:" + c.Name}, "%s", token)
+}
+
+type versionCommand struct{}
+
+func (*versionCommand) Run(t *tool) error {
+	platform := runtime.GOOS + "/" + runtime.GOARCH
+	return t.put(map[string]string{"version": version(), "go": runtime.Version(), "platform": platform},
+		"tidemark %s, %s, %s", version(), runtime.Version(), platform)
+}
+
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
+		return info.Main.Version
+	}
+	return "(devel)"
+}
+
+type completionCommand struct {
+	Shell string `arg:"" enum:"bash,zsh,fish" help:"One of ${enum}."`
+}
+
+func (*completionCommand) Help() string {
+	return `The script needs tidemark in PATH. Add one line to the start file of your shell:
+
+	eval "$(tidemark completion bash)"   # ~/.bashrc
+	eval "$(tidemark completion zsh)"    # ~/.zshrc
+	tidemark completion fish | source    # ~/.config/fish/config.fish`
+}
+
+// Each script runs tidemark with the unfinished line in COMP_LINE.
+var completionScripts = map[string]string{
+	"bash": "complete -C tidemark tidemark",
+	"zsh":  "(( $+functions[compdef] )) || { autoload -U compinit && compinit }\nautoload -U bashcompinit && bashcompinit\ncomplete -C tidemark tidemark",
+	"fish": "complete -c tidemark -f -a '(env COMP_LINE=(commandline -cp) tidemark)'",
+}
+
+func (c *completionCommand) Run(t *tool) error {
+	script := completionScripts[c.Shell]
+	return t.put(map[string]string{"script": script}, "%s", script)
+}
+
+// complete prints the completions and calls parser.Exit, if a shell has asked for them.
+func complete(parser *kong.Kong) {
+	kongplete.Complete(parser,
+		kongplete.WithPredictor("file", predict.PredictFiles("*")),
+		kongplete.WithPredictor("dir", predict.PredictDirs("*")))
+}

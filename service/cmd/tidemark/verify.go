@@ -1,0 +1,161 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/schollz/progressbar/v3"
+
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// dataArgument names the directory of the commands that need no server.
+type dataArgument struct {
+	Dir string `arg:"" optional:"" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory; ${default} by default."`
+}
+
+var exitOf = map[engine.Verdict]exit{
+	engine.Sound: exitDone, engine.Doubtful: exitDoubtful, engine.Unreadable: exitError, engine.Damaged: exitDamaged,
+}
+
+type verifyCommand struct{ dataArgument }
+
+func (*verifyCommand) Help() string {
+	return `It checks every checksum, that each directory is in its place, that the offsets have no gap, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
+
+The worst verdict decides the exit code:
+
+	sound       0  nothing is wrong
+	doubtful    3  a crash left a torn write, or a spare copy is bad
+	unreadable  1  a file cannot be read, or a newer version wrote it
+	damaged     2  durable data is damaged, missing or in the wrong place`
+}
+
+func (c *verifyCommand) Run(t *tool) error {
+	var bar *progressbar.ProgressBar
+	reports, err := engine.Verify(t.ctx, c.Dir, func(done, total int64) {
+		if bar == nil {
+			bar = t.progress("verify", max(total, 1))
+		}
+		bar.Set64(done)
+	})
+	if bar != nil {
+		bar.Finish()
+	}
+	if err != nil {
+		return err
+	}
+	worst, findings := engine.Sound, ""
+	rows := []string{"LOG\tPARTITION\tSTART\tEND\tVERDICT"}
+	for _, r := range reports {
+		worst, findings = max(worst, r.Verdict), findings+c.describeFindings(r)
+		if t.json {
+			putJSON(t.out, r) // run reports an error of the output
+		} else if r.Log == "" {
+			rows = append(rows, "(meta log)\t\t\t\t"+r.Verdict.String())
+		} else {
+			rows = append(rows, fmt.Sprintf("%s\t%d\t%d\t%d\t%s", r.Log, r.Partition, r.Start, r.Next, r.Verdict))
+		}
+	}
+	if !t.json {
+		t.put(nil, "%s\n\n%s%s is %s.", columns(rows...), findings, c.Dir, worst)
+	}
+	return exitOf[worst]
+}
+
+// describeFindings returns a paragraph with an empty line after it, or nothing for a sound log.
+func (d dataArgument) describeFindings(r engine.Report) string {
+	if len(r.Findings) == 0 {
+		return ""
+	}
+	name := "Log " + partitionFlags{r.Log, uint32(r.Partition)}.String()
+	if r.Log == "" {
+		name = "The meta log"
+	}
+	text := fmt.Sprintf("%s is %s:\n", name, r.Verdict)
+	for i, f := range r.Findings {
+		text += "  Problem  " + f.Problem + "\n"
+		switch o := f.Offsets; {
+		case o == nil:
+		case o.Before == nil:
+			text += fmt.Sprintf("  Affects  all offsets from %d on\n", o.From)
+		case *o.Before <= o.From:
+			text += "  Affects  no record\n"
+		default:
+			text += "  Affects  " + span("offset", o.From, *o.Before-o.From) + "\n"
+		}
+		if i+1 == len(r.Findings) || r.Findings[i+1].Advice != f.Advice {
+			text += "  To do    " + strings.ReplaceAll(f.Advice, "\n", "\n           ") + "\n"
+		}
+	}
+	if r.Verdict == engine.Damaged && r.Log != "" {
+		text += fmt.Sprintf("  To save the readable records: tidemark dump %s --log %s --partition %d --json\n", quote(d.Dir), quote(r.Log), r.Partition)
+	}
+	return text + "\n"
+}
+
+type dumpCommand struct {
+	dataArgument
+	partitionFlags
+	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
+	Entries bool   `help:"Print a line for each stored entry instead: a batch or a trim."`
+	recordFormat
+}
+
+func (*dumpCommand) Help() string {
+	return "It needs no server, changes nothing, and works beside a running server. " +
+		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
+		"\"tidemark append --records\" reads the output of --json."
+}
+
+func (c *dumpCommand) Run(t *tool) error {
+	show := c.printer(t)
+	report, err := engine.Dump(t.ctx, c.Dir, c.Log, int(c.Partition), func(start uint64, lsn wal.LSN, e entry.Entry) error {
+		if c.Entries {
+			if e.Base < c.From && e.Next() <= c.From {
+				return nil
+			}
+			return t.putEntry(lsn, e)
+		}
+		for r, err := range entry.RecordsFrom(e, max(start, c.From)) {
+			if err == nil {
+				err = show(r)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	t.out.Flush() // the findings come after the records
+	if t.json && report.Verdict != engine.Sound {
+		putJSON(t.stderr, report)
+	} else {
+		fmt.Fprint(t.stderr, harmless(c.describeFindings(report)))
+	}
+	return exitOf[report.Verdict]
+}
+
+func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
+	value := map[string]any{"lsn": lsn, "kind": e.Kind.String(), "time_ms": e.Time, "base_offset": e.Base, "count": e.Count}
+	text := fmt.Sprintf("LSN %d  %s  ", lsn, formatTime(e.Time))
+	if e.Kind == entry.KindTrim {
+		value["start_offset"] = e.Start()
+		return t.put(value, "%strim before offset %d", text, e.Start())
+	}
+	value["bytes"], value["compression"] = len(e.Payload), e.Compression.String()
+	text += span("offset", e.Base, uint64(e.Count)) + ", " + count(uint64(len(e.Payload)), "byte")
+	if e.Compression != entry.None {
+		text += " of " + e.Compression.String()
+	}
+	if p := e.Producer; p.ID != 0 {
+		value["producer"] = map[string]any{"id": p.ID, "epoch": p.Epoch, "sequence": p.Sequence}
+		text += fmt.Sprintf(", producer %d, epoch %d, sequence %d", p.ID, p.Epoch, p.Sequence)
+	}
+	return t.put(value, "%s", text)
+}

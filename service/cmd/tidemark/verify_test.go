@@ -1,0 +1,170 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// stopped returns a data directory. Its log "default" has three batches of two records, and the log
+// "other" has one record.
+func stopped(t *testing.T) (dir string) {
+	s := connect(t)
+	tidemark("logs", "create", "other").ok(t)
+	tidemark("append", "-l", "other", "elsewhere").ok(t)
+	for i := 0; i < 6; i += 2 {
+		tidemark("append", fmt.Sprint("value-", i), fmt.Sprint("value-", i+1)).ok(t)
+	}
+	s.Stop()
+	return s.Options.Engine.Dir
+}
+
+// flip flips a bit of text, in the first file that matches the pattern and has the text.
+func flip(t *testing.T, pattern, text string) {
+	paths, _ := filepath.Glob(pattern)
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		require.NoError(t, err)
+		if i := bytes.Index(data, []byte(text)); i >= 0 {
+			data[i] ^= 4
+			write(t, path, string(data))
+			return
+		}
+	}
+	t.Fatalf("no file of %s has %q", pattern, text)
+}
+
+func TestVerifyAndDumpReadASoundDirectoryAndChangeNothing(t *testing.T) {
+	s := connect(t)
+	tidemark("append", "a", "b").ok(t)
+	tidemark("append", "c", "d").ok(t)
+	tidemark("trim", "--before=3").ok(t)
+	want := tidemark("read", "--json").ok(t)
+	s.Stop()
+	t.Chdir(s.Options.Engine.Dir)
+	before := snapshot(t, ".")
+	require.Equal(t, result{stdout: `LOG         PARTITION  START  END  VERDICT
+(meta log)                         sound
+default     0          3      4    sound
+
+. is sound.
+`}, tidemark("verify", "."))
+	require.Equal(t, want, tidemark("dump", ".", "--json").ok(t))
+	require.Regexp(t, `^LSN 2 .* offsets 2 to 3, .*\nLSN 3 .* trim before offset 3\n$`, tidemark("dump", ".", "--entries").ok(t))
+	tidemark("dump", ".", "-p", "1").fails(t, exitError, "no partition 1")
+	tidemark("verify", "logs").fails(t, exitError, "not a data directory")
+	require.Equal(t, before, snapshot(t, "."))
+}
+
+func TestAFlippedBitCostsOnlyItsBatch(t *testing.T) {
+	for value, c := range map[string]struct{ affects, left string }{
+		"value-1": {"offsets 0 to 1", "2345"},
+		"value-2": {"offsets 2 to 3", "0145"},
+		"value-5": {"offsets 4 to 5", "0123"},
+	} {
+		dir := stopped(t)
+		flip(t, dir+"/logs/1/0/wal/*", value)
+		r := tidemark("verify", dir)
+		r.fails(t, exitDamaged, "Log default is damaged", c.affects, fmt.Sprintf("walctl repair %q", filepath.Join(dir, "logs/1/0/wal")))
+		require.Regexp(t, `other +0 +0 +1 +sound`, r.stdout)
+		tidemark("verify", dir, "--json").fails(t, exitDamaged, `"verdict":"damaged"`, `"offsets":{"from":`)
+
+		r = tidemark("dump", dir, "--values")
+		r.fails(t, exitDamaged, c.affects)
+		require.Equal(t, c.left, strings.NewReplacer("value-", "", "\n", "").Replace(r.stdout))
+	}
+}
+
+// forge appends an entry with a good checksum to the log "default".
+func forge(t *testing.T, dir string, base uint64, payload string) {
+	log, err := wal.Open(dir+"/logs/1/0/wal", nil)
+	require.NoError(t, err)
+	header := entry.Header{Kind: entry.KindRecords, Codec: entry.Protobuf, Count: 1, Term: 1, Base: base, Time: 1 << 50, MaxTime: 1 << 50}
+	_, err = log.Append(entry.Entry{Header: header, Payload: []byte(payload)}.Append(nil))
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+}
+
+func TestVerifyFindsEachKindOfDamage(t *testing.T) {
+	original := stopped(t)
+	replace := func(dst, src string) {
+		require.NoError(t, os.RemoveAll(dst))
+		require.NoError(t, os.CopyFS(dst, os.DirFS(src)))
+	}
+	for name, c := range map[string]struct {
+		spoil func(dir string)
+		code  int
+		want  string
+	}{
+		"meta log":       {func(d string) { flip(t, d+"/meta/*", "other") }, exitDamaged, "The meta log is damaged"},
+		"checkpoint":     {func(d string) { flip(t, d+"/logs/1/0/checkpoint", "tidemark") }, exitDoubtful, "checksum"},
+		"no server.json": {func(d string) { os.Remove(d + "/server.json") }, exitDamaged, "no server.json"},
+		"newer":          {func(d string) { write(t, d+"/server.json", `{"format": 9}`) }, exitError, "newer tidemark"},
+		"no partition":   {func(d string) { os.RemoveAll(d + "/logs/1") }, exitDamaged, "Log default is damaged"},
+		"wrong place":    {func(d string) { replace(d+"/logs/1/0/wal", d+"/logs/2/0/wal") }, exitDamaged, "belongs to"},
+		"unknown log":    {func(d string) { replace(d+"/logs/3", d+"/logs/2") }, exitDamaged, "is not in the meta log"},
+		"gap in offsets": {func(d string) { forge(t, d, 9, "\x0a\x00") }, exitDamaged, "cannot follow offset 6"},
+		"bad batch":      {func(d string) { forge(t, d, 6, "\xff") }, exitDamaged, "Affects  offset 6\n"},
+		"older copy": {func(d string) {
+			_, url, stop := serve(t, "--data", d)
+			tidemark("append", "-s", url, "6", "7").ok(t)
+			stop()
+			replace(d+"/logs/1/0/wal", original+"/logs/1/0/wal")
+		}, exitDamaged, "Affects  offsets 6 to 7"},
+		"checkpoint of another copy": {func(d string) {
+			_, url, stop := serve(t, "--data", d)
+			tidemark("append", "-s", url, "6", "7").ok(t)
+			stop()
+			replace(d+"/logs/1/0/wal", original+"/logs/1/0/wal")
+			forge(t, d, 6, "\x0a\x00")
+		}, exitDoubtful, "another copy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := filepath.Join(t.TempDir(), "data")
+			replace(dir, original)
+			c.spoil(dir)
+			tidemark("verify", dir).fails(t, c.code, c.want)
+		})
+	}
+}
+
+func TestDumpWorksWithoutTheMetaLog(t *testing.T) {
+	dir := stopped(t)
+	require.NoError(t, os.RemoveAll(dir+"/meta"))
+	tidemark("verify", dir).fails(t, exitDamaged, "#2")
+	require.Contains(t, tidemark("dump", dir).stderr, "#1 is")
+	require.Equal(t, "elsewhere\n", tidemark("dump", dir, "--log", "#2", "--values").ok(t))
+}
+
+func TestVerifyFindsNothingBesideABusyServer(t *testing.T) {
+	dir := connect(t).Options.Engine.Dir
+	tidemark("logs", "create", "busy", "--segment-size=64KiB").ok(t)
+	rounds := scale.Pick(t, 3, 6, 20, 500)
+	ctx, done := context.WithCancel(t.Context())
+	go func() {
+		defer done()
+		value := strings.Repeat("x", 20<<10)
+		for i := range rounds {
+			for _, line := range []string{"append -l busy " + value, "append -l busy " + value, fmt.Sprint("trim -l busy --before ", i),
+				"logs create brief", "append -l brief x", "logs delete brief"} {
+				if r := tidemark(strings.Fields(line)...); r.code != exitDone {
+					t.Error(r.stderr)
+				}
+			}
+		}
+	}()
+	defer func() { <-ctx.Done() }()
+	for ctx.Err() == nil {
+		tidemark("verify", dir).ok(t)
+	}
+}

@@ -1,0 +1,91 @@
+//go:build unix
+
+package service
+
+import (
+	"bufio"
+	"io"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const readmeAddress = "127.0.0.1:8080"
+
+// step is a command of the transcript, and its output.
+type step struct{ command, output string }
+
+// transcript returns the steps in the console blocks of the section "Try it".
+func transcript(t *testing.T) (steps []step) {
+	readme, err := os.ReadFile("README.md")
+	require.NoError(t, err)
+	_, section, found := strings.Cut(string(readme), "\n## Try it\n")
+	require.True(t, found)
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, block := range regexp.MustCompile("(?s)```console(\n.*?)```").FindAllStringSubmatch(section, -1) {
+		for _, text := range strings.Split(block[1], "\n$ ")[1:] {
+			command, output, _ := strings.Cut(text, "\n")
+			steps = append(steps, step{command, output})
+		}
+	}
+	return steps
+}
+
+// varying matches times and the ids of logs.
+var varying = regexp.MustCompile(`"log_id":"[^"]+"|\b\d{13}\b|\d{4}-\d\d-\d\dT[\d:.]+Z`)
+
+func masked(output string) string {
+	return strings.TrimSpace(varying.ReplaceAllString(output, "*"))
+}
+
+func TestTheTranscriptOfTheReadmeIsTrue(t *testing.T) {
+	// The cache of "go test" knows only the files that this process has looked at.
+	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
+		os.Stat(path)
+		return err
+	}))
+	steps := transcript(t)
+	require.Greater(t, len(steps), 5)
+	address := startServer(t, steps[0])
+	for _, s := range steps[1:] {
+		shell := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(s.command, readmeAddress, address))
+		shell.Env, shell.Stderr = append(os.Environ(), "TIDEMARK_SERVER="+address), t.Output()
+		output, err := shell.Output()
+		require.NoError(t, err, s.command)
+		require.Equal(t, masked(s.output), masked(string(output)), s.command)
+	}
+}
+
+// startServer runs the first step on a free port and in an empty directory.
+func startServer(t *testing.T, s step) (address string) {
+	data := t.TempDir()
+	shell := exec.Command("sh", "-c", s.command)
+	shell.Env, shell.Stderr = append(os.Environ(), "TIDEMARK_LISTEN=127.0.0.1:0", "TIDEMARK_DATA="+data), t.Output()
+	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	stdout, err := shell.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, shell.Start())
+	t.Cleanup(func() {
+		syscall.Kill(-shell.Process.Pid, syscall.SIGINT) // as Ctrl-C does
+		io.Copy(io.Discard, stdout)
+		shell.Wait()
+	})
+
+	var banner string
+	for lines := bufio.NewScanner(stdout); !strings.Contains(banner, "Ctrl-C") && lines.Scan(); {
+		banner += lines.Text() + "\n"
+	}
+	address = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(banner)
+	require.NotEmpty(t, address, banner)
+	// At the default address the commands need no --server.
+	defaults := strings.NewReplacer(" --server http://"+address, "", address, readmeAddress, data, "./tidemark-data")
+	require.Equal(t, masked(s.output), masked(defaults.Replace(banner)))
+	return address
+}
