@@ -38,6 +38,7 @@ func (s *Server) mountHTTP() {
 	s.route("GET /metrics", (*exchange).metrics)
 	s.mux.HandleFunc("GET /livez", s.livez)
 	s.mux.HandleFunc("GET /readyz", s.readyz)
+	s.mux.HandleFunc("GET /{$}", servePage)
 }
 
 // exchange is a call over plain HTTP.
