@@ -157,7 +157,7 @@ func TestEachPrincipalHasItsRightsOnEachProtocol(t *testing.T) {
 				certificate = s.issue(s.ca, r.certificate, devcert.Spec{})
 			}
 			c := s.dial(certificate, cmp.Or(s.tokens[r.token], r.token))
-			s.reset()
+			s.reset(existing...)
 			for _, p := range protocols {
 				for _, o := range logOperations {
 					cells += r.checkOnLogs(s, c, p, o)
@@ -172,15 +172,17 @@ func TestEachPrincipalHasItsRightsOnEachProtocol(t *testing.T) {
 
 var existing = []string{"default", "orders", "secret"}
 
-// reset gives the server the existing logs with one record each, and no other.
-func (s *site) reset() {
-	for _, log := range s.Engine.Logs() {
-		require.NoError(s.t, s.Engine.DeleteLog(log.Name))
-	}
-	for _, name := range existing {
-		_, err := s.Engine.CreateLog(name, nil)
-		require.NoError(s.t, err)
-		s.put(name, "of "+name)
+// reset gives each of these logs one record if it should exist, and otherwise deletes it.
+func (s *site) reset(names ...string) {
+	for _, name := range names {
+		if err := s.Engine.DeleteLog(name); reason.Of(err) != notFound {
+			require.NoError(s.t, err)
+		}
+		if slices.Contains(existing, name) {
+			_, err := s.Engine.CreateLog(name, nil)
+			require.NoError(s.t, err)
+			s.put(name, "of "+name)
+		}
 	}
 }
 
@@ -197,8 +199,7 @@ func (r row) checkOnLogs(s *site, c *caller, p protocol, o operation) (cells int
 		requireReason(s.t, want, err, "%s: %+v", p.name, request)
 		if want == ok && !strings.Contains(o.needs, "r") {
 			require.NotEqual(s.t, before, s.state(), "%s: %+v", p.name, request)
-			s.reset()
-			continue
+			s.reset(cmp.Or(log, "default"))
 		}
 		require.Equal(s.t, before, s.state(), "%s: %+v", p.name, request)
 		if want == reason.Denied {
