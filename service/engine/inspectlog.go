@@ -7,11 +7,18 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"time"
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
+)
+
+// examine looks at a flaw so many more times. The pauses double, and add up to about half a second.
+const (
+	looks      = 4
+	firstPause = 32 * time.Millisecond
 )
 
 const restoreAdvice = "Stop the server, and restore the directory from a copy."
@@ -50,17 +57,21 @@ func (r *Report) examine() *recovery.Plan {
 	if plan.Refusal() != nil {
 		return plan
 	}
-	// A write in progress looks like an interrupted one. So a flaw counts only if it is there twice.
-	if first := flaws(r.Dir, plan); len(first) > 0 {
-		again, _, err := recovery.Inspect(r.Dir)
-		if err == nil && again.Report.Last != plan.Report.Last {
+	// A write in progress looks like an interrupted one. So a flaw counts only if it stays for a while.
+	found := flaws(r.Dir, plan)
+	for i := 0; i < looks && len(found) > 0; i++ {
+		time.Sleep(firstPause << i)
+		again, err := recovery.Examine(recovery.Config{Dir: r.Dir, Live: true})
+		if err != nil {
+			break
+		} else if again.Report.Last != plan.Report.Last {
 			again.Report.Tail = recovery.TailClean
 		}
-		for _, f := range flaws(r.Dir, cmp.Or(again, plan)) {
-			if slices.Contains(first, f) {
-				r.add(f)
-			}
-		}
+		still := flaws(r.Dir, again)
+		found = slices.DeleteFunc(found, func(f Finding) bool { return !slices.Contains(still, f) })
+	}
+	for _, f := range found {
+		r.add(f)
 	}
 	return plan
 }
@@ -76,7 +87,8 @@ func flaws(dir string, plan *recovery.Plan) (found []Finding) {
 	case recovery.TailAmbiguous:
 		found = append(found, Finding{
 			Verdict: Doubtful, Problem: plan.Report.CutPath + " ends in an interrupted write, or in damaged records",
-			Advice: fmt.Sprintf("That is common after a crash. The next start cuts that end off. Before it, run: walctl repair %q", dir),
+			Advice: fmt.Sprintf("If a server is running, verify again. After a crash this is common, and the next start cuts that end off.\n"+
+				"Before that start, run: walctl repair %q", dir),
 		})
 	}
 	repairs, _ := recovery.FindRepairs(recovery.Config{Dir: dir}, 0) // Inspect has read the same files

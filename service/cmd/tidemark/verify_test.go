@@ -115,6 +115,13 @@ func TestVerifyFindsEachKindOfDamage(t *testing.T) {
 		"unknown log":    {func(d string) { replace(d+"/logs/3", d+"/logs/2") }, exitDamaged, "is not in the meta log"},
 		"gap in offsets": {func(d string) { forge(t, d, 9, "\x0a\x00") }, exitDamaged, "cannot follow offset 6"},
 		"bad batch":      {func(d string) { forge(t, d, 6, "\xff") }, exitDamaged, "Affects  offset 6\n"},
+		"torn write": {func(d string) {
+			path := d + "/logs/1/0/wal/0000000000000001.seg"
+			data, err := os.ReadFile(path)
+			require.NoError(t, err)
+			end := bytes.Index(data, []byte("value-5")) + 64 // within the mark of Close
+			write(t, path, string(data[:end])+"torn"+string(data[end+4:]))
+		}, exitDoubtful, "interrupted write"},
 		"older copy": {func(d string) {
 			_, url, stop := serve(t, "--data", d)
 			tidemark("append", "-s", url, "6", "7").ok(t)
