@@ -14,13 +14,13 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
 	"github.com/dustin/go-humanize"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -166,8 +166,11 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 // parseConfig returns the values of a configuration file as a command line would have them.
 func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 	var object map[string]json.RawMessage
-	if err := plain.Parse(data, &object); err != nil {
-		return nil, err
+	err := json.Unmarshal(data, &object)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return nil, fmt.Errorf("byte %d: %w", syntax.Offset, err)
+	} else if err != nil || object == nil || !utf8.Valid(data) {
+		return nil, errors.New("want one JSON object, in UTF-8")
 	}
 	var known []string
 	for _, flag := range flags {
@@ -182,7 +185,7 @@ func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 		case !slices.Contains(known, key):
 			return nil, fmt.Errorf("unknown key %q, want one of %s", key, strings.Join(known, ", "))
 		case text[0] == '"':
-			json.Unmarshal(object[key], &text) // Parse has checked it
+			json.Unmarshal(object[key], &text) // it is a valid string
 		case text[0] == '{' || text[0] == '[' || text == "null":
 			return nil, fmt.Errorf("key %q: want a string, a number, true or false", key)
 		}

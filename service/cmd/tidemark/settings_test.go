@@ -101,8 +101,9 @@ func TestABadConfigurationIsAnError(t *testing.T) {
 		`{"log-level": "loud"}`:         "--log-level",
 		`{"memory": true, "data": "d"}`: "want one of them",
 		`{"listen": "8080"}`:            "want an address",
-		`{} {}`:                         "more text follows",
-		``:                              "got nothing",
+		`{} {}`:                         "byte 4: ",
+		``:                              "unexpected end",
+		`null`:                          "want one JSON object",
 	} {
 		file := write(t, filepath.Join(t.TempDir(), "c.json"), content)
 		tidemark("config", "check", "--config", file).fails(t, exitError, want)
