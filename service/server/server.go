@@ -40,25 +40,31 @@ type Config struct {
 type Limits struct {
 	// Connections is the number of open connections. Further ones wait to be accepted. The default
 	// is 16,384, or less if the process would run out of descriptors for its logs.
+	//
+	// An HTTP/2 connection may hold up to 1 MiB of unread requests and 1,000 streams, beside the
+	// budgets below. So on a network with strangers, lower this limit to what the memory allows.
 	Connections int
 
-	// Calls is the number of requests and streams at one time. Further ones get Overloaded. The
+	// Calls is the number of requests and streams of known callers at one time. Further ones get Overloaded. The
 	// default is 20,000.
 	Calls int
 
-	// RequestBytes is the budget for requests. Above it, a new request waits, and gets Overloaded
-	// after a sixth of Stall. Requests that have begun may take four times the budget. The default is
-	// 64 MiB.
+	// RequestBytes is the budget for requests, encoded and decoded. Above half of it, new requests
+	// get Overloaded, and above all of it those that have begun. The default is 256 MiB.
 	RequestBytes int64
 
 	// AnswerBytes is the budget for records on their way to clients. Above half of it, answers shrink
-	// to 16 KiB or one record. Above all of it, reads wait as requests do. The default is 128 MiB.
+	// to 16 KiB or one record. Above all of it, reads wait, and get Overloaded after a sixth of
+	// Stall. The default is 128 MiB.
 	AnswerBytes int64
 
 	// Stall is the time in which a client must send or take the next 64 KiB of a message. The default
 	// is 30 s. The server checks that 30 times in this time. Each time it also reloads the files of
 	// the Guard, and ends the streams that have lost their right.
 	Stall time.Duration
+
+	// Idle is how long a connection without a call stays open. The default is 5 minutes.
+	Idle time.Duration
 
 	// Shutdown is the time that running requests get when the server stops. The default is 10 s.
 	Shutdown time.Duration
@@ -76,12 +82,14 @@ type Server struct {
 	answers  budget
 
 	stopping atomic.Bool
+	admitted atomic.Int64 // calls
 	watches  atomic.Int32 // streams of grpc.health.v1
 
 	mu struct {
 		sync.Mutex
 		calls  map[*call]struct{}
-		silent map[net.Conn]struct{} // connections that have not sent a request yet
+		silent map[net.Conn]struct{}  // connections that have not sent a request yet
+		idle   map[net.Conn]time.Time // connections without a call, and since when
 	}
 }
 
@@ -94,15 +102,17 @@ func New(config Config) *Server {
 	limits := &config.Limits
 	limits.Connections = cmp.Or(limits.Connections, defaultConnections())
 	limits.Calls = cmp.Or(limits.Calls, 20_000)
-	limits.RequestBytes = cmp.Or(limits.RequestBytes, 64<<20)
+	limits.RequestBytes = cmp.Or(limits.RequestBytes, 256<<20)
 	limits.AnswerBytes = cmp.Or(limits.AnswerBytes, 128<<20)
 	limits.Stall = cmp.Or(limits.Stall, 30*time.Second)
+	limits.Idle = cmp.Or(limits.Idle, 5*time.Minute)
 	limits.Shutdown = cmp.Or(limits.Shutdown, 10*time.Second)
 
 	s := &Server{config: config, mux: http.NewServeMux()}
-	s.requests = budget{name: "requests", limit: limits.RequestBytes, patience: limits.Stall / 6}
+	s.requests = budget{name: "requests", limit: limits.RequestBytes}
 	s.answers = budget{name: "answers", limit: limits.AnswerBytes, patience: limits.Stall / 6}
 	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
+	s.mu.idle = map[net.Conn]time.Time{}
 	s.metrics = newMetrics(s)
 	s.mountRPC()
 	s.mountHTTP()
@@ -158,6 +168,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 			for _, c := range s.calls() {
 				c.check()
 			}
+			s.closeIdle()
 		case err := <-served:
 			s.shutDown(web)
 			return err
@@ -177,14 +188,13 @@ func (s *Server) newHTTPServer() *http.Server {
 		TLSConfig:         s.config.Guard.TLSConfig(),
 		Protocols:         new(http.Protocols),
 		ReadHeaderTimeout: s.config.Limits.Stall,
-		IdleTimeout:       5 * time.Minute,
 		MaxHeaderBytes:    32 << 10,
 		ConnState:         s.noteConnection,
 		ErrorLog:          slog.NewLogLogger(s.config.Logger.Handler(), slog.LevelInfo),
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams:          1000,
 			MaxReadFrameSize:              64 << 10, // each connection keeps a buffer for its largest frame
-			MaxReceiveBufferPerConnection: 2 << 20,
+			MaxReceiveBufferPerConnection: 1 << 20,
 			MaxReceiveBufferPerStream:     1 << 20,
 			WriteByteTimeout:              s.config.Limits.Stall,
 		},
@@ -198,12 +208,29 @@ func (s *Server) newHTTPServer() *http.Server {
 func (s *Server) noteConnection(conn net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	delete(s.mu.idle, conn)
 	switch delete(s.mu.silent, conn); state {
+	case http.StateIdle:
+		s.mu.idle[conn] = time.Now()
 	case http.StateNew:
 		s.mu.silent[conn] = struct{}{}
 		s.metrics.connections.Inc()
 	case http.StateClosed:
 		s.metrics.connections.Dec()
+	}
+}
+
+// closeIdle replaces the IdleTimeout of net/http. If an HTTP/2 connection ends during a call,
+// Go 1.26 starts that timer once more, and the timer keeps the dead connection's buffers in memory.
+func (s *Server) closeIdle() {
+	oldest := time.Now().Add(-s.config.Limits.Idle)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for conn, since := range s.mu.idle {
+		if since.Before(oldest) {
+			delete(s.mu.idle, conn)
+			go conn.Close() // TLS may wait to write its alert
+		}
 	}
 }
 
