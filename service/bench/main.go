@@ -9,8 +9,8 @@
 // of two results of the same round.
 //
 // After each measurement, the server must have exactly the records that it has acknowledged. It
-// must then stop cleanly, and its files must be at least as large as the records. Otherwise the exit
-// code is 1. A missed bar does not change the exit code.
+// must then stop cleanly, and its files must be at least as large as the records. Otherwise the
+// exit code is 1. A missed bar does not change the exit code.
 //
 // # Servers
 //

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,25 +120,26 @@ func (c counts) exceed(before counts) bool {
 	return c.goroutines > before.goroutines || len(c.descriptors) > len(before.descriptors)
 }
 
-// count returns the lowest counts of many samples, since a scrape has a connection and some
-// goroutines of its own.
+// count returns the medians of many samples. A scrape counts its own goroutines too, and about one
+// scrape in ten finds a few more or fewer of them.
 func (s *soak) count(ctx context.Context) (counts, error) {
-	lowest := counts{goroutines: math.MaxInt}
-	for range 30 {
-		time.Sleep(10 * time.Millisecond)
-		descriptors, err := s.server.Descriptors()
-		if err != nil {
-			return counts{}, err
-		} else if lowest.descriptors == nil || len(descriptors) < len(lowest.descriptors) {
-			lowest.descriptors = descriptors
-		}
+	const samples = 31
+	var goroutines [samples]float64
+	var descriptors [samples][]string
+	for i := range samples {
 		m, err := s.scrape(ctx)
 		if err != nil {
 			return counts{}, err
 		}
-		lowest.goroutines = min(lowest.goroutines, int(m.goroutines))
+		goroutines[i] = m.goroutines
+		time.Sleep(10 * time.Millisecond) // for the server to close the connection of the scrape
+		if descriptors[i], err = s.server.Descriptors(); err != nil {
+			return counts{}, err
+		}
 	}
-	return lowest, nil
+	slices.Sort(goroutines[:])
+	slices.SortFunc(descriptors[:], func(a, b []string) int { return len(a) - len(b) })
+	return counts{int(goroutines[samples/2]), descriptors[samples/2]}, nil
 }
 
 // awaitRest waits until the server holds no more than it did before the load.
