@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -113,6 +114,7 @@ var conformance = map[string]func(*testing.T, *rig){
 		require.NoError(t, err)
 		require.Equal(t, entry.Producer{ID: old.ID, Epoch: old.Epoch + 1}, heir)
 		r.refuses(reason.Fenced, batchAt(1, 1), by(old.ID, old.Epoch, 1))
+		r.refuses(reason.Fenced, batchAt(2, 1), by(old.ID, old.Epoch, 2))
 		r.refuses(reason.Invalid, batchAt(1, 1), by(old.ID, math.MaxUint32, 0))
 		r.put(batchAt(1, 1), by(heir.ID, heir.Epoch, 0))
 		r.holds(0, 2)
@@ -135,6 +137,17 @@ var conformance = map[string]func(*testing.T, *rig){
 		start, err := r.a().Trim(ctx, 5)
 		require.NoError(t, err)
 		require.EqualValues(t, 151, start)
+	},
+	"an empty log gives up its last segment": func(t *testing.T, r *rig) {
+		r.fill(4, 3)
+		r.trim(12)
+		require.NoError(t, r.Maintain(ctx))
+		first, last := r.a().Stats().WAL.Bounds()
+		require.Equal(t, first, last)
+		require.NoError(t, r.Maintain(ctx))
+		require.Equal(t, last, r.a().Stats().WAL.LastLSN())
+		r.fill(1, 1)
+		r.holds(12, 13)
 	},
 	"a cursor at the end outlives the trim of everything": func(t *testing.T, r *rig) {
 		r.fill(32, 3)
@@ -189,11 +202,13 @@ var conformance = map[string]func(*testing.T, *rig){
 		}
 		r.holds(0, 4)
 	},
-	"a record may have max_record_bytes": func(t *testing.T, r *rig) {
+	"a record has limits": func(t *testing.T, r *rig) {
 		log, _ := r.Log("a")
 		value := bytes.Repeat([]byte{1}, DefaultMaxRecord)
 		_, err := log.Pack([]*pb.Record{{Key: []byte("k"), Value: value}})
 		requireReason(t, reason.TooLarge, err)
+		_, err = log.Pack([]*pb.Record{{TimestampMs: time.Now().UnixMicro()}})
+		requireReason(t, reason.Invalid, err)
 		b, err := log.Pack([]*pb.Record{{Value: value}})
 		require.NoError(t, err)
 		r.put(b, Conditions{})

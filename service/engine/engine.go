@@ -196,16 +196,14 @@ func (e *Engine) IsNew() bool {
 	return e.meta.nextLogID == 1
 }
 
-// Err returns an error if a write or a sync has failed, in the meta log or in a partition. That log
-// takes no appends until the next Open. Err does not report a partition that could not be opened,
-// since another Open would not help.
+// Err returns an error if a log takes no appends until the next Open: a write or a sync has failed,
+// or Open could not read a file. Err does not report a damaged partition, since another Open would
+// not help.
 func (e *Engine) Err() error {
 	err := failure(metaName, e.meta.log)
 	for _, log := range e.Logs() {
 		for _, p := range log.partitions {
-			if p, ok := p.(*local); ok && err == nil {
-				err = failure(p.name, p.log)
-			}
+			err = cmp.Or(err, p.failure())
 		}
 	}
 	return err

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"syscall"
 
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
@@ -27,7 +28,7 @@ func reasonOf(err error) reason.Reason {
 		return reason.UnknownOutcome
 	case errors.Is(err, wal.ErrFailed):
 		return reason.Failed
-	case errors.Is(err, wal.ErrNoSpace):
+	case errors.Is(err, wal.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return reason.NoSpace
 	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, entry.ErrMalformed):
 		return reason.Corrupt

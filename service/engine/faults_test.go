@@ -153,7 +153,9 @@ func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 		r.refuses(reason.NoSpace, batchAt(2, 1), Conditions{})
 		require.True(t, r.put(batchAt(0, 2), by(7, 0, 0)).Duplicate)
 		r.trim(1)
-		_, err := r.UpdateLog("a", &pb.LogConfig{IgnoreReserve: true})
+		_, err := r.CreateLog("b", nil)
+		requireReason(t, reason.NoSpace, err)
+		_, err = r.UpdateLog("a", &pb.LogConfig{IgnoreReserve: true})
 		require.NoError(t, err)
 		r.fill(1, 1)
 		r.holds(1, 3)
@@ -162,11 +164,11 @@ func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 
 func TestMemoryHasALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := start(t, Options{Memory: 100 << 10}, &pb.LogConfig{SegmentBytes: 16 << 10, IgnoreReserve: true})
+		r := start(t, Options{Memory: 300 << 10}, &pb.LogConfig{SegmentBytes: 16 << 10, IgnoreReserve: true})
 		var err error
 		for err == nil {
 			_, err = try(r.a(), batchAt(r.bounds().Next, 10), Conditions{})
-			require.Less(t, r.bounds().Next, uint64(1000))
+			require.Less(t, r.bounds().Next, uint64(2000))
 		}
 		requireReason(t, reason.NoSpace, err)
 		r.trim(r.bounds().Next)

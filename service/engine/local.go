@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -99,6 +100,7 @@ type flight struct {
 }
 
 func (p *local) configure(c *pb.LogConfig) { p.config.Store(c) }
+func (p *local) failure() error            { return failure(p.name, p.log) }
 
 func (p *local) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	if b.Count == 0 || b.Codec != entry.Protobuf {
@@ -126,10 +128,11 @@ func (p *local) Append(b entry.Batch, c Conditions) (Ticket, error) {
 // the original. That comes first, since any refusal would say that the batch is not in the log.
 func (p *local) admit(e entry.Entry, expect *uint64, at position) (*ticket, error) {
 	if e.Producer.ID != 0 {
-		if repeated, err := p.recognize(e.Header); repeated != nil || err != nil {
-			return repeated, err
+		repeated, err := p.recognize(e.Header)
+		if repeated != nil {
+			return repeated, nil
 		}
-		if err := p.engine.meta.checkEpoch(e.Producer); err != nil {
+		if err = cmp.Or(p.engine.meta.checkEpoch(e.Producer), err); err != nil {
 			return nil, err
 		}
 	}
@@ -182,7 +185,7 @@ func (p *local) submit(prepare func(at position, now int64) (entry.Entry, *ticke
 		at, refusal, lost := p.head(), p.mu.closed, p.mu.lost
 		p.mu.Unlock()
 		if refusal == nil && lost > 0 { // the next Open may find lost flights, so no condition can be judged
-			refusal = failure(p.name, p.log)
+			refusal = p.failure()
 		}
 		if refusal != nil {
 			return nil, refusal
@@ -367,8 +370,8 @@ func (p *local) view() (Bounds, wal.LSN, error) {
 }
 
 func (p *local) Stats() Stats {
-	s := Stats{Reads: p.reads.Load(), Err: failure(p.name, p.log), WAL: p.log}
-	s.Bounds, _, _ = p.view()
+	bounds, _, closed := p.view()
+	s := Stats{Bounds: bounds, Reads: p.reads.Load(), Err: cmp.Or(closed, p.failure()), WAL: p.log}
 	for _, segment := range p.log.Segments() {
 		s.Bytes += segment.Size
 		s.Segments++
@@ -384,6 +387,9 @@ func (p *local) close(cause error) error {
 	defer p.upkeep.Unlock()
 	p.order.Lock()
 	defer p.order.Unlock()
+	if _, _, closed := p.view(); closed != nil {
+		return nil
+	}
 	p.drain()
 
 	p.mu.Lock()

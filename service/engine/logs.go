@@ -54,10 +54,20 @@ func (l *Log) Stats() []Stats {
 	return stats
 }
 
-// Pack is [entry.Pack] with the compression and the limit on records that the log has.
+// maxAhead is how far a timestamp may be in the future. Once a later one is trimmed, FindTime has to
+// read the log instead of searching it, until that time has come.
+const maxAhead = 24 * time.Hour
+
+// Pack is [entry.Pack] with the compression and the limit on records that the log has. It refuses a
+// timestamp that is more than a day in the future.
 func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
 	limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord)
+	latest := time.Now().Add(maxAhead).UnixMilli()
 	for i, r := range records {
+		if r.GetTimestampMs() > latest {
+			return entry.Batch{}, reason.New(reason.Invalid, "log %s: record %d of the batch has the timestamp %d, which is more than a day ahead; want milliseconds since 1970",
+				l.Name, i, r.TimestampMs)
+		}
 		if size := entry.RecordSize(r); size > limit {
 			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
 				l.Name, i, size, limit).Compare(uint64(limit), uint64(size))
@@ -201,8 +211,10 @@ func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
 	return log
 }
 
-// DeleteLog deletes a log with all its records, and returns once that is durable. On a full disk it
-// first drops the records to make room, so these may be gone even after an error.
+// DeleteLog deletes a log with all its records, and returns once that is durable.
+//
+// On a full disk it removes the files first, to make room. If it then fails, or the server crashes,
+// the log is left without its files. Delete it again.
 func (e *Engine) DeleteLog(name string) error {
 	e.admin.Lock()
 	defer e.admin.Unlock()
@@ -212,15 +224,15 @@ func (e *Engine) DeleteLog(name string) error {
 	}
 	c := e.meta.logs[name]
 	command := &pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: c}}
+	deleted := reason.New(reason.NoSuchLog, "log %s was deleted", name)
 	err = e.meta.commit(command) // the commit point
 	if reason.Of(err) == reason.NoSpace {
-		for _, p := range log.partitions {
-			if p, ok := p.(*local); ok {
-				bounds, _ := p.Bounds()
-				p.dropBelow(bounds.HighWatermark) // if this frees nothing, the commit fails again
-			}
-		}
-		err = e.commitOnceFreed(command)
+		closeAll(log.partitions, deleted)
+		e.removeLog(c.LogId)
+		err = e.meta.commit(command)
+	}
+	if reason.Of(err) == reason.UnknownOutcome { // the next Open may delete whatever is appended now
+		closeAll(log.partitions, reason.New(reason.Failed, "log %s may have been deleted: restart the server", name))
 	}
 	if err != nil {
 		return err
@@ -229,20 +241,9 @@ func (e *Engine) DeleteLog(name string) error {
 	delete(logs, name)
 	e.logs.Store(&logs)
 
-	closeAll(log.partitions, reason.New(reason.NoSuchLog, "log %s was deleted", name))
+	closeAll(log.partitions, deleted)
 	e.removeLog(c.LogId)
 	return nil
-}
-
-// commitOnceFreed commits a command while write-ahead logs remove their dropped files. They do that
-// in the background, and do not say when they have finished.
-func (e *Engine) commitOnceFreed(c *pb.Command) error {
-	for pause := time.Millisecond; ; pause *= 2 {
-		if err := e.meta.commit(c); reason.Of(err) != reason.NoSpace || pause > time.Second {
-			return err
-		}
-		time.Sleep(pause)
-	}
 }
 
 func (e *Engine) removeLog(id uint64) {

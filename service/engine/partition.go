@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -92,8 +93,8 @@ type Cursor interface {
 
 	// Entries returns an iterator over the batches from Offset up to the high watermark. The first
 	// one may begin before Offset. The loop goes on only if its body calls Advance with the end of
-	// the entry. A payload is valid until the next step. If there is an error, such
-	// as Trimmed or Corrupt, the last step has it.
+	// the entry. A payload is valid until the next step. If there is an error, such as Trimmed or
+	// Corrupt, the last step has it.
 	Entries() iter.Seq2[entry.Entry, error]
 
 	// Advance moves the cursor to next, which is at most the end of the last entry that it yielded.
@@ -121,6 +122,7 @@ type partition interface {
 	Partition
 	configure(*pb.LogConfig)
 	maintain(context.Context) error // retention, checkpoints, and the removal of trimmed files
+	failure() error                 // see Engine.Err
 	close(cause error) error        // later calls return cause
 }
 
@@ -137,3 +139,10 @@ func (b broken) Stats() Stats                                    { return Stats{
 func (b broken) configure(*pb.LogConfig)                         {}
 func (b broken) maintain(context.Context) error                  { return nil }
 func (b broken) close(error) error                               { return nil }
+
+func (b broken) failure() error {
+	if r := reason.Of(b.err); r == reason.Corrupt || r == reason.Unsupported {
+		return nil
+	}
+	return b.err
+}

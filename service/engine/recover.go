@@ -36,9 +36,14 @@ func placeOf(dataDir, serverID string, log *pb.LogCommand, partition int) place 
 func (p place) walDir() string         { return filepath.Join(p.dir, "wal") }
 func (p place) checkpointFile() string { return filepath.Join(p.dir, "checkpoint") }
 
+const newPartitionSize = 128 << 10 // bytes: its first segment
+
 // createLocal makes a partition that the meta log does not have yet. It uses an empty one that a
 // crash has left.
 func (e *Engine) createLocal(at place, config *pb.LogConfig) (*local, error) {
+	if err := e.reserve.take(at.name, newPartitionSize, config); err != nil {
+		return nil, err
+	}
 	p := e.newLocal(at, config)
 	var err error
 	if p.log, err = e.store.openLog(at.walDir(), p.options()); err != nil {
@@ -78,8 +83,15 @@ func checkOwner(log *wal.Log, dir, owner string) error {
 func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 	p := e.newLocal(at, config)
 	saved, err := p.readCheckpoint(e.store)
-	if err != nil {
+	if _, passing := errors.AsType[*fs.PathError](err); passing { // the next checkpoint would replace a good one
+		return nil, reason.New(reason.Failed, "%s: %w; if that persists, remove the file", at.name, err)
+	} else if err != nil {
 		p.logger.Warn("the checkpoint is unusable; reading all entries instead", "error", err)
+	}
+	if saved.lsn > 0 { // the last process may have died before it synced the checkpoint's name
+		if err := e.store.syncDir(at.dir); err != nil {
+			return nil, translate(at.name, err)
+		}
 	}
 	options := p.options()
 	options.MustExist, options.ExpectLSN = true, saved.lsn

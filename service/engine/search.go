@@ -9,9 +9,6 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// maxProbes is the number of damaged entries in a row at which a search gives up.
-const maxProbes = 4096
-
 // hit is the result of a search.
 type hit struct {
 	lsn    wal.LSN
@@ -21,41 +18,59 @@ type hit struct {
 
 // search finds the first committed entry that matches, by bisection. Once match is true, it must
 // stay true along the log. If no entry matches, the hit is the end of the log.
-//
-// The search steps over damaged entries. Otherwise one in the middle of the log would make all
-// records unreachable.
 func (p *local) search(match func(entry.Header) bool) (hit, error) {
 	bounds, last, err := p.view()
 	if err != nil {
 		return hit{}, err
 	}
-	found := hit{lsn: last + 1, base: bounds.HighWatermark}
-	var buffer []byte
-	for low, high := p.log.FirstLSN(), last+1; low < high; {
+	s := bisection{partition: p, match: match, found: hit{lsn: last + 1, base: bounds.HighWatermark}}
+	_, err = s.narrow(p.log.FirstLSN(), last+1)
+	return s.found, err
+}
+
+// bisection is one search. It steps over damaged entries. Otherwise one in the middle of the log
+// would make all records unreachable.
+type bisection struct {
+	partition *local
+	match     func(entry.Header) bool
+	found     hit // the first match so far
+	buffer    []byte
+}
+
+// narrow looks for a match from low up to high. It reports whether it has read an entry that does
+// not match, since then no earlier entry does.
+func (s *bisection) narrow(low, high wal.LSN) (bounded bool, err error) {
+	for low < high {
 		middle := low + (high-low)/2
-		var damage error
-		for lsn := middle; ; lsn++ {
-			if lsn == high {
-				high, found.damage = middle, damage
-				break
+		h, err := s.partition.header(middle, &s.buffer)
+		switch {
+		case reason.Of(err) == reason.Corrupt:
+			damage := err
+			if after, err := s.passDamage(middle, high); after || err != nil {
+				return true, err
 			}
-			h, err := p.header(lsn, &buffer)
-			if reason.Of(err) == reason.Corrupt && lsn-middle < maxProbes {
-				damage = err
-				continue
-			}
-			if err != nil && !errors.Is(err, wal.ErrTruncated) {
-				return hit{}, err
-			}
-			if err == nil && match(h) {
-				high, found = middle, hit{lsn, h.Base, damage}
-			} else {
-				low = lsn + 1
-			}
-			break
+			high, s.found.damage = middle, damage
+		case err != nil && !errors.Is(err, wal.ErrTruncated):
+			return false, err
+		case err == nil && s.match(h):
+			high, s.found = middle, hit{lsn: middle, base: h.Base}
+		default:
+			low, bounded = middle+1, true
 		}
 	}
-	return found, nil
+	return bounded, nil
+}
+
+// passDamage is narrow for the entries after a damaged one. It doubles its steps while it finds
+// damage, which may be a whole segment.
+func (s *bisection) passDamage(damaged, high wal.LSN) (bounded bool, err error) {
+	for step := wal.LSN(1); damaged+step < high; step *= 2 {
+		if _, err := s.partition.header(damaged+step, &s.buffer); reason.Of(err) != reason.Corrupt {
+			break
+		}
+		damaged += step
+	}
+	return s.narrow(damaged+1, high)
 }
 
 // header reads the header of entry lsn, through a buffer that the caller may reuse.
@@ -88,13 +103,13 @@ func (p *local) FindTime(ctx context.Context, ms int64) (uint64, error) {
 }
 
 func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
-	found, err := p.search(func(h entry.Header) bool { return h.MaxTime >= ms })
+	bounds, _, _ := p.view()
+	found, err := p.search(func(h entry.Header) bool { return h.MaxTime >= ms && h.Next() > bounds.Start })
 	if err != nil {
 		return 0, err
-	} else if found.damage != nil {
+	} else if found.damage != nil && found.base > bounds.Start {
 		return 0, found.damage
 	}
-	bounds, _, _ := p.view()
 	c := &cursor{partition: p, lsn: found.lsn, offset: max(found.base, bounds.Start)}
 	defer c.Close() // a read at that offset follows
 

@@ -17,6 +17,7 @@ type store interface {
 	replace(name string, data []byte) error // durably, and in one step
 	list(dir string) ([]string, error)      // a missing directory has no names
 	mkdir(dir string) error                 // durably, with its parents
+	syncDir(dir string) error
 	remove(dir string) error
 }
 
@@ -43,6 +44,7 @@ func (d *Disk) openLog(dir string, options *wal.Options) (*wal.Log, error) {
 }
 
 func (d *Disk) read(name string) ([]byte, error) { return d.Files.ReadFile(name) }
+func (d *Disk) syncDir(dir string) error         { return d.Files.SyncDir(dir) }
 func (d *Disk) remove(dir string) error          { return d.Files.RemoveAll(dir) }
 
 func (d *Disk) replace(name string, data []byte) error {
@@ -98,4 +100,5 @@ func (memory) read(string) ([]byte, error)   { return nil, fs.ErrNotExist }
 func (memory) replace(string, []byte) error  { return nil }
 func (memory) list(string) ([]string, error) { return nil, nil }
 func (memory) mkdir(string) error            { return nil }
+func (memory) syncDir(string) error          { return nil }
 func (memory) remove(string) error           { return nil }

@@ -95,14 +95,30 @@ func (p *local) dropBelow(start uint64) error {
 }
 
 func (p *local) maintain(ctx context.Context) error {
-	if failure(p.name, p.log) != nil {
+	if p.failure() != nil {
 		return nil
 	}
 	before, err := p.expired()
 	if err == nil {
 		_, err = p.Trim(ctx, before)
 	}
-	return errors.Join(err, p.reclaim(), p.checkpointIfDue())
+	return errors.Join(err, p.retire(ctx), p.reclaim(), p.checkpointIfDue())
+}
+
+// retire ends the active segment of a partition that has only trimmed records, so that reclaim can
+// drop it. Otherwise an idle log would keep them, and its space, for ever.
+func (p *local) retire(ctx context.Context) error {
+	bounds, last, err := p.view()
+	if err != nil || bounds.Start < bounds.Next || p.log.FirstLSN() >= last {
+		return err
+	}
+	if err = translate(p.name, p.log.Rotate()); err == nil {
+		err = p.appendTrim(ctx, bounds.Start) // the entry that dropBelow keeps
+	}
+	if reason.Of(err) == reason.NoSpace {
+		return nil
+	}
+	return err
 }
 
 // expired returns the offset below which retention drops the records. Age counts from the append,

@@ -122,6 +122,13 @@ func (e Entry) batch() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	for rest := batch; len(rest) > 0; {
+		_, _, size := protowire.ConsumeField(rest)
+		if size < 0 {
+			return nil, malformed("byte %d of the batch: %v", len(batch)-len(rest), protowire.ParseError(size))
+		}
+		rest = rest[size:]
+	}
 	records, headers := CountItems(batch, recordsField)
 	if uint64(records) != uint64(e.Count) {
 		return nil, malformed("the batch has %d records, and its header says %d", records, e.Count)

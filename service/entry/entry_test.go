@@ -130,6 +130,13 @@ func TestPackRefuses(t *testing.T) {
 	}
 }
 
+func TestCutRecordAfterTheLastIsMalformed(t *testing.T) {
+	e := packed(t, None, &pb.Record{})
+	e.Payload = append(e.Payload, 0x0a, 0x7f, 1)
+	_, err := collect(e)
+	require.ErrorIs(t, err, ErrMalformed)
+}
+
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -27,7 +27,7 @@ type Record struct {
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3,oneof" json:"value,omitempty"`
 	Headers       []*Header              `protobuf:"bytes,3,rep,name=headers,proto3" json:"headers,omitempty"`
-	TimestampMs   int64                  `protobuf:"zigzag64,4,opt,name=timestamp_ms,json=timestampMs,proto3" json:"timestamp_ms,omitempty"` // milliseconds since 1970 UTC; 0 on append: the time of the append
+	TimestampMs   int64                  `protobuf:"zigzag64,4,opt,name=timestamp_ms,json=timestampMs,proto3" json:"timestamp_ms,omitempty"` // milliseconds since 1970 UTC; 0 on append: the time of the append; at most a day ahead
 	Offset        uint64                 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`                                // set by the server on reads, ignored on appends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
