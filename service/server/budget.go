@@ -12,8 +12,7 @@ import (
 // itemCost is about the memory of a decoded record or header, without its bytes.
 const itemCost = 128
 
-// budget counts the bytes that calls hold. A call waits for room only while it holds nothing, so
-// calls never wait for each other in a circle.
+// budget counts the bytes that calls hold.
 type budget struct {
 	name     string
 	limit    int64
@@ -39,7 +38,12 @@ func (b *budget) add(size int64) int64 {
 	return used
 }
 
-// wait returns once the budget has room.
+// short reports whether half of the budget is used. The rest is for calls that have begun.
+func (b *budget) short() bool { return b.used.Load() > b.limit/2 }
+
+func (b *budget) exhausted() error { return overloaded("the server has no memory left for %s", b.name) }
+
+// wait returns once the budget has room. The caller must hold none of it.
 func (b *budget) wait(ctx context.Context) error {
 	if b.used.Load() < b.limit {
 		return nil
@@ -59,7 +63,7 @@ func (b *budget) wait(ctx context.Context) error {
 		select {
 		case <-room:
 		case <-timer.C:
-			return overloaded("the server has no memory left for %s", b.name)
+			return b.exhausted()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -68,7 +72,7 @@ func (b *budget) wait(ctx context.Context) error {
 
 func overloaded(format string, args ...any) error {
 	e := reason.New(reason.Overloaded, format+"; try again soon", args...)
-	e.Info.RetryAfterMs = 1000
+	e.Info.RetryAfterMs = 250
 	return e
 }
 

@@ -1,10 +1,8 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net"
@@ -25,7 +23,7 @@ import (
 const (
 	maxRequest = 2 * entry.MaxPayload // bytes of one message; JSON is larger than what it stores
 	progress   = 64 << 10             // bytes that a client must move within Limits.Stall
-	overdraft  = 4                    // times the budget, for requests that have begun
+	maxProbe   = 1 << 10              // bytes of a request that needs no credentials
 
 	requestIDHeader = "X-Request-Id"
 )
@@ -51,11 +49,12 @@ type call struct {
 	received int64 // bytes of the present message; owned by the goroutine that reads
 	result   error // owned by the handler
 
-	right   atomic.Pointer[right] // that check verifies
-	lasting atomic.Bool           // it may wait for long, so a shutdown ends it
-	pausing atomic.Bool           // it may send nothing between two messages
-	reading stall
-	writing stall
+	admitted atomic.Bool           // set after credentials and principal
+	right    atomic.Pointer[right] // that check verifies
+	lasting  atomic.Bool           // it may wait for long, so a shutdown ends it
+	pausing  atomic.Bool           // it may send nothing between two messages
+	reading  stall
+	writing  stall
 
 	mu       sync.Mutex
 	finished bool // control must not be used any more
@@ -114,14 +113,18 @@ func (c *call) finish(began time.Time) {
 	c.mu.Lock()
 	c.finished = true
 	c.mu.Unlock()
+	// net/http still sends the end of the answer, and under HTTP/1.1 reads the rest of the body. No
+	// check watches that. It resets both deadlines for the next request.
+	deadline := time.Now().Add(s.config.Limits.Stall)
+	c.control.SetWriteDeadline(deadline)
 	if c.request.ProtoMajor == 1 {
-		// net/http still reads the rest of the body and sends the end of the answer, and no check
-		// watches that. It resets both deadlines for the next request.
-		deadline := time.Now().Add(s.config.Limits.Stall)
-		c.control.SetWriteDeadline(deadline)
-		if c.ctx.Err() == nil {
-			c.control.SetReadDeadline(deadline)
+		if reason.Of(context.Cause(c.ctx)) == reason.Stalled {
+			deadline = longAgo
 		}
+		c.control.SetReadDeadline(deadline)
+	}
+	if c.admitted.Load() {
+		s.admitted.Add(-1)
 	}
 	c.cancel(nil)
 	c.in.release()
@@ -171,14 +174,9 @@ var sameOrigin = http.NewCrossOriginProtection()
 // admit decides whether the server takes the call, and who makes it. It reads no byte of the body.
 func (c *call) admit() (err error) {
 	s, r := c.server, c.request
-	s.mu.Lock()
-	calls := len(s.mu.calls)
-	s.mu.Unlock()
 	switch {
 	case s.stopping.Load():
 		return errStopping()
-	case calls > s.config.Limits.Calls:
-		return overloaded("the server has %d calls, which is its limit", s.config.Limits.Calls)
 	// Without these two, any web page that the operator opens could reach a server on loopback.
 	case s.config.loopbackOnly() && !isLoopback(r.Host):
 		return reason.New(reason.Denied, "without TLS the server answers only to localhost, not to %.100q; behind a proxy, use --insecure", r.Host)
@@ -193,8 +191,15 @@ func (c *call) admit() (err error) {
 			return reason.New(reason.Unauthenticated, `the Authorization header is not "Bearer" and a token`)
 		}
 	}
-	c.principal, err = s.config.Guard.Identify(c.credentials)
-	return err
+	if c.principal, err = s.config.Guard.Identify(c.credentials); err != nil {
+		return err
+	}
+	if limit := s.config.Limits.Calls; s.admitted.Add(1) > int64(limit) {
+		s.admitted.Add(-1)
+		return overloaded("the server has %d calls, which is its limit", limit)
+	}
+	c.admitted.Store(true)
+	return nil
 }
 
 func isLoopback(host string) bool {
@@ -216,8 +221,9 @@ func (c *call) allow(action auth.Action, log string) error {
 	return nil
 }
 
-// last marks a call that may wait for long.
+// last marks a call that may wait for long. It no longer needs the bytes of its request.
 func (c *call) last() {
+	c.consumed()
 	if c.lasting.Store(true); c.server.stopping.Load() {
 		c.end(errStopping())
 	}
@@ -229,17 +235,21 @@ func (c *call) check() {
 	if c.writing.tooLong() {
 		c.end(reason.New(reason.Stalled, "the client has taken nothing of the answer for %v", limit))
 		c.interrupt((*http.ResponseController).SetWriteDeadline)
+		c.interrupt((*http.ResponseController).SetReadDeadline) // HTTP/1.1 reads the rest of the body before it writes
 	}
 	if (c.in.size.Load() > 0 || !c.pausing.Load()) && c.reading.tooLong() {
 		c.end(reason.New(reason.Stalled, "the rest of the request has not come within %v", limit))
 	}
-	if r := c.right.Load(); r != nil && c.lasting.Load() {
+	if c.admitted.Load() {
 		guard := c.server.config.Guard
 		principal, err := guard.Identify(c.credentials)
 		if err == nil && principal != c.principal {
 			err = reason.New(reason.Unauthenticated, "the credentials no longer belong to %s", c.principal)
 		}
-		if err = cmp.Or(err, r.verify(guard, principal)); err != nil {
+		if r := c.right.Load(); r != nil && err == nil {
+			err = r.verify(guard, principal)
+		}
+		if err != nil {
 			c.end(err)
 		}
 	}
@@ -271,91 +281,3 @@ func (c *call) explain(err error) error {
 	}
 	return err
 }
-
-// book books more memory for the present request.
-func (c *call) book(size int) error {
-	if b := c.in.budget; c.in.add(int64(size)) > overdraft*b.limit {
-		return overloaded("the server has no memory left for %s", b.name)
-	}
-	return nil
-}
-
-// consumed says that the server no longer holds the present message of the request.
-func (c *call) consumed() {
-	c.in.release()
-	c.received = 0
-	c.reading.checks.Store(0)
-}
-
-// meteredBody books the bytes of a request as they come.
-type meteredBody struct {
-	io.ReadCloser
-	call *call
-}
-
-func (b meteredBody) Read(p []byte) (n int, err error) {
-	c := b.call
-	c.reading.blocked.Store(true)
-	if err = context.Cause(c.ctx); err == nil {
-		n, err = b.ReadCloser.Read(p)
-	}
-	c.reading.blocked.Store(false)
-	if n > 0 {
-		if refusal := c.receive(n); refusal != nil {
-			c.cancel(refusal)
-			return 0, refusal
-		}
-	}
-	return n, err
-}
-
-func (c *call) receive(n int) error {
-	before := c.received
-	if c.received += int64(n); c.received/progress > before/progress {
-		c.reading.checks.Store(0)
-	}
-	if c.received > maxRequest {
-		return errRequestTooLarge()
-	}
-	if before == 0 {
-		if err := c.in.budget.wait(c.ctx); err != nil {
-			return err
-		}
-	}
-	return c.book(n)
-}
-
-func errRequestTooLarge() error {
-	return reason.New(reason.TooLarge, "the request has more than %d bytes; a batch may have %d", maxRequest, entry.MaxPayload)
-}
-
-// watchedWriter notes when the client does not take an answer.
-type watchedWriter struct {
-	http.ResponseWriter
-	call *call
-}
-
-func (w watchedWriter) Write(p []byte) (n int, err error) {
-	s := &w.call.writing
-	s.blocked.Store(true)
-	defer s.blocked.Store(false)
-	for err == nil && n < len(p) {
-		s.checks.Store(0)
-		var written int
-		written, err = w.ResponseWriter.Write(p[n:min(n+progress, len(p))])
-		n += written
-	}
-	return n, err
-}
-
-func (w watchedWriter) Flush() { w.FlushError() }
-
-func (w watchedWriter) FlushError() error {
-	s := &w.call.writing
-	s.checks.Store(0)
-	s.blocked.Store(true)
-	defer s.blocked.Store(false)
-	return w.call.control.Flush()
-}
-
-func (w watchedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

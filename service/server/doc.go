@@ -7,14 +7,14 @@
 //
 // The server books the bytes of a request from their arrival until the append has its place in the
 // log. It books the records of an answer until they are sent. Each kind has a budget: see [Limits].
-// Above it, requests wait and answers shrink. A client that stops within a request or an answer loses
+// When it runs short, requests are refused and answers shrink. A client that stops within a request or an answer loses
 // its call, and so its share of the budget.
 //
 // # Where things are
 //
 //	server.go   Config, Serve, and the order of a shutdown
 //	call.go     one request on any protocol: its principal, its bookings, and how it is ended
-//	budget.go   the budgets
+//	budget.go   the budgets; meter.go books the bytes of a call, and notes when it waits for its client
 //	append.go   api: appends; read.go has reads and tails, and admin.go the rest
 //	rpc.go      api over connect; codec.go decodes its requests
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes

@@ -80,7 +80,6 @@ func (s *Server) watchHealth(ctx context.Context, _ connect.Spec, stream connect
 		return err
 	}
 	c := callOf(ctx)
-	c.consumed()
 	c.last()
 	ticker := time.NewTicker(s.config.Limits.Stall / checksPerStall)
 	defer ticker.Stop()

@@ -104,7 +104,9 @@ func (x *exchange) write(status int, json []byte) {
 	x.w.Header().Set("Content-Type", "application/json")
 	x.w.Header().Set("Content-Length", fmt.Sprint(len(json)+1))
 	x.w.WriteHeader(status)
-	x.w.Write(append(json, '\n')) // after an error there is nobody to tell
+	x.call.out.add(int64(cap(json)))
+	x.w.Write(json) // after an error there is nobody to tell
+	io.WriteString(x.w, "\n")
 }
 
 // reply sends the answer of a method of api, or returns its error.

@@ -75,7 +75,7 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 		`400 .*Producer-Sequence is`:         {post, "x", "Producer-Id: 1"},
 		`400 .*the producer is 0`:            {post, "x", "Producer-Id: 0", "Producer-Sequence: 0"},
 		`400 .*another Content-Type`:         {post, `{"price":3}`, asJSON},
-		`400 .*record 1: .*unknown field`:    {post, `{"records":[{},{"val":""}]}`, asJSON},
+		`400 .*unknown field \\"val`:         {post, `{"records":[{},{"val":""}]}`, asJSON},
 		`400 .*line 2: unexpected EOF`:       {post, "{}\n{\"value\":", asNDJSON},
 		`400 .*has no records`:               {post, "\n", asNDJSON},
 		`400 .*key belongs in each record`:   {post + "?key=k", "{}", asNDJSON},

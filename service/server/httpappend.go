@@ -3,7 +3,6 @@ package server
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"math"
 	"mime"
@@ -109,20 +108,11 @@ func parseLines(body []byte) (records []*pb.Record, err error) {
 	return records, nil
 }
 
-func parseList(body []byte) (records []*pb.Record, err error) {
-	var list struct {
-		Records []json.RawMessage `json:"records"`
-	}
-	if err := plain.Parse(body, &list); err != nil {
+func parseList(body []byte) ([]*pb.Record, error) {
+	records, err := plain.ParseRecords(body)
+	if err != nil {
 		return nil, reason.New(reason.Invalid,
 			`%.200v; want {"records":[{"value":"…"}]}, or another Content-Type to store the body as it is`, err)
-	}
-	for i, data := range list.Records {
-		record, err := plain.ParseRecord(data)
-		if err != nil {
-			return nil, reason.New(reason.Invalid, "record %d: %.200v", i, err)
-		}
-		records = append(records, record)
 	}
 	return records, nil
 }

@@ -76,7 +76,9 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 	}
 	for _, r := range answer.Records {
 		if buffer = format.record(buffer, r); len(buffer) >= progress {
+			x.call.out.add(int64(cap(buffer)))
 			x.w.Write(buffer) // the last write fails too
+			x.call.out.add(-int64(cap(buffer)))
 			buffer = buffer[:0]
 		}
 	}

@@ -77,7 +77,7 @@ func TestPageShowsHostileRecordsAsText(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	pageAppend(t, s, "default", 0,
 		&pb.Record{Key: []byte(attack), Value: []byte(attack), Headers: []*pb.Header{{Key: attack, Value: []byte(attack)}}},
-		&pb.Record{Value: []byte("a\n\nevent: failure\u202e\u2028"), TimestampMs: math.MaxInt64},
+		&pb.Record{Value: []byte("a\n\nevent: failure\u202e\u2028"), TimestampMs: math.MinInt64},
 		&pb.Record{Value: []byte{0xff, 0}},
 		&pb.Record{Key: []byte("gone")},
 		&pb.Record{Value: []byte{}},

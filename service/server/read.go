@@ -54,7 +54,7 @@ func (r *reading) fill() error {
 		}
 	}
 	ceiling := largestAnswer
-	if booking.budget.used.Load() > booking.budget.limit/2 {
+	if booking.budget.short() {
 		ceiling = smallestAnswer
 	}
 	before := r.cost
@@ -103,11 +103,12 @@ func (r *reading) take() *pb.ReadResponse {
 	return answer
 }
 
-// await fills the answer until it has a record and minBytes, until it is full, or until timeout.
+// await fills the answer until it is full, has a record and minBytes, or until timeout. If memory is
+// short, one record is enough.
 func (r *reading) await(minBytes int, timeout <-chan time.Time) error {
 	for {
 		changed := r.partition.Changed()
-		if err := r.fill(); err != nil || r.full || len(r.records) > 0 && r.size >= minBytes {
+		if err := r.fill(); err != nil || r.full || len(r.records) > 0 && (r.size >= minBytes || r.call.out.budget.short()) {
 			return err
 		}
 		select {

@@ -193,9 +193,9 @@ func TestClientsThatNeverReadShareABudgetAndAreEnded(t *testing.T) {
 	until(func() bool { return r.metric("tidemark_tails")+r.metric("tidemark_answer_memory_bytes") == 0 })
 }
 
-func TestRequestsWaitForTheirBudget(t *testing.T) {
+func TestRequestsShareABudget(t *testing.T) {
 	t.Parallel()
-	r := start(t, server.Config{Limits: server.Limits{Stall: 6 * time.Second, RequestBytes: 100 << 10}})
+	r := start(t, server.Config{Limits: server.Limits{RequestBytes: 300 << 10}})
 	conn, err := net.Dial("tcp", r.Addr)
 	require.NoError(t, err)
 	defer conn.Close()
@@ -203,9 +203,44 @@ func TestRequestsWaitForTheirBudget(t *testing.T) {
 	until(func() bool { return r.metric("tidemark_request_memory_bytes") == 200_000 })
 	require.Contains(t, r.curl("POST /v1/logs/default/records", "x"), `429 {"error":{"reason":"OVERLOADED"`)
 
+	require.Contains(t, r.post("/grpc.health.v1.Health/Check", "application/json", strings.NewReader("{}")), "SERVING")
+
 	conn.Close() // half a request adds nothing
 	until(func() bool { return r.metric("tidemark_request_memory_bytes") == 0 })
 	require.Contains(t, r.curl("POST /v1/logs/default/records", "x"), `201 {"base_offset":0`)
+}
+
+func TestWaitingCallsAndProbesHoldNoBudget(t *testing.T) {
+	r := start(t, server.Config{Limits: server.Limits{Calls: 2}})
+	r.tail(&pb.TailRequest{Log: server.DefaultLog}).Receive()
+	watch, err := health.NewHealthClient(r.grpcGo()).Watch(ctx, new(health.HealthCheckRequest))
+	require.NoError(t, err)
+	watch.Recv()
+	require.Zero(t, r.metric("tidemark_request_memory_bytes"))
+	require.Contains(t, r.post("/grpc.health.v1.Health/Check", "application/proto", strings.NewReader(strings.Repeat("x", 2000))), "TOO_LARGE")
+}
+
+// Under HTTP/1.1, net/http waits for the rest of a body in several places.
+func TestBodyThatNeverComesHoldsNoConnection(t *testing.T) {
+	t.Parallel()
+	r := start(t, server.Config{Limits: server.Limits{Stall: time.Second}})
+	r.put(strings.Repeat("x", 1<<20))
+	var conns []net.Conn
+	for _, request := range []string{
+		"GET /v1/logs/default/records/0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n",
+		"GET /livez HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n",
+		"POST " + rpc.LogServiceAppendProcedure + " HTTP/1.1\r\nHost: stranger\r\nContent-Type: application/grpc-web\r\nContent-Length: 1\r\n\r\n",
+		"POST /v1/logs/default/records HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n800001\r\n" + strings.Repeat("x", 8<<20+1),
+	} {
+		conn, err := net.Dial("tcp", r.Addr)
+		require.NoError(t, err)
+		defer conn.Close()
+		io.WriteString(conn, request)
+		conns = append(conns, conn)
+	}
+	for _, conn := range conns {
+		io.Copy(io.Discard, conn) // until the server closes it
+	}
 }
 
 // TestMain lets a child hold connections, so that they do not count against the server's descriptors.

@@ -52,7 +52,7 @@ type serveFlags struct {
 
 	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections; further ones wait. The default is 16384, or less if descriptors are short."`
 	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time."`
-	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"64MiB" help:"Memory for arriving requests. Above it, new ones wait."`
+	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"256MiB" help:"Memory for arriving requests. Above half of it, new ones are refused."`
 	AnswerBudget    size          `group:"Limits" env:"TIDEMARK_ANSWER_BUDGET" default:"128MiB" help:"Memory for records on their way to clients."`
 	StallTimeout    time.Duration `group:"Limits" env:"TIDEMARK_STALL_TIMEOUT" default:"30s" help:"End a call whose client stops within a message for this long."`
 	ShutdownTimeout time.Duration `group:"Limits" env:"TIDEMARK_SHUTDOWN_TIMEOUT" default:"10s" help:"The time that running requests get when the server stops."`

@@ -2,8 +2,9 @@
 //
 // It differs from the JSON of protobuf, which suits programs better than curl and jq. Names are
 // those of the proto files. Integers are numbers, also 64-bit ones. Fields with a zero value are
-// written too. A key or value of a record is a string if it is valid UTF-8. Otherwise it is in
-// base64, under a name that ends with "_base64".
+// written too. A key or value of a record is a string if it is text: UTF-8 without control
+// characters, except for tabs and line ends. Otherwise it is in base64, under a name that ends with
+// "_base64".
 package plain
 
 import (
@@ -12,11 +13,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -127,7 +131,8 @@ func fromRecord(r *pb.Record) record {
 }
 
 func split(data []byte) (text *string, binary []byte) {
-	if data == nil || !utf8.Valid(data) {
+	isControl := func(c byte) bool { return c < ' ' && c != '\t' && c != '\n' && c != '\r' }
+	if data == nil || !utf8.Valid(data) || slices.ContainsFunc(data, isControl) {
 		return nil, data
 	}
 	return new(string(data)), nil
@@ -137,9 +142,30 @@ func split(data []byte) (text *string, binary []byte) {
 // offset. A record without a value is a tombstone.
 func ParseRecord(data []byte) (*pb.Record, error) {
 	var in *record
-	if err := Parse(data, &in); err != nil {
+	if err := parse(data, &in); err != nil {
 		return nil, err
 	}
+	return in.toRecord()
+}
+
+// ParseRecords decodes an object with a list "records".
+func ParseRecords(data []byte) (records []*pb.Record, err error) {
+	var in struct {
+		Records []*record `json:"records"`
+	}
+	if err := parse(data, &in); err != nil {
+		return nil, err
+	}
+	records = make([]*pb.Record, len(in.Records))
+	for i, r := range in.Records {
+		if records[i], err = r.toRecord(); err != nil {
+			return nil, fmt.Errorf("record %d: %w", i, err)
+		}
+	}
+	return records, nil
+}
+
+func (in *record) toRecord() (*pb.Record, error) {
 	if in == nil {
 		return nil, errors.New("got null, want an object")
 	}
@@ -171,9 +197,9 @@ func join(name string, text *string, binary []byte) ([]byte, error) {
 	return nil, fmt.Errorf("got %s and %[1]s_base64, want one of them", name)
 }
 
-// Parse is a strict json.Unmarshal. It refuses unknown fields. It also refuses invalid UTF-8, which
-// json.Unmarshal would replace without a word.
-func Parse(data []byte, v any) error {
+// parse is a json.Unmarshal that loses nothing without a word. It refuses unknown and repeated
+// fields, invalid UTF-8, and halves of surrogate pairs.
+func parse(data []byte, v any) error {
 	if !utf8.Valid(data) {
 		return errors.New("the JSON is not valid UTF-8")
 	}
@@ -193,5 +219,5 @@ func Parse(data []byte, v any) error {
 	if _, err := decoder.Token(); err != io.EOF {
 		return errors.New("more text follows the JSON object")
 	}
-	return nil
+	return protojson.Unmarshal(data, new(structpb.Value)) // its parser has the other two checks
 }

@@ -31,6 +31,8 @@ func TestParseRecordRefuses(t *testing.T) {
 		`{"valeu":"a"}`:                   `unknown field "valeu"`,
 		`{"value":{}}`:                    `field "value" cannot be a JSON object`,
 		`{"value":"a","value_base64":""}`: "want one of them",
+		`{"value":"a","value":"b"}`:       "duplicate",
+		`{"value":"\ud800 alone"}`:        "escape",
 		`{} {}`:                           "more text",
 		"{\"value\":\"\xff\"}":            "UTF-8",
 	} {

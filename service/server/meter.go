@@ -1,0 +1,103 @@
+package server
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// book books more memory for the present request.
+func (c *call) book(size int) error {
+	if b := c.in.budget; c.admitted.Load() && c.in.add(int64(size)) > b.limit {
+		return b.exhausted()
+	}
+	return nil
+}
+
+// consumed says that the server no longer holds the present message of the request.
+func (c *call) consumed() {
+	c.in.release()
+	c.received = 0
+	c.reading.checks.Store(0)
+}
+
+// meteredBody books the bytes of a request as they come.
+type meteredBody struct {
+	io.ReadCloser
+	call *call
+}
+
+func (b meteredBody) Read(p []byte) (n int, err error) {
+	c := b.call
+	c.reading.blocked.Store(true)
+	if err = context.Cause(c.ctx); err == nil {
+		n, err = b.ReadCloser.Read(p)
+	}
+	c.reading.blocked.Store(false)
+	if n > 0 {
+		if refusal := c.receive(n); refusal != nil {
+			c.cancel(refusal)
+			return 0, refusal
+		}
+	}
+	return n, err
+}
+
+// Close leaves the rest of the body to net/http. Under HTTP/1.1 it would wait for it, unwatched.
+func (meteredBody) Close() error { return nil }
+
+func (c *call) receive(n int) error {
+	before := c.received
+	if c.received += int64(n); c.received/progress > before/progress {
+		c.reading.checks.Store(0)
+	}
+	switch admitted := c.admitted.Load(); {
+	case !admitted && c.received > maxProbe:
+		return reason.New(reason.TooLarge, "the request has more than %d bytes", maxProbe)
+	case c.received > maxRequest:
+		return errRequestTooLarge()
+	case admitted && before == 0 && c.in.budget.short():
+		// It must not wait. Under HTTP/2 its unread bytes would fill the window of the connection,
+		// and stop the requests that hold the budget.
+		return c.in.budget.exhausted()
+	}
+	return c.book(n)
+}
+
+func errRequestTooLarge() error {
+	return reason.New(reason.TooLarge, "the request has more than %d bytes; a batch may have %d", maxRequest, entry.MaxPayload)
+}
+
+// watchedWriter notes when the client does not take an answer.
+type watchedWriter struct {
+	http.ResponseWriter
+	call *call
+}
+
+func (w watchedWriter) Write(p []byte) (n int, err error) {
+	s := &w.call.writing
+	s.blocked.Store(true)
+	defer s.blocked.Store(false)
+	for err == nil && n < len(p) {
+		s.checks.Store(0)
+		var written int
+		written, err = w.ResponseWriter.Write(p[n:min(n+progress, len(p))])
+		n += written
+	}
+	return n, err
+}
+
+func (w watchedWriter) Flush() { w.FlushError() }
+
+func (w watchedWriter) FlushError() error {
+	s := &w.call.writing
+	s.checks.Store(0)
+	s.blocked.Store(true)
+	defer s.blocked.Store(false)
+	return w.call.control.Flush()
+}
+
+func (w watchedWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
