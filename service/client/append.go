@@ -130,7 +130,7 @@ func encode(records []*Record) (*Pending, error) {
 	}
 	if size := len(data); size > entry.MaxPayload {
 		return nil, reason.New(reason.TooLarge, "the append has %d bytes, and the limit is %d",
-			size, entry.MaxPayload).Compare(entry.MaxPayload, uint64(size))
+			size, entry.MaxPayload).WithExpected(entry.MaxPayload, uint64(size))
 	}
 	return &Pending{count: len(records), items: items, data: data, done: make(chan struct{})}, nil
 }

@@ -58,7 +58,7 @@ type Options struct {
 	Ack Ack
 
 	// BatchBytes bounds a batch of merged appends. The client never splits a larger append. The
-	// default is 1 MiB, and at most 4 MiB count.
+	// default is 1 MiB. A value above 4 MiB means 4 MiB.
 	BatchBytes int
 
 	// BufferBytes bounds the unfinished appends to one partition. Further appends wait. A larger
@@ -66,11 +66,11 @@ type Options struct {
 	BufferBytes int
 
 	// RetryFor is how long the client retries without progress. The default is 30 s, and a negative
-	// value turns retries off. Until the server has answered once, at most 1 s counts.
+	// value turns retries off. Until the server has answered once, the limit is at most 1 s.
 	RetryFor time.Duration
 
-	// Producer names the writer. A later Client with the same name and principal fences this one:
-	// its appends then fail with reason.Fenced, for good. See [Client.InitProducer].
+	// Producer names the writer. A later Client with the same name and principal fences this one.
+	// All further appends of this Client then fail with reason.Fenced. See [Client.InitProducer].
 	//
 	// A named producer cannot raise its own epoch, because that would fence its successor. So it
 	// fences itself on a partition if it gives up a batch that may still reach the server.
@@ -203,7 +203,8 @@ func (c *Client) CreateLog(ctx context.Context, name string, config *LogConfig) 
 	return change(ctx, c, c.admin.CreateLog, &pb.CreateLogRequest{Log: name, Config: config})
 }
 
-// UpdateLog replaces the whole configuration of a log. Only Partitions = 0 keeps the present value.
+// UpdateLog replaces the whole configuration of a log. A field that is 0 goes back to its default.
+// The exception is Partitions: 0 keeps the present number.
 func (c *Client) UpdateLog(ctx context.Context, name string, config *LogConfig) (*LogInfo, error) {
 	return change(ctx, c, c.admin.UpdateLog, &pb.UpdateLogRequest{Log: name, Config: config})
 }

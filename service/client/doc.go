@@ -24,8 +24,9 @@
 //
 // # Errors
 //
-// An error of the server is a [*reason.Error]; test it with [reason.Of]. Other errors have no
-// reason. They wrap [ErrUnreachable], [ErrClosed] or the error of the context.
+// An error of the server is a [*reason.Error]; test it with [reason.Of]. The client makes such
+// errors too, for example Invalid, TooLarge and UnknownOutcome. Other errors have no reason.
+// They wrap [ErrUnreachable], [ErrClosed] or the error of the context.
 //
 // If an append fails with [reason.UnknownOutcome], its records may be in the log, once. After any
 // other error they are not in the log, and never will be.
@@ -37,8 +38,9 @@
 // each of them once. The client gives up after [Options.RetryFor] without progress.
 //
 // If the server refuses a repeated batch, its first copy may still arrive. So the appends in flight
-// then fail with UnknownOutcome. The client goes on with a higher epoch, which shuts out late
-// copies. Such an append therefore never follows a later one that has succeeded.
+// then fail with UnknownOutcome. The client goes on with a higher epoch, a number that it sends
+// with each batch. Once the server has stored a batch of that epoch, it refuses the late copies. So
+// a failed append never appears in the log after a later one that has succeeded.
 //
 // The server forgets a producer after seven days, or when the log is deleted. It also keeps at most
 // 100,000 producers a partition. The client then starts its numbers again. If that happens between

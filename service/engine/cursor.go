@@ -73,8 +73,8 @@ func (c *cursor) Advance(next uint64) { c.offset = max(c.offset, next) }
 func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 	return func(yield func(entry.Entry, error) bool) {
 		err := c.scan(yield)
-		// The cursor may rest on entries without records, and these may be gone although its offset
-		// is not trimmed. If it is, the next scan says so.
+		// The cursor may point at an entry without records. A trim may drop that entry and keep the
+		// cursor's offset, so scan again. If the offset is trimmed too, that scan returns Trimmed.
 		for errors.Is(err, wal.ErrTruncated) {
 			c.lsn = max(c.lsn, c.partition.log.FirstLSN())
 			err = c.scan(yield)

@@ -1,7 +1,8 @@
 // Package engine stores the logs of one server. It knows nothing of networks or of who calls it.
 //
 // An [Engine] has named logs. A [Log] has one or more partitions. A [Partition] is one write-ahead
-// log, in which each record is an entry of package entry. Errors are those of package reason.
+// log, in which each record is an entry of package entry. Errors have a reason of package reason,
+// except for some of [Open].
 //
 // # Files
 //
@@ -10,15 +11,15 @@
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //
-// Names of logs are only in the meta log, and an id is never used again. Each write-ahead log names
-// its server, log and partition in its meta. So Open notices a directory that belongs elsewhere.
+// Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
+// its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
 //
 // # What a crash can leave
 //
 //   - An append is one record of the write-ahead log. It is there whole or not at all.
 //   - Readers see only durable entries. So a crash never changes an offset that anyone has read.
 //   - A checkpoint covers only durable entries, and is replaced in one step. If it is missing or
-//     damaged, Open reads the entries instead. It then forgets producers that have only trimmed ones.
+//     damaged, Open reads the entries instead. It then forgets producers with no entry left.
 //   - A trim is an entry. The files go later, after a checkpoint.
 //   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
@@ -37,4 +38,5 @@
 //	trim.go        trims and retention
 //	producers.go   recognizes repeated appends
 //	store.go       disk or memory; reserve.go keeps space free
+//	inspect.go     Verify and Dump; inspectlog.go checks one partition
 package engine

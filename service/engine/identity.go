@@ -33,6 +33,17 @@ type Identity struct {
 
 func (id Identity) metaOwner() string { return ownerPrefix + id.ServerID + metaSuffix }
 
+func (id Identity) checkName(options Options) error {
+	if options.Name != "" && id.Name != "" && id.Name != options.Name {
+		return reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", options.Dir, id.Name, options.Name)
+	}
+	return nil
+}
+
+func missingIdentity(dir string) error {
+	return reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", dir, identityFile)
+}
+
 // readIdentity reads server.json. If there is none, the error is fs.ErrNotExist.
 func readIdentity(from store, dir string) (id Identity, err error) {
 	path := filepath.Join(dir, identityFile)
@@ -61,8 +72,8 @@ func (e *Engine) claim() (*wal.Log, error) {
 	switch {
 	case isNew:
 		err = e.checkUnused()
-	case err == nil && e.options.Name != "" && id.Name != "" && id.Name != e.options.Name:
-		err = reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", dir, id.Name, e.options.Name)
+	case err == nil:
+		err = id.checkName(e.options)
 	}
 	if err != nil {
 		return nil, err
@@ -98,7 +109,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 func (e *Engine) newIdentity(log *wal.Log) (Identity, error) {
 	id := Identity{Format: layout, ServerID: strings.ToLower(rand.Text())}
 	if log.Meta() == nil && log.LastLSN() == 0 {
-		return id, translate(metaName, stamp(log, id.metaOwner()))
+		return id, translate(metaName, setOwner(log, id.metaOwner()))
 	}
 	id.ServerID = strings.TrimSuffix(strings.TrimPrefix(string(log.Meta()), ownerPrefix), metaSuffix)
 	return id, checkOwner(log, filepath.Join(e.options.Dir, metaDir), id.metaOwner())
@@ -114,7 +125,7 @@ func (e *Engine) checkUnused() error {
 		switch name {
 		case metaDir, identityFile + files.TempSuffix, "lost+found":
 		case logsDir:
-			return reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", e.options.Dir, identityFile)
+			return missingIdentity(e.options.Dir)
 		default:
 			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", e.options.Dir, name)
 		}

@@ -150,8 +150,8 @@ func CheckDirectory(options Options) error {
 	} else if err != nil {
 		return err
 	}
-	if options.Name != "" && id.Name != "" && id.Name != options.Name {
-		return reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", options.Dir, id.Name, options.Name)
+	if err := id.checkName(options); err != nil {
+		return err
 	}
 	_, err = (&directory{options.Dir, e.store, id}).loadMeta()
 	return err
@@ -169,7 +169,7 @@ func openDirectory(path string) (*directory, error) {
 	var err error
 	if d.identity, err = readIdentity(d.store, path); errors.Is(err, fs.ErrNotExist) {
 		if len(d.logsOnDisk()) > 0 {
-			return nil, reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", path, identityFile)
+			return nil, missingIdentity(path)
 		}
 		return nil, fmt.Errorf("%s is not a data directory: %w", path, err)
 	}

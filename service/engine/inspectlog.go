@@ -15,7 +15,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// examine looks at a flaw so many more times. The pauses double, and add up to about half a second.
+// examine checks a flaw again up to looks times. The pauses double, and add up to about 0.5 s.
 const (
 	looks      = 4
 	firstPause = 32 * time.Millisecond

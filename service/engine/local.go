@@ -51,7 +51,7 @@ func (s *state) apply(h entry.Header, start uint64) {
 //
 // An append passes two states. Append puts it in flight: it has an LSN and offsets. Once it is
 // durable, settle applies it to the committed state, which readers see. The goroutine that waits for
-// an append also writes and settles it, so a lone append changes goroutines nowhere.
+// an append also writes and settles it, so a lone append runs on a single goroutine.
 //
 // The locks are taken in the order upkeep, order, mu.
 type local struct {
@@ -124,8 +124,9 @@ func (p *local) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	})
 }
 
-// admit decides whether batch e may follow position at. For a repetition it returns the ticket of
-// the original. That comes first, since any refusal would say that the batch is not in the log.
+// admit decides whether batch e may follow position at. For a repeated batch it returns the ticket
+// of the original. It checks that first, because an error would tell the caller that the batch is
+// not in the log.
 func (p *local) admit(e entry.Entry, expect *uint64, at position) (*ticket, error) {
 	if e.Producer.ID != 0 {
 		repeated, err := p.recognize(e.Header)
@@ -138,7 +139,7 @@ func (p *local) admit(e entry.Entry, expect *uint64, at position) (*ticket, erro
 	}
 	if expect != nil && *expect != at.next {
 		return nil, reason.New(reason.Conflict, "%s: the append expects offset %d, but the next one is %d",
-			p.name, *expect, at.next).Compare(*expect, at.next)
+			p.name, *expect, at.next).WithExpected(*expect, at.next)
 	}
 	return nil, p.engine.reserve.take(p.name, int64(e.Size()), p.config.Load())
 }

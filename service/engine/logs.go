@@ -54,8 +54,8 @@ func (l *Log) Stats() []Stats {
 	return stats
 }
 
-// maxAhead is how far a timestamp may be in the future. Once a later one is trimmed, FindTime has to
-// read the log instead of searching it, until that time has come.
+// maxAhead is how far a timestamp may be in the future. A future timestamp raises MaxTime in all
+// later entries, even after a trim drops its record. FindTime must then scan those entries.
 const maxAhead = 24 * time.Hour
 
 // Pack is [entry.Pack] with the compression and the limit on records that the log has. It refuses a
@@ -70,7 +70,7 @@ func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
 		}
 		if size := entry.RecordSize(r); size > limit {
 			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
-				l.Name, i, size, limit).Compare(uint64(limit), uint64(size))
+				l.Name, i, size, limit).WithExpected(uint64(limit), uint64(size))
 		}
 	}
 	return entry.Pack(records, l.compression)
@@ -172,7 +172,7 @@ func (e *Engine) change(c *pb.LogCommand, old []partition, command *pb.Command) 
 	}
 	if total > MaxPartitions {
 		return nil, reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d",
-			c.Log, total, MaxPartitions).Compare(MaxPartitions, total)
+			c.Log, total, MaxPartitions).WithExpected(MaxPartitions, total)
 	}
 
 	partitions := slices.Clone(old)

@@ -86,7 +86,7 @@ func (m *meta) apply(c *pb.Command) error {
 	case *pb.Command_DeleteLog:
 		delete(m.logs, c.DeleteLog.Log)
 	case *pb.Command_NamedProducer:
-		m.name(c.NamedProducer)
+		m.setProducer(c.NamedProducer)
 	case *pb.Command_Snapshot:
 		clear(m.logs)
 		m.nextLogID = c.Snapshot.NextLogId
@@ -94,7 +94,7 @@ func (m *meta) apply(c *pb.Command) error {
 			m.logs[log.Log] = log
 		}
 		for _, p := range c.Snapshot.Producers {
-			m.name(p)
+			m.setProducer(p)
 		}
 	default:
 		return fmt.Errorf("%w: an unknown command", entry.ErrVersion)
@@ -102,7 +102,7 @@ func (m *meta) apply(c *pb.Command) error {
 	return nil
 }
 
-func (m *meta) name(p *pb.NamedProducer) {
+func (m *meta) setProducer(p *pb.NamedProducer) {
 	m.named[p.Name] = p
 	m.epochs.Store(p.Id, p.Epoch)
 }

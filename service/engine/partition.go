@@ -13,8 +13,8 @@ import (
 // Partition is a sequence of records with offsets from 0 on. Its methods are safe for concurrent
 // use. They return NoSuchLog once its log is deleted, and Stopping once the engine is closed.
 type Partition interface {
-	// Append gives the batch its place after all earlier ones, and returns before it is durable. It
-	// copies the payload. It waits only while the disk is more than 4 MiB behind.
+	// Append assigns the next offsets to the batch, and returns before it is durable. It copies the
+	// payload. It blocks only while more than 4 MiB wait for the disk.
 	//
 	// After an error this call has added nothing. The reasons are Conflict, SequenceGap, Fenced,
 	// Invalid, NoSpace and Failed.
@@ -56,7 +56,7 @@ type Conditions struct {
 	Expect *uint64
 }
 
-// Ticket is an append that has its place, and may not be durable yet. The caller may ignore it.
+// Ticket is an append that has its offsets, and may not be durable yet. The caller may ignore it.
 type Ticket interface {
 	// Result says where the batch will be if the append succeeds.
 	Result() Result

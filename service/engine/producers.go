@@ -55,14 +55,14 @@ func (p producer) check(where string, ref entry.Producer, count uint32) (origina
 	}
 	if next := (p.batches[0].sequence + p.batches[0].count) & entry.MaxSequence; ref.Sequence != next {
 		return nil, reason.New(reason.SequenceGap, "%s: the producer sent sequence %d, want %d",
-			where, ref.Sequence, next).Compare(uint64(next), uint64(ref.Sequence))
+			where, ref.Sequence, next).WithExpected(uint64(next), uint64(ref.Sequence))
 	}
 	return nil, nil
 }
 
 func fenced(ref entry.Producer, epoch uint32) error {
 	return reason.New(reason.Fenced, "the producer has epoch %d, but a newer one has taken over with epoch %d",
-		ref.Epoch, epoch).Compare(uint64(epoch), uint64(ref.Epoch))
+		ref.Epoch, epoch).WithExpected(uint64(epoch), uint64(ref.Epoch))
 }
 
 // producers are the producers of a partition, by id. They depend only on the entries, so a replay

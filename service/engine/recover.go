@@ -52,7 +52,7 @@ func (e *Engine) createLocal(at place, config *pb.LogConfig) (*local, error) {
 	if p.log.LastLSN() > 0 {
 		err = unknownRecords(at.dir)
 	} else {
-		err = stamp(p.log, at.owner)
+		err = setOwner(p.log, at.owner)
 	}
 	if err != nil {
 		p.log.Close()
@@ -65,7 +65,7 @@ func unknownRecords(dir string) error {
 	return reason.New(reason.Corrupt, "%s is not in the meta log, which may be an older copy: restore the meta log, or move that directory away", dir)
 }
 
-func stamp(log *wal.Log, owner string) error {
+func setOwner(log *wal.Log, owner string) error {
 	var b wal.Batch
 	b.SetMeta([]byte(owner))
 	_, err := log.AppendBatch(&b)
@@ -83,7 +83,7 @@ func checkOwner(log *wal.Log, dir, owner string) error {
 func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 	p := e.newLocal(at, config)
 	saved, err := p.readCheckpoint(e.store)
-	if _, passing := errors.AsType[*fs.PathError](err); passing { // the next checkpoint would replace a good one
+	if _, transient := errors.AsType[*fs.PathError](err); transient { // the next checkpoint would replace a good one
 		return nil, reason.New(reason.Failed, "%s: %w; if that persists, remove the file", at.name, err)
 	} else if err != nil {
 		p.logger.Warn("the checkpoint is unusable; reading all entries instead", "error", err)
@@ -126,8 +126,8 @@ func (p *local) options() *wal.Options {
 	return &wal.Options{SegmentSize: int64(p.config.Load().GetSegmentBytes()), Logger: p.engine.options.Logger, Name: p.name}
 }
 
-// readCheckpoint returns the saved state. It returns the empty one if there is none, and with an
-// error.
+// readCheckpoint returns the saved state. If there is no checkpoint, or after an error, it returns
+// the empty state.
 func (p place) readCheckpoint(from store) (state, error) {
 	data, err := from.read(p.checkpointFile())
 	if errors.Is(err, fs.ErrNotExist) {

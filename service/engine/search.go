@@ -113,7 +113,7 @@ func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
 	c := &cursor{partition: p, lsn: found.lsn, offset: max(found.base, bounds.Start)}
 	defer c.Close() // a read at that offset follows
 
-	// The first batch has the record, unless that one is trimmed. Then a later one may.
+	// The first batch has the matching record. If that record is trimmed, a later batch may match.
 	for e, err := range c.Entries() {
 		if err != nil {
 			return 0, err

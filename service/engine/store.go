@@ -16,7 +16,6 @@ type store interface {
 	read(name string) ([]byte, error)
 	replace(name string, data []byte) error // durably, and in one step
 	list(dir string) ([]string, error)      // a missing directory has no names
-	mkdir(dir string) error                 // durably, with its parents
 	syncDir(dir string) error
 	remove(dir string) error
 }
@@ -65,6 +64,7 @@ func (d *Disk) list(dir string) (names []string, err error) {
 	return names, err
 }
 
+// mkdir makes dir and its parents, durably.
 func (d *Disk) mkdir(dir string) error {
 	if err := d.Files.MkdirAll(dir, 0o750); err != nil {
 		return err
@@ -99,6 +99,5 @@ func (memory) openLog(_ string, options *wal.Options) (*wal.Log, error) {
 func (memory) read(string) ([]byte, error)   { return nil, fs.ErrNotExist }
 func (memory) replace(string, []byte) error  { return nil }
 func (memory) list(string) ([]string, error) { return nil, nil }
-func (memory) mkdir(string) error            { return nil }
 func (memory) syncDir(string) error          { return nil }
 func (memory) remove(string) error           { return nil }

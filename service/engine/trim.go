@@ -138,14 +138,15 @@ func (p *local) expired() (before uint64, err error) {
 		}
 	}
 	if limit := config.GetRetentionBytes(); limit > 0 {
-		base, err := p.keepBytes(int64(limit))
+		base, err := p.startForSize(int64(limit))
 		return max(before, base), err
 	}
 	return before, nil
 }
 
-// keepBytes returns the first offset of the fewest newest segments that have at least size bytes.
-func (p *local) keepBytes(size int64) (uint64, error) {
+// startForSize counts segments from the newest back, until they hold at least size bytes. It returns
+// the first offset in those segments.
+func (p *local) startForSize(size int64) (uint64, error) {
 	_, last, _ := p.view()
 	segments := p.log.Segments()
 	for i := len(segments) - 1; i > 0; i-- {

@@ -55,7 +55,7 @@ func Pack(records []*pb.Record, c Compression) (Batch, error) {
 	}
 	if size := len(b.Payload); size > MaxPayload {
 		return Batch{}, reason.New(reason.TooLarge, "the batch has %d bytes, and the limit is %d",
-			size, MaxPayload).Compare(MaxPayload, uint64(size))
+			size, MaxPayload).WithExpected(MaxPayload, uint64(size))
 	}
 	if packed := c.compress(b.Payload); packed != nil {
 		b.Compression, b.Payload = c, packed
@@ -66,7 +66,7 @@ func Pack(records []*pb.Record, c Compression) (Batch, error) {
 // TooManyItems returns the error for a batch with more than MaxItems records and headers.
 func TooManyItems(items int) error {
 	return reason.New(reason.TooLarge, "the batch has %d records and headers, and the limit is %d",
-		items, MaxItems).Compare(MaxItems, uint64(items))
+		items, MaxItems).WithExpected(MaxItems, uint64(items))
 }
 
 // RecordSize returns the number of bytes in the key, the value and the headers of r. Limits on

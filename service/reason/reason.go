@@ -102,8 +102,8 @@ func New(r Reason, format string, args ...any) *Error {
 // may have other bytes.
 func Text(s string) string { return strings.ToValidUTF8(s, "\uFFFD") }
 
-// Compare sets the fields Expected and Actual of Info, and returns e.
-func (e *Error) Compare(expected, actual uint64) *Error {
+// WithExpected sets the fields Expected and Actual of Info, and returns e.
+func (e *Error) WithExpected(expected, actual uint64) *Error {
 	e.Info.Expected, e.Info.Actual = expected, actual
 	return e
 }

@@ -19,7 +19,7 @@ func TestEveryReasonHasCodes(t *testing.T) {
 }
 
 func TestErrorSurvivesTheWire(t *testing.T) {
-	sent := New(Conflict, "log %s: %w", "a\xffb", io.EOF).Compare(3, 4)
+	sent := New(Conflict, "log %s: %w", "a\xffb", io.EOF).WithExpected(3, 4)
 	require.ErrorIs(t, sent, io.EOF)
 	require.EqualError(t, sent, "log a\uFFFDb: EOF (CONFLICT)")
 

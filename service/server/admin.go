@@ -103,13 +103,13 @@ func (a api) describe(log *engine.Log) *pb.LogInfo {
 		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
-			Leader: a.config.Engine.Identity().ServerID, Epoch: uint32(s.Epoch), Error: text(s.Err),
+			Leader: a.config.Engine.Identity().ServerID, Epoch: uint32(s.Epoch), Error: errorText(s.Err),
 		})
 	}
 	return info
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -123,7 +123,7 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 	id := a.config.Engine.Identity().ServerID
 	return &pb.Status{
 		ClusterId: id, ServerId: id, LeaderId: id, Version: a.config.Version,
-		Replication: "none", Epoch: 1, Failed: text(a.config.Engine.Err()),
+		Replication: "none", Epoch: 1, Failed: errorText(a.config.Engine.Err()),
 	}, nil
 }
 

@@ -66,7 +66,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 	}
 	conditions := engine.Conditions{Expect: req.ExpectNextOffset}
 	if ref := req.Producer; ref != nil {
-		conditions.Producer = entry.Producer{ID: scope(c.principal, ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
+		conditions.Producer = entry.Producer{ID: scopeProducerID(c.principal, ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
 	}
 	o.count, o.size = batch.Count, len(batch.Payload)
 	o.ticket, o.err = p.Append(batch, conditions)
@@ -98,9 +98,9 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 	return p, b, err
 }
 
-// scope maps a producer's id between a principal's view and the engine's, in either direction. Two
+// scopeProducerID maps an id between a principal's view and the engine's, in either direction. Two
 // principals that both pick the id 1 then do not take each other's appends for repetitions.
-func scope(principal auth.Principal, id uint64) uint64 {
+func scopeProducerID(principal auth.Principal, id uint64) uint64 {
 	if principal == auth.Anonymous {
 		return id
 	}
@@ -135,7 +135,7 @@ func (a api) AppendStream(ctx context.Context, stream rpc.LogServiceAppendStream
 		return err
 	}
 	c.right.Store(&right{action: auth.Append}) // a revocation must also end a stream without an append
-	c.last()
+	c.markLongRunning()
 	queue := make(chan ordered, streamWindow)
 	var received error
 	go func() {
@@ -235,5 +235,5 @@ func (a api) InitProducer(ctx context.Context, req *pb.InitProducerRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	return &pb.InitProducerResponse{Id: scope(c.principal, p.ID), Epoch: p.Epoch}, nil
+	return &pb.InitProducerResponse{Id: scopeProducerID(c.principal, p.ID), Epoch: p.Epoch}, nil
 }

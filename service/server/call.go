@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	maxRequest = 2 * entry.MaxPayload // bytes of one message; JSON is larger than what it stores
-	progress   = 64 << 10             // bytes that a client must move within Limits.Stall
-	maxProbe   = 1 << 10              // bytes of a request that needs no credentials
+	maxRequest    = 2 * entry.MaxPayload // bytes of one message; JSON is larger than what it stores
+	progressBytes = 64 << 10             // bytes that a client must move within Limits.Stall
+	maxProbe      = 1 << 10              // bytes of a request that needs no credentials
 
 	requestIDHeader = "X-Request-Id"
 )
@@ -40,8 +40,8 @@ type call struct {
 	credentials auth.Credentials
 	principal   auth.Principal
 
-	// ctx ends when the client has gone, or with the cause that end was given. The context of the
-	// request goes on then, so that the handler can still send its answers and the error.
+	// ctx ends when the client has gone, or when the method end is called. end leaves the context
+	// of the request alive, so that the handler can still send its answers and the error.
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
@@ -49,12 +49,12 @@ type call struct {
 	received int64 // bytes of the present message; owned by the goroutine that reads
 	result   error // owned by the handler
 
-	admitted atomic.Bool           // set after credentials and principal
-	right    atomic.Pointer[right] // that check verifies
-	lasting  atomic.Bool           // it may wait for long, so a shutdown ends it
-	pausing  atomic.Bool           // it may send nothing between two messages
-	reading  stall
-	writing  stall
+	admitted    atomic.Bool           // set after credentials and principal
+	right       atomic.Pointer[right] // that check verifies
+	longRunning atomic.Bool           // it may wait for long, so a shutdown ends it
+	pausing     atomic.Bool           // it may send nothing between two messages
+	reading     stall
+	writing     stall
 
 	mu       sync.Mutex
 	finished bool // control must not be used any more
@@ -79,7 +79,9 @@ type stall struct {
 	checks  atomic.Int32 // that have found it blocked since its last progress
 }
 
-func (s *stall) tooLong() bool { return s.blocked.Load() && s.checks.Add(1) > checksPerStall }
+func (s *stall) tooLong(l Limits) bool {
+	return s.blocked.Load() && time.Duration(s.checks.Add(1))*l.checkEvery() > l.Stall
+}
 
 type callKey struct{}
 
@@ -221,24 +223,24 @@ func (c *call) allow(action auth.Action, log string) error {
 	return nil
 }
 
-// last marks a call that may wait for long. It no longer needs the bytes of its request.
-func (c *call) last() {
+// markLongRunning marks a call that may wait for long. It no longer needs the bytes of its request.
+func (c *call) markLongRunning() {
 	c.consumed()
-	if c.lasting.Store(true); c.server.stopping.Load() {
+	if c.longRunning.Store(true); c.server.stopping.Load() {
 		c.end(errStopping())
 	}
 }
 
 // check ends the call if its client has stalled, or if it has lost its right.
 func (c *call) check() {
-	limit := c.server.config.Limits.Stall
-	if c.writing.tooLong() {
-		c.end(reason.New(reason.Stalled, "the client has taken nothing of the answer for %v", limit))
+	limits := c.server.config.Limits
+	if c.writing.tooLong(limits) {
+		c.end(reason.New(reason.Stalled, "the client has taken nothing of the answer for %v", limits.Stall))
 		c.interrupt((*http.ResponseController).SetWriteDeadline)
 		c.interrupt((*http.ResponseController).SetReadDeadline) // HTTP/1.1 reads the rest of the body before it writes
 	}
-	if (c.in.size.Load() > 0 || !c.pausing.Load()) && c.reading.tooLong() {
-		c.end(reason.New(reason.Stalled, "the rest of the request has not come within %v", limit))
+	if (c.in.size.Load() > 0 || !c.pausing.Load()) && c.reading.tooLong(limits) {
+		c.end(reason.New(reason.Stalled, "the rest of the request has not come within %v", limits.Stall))
 	}
 	if c.admitted.Load() {
 		guard := c.server.config.Guard

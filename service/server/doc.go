@@ -5,10 +5,11 @@
 //
 // # Memory
 //
-// The server books the bytes of a request from their arrival until the append has its place in the
-// log. It books the records of an answer until they are sent. Each kind has a budget: see [Limits].
-// When it runs short, requests are refused and answers shrink. A client that stops within a request or an answer loses
-// its call, and so its share of the budget.
+// Requests and answers each have a budget of memory: see [Limits]. To book bytes means to count
+// them against a budget. The server books a request from its arrival until the append has its
+// offsets. It books the records of an answer until they are sent. When a budget runs short, the
+// server refuses requests or sends smaller answers. If a client stalls in the middle of a message,
+// the server ends its call and frees its bytes.
 //
 // # Where things are
 //

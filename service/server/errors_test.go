@@ -125,7 +125,7 @@ var provocations = []provocation{
 	appending(provocation{reason: reason.Failed, code: codes.Internal, status: 500, prepare: func(r *rig) {
 		failSyncs(r)
 		r.logs.Append(ctx, &pb.AppendRequest{Records: records("x")})
-		require.Contains(r.t, r.curl("GET /readyz", ""), "503 a write to the disk has failed")
+		require.Contains(r.t, r.curl("GET /readyz", ""), "503 a call to the disk has failed")
 	}}, &pb.AppendRequest{}),
 
 	creating(provocation{reason: reason.LogExists, code: codes.AlreadyExists, status: 409}, nil, ""),

@@ -23,7 +23,7 @@ func (s *Server) unready() string {
 	case s.stopping.Load():
 		return "the server is stopping"
 	case s.config.Engine.Err() != nil:
-		return "a write to the disk has failed: see the server's log, and restart it"
+		return "a call to the disk has failed: see the server's log, and restart it"
 	}
 	return ""
 }
@@ -80,8 +80,8 @@ func (s *Server) watchHealth(ctx context.Context, _ connect.Spec, stream connect
 		return err
 	}
 	c := callOf(ctx)
-	c.last()
-	ticker := time.NewTicker(s.config.Limits.Stall / checksPerStall)
+	c.markLongRunning()
+	ticker := time.NewTicker(s.config.Limits.checkEvery())
 	defer ticker.Stop()
 	for sent := pb.HealthResponse_UNKNOWN; ; {
 		ended := context.Cause(c.ctx)

@@ -75,7 +75,7 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 		buffer = format.heartbeat(buffer, answer.NextOffset)
 	}
 	for _, r := range answer.Records {
-		if buffer = format.record(buffer, r); len(buffer) >= progress {
+		if buffer = format.record(buffer, r); len(buffer) >= progressBytes {
 			x.call.out.add(int64(cap(buffer)))
 			x.w.Write(buffer) // the last write fails too
 			x.call.out.add(-int64(cap(buffer)))

@@ -51,7 +51,7 @@ func (meteredBody) Close() error { return nil }
 
 func (c *call) receive(n int) error {
 	before := c.received
-	if c.received += int64(n); c.received/progress > before/progress {
+	if c.received += int64(n); c.received/progressBytes > before/progressBytes {
 		c.reading.checks.Store(0)
 	}
 	switch admitted := c.admitted.Load(); {
@@ -84,7 +84,7 @@ func (w watchedWriter) Write(p []byte) (n int, err error) {
 	for err == nil && n < len(p) {
 		s.checks.Store(0)
 		var written int
-		written, err = w.ResponseWriter.Write(p[n:min(n+progress, len(p))])
+		written, err = w.ResponseWriter.Write(p[n:min(n+progressBytes, len(p))])
 		n += written
 	}
 	return n, err

@@ -64,8 +64,8 @@ func newMetrics(s *Server) *metrics {
 	gauge("tidemark_calls", "Running requests and streams.", func() int64 { return int64(len(s.calls())) })
 	gauge("tidemark_request_memory_bytes", "Bytes that requests hold.", s.requests.used.Load)
 	gauge("tidemark_answer_memory_bytes", "Bytes that answers hold.", s.answers.used.Load)
-	gauge("tidemark_ready", "1 if /readyz says so.", func() int64 { return one(s.unready() == "") })
-	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file or ACL is refused.", func() int64 { return one(s.config.Guard.Err() == nil) })
+	gauge("tidemark_ready", "1 if /readyz says so.", func() int64 { return boolToInt(s.unready() == "") })
+	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file or ACL is refused.", func() int64 { return boolToInt(s.config.Guard.Err() == nil) })
 	if s.config.Guard.TLSConfig() != nil {
 		gauge("tidemark_certificate_expiry_timestamp_seconds", "When the server's certificate expires.", func() int64 {
 			return s.config.Guard.Describe().Certificate.NotAfter.Unix()
@@ -78,7 +78,7 @@ func newMetrics(s *Server) *metrics {
 	return m
 }
 
-func one(condition bool) int64 {
+func boolToInt(condition bool) int64 {
 	if condition {
 		return 1
 	}
@@ -139,7 +139,7 @@ func (p partitions) Collect(ch chan<- prometheus.Metric) {
 	for _, log := range p.engine.Logs() {
 		for n, s := range log.Stats() {
 			partition := fmt.Sprint(n)
-			ch <- prometheus.MustNewConstMetric(partitionOK, prometheus.GaugeValue, float64(one(s.Err == nil)), log.Name, partition)
+			ch <- prometheus.MustNewConstMetric(partitionOK, prometheus.GaugeValue, float64(boolToInt(s.Err == nil)), log.Name, partition)
 			if s.WAL == nil {
 				continue
 			}

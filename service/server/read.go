@@ -153,7 +153,7 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 	} else {
 		// The client's deadline is only in ctx.
 		defer context.AfterFunc(ctx, func() { c.cancel(ctx.Err()) })()
-		c.last()
+		c.markLongRunning()
 		err = r.await(int(min(req.MinBytes, largestAnswer)), time.After(wait))
 	}
 	if err != nil {
@@ -185,7 +185,7 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 		r.stopAt = *req.StopAt
 	}
 	defer context.AfterFunc(ctx, func() { c.cancel(ctx.Err()) })()
-	c.last()
+	c.markLongRunning()
 	a.metrics.tails.Inc()
 	defer a.metrics.tails.Dec()
 
@@ -204,8 +204,8 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 	return err
 }
 
-// untilHeartbeat returns more than four fifths of pause, and at most all of it. It ends at a moment
-// that other tails choose too: waking the process costs more than a heartbeat does.
+// untilHeartbeat shortens pause by up to a fifth, so that many tails send their heartbeats at the
+// same moment. Waking the process costs more than a heartbeat does.
 func untilHeartbeat(now time.Time, pause time.Duration) time.Duration {
 	return pause - now.Sub(now.Truncate(pause/5))
 }

@@ -45,8 +45,8 @@ type Limits struct {
 	// budgets below. So on a network with strangers, lower this limit to what the memory allows.
 	Connections int
 
-	// Calls is the number of requests and streams of known callers at one time. Further ones get Overloaded. The
-	// default is 20,000.
+	// Calls is the number of requests and streams of identified callers at one time. Further ones
+	// get Overloaded. The default is 20,000.
 	Calls int
 
 	// RequestBytes is the budget for requests, encoded and decoded. Above half of it, new requests
@@ -59,8 +59,8 @@ type Limits struct {
 	AnswerBytes int64
 
 	// Stall is the time in which a client must send or take the next 64 KiB of a message. The default
-	// is 30 s. The server checks that 30 times in this time. Each time it also reloads the files of
-	// the Guard, and ends the streams that have lost their right.
+	// is 30 s. The server checks its calls each second, or every Stall/30 if that is less. Each check
+	// also reloads the files of the Guard, and ends the streams that are no longer allowed.
 	Stall time.Duration
 
 	// Idle is how long a connection without a call stays open. The default is 5 minutes.
@@ -70,7 +70,10 @@ type Limits struct {
 	Shutdown time.Duration
 }
 
-const checksPerStall = 30
+// checkEvery returns the time between two checks of all calls.
+func (l Limits) checkEvery() time.Duration {
+	return min(time.Second, max(l.Stall/30, time.Millisecond))
+}
 
 // Server serves one engine.
 type Server struct {
@@ -159,7 +162,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 		}
 	}()
 
-	ticker := time.NewTicker(s.config.Limits.Stall / checksPerStall)
+	ticker := time.NewTicker(s.config.Limits.checkEvery())
 	defer ticker.Stop()
 	for {
 		select {
@@ -249,7 +252,7 @@ func errStopping() error { return reason.New(reason.Stopping, "the server is sto
 func (s *Server) shutDown(web *http.Server) {
 	s.stopping.Store(true)
 	for _, c := range s.calls() {
-		if c.lasting.Load() {
+		if c.longRunning.Load() {
 			c.end(errStopping())
 		}
 	}

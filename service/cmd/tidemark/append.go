@@ -297,7 +297,7 @@ func (a *appender) appendLines(batch []line) error {
 		}
 		size := uint64(entry.RecordSize(records[i]))
 		return reason.New(reason.TooLarge, "the record in line %d has %d bytes, and the limit is %d",
-			batch[i].number, size, info.Expected).Compare(info.Expected, size)
+			batch[i].number, size, info.Expected).WithExpected(info.Expected, size)
 	}
 	return err
 }

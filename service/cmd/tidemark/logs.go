@@ -121,7 +121,7 @@ type logName struct {
 	Name string `arg:"" help:"The name of the log."`
 }
 
-// Validate refuses the empty name, which the server would take for "default". Kong calls it.
+// Validate refuses the empty name, as the server does. Kong calls it.
 func (n logName) Validate() error {
 	if n.Name == "" {
 		return errors.New("want the name of a log")

@@ -24,9 +24,9 @@ type LogConfig struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Partitions         uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`                                          // 0: 1; only ever raised
 	Delete             bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`                                                  // turns retention by age and bytes on
-	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                // the newest record of each key is kept
+	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                // UNSUPPORTED in this version, as are fields 8 and 9
 	RetentionMs        uint64                 `protobuf:"varint,4,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`                     // 0: for ever
-	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`            // a partition; 0: no bound
+	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`            // each partition keeps at least this much; 0: no limit
 	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                  // 0: 64 MiB; a change takes effect at the next start
 	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`          // 0: 1 MiB
 	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"` // of tombstones; 0: 24 h
@@ -945,7 +945,7 @@ type Status struct {
 	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Members       []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
-	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"` // why the server takes no appends; "": it does
+	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"` // why some log takes no appends until a restart; empty if there is none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

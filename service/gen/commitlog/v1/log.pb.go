@@ -24,8 +24,8 @@ type Ack int32
 
 const (
 	Ack_ACK_UNSPECIFIED Ack = 0 // as QUORUM
-	Ack_ACK_QUORUM      Ack = 1 // durable on a majority, which of one server is that server
-	Ack_ACK_LEADER      Ack = 2 // durable on the leader: a failover may lose it
+	Ack_ACK_QUORUM      Ack = 1 // durable on a majority of the servers; this version has one server
+	Ack_ACK_LEADER      Ack = 2 // durable on the leader; with one server, the same as QUORUM
 	Ack_ACK_NONE        Ack = 3 // ordered, not durable: a crash or a full disk may lose it, and reuse its offsets
 )
 
@@ -76,8 +76,8 @@ type Consistency int32
 
 const (
 	Consistency_CONSISTENCY_UNSPECIFIED  Consistency = 0 // as COMMITTED
-	Consistency_CONSISTENCY_COMMITTED    Consistency = 1 // what this server knows to be committed
-	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // what was committed when the request came, at least
+	Consistency_CONSISTENCY_COMMITTED    Consistency = 1 // the records that this server knows to be durable
+	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // at least those durable before the request; the same on one server
 )
 
 // Enum value maps for Consistency.
@@ -130,13 +130,13 @@ const (
 	ErrorInfo_CONFLICT           ErrorInfo_Reason = 3  // FAILED_PRECONDITION, 412
 	ErrorInfo_SEQUENCE_GAP       ErrorInfo_Reason = 4  // FAILED_PRECONDITION, 412
 	ErrorInfo_FENCED             ErrorInfo_Reason = 5  // ABORTED, 409
-	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE, 307 where the leader is known, else 503
+	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE, 503; this version never returns it
 	ErrorInfo_UNKNOWN_OUTCOME    ErrorInfo_Reason = 7  // UNAVAILABLE, 503; the append may or may not be there
 	ErrorInfo_NO_SPACE           ErrorInfo_Reason = 8  // RESOURCE_EXHAUSTED, 507
 	ErrorInfo_OVERLOADED         ErrorInfo_Reason = 9  // RESOURCE_EXHAUSTED, 429
 	ErrorInfo_TOO_LARGE          ErrorInfo_Reason = 10 // INVALID_ARGUMENT, 413
 	ErrorInfo_CORRUPT            ErrorInfo_Reason = 11 // DATA_LOSS, 500
-	ErrorInfo_FAILED             ErrorInfo_Reason = 12 // INTERNAL, 500: the log takes no appends until it is opened again
+	ErrorInfo_FAILED             ErrorInfo_Reason = 12 // INTERNAL, 500: the disk or the server has failed
 	ErrorInfo_NO_SUCH_LOG        ErrorInfo_Reason = 13 // NOT_FOUND, 404
 	ErrorInfo_LOG_EXISTS         ErrorInfo_Reason = 14 // ALREADY_EXISTS, 409
 	ErrorInfo_INVALID            ErrorInfo_Reason = 15 // INVALID_ARGUMENT, 400
@@ -228,8 +228,8 @@ func (ErrorInfo_Reason) EnumDescriptor() ([]byte, []int) {
 // producer, and knows a batch by its sequence and its number of records, not by its content.
 type ProducerRef struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // any number above 0, best a random one; each principal has its own
-	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`             // any number above 0, preferably random; each principal has its own ids
+	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`       // a higher epoch starts again at sequence 0; lower ones then get FENCED
 	Sequence      uint32                 `protobuf:"varint,3,opt,name=sequence,proto3" json:"sequence,omitempty"` // of the first record; starts at 0, rises by one a record, wraps at 2^31
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -374,7 +374,7 @@ type AppendResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BaseOffset    uint64                 `protobuf:"varint,1,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
 	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	Duplicate     bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"` // the producer had appended it before; base_offset is of that time
+	Duplicate     bool                   `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"` // the batch was stored before; the other fields describe that append
 	AppendTimeMs  int64                  `protobuf:"zigzag64,4,opt,name=append_time_ms,json=appendTimeMs,proto3" json:"append_time_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -488,7 +488,7 @@ type ReadRequest struct {
 	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	Offset        uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
 	MaxRecords    uint32                 `protobuf:"varint,4,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"` // 0: no bound
-	MaxBytes      uint32                 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`       // of keys, values and headers; 0: 1 MiB; at most 2 MiB count
+	MaxBytes      uint32                 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`       // of keys, values and headers; 0: 1 MiB; more than 2 MiB means 2 MiB
 	MinBytes      uint32                 `protobuf:"varint,6,opt,name=min_bytes,json=minBytes,proto3" json:"min_bytes,omitempty"`
 	MaxWaitMs     uint32                 `protobuf:"varint,7,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"` // at most 60,000
 	Consistency   Consistency            `protobuf:"varint,8,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`
@@ -584,12 +584,12 @@ func (x *ReadRequest) GetConsistency() Consistency {
 
 type ReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // offsets rise; there may be gaps
-	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // where to go on
-	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the oldest that is retained
-	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the next one to become readable
-	Epoch         uint32                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"` // differs if the log was deleted and made again, or lost with --memory
+	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // in the order of their offsets; this version leaves no gaps
+	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // the offset for the next read
+	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the offset of the oldest record
+	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
+	Epoch         uint32                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
+	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

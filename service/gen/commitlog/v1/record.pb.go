@@ -20,8 +20,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Record is one record of a log. A record without a value is a tombstone: it deletes its
-// key when the log is compacted. An empty value is a value.
+// Record is one record of a log. A record without a value is a tombstone. This version does not
+// compact logs, so a tombstone deletes nothing. An empty value is not a tombstone.
 type Record struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`
@@ -150,9 +150,8 @@ func (x *Header) GetValue() []byte {
 	return nil
 }
 
-// RecordBatch is what is stored of an append: codec 1 of a stored entry. It is atomic.
-// Offsets of its records are those of the entry: base, base + 1, and so on, unless
-// offset_delta says otherwise (a batch that was compacted has fewer records than offsets).
+// RecordBatch is the stored form of one append; see the Go package entry. Its records have
+// consecutive offsets. offset_delta is reserved for compaction, and this version ignores it.
 type RecordBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`

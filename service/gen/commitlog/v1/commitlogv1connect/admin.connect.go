@@ -144,7 +144,8 @@ var (
 // AdminServiceClient is a client for the commitlog.v1.AdminService service.
 type AdminServiceClient interface {
 	CreateLog(context.Context, *v1.CreateLogRequest) (*v1.LogInfo, error)
-	// UpdateLog replaces the whole configuration. Only partitions = 0 keeps the present value.
+	// UpdateLog replaces the whole configuration. A field that is 0 goes back to its default.
+	// The exception is partitions: 0 keeps the present number.
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
@@ -167,7 +168,8 @@ func NewAdminServiceClient(client *connect.Client) AdminServiceClient {
 // AdminServiceHandler is an implementation of the commitlog.v1.AdminService service.
 type AdminServiceHandler interface {
 	CreateLog(context.Context, *v1.CreateLogRequest) (*v1.LogInfo, error)
-	// UpdateLog replaces the whole configuration. Only partitions = 0 keeps the present value.
+	// UpdateLog replaces the whole configuration. A field that is 0 goes back to its default.
+	// The exception is partitions: 0 keeps the present number.
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)

@@ -96,15 +96,16 @@ var (
 
 // LogServiceClient is a client for the commitlog.v1.LogService service.
 type LogServiceClient interface {
-	// Append returns when the records are durable; it is all or nothing.
+	// Append stores all records or none. It returns when they are durable, except with ACK_NONE.
 	Append(context.Context, *v1.AppendRequest) (*v1.AppendResponse, error)
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
-	// message names log, partition and ack; later ones may leave them out. An append that fails
-	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
-	// one whose outcome is not certain ends the stream. So a later append may succeed after an
-	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
-	// If the server ends the stream as DENIED or UNAUTHENTICATED, it first answers all appends that
-	// it has taken.
+	// message names log, partition and ack; later ones may leave them out. If the server refuses
+	// an append, for example with CONFLICT, the answer has the error and the stream goes on. So a
+	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
+	// producer's sequence numbers prevent that.
+	//
+	// UNKNOWN_OUTCOME, STOPPING, DENIED and UNAUTHENTICATED end the stream. Before the last two, the
+	// server answers all appends that it has accepted.
 	AppendStream(context.Context) (LogServiceAppendStreamClientStream, error)
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -116,7 +117,8 @@ type LogServiceClient interface {
 	// Trim drops all records below an offset, durably. Space comes back by whole segments.
 	Trim(context.Context, *v1.TrimRequest) (*v1.TrimResponse, error)
 	// InitProducer returns a random id for a producer. With a name, the id is always the same and
-	// the epoch rises, which fences the earlier producer. Each principal has its own names.
+	// the epoch rises. Appends with an earlier epoch then fail with FENCED. Each principal (the
+	// authenticated name of a caller) has its own producer names.
 	InitProducer(context.Context, *v1.InitProducerRequest) (*v1.InitProducerResponse, error)
 }
 
@@ -184,15 +186,16 @@ func (s LogServiceTailClientStream) Close() error {
 
 // LogServiceHandler is an implementation of the commitlog.v1.LogService service.
 type LogServiceHandler interface {
-	// Append returns when the records are durable; it is all or nothing.
+	// Append stores all records or none. It returns when they are durable, except with ACK_NONE.
 	Append(context.Context, *v1.AppendRequest) (*v1.AppendResponse, error)
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
-	// message names log, partition and ack; later ones may leave them out. An append that fails
-	// for itself (conflict, sequence, size) has its error in its answer and the stream goes on;
-	// one whose outcome is not certain ends the stream. So a later append may succeed after an
-	// earlier one has failed, also with expect_next_offset. A producer's sequences prevent that.
-	// If the server ends the stream as DENIED or UNAUTHENTICATED, it first answers all appends that
-	// it has taken.
+	// message names log, partition and ack; later ones may leave them out. If the server refuses
+	// an append, for example with CONFLICT, the answer has the error and the stream goes on. So a
+	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
+	// producer's sequence numbers prevent that.
+	//
+	// UNKNOWN_OUTCOME, STOPPING, DENIED and UNAUTHENTICATED end the stream. Before the last two, the
+	// server answers all appends that it has accepted.
 	AppendStream(context.Context, LogServiceAppendStreamServerStream) error
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -204,7 +207,8 @@ type LogServiceHandler interface {
 	// Trim drops all records below an offset, durably. Space comes back by whole segments.
 	Trim(context.Context, *v1.TrimRequest) (*v1.TrimResponse, error)
 	// InitProducer returns a random id for a producer. With a name, the id is always the same and
-	// the epoch rises, which fences the earlier producer. Each principal has its own names.
+	// the epoch rises. Appends with an earlier epoch then fail with FENCED. Each principal (the
+	// authenticated name of a caller) has its own producer names.
 	InitProducer(context.Context, *v1.InitProducerRequest) (*v1.InitProducerResponse, error)
 }
 
