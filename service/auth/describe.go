@@ -45,34 +45,6 @@ func (g *Guard) Describe() Description {
 	return d
 }
 
-// String returns a few lines for an operator, without a final newline.
-func (d Description) String() string {
-	lines := []string{"TLS: off"}
-	if d.Certificate != nil {
-		lines[0] = "TLS: " + d.Certificate.String()
-	}
-	for _, ca := range d.ClientCAs {
-		lines = append(lines, "Client CA: "+ca.String())
-	}
-	if d.CommonName {
-		lines = append(lines, "Common names: accepted if there is no URI or DNS SAN")
-	}
-	if d.Anonymous {
-		lines = append(lines, "Callers: anonymous, no credentials needed")
-	} else {
-		lines = append(lines, fmt.Sprintf("Tokens: %d", d.Tokens))
-	}
-	switch {
-	case d.Rules > 0:
-		lines = append(lines, "ACL: "+count(d.Rules, "rule")+", everything else is denied")
-	case d.Anonymous:
-		lines = append(lines, "ACL: none, every caller may do everything")
-	default:
-		lines = append(lines, "ACL: none, every identified caller may do everything")
-	}
-	return strings.Join(lines, "\n")
-}
-
 // String returns the names and the end of the validity, on one line.
 func (c CertificateInfo) String() string {
 	verb := "expires"

@@ -208,16 +208,13 @@ func TestDescriptionShowsTheConfigurationInForce(t *testing.T) {
 		f.write(f.files.ACLFile, "{")
 		require.Error(t, f.Reload())
 		d := f.Describe()
-		require.Equal(t, `TLS: localhost, 127.0.0.1, ::1 (expires 2000-12-31 00:00 UTC)
-Client CA: `+f.clientCAs.Load().list[0].Subject.String()+` (expires 2009-12-29 00:00 UTC)
-Common names: accepted if there is no URI or DNS SAN
-Tokens: 1
-ACL: 1 rule, everything else is denied`, d.String())
+		require.Equal(t, "localhost, 127.0.0.1, ::1 (expires 2000-12-31 00:00 UTC)", d.Certificate.String())
+		require.Equal(t, []int{1, 1, 1}, []int{len(d.ClientCAs), d.Tokens, d.Rules})
+		require.False(t, d.Anonymous)
 		time.Sleep(366 * 24 * time.Hour)
 		require.Contains(t, d.Certificate.String(), "EXPIRED")
 	})
 	g, err := Load(Config{})
 	require.NoError(t, err)
-	require.Equal(t, "TLS: off\nCallers: anonymous, no credentials needed\n"+
-		"ACL: none, every caller may do everything", g.Describe().String())
+	require.True(t, g.Describe().Anonymous)
 }

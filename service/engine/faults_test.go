@@ -151,6 +151,7 @@ func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 		free.Store(50 << 20)
 		time.Sleep(2 * measureEvery)
 		r.refuses(reason.NoSpace, batchAt(2, 1), Conditions{})
+		requireReason(t, reason.NoSpace, r.Full())
 		require.True(t, r.put(batchAt(0, 2), by(7, 0, 0)).Duplicate)
 		r.trim(1)
 		_, err := r.CreateLog("b", nil)

@@ -84,6 +84,8 @@ func (e *Engine) claim() (*wal.Log, error) {
 	log, err := e.store.openLog(filepath.Join(dir, metaDir), options)
 	if errors.Is(err, wal.ErrLocked) {
 		return nil, reason.New(reason.Failed, "another server is using %s: %w", dir, err)
+	} else if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) && !isNew {
+		return nil, reason.New(reason.Corrupt, "%s: %w; run tidemark verify", metaName, err)
 	} else if err != nil {
 		return nil, translate(metaName, err)
 	}

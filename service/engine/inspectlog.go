@@ -25,7 +25,7 @@ const restoreAdvice = "Stop the server, and restore the directory from a copy."
 
 func repairAdvice(dir string) string {
 	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
-		"It undoes a flipped bit. If records stay lost, it says which, and changes them only if you agree.", dir)
+		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too.", dir)
 }
 
 // findingOf describes an error from the files or the entries of a log.
@@ -144,6 +144,9 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			span.Before = &c.saved.next
 		}
 	}
+	if refusal == nil && !c.begun && plan.Report.Last > 0 {
+		c.report.add(findingOf(c.noEntries(), nil))
+	}
 	switch {
 	case refusal != nil && c.report.Verdict != Damaged:
 		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(c.walDir())})
@@ -151,10 +154,27 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		c.report.add(Finding{
 			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.next},
 			Problem: fmt.Sprintf("%s ends at LSN %d, but its checkpoint shows that LSN %d was durable", c.walDir(), plan.Report.Last, c.saved.lsn),
-			Advice:  fmt.Sprintf("%s\nTo give the records up and reuse their offsets, also remove %q.", repairAdvice(c.walDir()), c.checkpointFile()),
+			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.checkpointFile()),
 		})
 	}
+	if c.report.Verdict == Damaged && c.lastLost <= c.saved.lsn { // so a start does not replay the damage
+		if plan, err := recovery.Examine(recovery.Config{Dir: c.walDir(), Live: true}); err == nil && plan.Refusal() == nil {
+			c.report.excuseTrimmed()
+		}
+	}
 	return nil
+}
+
+// excuseTrimmed lowers the verdict on damage that affects only trimmed records.
+func (r *Report) excuseTrimmed() {
+	findings := r.Findings
+	r.Verdict, r.Findings = Sound, nil
+	for _, f := range findings {
+		if o := f.Offsets; f.Verdict == Damaged && o != nil && o.Before != nil && o.From < *o.Before && *o.Before <= r.Start {
+			f.Verdict, f.Advice = Doubtful, "These records are trimmed, so nothing is lost. Check the disk."
+		}
+		r.add(f)
+	}
 }
 
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {

@@ -99,7 +99,7 @@ func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = reason.New(reason.Corrupt, "%s: its files are missing: %w; restore them, or delete the log", at.name, err)
 		} else if errors.Is(err, wal.ErrCorrupt) {
-			err = fmt.Errorf("%w; see walctl verify %q, and remove %q if the repair shortens the log", err, at.walDir(), at.checkpointFile())
+			err = fmt.Errorf("%w; run tidemark verify", err)
 		}
 		return nil, translate(at.name, err)
 	}
@@ -144,7 +144,10 @@ func (p place) readCheckpoint(from store) (state, error) {
 
 // replay builds the committed state from the saved one and the entries after it.
 func (p *local) replay(s state) error {
-	first := p.log.FirstLSN()
+	first, last := p.log.Bounds()
+	if first > last && last > 0 {
+		return p.noEntries()
+	}
 	if s.lsn >= first {
 		if h, err := p.header(s.lsn, new([]byte)); err == nil && after(s.lsn, h) != s.position {
 			p.logger.Warn("the checkpoint is of another copy of the log; reading all entries instead")
@@ -171,6 +174,11 @@ func (p *local) replay(s state) error {
 	}
 	p.mu.committed = s
 	return nil
+}
+
+// noEntries is the error for a write-ahead log that a tool has emptied. A trim keeps the last entry.
+func (p place) noEntries() error {
+	return reason.New(reason.Corrupt, "%s: %s has lost all entries, and with them its offsets; restore it, or delete the log", p.name, p.walDir())
 }
 
 // follow checks that a record of the log is the entry after s, and applies it. The empty state

@@ -207,3 +207,11 @@ func TestFlightsSettleOneAfterAnother(t *testing.T) {
 		r.holds(0, 4)
 	})
 }
+
+func TestEmptiedLogDoesNotStartAgainAtZero(t *testing.T) {
+	r := simulated(t, nil)
+	r.fill(3, 1)
+	require.NoError(t, r.a().Stats().WAL.TruncateFront(4))
+	r.losePower()
+	r.refuses(reason.Corrupt, batchAt(0, 1), Conditions{})
+}

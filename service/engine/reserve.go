@@ -79,6 +79,18 @@ func (e *Engine) reserveMemory() {
 	}
 }
 
+// Full returns an error with the reason NoSpace if at most 1 MiB is left for appends.
+func (e *Engine) Full() error {
+	if measure := e.reserve.measure; measure != nil {
+		if room, err := measure(); err == nil && room <= 1<<20 {
+			return reason.New(reason.NoSpace, "%s", e.reserve.shortage)
+		}
+	} else if free, total := e.Space(); total > 0 && free <= 1<<20 {
+		return reason.New(reason.NoSpace, "the disk is full")
+	}
+	return nil
+}
+
 // Space returns the free bytes and the size of the disk. Both are 0 if they are unknown, as in
 // memory.
 func (e *Engine) Space() (free, total int64) {

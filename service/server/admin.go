@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -121,10 +122,20 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 		return nil, err
 	}
 	id := a.config.Engine.Identity().ServerID
-	return &pb.Status{
+	status := &pb.Status{
 		ClusterId: id, ServerId: id, LeaderId: id, Version: a.config.Version,
 		Replication: "none", Epoch: 1, Failed: errorText(a.config.Engine.Err()),
-	}, nil
+	}
+	warnings := []error{a.config.Engine.Full(), a.config.Guard.Err()}
+	if damage := a.damage.Load(); damage != nil {
+		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
+	}
+	for _, err := range warnings {
+		if err != nil {
+			status.Warnings = append(status.Warnings, errorText(err))
+		}
+	}
+	return status, nil
 }
 
 func noGroups() error { return reason.New(reason.Unsupported, "this version has no consumer groups") }

@@ -167,6 +167,9 @@ func (c *call) fail(err error) *reason.Error {
 		e = reason.New(reason.Failed, "%w", err)
 		c.result = e
 	}
+	if e.Info.Reason == reason.Corrupt {
+		c.server.damage.Store(e)
+	}
 	c.server.metrics.reject(e)
 	return e
 }

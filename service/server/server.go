@@ -85,8 +85,9 @@ type Server struct {
 	answers  budget
 
 	stopping atomic.Bool
-	admitted atomic.Int64 // calls
-	watches  atomic.Int32 // streams of grpc.health.v1
+	admitted atomic.Int64                 // calls
+	damage   atomic.Pointer[reason.Error] // the last error with the reason Corrupt
+	watches  atomic.Int32                 // streams of grpc.health.v1
 
 	mu struct {
 		sync.Mutex

@@ -44,10 +44,13 @@ func (c *listCommand) Run(t *tool) error {
 		rows, problems := []string{"LOG\tPARTITION\tSTART\tEND\tSIZE\tRETENTION"}, ""
 		for _, log := range logs {
 			for _, p := range log.Partitions {
-				rows = append(rows, fmt.Sprintf("%s\t%d\t%d\t%d\t%s\t%s",
-					log.Log, p.Partition, p.StartOffset, p.HighWatermark, size(p.Bytes), retention(log.Config)))
+				figures := fmt.Sprintf("%d\t%d\t%s", p.StartOffset, p.HighWatermark, size(p.Bytes))
+				if p.Segments == 0 && p.Error != "" { // the server could not open it
+					figures = "?\t?\t?"
+				}
+				rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%s", log.Log, p.Partition, figures, retention(log.Config)))
 				if p.Error != "" {
-					problems += fmt.Sprintf("\n\n%s takes no appends: %s", partitionFlags{log.Log, p.Partition}, p.Error)
+					problems += "\n\n" + p.Error
 				}
 			}
 		}
@@ -201,7 +204,7 @@ func (c *deleteCommand) Run(t *tool) error {
 type statusCommand struct{ remote }
 
 func (*statusCommand) Help() string {
-	return "The exit code is 1 if a write has failed, or if a log that you can see takes no appends."
+	return "The exit code is 1 unless the health is good."
 }
 
 func (c *statusCommand) Run(t *tool) error {
@@ -220,10 +223,14 @@ func (c *statusCommand) Run(t *tool) error {
 				bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
 			}
 		}
+		problems := status.Warnings
+		if status.Failed != "" {
+			problems = append([]string{status.Failed}, problems...)
+		}
 		t.put(status, "%s", columns("Server\t"+c.Server, "Id\t"+status.ServerId, "Version\t"+status.Version,
 			"Replication\t"+status.Replication, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)),
-			"Health\t"+cmp.Or(status.Failed, "good")))
-		if status.Failed != "" {
+			"Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good")))
+		if len(problems) > 0 {
 			return exit(exitError)
 		}
 		return nil

@@ -67,7 +67,7 @@ var exitCodes = []struct {
 	{exitDone, "done; also if a signal stopped serve, or the output's pipe was closed"},
 	{exitError, "bad usage, a refused request, or any other error"},
 	{exitDamaged, "stored data is damaged or missing"},
-	{exitDoubtful, "from verify and dump: a crash left a torn write, or a spare copy is bad"},
+	{exitDoubtful, "from verify and dump: an interrupted write, or damage that costs no record"},
 	{exitConflict, "another writer came first: see --expect and --producer of append"},
 	{exitUnknown, "the change may or may not have happened"},
 	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},

@@ -28,7 +28,7 @@ func (*verifyCommand) Help() string {
 The worst verdict decides the exit code:
 
 	sound       0  nothing is wrong
-	doubtful    3  a crash left a torn write, or a spare copy is bad
+	doubtful    3  an interrupted write, or damage that costs no record
 	unreadable  1  a file cannot be read, or a newer version wrote it
 	damaged     2  durable data is damaged, missing or in the wrong place`
 }
@@ -90,10 +90,27 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 			text += "  To do    " + strings.ReplaceAll(f.Advice, "\n", "\n           ") + "\n"
 		}
 	}
-	if r.Verdict == engine.Damaged && r.Log != "" {
-		text += fmt.Sprintf("  To save the readable records: tidemark dump %s --log %s --partition %d --json\n", quote(d.Dir), quote(r.Log), r.Partition)
+	if r.Verdict == engine.Damaged {
+		text += "  If it stays damaged, and you have no copy:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
 	}
 	return text + "\n"
+}
+
+// salvage returns the steps that keep all readable records of a damaged log. They copy them to a new
+// log, so that no offset of the old one gets another record.
+func (d dataArgument) salvage(r engine.Report) []string {
+	const load = "tidemark append --log NEW --records -f saved.json"
+	if r.Log == "" {
+		return []string{
+			"Start a server on a new directory. Then copy each log of the table, such as #1:",
+			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", quote(d.Dir)), "  " + load,
+		}
+	}
+	return []string{
+		"If the server still serves this log, read on after the damage, or trim past it.",
+		"Otherwise copy the readable records to a new log, where they get new offsets:",
+		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", quote(d.Dir), quote(r.Log), r.Partition), "  " + load,
+	}
 }
 
 type dumpCommand struct {

@@ -175,3 +175,56 @@ func TestVerifyFindsNothingBesideABusyServer(t *testing.T) {
 		tidemark("verify", dir).ok(t)
 	}
 }
+
+func TestDamageShowsInTheStatusAndATrimPassesIt(t *testing.T) {
+	s := connect(t)
+	for i := range 3 {
+		tidemark("append", fmt.Sprint("value-", i)).ok(t)
+		s.Restart()
+	}
+	s.Stop()
+	dir := s.Options.Engine.Dir
+	flip(t, dir+"/logs/1/0/wal/*", "value-0")
+	s.Restart()
+	tidemark("read").fails(t, exitDamaged, "CORRUPT")
+	tidemark("status").fails(t, exitError, "a request has met damage")
+
+	tidemark("trim", "--before=1").ok(t)
+	require.Equal(t, "value-1\nvalue-2\n", tidemark("read", "--values").ok(t))
+}
+
+func TestSalvageKeepsAllReadableRecords(t *testing.T) {
+	s := connect(t)
+	for i := range 4 {
+		tidemark("append", fmt.Sprint("value-", i)).ok(t)
+		s.Restart() // begins a segment
+	}
+	log, _ := s.Engine.Log("default")
+	segments := log.Stats()[0].WAL.Segments()
+	s.Stop()
+	require.NoError(t, os.Remove(segments[len(segments)-3].Path))
+	s.Restart()
+	require.Regexp(t, `default +0 +\? +\? +\?(?s:.*)run tidemark verify`, tidemark("logs").ok(t))
+
+	dir, saved := s.Options.Engine.Dir, filepath.Join(t.TempDir(), "saved.json")
+	tidemark("verify", dir).fails(t, exitDamaged, "--log default --partition 0 --json > saved.json")
+	write(t, saved, tidemark("dump", dir, "--log", "default", "--partition", "0", "--json").stdout)
+	tidemark("logs", "create", "NEW").ok(t)
+	tidemark("append", "--log", "NEW", "--records", "-f", saved).ok(t)
+	require.Equal(t, "value-0\nvalue-2\nvalue-3\n", tidemark("read", "-l", "NEW", "--values").ok(t))
+}
+
+func TestTrimmedDamageIsOnlyDoubtful(t *testing.T) {
+	s := connect(t)
+	tidemark("append", "value-0").ok(t)
+	tidemark("append", "value-1").ok(t)
+	tidemark("append", "value-2").ok(t)
+	s.Restart()
+	tidemark("append", "value-3").ok(t)
+	s.Restart()
+	tidemark("append", "value-4").ok(t)
+	tidemark("trim", "--before=2").ok(t)
+	s.Stop()
+	flip(t, s.Options.Engine.Dir+"/logs/1/0/wal/*", "value-1")
+	tidemark("verify", s.Options.Engine.Dir).fails(t, exitDoubtful, "are trimmed")
+}

@@ -945,7 +945,8 @@ type Status struct {
 	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Members       []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
-	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"` // why some log takes no appends until a restart; empty if there is none
+	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`     // why some log takes no appends until a restart; empty if there is none
+	Warnings      []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"` // a full disk, a refused access file, damage that a read has met
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1034,6 +1035,13 @@ func (x *Status) GetFailed() string {
 		return x.Failed
 	}
 	return ""
+}
+
+func (x *Status) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type Member struct {
@@ -1384,7 +1392,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
 	"\x13DeleteGroupResponse\"\x12\n" +
-	"\x10GetStatusRequest\"\xfb\x01\n" +
+	"\x10GetStatusRequest\"\x97\x02\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -1394,7 +1402,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\tleader_id\x18\x05 \x01(\tR\bleaderId\x12\x14\n" +
 	"\x05epoch\x18\x06 \x01(\rR\x05epoch\x12.\n" +
 	"\amembers\x18\a \x03(\v2\x14.commitlog.v1.MemberR\amembers\x12\x16\n" +
-	"\x06failed\x18\b \x01(\tR\x06failed\"\x97\x01\n" +
+	"\x06failed\x18\b \x01(\tR\x06failed\x12\x1a\n" +
+	"\bwarnings\x18\t \x03(\tR\bwarnings\"\x97\x01\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
