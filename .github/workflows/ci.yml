@@ -20,7 +20,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
-      - run: sudo apt-get update -qq && sudo apt-get install -y -qq strace
+      - run: sudo apt-get update -qq && sudo apt-get install -y -qq strace protobuf-compiler
       - run: sudo ln -s "$(command -v google-chrome)" /usr/local/bin/chromium || sudo snap install chromium
       - run: bash .ci/run
 
