@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connectproto"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -46,35 +47,40 @@ const (
 	Stopping        = pb.ErrorInfo_STOPPING           // the server shuts down
 	Unsupported     = pb.ErrorInfo_UNSUPPORTED        // this version cannot do it
 	Stalled         = pb.ErrorInfo_STALLED            // the client stopped within a request or an answer
+	NoSuchGroup     = pb.ErrorInfo_NO_SUCH_GROUP      // the group has neither offsets nor members
+	GroupInUse      = pb.ErrorInfo_GROUP_IN_USE       // the group has members, and only they may change it
 )
 
 // Codes are the forms of one reason on the wire.
 type Codes struct {
-	RPC  connect.Code // of gRPC, gRPC-Web and Connect
-	HTTP int          // status of the plain HTTP routes
+	RPC   connect.Code // of gRPC, gRPC-Web and Connect
+	HTTP  int          // status of the plain HTTP routes
+	Kafka *kerr.Error  // unless the request has a more exact one
 }
 
 var table = map[Reason]Codes{
-	Trimmed:         {connect.CodeOutOfRange, http.StatusGone},
-	BeyondEnd:       {connect.CodeOutOfRange, http.StatusRequestedRangeNotSatisfiable},
-	Conflict:        {connect.CodeFailedPrecondition, http.StatusPreconditionFailed},
-	SequenceGap:     {connect.CodeFailedPrecondition, http.StatusPreconditionFailed},
-	Fenced:          {connect.CodeAborted, http.StatusConflict},
-	NotLeader:       {connect.CodeUnavailable, http.StatusServiceUnavailable},
-	UnknownOutcome:  {connect.CodeUnavailable, http.StatusServiceUnavailable},
-	NoSpace:         {connect.CodeResourceExhausted, http.StatusInsufficientStorage},
-	Overloaded:      {connect.CodeResourceExhausted, http.StatusTooManyRequests},
-	TooLarge:        {connect.CodeInvalidArgument, http.StatusRequestEntityTooLarge},
-	Corrupt:         {connect.CodeDataLoss, http.StatusInternalServerError},
-	Failed:          {connect.CodeInternal, http.StatusInternalServerError},
-	NoSuchLog:       {connect.CodeNotFound, http.StatusNotFound},
-	LogExists:       {connect.CodeAlreadyExists, http.StatusConflict},
-	Invalid:         {connect.CodeInvalidArgument, http.StatusBadRequest},
-	Unauthenticated: {connect.CodeUnauthenticated, http.StatusUnauthorized},
-	Denied:          {connect.CodePermissionDenied, http.StatusForbidden},
-	Stopping:        {connect.CodeUnavailable, http.StatusServiceUnavailable},
-	Unsupported:     {connect.CodeUnimplemented, http.StatusNotImplemented},
-	Stalled:         {connect.CodeDeadlineExceeded, http.StatusRequestTimeout},
+	Trimmed:         {connect.CodeOutOfRange, http.StatusGone, kerr.OffsetOutOfRange},
+	BeyondEnd:       {connect.CodeOutOfRange, http.StatusRequestedRangeNotSatisfiable, kerr.OffsetOutOfRange},
+	Conflict:        {connect.CodeFailedPrecondition, http.StatusPreconditionFailed, kerr.InvalidRequest},
+	SequenceGap:     {connect.CodeFailedPrecondition, http.StatusPreconditionFailed, kerr.OutOfOrderSequenceNumber},
+	Fenced:          {connect.CodeAborted, http.StatusConflict, kerr.InvalidProducerEpoch},
+	NotLeader:       {connect.CodeUnavailable, http.StatusServiceUnavailable, kerr.NotLeaderForPartition},
+	UnknownOutcome:  {connect.CodeUnavailable, http.StatusServiceUnavailable, kerr.RequestTimedOut},
+	NoSpace:         {connect.CodeResourceExhausted, http.StatusInsufficientStorage, kerr.KafkaStorageError},
+	Overloaded:      {connect.CodeResourceExhausted, http.StatusTooManyRequests, kerr.RequestTimedOut},
+	TooLarge:        {connect.CodeInvalidArgument, http.StatusRequestEntityTooLarge, kerr.MessageTooLarge},
+	Corrupt:         {connect.CodeDataLoss, http.StatusInternalServerError, kerr.KafkaStorageError},
+	Failed:          {connect.CodeInternal, http.StatusInternalServerError, kerr.KafkaStorageError},
+	NoSuchLog:       {connect.CodeNotFound, http.StatusNotFound, kerr.UnknownTopicOrPartition},
+	LogExists:       {connect.CodeAlreadyExists, http.StatusConflict, kerr.TopicAlreadyExists},
+	Invalid:         {connect.CodeInvalidArgument, http.StatusBadRequest, kerr.InvalidRequest},
+	Unauthenticated: {connect.CodeUnauthenticated, http.StatusUnauthorized, kerr.SaslAuthenticationFailed},
+	Denied:          {connect.CodePermissionDenied, http.StatusForbidden, kerr.TopicAuthorizationFailed},
+	Stopping:        {connect.CodeUnavailable, http.StatusServiceUnavailable, kerr.NotLeaderForPartition},
+	Unsupported:     {connect.CodeUnimplemented, http.StatusNotImplemented, kerr.UnsupportedVersion},
+	Stalled:         {connect.CodeDeadlineExceeded, http.StatusRequestTimeout, kerr.RequestTimedOut},
+	NoSuchGroup:     {connect.CodeNotFound, http.StatusNotFound, kerr.GroupIDNotFound},
+	GroupInUse:      {connect.CodeFailedPrecondition, http.StatusConflict, kerr.NonEmptyGroup},
 }
 
 // CodesOf returns the codes of r. An unknown reason has those of Failed.

@@ -155,6 +155,18 @@ func (api) DeleteGroup(context.Context, *pb.DeleteGroupRequest) (*pb.DeleteGroup
 	return nil, noGroups()
 }
 
+func (api) ListGroups(context.Context, *pb.ListGroupsRequest) (*pb.ListGroupsResponse, error) {
+	return nil, noGroups()
+}
+
+func (api) DescribeGroup(context.Context, *pb.DescribeGroupRequest) (*pb.GroupInfo, error) {
+	return nil, noGroups()
+}
+
+func (api) CompactLog(context.Context, *pb.CompactLogRequest) (*pb.LogInfo, error) {
+	return nil, reason.New(reason.Unsupported, "this version does not compact logs")
+}
+
 func (api) AddMember(context.Context, *pb.AddMemberRequest) (*pb.Status, error) {
 	return nil, noCluster()
 }

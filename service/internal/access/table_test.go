@@ -107,6 +107,7 @@ var serverOperations = []operation{
 	{request: request{route: "GET /metrics"}, needs: "m"},
 	{request: request{method: logService + "InitProducer", message: `{"name":"p"}`}, needs: "p"},
 	unsupported("CommitOffsets"), unsupported("FetchOffsets"), unsupported("DeleteGroup"),
+	unsupported("ListGroups"), unsupported("DescribeGroup"), unsupported("CompactLog"),
 	unsupported("AddMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 

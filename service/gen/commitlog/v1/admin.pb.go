@@ -213,7 +213,8 @@ type PartitionInfo struct {
 	Segments      uint32                 `protobuf:"varint,5,opt,name=segments,proto3" json:"segments,omitempty"`
 	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"` // why the partition takes no appends; "": it does
+	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`           // why the partition takes no appends; "": it does
+	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log was never set to compact
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +305,97 @@ func (x *PartitionInfo) GetError() string {
 	return ""
 }
 
+func (x *PartitionInfo) GetCompaction() *CompactionInfo {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
+type CompactionInfo struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	CleanOffset    uint64                 `protobuf:"varint,1,opt,name=clean_offset,json=cleanOffset,proto3" json:"clean_offset,omitempty"`          // compaction has covered the offsets below it
+	DirtyBytes     uint64                 `protobuf:"varint,2,opt,name=dirty_bytes,json=dirtyBytes,proto3" json:"dirty_bytes,omitempty"`             // of the records from there on
+	ReclaimedBytes uint64                 `protobuf:"varint,3,opt,name=reclaimed_bytes,json=reclaimedBytes,proto3" json:"reclaimed_bytes,omitempty"` // since the server started
+	Running        bool                   `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
+	Progress       float64                `protobuf:"fixed64,5,opt,name=progress,proto3" json:"progress,omitempty"` // of the running pass, from 0 to 1
+	Error          string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`         // why the last pass failed; "": it did not
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *CompactionInfo) Reset() {
+	*x = CompactionInfo{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactionInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactionInfo) ProtoMessage() {}
+
+func (x *CompactionInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactionInfo.ProtoReflect.Descriptor instead.
+func (*CompactionInfo) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CompactionInfo) GetCleanOffset() uint64 {
+	if x != nil {
+		return x.CleanOffset
+	}
+	return 0
+}
+
+func (x *CompactionInfo) GetDirtyBytes() uint64 {
+	if x != nil {
+		return x.DirtyBytes
+	}
+	return 0
+}
+
+func (x *CompactionInfo) GetReclaimedBytes() uint64 {
+	if x != nil {
+		return x.ReclaimedBytes
+	}
+	return 0
+}
+
+func (x *CompactionInfo) GetRunning() bool {
+	if x != nil {
+		return x.Running
+	}
+	return false
+}
+
+func (x *CompactionInfo) GetProgress() float64 {
+	if x != nil {
+		return x.Progress
+	}
+	return 0
+}
+
+func (x *CompactionInfo) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 type CreateLogRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
@@ -314,7 +406,7 @@ type CreateLogRequest struct {
 
 func (x *CreateLogRequest) Reset() {
 	*x = CreateLogRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[3]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +418,7 @@ func (x *CreateLogRequest) String() string {
 func (*CreateLogRequest) ProtoMessage() {}
 
 func (x *CreateLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[3]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +431,7 @@ func (x *CreateLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateLogRequest.ProtoReflect.Descriptor instead.
 func (*CreateLogRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateLogRequest) GetLog() string {
@@ -366,7 +458,7 @@ type UpdateLogRequest struct {
 
 func (x *UpdateLogRequest) Reset() {
 	*x = UpdateLogRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[4]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -378,7 +470,7 @@ func (x *UpdateLogRequest) String() string {
 func (*UpdateLogRequest) ProtoMessage() {}
 
 func (x *UpdateLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[4]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -391,7 +483,7 @@ func (x *UpdateLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateLogRequest.ProtoReflect.Descriptor instead.
 func (*UpdateLogRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UpdateLogRequest) GetLog() string {
@@ -417,7 +509,7 @@ type DeleteLogRequest struct {
 
 func (x *DeleteLogRequest) Reset() {
 	*x = DeleteLogRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[5]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +521,7 @@ func (x *DeleteLogRequest) String() string {
 func (*DeleteLogRequest) ProtoMessage() {}
 
 func (x *DeleteLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[5]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +534,7 @@ func (x *DeleteLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLogRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLogRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeleteLogRequest) GetLog() string {
@@ -460,7 +552,7 @@ type DeleteLogResponse struct {
 
 func (x *DeleteLogResponse) Reset() {
 	*x = DeleteLogResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[6]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -472,7 +564,7 @@ func (x *DeleteLogResponse) String() string {
 func (*DeleteLogResponse) ProtoMessage() {}
 
 func (x *DeleteLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[6]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -485,7 +577,51 @@ func (x *DeleteLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLogResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLogResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{7}
+}
+
+type CompactLogRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompactLogRequest) Reset() {
+	*x = CompactLogRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompactLogRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompactLogRequest) ProtoMessage() {}
+
+func (x *CompactLogRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompactLogRequest.ProtoReflect.Descriptor instead.
+func (*CompactLogRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *CompactLogRequest) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
 }
 
 type ListLogsRequest struct {
@@ -497,7 +633,7 @@ type ListLogsRequest struct {
 
 func (x *ListLogsRequest) Reset() {
 	*x = ListLogsRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[7]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -509,7 +645,7 @@ func (x *ListLogsRequest) String() string {
 func (*ListLogsRequest) ProtoMessage() {}
 
 func (x *ListLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[7]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -522,7 +658,7 @@ func (x *ListLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLogsRequest.ProtoReflect.Descriptor instead.
 func (*ListLogsRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListLogsRequest) GetPrefix() string {
@@ -541,7 +677,7 @@ type ListLogsResponse struct {
 
 func (x *ListLogsResponse) Reset() {
 	*x = ListLogsResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[8]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +689,7 @@ func (x *ListLogsResponse) String() string {
 func (*ListLogsResponse) ProtoMessage() {}
 
 func (x *ListLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[8]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +702,7 @@ func (x *ListLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLogsResponse.ProtoReflect.Descriptor instead.
 func (*ListLogsResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListLogsResponse) GetLogs() []*LogInfo {
@@ -576,6 +712,7 @@ func (x *ListLogsResponse) GetLogs() []*LogInfo {
 	return nil
 }
 
+// GroupOffset is the offset of the next record that a group reads in a partition.
 type GroupOffset struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
@@ -588,7 +725,7 @@ type GroupOffset struct {
 
 func (x *GroupOffset) Reset() {
 	*x = GroupOffset{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[9]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -600,7 +737,7 @@ func (x *GroupOffset) String() string {
 func (*GroupOffset) ProtoMessage() {}
 
 func (x *GroupOffset) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[9]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -613,7 +750,7 @@ func (x *GroupOffset) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupOffset.ProtoReflect.Descriptor instead.
 func (*GroupOffset) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupOffset) GetLog() string {
@@ -654,7 +791,7 @@ type CommitOffsetsRequest struct {
 
 func (x *CommitOffsetsRequest) Reset() {
 	*x = CommitOffsetsRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[10]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -666,7 +803,7 @@ func (x *CommitOffsetsRequest) String() string {
 func (*CommitOffsetsRequest) ProtoMessage() {}
 
 func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[10]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -679,7 +816,7 @@ func (x *CommitOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CommitOffsetsRequest) GetGroup() string {
@@ -704,7 +841,7 @@ type CommitOffsetsResponse struct {
 
 func (x *CommitOffsetsResponse) Reset() {
 	*x = CommitOffsetsResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[11]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -716,7 +853,7 @@ func (x *CommitOffsetsResponse) String() string {
 func (*CommitOffsetsResponse) ProtoMessage() {}
 
 func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[11]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -729,7 +866,7 @@ func (x *CommitOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CommitOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*CommitOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 type FetchOffsetsRequest struct {
@@ -741,7 +878,7 @@ type FetchOffsetsRequest struct {
 
 func (x *FetchOffsetsRequest) Reset() {
 	*x = FetchOffsetsRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[12]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -753,7 +890,7 @@ func (x *FetchOffsetsRequest) String() string {
 func (*FetchOffsetsRequest) ProtoMessage() {}
 
 func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[12]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -766,7 +903,7 @@ func (x *FetchOffsetsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsRequest.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FetchOffsetsRequest) GetGroup() string {
@@ -785,7 +922,7 @@ type FetchOffsetsResponse struct {
 
 func (x *FetchOffsetsResponse) Reset() {
 	*x = FetchOffsetsResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[13]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +934,7 @@ func (x *FetchOffsetsResponse) String() string {
 func (*FetchOffsetsResponse) ProtoMessage() {}
 
 func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[13]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +947,7 @@ func (x *FetchOffsetsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchOffsetsResponse.ProtoReflect.Descriptor instead.
 func (*FetchOffsetsResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FetchOffsetsResponse) GetOffsets() []*GroupOffset {
@@ -829,7 +966,7 @@ type DeleteGroupRequest struct {
 
 func (x *DeleteGroupRequest) Reset() {
 	*x = DeleteGroupRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[14]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +978,7 @@ func (x *DeleteGroupRequest) String() string {
 func (*DeleteGroupRequest) ProtoMessage() {}
 
 func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[14]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +991,7 @@ func (x *DeleteGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteGroupRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteGroupRequest) GetGroup() string {
@@ -872,7 +1009,7 @@ type DeleteGroupResponse struct {
 
 func (x *DeleteGroupResponse) Reset() {
 	*x = DeleteGroupResponse{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[15]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1021,7 @@ func (x *DeleteGroupResponse) String() string {
 func (*DeleteGroupResponse) ProtoMessage() {}
 
 func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[15]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1034,383 @@ func (x *DeleteGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteGroupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteGroupResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{17}
+}
+
+type ListGroupsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListGroupsRequest) Reset() {
+	*x = ListGroupsRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListGroupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListGroupsRequest) ProtoMessage() {}
+
+func (x *ListGroupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListGroupsRequest.ProtoReflect.Descriptor instead.
+func (*ListGroupsRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ListGroupsRequest) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+type ListGroupsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []*GroupInfo           `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListGroupsResponse) Reset() {
+	*x = ListGroupsResponse{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListGroupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListGroupsResponse) ProtoMessage() {}
+
+func (x *ListGroupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListGroupsResponse.ProtoReflect.Descriptor instead.
+func (*ListGroupsResponse) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *ListGroupsResponse) GetGroups() []*GroupInfo {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+type DescribeGroupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeGroupRequest) Reset() {
+	*x = DescribeGroupRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeGroupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeGroupRequest) ProtoMessage() {}
+
+func (x *DescribeGroupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeGroupRequest.ProtoReflect.Descriptor instead.
+func (*DescribeGroupRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *DescribeGroupRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+type GroupInfo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                   // Kafka's: Empty, PreparingRebalance, CompletingRebalance or Stable
+	ProtocolType  string                 `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"` // "consumer" for consumers
+	Protocol      string                 `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"`                             // how the members divide the partitions, such as "range"
+	Generation    int32                  `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
+	Members       []*GroupMember         `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
+	Partitions    []*GroupPartition      `protobuf:"bytes,7,rep,name=partitions,proto3" json:"partitions,omitempty"` // those with a committed offset or a member, sorted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupInfo) Reset() {
+	*x = GroupInfo{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupInfo) ProtoMessage() {}
+
+func (x *GroupInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupInfo.ProtoReflect.Descriptor instead.
+func (*GroupInfo) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *GroupInfo) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GroupInfo) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *GroupInfo) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *GroupInfo) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *GroupInfo) GetGeneration() int32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *GroupInfo) GetMembers() []*GroupMember {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *GroupInfo) GetPartitions() []*GroupPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type GroupMember struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	InstanceId    string                 `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"` // of a static member
+	ClientId      string                 `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
+	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupMember) Reset() {
+	*x = GroupMember{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupMember) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupMember) ProtoMessage() {}
+
+func (x *GroupMember) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupMember.ProtoReflect.Descriptor instead.
+func (*GroupMember) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *GroupMember) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *GroupMember) GetInstanceId() string {
+	if x != nil {
+		return x.InstanceId
+	}
+	return ""
+}
+
+func (x *GroupMember) GetClientId() string {
+	if x != nil {
+		return x.ClientId
+	}
+	return ""
+}
+
+func (x *GroupMember) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+type GroupPartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset        *uint64                `protobuf:"varint,3,opt,name=offset,proto3,oneof" json:"offset,omitempty"` // committed
+	Metadata      string                 `protobuf:"bytes,4,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	HighWatermark uint64                 `protobuf:"varint,5,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	MemberId      string                 `protobuf:"bytes,6,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the member that reads it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupPartition) Reset() {
+	*x = GroupPartition{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupPartition) ProtoMessage() {}
+
+func (x *GroupPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupPartition.ProtoReflect.Descriptor instead.
+func (*GroupPartition) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *GroupPartition) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *GroupPartition) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetOffset() uint64 {
+	if x != nil && x.Offset != nil {
+		return *x.Offset
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetMetadata() string {
+	if x != nil {
+		return x.Metadata
+	}
+	return ""
+}
+
+func (x *GroupPartition) GetHighWatermark() uint64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *GroupPartition) GetMemberId() string {
+	if x != nil {
+		return x.MemberId
+	}
+	return ""
 }
 
 type GetStatusRequest struct {
@@ -908,7 +1421,7 @@ type GetStatusRequest struct {
 
 func (x *GetStatusRequest) Reset() {
 	*x = GetStatusRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[16]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1433,7 @@ func (x *GetStatusRequest) String() string {
 func (*GetStatusRequest) ProtoMessage() {}
 
 func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[16]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1446,7 @@ func (x *GetStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStatusRequest.ProtoReflect.Descriptor instead.
 func (*GetStatusRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 type Status struct {
@@ -953,7 +1466,7 @@ type Status struct {
 
 func (x *Status) Reset() {
 	*x = Status{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[17]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +1478,7 @@ func (x *Status) String() string {
 func (*Status) ProtoMessage() {}
 
 func (x *Status) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[17]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +1491,7 @@ func (x *Status) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Status.ProtoReflect.Descriptor instead.
 func (*Status) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Status) GetClusterId() string {
@@ -1058,7 +1571,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[18]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1583,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[18]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1596,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Member) GetId() string {
@@ -1138,7 +1651,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[19]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1663,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[19]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1676,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AddMemberRequest) GetId() string {
@@ -1189,7 +1702,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[20]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1201,7 +1714,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[20]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1214,7 +1727,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -1233,7 +1746,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[21]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1758,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[21]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1771,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1279,7 +1792,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[22]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1804,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[22]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1817,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PromoteRequest) GetId() string {
@@ -1353,7 +1866,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x06config\x18\x02 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x12;\n" +
 	"\n" +
 	"partitions\x18\x03 \x03(\v2\x1b.commitlog.v1.PartitionInfoR\n" +
-	"partitions\"\xed\x01\n" +
+	"partitions\"\xab\x02\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x04R\vstartOffset\x12%\n" +
@@ -1362,7 +1875,18 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\bsegments\x18\x05 \x01(\rR\bsegments\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\tR\x06leader\x12\x14\n" +
 	"\x05epoch\x18\a \x01(\rR\x05epoch\x12\x14\n" +
-	"\x05error\x18\b \x01(\tR\x05error\"U\n" +
+	"\x05error\x18\b \x01(\tR\x05error\x12<\n" +
+	"\n" +
+	"compaction\x18\t \x01(\v2\x1c.commitlog.v1.CompactionInfoR\n" +
+	"compaction\"\xc9\x01\n" +
+	"\x0eCompactionInfo\x12!\n" +
+	"\fclean_offset\x18\x01 \x01(\x04R\vcleanOffset\x12\x1f\n" +
+	"\vdirty_bytes\x18\x02 \x01(\x04R\n" +
+	"dirtyBytes\x12'\n" +
+	"\x0freclaimed_bytes\x18\x03 \x01(\x04R\x0ereclaimedBytes\x12\x18\n" +
+	"\arunning\x18\x04 \x01(\bR\arunning\x12\x1a\n" +
+	"\bprogress\x18\x05 \x01(\x01R\bprogress\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"U\n" +
 	"\x10CreateLogRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12/\n" +
 	"\x06config\x18\x02 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\"U\n" +
@@ -1371,7 +1895,9 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x06config\x18\x02 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\"$\n" +
 	"\x10DeleteLogRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\"\x13\n" +
-	"\x11DeleteLogResponse\")\n" +
+	"\x11DeleteLogResponse\"%\n" +
+	"\x11CompactLogRequest\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\tR\x03log\")\n" +
 	"\x0fListLogsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x10ListLogsResponse\x12)\n" +
@@ -1391,7 +1917,39 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\aoffsets\x18\x01 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"*\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"\x15\n" +
-	"\x13DeleteGroupResponse\"\x12\n" +
+	"\x13DeleteGroupResponse\"+\n" +
+	"\x11ListGroupsRequest\x12\x16\n" +
+	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"E\n" +
+	"\x12ListGroupsResponse\x12/\n" +
+	"\x06groups\x18\x01 \x03(\v2\x17.commitlog.v1.GroupInfoR\x06groups\",\n" +
+	"\x14DescribeGroupRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\x8b\x02\n" +
+	"\tGroupInfo\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\tR\x05state\x12#\n" +
+	"\rprotocol_type\x18\x03 \x01(\tR\fprotocolType\x12\x1a\n" +
+	"\bprotocol\x18\x04 \x01(\tR\bprotocol\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x05 \x01(\x05R\n" +
+	"generation\x123\n" +
+	"\amembers\x18\x06 \x03(\v2\x19.commitlog.v1.GroupMemberR\amembers\x12<\n" +
+	"\n" +
+	"partitions\x18\a \x03(\v2\x1c.commitlog.v1.GroupPartitionR\n" +
+	"partitions\"o\n" +
+	"\vGroupMember\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
+	"\vinstance_id\x18\x02 \x01(\tR\n" +
+	"instanceId\x12\x1b\n" +
+	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\"\xc8\x01\n" +
+	"\x0eGroupPartition\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +
+	"\x06offset\x18\x03 \x01(\x04H\x00R\x06offset\x88\x01\x01\x12\x1a\n" +
+	"\bmetadata\x18\x04 \x01(\tR\bmetadata\x12%\n" +
+	"\x0ehigh_watermark\x18\x05 \x01(\x04R\rhighWatermark\x12\x1b\n" +
+	"\tmember_id\x18\x06 \x01(\tR\bmemberIdB\t\n" +
+	"\a_offset\"\x12\n" +
 	"\x10GetStatusRequest\"\x97\x02\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
@@ -1422,15 +1980,20 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force2\xa6\a\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force2\x95\t\n" +
 	"\fAdminService\x12B\n" +
 	"\tCreateLog\x12\x1e.commitlog.v1.CreateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12B\n" +
 	"\tUpdateLog\x12\x1e.commitlog.v1.UpdateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12L\n" +
 	"\tDeleteLog\x12\x1e.commitlog.v1.DeleteLogRequest\x1a\x1f.commitlog.v1.DeleteLogResponse\x12N\n" +
-	"\bListLogs\x12\x1d.commitlog.v1.ListLogsRequest\x1a\x1e.commitlog.v1.ListLogsResponse\"\x03\x90\x02\x01\x12X\n" +
+	"\bListLogs\x12\x1d.commitlog.v1.ListLogsRequest\x1a\x1e.commitlog.v1.ListLogsResponse\"\x03\x90\x02\x01\x12D\n" +
+	"\n" +
+	"CompactLog\x12\x1f.commitlog.v1.CompactLogRequest\x1a\x15.commitlog.v1.LogInfo\x12X\n" +
 	"\rCommitOffsets\x12\".commitlog.v1.CommitOffsetsRequest\x1a#.commitlog.v1.CommitOffsetsResponse\x12Z\n" +
 	"\fFetchOffsets\x12!.commitlog.v1.FetchOffsetsRequest\x1a\".commitlog.v1.FetchOffsetsResponse\"\x03\x90\x02\x01\x12R\n" +
-	"\vDeleteGroup\x12 .commitlog.v1.DeleteGroupRequest\x1a!.commitlog.v1.DeleteGroupResponse\x12F\n" +
+	"\vDeleteGroup\x12 .commitlog.v1.DeleteGroupRequest\x1a!.commitlog.v1.DeleteGroupResponse\x12T\n" +
+	"\n" +
+	"ListGroups\x12\x1f.commitlog.v1.ListGroupsRequest\x1a .commitlog.v1.ListGroupsResponse\"\x03\x90\x02\x01\x12Q\n" +
+	"\rDescribeGroup\x12\".commitlog.v1.DescribeGroupRequest\x1a\x17.commitlog.v1.GroupInfo\"\x03\x90\x02\x01\x12F\n" +
 	"\tGetStatus\x12\x1e.commitlog.v1.GetStatusRequest\x1a\x14.commitlog.v1.Status\"\x03\x90\x02\x01\x12A\n" +
 	"\tAddMember\x12\x1e.commitlog.v1.AddMemberRequest\x1a\x14.commitlog.v1.Status\x12G\n" +
 	"\fRemoveMember\x12!.commitlog.v1.RemoveMemberRequest\x1a\x14.commitlog.v1.Status\x12S\n" +
@@ -1449,70 +2012,88 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
 	(*PartitionInfo)(nil),             // 2: commitlog.v1.PartitionInfo
-	(*CreateLogRequest)(nil),          // 3: commitlog.v1.CreateLogRequest
-	(*UpdateLogRequest)(nil),          // 4: commitlog.v1.UpdateLogRequest
-	(*DeleteLogRequest)(nil),          // 5: commitlog.v1.DeleteLogRequest
-	(*DeleteLogResponse)(nil),         // 6: commitlog.v1.DeleteLogResponse
-	(*ListLogsRequest)(nil),           // 7: commitlog.v1.ListLogsRequest
-	(*ListLogsResponse)(nil),          // 8: commitlog.v1.ListLogsResponse
-	(*GroupOffset)(nil),               // 9: commitlog.v1.GroupOffset
-	(*CommitOffsetsRequest)(nil),      // 10: commitlog.v1.CommitOffsetsRequest
-	(*CommitOffsetsResponse)(nil),     // 11: commitlog.v1.CommitOffsetsResponse
-	(*FetchOffsetsRequest)(nil),       // 12: commitlog.v1.FetchOffsetsRequest
-	(*FetchOffsetsResponse)(nil),      // 13: commitlog.v1.FetchOffsetsResponse
-	(*DeleteGroupRequest)(nil),        // 14: commitlog.v1.DeleteGroupRequest
-	(*DeleteGroupResponse)(nil),       // 15: commitlog.v1.DeleteGroupResponse
-	(*GetStatusRequest)(nil),          // 16: commitlog.v1.GetStatusRequest
-	(*Status)(nil),                    // 17: commitlog.v1.Status
-	(*Member)(nil),                    // 18: commitlog.v1.Member
-	(*AddMemberRequest)(nil),          // 19: commitlog.v1.AddMemberRequest
-	(*RemoveMemberRequest)(nil),       // 20: commitlog.v1.RemoveMemberRequest
-	(*TransferLeadershipRequest)(nil), // 21: commitlog.v1.TransferLeadershipRequest
-	(*PromoteRequest)(nil),            // 22: commitlog.v1.PromoteRequest
+	(*CompactionInfo)(nil),            // 3: commitlog.v1.CompactionInfo
+	(*CreateLogRequest)(nil),          // 4: commitlog.v1.CreateLogRequest
+	(*UpdateLogRequest)(nil),          // 5: commitlog.v1.UpdateLogRequest
+	(*DeleteLogRequest)(nil),          // 6: commitlog.v1.DeleteLogRequest
+	(*DeleteLogResponse)(nil),         // 7: commitlog.v1.DeleteLogResponse
+	(*CompactLogRequest)(nil),         // 8: commitlog.v1.CompactLogRequest
+	(*ListLogsRequest)(nil),           // 9: commitlog.v1.ListLogsRequest
+	(*ListLogsResponse)(nil),          // 10: commitlog.v1.ListLogsResponse
+	(*GroupOffset)(nil),               // 11: commitlog.v1.GroupOffset
+	(*CommitOffsetsRequest)(nil),      // 12: commitlog.v1.CommitOffsetsRequest
+	(*CommitOffsetsResponse)(nil),     // 13: commitlog.v1.CommitOffsetsResponse
+	(*FetchOffsetsRequest)(nil),       // 14: commitlog.v1.FetchOffsetsRequest
+	(*FetchOffsetsResponse)(nil),      // 15: commitlog.v1.FetchOffsetsResponse
+	(*DeleteGroupRequest)(nil),        // 16: commitlog.v1.DeleteGroupRequest
+	(*DeleteGroupResponse)(nil),       // 17: commitlog.v1.DeleteGroupResponse
+	(*ListGroupsRequest)(nil),         // 18: commitlog.v1.ListGroupsRequest
+	(*ListGroupsResponse)(nil),        // 19: commitlog.v1.ListGroupsResponse
+	(*DescribeGroupRequest)(nil),      // 20: commitlog.v1.DescribeGroupRequest
+	(*GroupInfo)(nil),                 // 21: commitlog.v1.GroupInfo
+	(*GroupMember)(nil),               // 22: commitlog.v1.GroupMember
+	(*GroupPartition)(nil),            // 23: commitlog.v1.GroupPartition
+	(*GetStatusRequest)(nil),          // 24: commitlog.v1.GetStatusRequest
+	(*Status)(nil),                    // 25: commitlog.v1.Status
+	(*Member)(nil),                    // 26: commitlog.v1.Member
+	(*AddMemberRequest)(nil),          // 27: commitlog.v1.AddMemberRequest
+	(*RemoveMemberRequest)(nil),       // 28: commitlog.v1.RemoveMemberRequest
+	(*TransferLeadershipRequest)(nil), // 29: commitlog.v1.TransferLeadershipRequest
+	(*PromoteRequest)(nil),            // 30: commitlog.v1.PromoteRequest
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
 	2,  // 1: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
-	0,  // 2: commitlog.v1.CreateLogRequest.config:type_name -> commitlog.v1.LogConfig
-	0,  // 3: commitlog.v1.UpdateLogRequest.config:type_name -> commitlog.v1.LogConfig
-	1,  // 4: commitlog.v1.ListLogsResponse.logs:type_name -> commitlog.v1.LogInfo
-	9,  // 5: commitlog.v1.CommitOffsetsRequest.offsets:type_name -> commitlog.v1.GroupOffset
-	9,  // 6: commitlog.v1.FetchOffsetsResponse.offsets:type_name -> commitlog.v1.GroupOffset
-	18, // 7: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
-	3,  // 8: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	4,  // 9: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	5,  // 10: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	7,  // 11: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	10, // 12: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	12, // 13: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	14, // 14: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	16, // 15: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	19, // 16: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	20, // 17: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	21, // 18: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	22, // 19: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	1,  // 20: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 21: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	6,  // 22: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	8,  // 23: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	11, // 24: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	13, // 25: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	15, // 26: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	17, // 27: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	17, // 28: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	17, // 29: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	17, // 30: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	17, // 31: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.Status
-	20, // [20:32] is the sub-list for method output_type
-	8,  // [8:20] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	3,  // 2: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
+	0,  // 3: commitlog.v1.CreateLogRequest.config:type_name -> commitlog.v1.LogConfig
+	0,  // 4: commitlog.v1.UpdateLogRequest.config:type_name -> commitlog.v1.LogConfig
+	1,  // 5: commitlog.v1.ListLogsResponse.logs:type_name -> commitlog.v1.LogInfo
+	11, // 6: commitlog.v1.CommitOffsetsRequest.offsets:type_name -> commitlog.v1.GroupOffset
+	11, // 7: commitlog.v1.FetchOffsetsResponse.offsets:type_name -> commitlog.v1.GroupOffset
+	21, // 8: commitlog.v1.ListGroupsResponse.groups:type_name -> commitlog.v1.GroupInfo
+	22, // 9: commitlog.v1.GroupInfo.members:type_name -> commitlog.v1.GroupMember
+	23, // 10: commitlog.v1.GroupInfo.partitions:type_name -> commitlog.v1.GroupPartition
+	26, // 11: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
+	4,  // 12: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	5,  // 13: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	6,  // 14: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	9,  // 15: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	8,  // 16: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	12, // 17: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	14, // 18: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	16, // 19: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	18, // 20: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	20, // 21: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	24, // 22: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	27, // 23: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	28, // 24: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	29, // 25: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	30, // 26: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	1,  // 27: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 28: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	7,  // 29: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	10, // 30: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 31: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	13, // 32: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	15, // 33: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	17, // 34: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	19, // 35: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	21, // 36: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	25, // 37: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	25, // 38: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	25, // 39: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	25, // 40: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	25, // 41: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.Status
+	27, // [27:42] is the sub-list for method output_type
+	12, // [12:27] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -1520,13 +2101,14 @@ func file_commitlog_v1_admin_proto_init() {
 	if File_commitlog_v1_admin_proto != nil {
 		return
 	}
+	file_commitlog_v1_admin_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   23,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

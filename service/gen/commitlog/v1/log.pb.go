@@ -145,6 +145,8 @@ const (
 	ErrorInfo_STOPPING           ErrorInfo_Reason = 18 // UNAVAILABLE, 503: the server shuts down, and has not taken the request
 	ErrorInfo_UNSUPPORTED        ErrorInfo_Reason = 19 // UNIMPLEMENTED, 501
 	ErrorInfo_STALLED            ErrorInfo_Reason = 20 // DEADLINE_EXCEEDED, 408: the client stopped within a request or an answer
+	ErrorInfo_NO_SUCH_GROUP      ErrorInfo_Reason = 21 // NOT_FOUND, 404
+	ErrorInfo_GROUP_IN_USE       ErrorInfo_Reason = 22 // FAILED_PRECONDITION, 409: the group has members
 )
 
 // Enum value maps for ErrorInfo_Reason.
@@ -171,6 +173,8 @@ var (
 		18: "STOPPING",
 		19: "UNSUPPORTED",
 		20: "STALLED",
+		21: "NO_SUCH_GROUP",
+		22: "GROUP_IN_USE",
 	}
 	ErrorInfo_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
@@ -194,6 +198,8 @@ var (
 		"STOPPING":           18,
 		"UNSUPPORTED":        19,
 		"STALLED":            20,
+		"NO_SUCH_GROUP":      21,
+		"GROUP_IN_USE":       22,
 	}
 )
 
@@ -1455,7 +1461,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"<\n" +
 	"\x14InitProducerResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xbd\x05\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xe2\x05\n" +
 	"\tErrorInfo\x126\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1e.commitlog.v1.ErrorInfo.ReasonR\x06reason\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x04R\vstartOffset\x12%\n" +
@@ -1468,7 +1474,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x04path\x18\t \x01(\tR\x04path\x12$\n" +
 	"\x0eretry_after_ms\x18\n" +
 	" \x01(\rR\fretryAfterMs\x12\x18\n" +
-	"\amessage\x18\v \x01(\tR\amessage\"\xcf\x02\n" +
+	"\amessage\x18\v \x01(\tR\amessage\"\xf4\x02\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aTRIMMED\x10\x01\x12\x0e\n" +
@@ -1498,7 +1504,9 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x06DENIED\x10\x11\x12\f\n" +
 	"\bSTOPPING\x10\x12\x12\x0f\n" +
 	"\vUNSUPPORTED\x10\x13\x12\v\n" +
-	"\aSTALLED\x10\x14*H\n" +
+	"\aSTALLED\x10\x14\x12\x11\n" +
+	"\rNO_SUCH_GROUP\x10\x15\x12\x10\n" +
+	"\fGROUP_IN_USE\x10\x16*H\n" +
 	"\x03Ack\x12\x13\n" +
 	"\x0fACK_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +

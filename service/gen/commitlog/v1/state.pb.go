@@ -20,7 +20,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Command is an entry of the meta log, which keeps the logs and the named producers.
+// Command is an entry of the meta log, which keeps the logs, the groups and the named producers.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Command:
@@ -28,8 +28,12 @@ type Command struct {
 	//	*Command_CreateLog
 	//	*Command_UpdateLog
 	//	*Command_DeleteLog
+	//	*Command_CommitOffsets
+	//	*Command_DeleteGroup
 	//	*Command_NamedProducer
 	//	*Command_Snapshot
+	//	*Command_DeleteOffsets
+	//	*Command_SetMembership
 	Command       isCommand_Command `protobuf_oneof:"command"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -99,6 +103,24 @@ func (x *Command) GetDeleteLog() *LogCommand {
 	return nil
 }
 
+func (x *Command) GetCommitOffsets() *CommitOffsetsRequest {
+	if x != nil {
+		if x, ok := x.Command.(*Command_CommitOffsets); ok {
+			return x.CommitOffsets
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeleteGroup() *DeleteGroupRequest {
+	if x != nil {
+		if x, ok := x.Command.(*Command_DeleteGroup); ok {
+			return x.DeleteGroup
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetNamedProducer() *NamedProducer {
 	if x != nil {
 		if x, ok := x.Command.(*Command_NamedProducer); ok {
@@ -112,6 +134,24 @@ func (x *Command) GetSnapshot() *MetaState {
 	if x != nil {
 		if x, ok := x.Command.(*Command_Snapshot); ok {
 			return x.Snapshot
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeleteOffsets() *CommitOffsetsRequest {
+	if x != nil {
+		if x, ok := x.Command.(*Command_DeleteOffsets); ok {
+			return x.DeleteOffsets
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetMembership() *GroupState {
+	if x != nil {
+		if x, ok := x.Command.(*Command_SetMembership); ok {
+			return x.SetMembership
 		}
 	}
 	return nil
@@ -133,6 +173,14 @@ type Command_DeleteLog struct {
 	DeleteLog *LogCommand `protobuf:"bytes,3,opt,name=delete_log,json=deleteLog,proto3,oneof"`
 }
 
+type Command_CommitOffsets struct {
+	CommitOffsets *CommitOffsetsRequest `protobuf:"bytes,4,opt,name=commit_offsets,json=commitOffsets,proto3,oneof"`
+}
+
+type Command_DeleteGroup struct {
+	DeleteGroup *DeleteGroupRequest `protobuf:"bytes,5,opt,name=delete_group,json=deleteGroup,proto3,oneof"`
+}
+
 type Command_NamedProducer struct {
 	NamedProducer *NamedProducer `protobuf:"bytes,7,opt,name=named_producer,json=namedProducer,proto3,oneof"`
 }
@@ -141,15 +189,31 @@ type Command_Snapshot struct {
 	Snapshot *MetaState `protobuf:"bytes,9,opt,name=snapshot,proto3,oneof"` // replaces all earlier commands
 }
 
+type Command_DeleteOffsets struct {
+	DeleteOffsets *CommitOffsetsRequest `protobuf:"bytes,10,opt,name=delete_offsets,json=deleteOffsets,proto3,oneof"` // only logs and partitions count
+}
+
+type Command_SetMembership struct {
+	SetMembership *GroupState `protobuf:"bytes,11,opt,name=set_membership,json=setMembership,proto3,oneof"` // without offsets
+}
+
 func (*Command_CreateLog) isCommand_Command() {}
 
 func (*Command_UpdateLog) isCommand_Command() {}
 
 func (*Command_DeleteLog) isCommand_Command() {}
 
+func (*Command_CommitOffsets) isCommand_Command() {}
+
+func (*Command_DeleteGroup) isCommand_Command() {}
+
 func (*Command_NamedProducer) isCommand_Command() {}
 
 func (*Command_Snapshot) isCommand_Command() {}
+
+func (*Command_DeleteOffsets) isCommand_Command() {}
+
+func (*Command_SetMembership) isCommand_Command() {}
 
 type LogCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -274,6 +338,7 @@ func (x *NamedProducer) GetEpoch() uint32 {
 type MetaState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Logs          []*LogCommand          `protobuf:"bytes,1,rep,name=logs,proto3" json:"logs,omitempty"`
+	Groups        []*GroupState          `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	Producers     []*NamedProducer       `protobuf:"bytes,3,rep,name=producers,proto3" json:"producers,omitempty"`
 	NextLogId     uint64                 `protobuf:"varint,5,opt,name=next_log_id,json=nextLogId,proto3" json:"next_log_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -317,6 +382,13 @@ func (x *MetaState) GetLogs() []*LogCommand {
 	return nil
 }
 
+func (x *MetaState) GetGroups() []*GroupState {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 func (x *MetaState) GetProducers() []*NamedProducer {
 	if x != nil {
 		return x.Producers
@@ -329,6 +401,271 @@ func (x *MetaState) GetNextLogId() uint64 {
 		return x.NextLogId
 	}
 	return 0
+}
+
+type GroupState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Offsets       []*GroupOffset         `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"` // sorted by log and partition
+	Membership    *Membership            `protobuf:"bytes,4,opt,name=membership,proto3" json:"membership,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupState) Reset() {
+	*x = GroupState{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupState) ProtoMessage() {}
+
+func (x *GroupState) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
+func (*GroupState) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *GroupState) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GroupState) GetOffsets() []*GroupOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+func (x *GroupState) GetMembership() *Membership {
+	if x != nil {
+		return x.Membership
+	}
+	return nil
+}
+
+// Membership is the last stable generation of a group. Its members go on after a restart.
+type Membership struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Generation    int32                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	ProtocolType  string                 `protobuf:"bytes,2,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
+	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
+	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"` // the id of a member
+	Members       []*MemberState         `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Membership) Reset() {
+	*x = Membership{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Membership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Membership) ProtoMessage() {}
+
+func (x *Membership) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Membership.ProtoReflect.Descriptor instead.
+func (*Membership) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Membership) GetGeneration() int32 {
+	if x != nil {
+		return x.Generation
+	}
+	return 0
+}
+
+func (x *Membership) GetProtocolType() string {
+	if x != nil {
+		return x.ProtocolType
+	}
+	return ""
+}
+
+func (x *Membership) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *Membership) GetLeader() string {
+	if x != nil {
+		return x.Leader
+	}
+	return ""
+}
+
+func (x *Membership) GetMembers() []*MemberState {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+type MemberState struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Member             *GroupMember           `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
+	SessionTimeoutMs   int32                  `protobuf:"varint,2,opt,name=session_timeout_ms,json=sessionTimeoutMs,proto3" json:"session_timeout_ms,omitempty"`
+	RebalanceTimeoutMs int32                  `protobuf:"varint,3,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
+	Protocols          []*MemberProtocol      `protobuf:"bytes,4,rep,name=protocols,proto3" json:"protocols,omitempty"` // in the member's order of preference
+	Assignment         []byte                 `protobuf:"bytes,5,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *MemberState) Reset() {
+	*x = MemberState{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberState) ProtoMessage() {}
+
+func (x *MemberState) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberState.ProtoReflect.Descriptor instead.
+func (*MemberState) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *MemberState) GetMember() *GroupMember {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *MemberState) GetSessionTimeoutMs() int32 {
+	if x != nil {
+		return x.SessionTimeoutMs
+	}
+	return 0
+}
+
+func (x *MemberState) GetRebalanceTimeoutMs() int32 {
+	if x != nil {
+		return x.RebalanceTimeoutMs
+	}
+	return 0
+}
+
+func (x *MemberState) GetProtocols() []*MemberProtocol {
+	if x != nil {
+		return x.Protocols
+	}
+	return nil
+}
+
+func (x *MemberState) GetAssignment() []byte {
+	if x != nil {
+		return x.Assignment
+	}
+	return nil
+}
+
+type MemberProtocol struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Metadata      []byte                 `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemberProtocol) Reset() {
+	*x = MemberProtocol{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemberProtocol) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemberProtocol) ProtoMessage() {}
+
+func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemberProtocol.ProtoReflect.Descriptor instead.
+func (*MemberProtocol) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *MemberProtocol) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MemberProtocol) GetMetadata() []byte {
+	if x != nil {
+		return x.Metadata
+	}
+	return nil
 }
 
 // Checkpoint is the state of a partition after entry lsn. The file has the length (u32) and the
@@ -349,7 +686,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +698,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +711,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -444,7 +781,7 @@ type ProducerState struct {
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -456,7 +793,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -469,7 +806,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -505,7 +842,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +854,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +867,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -565,16 +902,21 @@ var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xc2\x02\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xe6\x04\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
 	"\n" +
 	"update_log\x18\x02 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tupdateLog\x129\n" +
 	"\n" +
-	"delete_log\x18\x03 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tdeleteLog\x12D\n" +
+	"delete_log\x18\x03 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tdeleteLog\x12K\n" +
+	"\x0ecommit_offsets\x18\x04 \x01(\v2\".commitlog.v1.CommitOffsetsRequestH\x00R\rcommitOffsets\x12E\n" +
+	"\fdelete_group\x18\x05 \x01(\v2 .commitlog.v1.DeleteGroupRequestH\x00R\vdeleteGroup\x12D\n" +
 	"\x0enamed_producer\x18\a \x01(\v2\x1b.commitlog.v1.NamedProducerH\x00R\rnamedProducer\x125\n" +
-	"\bsnapshot\x18\t \x01(\v2\x17.commitlog.v1.MetaStateH\x00R\bsnapshotB\t\n" +
+	"\bsnapshot\x18\t \x01(\v2\x17.commitlog.v1.MetaStateH\x00R\bsnapshot\x12K\n" +
+	"\x0edelete_offsets\x18\n" +
+	" \x01(\v2\".commitlog.v1.CommitOffsetsRequestH\x00R\rdeleteOffsets\x12A\n" +
+	"\x0eset_membership\x18\v \x01(\v2\x18.commitlog.v1.GroupStateH\x00R\rsetMembershipB\t\n" +
 	"\acommand\"f\n" +
 	"\n" +
 	"LogCommand\x12\x15\n" +
@@ -584,11 +926,39 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\rNamedProducer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\rR\x05epoch\"\x94\x01\n" +
+	"\x05epoch\x18\x03 \x01(\rR\x05epoch\"\xc6\x01\n" +
 	"\tMetaState\x12,\n" +
-	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x129\n" +
+	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x120\n" +
+	"\x06groups\x18\x02 \x03(\v2\x18.commitlog.v1.GroupStateR\x06groups\x129\n" +
 	"\tproducers\x18\x03 \x03(\v2\x1b.commitlog.v1.NamedProducerR\tproducers\x12\x1e\n" +
-	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\"\x80\x02\n" +
+	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\"\x91\x01\n" +
+	"\n" +
+	"GroupState\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
+	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\x128\n" +
+	"\n" +
+	"membership\x18\x04 \x01(\v2\x18.commitlog.v1.MembershipR\n" +
+	"membership\"\xba\x01\n" +
+	"\n" +
+	"Membership\x12\x1e\n" +
+	"\n" +
+	"generation\x18\x01 \x01(\x05R\n" +
+	"generation\x12#\n" +
+	"\rprotocol_type\x18\x02 \x01(\tR\fprotocolType\x12\x1a\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
+	"\x06leader\x18\x04 \x01(\tR\x06leader\x123\n" +
+	"\amembers\x18\x05 \x03(\v2\x19.commitlog.v1.MemberStateR\amembers\"\xfc\x01\n" +
+	"\vMemberState\x121\n" +
+	"\x06member\x18\x01 \x01(\v2\x19.commitlog.v1.GroupMemberR\x06member\x12,\n" +
+	"\x12session_timeout_ms\x18\x02 \x01(\x05R\x10sessionTimeoutMs\x120\n" +
+	"\x14rebalance_timeout_ms\x18\x03 \x01(\x05R\x12rebalanceTimeoutMs\x12:\n" +
+	"\tprotocols\x18\x04 \x03(\v2\x1c.commitlog.v1.MemberProtocolR\tprotocols\x12\x1e\n" +
+	"\n" +
+	"assignment\x18\x05 \x01(\fR\n" +
+	"assignment\"@\n" +
+	"\x0eMemberProtocol\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\x80\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03lsn\x18\x01 \x01(\x04R\x03lsn\x12\x12\n" +
@@ -623,33 +993,51 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_state_proto_rawDescData
 }
 
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_commitlog_v1_state_proto_goTypes = []any{
-	(*Command)(nil),       // 0: commitlog.v1.Command
-	(*LogCommand)(nil),    // 1: commitlog.v1.LogCommand
-	(*NamedProducer)(nil), // 2: commitlog.v1.NamedProducer
-	(*MetaState)(nil),     // 3: commitlog.v1.MetaState
-	(*Checkpoint)(nil),    // 4: commitlog.v1.Checkpoint
-	(*ProducerState)(nil), // 5: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil), // 6: commitlog.v1.ProducedBatch
-	(*LogConfig)(nil),     // 7: commitlog.v1.LogConfig
+	(*Command)(nil),              // 0: commitlog.v1.Command
+	(*LogCommand)(nil),           // 1: commitlog.v1.LogCommand
+	(*NamedProducer)(nil),        // 2: commitlog.v1.NamedProducer
+	(*MetaState)(nil),            // 3: commitlog.v1.MetaState
+	(*GroupState)(nil),           // 4: commitlog.v1.GroupState
+	(*Membership)(nil),           // 5: commitlog.v1.Membership
+	(*MemberState)(nil),          // 6: commitlog.v1.MemberState
+	(*MemberProtocol)(nil),       // 7: commitlog.v1.MemberProtocol
+	(*Checkpoint)(nil),           // 8: commitlog.v1.Checkpoint
+	(*ProducerState)(nil),        // 9: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 10: commitlog.v1.ProducedBatch
+	(*CommitOffsetsRequest)(nil), // 11: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 12: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 13: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 14: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 15: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
 	1,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
 	1,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
 	1,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	2,  // 3: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
-	3,  // 4: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	7,  // 5: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	1,  // 6: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	2,  // 7: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	5,  // 8: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	6,  // 9: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	11, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	12, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	2,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
+	3,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
+	11, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	4,  // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
+	13, // 9: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	1,  // 10: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	4,  // 11: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	2,  // 12: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	14, // 13: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	5,  // 14: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	6,  // 15: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	15, // 16: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	7,  // 17: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	9,  // 18: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	10, // 19: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -662,8 +1050,12 @@ func file_commitlog_v1_state_proto_init() {
 		(*Command_CreateLog)(nil),
 		(*Command_UpdateLog)(nil),
 		(*Command_DeleteLog)(nil),
+		(*Command_CommitOffsets)(nil),
+		(*Command_DeleteGroup)(nil),
 		(*Command_NamedProducer)(nil),
 		(*Command_Snapshot)(nil),
+		(*Command_DeleteOffsets)(nil),
+		(*Command_SetMembership)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -671,7 +1063,7 @@ func file_commitlog_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -32,12 +32,18 @@ const (
 	AdminServiceDeleteLogProcedure = "/commitlog.v1.AdminService/DeleteLog"
 	// AdminServiceListLogsProcedure is the procedure name of the AdminService's ListLogs RPC.
 	AdminServiceListLogsProcedure = "/commitlog.v1.AdminService/ListLogs"
+	// AdminServiceCompactLogProcedure is the procedure name of the AdminService's CompactLog RPC.
+	AdminServiceCompactLogProcedure = "/commitlog.v1.AdminService/CompactLog"
 	// AdminServiceCommitOffsetsProcedure is the procedure name of the AdminService's CommitOffsets RPC.
 	AdminServiceCommitOffsetsProcedure = "/commitlog.v1.AdminService/CommitOffsets"
 	// AdminServiceFetchOffsetsProcedure is the procedure name of the AdminService's FetchOffsets RPC.
 	AdminServiceFetchOffsetsProcedure = "/commitlog.v1.AdminService/FetchOffsets"
 	// AdminServiceDeleteGroupProcedure is the procedure name of the AdminService's DeleteGroup RPC.
 	AdminServiceDeleteGroupProcedure = "/commitlog.v1.AdminService/DeleteGroup"
+	// AdminServiceListGroupsProcedure is the procedure name of the AdminService's ListGroups RPC.
+	AdminServiceListGroupsProcedure = "/commitlog.v1.AdminService/ListGroups"
+	// AdminServiceDescribeGroupProcedure is the procedure name of the AdminService's DescribeGroup RPC.
+	AdminServiceDescribeGroupProcedure = "/commitlog.v1.AdminService/DescribeGroup"
 	// AdminServiceGetStatusProcedure is the procedure name of the AdminService's GetStatus RPC.
 	AdminServiceGetStatusProcedure = "/commitlog.v1.AdminService/GetStatus"
 	// AdminServiceAddMemberProcedure is the procedure name of the AdminService's AddMember RPC.
@@ -81,6 +87,13 @@ var (
 			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
+	adminServiceCompactLogSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("AdminService").Methods().ByName("CompactLog"),
+			Procedure:  AdminServiceCompactLogProcedure,
+		}
+	})
 	adminServiceCommitOffsetsSpec = sync.OnceValue(func() connect.Spec {
 		return connect.Spec{
 			StreamType: connect.StreamTypeUnary,
@@ -101,6 +114,22 @@ var (
 			StreamType: connect.StreamTypeUnary,
 			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("AdminService").Methods().ByName("DeleteGroup"),
 			Procedure:  AdminServiceDeleteGroupProcedure,
+		}
+	})
+	adminServiceListGroupsSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeUnary,
+			Schema:           v1.File_commitlog_v1_admin_proto.Services().ByName("AdminService").Methods().ByName("ListGroups"),
+			Procedure:        AdminServiceListGroupsProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+	adminServiceDescribeGroupSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeUnary,
+			Schema:           v1.File_commitlog_v1_admin_proto.Services().ByName("AdminService").Methods().ByName("DescribeGroup"),
+			Procedure:        AdminServiceDescribeGroupProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
 		}
 	})
 	adminServiceGetStatusSpec = sync.OnceValue(func() connect.Spec {
@@ -149,9 +178,15 @@ type AdminServiceClient interface {
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
+	// CompactLog compacts a log now, and returns when it is done.
+	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
+	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
+	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	FetchOffsets(context.Context, *v1.FetchOffsetsRequest) (*v1.FetchOffsetsResponse, error)
 	DeleteGroup(context.Context, *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error)
+	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
+	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.Status, error)
@@ -173,9 +208,15 @@ type AdminServiceHandler interface {
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
+	// CompactLog compacts a log now, and returns when it is done.
+	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
+	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
+	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	FetchOffsets(context.Context, *v1.FetchOffsetsRequest) (*v1.FetchOffsetsResponse, error)
 	DeleteGroup(context.Context, *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error)
+	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
+	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.Status, error)
@@ -192,9 +233,12 @@ func RegisterAdminServiceHandler(server *connect.Server, svc AdminServiceHandler
 		connect.Method{Spec: adminServiceUpdateLogSpec(), Handler: adapter.updateLog},
 		connect.Method{Spec: adminServiceDeleteLogSpec(), Handler: adapter.deleteLog},
 		connect.Method{Spec: adminServiceListLogsSpec(), Handler: adapter.listLogs},
+		connect.Method{Spec: adminServiceCompactLogSpec(), Handler: adapter.compactLog},
 		connect.Method{Spec: adminServiceCommitOffsetsSpec(), Handler: adapter.commitOffsets},
 		connect.Method{Spec: adminServiceFetchOffsetsSpec(), Handler: adapter.fetchOffsets},
 		connect.Method{Spec: adminServiceDeleteGroupSpec(), Handler: adapter.deleteGroup},
+		connect.Method{Spec: adminServiceListGroupsSpec(), Handler: adapter.listGroups},
+		connect.Method{Spec: adminServiceDescribeGroupSpec(), Handler: adapter.describeGroup},
 		connect.Method{Spec: adminServiceGetStatusSpec(), Handler: adapter.getStatus},
 		connect.Method{Spec: adminServiceAddMemberSpec(), Handler: adapter.addMember},
 		connect.Method{Spec: adminServiceRemoveMemberSpec(), Handler: adapter.removeMember},
@@ -222,6 +266,10 @@ func (UnimplementedAdminServiceHandler) ListLogs(context.Context, *v1.ListLogsRe
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.ListLogs is not implemented")
 }
 
+func (UnimplementedAdminServiceHandler) CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.CompactLog is not implemented")
+}
+
 func (UnimplementedAdminServiceHandler) CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.CommitOffsets is not implemented")
 }
@@ -232,6 +280,14 @@ func (UnimplementedAdminServiceHandler) FetchOffsets(context.Context, *v1.FetchO
 
 func (UnimplementedAdminServiceHandler) DeleteGroup(context.Context, *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.DeleteGroup is not implemented")
+}
+
+func (UnimplementedAdminServiceHandler) ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.ListGroups is not implemented")
+}
+
+func (UnimplementedAdminServiceHandler) DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.DescribeGroup is not implemented")
 }
 
 func (UnimplementedAdminServiceHandler) GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error) {
@@ -290,6 +346,14 @@ func (c *adminServiceClient) ListLogs(ctx context.Context, req *v1.ListLogsReque
 	return &res, nil
 }
 
+func (c *adminServiceClient) CompactLog(ctx context.Context, req *v1.CompactLogRequest) (*v1.LogInfo, error) {
+	var res v1.LogInfo
+	if err := c.client.CallUnary(ctx, adminServiceCompactLogSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
 func (c *adminServiceClient) CommitOffsets(ctx context.Context, req *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error) {
 	var res v1.CommitOffsetsResponse
 	if err := c.client.CallUnary(ctx, adminServiceCommitOffsetsSpec(), req, &res); err != nil {
@@ -309,6 +373,22 @@ func (c *adminServiceClient) FetchOffsets(ctx context.Context, req *v1.FetchOffs
 func (c *adminServiceClient) DeleteGroup(ctx context.Context, req *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error) {
 	var res v1.DeleteGroupResponse
 	if err := c.client.CallUnary(ctx, adminServiceDeleteGroupSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *adminServiceClient) ListGroups(ctx context.Context, req *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error) {
+	var res v1.ListGroupsResponse
+	if err := c.client.CallUnary(ctx, adminServiceListGroupsSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *adminServiceClient) DescribeGroup(ctx context.Context, req *v1.DescribeGroupRequest) (*v1.GroupInfo, error) {
+	var res v1.GroupInfo
+	if err := c.client.CallUnary(ctx, adminServiceDescribeGroupSpec(), req, &res); err != nil {
 		return nil, err
 	}
 	return &res, nil
@@ -404,6 +484,18 @@ func (h adminServiceHandler) listLogs(ctx context.Context, _ connect.Spec, strea
 	return stream.Send(res)
 }
 
+func (h adminServiceHandler) compactLog(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.CompactLogRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.CompactLog(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
 func (h adminServiceHandler) commitOffsets(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	var req v1.CommitOffsetsRequest
 	if err := stream.Receive(&req); err != nil {
@@ -434,6 +526,30 @@ func (h adminServiceHandler) deleteGroup(ctx context.Context, _ connect.Spec, st
 		return err
 	}
 	res, err := h.svc.DeleteGroup(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h adminServiceHandler) listGroups(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListGroupsRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListGroups(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h adminServiceHandler) describeGroup(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.DescribeGroupRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.DescribeGroup(ctx, &req)
 	if err != nil {
 		return err
 	}
