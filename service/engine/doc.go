@@ -7,7 +7,7 @@
 // # Files
 //
 //	server.json                       the version of this layout, and the server's id and name
-//	meta/                             a write-ahead log of commands: which logs exist, and their settings
+//	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //
@@ -23,6 +23,7 @@
 //   - A trim is an entry. The files go later, after a checkpoint.
 //   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
+//   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
 //
 // If a partition cannot be opened, every call of it returns the cause. The other partitions work.
 //
@@ -31,6 +32,7 @@
 //	engine.go      Open, Close and the background work; identity.go has server.json
 //	logs.go        Log, its configuration, and the calls that create, change and delete one
 //	meta.go        the meta log
+//	groups.go      commits the offsets and members of consumer groups; groupstate.go applies them
 //	partition.go   the interface
 //	local.go       the partition on one write-ahead log: appends
 //	recover.go     opens such a partition; checkpoint.go has the file

@@ -58,6 +58,11 @@ type Engine struct {
 	admin  sync.Mutex
 	closed error
 	logs   atomic.Pointer[map[string]*Log] // replaced under admin, never changed
+
+	queue struct {
+		sync.Mutex
+		changes []*groupChange // if there are any, the caller of the first one waits for admin
+	}
 }
 
 // Open opens the data directory, and recovers it after a crash.

@@ -80,7 +80,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 	}
 
 	// With a segment ready, DeleteLog finds room when the disk fills up later.
-	options := &wal.Options{MustExist: !isNew, SegmentSize: metaSegment, KeepReady: true, Logger: e.options.Logger, Name: metaName}
+	options := &wal.Options{MustExist: !isNew, SegmentSize: metaSegment, MaxRecordSize: maxMetaRecord, KeepReady: true, Logger: e.options.Logger, Name: metaName}
 	log, err := e.store.openLog(filepath.Join(dir, metaDir), options)
 	if errors.Is(err, wal.ErrLocked) {
 		return nil, reason.New(reason.Failed, "another server is using %s: %w", dir, err)

@@ -22,12 +22,20 @@ const (
 	metaName    = "the meta log"
 	metaSegment = 128 << 10 // bytes
 
+	// maxMetaRecord has room for the largest snapshot: 16 MiB of groups, 10 MiB of named producers
+	// and less than 1 MiB of logs.
+	maxMetaRecord = 32 << 20 // bytes
+
 	maxNamedProducers = 10_000
 	maxProducerName   = 1024 // bytes
 )
 
-// snapshotEvery is the number of commands at which a snapshot replaces them. Tests lower it.
-var snapshotEvery wal.LSN = 1000
+// A snapshot replaces the commands once there are snapshotEvery of them, or once they take
+// snapshotEveryBytes. They must also take as many bytes as the last snapshot. This guarantees that
+// the snapshots cost at most about twice the bytes of the commands.
+var snapshotEvery wal.LSN = 1000 // tests lower it
+
+const snapshotEveryBytes = 4 << 20
 
 // meta is the meta log, and the state that its commands amount to. It needs no checkpoint, since a
 // snapshot is a command too.
@@ -39,13 +47,19 @@ type meta struct {
 	nextLogID uint64
 	named     map[string]*pb.NamedProducer
 	time      int64
+	snapshot  struct {
+		size               int // of the last one, even if its append has failed, in bytes
+		commands, appended int // since then: a number, and their bytes
+	}
 
+	groups groupTable
 	epochs sync.Map // the id of a named producer to its epoch; appends read it
 }
 
 // loadMeta replays the commands of log.
 func loadMeta(log *wal.Log) (*meta, error) {
 	m := &meta{log: log, logs: map[string]*pb.LogCommand{}, nextLogID: 1, named: map[string]*pb.NamedProducer{}}
+	m.groups.mu.byName = map[string]*pb.GroupState{}
 	first := log.FirstLSN()
 	for record, err := range log.Records(first) {
 		if err != nil {
@@ -66,6 +80,9 @@ func loadMeta(log *wal.Log) (*meta, error) {
 			return nil, translate(fmt.Sprintf("%s, LSN %d", metaName, record.LSN), err)
 		}
 		m.time = e.Time
+		if m.count(record.Data); c.GetSnapshot() != nil {
+			m.countFromSnapshot(len(e.Payload))
+		}
 	}
 	for name, c := range m.logs {
 		if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(name) != nil {
@@ -77,14 +94,23 @@ func loadMeta(log *wal.Log) (*meta, error) {
 	return m, nil
 }
 
-func (m *meta) apply(c *pb.Command) error {
-	switch c := c.Command.(type) {
+func (m *meta) apply(command *pb.Command) error {
+	switch c := command.Command.(type) {
 	case *pb.Command_CreateLog:
 		m.logs[c.CreateLog.Log], m.nextLogID = c.CreateLog, c.CreateLog.LogId+1
 	case *pb.Command_UpdateLog:
 		m.logs[c.UpdateLog.Log] = c.UpdateLog
 	case *pb.Command_DeleteLog:
 		delete(m.logs, c.DeleteLog.Log)
+		m.groups.dropLog(c.DeleteLog.Log)
+	case *pb.Command_CommitOffsets:
+		m.groups.apply(c.CommitOffsets.Group, command)
+	case *pb.Command_DeleteOffsets:
+		m.groups.apply(c.DeleteOffsets.Group, command)
+	case *pb.Command_SetMembership:
+		m.groups.apply(c.SetMembership.Group, command)
+	case *pb.Command_DeleteGroup:
+		m.groups.apply(c.DeleteGroup.Group, command)
 	case *pb.Command_NamedProducer:
 		m.setProducer(c.NamedProducer)
 	case *pb.Command_Snapshot:
@@ -96,6 +122,7 @@ func (m *meta) apply(c *pb.Command) error {
 		for _, p := range c.Snapshot.Producers {
 			m.setProducer(p)
 		}
+		m.groups.restore(c.Snapshot.Groups)
 	default:
 		return fmt.Errorf("%w: an unknown command", entry.ErrVersion)
 	}
@@ -109,34 +136,67 @@ func (m *meta) setProducer(p *pb.NamedProducer) {
 
 // commit makes a command durable, and then applies it.
 func (m *meta) commit(c *pb.Command) error {
-	if _, err := m.write(c); err != nil {
+	payload, err := proto.Marshal(c)
+	if err != nil {
+		return reason.New(reason.Invalid, "%s: %w", metaName, err)
+	}
+	if _, err := m.write(payload); err != nil {
 		return err
 	}
 	if err := m.apply(c); err != nil {
 		return err
 	}
-	if first, last := m.log.Bounds(); last-first >= snapshotEvery {
-		m.compact() // after an error the log only stays longer, and the next command tries again
-	}
+	m.snapshotIfDue()
 	return nil
 }
 
-func (m *meta) write(c *pb.Command) (wal.LSN, error) {
-	payload, err := proto.Marshal(c)
-	if err != nil {
-		return 0, reason.New(reason.Invalid, "%s: %w", metaName, err)
+// write appends encoded commands in one step, and returns the first LSN once they are durable.
+func (m *meta) write(payloads ...[]byte) (wal.LSN, error) {
+	if len(payloads) == 0 {
+		return 0, nil
 	}
 	m.time = max(m.time, time.Now().UnixMilli())
-	e := entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: localTerm, Time: m.time}, Payload: payload}
-	lsn, err := m.log.Append(e.Append(nil))
+	var batch wal.Batch
+	var data []byte
+	for _, payload := range payloads {
+		e := entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: localTerm, Time: m.time}, Payload: payload}
+		data = e.Append(data[:0])
+		batch.Add(data)
+		m.count(data)
+	}
+	lsn, err := m.log.AppendBatch(&batch)
 	return lsn, translate(metaName, err)
 }
 
-func (m *meta) compact() {
-	s := &pb.MetaState{NextLogId: m.nextLogID, Logs: slices.Collect(maps.Values(m.logs)), Producers: slices.Collect(maps.Values(m.named))}
-	if lsn, err := m.write(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: s}}); err == nil {
+func (m *meta) count(record []byte) {
+	m.snapshot.commands++
+	m.snapshot.appended += len(record)
+}
+
+func (m *meta) countFromSnapshot(size int) {
+	m.snapshot.size, m.snapshot.commands, m.snapshot.appended = size, 0, 0
+}
+
+// snapshotIfDue replaces the commands by a snapshot. After an error the log only stays longer, until
+// the next snapshot is due.
+func (m *meta) snapshotIfDue() {
+	many := m.snapshot.commands >= int(snapshotEvery) || m.snapshot.appended >= snapshotEveryBytes
+	if !many || m.snapshot.appended < m.snapshot.size {
+		return
+	}
+	payload, err := proto.Marshal(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: &pb.MetaState{
+		NextLogId: m.nextLogID,
+		Logs:      slices.Collect(maps.Values(m.logs)),
+		Groups:    m.groups.all(),
+		Producers: slices.Collect(maps.Values(m.named)),
+	}}})
+	if err != nil {
+		panic(err) // each string was encoded before, in its command
+	}
+	if lsn, err := m.write(payload); err == nil {
 		m.log.TruncateFront(lsn)
 	}
+	m.countFromSnapshot(len(payload))
 }
 
 // checkEpoch refuses a named producer that is not the newest of its name.

@@ -1,0 +1,207 @@
+package engine
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	// MaxGroupName is the limit for the name of a consumer group, in bytes.
+	MaxGroupName = 255
+
+	// MaxOffsetMetadata is the limit for the metadata of a committed offset, in bytes.
+	MaxOffsetMetadata = 4096
+
+	// fullBatch ends an append to the meta log. With one more command it is below maxMetaRecord.
+	fullBatch = 1 << 20 // bytes
+)
+
+// CheckGroupName returns an error with the reason Invalid unless a group may have that name.
+func CheckGroupName(name string) error {
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if name == "" || len(name) > MaxGroupName || !utf8.ValidString(name) || strings.ContainsFunc(name, unprintable) {
+		return reason.New(reason.Invalid, "%.60q is not the name of a group: want 1 to %d bytes of printable UTF-8", name, MaxGroupName)
+	}
+	return nil
+}
+
+// Groups returns the durable state of all consumer groups, sorted by name. The caller must not
+// change the states. Groups never waits for a sync.
+func (e *Engine) Groups() []*pb.GroupState {
+	all := e.meta.groups.all()
+	slices.SortFunc(all, func(a, b *pb.GroupState) int { return cmp.Compare(a.Group, b.Group) })
+	return all
+}
+
+// Group is [Engine.Groups] for one group. It returns nil if there is none. A group exists while it
+// has offsets or members.
+func (e *Engine) Group(name string) *pb.GroupState { return e.meta.groups.get(name) }
+
+// CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
+// changes of groups share a sync. If a partition is named twice, the last offset counts. In the
+// metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be outside its partition.
+//
+// Offsets never expire. DeleteLog drops those of its log.
+//
+// The reasons of an error include Invalid, NoSuchLog for an unknown log or partition, and TooLarge
+// beyond MaxOffsetMetadata. All groups together have a limit of 16 MiB. At that limit, a change that
+// needs more room fails with TooLarge.
+func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
+	logs := map[string]string{} // the name of each log to its ID
+	var kept []*pb.GroupOffset
+	for _, o := range offsets {
+		log, err := e.Log(o.GetLog())
+		if err != nil {
+			return err
+		} else if _, err := log.Partition(o.Partition); err != nil {
+			return err
+		}
+		metadata := strings.Clone(reason.Text(o.Metadata))
+		if size := len(metadata); size > MaxOffsetMetadata {
+			return reason.New(reason.TooLarge, "log %s, partition %d: the metadata of the offset has %d bytes, and the limit is %d",
+				log.Name, o.Partition, size, MaxOffsetMetadata).WithExpected(MaxOffsetMetadata, uint64(size))
+		}
+		logs[log.Name] = cmp.Or(logs[log.Name], log.ID)
+		kept = append(kept, &pb.GroupOffset{Log: log.Name, Partition: o.Partition, Offset: o.Offset, Metadata: metadata})
+	}
+	commit := &pb.CommitOffsetsRequest{Group: group, Offsets: lastOfEach(kept)}
+	return e.changeGroup(group, &pb.Command{Command: &pb.Command_CommitOffsets{CommitOffsets: commit}}, logs)
+}
+
+// DeleteOffsets drops the offsets that the group has for these logs and partitions, and returns once
+// that is durable. It is no error if the group has none.
+func (e *Engine) DeleteOffsets(group string, offsets []*pb.GroupOffset) error {
+	var known []*pb.GroupOffset
+	for _, o := range offsets {
+		if log, err := e.Log(o.GetLog()); err == nil && o.Partition < log.Config.Partitions {
+			known = append(known, &pb.GroupOffset{Log: log.Name, Partition: o.Partition})
+		}
+	}
+	drop := &pb.CommitOffsetsRequest{Group: group, Offsets: lastOfEach(known)}
+	return e.changeGroup(group, &pb.Command{Command: &pb.Command_DeleteOffsets{DeleteOffsets: drop}}, nil)
+}
+
+// SetMembership stores a copy of the last stable generation of a group, and returns once that is
+// durable. The reasons of an error include TooLarge, as for [Engine.CommitOffsets], and Invalid if a
+// string of m is not UTF-8.
+func (e *Engine) SetMembership(group string, m *pb.Membership) error {
+	state := &pb.GroupState{Group: group, Membership: proto.CloneOf(m)}
+	return e.changeGroup(group, &pb.Command{Command: &pb.Command_SetMembership{SetMembership: state}}, nil)
+}
+
+// DeleteGroup drops the offsets and the members of a group, and returns once that is durable. The
+// reasons of an error include NoSuchGroup.
+func (e *Engine) DeleteGroup(name string) error {
+	return e.changeGroup(name, &pb.Command{Command: &pb.Command_DeleteGroup{DeleteGroup: &pb.DeleteGroupRequest{Group: name}}}, nil)
+}
+
+// A groupChange is a command that waits for its sync.
+type groupChange struct {
+	group   string
+	command *pb.Command
+	payload []byte            // the command, encoded
+	logs    map[string]string // these logs must still have these IDs
+	done    chan error
+}
+
+// changeGroup commits a command. The caller that finds the queue empty becomes the leader. While it
+// waits for admin, others join the queue, and the leader commits their commands too.
+func (e *Engine) changeGroup(group string, command *pb.Command, logs map[string]string) error {
+	if err := CheckGroupName(group); err != nil {
+		return err
+	}
+	payload, err := proto.Marshal(command)
+	if err != nil {
+		return reason.New(reason.Invalid, "group %q: %w", group, err)
+	} else if len(payload) > maxGroupBytes {
+		return groupsTooLarge(group, len(payload))
+	}
+	change := &groupChange{group, command, payload, logs, make(chan error, 1)}
+
+	e.queue.Lock()
+	e.queue.changes = append(e.queue.changes, change)
+	leads := len(e.queue.changes) == 1
+	e.queue.Unlock()
+	if leads {
+		e.commitQueue()
+	}
+	return <-change.done
+}
+
+func (e *Engine) commitQueue() {
+	e.admin.Lock()
+	defer e.admin.Unlock()
+	e.queue.Lock()
+	changes := e.queue.changes
+	e.queue.changes = nil
+	e.queue.Unlock()
+	for len(changes) > 0 {
+		changes = e.commitSome(changes)
+	}
+}
+
+// commitSome commits the first changes with one append, and returns the others. Each change sees the
+// ones before it. The caller holds admin.
+func (e *Engine) commitSome(changes []*groupChange) []*groupChange {
+	draft := e.meta.groups.draft()
+	var accepted []*groupChange
+	var payloads [][]byte
+	for size := 0; len(changes) > 0 && size < fullBatch; changes = changes[1:] {
+		c := changes[0]
+		changed, err := e.stage(draft, c)
+		if err != nil {
+			c.done <- err
+			continue
+		}
+		accepted = append(accepted, c)
+		if changed { // an idle consumer commits the same offsets again and again
+			payloads, size = append(payloads, c.payload), size+len(c.payload)
+		}
+	}
+	_, err := e.meta.write(payloads...) // the commit point
+	if err == nil {
+		draft.publish()
+	}
+	for _, c := range accepted {
+		c.done <- err
+	}
+	if err == nil {
+		e.meta.snapshotIfDue()
+	}
+	return changes
+}
+
+// stage checks a change, and adds it to the draft. The caller holds admin.
+func (e *Engine) stage(draft *groupDraft, c *groupChange) (changed bool, err error) {
+	if err := cmp.Or(e.closed, failure(metaName, e.meta.log)); err != nil {
+		return false, err
+	}
+	for name, id := range c.logs {
+		if log, err := e.Log(name); err != nil || log.ID != id {
+			return false, reason.New(reason.NoSuchLog, "log %s was deleted", name)
+		}
+	}
+	old := draft.get(c.group)
+	if old == nil && c.command.GetDeleteGroup() != nil {
+		return false, reason.New(reason.NoSuchGroup, "there is no group %q", c.group)
+	}
+	next := nextState(old, c.command)
+	if size := draft.size + growth(old, next); size > max(draft.size, maxGroupBytes) {
+		return false, groupsTooLarge(c.group, size)
+	}
+	draft.set(c.group, next)
+	return next != old, nil
+}
+
+func groupsTooLarge(group string, size int) error {
+	return reason.New(reason.TooLarge, "group %q: the groups would take %d bytes, and their limit is %d; delete unused ones with tidemark groups delete",
+		group, size, maxGroupBytes).WithExpected(maxGroupBytes, uint64(size))
+}
