@@ -103,8 +103,8 @@ func (p *local) configure(c *pb.LogConfig) { p.config.Store(c) }
 func (p *local) failure() error            { return failure(p.name, p.log) }
 
 func (p *local) Append(b entry.Batch, c Conditions) (Ticket, error) {
-	if b.Count == 0 || b.Codec != entry.Protobuf {
-		return nil, reason.New(reason.Invalid, "%s: the batch is not from entry.Pack", p.name)
+	if b.Count == 0 || b.Codec != entry.Protobuf && b.Codec != entry.Kafka {
+		return nil, reason.New(reason.Invalid, "%s: the batch is not from entry.Pack or entry.FromKafka", p.name)
 	}
 	if c.Producer != (entry.Producer{}) && (c.Producer.ID == 0 || c.Producer.Sequence > entry.MaxSequence) {
 		return nil, reason.New(reason.Invalid, "%s: a producer needs an id above 0, and a sequence below 2^31", p.name)

@@ -58,6 +58,10 @@ func (l *Log) Stats() []Stats {
 // later entries, even after a trim drops its record. FindTime must then scan those entries.
 const maxAhead = 24 * time.Hour
 
+// ErrTimestamp is in the error for a timestamp that is more than a day in the future. The reason of
+// that error is Invalid.
+var ErrTimestamp = errors.New("more than a day ahead; want milliseconds since 1970")
+
 // Pack is [entry.Pack] with the compression and the limit on records that the log has. It refuses a
 // timestamp that is more than a day in the future.
 func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
@@ -65,8 +69,8 @@ func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
 	latest := time.Now().Add(maxAhead).UnixMilli()
 	for i, r := range records {
 		if r.GetTimestampMs() > latest {
-			return entry.Batch{}, reason.New(reason.Invalid, "log %s: record %d of the batch has the timestamp %d, which is more than a day ahead; want milliseconds since 1970",
-				l.Name, i, r.TimestampMs)
+			return entry.Batch{}, reason.New(reason.Invalid, "log %s: record %d of the batch has the timestamp %d, which is %w",
+				l.Name, i, r.TimestampMs, ErrTimestamp)
 		}
 		if size := entry.RecordSize(r); size > limit {
 			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
@@ -74,6 +78,24 @@ func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
 		}
 	}
 	return entry.Pack(records, l.compression)
+}
+
+// AdmitKafka is [entry.FromKafka] with the limits that Pack has. The batch keeps the compression
+// that the producer chose.
+func (l *Log) AdmitKafka(batch []byte) (entry.Batch, entry.Producer, error) {
+	b, producer, err := entry.FromKafka(batch)
+	switch limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord); {
+	case err != nil:
+	case b.MaxTime > time.Now().Add(maxAhead).UnixMilli():
+		err = reason.New(reason.Invalid, "log %s: a record of the batch has the timestamp %d, which is %w",
+			l.Name, b.MaxTime, ErrTimestamp)
+	case b.MaxRecord > limit:
+		err = reason.New(reason.TooLarge, "log %s: a record of the batch has %d bytes, and max_record_bytes is %d",
+			l.Name, b.MaxRecord, limit).WithExpected(uint64(limit), uint64(b.MaxRecord))
+	default:
+		return b, producer, nil
+	}
+	return entry.Batch{}, entry.Producer{}, err
 }
 
 var legalName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)

@@ -46,7 +46,13 @@ func (c Compression) String() string {
 	return compressionNames[c]
 }
 
-const sizePrefix = 4 // bytes before the compressed data
+const (
+	sizePrefix = 4 // bytes before the compressed data
+
+	// maxWindow is the window of Zstandard's highest level, and the most that consumers accept. The
+	// reader allocates no window: the capacity of the caller's buffer is its limit.
+	maxWindow = 128 << 20
+)
 
 var (
 	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
@@ -58,7 +64,7 @@ var (
 		return w
 	})
 	zstdReader = sync.OnceValue(func() *zstd.Decoder {
-		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(MaxPayload), zstd.WithDecodeAllCapLimit(true))
+		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxWindow), zstd.WithDecodeAllCapLimit(true))
 		return r
 	})
 )
@@ -69,27 +75,14 @@ func (c Compression) compress(batch []byte) []byte {
 		return nil
 	}
 	out := le.AppendUint32(make([]byte, 0, sizePrefix+len(batch)), uint32(len(batch)))
-	switch c {
-	case Gzip:
-		buffer := bytes.NewBuffer(out)
-		w := gzipWriters.Get().(*gzip.Writer)
-		w.Reset(buffer)
-		w.Write(batch) // a Buffer never fails
-		w.Close()
-		gzipWriters.Put(w)
-		out = buffer.Bytes()
-	case Snappy:
-		out = append(out, snappy.Encode(nil, batch)...)
-	case LZ4:
+	if c == LZ4 {
 		size, err := lz4.CompressBlock(batch, out[sizePrefix:cap(out)], nil)
 		if size == 0 || err != nil { // the block does not fit
 			return nil
 		}
 		out = out[:sizePrefix+size]
-	case Zstd:
-		out = zstdWriter().EncodeAll(batch, out)
-	default:
-		panic(fmt.Sprintf("entry: unknown %v", c))
+	} else {
+		out = c.appendCompressed(out, batch)
 	}
 	if len(out) >= len(batch) {
 		return nil
@@ -97,27 +90,48 @@ func (c Compression) compress(batch []byte) []byte {
 	return out
 }
 
-// expand undoes compress, by section 3 of the format.
-func (c Compression) expand(payload []byte) ([]byte, error) {
+// appendCompressed serves the algorithms that both codecs frame in the same way.
+func (c Compression) appendCompressed(dst, src []byte) []byte {
+	switch c {
+	case Gzip:
+		buffer := bytes.NewBuffer(dst)
+		w := gzipWriters.Get().(*gzip.Writer)
+		defer gzipWriters.Put(w)
+		w.Reset(buffer)
+		w.Write(src) // a Buffer never fails
+		w.Close()
+		return buffer.Bytes()
+	case Snappy:
+		return append(dst, snappy.Encode(nil, src)...)
+	case Zstd:
+		return zstdWriter().EncodeAll(src, dst)
+	}
+	panic(fmt.Sprintf("entry: unknown %v", c))
+}
+
+// expand undoes compress, by section 3 of the format. Unless c is None, the result is in s.
+func (c Compression) expand(s *scratch, payload []byte, limit int) ([]byte, error) {
 	size := uint64(len(payload))
 	if c != None {
 		if len(payload) < sizePrefix {
-			return nil, malformed("%v: a payload of %d bytes has no size", c, len(payload))
+			return nil, fmt.Errorf("%v: a payload of %d bytes has no size", c, len(payload))
 		}
 		size = uint64(le.Uint32(payload))
 	}
-	if size > MaxPayload {
-		return nil, malformed("the batch has %d bytes, more than %d", size, MaxPayload)
+	if size > uint64(limit) {
+		return nil, fmt.Errorf("the batch has %d bytes, more than %d", size, limit)
 	}
 	if c == None {
 		return payload, nil
 	}
-	batch, err := c.expandInto(make([]byte, size), payload[sizePrefix:])
+	s.data = s.data[:0]
+	s.reserve(int(size))
+	batch, err := c.expandInto(s.data[:size:size], payload[sizePrefix:])
 	if err != nil {
-		return nil, malformed("%v: %v", c, err)
+		return nil, fmt.Errorf("%v: %v", c, err)
 	}
 	if uint64(len(batch)) != size {
-		return nil, malformed("%v: the batch has %d bytes, want %d", c, len(batch), size)
+		return nil, fmt.Errorf("%v: the batch has %d bytes, want %d", c, len(batch), size)
 	}
 	return batch, nil
 }

@@ -10,7 +10,8 @@ import (
 // The limits of a batch.
 const (
 	MaxPayload  = 4 << 20   // bytes of a RecordBatch, before compression
-	MaxItems    = 1 << 16   // records and their headers, together
+	MaxItems    = 1 << 16   // records and their headers together; for Kafka, the headers of one record
+	MaxCount    = 1<<31 - 1 // offsets that one entry takes
 	MaxSequence = 1<<31 - 1 // the sequence number after it is 0
 )
 
@@ -53,7 +54,16 @@ type Codec uint8
 const (
 	NoCodec  Codec = 0
 	Protobuf Codec = 1
+	Kafka    Codec = 2
 )
+
+// String returns "none", "protobuf" or "kafka".
+func (c Codec) String() string {
+	if c > Kafka {
+		return fmt.Sprintf("codec %d", uint8(c))
+	}
+	return [...]string{"none", "protobuf", "kafka"}[c]
+}
 
 // Producer names the writer of a batch, so that a log can recognize a repeated one. The zero value
 // means that there is none.
@@ -67,8 +77,9 @@ type Producer struct {
 type Header struct {
 	Kind        Kind
 	Codec       Codec
-	Compression Compression
-	Count       uint32
+	Compression Compression // None for Kafka: see KafkaCompression
+	Compacted   bool        // some of its offsets may have no record
+	Count       uint32      // of offsets
 	Term        uint64
 	Base        uint64
 	Time        int64
@@ -76,7 +87,7 @@ type Header struct {
 	Producer    Producer
 }
 
-// Next returns the offset after the last record of the entry.
+// Next returns the offset after the last one that the entry takes.
 func (h Header) Next() uint64 { return h.Base + uint64(h.Count) }
 
 // Entry is one record of the write-ahead log.
@@ -91,6 +102,7 @@ const (
 	producerSize = 16
 	trimSize     = 8
 
+	flagCompacted    = 1 << 0
 	flagProducer     = 1 << 1
 	compressionShift = 2
 	flagsCompression = 7 << compressionShift
@@ -126,6 +138,9 @@ func (e Entry) Append(dst []byte) []byte {
 	if e.Producer.ID != 0 {
 		flags |= flagProducer
 	}
+	if e.Compacted {
+		flags |= flagCompacted
+	}
 	dst = append(dst, format, byte(e.Kind), byte(e.Codec), flags)
 	dst = le.AppendUint32(dst, e.Count)
 	dst = le.AppendUint64(dst, e.Term)
@@ -140,7 +155,7 @@ func (e Entry) Append(dst []byte) []byte {
 	return append(dst, e.Payload...)
 }
 
-// Decode decodes an entry by the rules of section 4. The payload of the result shares the memory of
+// Decode decodes an entry by the rules of section 7. The payload of the result shares the memory of
 // data. The errors are [ErrMalformed] and [ErrVersion].
 func Decode(data []byte) (Entry, error) {
 	if len(data) < headerSize { // rule 1
@@ -151,6 +166,7 @@ func Decode(data []byte) (Entry, error) {
 		Kind:        Kind(data[1]),
 		Codec:       Codec(data[2]),
 		Compression: Compression(flags & flagsCompression >> compressionShift),
+		Compacted:   flags&flagCompacted != 0,
 		Count:       le.Uint32(data[4:]),
 		Term:        le.Uint64(data[8:]),
 		Base:        le.Uint64(data[16:]),
@@ -158,8 +174,8 @@ func Decode(data []byte) (Entry, error) {
 		MaxTime:     int64(le.Uint64(data[32:])),
 	}}
 	knownKind := e.Kind == KindRecords || e.Kind == KindTrim || e.Kind == KindCommand
-	knownFlags := flags&^(flagProducer|flagsCompression) == 0 && e.Compression <= Zstd
-	if data[0] != format || !knownKind || e.Codec > Protobuf || !knownFlags { // rule 2
+	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression) == 0 && e.Compression <= Zstd
+	if data[0] != format || !knownKind || e.Codec > Kafka || !knownFlags { // rule 2
 		return Entry{}, fmt.Errorf("%w: it starts with % x", ErrVersion, data[:4])
 	}
 	if e.Base > math.MaxInt64-uint64(e.Count) { // rule 3
@@ -184,9 +200,11 @@ func Decode(data []byte) (Entry, error) {
 
 func (e Entry) fitsKind() bool {
 	if e.Kind == KindRecords {
-		return e.Codec == Protobuf && e.Count > 0
+		empty := e.Compacted && len(e.Payload) == 0
+		return e.Count > 0 && e.Count <= MaxCount && (e.Codec == NoCodec) == empty &&
+			(e.Codec == Protobuf || e.Compression == None)
 	}
-	if e.Codec != NoCodec || e.Compression != None || e.Producer.ID != 0 || e.Count != 0 {
+	if e.Codec != NoCodec || e.Compacted || e.Compression != None || e.Producer.ID != 0 || e.Count != 0 {
 		return false
 	}
 	return e.Kind != KindTrim || len(e.Payload) == trimSize && e.Start() <= e.Base

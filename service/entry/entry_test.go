@@ -79,8 +79,8 @@ func TestEachRuleRefuses(t *testing.T) {
 		"1 short producer": {worked(t)[:55], ErrMalformed},
 		"2 format":         {with(0, 2), ErrVersion},
 		"2 kind":           {with(1, 2), ErrVersion},
-		"2 codec":          {with(2, 2), ErrVersion},
-		"2 flag":           {with(3, 3), ErrVersion},
+		"2 codec":          {with(2, 3), ErrVersion},
+		"2 flag":           {with(3, 1<<5), ErrVersion},
 		"2 compression":    {with(3, 5<<2), ErrVersion},
 		"3 base":           {with(23, 0x80), ErrMalformed},
 		"4 id":             {with(40, 0), ErrMalformed},
@@ -158,7 +158,7 @@ func TestBombsAreRefusedWithLittleMemory(t *testing.T) {
 			"records": {Header{Count: MaxPayload / 2}, c.compress(manyRecords)},
 			"headers": {Header{Count: 1}, c.compress(manyHeaders)},
 		} {
-			e.Kind, e.Compression = KindRecords, c
+			e.Kind, e.Codec, e.Compression = KindRecords, Protobuf, c
 			var err error
 			require.Less(t, allocated(func() { _, err = collect(e) }), uint64(2*MaxPayload), "%v %s", c, name)
 			require.ErrorIs(t, err, ErrMalformed, "%v %s", c, name)

@@ -1,0 +1,228 @@
+package entry
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"math"
+
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// ErrChecksum says that a Kafka batch has a wrong CRC or length. It may have been damaged on its way
+// here, so it is worth sending again.
+var ErrChecksum = errors.New("the Kafka batch is damaged")
+
+// The header of a Kafka batch, by section 4 of the format.
+const (
+	atBaseOffset  = 0
+	atLength      = 8
+	atLeaderEpoch = 12 // the length counts from here
+	atMagic       = 16
+	atCRC         = 17
+	atAttributes  = 21 // the CRC covers the bytes from here
+	atLastDelta   = 23
+	atBaseTime    = 27
+	atMaxTime     = 35
+	atProducer    = 43
+	atEpoch       = 51
+	atSequence    = 53
+	atRecordCount = 57
+	atRecords     = 61
+
+	kafkaMagic = 2
+	absent     = -1 // for a timestamp, a producer, or the length of a null
+
+	attributeCompression = 7
+	attributeTransaction = 1<<4 | 1<<5 // transactional, control
+)
+
+var (
+	be         = binary.BigEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+)
+
+// FromKafka checks a producer's RecordBatch by all rules of section 4 of the format. The payload of
+// the result is batch itself. FromKafka allocates nothing for a valid, uncompressed batch.
+//
+// The reason of an error is Unsupported for an older message format or a transaction, TooLarge
+// beyond MaxPayload or MaxItems, and otherwise Invalid. See also [ErrChecksum].
+func FromKafka(batch []byte) (Batch, Producer, error) {
+	if err := checkKafkaHeader(batch); err != nil {
+		return Batch{}, Producer{}, err
+	}
+	producer, err := kafkaProducer(batch)
+	if err != nil {
+		return Batch{}, Producer{}, err
+	}
+	b := Batch{Codec: Kafka, Count: be.Uint32(batch[atRecordCount:]), MaxTime: math.MinInt64, Payload: batch}
+	s := scan(Entry{Header{Kind: KindRecords, Codec: Kafka, Count: b.Count}, batch})
+	defer s.close()
+	for s.next() {
+		b.MaxRecord = max(b.MaxRecord, s.size)
+		if s.untimed {
+			b.Untimed = true
+		} else {
+			b.MaxTime = max(b.MaxTime, s.time)
+		}
+	}
+	switch {
+	case reason.Of(s.cause) == reason.TooLarge:
+		return Batch{}, Producer{}, s.cause
+	case s.cause != nil:
+		return Batch{}, Producer{}, reason.New(reason.Invalid, "the Kafka batch is not valid: %v", s.cause)
+	}
+	return b, producer, nil
+}
+
+// checkKafkaHeader checks rules 1 to 4.
+func checkKafkaHeader(batch []byte) error {
+	if len(batch) > atMagic && batch[atMagic] != kafkaMagic {
+		return reason.New(reason.Unsupported, "the Kafka batch has message format %d, want 2: use a client for Kafka 0.11 or later",
+			batch[atMagic])
+	}
+	if len(batch) < atRecords {
+		return reason.New(reason.Invalid, "%w: it has %d bytes, want at least %d", ErrChecksum, len(batch), atRecords)
+	}
+	size := atLeaderEpoch + uint64(be.Uint32(batch[atLength:]))
+	if size < atRecords || size > uint64(len(batch)) {
+		return reason.New(reason.Invalid, "%w: it has %d bytes, and its header says %d", ErrChecksum, len(batch), size)
+	}
+	if got, want := crc32.Checksum(batch[atAttributes:size], castagnoli), be.Uint32(batch[atCRC:]); got != want {
+		return reason.New(reason.Invalid, "%w: CRC %08x, want %08x", ErrChecksum, got, want)
+	}
+	attributes := be.Uint16(batch[atAttributes:])
+	count, last := int32(be.Uint32(batch[atRecordCount:])), int32(be.Uint32(batch[atLastDelta:]))
+	switch {
+	case size < uint64(len(batch)):
+		return reason.New(reason.Invalid, "%d bytes follow the Kafka batch; want one batch for each partition",
+			uint64(len(batch))-size)
+	case size > MaxPayload:
+		return tooManyBytes(len(batch))
+	case attributes&attributeTransaction != 0:
+		return reason.New(reason.Unsupported, "the Kafka batch is part of a transaction, and this server has no transactions")
+	case attributes > uint16(Zstd):
+		return reason.New(reason.Invalid, "the Kafka batch has the attributes %#x; a producer may only set a compression from 0 to 4",
+			attributes)
+	case count < 1 || last != count-1:
+		return reason.New(reason.Invalid, "the Kafka batch has %d records and the last offset delta %d; want records with deltas from 0 up",
+			count, last)
+	}
+	return nil
+}
+
+// kafkaProducer checks rule 5.
+func kafkaProducer(batch []byte) (Producer, error) {
+	id := int64(be.Uint64(batch[atProducer:]))
+	epoch, sequence := int16(be.Uint16(batch[atEpoch:])), int32(be.Uint32(batch[atSequence:]))
+	if id == absent { // clients differ in what they put in the other two fields
+		return Producer{}, nil
+	}
+	if id < 1 || epoch < 0 || sequence < 0 {
+		return Producer{}, reason.New(reason.Invalid,
+			"the Kafka batch has producer %d, epoch %d and sequence %d; want producer -1, or one from InitProducerId and nothing negative",
+			id, epoch, sequence)
+	}
+	return Producer{uint64(id), uint32(epoch), uint32(sequence)}, nil
+}
+
+// KafkaCompression returns the compression that the header of a Kafka batch names. It returns None
+// if batch is too short for a header.
+func KafkaCompression(batch []byte) Compression {
+	if len(batch) < atRecords {
+		return None
+	}
+	return Compression(be.Uint16(batch[atAttributes:]) & attributeCompression)
+}
+
+// AppendKafka appends e to dst as one RecordBatch for a Kafka consumer, by section 6 of the format.
+// It appends nothing for a trim or a command. With [ErrMalformed] it returns dst as it was.
+func AppendKafka(dst []byte, e Entry) ([]byte, error) {
+	if e.Kind != KindRecords {
+		return dst, nil
+	}
+	var out []byte
+	if e.Codec != Kafka {
+		var err error
+		if out, err = transcode(dst, e); err != nil {
+			return dst, err
+		}
+	} else if len(e.Payload) < atRecords {
+		return dst, malformed("a Kafka batch of %d bytes has no header", len(e.Payload))
+	} else {
+		out = append(dst, e.Payload...)
+	}
+	batch := out[len(dst):]
+	be.PutUint64(batch[atBaseOffset:], e.Base)
+	be.PutUint32(batch[atLeaderEpoch:], math.MaxUint32) // -1
+	if e.Codec != Kafka || be.Uint32(batch[atLastDelta:]) != e.Count-1 {
+		be.PutUint32(batch[atLastDelta:], e.Count-1)
+		sealKafka(batch)
+	}
+	return out, nil
+}
+
+// blankKafka is the header of a batch without records, times or producer.
+var blankKafka = func() (h [atRecords]byte) {
+	h[atMagic] = kafkaMagic
+	for i := atBaseTime; i < atRecordCount; i++ {
+		h[i] = 0xff
+	}
+	return h
+}()
+
+// transcode appends the records of e as a Kafka batch. The caller sets the offsets, and seals it.
+func transcode(dst []byte, e Entry) ([]byte, error) {
+	s := scan(e)
+	defer s.close()
+	start := len(dst)
+	dst = append(dst, blankKafka[:]...)
+	count, baseTime, maxTime := uint32(0), int64(absent), int64(absent)
+	for ; s.next(); count++ {
+		if count == 0 {
+			baseTime, maxTime = s.time, s.time
+		}
+		maxTime = max(maxTime, s.time)
+		dst = appendKafkaRecord(dst, &s.record, baseTime)
+	}
+	be.PutUint64(dst[start+atBaseTime:], uint64(baseTime))
+	be.PutUint64(dst[start+atMaxTime:], uint64(maxTime))
+	be.PutUint32(dst[start+atRecordCount:], count)
+	return dst, s.err()
+}
+
+// sealKafka sets the length and the CRC.
+func sealKafka(batch []byte) {
+	be.PutUint32(batch[atLength:], uint32(len(batch)-atLeaderEpoch))
+	be.PutUint32(batch[atCRC:], crc32.Checksum(batch[atAttributes:], castagnoli))
+}
+
+// openKafka prepares s for the records of a Kafka batch.
+func (s *scanner) openKafka(batch []byte) (err error) {
+	if len(batch) < atRecords || len(batch) > MaxPayload {
+		return fmt.Errorf("a Kafka batch of %d bytes, want %d to %d", len(batch), atRecords, MaxPayload)
+	}
+	s.left, s.baseTime = be.Uint32(batch[atRecordCount:]), int64(be.Uint64(batch[atBaseTime:]))
+	s.rest = batch[atRecords:]
+	if c := KafkaCompression(batch); c != None {
+		s.scratch = scratches.Get().(*scratch)
+		s.rest, err = s.scratch.expandKafka(c, s.rest)
+	}
+	return err
+}
+
+// repackKafka returns a batch like old that has only the given records. Their bytes are unchanged,
+// and so is the base timestamp. That keeps the timestamp of each.
+func repackKafka(old, records []byte, count int, maxTime int64) []byte {
+	c := KafkaCompression(old)
+	batch := append(make([]byte, 0, atRecords+len(records)), old[:atRecords]...)
+	if batch = c.appendKafka(batch, records); len(batch) > atRecords+len(records) {
+		c, batch = None, append(batch[:atRecords], records...) // which is sure to be within MaxPayload
+	}
+	be.PutUint16(batch[atAttributes:], uint16(c))
+	be.PutUint64(batch[atMaxTime:], uint64(maxTime))
+	be.PutUint32(batch[atRecordCount:], uint32(count))
+	sealKafka(batch)
+	return batch
+}
