@@ -17,36 +17,45 @@ const (
 	Trim    Action = "trim"    // drop the oldest records of a log
 	Admin   Action = "admin"   // create, configure or delete a log
 	Monitor Action = "monitor" // see the metrics and the status of the server; has no log
-	Group   Action = "group"   // use consumer groups on a log
+	Group   Action = "group"   // join, describe or delete a consumer group, and use its offsets
 	Cluster Action = "cluster" // manage the members of the cluster; has no log
 )
 
 var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster}
 
-func (a Action) hasLog() bool { return a != Monitor && a != Cluster }
+func (a Action) serverWide() bool { return a == Monitor || a == Cluster }
+func (a Action) hasLog() bool     { return !a.serverWide() && a != Group }
 
-// Allow returns nil if p may do a on the log, and otherwise an error with [reason.Denied]. The name
-// of the log must be empty for Monitor and Cluster, and only for them. An ACL denies anything else.
-func (g *Guard) Allow(p Principal, a Action, log string) error {
-	switch {
-	case p != "" && g.acl.Load().allows(p, a, log):
-		return nil
-	case log == "":
-		return reason.New(reason.Denied, "the ACL does not allow %q the action %s", p, a)
+func (a Action) object() string {
+	if a == Group {
+		return "group"
 	}
-	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on log %q", p, a, log)
+	return "log"
 }
 
-// AllowSome returns nil if p may do a on at least one log, and otherwise an error with
-// [reason.Denied]. That log need not exist.
+// Allow returns nil if p may do a on the log with that name, and otherwise an error with
+// [reason.Denied]. For Group, it is the name of a group. The name must be empty for Monitor and
+// Cluster, and only for them. An ACL denies anything else.
+func (g *Guard) Allow(p Principal, a Action, name string) error {
+	switch {
+	case p != "" && g.acl.Load().allows(p, a, name):
+		return nil
+	case name == "":
+		return reason.New(reason.Denied, "the ACL does not allow %q the action %s", p, a)
+	}
+	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on %s %.255q", p, a, a.object(), name)
+}
+
+// AllowSome returns nil if p may do a on at least one log or group, and otherwise an error with
+// [reason.Denied]. That log or group need not exist.
 func (g *Guard) AllowSome(p Principal, a Action) error {
-	if !a.hasLog() {
+	if a.serverWide() {
 		return g.Allow(p, a, "")
 	}
 	if p != "" && g.acl.Load().allowsSome(p, a) {
 		return nil
 	}
-	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on any log", p, a)
+	return reason.New(reason.Denied, "the ACL does not allow %q the action %s on any %s", p, a, a.object())
 }
 
 // An acl holds the rules of one file. The nil acl allows everything.
@@ -55,26 +64,34 @@ type acl struct {
 }
 
 type rule struct {
-	principals, logs patterns
-	actions          []Action
+	principals, logs, groups patterns
+	actions                  []Action
+}
+
+// names returns the patterns that limit action a.
+func (r *rule) names(a Action) patterns {
+	if a == Group {
+		return r.groups
+	}
+	return r.logs
 }
 
 func (r *rule) concerns(p Principal, a Action) bool {
 	return slices.Contains(r.actions, a) && r.principals.match(string(p))
 }
 
-func (l *acl) allows(p Principal, a Action, log string) bool {
+func (l *acl) allows(p Principal, a Action, name string) bool {
 	if l == nil {
 		return true
 	}
 	// In a request, an empty name means "default". It would slip past a rule that denies that log.
-	if a.hasLog() != (log != "") {
+	if a.serverWide() != (name == "") {
 		return false
 	}
-	return anyApplies(l.allow, p, a, log) && !anyApplies(l.deny, p, a, log)
+	return anyApplies(l.allow, p, a, name) && !anyApplies(l.deny, p, a, name)
 }
 
-// allowsSome tries each allowed pattern as if it were the name of a log. Only a wildcard of a deny
+// allowsSome tries each allowed pattern as if it were a name. Only a wildcard of a deny
 // rule can match a * in that name. So the deny rule matches only if it covers the whole pattern.
 func (l *acl) allowsSome(p Principal, a Action) bool {
 	if l == nil {
@@ -84,8 +101,8 @@ func (l *acl) allowsSome(p Principal, a Action) bool {
 		if !r.concerns(p, a) {
 			continue
 		}
-		for _, log := range r.logs {
-			if !anyApplies(l.deny, p, a, strings.Join(log, "*")) {
+		for _, allowed := range r.names(a) {
+			if !anyApplies(l.deny, p, a, strings.Join(allowed, "*")) {
 				return true
 			}
 		}
@@ -99,9 +116,9 @@ func (l *acl) mentions(p Principal) bool {
 	})
 }
 
-func anyApplies(rules []rule, p Principal, a Action, log string) bool {
+func anyApplies(rules []rule, p Principal, a Action, name string) bool {
 	for i := range rules {
-		if r := &rules[i]; r.concerns(p, a) && r.logs.match(log) {
+		if r := &rules[i]; r.concerns(p, a) && r.names(a).match(name) {
 			return true
 		}
 	}

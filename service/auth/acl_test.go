@@ -42,7 +42,7 @@ func TestExampleOfThePackageCommentGivesTheseRights(t *testing.T) {
 	g := guardOf(t, strings.ReplaceAll(string(example), "\n//", "\n"))
 	for p, want := range map[Principal]string{
 		"spiffe://prod/a/b":   "append:orders append:audit-1 read:orders read:audit-1",
-		"user:ann":            "append:orders read:orders",
+		"user:ann":            "append:orders read:orders group:audit-1",
 		"dns:prometheus.prod": "monitor:",
 		"spiffe://prod2/a":    "",
 		"user:anna":           "",
@@ -83,6 +83,27 @@ func TestRightsOnSomeLogsDoNotCoverTheServer(t *testing.T) {
 	}
 	require.Error(t, g.Allow("user:ann", Monitor, "a"))
 	require.Error(t, g.Allow("user:root", Read, ""))
+}
+
+func TestGroupsHaveTheirOwnPatterns(t *testing.T) {
+	on := func(groups, rule string) string { return strings.Replace(rule, "{", `{"groups":[`+groups+`],`, 1) }
+	g := guardOf(t, aclOf(
+		ruleOf("allow", "user:root", "*", "*"),
+		ruleOf("allow", "user:logs", "*", "a*"),
+		on(`"a*"`, ruleOf("allow", "user:some", "*", "*")),
+		on(`"é b","ab"`, ruleOf("allow", "user:ann user:banned", "read group", "b")),
+		on(`"ab"`, ruleOf("deny", "*", "group", "")),
+		ruleOf("deny", "*", "*", "a"),
+		ruleOf("deny", "user:banned", "*", "*")))
+	for p, want := range map[Principal][]string{
+		"user:root": {"a", "b", "é b"}, "user:logs": {}, "user:some": {"a"}, "user:ann": {"é b"}, "user:banned": {},
+	} {
+		got := slices.DeleteFunc([]string{"", "a", "ab", "b", "é b"}, func(group string) bool { return g.Allow(p, Group, group) != nil })
+		require.Equal(t, want, got, p)
+		require.Equal(t, len(want) > 0, g.AllowSome(p, Group) == nil, p)
+	}
+	require.NoError(t, g.Allow("user:root", Read, "ab"), "a denied group is no denied log")
+	require.EqualError(t, g.Allow("user:ann", Group, "b"), `the ACL does not allow "user:ann" the action group on group "b" (DENIED)`)
 }
 
 func TestAllowSomeAgreesWithTryingEveryName(t *testing.T) {
@@ -151,6 +172,17 @@ var badACLs = map[string]string{
 	typo(`"actions":["read"],`, ""):          `rule 2: got no field "actions"`,
 	typo(`"logs":["orders"],`, ""):           `rule 2: got no field "logs"`,
 	typo(`,"effect":"allow"`, ""):            `rule 2: got no field "effect"`,
+
+	typo("read", `read","group`):                `got no field "groups"`,
+	typo("read", "gr*"):                         `got no field "groups"`,
+	typo(`"read"],"logs":["orders"`, `"group"`): `got no field "groups"`,
+	typo("{", `{"groups":["a"],`):               `"groups" without the action "group"`,
+	typo(`read"]`, `group"],"groups":["a"]`):    `does not limit the action "group"`,
+	typo("{", `{"groups":[""],`):                `groups: got "", want a name`,
+	typo("{", `{"groups":["a\n"],`):             "want a name of printable",
+	typo("{", "{\"groups\":[\"\xe4\"],"):        "want a name of printable",
+
+	typo("{", `{"groups":["`+strings.Repeat("é", 128)+`"],`): "at most 255 bytes",
 }
 
 func TestTypingErrorIsExplained(t *testing.T) {

@@ -10,10 +10,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
-// maxLogName is the length of the longest name that a log may have, in characters.
-const maxLogName = 249
+// The lengths of the longest names.
+const (
+	maxLogName   = 249 // characters
+	maxGroupName = 255 // bytes
+)
 
 var logPattern = regexp.MustCompile(`^[a-zA-Z0-9._*-]+$`)
 
@@ -81,7 +85,7 @@ func (p *aclParser) file() error {
 func (p *aclParser) nextRule() error {
 	p.rule++
 	var d draft
-	err := p.object([]string{"principals", "actions", "logs", "effect"}, func(field string) error {
+	err := p.object([]string{"principals", "actions", "logs", "groups", "effect"}, func(field string) error {
 		switch field {
 		case "principals":
 			return p.texts(field, d.addPrincipal)
@@ -89,6 +93,8 @@ func (p *aclParser) nextRule() error {
 			return p.texts(field, d.addAction)
 		case "logs":
 			return p.texts(field, d.addLog)
+		case "groups":
+			return p.texts(field, d.addGroup)
 		}
 		return p.text(field, d.setEffect)
 	})
@@ -196,6 +202,7 @@ type draft struct {
 	rule
 	effect     string
 	serverWide Action // an action without a log that the rule names in full, if any
+	namesGroup bool   // the rule names the action group in full
 }
 
 func (d *draft) addPrincipal(s string) error {
@@ -229,8 +236,10 @@ func (d *draft) addAction(s string) error {
 	if len(d.actions) == before {
 		return fmt.Errorf(`want one of %s or "*"`, quoteAll(actions))
 	}
-	if a := Action(s); !a.hasLog() {
+	if a := Action(s); a.serverWide() {
 		d.serverWide = a
+	} else if a == Group {
+		d.namesGroup = true
 	}
 	return nil
 }
@@ -246,6 +255,18 @@ func (d *draft) addLog(s string) error {
 	return nil
 }
 
+func (d *draft) addGroup(s string) error {
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == '\uFFFD' }
+	if s == "" || strings.ContainsFunc(s, unprintable) {
+		return errors.New("want a name of printable characters in UTF-8, with * as the only wildcard")
+	}
+	if len(s)-strings.Count(s, "*") > maxGroupName {
+		return fmt.Errorf("want a name of at most %d bytes", maxGroupName)
+	}
+	d.groups = append(d.groups, newPattern(s))
+	return nil
+}
+
 func (d *draft) setEffect(s string) error {
 	if s != "allow" && s != "deny" {
 		return errors.New(`want "allow" or "deny"`)
@@ -256,8 +277,8 @@ func (d *draft) setEffect(s string) error {
 
 func (d *draft) finish() error {
 	needsLogs := slices.ContainsFunc(d.actions, Action.hasLog)
-	if !needsLogs && len(d.actions) > 0 {
-		d.serverWide = d.actions[0]
+	if i := slices.IndexFunc(d.actions, Action.serverWide); !needsLogs && i >= 0 {
+		d.serverWide = d.actions[i]
 	}
 	switch {
 	case d.principals == nil:
@@ -268,11 +289,33 @@ func (d *draft) finish() error {
 		return errors.New(`got no field "effect", want "allow" or "deny"`)
 	case d.logs == nil && needsLogs:
 		return errors.New(`got no field "logs", want a list such as ["orders"] or ["*"]`)
-	case d.logs == nil:
-		d.logs = patterns{newPattern("*")}
-	case d.serverWide != "" && !d.logs.match(""):
+	case d.logs != nil && d.serverWide != "" && !d.logs.match(""):
 		return fmt.Errorf(`got the action %q for some logs, but it concerns the whole server: `+
 			`want it in a rule without "logs"`, d.serverWide)
+	}
+	if err := d.finishGroups(); err != nil {
+		return err
+	}
+	if d.logs == nil {
+		d.logs = patterns{newPattern("*")}
+	}
+	return nil
+}
+
+// finishGroups gives a rule for all logs all groups too, unless it lists some.
+func (d *draft) finishGroups() error {
+	hasGroup, allLogs := slices.Contains(d.actions, Group), d.logs.match("")
+	onlyGroup := !slices.ContainsFunc(d.actions, Action.hasLog)
+	switch {
+	case d.groups != nil && !hasGroup:
+		return errors.New(`got the field "groups" without the action "group", want both or neither`)
+	case d.groups == nil && allLogs:
+		d.groups = patterns{newPattern("*")}
+	case d.groups == nil && hasGroup && (d.namesGroup || onlyGroup):
+		return errors.New(`got no field "groups", want a list such as ["billing"] or ["*"]`)
+	case onlyGroup && d.logs != nil && !allLogs:
+		return errors.New(`got the field "logs", which does not limit the action "group": ` +
+			`want it in a rule with an action on logs, such as "read"`)
 	}
 	return nil
 }

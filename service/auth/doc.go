@@ -37,6 +37,7 @@
 //	  {"principals": ["spiffe://prod/*", "user:ann"], "actions": ["append", "read"],
 //	   "logs": ["orders", "audit-*"], "effect": "allow"},
 //	  {"principals": ["user:*"], "actions": ["*"], "logs": ["audit-*"], "effect": "deny"},
+//	  {"principals": ["user:ann"], "actions": ["group"], "groups": ["audit-*"], "effect": "allow"},
 //	  {"principals": ["dns:prometheus.prod"], "actions": ["monitor"], "effect": "allow"}
 //	]}
 //
@@ -46,6 +47,10 @@
 //
 // The actions monitor and cluster concern the whole server. A rule with only these actions needs no
 // "logs". In any other rule, they apply only if "logs" has the pattern *.
+//
+// The action group concerns the consumer groups in "groups". A rule without that field applies to all
+// groups if "logs" has the pattern *, and otherwise to none. To commit, fetch or delete the offsets
+// of a log, a caller also needs read on that log.
 //
 // # Reloading and revoking
 //
