@@ -1,0 +1,202 @@
+package group
+
+import (
+	"cmp"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+const (
+	initialDelay = 100 * time.Millisecond // lets consumers that start together share a rebalance
+	minSession   = time.Second
+	maxSession   = 30 * time.Minute
+	maxRebalance = 24 * time.Hour // a longer timeout is lowered, since some clients send 2^31-1 ms
+
+	maxProtocols = 32  // of one member
+	maxName      = 255 // bytes of an instance id, a client id, a protocol or a protocol type
+
+	// memberCost is about the bytes of a member's structures and timer. It counts against the limits.
+	memberCost = 512
+)
+
+// limits bound the memory that clients can make a coordinator hold.
+type limits struct {
+	groups     int // with members, pending ones included
+	members    int // of one group, pending ones included
+	groupBytes int
+	totalBytes int
+}
+
+// The engine stores 16 MiB for all groups, and members must leave room for offsets.
+var defaultLimits = limits{groups: 10_000, members: 1000, groupBytes: 4 << 20, totalBytes: 12 << 20}
+
+// store is the part of the engine that a coordinator uses. Tests delay its writes, and fail them.
+type store interface {
+	Log(name string) (*engine.Log, error)
+	Groups() []*pb.GroupState
+	Group(name string) *pb.GroupState
+	CommitOffsets(group string, offsets []*pb.GroupOffset) error
+	DeleteOffsets(group string, offsets []*pb.GroupOffset) error
+	SetMembership(group string, m *pb.Membership) error
+	DeleteGroup(name string) error
+}
+
+// Coordinator coordinates all groups of an engine. Its methods are safe for concurrent use. They
+// keep no byte slice of a request. The caller must not change the byte slices of an answer.
+//
+// An error is a [*kerr.Error] if only Kafka's protocol can cause it. Any other error has a reason.
+type Coordinator struct {
+	// Set by New.
+	store  store
+	logger *slog.Logger
+	limits limits
+	saves  sync.WaitGroup
+
+	// mu guards these fields, and all groups and members.
+	mu     sync.Mutex
+	groups map[string]*group // only those with members, pending members or a write in flight
+	size   int               // the sum of their sizes
+	warned time.Time         // of the last line about a limit
+	closed bool
+}
+
+// New returns a coordinator with the members that e has saved. Close it before e. A nil logger
+// means no lines.
+func New(e *engine.Engine, logger *slog.Logger) *Coordinator { return start(e, logger, defaultLimits) }
+
+func start(s store, logger *slog.Logger, l limits) *Coordinator {
+	c := &Coordinator{store: s, logger: cmp.Or(logger, slog.New(slog.DiscardHandler)), limits: l, groups: map[string]*group{}}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, saved := range s.Groups() {
+		if len(saved.GetMembership().GetMembers()) > 0 {
+			c.open(saved.Group).restore(saved.Membership)
+		}
+	}
+	return c
+}
+
+// Close answers all waiting requests with NOT_COORDINATOR, and waits for the saves in flight. The
+// saved members stay members for the next coordinator. Further calls do nothing.
+func (c *Coordinator) Close() {
+	c.mu.Lock()
+	c.closed = true
+	for _, g := range c.groups {
+		g.phase.stop()
+		for _, expiry := range g.pending {
+			expiry.stop()
+		}
+		for _, m := range g.members {
+			m.release(kerr.NotCoordinator)
+			m.session.stop()
+		}
+	}
+	c.mu.Unlock()
+	c.saves.Wait()
+}
+
+// open returns the group with that name, and makes an empty one if need be. The caller must call
+// its advance method before it unlocks mu, which drops the group again if it is not in use.
+func (c *Coordinator) open(name string) *group {
+	g := c.groups[name]
+	if g == nil {
+		saved := c.store.Group(name).GetMembership()
+		g = &group{
+			c: c, name: name, state: Empty, generation: saved.GetGeneration(), protocolType: saved.GetProtocolType(),
+			byID: map[string]*member{}, byInstance: map[string]*member{}, pending: map[string]*alarm{},
+		}
+		c.groups[name] = g
+	}
+	return g
+}
+
+// find returns the group with that name, for a request that only a member may send.
+func (c *Coordinator) find(name string) (*group, *kerr.Error) {
+	switch g := c.groups[name]; {
+	case c.closed:
+		return nil, kerr.NotCoordinator
+	case g != nil:
+		return g, nil
+	case engine.CheckGroupName(name) != nil:
+		return nil, kerr.InvalidGroupID
+	}
+	return nil, kerr.UnknownMemberID
+}
+
+// Caller is what a request says about its sender. A sender that is no member has the generation -1
+// and no ids.
+type Caller struct {
+	Group      string
+	Generation int32
+	MemberID   string
+	InstanceID *string
+}
+
+// identify returns the caller's group and member, if the caller is in the current generation.
+func (c *Coordinator) identify(caller Caller) (*group, *member, *kerr.Error) {
+	g, refusal := c.find(caller.Group)
+	if refusal != nil {
+		return nil, nil, refusal
+	}
+	m, refusal := g.member(caller.MemberID, text(caller.InstanceID))
+	if refusal == nil && caller.Generation != g.generation {
+		refusal = kerr.IllegalGeneration
+	}
+	return g, m, refusal
+}
+
+// alarm is a timer that runs its function under mu. Once it is stopped or set again, the function
+// does not run, even if the timer has fired already and waits for mu.
+type alarm struct{ timer *time.Timer }
+
+func (a *alarm) set(g *group, after time.Duration, f func()) {
+	a.stop()
+	var timer *time.Timer
+	timer = time.AfterFunc(after, func() {
+		g.c.mu.Lock()
+		defer g.c.mu.Unlock()
+		if a.timer == timer {
+			a.timer = nil
+			f()
+			g.advance()
+		}
+	})
+	a.timer = timer
+}
+
+func (a *alarm) stop() {
+	if a.timer != nil {
+		a.timer.Stop()
+		a.timer = nil
+	}
+}
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
+// Nullable returns nil for "", as Kafka's messages want it for an absent id.
+func Nullable(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+func codeOf(refusal *kerr.Error) int16 {
+	if refusal == nil {
+		return 0
+	}
+	return refusal.Code
+}
+
+func milliseconds(ms int32) time.Duration { return time.Duration(ms) * time.Millisecond }

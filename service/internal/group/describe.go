@@ -1,0 +1,124 @@
+package group
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// View is a group at one moment. Do not change its messages.
+type View struct {
+	Name       string
+	State      string
+	Membership *pb.Membership // never nil; the assignments count only in Stable
+	Offsets    []*pb.GroupOffset
+}
+
+// View returns the group with that name. The reason of an error is NoSuchGroup or Invalid.
+func (c *Coordinator) View(name string) (View, error) {
+	saved := c.store.Group(name)
+	v := View{Name: name, State: Empty, Offsets: saved.GetOffsets()}
+	c.mu.Lock()
+	if g := c.groups[name]; g != nil {
+		v.State, v.Membership = g.state, g.membership()
+	} else {
+		v.Membership = &pb.Membership{Generation: saved.GetMembership().GetGeneration(), ProtocolType: saved.GetMembership().GetProtocolType()}
+	}
+	c.mu.Unlock()
+	if v.State == Empty && len(v.Offsets) == 0 {
+		return View{}, cmp.Or(engine.CheckGroupName(name), noSuchGroup(name))
+	}
+	return v, nil
+}
+
+// Views returns all groups that have members or offsets, sorted by name.
+func (c *Coordinator) Views() (views []View) {
+	c.mu.Lock()
+	names := slices.Collect(maps.Keys(c.groups))
+	c.mu.Unlock()
+	for _, saved := range c.store.Groups() {
+		names = append(names, saved.Group)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if v, err := c.View(name); err == nil {
+			views = append(views, v)
+		}
+	}
+	return views
+}
+
+// List describes all groups, sorted by name.
+func (c *Coordinator) List() (infos []*pb.GroupInfo) {
+	for _, v := range c.Views() {
+		infos = append(infos, c.info(v))
+	}
+	return infos
+}
+
+// Describe describes a group with its members and partitions. The reason of an error is NoSuchGroup
+// or Invalid. The caller owns the result.
+func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {
+	v, err := c.View(name)
+	if err != nil {
+		return nil, err
+	}
+	return c.info(v), nil
+}
+
+func (c *Coordinator) info(v View) *pb.GroupInfo {
+	s := v.Membership
+	info := &pb.GroupInfo{Group: v.Name, State: v.State, ProtocolType: s.ProtocolType, Protocol: s.Protocol, Generation: s.Generation}
+	rows := partitionRows{}
+	for _, o := range v.Offsets {
+		if row := rows.get(c.store, o.Log, o.Partition); row != nil {
+			row.Offset, row.Metadata = new(o.Offset), o.Metadata
+		}
+	}
+	for _, m := range s.Members {
+		id := m.Member
+		info.Members = append(info.Members, &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost()})
+		if v.State != Stable || s.ProtocolType != consumerType {
+			continue
+		}
+		for log, n := range assigned(m.Assignment) {
+			if row := rows.get(c.store, log, n); row != nil {
+				row.MemberId = id.GetId()
+			}
+		}
+	}
+	info.Partitions = slices.SortedFunc(maps.Values(rows), func(a, b *pb.GroupPartition) int {
+		return cmp.Or(cmp.Compare(a.Log, b.Log), cmp.Compare(a.Partition, b.Partition))
+	})
+	return info
+}
+
+type place struct {
+	log       string
+	partition uint32
+}
+
+type partitionRows map[place]*pb.GroupPartition
+
+// get returns the row of a partition, and adds it if need be. It returns nil if there is no such
+// partition: a leader may assign anything.
+func (rows partitionRows) get(s store, name string, n uint32) *pb.GroupPartition {
+	if row := rows[place{name, n}]; row != nil {
+		return row
+	}
+	log, err := s.Log(name)
+	if err != nil {
+		return nil
+	}
+	p, err := log.Partition(n)
+	if err != nil {
+		return nil
+	}
+	bounds, _ := p.Bounds() // the offset of a damaged partition is still worth showing
+	row := &pb.GroupPartition{Log: name, Partition: n, HighWatermark: bounds.HighWatermark}
+	rows[place{name, n}] = row
+	return row
+}

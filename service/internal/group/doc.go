@@ -1,0 +1,31 @@
+// Package group coordinates consumer groups with Kafka's classic protocol. The members divide the
+// work themselves. The coordinator only decides who is a member, and passes their messages on.
+//
+// A group goes through Kafka's four states:
+//
+//	Empty                no members; anybody may commit offsets
+//	PreparingRebalance   waits for the JoinGroup of every member, and then begins a generation
+//	CompletingRebalance  waits for the leader's SyncGroup, which has the assignments, and saves them
+//	Stable               the members work, send heartbeats and commit offsets
+//
+// When a member comes, goes or changes its protocols, the group goes back to PreparingRebalance.
+// A static member has an instance id, and a new process with that id takes its place without a
+// rebalance.
+//
+// # Guarantees
+//
+// A generation is durable before any member gets its assignment. After a restart the members go on
+// with their ids and their generation, and their sessions start again.
+//
+// A group saves a generation only when none of its commits is in flight, and CompletingRebalance
+// accepts no commit. So the next owner of a partition sees every commit that the group has accepted
+// from an earlier owner.
+//
+// One mutex guards all groups, and is never held during a write. So no heartbeat waits for the disk.
+//
+// # Differences from Kafka
+//
+// The first rebalance of a group waits 100 ms for more members, not 3 s. A session may be as short
+// as 1 s. A static member that comes back with other topics causes a rebalance. A group without
+// members and offsets is gone at once.
+package group

@@ -1,0 +1,137 @@
+package group
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Commit stores offsets for a caller that is no member, and returns once they are durable. While
+// the group has members, the reason is GroupInUse. The other errors are those of the engine.
+func (c *Coordinator) Commit(name string, offsets []*pb.GroupOffset) error {
+	return c.write(name, (*group).checkEmpty, func() error { return c.store.CommitOffsets(name, offsets) })
+}
+
+// CommitAs stores offsets and deletes others for an OffsetCommit, and returns once that is durable.
+// A member of the present generation may commit, except in CompletingRebalance. Any other caller
+// may commit while the group is empty.
+func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset) error {
+	check := func(g *group) error {
+		if caller.Generation < 0 && g.state == Empty {
+			return nil
+		}
+		_, m, refusal := c.identify(caller)
+		if refusal != nil {
+			return refusal
+		} else if g.state == CompletingRebalance {
+			return kerr.RebalanceInProgress
+		}
+		g.renew(m)
+		return nil
+	}
+	return c.write(caller.Group, check, func() error {
+		if len(offsets) > 0 {
+			if err := c.store.CommitOffsets(caller.Group, offsets); err != nil {
+				return err
+			}
+		}
+		return c.deleteOffsets(caller.Group, deleted)
+	})
+}
+
+// DeleteOffsets deletes offsets by log and partition, and returns once that is durable. It keeps
+// those of the logs that members subscribe to, and returns the set of these logs. The reason is
+// GroupInUse if it cannot tell what the members read, and NoSuchGroup for an unknown group.
+func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (subscribed map[string]bool, err error) {
+	subscribed = map[string]bool{}
+	check := func(g *group) error {
+		for _, m := range g.members {
+			for _, p := range m.state.Protocols {
+				if g.protocolType != consumerType || !addTopics(subscribed, p.Metadata) {
+					return g.checkEmpty()
+				}
+			}
+		}
+		return g.checkExists()
+	}
+	err = c.write(name, check, func() error {
+		return c.deleteOffsets(name, slices.DeleteFunc(slices.Clone(offsets), func(o *pb.GroupOffset) bool { return subscribed[o.Log] }))
+	})
+	return subscribed, err
+}
+
+func (c *Coordinator) deleteOffsets(name string, offsets []*pb.GroupOffset) error {
+	if len(offsets) == 0 {
+		return nil
+	}
+	return c.store.DeleteOffsets(name, offsets)
+}
+
+// Delete deletes a group with its offsets, and returns once that is durable. The reasons of an error
+// include GroupInUse and NoSuchGroup.
+func (c *Coordinator) Delete(name string) error {
+	check := func(g *group) error {
+		if err := g.checkEmpty(); err != nil {
+			return err
+		}
+		return g.checkExists()
+	}
+	return c.write(name, check, func() error { return c.store.DeleteGroup(name) })
+}
+
+// write runs check under mu. If that succeeds, it runs change without mu. The group hands out no
+// new generation's assignments in between.
+func (c *Coordinator) write(name string, check func(*group) error, change func() error) error {
+	g, err := c.beginWrite(name, check)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		g.writes--
+		g.advance()
+	}()
+	return change()
+}
+
+func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group, error) {
+	if err := engine.CheckGroupName(name); err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, reason.New(reason.Stopping, "the server is stopping")
+	}
+	g := c.open(name)
+	defer g.advance()
+	if err := check(g); err != nil {
+		return nil, err
+	}
+	g.writes++
+	return g, nil
+}
+
+func (g *group) checkEmpty() error {
+	if len(g.members) > 0 {
+		return reason.New(reason.GroupInUse, "group %q has members, such as %s on %s: stop its consumers first",
+			g.name, g.members[0].id(), g.members[0].state.Member.GetHost())
+	}
+	return nil
+}
+
+func (g *group) checkExists() error {
+	if len(g.members) == 0 && len(g.c.store.Group(g.name).GetOffsets()) == 0 {
+		return noSuchGroup(g.name)
+	}
+	return nil
+}
+
+func noSuchGroup(name string) error {
+	return reason.New(reason.NoSuchGroup, "there is no group %q", name)
+}

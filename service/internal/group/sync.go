@@ -1,0 +1,135 @@
+package group
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Sync answers a SyncGroup. It blocks until the leader has sent the assignments, and they are
+// durable. If they cannot be saved, the answer is COORDINATOR_NOT_AVAILABLE, and the group
+// rebalances. If ctx ends first, the answer is NOT_COORDINATOR.
+func (c *Coordinator) Sync(ctx context.Context, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
+	answer := make(chan *kmsg.SyncGroupResponse, 1)
+	refusal := c.sync(answer, req)
+	if refusal == nil {
+		select {
+		case resp := <-answer:
+			resp.Version = req.Version
+			return resp
+		case <-ctx.Done():
+			refusal = kerr.NotCoordinator
+		}
+	}
+	return &kmsg.SyncGroupResponse{Version: req.Version, ErrorCode: refusal.Code}
+}
+
+func (c *Coordinator) sync(answer chan *kmsg.SyncGroupResponse, req *kmsg.SyncGroupRequest) *kerr.Error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	g, m, refusal := c.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
+	switch {
+	case refusal != nil:
+		return refusal
+	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType, req.Protocol != nil && *req.Protocol != g.protocol:
+		return kerr.InconsistentGroupProtocol
+	case g.state == PreparingRebalance:
+		return kerr.RebalanceInProgress
+	}
+	defer g.advance()
+	if m == g.leader && !g.assigned {
+		if refusal := g.assign(req.GroupAssignment); refusal != nil {
+			g.rebalance()
+			return refusal
+		}
+	}
+	m.release(kerr.RebalanceInProgress) // the client has given up on that request
+	m.sync, m.synced = answer, true
+	g.renew(m)
+	if g.state == Stable {
+		g.answerSync(m)
+	}
+	return nil
+}
+
+// assign takes the leader's assignments. A member that has none gets an empty one.
+func (g *group) assign(assignments []kmsg.SyncGroupRequestGroupAssignment) *kerr.Error {
+	size := 0
+	for _, a := range assignments {
+		size += len(a.MemberAssignment)
+	}
+	if refusal := g.admit(0, size); refusal != nil {
+		return refusal
+	}
+	for _, a := range assignments {
+		if m := g.byID[a.MemberID]; m != nil {
+			m.assign(bytes.Clone(a.MemberAssignment))
+		}
+	}
+	g.assigned, g.unsaved = true, true
+	return nil
+}
+
+// answerSync answers the SyncGroup of m, if one waits.
+func (g *group) answerSync(m *member) {
+	if m.sync != nil {
+		m.sync <- &kmsg.SyncGroupResponse{ProtocolType: new(g.protocolType), Protocol: new(g.protocol), MemberAssignment: m.state.Assignment}
+		m.sync = nil
+		g.renew(m)
+	}
+}
+
+// Heartbeat answers a Heartbeat, and starts the member's session again.
+func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	g, m, refusal := c.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
+	if refusal == nil {
+		g.renew(m)
+		if g.state == PreparingRebalance {
+			refusal = kerr.RebalanceInProgress
+		}
+	}
+	return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: codeOf(refusal)}
+}
+
+// Leave answers a LeaveGroup. It does not wait for the disk: after a crash the members may be back
+// until their sessions end.
+func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
+	resp := &kmsg.LeaveGroupResponse{Version: req.Version}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	g, refusal := c.find(req.Group)
+	if refusal != nil && refusal != kerr.UnknownMemberID {
+		resp.ErrorCode = refusal.Code
+		return resp
+	}
+	if g == nil {
+		g = c.open(req.Group)
+	}
+	defer g.advance()
+	if req.Version < 3 {
+		resp.ErrorCode = codeOf(g.leave(req.MemberID, ""))
+	}
+	for _, m := range req.Members {
+		code := codeOf(g.leave(m.MemberID, text(m.InstanceID)))
+		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: code})
+	}
+	return resp
+}
+
+func (g *group) leave(id, instance string) *kerr.Error {
+	if g.dropPending(id) {
+		return nil
+	}
+	if m := g.byInstance[instance]; m != nil && id == "" { // an operator knows only the instance id
+		id = m.id()
+	}
+	m, refusal := g.member(id, instance)
+	if refusal == nil {
+		g.remove(m, "LeaveGroup")
+	}
+	return refusal
+}
