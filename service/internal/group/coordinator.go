@@ -53,10 +53,10 @@ type store interface {
 // An error is a [*kerr.Error] if only Kafka's protocol can cause it. Any other error has a reason.
 type Coordinator struct {
 	// Set by New.
-	store  store
-	logger *slog.Logger
-	limits limits
-	saves  sync.WaitGroup
+	store   store
+	logger  *slog.Logger
+	limits  limits
+	writing sync.WaitGroup
 
 	// mu guards these fields, and all groups and members.
 	mu     sync.Mutex
@@ -82,7 +82,7 @@ func start(s store, logger *slog.Logger, l limits) *Coordinator {
 	return c
 }
 
-// Close answers all waiting requests with NOT_COORDINATOR, and waits for the saves in flight. The
+// Close answers all waiting requests with NOT_COORDINATOR, and waits for the writes in flight. The
 // saved members stay members for the next coordinator. Further calls do nothing.
 func (c *Coordinator) Close() {
 	c.mu.Lock()
@@ -98,7 +98,7 @@ func (c *Coordinator) Close() {
 		}
 	}
 	c.mu.Unlock()
-	c.saves.Wait()
+	c.writing.Wait()
 }
 
 // open returns the group with that name, and makes an empty one if need be. The caller must call

@@ -19,7 +19,8 @@
 //
 // A group saves a generation only when none of its commits is in flight, and CompletingRebalance
 // accepts no commit. So the next owner of a partition sees every commit that the group has accepted
-// from an earlier owner.
+// from an earlier owner. In the same way, the new process of a static member waits for the commits
+// of the old one.
 //
 // One mutex guards all groups, and is never held during a write. So no heartbeat waits for the disk.
 //

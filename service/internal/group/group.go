@@ -63,8 +63,7 @@ func (g *group) advance() {
 	if g.state == PreparingRebalance && !c.closed && (len(g.members) == 0 || g.allJoined()) {
 		g.beginGeneration()
 	}
-	// After Close no member would get its answer, but an empty group must not come back with members.
-	if g.unsaved && !g.saving && (g.state != CompletingRebalance || g.writes == 0) && (!c.closed || g.state == Empty) {
+	if g.unsaved && !g.saving && g.maySave() {
 		g.save()
 	}
 
@@ -77,6 +76,19 @@ func (g *group) advance() {
 	if size == 0 && !g.saving && g.writes == 0 {
 		delete(c.groups, g.name)
 	}
+}
+
+// maySave reports whether the members that wait for a save would see all commits that concern them.
+func (g *group) maySave() bool {
+	switch {
+	case g.state == Empty:
+		return true // even after Close, or the members would be back after the restart
+	case g.c.closed:
+		return false
+	case g.state == Stable: // only a static member's new process waits, and the others commit on
+		return !slices.ContainsFunc(g.members, func(m *member) bool { return m.join != nil && m.writes > 0 })
+	}
+	return g.writes == 0
 }
 
 func (g *group) allJoined() bool {
@@ -211,7 +223,7 @@ func (g *group) membership() *pb.Membership {
 func (g *group) save() {
 	c, s := g.c, g.membership()
 	g.unsaved, g.saving = false, true
-	c.saves.Go(func() {
+	c.writing.Go(func() {
 		err := c.store.SetMembership(g.name, s) // the commit point of a generation
 		if err != nil {
 			c.logger.Warn("the members of a group cannot be saved", "group", g.name, "generation", s.Generation, "error", err)

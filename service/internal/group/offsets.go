@@ -20,6 +20,7 @@ func (c *Coordinator) Commit(name string, offsets []*pb.GroupOffset) error {
 // A member of the present generation may commit, except in CompletingRebalance. Any other caller
 // may commit while the group is empty.
 func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset) error {
+	var committer *member
 	check := func(g *group) error {
 		if caller.Generation < 0 && g.state == Empty {
 			return nil
@@ -31,9 +32,18 @@ func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset
 			return kerr.RebalanceInProgress
 		}
 		g.renew(m)
+		committer = m
+		m.writes++
 		return nil
 	}
 	return c.write(caller.Group, check, func() error {
+		if committer != nil {
+			defer func() {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				committer.writes--
+			}()
+		}
 		if len(offsets) > 0 {
 			if err := c.store.CommitOffsets(caller.Group, offsets); err != nil {
 				return err
@@ -95,6 +105,7 @@ func (c *Coordinator) write(name string, check func(*group) error, change func()
 		defer c.mu.Unlock()
 		g.writes--
 		g.advance()
+		c.writing.Done()
 	}()
 	return change()
 }
@@ -114,6 +125,7 @@ func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group,
 		return nil, err
 	}
 	g.writes++
+	c.writing.Add(1)
 	return g, nil
 }
 
