@@ -12,13 +12,13 @@
 //	at  size  field
 //	 0     1  format: 1
 //	 1     1  kind: 1 records, 4 trim, 5 command. 2 and 3 are reserved for replication
-//	 2     1  codec of the payload: 0 none, 1 commitlog.v1.RecordBatch. 2 is reserved for Kafka
-//	 3     1  flags: bit 1 producer, bits 2 to 4 compression. Bit 0 is reserved for compaction
-//	 4     4  count: the number of offsets that the entry takes
+//	 2     1  codec of the payload: 0 none, 1 protobuf, 2 Kafka
+//	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression
+//	 4     4  count: the number of offsets that the entry takes; below 2^31
 //	 8     8  term of the leader that wrote the entry; 1 on a single server
-//	16     8  base: the offset of its first record, or of the next record if it has none
+//	16     8  base: the first offset that it takes, or the next offset if it takes none
 //	24     8  time of the append, signed
-//	32     8  max time: the highest timestamp of any record up to and in this entry, signed
+//	32     8  max time: the highest timestamp that was appended up to and in this entry, signed
 //
 // If the producer flag is set, 16 more bytes follow:
 //
@@ -33,24 +33,101 @@
 //
 // # 2. Payload
 //
-//	records  codec 1: a RecordBatch with count records, at least one. Record i has the offset
-//	         base+i, whatever its own field says. A timestamp of 0 means the time of the append
+//	records  codec 1: a commitlog.v1.RecordBatch; see section 3
+//	         codec 2: a Kafka RecordBatch; see section 4. The compression in the flags is 0
+//	         codec 0: nothing. This is the empty entry. It is compacted, and its compression is 0
 //	trim     8 bytes: the new start offset of the log, at most base
 //	command  a commitlog.v1.Command. Only the meta log has these
 //
-// Trim and command have codec 0, flags 0 and count 0.
+// Trim and command have codec 0, flags 0 and count 0. An entry of records has a count above 0.
 //
-// # 3. Compression
+// A batch has at least one record. The offset of a record is base plus its offset delta. The deltas
+// rise, and are below count. Unless the entry is compacted, it has a record for each offset.
+//
+// Compaction removes records, and leaves no hole between entries. It raises the count of an entry
+// to take the offsets of removed entries after it, or it writes an empty entry for them. So a reader
+// goes on at base plus count after the last record of an entry.
+//
+// # 3. Protobuf batches
+//
+// Record i has the offset delta i, whatever its own offset field says. In a compacted entry, the
+// batch may list the deltas instead: one for each record, in one packed field offset_delta. A
+// timestamp of 0 means the time of the append.
 //
 // The compression is 0 none, 1 gzip, 2 snappy, 3 lz4 or 4 zstd. A compressed payload starts with
 // the size of the RecordBatch in 4 bytes. Then comes a gzip member, a snappy block, an LZ4 block or
 // a Zstandard frame. It must expand to exactly that size.
 //
-// A RecordBatch has at most [MaxPayload] bytes, and at most [MaxItems] records and headers together.
-// A reader checks the size before it allocates, and stops when the output exceeds it. So a small
-// entry cannot make it use much memory.
+// A batch has at most [MaxItems] records and headers together, and at most [MaxPayload] bytes. A
+// compacted one may have 256 KiB more, for its deltas. A reader checks the size before it allocates,
+// and stops when the output exceeds it. So a small entry cannot make it use much memory.
 //
-// # 4. Valid entries
+// # 4. Kafka batches
+//
+// The payload is one batch in Kafka's message format 2, exactly as the producer sent it. Its
+// integers are big-endian and signed.
+//
+//	at  size  field
+//	 0     8  base offset; ignored
+//	 8     4  length: the number of bytes after this field
+//	12     4  leader epoch; ignored
+//	16     1  magic: 2
+//	17     4  CRC-32C of the bytes after this field
+//	21     2  attributes: the compression, numbered as in section 3
+//	23     4  last offset delta
+//	27     8  base timestamp
+//	35     8  max timestamp; ignored, since some producers do not set it
+//	43     8  id of the producer, or -1
+//	51     2  its epoch
+//	53     4  sequence number of the first record
+//	57     4  number of records
+//	61        the records, compressed as section 5 says
+//
+// A record is its length, an unused byte, a timestamp delta, an offset delta, a key, a value, the
+// number of headers, and the key and the value of each header. Numbers are zigzag varints of 32 bits,
+// except for the timestamp delta with 64. A key or a value is a length and that many bytes. The
+// length -1 means null, which differs from empty.
+//
+// The timestamp is the base timestamp plus the delta. A timestamp of -1 means the time of the append.
+// [Records] replaces each run of bytes in a header's key that is not UTF-8 with "?".
+//
+// [FromKafka] accepts a batch if and only if:
+//
+//  1. the magic is 2, and the length and the CRC are right;
+//  2. it has at most [MaxPayload] bytes, both compressed and expanded;
+//  3. the attributes have only a compression. The other bits are for transactions or for the broker.
+//     With LogAppendTime, for example, a consumer would see other timestamps than the log does;
+//  4. it has at least one record, and the last offset delta is one less than their number;
+//  5. the producer is -1, or it is above 0 and neither epoch nor sequence is negative;
+//  6. it expands to exactly that many records, with the offset deltas 0, 1, 2 and so on;
+//  7. in each record, the fields fill the length exactly, the timestamp does not overflow, there are
+//     at most [MaxItems] headers, and no header has a null key.
+//
+// [Keep] copies the bytes of the records that stay. It changes only the length, the CRC, the max
+// timestamp, the number of records, and the compression if that saves nothing any more.
+//
+// # 5. Compression of Kafka batches
+//
+// Consumers get the stored bytes. So the log refuses forms that only some of them can read.
+//
+//	gzip    one member
+//	snappy  one block, or the framing of the Java client: 82 "SNAPPY" 00, 8 bytes of versions, and
+//	        blocks that each follow their size in 4 bytes. Keep writes one block
+//	lz4     one frame of independent blocks, without a dictionary. Keep writes blocks of 64 KiB
+//	zstd    frames with windows of at most 128 MiB, without a dictionary. Keep writes one frame
+//
+// A reader stops when the output exceeds [MaxPayload]. Whatever the batch declares, it needs at most
+// a buffer of about that size, and for LZ4 two blocks of up to 4 MiB.
+//
+// # 6. What a Kafka consumer gets
+//
+// [AppendKafka] makes one batch of each entry. The base offset is base, the last offset delta is
+// count less 1, and the leader epoch is -1. So a consumer also goes on at base plus count.
+//
+// A Kafka batch is otherwise unchanged. A protobuf batch becomes an uncompressed one with producer
+// -1. The empty entry becomes a batch without records.
+//
+// # 7. Valid entries
 //
 // [Decode] accepts an entry if and only if:
 //
@@ -58,12 +135,12 @@
 //  2. format, kind, codec and flags have values that section 1 defines and does not reserve;
 //  3. base plus count is below 2^63;
 //  4. the producer, if there is one, has an id and a sequence in range;
-//  5. codec, flags, count and a trim's payload are as section 2 says for its kind.
+//  5. count is below 2^31, and codec, flags, count and payload are as section 2 says for its kind.
 //
-// If rule 2 fails, the error is [ErrVersion], and otherwise [ErrMalformed]. Only [Records] looks
+// If rule 2 fails, the error is [ErrVersion], and otherwise [ErrMalformed]. Decode does not look
 // into a batch.
 //
-// # 5. Worked bytes
+// # 8. Worked bytes
 //
 // Producer 7 appends two records at offset 5. The first has the key "k", the value "hi" and no
 // timestamp. The second has the value "!" and the timestamp 2000.
@@ -77,4 +154,37 @@
 //	01 00 00 00 09 00 00 00  | epoch 1, sequence 9
 //	0a 07 0a 01 6b 12 02 68 69  | record of 7 bytes: key "k", value "hi"
 //	0a 06 12 01 21 20 a0 1f  | record of 6 bytes: value "!", timestamp 2000
+//
+// Compaction removes the first record, and a later entry that had the offsets 7 and 8.
+//
+//	01 01 01 03 04 00 00 00  | format 1, records, codec 1, compacted and producer, count 4
+//	01 00 00 00 00 00 00 00  | term 1
+//	05 00 00 00 00 00 00 00  | base 5
+//	e8 03 00 00 00 00 00 00  | time 1000
+//	d0 07 00 00 00 00 00 00  | max time 2000
+//	07 00 00 00 00 00 00 00  | producer 7
+//	01 00 00 00 09 00 00 00  | epoch 1, sequence 9
+//	0a 06 12 01 21 20 a0 1f  | record of 6 bytes: value "!", timestamp 2000
+//	12 01 01                 | offset deltas: 1
+//
+// A Kafka producer appends a tombstone for the key "k" at offset 9. It has the timestamp 3000, and
+// the header "h" with an empty value.
+//
+//	01 01 02 00 01 00 00 00  | format 1, records, codec 2, no flags, count 1
+//	01 00 00 00 00 00 00 00  | term 1
+//	09 00 00 00 00 00 00 00  | base 9
+//	b9 0b 00 00 00 00 00 00  | time 3001
+//	b8 0b 00 00 00 00 00 00  | max time 3000
+//	00 00 00 00 00 00 00 00  | the batch: base offset 0
+//	00 00 00 3c ff ff ff ff  | length 60, leader epoch -1
+//	02 cc 15 9f 56 00 00     | magic 2, CRC, no compression
+//	00 00 00 00              | last offset delta 0
+//	00 00 00 00 00 00 0b b8  | base timestamp 3000
+//	00 00 00 00 00 00 0b b8  | max timestamp 3000
+//	ff ff ff ff ff ff ff ff  | producer -1
+//	ff ff ff ff ff ff        | epoch -1, sequence -1
+//	00 00 00 01              | one record
+//	14 00 00 00              | 10 bytes, unused, timestamp delta 0, offset delta 0
+//	02 6b 01                 | key "k", value null
+//	02 02 68 00              | one header: key "h", value empty
 package entry

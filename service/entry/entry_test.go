@@ -20,15 +20,13 @@ import (
 
 var algorithms = []Compression{None, Gzip, Snappy, LZ4, Zstd}
 
-// worked returns the bytes of section 5 of the package comment.
-func worked(t testing.TB) []byte {
+// worked returns an example in section 8 of the package comment, counted from 0.
+func worked(t testing.TB, example int) []byte {
 	doc, err := os.ReadFile("doc.go")
 	require.NoError(t, err)
-	var data []byte
-	for _, line := range regexp.MustCompile(`(?m)^//\t([0-9a-f ]+)\|`).FindAllSubmatch(doc, -1) {
-		data, err = hex.AppendDecode(data, bytes.ReplaceAll(line[1], []byte(" "), nil))
-		require.NoError(t, err)
-	}
+	block := regexp.MustCompile(`(//\t[0-9a-f ]+\|.*\n)+`).FindAll(doc, -1)[example]
+	data, err := hex.DecodeString(regexp.MustCompile(`//|\|.*|\s`).ReplaceAllString(string(block), ""))
+	require.NoError(t, err)
 	return data
 }
 
@@ -52,16 +50,21 @@ func requireRecords(t *testing.T, e Entry, want ...*pb.Record) {
 	t.Helper()
 	got, err := collect(e)
 	require.NoError(t, err)
-	require.True(t, proto.Equal(&pb.RecordBatch{Records: want}, &pb.RecordBatch{Records: got}), "got %v", got)
+	requireEqual(t, want, got)
+}
+
+func requireEqual(t *testing.T, want, got []*pb.Record) {
+	t.Helper()
+	require.True(t, proto.Equal(&pb.RecordBatch{Records: want}, &pb.RecordBatch{Records: got}), "got %.999v\nwant %.999v", got, want)
 }
 
 func TestWorkedBytesDecodeAndEncode(t *testing.T) {
 	want := packed(t, None, &pb.Record{Key: []byte("k"), Value: []byte("hi")}, &pb.Record{Value: []byte("!"), TimestampMs: 2000})
 	want.Term, want.Base, want.Time, want.MaxTime, want.Producer = 1, 5, 1000, 2000, Producer{7, 1, 9}
-	require.Equal(t, worked(t), want.Append(nil))
-	require.Len(t, worked(t), want.Size())
+	require.Equal(t, worked(t, 0), want.Append(nil))
+	require.Len(t, worked(t, 0), want.Size())
 
-	got, err := Decode(worked(t))
+	got, err := Decode(worked(t, 0))
 	require.NoError(t, err)
 	require.Equal(t, want, got)
 	requireRecords(t, got,
@@ -70,26 +73,31 @@ func TestWorkedBytesDecodeAndEncode(t *testing.T) {
 }
 
 func TestEachRuleRefuses(t *testing.T) {
-	with := func(at int, value byte) []byte { data := worked(t); data[at] = value; return data }
+	with := func(at int, value byte) []byte { data := worked(t, 0); data[at] = value; return data }
 	for name, c := range map[string]struct {
 		data []byte
 		want error
 	}{
-		"1 short":          {worked(t)[:39], ErrMalformed},
-		"1 short producer": {worked(t)[:55], ErrMalformed},
-		"2 format":         {with(0, 2), ErrVersion},
-		"2 kind":           {with(1, 2), ErrVersion},
-		"2 codec":          {with(2, 3), ErrVersion},
-		"2 flag":           {with(3, 1<<5), ErrVersion},
-		"2 compression":    {with(3, 5<<2), ErrVersion},
-		"3 base":           {with(23, 0x80), ErrMalformed},
-		"4 id":             {with(40, 0), ErrMalformed},
-		"4 sequence":       {with(55, 0x80), ErrMalformed},
-		"5 count":          {with(4, 0), ErrMalformed},
-		"5 codec":          {with(2, 0), ErrMalformed},
-		"5 command":        {with(1, 5), ErrMalformed},
-		"5 trim":           {Trim(1).Append(nil), ErrMalformed},
-		"5 short trim":     {Trim(0).Append(nil)[:47], ErrMalformed},
+		"1 short":                {worked(t, 0)[:39], ErrMalformed},
+		"1 short producer":       {worked(t, 0)[:55], ErrMalformed},
+		"2 format":               {with(0, 2), ErrVersion},
+		"2 kind":                 {with(1, 2), ErrVersion},
+		"2 codec":                {with(2, 3), ErrVersion},
+		"2 flag":                 {with(3, 1<<5), ErrVersion},
+		"2 compression":          {with(3, 5<<2), ErrVersion},
+		"3 base":                 {with(23, 0x80), ErrMalformed},
+		"4 id":                   {with(40, 0), ErrMalformed},
+		"4 sequence":             {with(55, 0x80), ErrMalformed},
+		"5 count":                {with(4, 0), ErrMalformed},
+		"5 codec":                {with(2, 0), ErrMalformed},
+		"5 large count":          {with(7, 0x80), ErrMalformed},
+		"5 empty with bytes":     {Entry{Header{Kind: KindRecords, Compacted: true, Count: 1}, []byte{0}}.Append(nil), ErrMalformed},
+		"5 empty, not compacted": {Entry{Header{Kind: KindRecords, Count: 1}, nil}.Append(nil), ErrMalformed},
+		"5 compressed Kafka":     {Entry{Header{Kind: KindRecords, Codec: Kafka, Compression: Gzip, Count: 1}, nil}.Append(nil), ErrMalformed},
+		"5 compacted command":    {Entry{Header{Kind: KindCommand, Compacted: true}, nil}.Append(nil), ErrMalformed},
+		"5 command":              {with(1, 5), ErrMalformed},
+		"5 trim":                 {Trim(1).Append(nil), ErrMalformed},
+		"5 short trim":           {Trim(0).Append(nil)[:47], ErrMalformed},
 	} {
 		_, err := Decode(c.data)
 		require.ErrorIs(t, err, c.want, name)
@@ -167,7 +175,9 @@ func TestBombsAreRefusedWithLittleMemory(t *testing.T) {
 }
 
 func FuzzEntry(f *testing.F) {
-	f.Add(worked(f))
+	for i := range 3 {
+		f.Add(worked(f, i))
+	}
 	f.Add(Trim(0).Append(nil))
 	for _, c := range algorithms {
 		f.Add(packed(f, c, &pb.Record{Value: []byte(strings.Repeat("ab", 100)), Headers: []*pb.Header{{Key: "h"}}}).Append(nil))
@@ -178,10 +188,22 @@ func FuzzEntry(f *testing.F) {
 			return
 		}
 		require.Equal(t, data, e.Append(nil))
-		if records, err := collect(e); err == nil {
-			require.Len(t, records, int(e.Count))
-		} else {
+		require.Less(t, allocated(func() {
+			for range Keys(e) {
+			}
+		}), uint64(maxAllocated))
+		AppendKafka(nil, e)
+		odd, keepErr := Keep(e, func(offset uint64) bool { return offset%2 == 1 })
+		records, err := collect(e)
+		if err != nil {
 			require.ErrorIs(t, err, ErrMalformed)
+			return
 		}
+		require.True(t, len(records) == int(e.Count) || e.Compacted)
+		if e.Codec == Protobuf { // the other targets have Kafka batches with the right CRC
+			requireReads(t, e, records...)
+		}
+		require.NoError(t, keepErr)
+		requireRecords(t, odd, slices.DeleteFunc(records, func(r *pb.Record) bool { return r.Offset%2 == 0 })...)
 	})
 }
