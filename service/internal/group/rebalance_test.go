@@ -167,11 +167,37 @@ func TestARepeatedRequestReleasesTheEarlierOne(t *testing.T) {
 		early, late := b.sync(), b.sync()
 		r.has(kerr.RebalanceInProgress, early.answer().ErrorCode)
 		resume := r.disk.stall("save")
-		early, repeated := a.sync(a, b), a.sync()
+		req := a.syncRequest()
+		req.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: b.id, MemberAssignment: []byte("second thoughts")}}
+		early, repeated := a.sync(a, b), a.sendSync(req)
 		r.has(kerr.RebalanceInProgress, early.answer().ErrorCode)
 		resume(nil)
 		require.Equal(t, a.id, string(repeated.answer().MemberAssignment))
 		require.Equal(t, b.id, string(late.answer().MemberAssignment))
+	})
+}
+
+func TestAnAssignmentEndsWithItsGeneration(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a, b := r.stable(r.consumer(), r.consumer())
+		r.rejoin(a, b)
+		a.sync(a).answer()
+		require.Empty(t, b.sync().answer().MemberAssignment)
+	})
+}
+
+func TestTheCallerMayReuseTheBytesOfARequest(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a, b := r.stable(r.consumer(), r.consumer())
+		r.rejoin(a, b)
+		req := a.syncRequest()
+		req.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: b.id, MemberAssignment: []byte("share")}}
+		a.sendSync(req).answer()
+		clear(req.GroupAssignment[0].MemberAssignment)
+		clear(b.req.Protocols[0].Metadata)
+		v, _ := r.View("g")
+		require.Equal(t, "share", string(v.Membership.Members[1].Assignment))
+		require.Equal(t, subscription("range", "a"), Metadata(v.Membership.Members[1], "range"))
 	})
 }
 

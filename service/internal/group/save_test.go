@@ -111,6 +111,20 @@ func TestTheSaveOfAnEarlierGenerationAnswersNothing(t *testing.T) {
 	})
 }
 
+func TestARebalanceDropsASaveThatHasNotStarted(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a, b := r.stable(r.consumer(), r.consumer())
+		resume := r.disk.stall("commit")
+		a.commit(1)
+		r.rejoin(a, b)
+		a.sync(a, b)
+		a.req.Protocols[0].Metadata = subscription("", "b")
+		r.rejoin(a, b)
+		resume(nil)
+		r.is(CompletingRebalance, a, b)
+	})
+}
+
 func TestCloseAnswersEveryWaitingRequest(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		a, b := r.stable(r.consumer(), r.consumer())

@@ -43,6 +43,21 @@ func TestAStaticMemberWaitsForTheCommitOfItsFormerProcess(t *testing.T) {
 	})
 }
 
+func TestEachStaticMemberWaitsForASaveThatHasItsID(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.stable(r.static("a"), r.static("b"))
+		next := make(chan error)
+		defer close(next)
+		r.disk.setHook(func(string, string) error { return <-next })
+		first, second := r.static("a").join(), r.static("b").join()
+		next <- nil
+		second.waits()
+		next <- nil
+		r.has(nil, first.answer().ErrorCode)
+		r.has(nil, second.answer().ErrorCode)
+	})
+}
+
 func TestAStaticLeaderThatComesBackDoesNotAssign(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		_, b := r.stable(r.static("a"), r.static("b"))

@@ -23,8 +23,9 @@ const (
 // disk is an engine whose writes first call a hook, which may block or fail.
 type disk struct {
 	*engine.Engine
-	mu   sync.Mutex
-	hook func(write, group string) error
+	mu    sync.Mutex
+	hook  func(write, group string) error
+	ended chan struct{} // closed at the end of the test, so that a failed test does not hang
 }
 
 func (d *disk) before(write, group string) error {
@@ -65,8 +66,12 @@ func (d *disk) stall(write string) (resume func(error)) {
 		if w != write || group != "g" {
 			return nil
 		}
-		<-resumed
-		return result
+		select {
+		case <-resumed:
+			return result
+		case <-d.ended:
+			return nil
+		}
 	})
 	return func(err error) {
 		d.setHook(nil)
@@ -92,9 +97,10 @@ func run(t *testing.T, test func(t *testing.T, r *rig)) {
 			_, err = e.CreateLog(log, &pb.LogConfig{Partitions: 2})
 			require.NoError(t, err)
 		}
-		r := &rig{t: t, disk: &disk{Engine: e}}
+		r := &rig{t: t, disk: &disk{Engine: e, ended: make(chan struct{})}}
 		r.Coordinator = start(r.disk, nil, defaultLimits)
 		defer func() { r.Close() }()
+		defer close(r.disk.ended)
 		test(t, r)
 	})
 }
