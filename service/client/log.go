@@ -43,6 +43,9 @@ type ReadOptions struct {
 // Read returns records from offset on, and the offset to go on with. At the end of the log the page
 // has no records. The options may be nil. An offset outside the log has the reason Trimmed or
 // BeyondEnd.
+//
+// Compaction leaves offsets without a record. So the first record may be after offset, and the next
+// read starts at NextOffset.
 func (l *Log) Read(ctx context.Context, offset uint64, options *ReadOptions) (*Page, error) {
 	o := cmp.Or(options, &ReadOptions{})
 	return query(ctx, l.client, l.client.logs.Read, &pb.ReadRequest{

@@ -107,7 +107,7 @@ func (s *scanner) err() error {
 	if s.cause == nil {
 		return nil
 	}
-	return malformed("at offset %d: %v", s.header.Base, s.cause)
+	return malformed("%v", s.cause)
 }
 
 func (s *scanner) close() {

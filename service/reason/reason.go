@@ -49,6 +49,7 @@ const (
 	Stalled         = pb.ErrorInfo_STALLED            // the client stopped within a request or an answer
 	NoSuchGroup     = pb.ErrorInfo_NO_SUCH_GROUP      // the group has neither offsets nor members
 	GroupInUse      = pb.ErrorInfo_GROUP_IN_USE       // the group has members, and only they may change it
+	Compacted       = pb.ErrorInfo_COMPACTED          // compaction has removed the one record that the request names
 )
 
 // Codes are the forms of one reason on the wire.
@@ -81,6 +82,7 @@ var table = map[Reason]Codes{
 	Stalled:         {connect.CodeDeadlineExceeded, http.StatusRequestTimeout, kerr.RequestTimedOut},
 	NoSuchGroup:     {connect.CodeNotFound, http.StatusNotFound, kerr.GroupIDNotFound},
 	GroupInUse:      {connect.CodeFailedPrecondition, http.StatusConflict, kerr.NonEmptyGroup},
+	Compacted:       {connect.CodeNotFound, http.StatusNotFound, kerr.OffsetOutOfRange},
 }
 
 // CodesOf returns the codes of r. An unknown reason has those of Failed.

@@ -191,6 +191,7 @@ func TestErrorTable(t *testing.T) {
 	// A single server is always the leader. TestHalfARequestIsStalled has the other one.
 	covered := map[reason.Reason]bool{reason.None: true, reason.NotLeader: true, reason.Stalled: true}
 	covered[reason.NoSuchGroup], covered[reason.GroupInUse] = true, true
+	covered[reason.Compacted] = true // only over HTTP: see TestGetOfACompactedOffsetIsNotFound
 	for _, p := range provocations {
 		covered[p.reason] = true
 		for protocol, run := range map[string]func(*rig){

@@ -201,10 +201,13 @@ func (x *exchange) readOne() error {
 	if x.err != nil {
 		return x.err
 	}
-	answer, err := x.api.Read(x.r.Context(), req)
-	if err != nil {
+	answer, err := x.api.read(x.r.Context(), req, offset+1)
+	switch {
+	case err != nil:
 		return err
-	} else if len(answer.Records) == 0 {
+	case len(answer.Records) == 0 && answer.NextOffset > offset:
+		return reason.New(reason.Compacted, "log %s: compaction has removed the record at offset %d", x.log, offset)
+	case len(answer.Records) == 0:
 		e := reason.New(reason.BeyondEnd, "log %s: offset %d is the end, and has no record yet", x.log, offset)
 		e.Info.StartOffset, e.Info.HighWatermark = answer.StartOffset, offset
 		return e

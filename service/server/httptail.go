@@ -21,7 +21,7 @@ type feed struct {
 	end         string // after stop_at
 }
 
-// events are server-sent events. The id is the last offset that the client has, so a browser
+// events are server-sent events. The id is the last offset that the tail has passed, so a browser
 // resumes at the right place even before its first record. -1 comes before offset 0.
 var events = feed{
 	contentType: "text/event-stream",
@@ -71,9 +71,6 @@ func (x *exchange) tail() error {
 
 func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 	var buffer []byte
-	if len(answer.Records) == 0 {
-		buffer = format.heartbeat(buffer, answer.NextOffset)
-	}
 	for _, r := range answer.Records {
 		if buffer = format.record(buffer, r); len(buffer) >= progressBytes {
 			x.call.out.add(int64(cap(buffer)))
@@ -81,6 +78,10 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 			x.call.out.add(-int64(cap(buffer)))
 			buffer = buffer[:0]
 		}
+	}
+	// The id must also pass compacted offsets. If they were trimmed later, the client could not resume.
+	if n := len(answer.Records); n == 0 || answer.Records[n-1].Offset+1 < answer.NextOffset {
+		buffer = format.heartbeat(buffer, answer.NextOffset)
 	}
 	_, err = x.w.Write(buffer)
 	if err = errors.Join(err, http.NewResponseController(x.w).Flush()); err != nil || x.r.Method == http.MethodHead {

@@ -31,7 +31,10 @@ type reading struct {
 	partition engine.Partition
 	cursor    engine.Cursor
 	stopAt    uint64
-	maxBytes  int
+
+	// The limits of an answer.
+	maxBytes   int
+	maxRecords uint32 // 0: none
 
 	// The present answer.
 	records []*pb.Record
@@ -67,6 +70,8 @@ func (r *reading) fill() error {
 	return err
 }
 
+// collect adds records until the answer is full. It moves the cursor over offsets that compaction has
+// left without a record, but not beyond stopAt.
 func (r *reading) collect(ceiling int) error {
 	for e, err := range r.cursor.Entries() {
 		if err != nil {
@@ -75,6 +80,8 @@ func (r *reading) collect(ceiling int) error {
 		for record, err := range entry.RecordsFrom(e, r.cursor.Offset()) {
 			if err != nil {
 				return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
+			} else if record.Offset >= r.stopAt {
+				break
 			}
 			size := entry.RecordSize(record)
 			cost := size + itemCost*(1+len(record.Headers))
@@ -83,9 +90,13 @@ func (r *reading) collect(ceiling int) error {
 			}
 			r.records, r.size, r.cost = append(r.records, record), r.size+size, r.cost+cost
 			r.cursor.Advance(record.Offset + 1)
-			if r.full = r.cursor.Offset() >= r.stopAt; r.full {
+			if r.full = uint32(len(r.records)) == r.maxRecords; r.full {
 				return nil
 			}
+		}
+		r.cursor.Advance(min(e.Next(), r.stopAt))
+		if r.full = r.cursor.Offset() >= r.stopAt; r.full {
+			return nil
 		}
 	}
 	return nil
@@ -130,6 +141,11 @@ func checkConsistency(c pb.Consistency) error {
 }
 
 func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, error) {
+	return a.read(ctx, req, math.MaxUint64)
+}
+
+// read is Read for the offsets before stopAt.
+func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.ReadResponse, error) {
 	c := callOf(ctx)
 	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)
 	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
@@ -139,14 +155,11 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 	if wait > maxWait {
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
-	r := &reading{call: c, logID: log.ID, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	r := &reading{call: c, logID: log.ID, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords}
 	if r.cursor, err = p.Cursor(req.Offset); err != nil {
 		return nil, err
 	}
 	defer r.cursor.Close()
-	if req.MaxRecords > 0 {
-		r.stopAt = req.Offset + uint64(req.MaxRecords)
-	}
 
 	if wait == 0 {
 		err = r.fill()

@@ -16,7 +16,7 @@ import (
 type selection struct {
 	From  *place  `xor:"start" placeholder:"OFFSET" help:"Start at this offset, or at \"earliest\"."`
 	Since *moment `xor:"start" placeholder:"TIME" help:"Start at a time such as 2026-01-31T12:00:00Z, or so long ago, such as 15m or 2d."`
-	Last  *uint64 `xor:"start" placeholder:"N" help:"Start N records before the end."`
+	Last  *uint64 `xor:"start" placeholder:"N" help:"Start N offsets before the end."`
 	Limit *uint64 `short:"n" placeholder:"N" help:"Stop after N records."`
 }
 
@@ -85,7 +85,7 @@ type tailCommand struct {
 }
 
 func (*tailCommand) Help() string {
-	return "It starts 10 records before the end, unless a flag says otherwise. " +
+	return "It starts 10 offsets before the end, unless a flag says otherwise. " +
 		"It goes on across a restart of the server, and neither skips nor repeats a record. Ctrl-C ends it."
 }
 

@@ -165,10 +165,23 @@ func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 		value["start_offset"] = e.Start()
 		return t.put(value, "%strim before offset %d", text, e.Start())
 	}
-	value["bytes"], value["compression"] = len(e.Payload), e.Compression.String()
-	text += span("offset", e.Base, uint64(e.Count)) + ", " + count(uint64(len(e.Payload)), "byte")
-	if e.Compression != entry.None {
-		text += " of " + e.Compression.String()
+	compression := e.Compression
+	if e.Codec == entry.Kafka {
+		compression = entry.KafkaCompression(e.Payload)
+	}
+	value["bytes"], value["compression"] = len(e.Payload), compression.String()
+	value["codec"], value["compacted"] = e.Codec.String(), e.Compacted
+	text += span("offset", e.Base, uint64(e.Count))
+	if e.Compacted {
+		text += ", compacted"
+	}
+	if e.Codec == entry.NoCodec {
+		text += ", no records"
+	} else {
+		text += fmt.Sprintf(", %v, %s", e.Codec, count(uint64(len(e.Payload)), "byte"))
+	}
+	if compression != entry.None {
+		text += " of " + compression.String()
 	}
 	if p := e.Producer; p.ID != 0 {
 		value["producer"] = map[string]any{"id": p.ID, "epoch": p.Epoch, "sequence": p.Sequence}

@@ -147,6 +147,7 @@ const (
 	ErrorInfo_STALLED            ErrorInfo_Reason = 20 // DEADLINE_EXCEEDED, 408: the client stopped within a request or an answer
 	ErrorInfo_NO_SUCH_GROUP      ErrorInfo_Reason = 21 // NOT_FOUND, 404
 	ErrorInfo_GROUP_IN_USE       ErrorInfo_Reason = 22 // FAILED_PRECONDITION, 409: the group has members
+	ErrorInfo_COMPACTED          ErrorInfo_Reason = 23 // 404, only over plain HTTP: compaction has removed the one record that a GET names
 )
 
 // Enum value maps for ErrorInfo_Reason.
@@ -175,6 +176,7 @@ var (
 		20: "STALLED",
 		21: "NO_SUCH_GROUP",
 		22: "GROUP_IN_USE",
+		23: "COMPACTED",
 	}
 	ErrorInfo_Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED": 0,
@@ -200,6 +202,7 @@ var (
 		"STALLED":            20,
 		"NO_SUCH_GROUP":      21,
 		"GROUP_IN_USE":       22,
+		"COMPACTED":          23,
 	}
 )
 
@@ -590,9 +593,9 @@ func (x *ReadRequest) GetConsistency() Consistency {
 
 type ReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // in the order of their offsets; this version leaves no gaps
-	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // the offset for the next read
-	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the offset of the oldest record
+	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // in the order of their offsets, which have gaps after a compaction
+	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // the offset for the next read; it may have moved without a record
+	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the lowest offset that can be read
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
 	Epoch         uint32                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
@@ -811,7 +814,7 @@ type TailRequest_TimestampMs struct {
 }
 
 type TailRequest_Last struct {
-	Last uint64 `protobuf:"varint,5,opt,name=last,proto3,oneof"` // that many records before the end; 0, or no start: only new ones
+	Last uint64 `protobuf:"varint,5,opt,name=last,proto3,oneof"` // that many offsets before the end; 0, or no start: only new ones
 }
 
 type TailRequest_Earliest struct {
@@ -1461,7 +1464,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"<\n" +
 	"\x14InitProducerResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xe2\x05\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"\xf1\x05\n" +
 	"\tErrorInfo\x126\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x1e.commitlog.v1.ErrorInfo.ReasonR\x06reason\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x04R\vstartOffset\x12%\n" +
@@ -1474,7 +1477,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x04path\x18\t \x01(\tR\x04path\x12$\n" +
 	"\x0eretry_after_ms\x18\n" +
 	" \x01(\rR\fretryAfterMs\x12\x18\n" +
-	"\amessage\x18\v \x01(\tR\amessage\"\xf4\x02\n" +
+	"\amessage\x18\v \x01(\tR\amessage\"\x83\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aTRIMMED\x10\x01\x12\x0e\n" +
@@ -1506,7 +1509,8 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\vUNSUPPORTED\x10\x13\x12\v\n" +
 	"\aSTALLED\x10\x14\x12\x11\n" +
 	"\rNO_SUCH_GROUP\x10\x15\x12\x10\n" +
-	"\fGROUP_IN_USE\x10\x16*H\n" +
+	"\fGROUP_IN_USE\x10\x16\x12\r\n" +
+	"\tCOMPACTED\x10\x17*H\n" +
 	"\x03Ack\x12\x13\n" +
 	"\x0fACK_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
