@@ -138,29 +138,8 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 	return status, nil
 }
 
-func noGroups() error { return reason.New(reason.Unsupported, "this version has no consumer groups") }
 func noCluster() error {
 	return reason.New(reason.Unsupported, "this version runs as one server, not as a cluster")
-}
-
-func (api) CommitOffsets(context.Context, *pb.CommitOffsetsRequest) (*pb.CommitOffsetsResponse, error) {
-	return nil, noGroups()
-}
-
-func (api) FetchOffsets(context.Context, *pb.FetchOffsetsRequest) (*pb.FetchOffsetsResponse, error) {
-	return nil, noGroups()
-}
-
-func (api) DeleteGroup(context.Context, *pb.DeleteGroupRequest) (*pb.DeleteGroupResponse, error) {
-	return nil, noGroups()
-}
-
-func (api) ListGroups(context.Context, *pb.ListGroupsRequest) (*pb.ListGroupsResponse, error) {
-	return nil, noGroups()
-}
-
-func (api) DescribeGroup(context.Context, *pb.DescribeGroupRequest) (*pb.GroupInfo, error) {
-	return nil, noGroups()
 }
 
 func (api) CompactLog(context.Context, *pb.CompactLogRequest) (*pb.LogInfo, error) {

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -22,15 +23,16 @@ import (
 
 const (
 	recordsField = 3        // of AppendRequest
+	offsetsField = 2        // of CommitOffsetsRequest
 	maxOther     = 64 << 10 // bytes of any other request
 )
 
-// strictCodec is a codec of connect with two more checks of requests. It counts their records
-// before it decodes them, since a decoded record may be 60 times as large. And it refuses unknown
-// fields: one may be a condition that a newer client relies on.
+// strictCodec is a codec of connect with two more checks of requests. It counts their records and
+// offsets before it decodes them, since a decoded one may be 60 times as large. And it refuses
+// unknown fields: one may be a condition that a newer client relies on.
 type strictCodec struct {
 	connect.Codec
-	count  func(data []byte) int
+	count  func(data []byte, list protowire.Number) int
 	decode func(data []byte, m proto.Message) error
 }
 
@@ -39,7 +41,8 @@ func newBinaryCodec() connect.Codec {
 }
 
 func newJSONCodec() connect.Codec {
-	return strictCodec{connectproto.NewJSONCodec(), countJSON, protojson.Unmarshal}
+	count := func(data []byte, _ protowire.Number) int { return countJSON(data) }
+	return strictCodec{connectproto.NewJSONCodec(), count, protojson.Unmarshal}
 }
 
 func (s strictCodec) UnmarshalRead(ctx context.Context, src io.Reader, message any) error {
@@ -53,10 +56,17 @@ func (s strictCodec) UnmarshalRead(ctx context.Context, src io.Reader, message a
 		}
 	}
 	items := 0
-	if _, ok := message.(*pb.AppendRequest); ok {
-		items = s.count(data)
-	} else if len(data) > maxOther {
-		return reason.New(reason.TooLarge, "the request has %d bytes, and the limit is %d", len(data), maxOther)
+	switch message.(type) {
+	case *pb.AppendRequest:
+		items = s.count(data, recordsField)
+	case *pb.CommitOffsetsRequest:
+		if items = s.count(data, offsetsField); items > engine.MaxPartitions+1 { // JSON counts the request too
+			return reason.New(reason.TooLarge, "the request has more than %d offsets, which is the limit for partitions", engine.MaxPartitions)
+		}
+	default:
+		if len(data) > maxOther {
+			return reason.New(reason.TooLarge, "the request has %d bytes, and the limit is %d", len(data), maxOther)
+		}
 	}
 	if err := callOf(ctx).bookDecoded(len(data), items); err != nil {
 		return err
@@ -76,8 +86,8 @@ func (c *call) bookDecoded(size, items int) error {
 	return c.book(size + itemCost*items)
 }
 
-func countBinary(data []byte) int {
-	records, headers := entry.CountItems(data, recordsField)
+func countBinary(data []byte, list protowire.Number) int {
+	records, headers := entry.CountItems(data, list)
 	return records + headers
 }
 
@@ -150,7 +160,13 @@ func checkOwnFields(m proto.Message) error {
 func checkKnown(m protoreflect.Message) error {
 	err := checkOwnFields(m.Interface())
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
-		if err == nil && f.Message() != nil && f.Cardinality() != protoreflect.Repeated { // only appends use a list
+		switch {
+		case err != nil || f.Message() == nil: // no request has a map
+		case f.IsList():
+			for i := 0; i < v.List().Len() && err == nil; i++ {
+				err = checkKnown(v.List().Get(i).Message())
+			}
+		default:
 			err = checkKnown(v.Message())
 		}
 		return err == nil

@@ -73,6 +73,11 @@ func creating(p provocation, config *pb.LogConfig, body string) provocation {
 	return p
 }
 
+func deletingGroup(p provocation) provocation {
+	p.method, p.message = rpc.AdminServiceDeleteGroupProcedure, &pb.DeleteGroupRequest{Group: "g"}
+	return p
+}
+
 func failSyncs(r *rig) {
 	active := r.stats().WAL.Segments()[0].Path
 	r.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && c.Name == active }})
@@ -128,6 +133,9 @@ var provocations = []provocation{
 		require.Contains(r.t, r.curl("GET /readyz", ""), "503 a call to the disk has failed")
 	}}, &pb.AppendRequest{}),
 
+	deletingGroup(provocation{reason: reason.NoSuchGroup, code: codes.NotFound, status: 404}),
+	deletingGroup(provocation{reason: reason.GroupInUse, code: codes.FailedPrecondition, status: 409, prepare: func(r *rig) { r.addMember("g") }}),
+
 	creating(provocation{reason: reason.LogExists, code: codes.AlreadyExists, status: 409}, nil, ""),
 	creating(provocation{reason: reason.Unsupported, code: codes.Unimplemented, status: 501}, &pb.LogConfig{Compact: true}, `{"compact":true}`),
 }
@@ -173,6 +181,10 @@ func (p provocation) overGRPC(r *rig) {
 }
 
 func (p provocation) overHTTP(r *rig) {
+	if p.line == "" { // no route has this reason
+		require.Equal(r.t, p.status, reason.CodesOf(p.reason).HTTP)
+		return
+	}
 	if p.authorization != "" {
 		p.headers = []string{"Authorization: " + p.authorization}
 	}
@@ -190,7 +202,6 @@ func (p provocation) overHTTP(r *rig) {
 func TestErrorTable(t *testing.T) {
 	// A single server is always the leader. TestHalfARequestIsStalled has the other one.
 	covered := map[reason.Reason]bool{reason.None: true, reason.NotLeader: true, reason.Stalled: true}
-	covered[reason.NoSuchGroup], covered[reason.GroupInUse] = true, true
 	covered[reason.Compacted] = true // only over HTTP: see TestGetOfACompactedOffsetIsNotFound
 	for _, p := range provocations {
 		covered[p.reason] = true

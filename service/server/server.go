@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -81,6 +82,7 @@ type Server struct {
 	config   Config
 	mux      *http.ServeMux
 	metrics  *metrics
+	groups   *group.Coordinator // closed by Serve
 	requests budget
 	answers  budget
 
@@ -97,7 +99,7 @@ type Server struct {
 	}
 }
 
-// New returns a server. It does nothing until [Server.Serve].
+// New returns a server. Call [Server.Serve] next: the sessions of consumers run from now on.
 func New(config Config) *Server {
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 	if config.Guard == nil {
@@ -117,6 +119,7 @@ func New(config Config) *Server {
 	s.answers = budget{name: "answers", limit: limits.AnswerBytes, patience: limits.Stall / 6}
 	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
 	s.mu.idle = map[net.Conn]time.Time{}
+	s.groups = group.New(config.Engine, config.Logger)
 	s.metrics = newMetrics(s)
 	s.mountRPC()
 	s.mountHTTP()
@@ -148,6 +151,7 @@ func (c Config) loopbackOnly() bool {
 // has taken, and ends streams with the reason Stopping. After Limits.Shutdown it closes the
 // connections that are left. Serve then returns nil.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
+	defer s.groups.Close()
 	defer listener.Close()
 	if err := s.config.CheckAddress(listener.Addr()); err != nil {
 		return err

@@ -106,8 +106,7 @@ var serverOperations = []operation{
 	{request: getStatus, needs: "m"},
 	{request: request{route: "GET /metrics"}, needs: "m"},
 	{request: request{method: logService + "InitProducer", message: `{"name":"p"}`}, needs: "p"},
-	unsupported("CommitOffsets"), unsupported("FetchOffsets"), unsupported("DeleteGroup"),
-	unsupported("ListGroups"), unsupported("DescribeGroup"), unsupported("CompactLog"),
+	unsupported("CompactLog"),
 	unsupported("AddMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 
@@ -239,7 +238,7 @@ func (r row) checkOnServer(s *site, c *caller, p protocol) (cells int) {
 // A new method or route fails this test until it has its place in the table.
 func TestTheTableHasEachMethodAndRoute(t *testing.T) {
 	var have []string
-	for _, o := range slices.Concat(logOperations, serverOperations) {
+	for _, o := range slices.Concat(logOperations, serverOperations, groupOperations) {
 		route, _, _ := strings.Cut(o.route, "?")
 		have = append(have, o.method, strings.Replace(route, "/0", "/{offset}", 1))
 	}

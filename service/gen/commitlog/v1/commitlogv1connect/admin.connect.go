@@ -181,8 +181,11 @@ type AdminServiceClient interface {
 	// CompactLog compacts a log now, and returns when it is done.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
 	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
-	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
+	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
+	// watermark is BEYOND_END. It stores all of the offsets or none.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
+	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
+	// leaves out the logs that the caller may not read.
 	FetchOffsets(context.Context, *v1.FetchOffsetsRequest) (*v1.FetchOffsetsResponse, error)
 	DeleteGroup(context.Context, *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error)
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
@@ -211,8 +214,11 @@ type AdminServiceHandler interface {
 	// CompactLog compacts a log now, and returns when it is done.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
 	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
-	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
+	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
+	// watermark is BEYOND_END. It stores all of the offsets or none.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
+	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
+	// leaves out the logs that the caller may not read.
 	FetchOffsets(context.Context, *v1.FetchOffsetsRequest) (*v1.FetchOffsetsResponse, error)
 	DeleteGroup(context.Context, *v1.DeleteGroupRequest) (*v1.DeleteGroupResponse, error)
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)

@@ -1,0 +1,123 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func (a api) allowGroup(c *call, name string) error {
+	if err := engine.CheckGroupName(name); err != nil {
+		return err
+	}
+	return c.allow(auth.Group, name)
+}
+
+func (a api) mayRead(c *call, log string) bool {
+	return a.config.Guard.Allow(c.principal, auth.Read, log) == nil
+}
+
+func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*pb.CommitOffsetsResponse, error) {
+	c := callOf(ctx)
+	if err := a.allowGroup(c, req.Group); err != nil {
+		return nil, err
+	}
+	for _, o := range req.Offsets {
+		log, p, err := a.partition(c, auth.Read, o.Log, o.Partition)
+		if err != nil {
+			return nil, err
+		}
+		bounds, err := p.Bounds()
+		if err != nil {
+			return nil, err
+		} else if o.Offset > bounds.HighWatermark {
+			e := reason.New(reason.BeyondEnd, "log %s, partition %d: offset %d is beyond the end, %d", log.Name, o.Partition, o.Offset, bounds.HighWatermark)
+			e.Info.StartOffset, e.Info.HighWatermark = bounds.Start, bounds.HighWatermark
+			return nil, e
+		}
+		o.Log = log.Name // it may have been empty
+	}
+	if err := a.groups.Commit(req.Group, req.Offsets); err != nil {
+		return nil, err
+	}
+	return new(pb.CommitOffsetsResponse), nil
+}
+
+func (a api) FetchOffsets(ctx context.Context, req *pb.FetchOffsetsRequest) (*pb.FetchOffsetsResponse, error) {
+	c := callOf(ctx)
+	if err := a.allowGroup(c, req.Group); err != nil {
+		return nil, err
+	}
+	answer := new(pb.FetchOffsetsResponse)
+	for _, o := range a.config.Engine.Group(req.Group).GetOffsets() {
+		if a.mayRead(c, o.Log) {
+			answer.Offsets = append(answer.Offsets, o)
+		}
+	}
+	return answer, c.bookAnswer(proto.Size(answer))
+}
+
+func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.DeleteGroupResponse, error) {
+	c := callOf(ctx)
+	if err := a.allowGroup(c, req.Group); err != nil {
+		return nil, err
+	}
+	for _, o := range a.config.Engine.Group(req.Group).GetOffsets() {
+		if !a.mayRead(c, o.Log) { // the error must not name that log
+			return nil, reason.New(reason.Denied, "group %q has offsets of a log that the ACL does not allow %q to read", req.Group, c.principal)
+		}
+	}
+	if err := a.groups.Delete(req.Group); err != nil {
+		return nil, err
+	}
+	c.logger().Info("group deleted", "group", req.Group)
+	return new(pb.DeleteGroupResponse), nil
+}
+
+func (a api) ListGroups(ctx context.Context, req *pb.ListGroupsRequest) (*pb.ListGroupsResponse, error) {
+	c, answer := callOf(ctx), new(pb.ListGroupsResponse)
+	for _, v := range a.groups.Views() {
+		if !strings.HasPrefix(v.Name, req.Prefix) || a.config.Guard.Allow(c.principal, auth.Group, v.Name) != nil {
+			continue
+		}
+		if info, err := a.describeGroup(c, v.Name); err == nil {
+			answer.Groups = append(answer.Groups, info)
+		} else if reason.Of(err) != reason.NoSuchGroup { // it may have ended just now
+			return nil, err
+		}
+	}
+	return answer, nil
+}
+
+func (a api) DescribeGroup(ctx context.Context, req *pb.DescribeGroupRequest) (*pb.GroupInfo, error) {
+	c := callOf(ctx)
+	if err := a.allowGroup(c, req.Group); err != nil {
+		return nil, err
+	}
+	return a.describeGroup(c, req.Group)
+}
+
+// describeGroup leaves out the logs that the caller may not read.
+func (a api) describeGroup(c *call, name string) (*pb.GroupInfo, error) {
+	info, err := a.groups.Describe(name)
+	if err != nil {
+		return nil, err
+	}
+	info.Partitions = slices.DeleteFunc(info.Partitions, func(p *pb.GroupPartition) bool { return !a.mayRead(c, p.Log) })
+	return info, c.bookAnswer(proto.Size(info) + itemCost*(1+len(info.Members)+len(info.Partitions)))
+}
+
+// bookAnswer books size more bytes until the call ends. A call that is alone may exceed the budget.
+func (c *call) bookAnswer(size int) error {
+	if total := c.out.add(int64(size)); total > max(c.out.budget.limit, c.out.size.Load()) {
+		return c.out.budget.exhausted()
+	}
+	return nil
+}

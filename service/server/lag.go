@@ -1,0 +1,57 @@
+package server
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/tidemark/tidemark/service/engine"
+)
+
+// maxLagSeries bounds a scrape, since clients choose the names of groups.
+const maxLagSeries = 1000
+
+var (
+	groupCount = prometheus.NewDesc("tidemark_groups", "Consumer groups with offsets or members.", nil, nil)
+	groupLag   = prometheus.NewDesc("tidemark_group_lag",
+		"Offsets between the commits of a group and the ends of a log's partitions. Only the 1000 largest are reported.", []string{"group", "log"}, nil)
+)
+
+// lags collects how far the consumer groups are from the ends of their logs.
+type lags struct{ engine *engine.Engine }
+
+type lag struct {
+	group, log string
+	offsets    uint64
+}
+
+func (lags) Describe(ch chan<- *prometheus.Desc) {
+	ch <- groupCount
+	ch <- groupLag
+}
+
+func (l lags) Collect(ch chan<- prometheus.Metric) {
+	groups := l.engine.Groups()
+	stats := map[string][]engine.Stats{}
+	for _, log := range l.engine.Logs() {
+		stats[log.Name] = log.Stats()
+	}
+	var all []lag
+	for _, g := range groups {
+		for i, o := range g.Offsets {
+			if i == 0 || o.Log != g.Offsets[i-1].Log { // they are sorted
+				all = append(all, lag{group: g.Group, log: o.Log})
+			}
+			if partitions := stats[o.Log]; int(o.Partition) < len(partitions) { // the log may have been deleted just now
+				all[len(all)-1].offsets += max(partitions[o.Partition].HighWatermark, o.Offset) - o.Offset
+			}
+		}
+	}
+	// A stable order keeps the same series among equal lags from one scrape to the next.
+	slices.SortStableFunc(all, func(a, b lag) int { return cmp.Compare(b.offsets, a.offsets) })
+	for _, lag := range all[:min(len(all), maxLagSeries)] {
+		ch <- prometheus.MustNewConstMetric(groupLag, prometheus.GaugeValue, float64(lag.offsets), lag.group, lag.log)
+	}
+	ch <- prometheus.MustNewConstMetric(groupCount, prometheus.GaugeValue, float64(len(groups)))
+}
