@@ -94,3 +94,38 @@ func ExampleLog_Tail() {
 	// 0 build
 	// 1 quit
 }
+
+func ExampleClient_CommitOffsets() {
+	c, stop := startServer()
+	defer stop()
+	ctx := context.Background()
+
+	jobs := c.Log("jobs")
+	if _, err := jobs.Append(ctx, &client.Record{Value: []byte("build")}, &client.Record{Value: []byte("test")}); err != nil {
+		log.Fatal(err)
+	}
+	for range 2 { // Each round could be a new process.
+		committed, err := c.FetchOffsets(ctx, "workers")
+		if err != nil {
+			log.Fatal(err)
+		}
+		next := &client.GroupOffset{Log: "jobs"}
+		if len(committed) > 0 { // This group reads only one partition.
+			next = committed[0]
+		}
+		page, err := jobs.Read(ctx, next.Offset, &client.ReadOptions{MaxRecords: 1})
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(string(page.Records[0].Value))
+
+		// Commit after the work. A crash in between then repeats a job, and loses none.
+		next.Offset = page.NextOffset
+		if err := c.CommitOffsets(ctx, "workers", next); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// build
+	// test
+}
