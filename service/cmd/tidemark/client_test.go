@@ -18,10 +18,21 @@ import (
 
 var varying = regexp.MustCompile(`2\d{3}-\d\d-\d\dT[\d:.]+Z|\b1\d{12}\b|127\.0\.0\.1:\d+|\b[a-z2-7]{26}\b|\b[a-z2-7]{8}-\d+\b`)
 
+// transcript runs each line as a command, and returns what a terminal would show.
+func transcript(lines string) (session string) {
+	for line := range strings.Lines(lines) {
+		r := tidemark(strings.Fields(line)...)
+		session += fmt.Sprintf("$ %s\n%s%s", strings.TrimSpace(line), r.stdout, r.stderr)
+		if r.code != exitDone {
+			session += fmt.Sprintf("[exit %d]\n", r.code)
+		}
+	}
+	return session
+}
+
 func TestASessionLooksAsTheGoldenFileSays(t *testing.T) {
 	connect(t)
-	var session string
-	for line := range strings.Lines(`logs create orders --partitions 2 --retention-size 1GiB --compression zstd
+	session := transcript(`logs create orders --partitions 2 --retention-size 1GiB --compression zstd
 		logs update orders --retention 36h
 		logs update orders --retention 0 --retention-size 0 --ignore-reserve --json
 		logs update order --retention 1d
@@ -49,13 +60,7 @@ func TestASessionLooksAsTheGoldenFileSays(t *testing.T) {
 		read --from 0 --json
 		logs delete orders
 		logs --prefix o
-		raed --json`) {
-		r := tidemark(strings.Fields(line)...)
-		session += fmt.Sprintf("$ %s\n%s%s", strings.TrimSpace(line), r.stdout, r.stderr)
-		if r.code != exitDone {
-			session += fmt.Sprintf("[exit %d]\n", r.code)
-		}
-	}
+		raed --json`)
 	session = regexp.MustCompile(`"bytes":\d+|[\d.]+ (Ki)?B\b *`).ReplaceAllString(session, "BYTES ")
 	golden(t, "session.txt", varying.ReplaceAllString(strings.ReplaceAll(session, version(), "*"), "*"))
 }

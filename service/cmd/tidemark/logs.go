@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -167,15 +168,11 @@ func (c *updateCommand) Run(t *tool) error {
 		return errors.New("logs update: give a setting to change, such as --retention 7d")
 	}
 	return c.call(func(server *client.Client) error {
-		logs, err := server.ListLogs(t.ctx, c.Name)
+		old, err := findLog(t.ctx, server, c.Name)
 		if err != nil {
 			return err
 		}
-		i := slices.IndexFunc(logs, func(log *client.LogInfo) bool { return log.Log == c.Name })
-		if i < 0 {
-			return reason.New(reason.NoSuchLog, "there is no log %s, or you have no right to it", c.Name)
-		}
-		config := cmp.Or(logs[i].Config, new(client.LogConfig))
+		config := cmp.Or(old.Config, new(client.LogConfig))
 		if err := c.applyTo(config); err != nil {
 			return err
 		}
@@ -185,6 +182,18 @@ func (c *updateCommand) Run(t *tool) error {
 		}
 		return t.putLog("Updated", log)
 	})
+}
+
+func findLog(ctx context.Context, server *client.Client, name string) (*client.LogInfo, error) {
+	logs, err := server.ListLogs(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(logs, func(log *client.LogInfo) bool { return log.Log == name })
+	if i < 0 {
+		return nil, reason.New(reason.NoSuchLog, "there is no log %s, or you have no right to it", name)
+	}
+	return logs[i], nil
 }
 
 type deleteCommand struct {

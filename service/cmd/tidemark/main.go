@@ -38,6 +38,7 @@ type commands struct {
 	Offsets offsetsCommand `cmd:"" group:"Use a server" help:"Print where a log starts and ends, or the offset at a time."`
 	Trim    trimCommand    `cmd:"" group:"Use a server" help:"Drop the records below an offset, for good."`
 	Logs    logsCommand    `cmd:"" group:"Use a server" help:"List, create, update and delete logs."`
+	Groups  groupsCommand  `cmd:"" group:"Use a server" help:"List, describe, reset and delete consumer groups."`
 	Status  statusCommand  `cmd:"" group:"Use a server" help:"Print the version and the health of the server."`
 
 	Verify verifyCommand `cmd:"" group:"Look at a data directory" help:"Check all files; say what is damaged and what to do."`

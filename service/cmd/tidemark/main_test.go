@@ -179,6 +179,8 @@ func TestTheShellGetsCompletions(t *testing.T) {
 	for line, want := range map[string]string{
 		"tidemark ta":                           "tail",
 		"tidemark logs u":                       "update",
+		"tidemark groups res":                   "reset",
+		"tidemark groups reset g --dr":          "--dry-run",
 		"tidemark serve --tls-k":                "--tls-key",
 		"tidemark logs create --compression zs": "zstd",
 		"tidemark append -f main_t":             "main_test.go",
@@ -204,6 +206,7 @@ func FuzzFlagValues(f *testing.F) {
 		}
 		new(moment).UnmarshalText(text)
 		new(place).UnmarshalText(text)
+		new(destination).UnmarshalText(text)
 		require.Equal(t, harmless(printable(text)), printable(text))
 	})
 }

@@ -1,0 +1,284 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+type groupsCommand struct {
+	List     listGroupsCommand    `cmd:"" default:"withargs" help:"List the consumer groups. \"tidemark groups\" does the same."`
+	Describe describeGroupCommand `cmd:"" help:"Print the members of a group, its offsets and its lag."`
+	Reset    resetGroupCommand    `cmd:"" help:"Set where a group goes on reading a log."`
+	Delete   deleteGroupCommand   `cmd:"" help:"Delete a group and its offsets, for good."`
+}
+
+type listGroupsCommand struct {
+	Prefix string `help:"List only the groups whose names start with this text."`
+	remote
+}
+
+func (c *listGroupsCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		groups, err := server.ListGroups(t.ctx, c.Prefix)
+		if err != nil {
+			return err
+		}
+		if t.json {
+			for _, g := range groups {
+				putJSON(t.out, g) // run reports an error of the output
+			}
+			return nil
+		}
+		if len(groups) == 0 {
+			return t.put(nil, "No groups.")
+		}
+		rows := []string{"GROUP\tSTATE\tMEMBERS\tLAG\tLOGS"}
+		for _, g := range groups {
+			var logs []string
+			for _, p := range g.Partitions {
+				logs = append(logs, p.Log)
+			}
+			rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%s\t%s",
+				cell(g.Group), g.State, len(g.Members), number(lag(g.Partitions...)), cell(strings.Join(slices.Compact(logs), ", "))))
+		}
+		return t.put(nil, "%s", columns(rows...))
+	})
+}
+
+// lag returns the offsets between the commits and the ends, or nil if nothing is committed.
+func lag(partitions ...*client.GroupPartition) *uint64 {
+	var sum *uint64
+	for _, p := range partitions {
+		if p.Offset != nil {
+			sum = cmp.Or(sum, new(uint64))
+			*sum += max(p.HighWatermark, *p.Offset) - *p.Offset
+		}
+	}
+	return sum
+}
+
+// cell makes a client's text fit for one cell of a table.
+func cell(text string) string { return printable([]byte(cmp.Or(text, "-"))) }
+
+func number(n *uint64) string {
+	if n == nil {
+		return "-"
+	}
+	return fmt.Sprint(*n)
+}
+
+// groupName is the argument of the commands for one group.
+type groupName struct {
+	Name string `arg:"" help:"The name of the group."`
+}
+
+type describeGroupCommand struct {
+	groupName
+	remote
+}
+
+func (*describeGroupCommand) Help() string {
+	return "COMMITTED is the offset of the next record that the group reads, and LAG is its distance from the end. " +
+		"Only Kafka consumers are members. The logs that you may not read are left out."
+}
+
+func (c *describeGroupCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		g, err := server.DescribeGroup(t.ctx, c.Name)
+		if err != nil {
+			return err
+		}
+		return t.put(g, "%s", describeGroup(g))
+	})
+}
+
+func describeGroup(g *client.GroupInfo) string {
+	head := []string{"Group\t" + cell(g.Group), "State\t" + g.State, "Lag\t" + number(lag(g.Partitions...))}
+	if len(g.Members) > 0 {
+		head = append(head, fmt.Sprintf("Protocol\t%s, %s", cell(g.ProtocolType), cell(g.Protocol)), fmt.Sprint("Generation\t", g.Generation))
+	}
+	members := []string{"MEMBER\tCLIENT\tHOST\tINSTANCE"}
+	for _, m := range g.Members {
+		members = append(members, fmt.Sprintf("%s\t%s\t%s\t%s", cell(m.Id), cell(m.ClientId), cell(m.Host), cell(m.InstanceId)))
+	}
+	partitions := []string{"LOG\tPARTITION\tCOMMITTED\tEND\tLAG\tMEMBER\tMETADATA"}
+	for _, p := range g.Partitions {
+		partitions = append(partitions, fmt.Sprintf("%s\t%d\t%s\t%d\t%s\t%s\t%s",
+			p.Log, p.Partition, number(p.Offset), p.HighWatermark, number(lag(p)), cell(p.MemberId), cell(p.Metadata)))
+	}
+	text := columns(head...)
+	for _, table := range [][]string{members, partitions} {
+		if len(table) > 1 {
+			text += "\n\n" + columns(table...)
+		}
+	}
+	return text
+}
+
+type resetGroupCommand struct {
+	groupName
+	Log       string      `short:"l" required:"" help:"The log."`
+	Partition *uint32     `short:"p" placeholder:"N" help:"Only this partition. The default is all of them."`
+	To        destination `required:"" placeholder:"PLACE" help:"\"earliest\", \"latest\", an offset, a time such as 2026-01-31T12:00:00Z, or so long ago, such as 15m or 2d."`
+	DryRun    bool        `help:"Print the old and the new offsets, and change nothing."`
+	remote
+}
+
+func (*resetGroupCommand) Help() string {
+	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first: " +
+		"a group with members is refused, and any other consumer would overwrite the offsets with its next commit."
+}
+
+// move is the reset of one partition.
+type move struct {
+	Group     string  `json:"group"`
+	Log       string  `json:"log"`
+	Partition uint32  `json:"partition"`
+	Old       *uint64 `json:"old_offset,omitempty"`
+	New       uint64  `json:"new_offset"`
+	DryRun    bool    `json:"dry_run"`
+}
+
+func (c *resetGroupCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		moves, err := c.plan(t.ctx, server)
+		if err != nil {
+			return adviseOnGroup(err)
+		}
+		var offsets []*client.GroupOffset
+		rows := []string{"LOG\tPARTITION\tOLD\tNEW"}
+		for _, m := range moves {
+			offsets = append(offsets, &client.GroupOffset{Log: m.Log, Partition: m.Partition, Offset: m.New})
+			rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%d", m.Log, m.Partition, number(m.Old), m.New))
+		}
+		summary := "A dry run: the group %s is as it was."
+		if !c.DryRun {
+			if err := server.CommitOffsets(t.ctx, c.Name, offsets...); err != nil {
+				return adviseOnGroup(err)
+			}
+			summary = "Reset the group %s."
+		}
+		if !t.json {
+			return t.put(nil, summary+"\n%s", c.Name, columns(rows...))
+		}
+		for _, m := range moves {
+			putJSON(t.out, m) // run reports an error of the output
+		}
+		return nil
+	})
+}
+
+func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client) (moves []move, err error) {
+	g, err := server.DescribeGroup(ctx, c.Name)
+	if err != nil && reason.Of(err) != reason.NoSuchGroup {
+		return nil, err
+	} else if n := len(g.GetMembers()); n > 0 { // the server checks that too, but not for a dry run
+		return nil, reason.New(reason.GroupInUse, "group %s has %s", c.Name, count(uint64(n), "member"))
+	}
+	partitions, err := c.partitions(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	for _, n := range partitions {
+		m := move{Group: c.Name, Log: c.Log, Partition: n, DryRun: c.DryRun}
+		if m.New, err = c.To.offsetIn(ctx, server, partitionFlags{c.Log, n}); err != nil {
+			return nil, err
+		}
+		for _, p := range g.GetPartitions() {
+			if p.Log == c.Log && p.Partition == n {
+				m.Old = p.Offset
+			}
+		}
+		moves = append(moves, m)
+	}
+	return moves, nil
+}
+
+func (c *resetGroupCommand) partitions(ctx context.Context, server *client.Client) (numbers []uint32, err error) {
+	if c.Log == "" { // it would mean the default log
+		return nil, errors.New("--log: want the name of a log")
+	} else if c.Partition != nil {
+		return []uint32{*c.Partition}, nil
+	}
+	log, err := findLog(ctx, server, c.Log)
+	for _, p := range log.GetPartitions() {
+		numbers = append(numbers, p.Partition)
+	}
+	return numbers, err
+}
+
+// destination is "earliest", "latest", an offset or a moment.
+type destination struct {
+	word   string
+	offset uint64
+	moment *moment
+}
+
+func (d *destination) UnmarshalText(text []byte) error {
+	var at moment
+	if word := string(text); word == "earliest" || word == "latest" {
+		*d = destination{word: word}
+	} else if offset, err := strconv.ParseUint(word, 10, 63); err == nil {
+		*d = destination{offset: offset}
+	} else if at.UnmarshalText(text) == nil {
+		*d = destination{moment: &at}
+	} else {
+		return fmt.Errorf(`got %q, want "earliest", "latest", an offset, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m`, text)
+	}
+	return nil
+}
+
+func (d destination) offsetIn(ctx context.Context, server *client.Client, p partitionFlags) (uint64, error) {
+	if d.moment != nil {
+		return p.of(server).OffsetAt(ctx, d.moment.time)
+	}
+	o, err := p.of(server).Offsets(ctx)
+	switch {
+	case err != nil:
+		return 0, err
+	case d.word == "earliest":
+		return o.StartOffset, nil
+	case d.word == "latest":
+		return o.HighWatermark, nil
+	case o.StartOffset <= d.offset && d.offset <= o.HighWatermark:
+		return d.offset, nil
+	}
+	e := reason.New(reason.BeyondEnd, "log %s: got offset %d, want one from %d to %d", p, d.offset, o.StartOffset, o.HighWatermark)
+	if e.Info.StartOffset, e.Info.HighWatermark = o.StartOffset, o.HighWatermark; d.offset < o.StartOffset {
+		e.Info.Reason = reason.Trimmed
+	}
+	return 0, e
+}
+
+type deleteGroupCommand struct {
+	groupName
+	remote
+}
+
+func (c *deleteGroupCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		if err := server.DeleteGroup(t.ctx, c.Name); err != nil {
+			return adviseOnGroup(err)
+		}
+		return t.put(map[string]string{"deleted": c.Name}, "Deleted the group %s.", c.Name)
+	})
+}
+
+func adviseOnGroup(err error) error {
+	switch reason.Of(err) {
+	case reason.GroupInUse:
+		return advise(err, "\"tidemark groups describe\" lists the members. Stop them, and try again. "+
+			"A member that has crashed stays until its session times out.")
+	case reason.UnknownOutcome:
+		return advise(err, "It is safe to run the command again.")
+	}
+	return err
+}
