@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const readmeAddress = "127.0.0.1:8080"
+const readmeAddress, readmeKafka = "127.0.0.1:8080", "127.0.0.1:9092"
 
 // step is a command of the transcript, and its output.
 type step struct{ command, output string }
@@ -53,9 +53,10 @@ func TestTheTranscriptOfTheReadmeIsTrue(t *testing.T) {
 	}))
 	steps := transcript(t)
 	require.Greater(t, len(steps), 5)
-	address := startServer(t, steps[0])
+	address, kafka := startServer(t, steps[0])
+	ports := strings.NewReplacer(readmeAddress, address, readmeKafka, kafka)
 	for _, s := range steps[1:] {
-		shell := exec.CommandContext(t.Context(), "sh", "-c", strings.ReplaceAll(s.command, readmeAddress, address))
+		shell := exec.CommandContext(t.Context(), "sh", "-c", ports.Replace(s.command))
 		shell.Env, shell.Stderr = append(os.Environ(), "TIDEMARK_SERVER="+address), t.Output()
 		output, err := shell.Output()
 		require.NoError(t, err, s.command)
@@ -63,8 +64,8 @@ func TestTheTranscriptOfTheReadmeIsTrue(t *testing.T) {
 	}
 }
 
-// startServer runs the first step on a free port and in an empty directory.
-func startServer(t *testing.T, s step) (address string) {
+// startServer runs the first step on free ports and in an empty directory.
+func startServer(t *testing.T, s step) (address, kafka string) {
 	data := t.TempDir()
 	shell := exec.Command("sh", "-c", s.command)
 	shell.Env, shell.Stderr = append(os.Environ(), "TIDEMARK_LISTEN=127.0.0.1:0", "TIDEMARK_DATA="+data), t.Output()
@@ -82,10 +83,11 @@ func startServer(t *testing.T, s step) (address string) {
 	for lines := bufio.NewScanner(stdout); !strings.Contains(banner, "Ctrl-C") && lines.Scan(); {
 		banner += lines.Text() + "\n"
 	}
-	address = regexp.MustCompile(`127\.0\.0\.1:\d+`).FindString(banner)
-	require.NotEmpty(t, address, banner)
+	addresses := regexp.MustCompile(`127\.0\.0\.1:\d+`).FindAllString(banner, 2)
+	require.Len(t, addresses, 2, banner)
+	address, kafka = addresses[0], addresses[1]
 	// At the default address the commands need no --server.
-	defaults := strings.NewReplacer(" --server http://"+address, "", address, readmeAddress, data, "./tidemark-data")
+	defaults := strings.NewReplacer(" --server http://"+address, "", address, readmeAddress, kafka, readmeKafka, data, "./tidemark-data")
 	require.Equal(t, masked(s.output), masked(defaults.Replace(banner)))
-	return address
+	return address, kafka
 }

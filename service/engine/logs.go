@@ -108,7 +108,8 @@ func CheckName(name string) error {
 	return nil
 }
 
-func checkConfig(c *pb.LogConfig) error {
+// CheckConfig returns the error with which CreateLog and UpdateLog refuse the settings in c.
+func CheckConfig(c *pb.LogConfig) error {
 	_, err := entry.ParseCompression(c.Compression)
 	bounded := c.RetentionMs != 0 || c.RetentionBytes != 0
 	switch {
@@ -185,7 +186,7 @@ func withPartitions(config *pb.LogConfig, n uint32) *pb.LogConfig {
 
 // change makes the partitions that log c lacks, and commits the command. The caller holds admin.
 func (e *Engine) change(c *pb.LogCommand, old []partition, command *pb.Command) (_ *Log, err error) {
-	if err := cmp.Or(e.closed, checkConfig(c.Config), failure(metaName, e.meta.log)); err != nil {
+	if err := cmp.Or(e.closed, CheckConfig(c.Config), failure(metaName, e.meta.log)); err != nil {
 		return nil, err
 	}
 	total := uint64(c.Config.Partitions) - uint64(len(old))
@@ -223,7 +224,7 @@ func (e *Engine) place(c *pb.LogCommand, partition int) place {
 // publish lets callers find log c. The caller holds admin.
 func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
 	log := &Log{Name: c.Log, ID: fmt.Sprintf("%.8s-%d", e.identity.ServerID, c.LogId), Config: c.Config, partitions: partitions}
-	log.compression, _ = entry.ParseCompression(c.Config.Compression) // checkConfig has accepted it
+	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
 	for _, p := range partitions {
 		p.configure(c.Config)
 	}

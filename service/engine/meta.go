@@ -87,7 +87,7 @@ func loadMeta(log *wal.Log) (*meta, error) {
 	for name, c := range m.logs {
 		if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(name) != nil {
 			return nil, reason.New(reason.Corrupt, "%s has a log %.60q with %d partitions", metaName, name, n)
-		} else if err := checkConfig(c.Config); err != nil {
+		} else if err := CheckConfig(c.Config); err != nil {
 			return nil, reason.New(reason.Unsupported, "a newer version has configured log %s: %v", name, err)
 		}
 	}

@@ -136,6 +136,9 @@ func KafkaCompression(batch []byte) Compression {
 	return Compression(be.Uint16(batch[atAttributes:]) & attributeCompression)
 }
 
+// KafkaRecords returns the number of records in a batch from [AppendKafka].
+func KafkaRecords(batch []byte) int { return int(be.Uint32(batch[atRecordCount:])) }
+
 // AppendKafka appends e to dst as one RecordBatch for a Kafka consumer, by section 6 of the format.
 // It appends nothing for a trim or a command. With [ErrMalformed] it returns dst as it was.
 func AppendKafka(dst []byte, e Entry) ([]byte, error) {

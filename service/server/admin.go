@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -85,17 +84,11 @@ func (a api) DeleteLog(ctx context.Context, req *pb.DeleteLogRequest) (*pb.Delet
 func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLogsResponse, error) {
 	answer := new(pb.ListLogsResponse)
 	for _, log := range a.config.Engine.Logs() {
-		if strings.HasPrefix(log.Name, req.Prefix) && a.sees(callOf(ctx), log.Name) {
+		if strings.HasPrefix(log.Name, req.Prefix) && a.config.Guard.Sees(callOf(ctx).principal, log.Name) {
 			answer.Logs = append(answer.Logs, a.describe(log))
 		}
 	}
 	return answer, nil
-}
-
-func (a api) sees(c *call, log string) bool {
-	return slices.ContainsFunc([]auth.Action{auth.Read, auth.Append, auth.Trim, auth.Admin}, func(action auth.Action) bool {
-		return a.config.Guard.Allow(c.principal, action, log) == nil
-	})
 }
 
 func (a api) describe(log *engine.Log) *pb.LogInfo {
@@ -127,7 +120,7 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 		Replication: "none", Epoch: 1, Failed: errorText(a.config.Engine.Err()),
 	}
 	warnings := []error{a.config.Engine.Full(), a.config.Guard.Err()}
-	if damage := a.damage.Load(); damage != nil {
+	if damage := a.metrics.damage.Load(); damage != nil {
 		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
 	}
 	for _, err := range warnings {

@@ -7,8 +7,6 @@ import (
 	"io"
 	"time"
 
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
@@ -66,7 +64,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 	}
 	conditions := engine.Conditions{Expect: req.ExpectNextOffset}
 	if ref := req.Producer; ref != nil {
-		conditions.Producer = entry.Producer{ID: scopeProducerID(c.principal, ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
+		conditions.Producer = entry.Producer{ID: c.principal.ScopeProducer(ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
 	}
 	o.count, o.size = batch.Count, len(batch.Payload)
 	o.ticket, o.err = p.Append(batch, conditions)
@@ -98,15 +96,6 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 	return p, b, err
 }
 
-// scopeProducerID maps an id between a principal's view and the engine's, in either direction. Two
-// principals that both pick the id 1 then do not take each other's appends for repetitions.
-func scopeProducerID(principal auth.Principal, id uint64) uint64 {
-	if principal == auth.Anonymous {
-		return id
-	}
-	return id ^ xxhash.Sum64String(string(principal))>>1
-}
-
 // ready reports whether answer would return at once.
 func (o ordered) ready() bool { return o.err != nil || o.ack == pb.Ack_ACK_NONE || o.ticket.Done() }
 
@@ -119,7 +108,7 @@ func (a api) answer(ctx context.Context, o ordered) (*pb.AppendResponse, error) 
 		return nil, o.err
 	}
 	r := o.ticket.Result()
-	a.metrics.appended(o, r)
+	a.metrics.Appended(o.count, o.size, r, o.began)
 	return &pb.AppendResponse{BaseOffset: r.Base, Count: o.count, Duplicate: r.Duplicate, AppendTimeMs: r.Time}, nil
 }
 
@@ -209,7 +198,7 @@ func (a api) sendAnswers(ctx context.Context, stream rpc.LogServiceAppendStreamS
 		} else if endsStream(err) {
 			return cmp.Or(flush(), err)
 		} else {
-			a.metrics.reject(err)
+			a.metrics.Rejected(err)
 			answer.Result = &pb.AppendStreamResponse_Answer_Error{Error: reason.InfoOf(err)}
 		}
 		if message.Answers = append(message.Answers, answer); len(queue) == 0 || len(message.Answers) == streamWindow {
@@ -235,5 +224,5 @@ func (a api) InitProducer(ctx context.Context, req *pb.InitProducerRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	return &pb.InitProducerResponse{Id: scopeProducerID(c.principal, p.ID), Epoch: p.Epoch}, nil
+	return &pb.InitProducerResponse{Id: c.principal.ScopeProducer(p.ID), Epoch: p.Epoch}, nil
 }

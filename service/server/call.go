@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -45,7 +46,7 @@ type call struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
-	in, out  booking
+	in, out  budget.Booking
 	received int64 // bytes of the present message; owned by the goroutine that reads
 	result   error // owned by the handler
 
@@ -92,7 +93,7 @@ var legalRequestID = regexp.MustCompile(`^[\w.:-]{1,64}$`)
 // serveHTTP makes a call of each request, whatever its protocol.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{server: s, request: r, id: r.Header.Get(requestIDHeader), control: http.NewResponseController(w)}
-	c.in.budget, c.out.budget = &s.requests, &s.answers
+	c.in.Budget, c.out.Budget = &s.requests, &s.answers
 	c.ctx, c.cancel = context.WithCancelCause(r.Context())
 	if !legalRequestID.MatchString(c.id) {
 		c.id = strconv.FormatUint(rand.Uint64()|1<<63, 16)
@@ -129,8 +130,8 @@ func (c *call) finish(began time.Time) {
 		s.admitted.Add(-1)
 	}
 	c.cancel(nil)
-	c.in.release()
-	c.out.release()
+	c.in.Release()
+	c.out.Release()
 	s.mu.Lock()
 	delete(s.mu.calls, c)
 	s.mu.Unlock()
@@ -167,10 +168,7 @@ func (c *call) fail(err error) *reason.Error {
 		e = reason.New(reason.Failed, "%w", err)
 		c.result = e
 	}
-	if e.Info.Reason == reason.Corrupt {
-		c.server.damage.Store(e)
-	}
-	c.server.metrics.reject(e)
+	c.server.metrics.Rejected(e)
 	return e
 }
 
@@ -201,7 +199,7 @@ func (c *call) admit() (err error) {
 	}
 	if limit := s.config.Limits.Calls; s.admitted.Add(1) > int64(limit) {
 		s.admitted.Add(-1)
-		return overloaded("the server has %d calls, which is its limit", limit)
+		return budget.Overloaded("the server has %d calls, which is its limit", limit)
 	}
 	c.admitted.Store(true)
 	return nil
@@ -242,7 +240,7 @@ func (c *call) check() {
 		c.interrupt((*http.ResponseController).SetWriteDeadline)
 		c.interrupt((*http.ResponseController).SetReadDeadline) // HTTP/1.1 reads the rest of the body before it writes
 	}
-	if (c.in.size.Load() > 0 || !c.pausing.Load()) && c.reading.tooLong(limits) {
+	if (c.in.Size() > 0 || !c.pausing.Load()) && c.reading.tooLong(limits) {
 		c.end(reason.New(reason.Stalled, "the rest of the request has not come within %v", limits.Stall))
 	}
 	if c.admitted.Load() {

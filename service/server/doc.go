@@ -1,7 +1,9 @@
 // Package server serves the logs of an engine on one port: gRPC, gRPC-Web, Connect and plain HTTP.
+// A second port serves Kafka clients, with the same rights, budgets and metrics.
 //
-// All four protocols call the same methods of one type, api. So they share the checks of access, the
-// limits and the errors. The file README.md of the module describes the routes.
+// The four protocols of the first port call the same methods of one type, api. So they share the
+// checks of access, the limits and the errors. The file README.md of the module describes
+// the routes.
 //
 // # Memory
 //
@@ -14,8 +16,9 @@
 // # Where things are
 //
 //	server.go   Config, Serve, and the order of a shutdown
+//	kafka.go    starts the second listener; listener.go limits the connections of both
 //	call.go     one request on any protocol: its principal, its bookings, and how it is ended
-//	budget.go   the budgets; meter.go books the bytes of a call, and notes when it waits for its client
+//	meter.go    books the bytes of a call, and notes when it waits for its client
 //	append.go   api: appends; read.go has reads and tails, and admin.go the rest
 //	rpc.go      api over connect; codec.go decodes its requests
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes

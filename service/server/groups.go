@@ -116,8 +116,8 @@ func (a api) describeGroup(c *call, name string) (*pb.GroupInfo, error) {
 
 // bookAnswer books size more bytes until the call ends. A call that is alone may exceed the budget.
 func (c *call) bookAnswer(size int) error {
-	if total := c.out.add(int64(size)); total > max(c.out.budget.limit, c.out.size.Load()) {
-		return c.out.budget.exhausted()
+	if total := c.out.Add(int64(size)); total > max(c.out.Budget.Limit, c.out.Size()) {
+		return c.out.Budget.Exhausted()
 	}
 	return nil
 }

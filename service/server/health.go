@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -73,7 +74,7 @@ const maxWatches = 1000
 func (s *Server) watchHealth(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
 	defer s.watches.Add(-1)
 	if s.watches.Add(1) > maxWatches {
-		return overloaded("the server has %d watches of its health, which is its limit", maxWatches)
+		return budget.Overloaded("the server has %d watches of its health, which is its limit", maxWatches)
 	}
 	var req pb.HealthRequest
 	if err := stream.Receive(&req); err != nil {

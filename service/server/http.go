@@ -104,7 +104,7 @@ func (x *exchange) write(status int, json []byte) {
 	x.w.Header().Set("Content-Type", "application/json")
 	x.w.Header().Set("Content-Length", fmt.Sprint(len(json)+1))
 	x.w.WriteHeader(status)
-	x.call.out.add(int64(cap(json)))
+	x.call.out.Add(int64(cap(json)))
 	x.w.Write(json) // after an error there is nobody to tell
 	io.WriteString(x.w, "\n")
 }
@@ -249,7 +249,7 @@ func (x *exchange) listLogs() error {
 }
 
 func (x *exchange) getLog() error {
-	if _, err := x.api.authorize(x.call, auth.Read, x.log); err != nil && (reason.Of(err) != reason.Denied || !x.api.sees(x.call, x.log)) {
+	if _, err := x.api.authorize(x.call, auth.Read, x.log); err != nil && (reason.Of(err) != reason.Denied || !x.api.config.Guard.Sees(x.call.principal, x.log)) {
 		return err
 	}
 	log, err := x.api.config.Engine.Log(x.log)

@@ -73,9 +73,9 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 	var buffer []byte
 	for _, r := range answer.Records {
 		if buffer = format.record(buffer, r); len(buffer) >= progressBytes {
-			x.call.out.add(int64(cap(buffer)))
+			x.call.out.Add(int64(cap(buffer)))
 			x.w.Write(buffer) // the last write fails too
-			x.call.out.add(-int64(cap(buffer)))
+			x.call.out.Add(-int64(cap(buffer)))
 			buffer = buffer[:0]
 		}
 	}

@@ -11,15 +11,15 @@ import (
 
 // book books more memory for the present request.
 func (c *call) book(size int) error {
-	if b := c.in.budget; c.admitted.Load() && c.in.add(int64(size)) > b.limit {
-		return b.exhausted()
+	if b := c.in.Budget; c.admitted.Load() && c.in.Add(int64(size)) > b.Limit {
+		return b.Exhausted()
 	}
 	return nil
 }
 
 // consumed says that the server no longer holds the present message of the request.
 func (c *call) consumed() {
-	c.in.release()
+	c.in.Release()
 	c.received = 0
 	c.reading.checks.Store(0)
 }
@@ -59,10 +59,10 @@ func (c *call) receive(n int) error {
 		return reason.New(reason.TooLarge, "the request has more than %d bytes", maxProbe)
 	case c.received > maxRequest:
 		return errRequestTooLarge()
-	case admitted && before == 0 && c.in.budget.short():
+	case admitted && before == 0 && c.in.Budget.Short():
 		// It must not wait. Under HTTP/2 its unread bytes would fill the window of the connection,
 		// and stop the requests that hold the budget.
-		return c.in.budget.exhausted()
+		return c.in.Budget.Exhausted()
 	}
 	return c.book(n)
 }

@@ -1,8 +1,10 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,15 +20,18 @@ import (
 
 type metrics struct {
 	handler http.Handler
+	damage  atomic.Pointer[reason.Error] // the last error with the reason Corrupt
 
-	appendTime      prometheus.Histogram
-	appendedRecords prometheus.Counter
-	appendedBytes   prometheus.Counter
-	duplicates      prometheus.Counter
-	readRecords     prometheus.Counter
-	rejected        *prometheus.CounterVec
-	tails           prometheus.Gauge
-	connections     prometheus.Gauge
+	appendTime       prometheus.Histogram
+	appendedRecords  prometheus.Counter
+	appendedBytes    prometheus.Counter
+	duplicates       prometheus.Counter
+	readRecords      prometheus.Counter
+	rejected         *prometheus.CounterVec
+	tails            prometheus.Gauge
+	connections      prometheus.Gauge
+	kafkaRequests    *prometheus.CounterVec
+	kafkaConnections prometheus.Gauge
 }
 
 func newMetrics(s *Server) *metrics {
@@ -46,13 +51,15 @@ func newMetrics(s *Server) *metrics {
 			Name: "tidemark_append_duration_seconds", Help: "Time from a decoded append to its answer.",
 			Buckets: prometheus.ExponentialBuckets(125e-6, 2, 17),
 		}),
-		appendedRecords: counter("tidemark_appended_records_total", "Records appended."),
-		appendedBytes:   counter("tidemark_appended_bytes_total", "Bytes of the batches appended, after compression."),
-		duplicates:      counter("tidemark_duplicate_appends_total", "Repeated appends that added nothing."),
-		readRecords:     counter("tidemark_read_records_total", "Records read for reads and tails."),
-		rejected:        with.NewCounterVec(prometheus.CounterOpts{Name: "tidemark_rejected_total", Help: "Errors sent to clients."}, []string{"reason"}),
-		tails:           with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_tails", Help: "Open tails."}),
-		connections:     with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_connections", Help: "Open connections."}),
+		appendedRecords:  counter("tidemark_appended_records_total", "Records appended."),
+		appendedBytes:    counter("tidemark_appended_bytes_total", "Bytes of the batches appended, after compression."),
+		duplicates:       counter("tidemark_duplicate_appends_total", "Repeated appends that added nothing."),
+		readRecords:      counter("tidemark_read_records_total", "Records read for reads and tails."),
+		rejected:         with.NewCounterVec(prometheus.CounterOpts{Name: "tidemark_rejected_total", Help: "Errors sent to clients."}, []string{"reason"}),
+		tails:            with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_tails", Help: "Open tails."}),
+		connections:      with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_connections", Help: "Open connections of gRPC and HTTP."}),
+		kafkaRequests:    with.NewCounterVec(prometheus.CounterOpts{Name: "tidemark_kafka_requests_total", Help: "Requests of Kafka clients."}, []string{"api"}),
+		kafkaConnections: with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_kafka_connections", Help: "Open connections of Kafka clients."}),
 	}
 	for number, name := range pb.ErrorInfo_Reason_name { // so that rate() sees the first error
 		if reason.Reason(number) != reason.None {
@@ -63,8 +70,8 @@ func newMetrics(s *Server) *metrics {
 		Name: "tidemark_build_info", Help: "Always 1.", ConstLabels: prometheus.Labels{"version": s.config.Version},
 	}).Set(1)
 	gauge("tidemark_calls", "Running requests and streams.", func() int64 { return int64(len(s.calls())) })
-	gauge("tidemark_request_memory_bytes", "Bytes that requests hold.", s.requests.used.Load)
-	gauge("tidemark_answer_memory_bytes", "Bytes that answers hold.", s.answers.used.Load)
+	gauge("tidemark_request_memory_bytes", "Bytes that requests hold.", s.requests.Used)
+	gauge("tidemark_answer_memory_bytes", "Bytes that answers hold.", s.answers.Used)
 	gauge("tidemark_ready", "1 if /readyz says so.", func() int64 { return boolToInt(s.unready() == "") })
 	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file or ACL is refused.", func() int64 { return boolToInt(s.config.Guard.Err() == nil) })
 	if s.config.Guard.TLSConfig() != nil {
@@ -86,17 +93,27 @@ func boolToInt(condition bool) int64 {
 	return 0
 }
 
-func (m *metrics) appended(o ordered, r engine.Result) {
-	m.appendTime.Observe(time.Since(o.began).Seconds())
+func (m *metrics) Appended(records uint32, size int, r engine.Result, began time.Time) {
+	m.appendTime.Observe(time.Since(began).Seconds())
 	if r.Duplicate {
 		m.duplicates.Inc()
 		return
 	}
-	m.appendedRecords.Add(float64(o.count))
-	m.appendedBytes.Add(float64(o.size))
+	m.appendedRecords.Add(float64(records))
+	m.appendedBytes.Add(float64(size))
 }
 
-func (m *metrics) reject(err error) { m.rejected.WithLabelValues(reason.Of(err).String()).Inc() }
+func (m *metrics) Read(records int) { m.readRecords.Add(float64(records)) }
+
+func (m *metrics) KafkaRequest(api string)     { m.kafkaRequests.WithLabelValues(api).Inc() }
+func (m *metrics) KafkaConnections(change int) { m.kafkaConnections.Add(float64(change)) }
+
+func (m *metrics) Rejected(err error) {
+	m.rejected.WithLabelValues(reason.Of(err).String()).Inc()
+	if e, ok := errors.AsType[*reason.Error](err); ok && e.Info.Reason == reason.Corrupt {
+		m.damage.Store(e)
+	}
+}
 
 // partitions collects the metrics of the partitions that exist at the time of a scrape.
 type partitions struct{ engine *engine.Engine }

@@ -19,6 +19,8 @@ const (
 	largestAnswer   = 2 << 20  // bytes of memory, unless the first record is larger
 	smallestAnswer  = 16 << 10 // the same, when the budget is short
 
+	itemCost = 128 // about the memory of a decoded record or header, without its bytes
+
 	maxWait          = time.Minute
 	defaultHeartbeat = 5 * time.Second
 	minHeartbeat     = 10 * time.Millisecond
@@ -52,18 +54,18 @@ func (r *reading) fill() error {
 	}
 	booking := &r.call.out
 	if len(r.records) == 0 {
-		if err := booking.budget.wait(r.call.ctx); err != nil {
+		if err := booking.Budget.Wait(r.call.ctx); err != nil {
 			return err
 		}
 	}
 	ceiling := largestAnswer
-	if booking.budget.short() {
+	if booking.Budget.Short() {
 		ceiling = smallestAnswer
 	}
 	before := r.cost
-	booking.add(int64(ceiling))
+	booking.Add(int64(ceiling))
 	err = r.collect(ceiling)
-	booking.add(int64(r.cost - before - ceiling))
+	booking.Add(int64(r.cost - before - ceiling))
 	if err != nil && len(r.records) > 0 {
 		r.full, err = true, nil
 	}
@@ -110,7 +112,7 @@ func (r *reading) take() *pb.ReadResponse {
 		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: uint32(b.Epoch),
 	}
 	r.records, r.size, r.cost, r.full = nil, 0, 0, false
-	r.call.server.metrics.readRecords.Add(float64(len(answer.Records)))
+	r.call.server.metrics.Read(len(answer.Records))
 	return answer
 }
 
@@ -119,7 +121,7 @@ func (r *reading) take() *pb.ReadResponse {
 func (r *reading) await(minBytes int, timeout <-chan time.Time) error {
 	for {
 		changed := r.partition.Changed()
-		if err := r.fill(); err != nil || r.full || len(r.records) > 0 && (r.size >= minBytes || r.call.out.budget.short()) {
+		if err := r.fill(); err != nil || r.full || len(r.records) > 0 && (r.size >= minBytes || r.call.out.Budget.Short()) {
 			return err
 		}
 		select {
@@ -209,7 +211,7 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 		if err := send(r.take()); err != nil {
 			return c.explain(err)
 		}
-		if c.out.release(); r.cursor.Offset() >= r.stopAt {
+		if c.out.Release(); r.cursor.Offset() >= r.stopAt {
 			return nil
 		}
 		heartbeat.Reset(untilHeartbeat(time.Now(), pause))

@@ -12,10 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/net/netutil"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -29,6 +30,13 @@ type Config struct {
 	Guard  *auth.Guard    // nil: no TLS, and everybody may do everything
 	Logger *slog.Logger   // nil: no lines. Each request has one at level Debug or above
 
+	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
+	Kafka net.Listener
+
+	// KafkaAdvertise is the host:port that Kafka clients connect to after their first request. If it is
+	// empty, each client gets the address that it has connected to. Set it if a port is forwarded.
+	KafkaAdvertise string
+
 	AutoCreate bool   // the first append to an unknown log creates it
 	Reflection bool   // serve gRPC's server reflection
 	Insecure   bool   // without TLS, serve addresses and host names beyond loopback too
@@ -39,7 +47,7 @@ type Config struct {
 
 // Limits bound what clients can make a server hold. 0 means the default.
 type Limits struct {
-	// Connections is the number of open connections. Further ones wait to be accepted. The default
+	// Connections is the number of open connections of both listeners. Further ones wait. The default
 	// is 16,384, or less if the process would run out of descriptors for its logs.
 	//
 	// An HTTP/2 connection may hold up to 1 MiB of unread requests and 1,000 streams, beside the
@@ -64,7 +72,8 @@ type Limits struct {
 	// also reloads the files of the Guard, and ends the streams that are no longer allowed.
 	Stall time.Duration
 
-	// Idle is how long a connection without a call stays open. The default is 5 minutes.
+	// Idle is how long a connection without a call stays open. The default is 5 minutes. A Kafka
+	// connection gets twice as long, so that Java's client closes it first, after 9 minutes.
 	Idle time.Duration
 
 	// Shutdown is the time that running requests get when the server stops. The default is 10 s.
@@ -83,13 +92,12 @@ type Server struct {
 	mux      *http.ServeMux
 	metrics  *metrics
 	groups   *group.Coordinator // closed by Serve
-	requests budget
-	answers  budget
+	requests budget.Budget
+	answers  budget.Budget
 
 	stopping atomic.Bool
-	admitted atomic.Int64                 // calls
-	damage   atomic.Pointer[reason.Error] // the last error with the reason Corrupt
-	watches  atomic.Int32                 // streams of grpc.health.v1
+	admitted atomic.Int64 // calls
+	watches  atomic.Int32 // streams of grpc.health.v1
 
 	mu struct {
 		sync.Mutex
@@ -115,8 +123,8 @@ func New(config Config) *Server {
 	limits.Shutdown = cmp.Or(limits.Shutdown, 10*time.Second)
 
 	s := &Server{config: config, mux: http.NewServeMux()}
-	s.requests = budget{name: "requests", limit: limits.RequestBytes}
-	s.answers = budget{name: "answers", limit: limits.AnswerBytes, patience: limits.Stall / 6}
+	s.requests = budget.Budget{Name: "requests", Limit: limits.RequestBytes, Patience: limits.Stall}
+	s.answers = budget.Budget{Name: "answers", Limit: limits.AnswerBytes, Patience: limits.Stall / 6}
 	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
 	s.mu.idle = map[net.Conn]time.Time{}
 	s.groups = group.New(config.Engine, config.Logger)
@@ -124,12 +132,6 @@ func New(config Config) *Server {
 	s.mountRPC()
 	s.mountHTTP()
 	return s
-}
-
-// defaultConnections leaves descriptors for the logs, which could not begin a segment without one.
-func defaultConnections() int {
-	descriptors := maxDescriptors()
-	return int(min(16_384, max(descriptors/2, descriptors-4*engine.MaxPartitions)))
 }
 
 // CheckAddress returns the error with which Serve refuses a listener at addr: without TLS it serves
@@ -145,19 +147,27 @@ func (c Config) loopbackOnly() bool {
 	return !c.Insecure && (c.Guard == nil || c.Guard.TLSConfig() == nil)
 }
 
-// Serve serves the connections of listener until ctx ends, and closes the listener. Call it once.
+// Serve serves the connections of listener and of Config.Kafka until ctx ends, and closes both
+// listeners. Call it once.
 //
 // When ctx ends, the server stops being ready and takes no new calls. It answers the appends that it
 // has taken, and ends streams with the reason Stopping. After Limits.Shutdown it closes the
 // connections that are left. Serve then returns nil.
 func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	defer s.groups.Close()
+	slots := make(chan struct{}, s.config.Limits.Connections)
+	both, ctx := errgroup.WithContext(ctx)
+	both.Go(func() error { return s.serveWeb(ctx, limit(listener, slots)) })
+	both.Go(func() error { return s.serveKafka(ctx, slots) })
+	return both.Wait()
+}
+
+func (s *Server) serveWeb(ctx context.Context, listener net.Listener) error {
 	defer listener.Close()
 	if err := s.config.CheckAddress(listener.Addr()); err != nil {
 		return err
 	}
 	web := s.newHTTPServer()
-	listener = netutil.LimitListener(listener, s.config.Limits.Connections)
 	served := make(chan error, 1)
 	go func() {
 		if web.TLSConfig != nil {

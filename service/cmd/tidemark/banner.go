@@ -22,6 +22,7 @@ const defaultURL = "http://127.0.0.1:8080"
 type summary struct {
 	URL        string           `json:"url"`
 	Listen     string           `json:"listen"`
+	Kafka      string           `json:"kafka,omitempty"`
 	Data       string           `json:"data,omitempty"`
 	Memory     int64            `json:"memory_limit,omitempty"`
 	AutoCreate bool             `json:"auto_create"`
@@ -29,32 +30,53 @@ type summary struct {
 }
 
 func (s *settings) summary() summary {
-	return summary{s.url(), s.address.String(), s.engine.Dir, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
+	return summary{s.url(), s.address.String(), s.broker(), s.engine.Dir, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
 }
 
-// url returns a URL at which a client on this machine reaches the server, and accepts its certificate.
 func (s *settings) url() string {
-	scheme, host := "http", "127.0.0.1"
-	if s.address.IP != nil && !s.address.IP.IsUnspecified() {
-		host = s.address.IP.String()
+	if s.auth.CertFile != "" {
+		return "https://" + s.reach(s.address)
+	}
+	return "http://" + s.reach(s.address)
+}
+
+// broker returns the address for Kafka clients, or "".
+func (s *settings) broker() string {
+	if s.kafka == nil {
+		return ""
+	}
+	return s.reach(s.kafka)
+}
+
+// reach returns the host:port at which a client on this machine reaches a listener, and accepts the
+// server's certificate.
+func (s *settings) reach(address *net.TCPAddr) string {
+	host := "127.0.0.1"
+	if address.IP != nil && !address.IP.IsUnspecified() {
+		host = address.IP.String()
 	}
 	if c := s.server.Guard.Describe().Certificate; c != nil {
-		scheme = "https"
 		i := slices.IndexFunc(c.Names, func(name string) bool { return !strings.ContainsAny(name, "*/=:") })
 		if i >= 0 && !slices.Contains(c.Names, host) {
 			host = c.Names[i]
 		}
 	}
-	return scheme + "://" + net.JoinHostPort(host, strconv.Itoa(s.address.Port))
+	return net.JoinHostPort(host, strconv.Itoa(address.Port))
 }
 
 // banner is the text with which a server starts.
 func (s *settings) banner(program string) string {
-	where := s.url()
-	if !strings.HasSuffix(where, "//"+s.address.String()) {
-		where += " (bound to " + s.address.String() + ")"
+	bound := func(address *net.TCPAddr) string {
+		if s.reach(address) == address.String() {
+			return ""
+		}
+		return " (bound to " + address.String() + ")"
 	}
-	return fmt.Sprintf("Tidemark listens on %s for gRPC and HTTP.\n\n%s\n\n%s\n\nWatch the logs at %s/ in a browser. Ctrl-C stops the server.",
+	where := s.url() + bound(s.address) + " for gRPC and HTTP"
+	if s.kafka != nil {
+		where += ", and on " + s.broker() + bound(s.kafka) + " for Kafka clients"
+	}
+	return fmt.Sprintf("Tidemark listens on %s.\n\n%s\n\n%s\n\nWatch the logs at %s/ in a browser. Ctrl-C stops the server.",
 		where, s.promises(), s.suggestions(program), s.url())
 }
 
@@ -83,7 +105,7 @@ func (s *settings) promises() string {
 	who, what, tls := "ANYONE who reaches the port", "may read, change and delete all logs", "off"
 	if len(proofs) > 0 {
 		who = "callers with " + strings.Join(proofs, " or ")
-	} else if s.address.IP.IsLoopback() {
+	} else if s.address.IP.IsLoopback() && (s.kafka == nil || s.kafka.IP.IsLoopback()) {
 		who = "anyone on this machine"
 	}
 	if s.auth.ACLFile != "" {
@@ -110,26 +132,29 @@ func (s *settings) retention() string {
 
 // suggestions returns commands to try. They have the files of "certs dev" if those are there.
 func (s *settings) suggestions(program string) string {
-	title, flags, curl := "Try it in another terminal:", "", "curl"
+	title, flags, curl, kcat := "Try it in another terminal:", "", "curl", "kcat -b "+quote(s.broker())
 	if s.url() != defaultURL {
 		flags = " --server " + quote(s.url())
 	}
-	file := func(flag, curlFlag, name string) {
+	file := func(flag, curlFlag, property, name string) {
 		path := filepath.Join(filepath.Dir(s.auth.CertFile), name)
 		if _, err := os.Stat(path); err != nil {
 			path, title = "YOUR-"+name, "Try it in another terminal, with your own files:"
 		}
 		flags, curl = flags+" "+flag+" "+quote(path), curl+" "+curlFlag+" "+quote(path)
+		kcat += " -X " + quote(property+"="+path)
 	}
 	if s.auth.CertFile != "" {
-		file("--ca", "--cacert", caFile)
+		kcat += " -X security.protocol=ssl"
+		file("--ca", "--cacert", "ssl.ca.location", caFile)
 	}
 	if s.auth.ClientCAFile != "" {
-		file("--cert", "--cert", clientFile)
-		file("--cert-key", "--key", clientKeyFile)
+		file("--cert", "--cert", "ssl.certificate.location", clientFile)
+		file("--cert-key", "--key", "ssl.key.location", clientKeyFile)
 	} else if s.auth.TokensFile != "" {
 		title = strings.TrimSuffix(title, ":") + ", with a token in TIDEMARK_TOKEN:"
 		curl += ` -H "Authorization: Bearer $TIDEMARK_TOKEN"`
+		kcat = strings.Replace(kcat, "protocol=ssl", "protocol=sasl_ssl", 1) + ` -X sasl.mechanism=PLAIN -X sasl.username=NAME-OF-THE-TOKEN -X sasl.password="$TIDEMARK_TOKEN"`
 	}
 	if s.auth.ACLFile != "" {
 		title = strings.TrimSuffix(title, ":") + ", if the ACL allows it:"
@@ -138,11 +163,11 @@ func (s *settings) suggestions(program string) string {
 	if _, err := s.server.Engine.Log(server.DefaultLog); err != nil && !s.server.AutoCreate {
 		lines = append(lines, program+" logs create"+flags+" "+server.DefaultLog)
 	}
-	return strings.Join(append(lines,
-		program+" append"+flags+" hello",
-		curl+" -d world "+quote(s.url()+"/v1/logs/"+server.DefaultLog+"/records"),
-		program+" tail"+flags,
-	), "\n  ")
+	lines = append(lines, program+" append"+flags+" hello", curl+" -d world "+quote(s.url()+"/v1/logs/"+server.DefaultLog+"/records"))
+	if s.kafka != nil {
+		lines = append(lines, kcat+" -C -e -t "+server.DefaultLog)
+	}
+	return strings.Join(append(lines, program+" tail"+flags), "\n  ")
 }
 
 var shellWord = regexp.MustCompile(`^[\w./:@=+,-]+$`)

@@ -37,6 +37,13 @@ func (c *serveCommand) Run(t *tool) (err error) {
 	}
 	defer listener.Close()
 	s.address.Port = listener.Addr().(*net.TCPAddr).Port
+	if s.kafka != nil {
+		if s.server.Kafka, err = net.Listen("tcp", s.kafka.String()); err != nil {
+			return advise(err, "Choose another address for Kafka clients with --kafka-listen, or set it to off.")
+		}
+		defer s.server.Kafka.Close()
+		s.kafka.Port = s.server.Kafka.Addr().(*net.TCPAddr).Port
+	}
 	logs, err := engine.Open(s.engine)
 	if err != nil {
 		return err

@@ -24,17 +24,23 @@ import (
 	"github.com/tidemark/tidemark/service/server"
 )
 
-const defaultData = "./tidemark-data"
+const (
+	defaultData  = "./tidemark-data"
+	defaultKafka = "127.0.0.1:9092"
+)
 
 // serveFlags are the flags of "serve" and of "config check". Each has an environment variable, and a
 // key in the file of --config.
 type serveFlags struct {
 	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it."`
-	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address to listen on. Port 0 picks a free port."`
+	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port."`
 	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it. The default is on for loopback, and otherwise off."`
 	Reflection bool   `env:"TIDEMARK_REFLECTION" help:"Serve gRPC server reflection, for tools such as grpcurl."`
 	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
+
+	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0."`
+	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. The default is the one that each has connected to."`
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server. A directory that was used under another name is refused."`
@@ -61,6 +67,7 @@ type serveFlags struct {
 // settings are the flags in the form that the packages take.
 type settings struct {
 	address *net.TCPAddr
+	kafka   *net.TCPAddr // nil: off
 	auth    auth.Config
 	engine  engine.Options
 	server  server.Config // without Engine; load sets Guard
@@ -84,23 +91,30 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--listen: %w; want an address such as 127.0.0.1:8080", err)
 	}
+	kafka, err := f.kafkaAddress(address)
+	if err != nil {
+		return nil, err
+	}
 	logger := f.logger(logs)
 	s := &settings{
-		address: address,
+		address: address, kafka: kafka,
 		auth: auth.Config{
 			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
 			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
 		},
 		engine: engine.Options{Dir: f.Data, Name: f.Name, Logger: logger},
 		server: server.Config{
-			AutoCreate: *cmp.Or(f.AutoCreate, new(address.IP.IsLoopback())),
-			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger,
+			AutoCreate: *cmp.Or(f.AutoCreate, new(address.IP.IsLoopback() && (kafka == nil || kafka.IP.IsLoopback()))),
+			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
 				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),
 				Stall: f.StallTimeout, Shutdown: f.ShutdownTimeout,
 			},
 		},
+	}
+	if err := s.server.CheckKafkaAdvertise(); err != nil {
+		return nil, fmt.Errorf("--kafka-advertise: %w", err)
 	}
 	if f.Memory {
 		s.engine.Dir, s.engine.Memory = "", int64(f.MemoryLimit)
@@ -109,6 +123,23 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 		s.engine.Reserve = cmp.Or(int64(*f.Reserve), -1) // for the engine, 0 is the default
 	}
 	return s, nil
+}
+
+// kafkaAddress returns the address of the Kafka listener, or nil. The default is on loopback even if
+// the other listener is not, so that no second port opens to the network unasked.
+func (f *serveFlags) kafkaAddress(other *net.TCPAddr) (*net.TCPAddr, error) {
+	standard := defaultKafka
+	if other.Port == 0 {
+		standard = "127.0.0.1:0"
+	}
+	if f.KafkaListen == "off" {
+		return nil, nil
+	}
+	address, err := net.ResolveTCPAddr("tcp", cmp.Or(f.KafkaListen, standard))
+	if err != nil {
+		return nil, fmt.Errorf("--kafka-listen: %w; want off, or an address such as %s", err, defaultKafka)
+	}
+	return address, nil
 }
 
 func (f *serveFlags) logger(w io.Writer) *slog.Logger {
@@ -129,7 +160,10 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	if s.server.Guard, err = auth.Load(s.auth); err != nil {
 		return nil, err
 	}
-	if err := s.server.CheckAddress(s.address); err != nil {
+	if err = s.server.CheckAddress(s.address); err == nil && s.kafka != nil {
+		err = s.server.CheckAddress(s.kafka)
+	}
+	if err != nil {
 		return nil, advise(err, "Set --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
 			"If something else protects the network, set --insecure.")
 	}

@@ -29,6 +29,8 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		got        func(*settings) any
 	}{
 		"listen":           {`"127.0.0.2:9"`, "127.0.0.2:9", func(s *settings) any { return s.address }},
+		"kafka-listen":     {`"127.0.0.2:7"`, "127.0.0.2:7", func(s *settings) any { return s.kafka }},
+		"kafka-advertise":  {`"k:7"`, "k:7", func(s *settings) any { return s.server.KafkaAdvertise }},
 		"auto-create":      {`false`, "false", func(s *settings) any { return s.server.AutoCreate }},
 		"reflection":       {`true`, "true", func(s *settings) any { return s.server.Reflection }},
 		"log-level":        {`"debug"`, "true", func(s *settings) any { return s.server.Logger.Enabled(context.Background(), slog.LevelDebug) }},

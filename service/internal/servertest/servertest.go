@@ -19,16 +19,17 @@ import (
 type Options struct {
 	Engine engine.Options
 	Auth   auth.Config
-	Server server.Config // Start sets Engine and Guard
+	Server server.Config // Start sets Engine, Guard and Kafka
 }
 
 // Server is a running server. Restart replaces Engine and Guard.
 type Server struct {
-	Addr    string // host:port
-	URL     string
-	Engine  *engine.Engine
-	Guard   *auth.Guard
-	Options Options // Restart uses them
+	Addr      string // host:port
+	URL       string
+	KafkaAddr string // host:port
+	Engine    *engine.Engine
+	Guard     *auth.Guard
+	Options   Options // Restart uses them
 
 	t    testing.TB
 	stop func()
@@ -54,7 +55,7 @@ func (s *Server) Stop() {
 	}
 }
 
-// Restart stops the server if it runs, and starts it again with the same directory and address.
+// Restart stops the server if it runs, and starts it again with the same directory and addresses.
 func (s *Server) Restart() {
 	t := s.t
 	t.Helper()
@@ -79,6 +80,11 @@ func (s *Server) Restart() {
 
 	config := s.Options.Server
 	config.Engine, config.Guard = s.Engine, s.Guard
+	config.Kafka, err = net.Listen("tcp", cmp.Or(s.KafkaAddr, "127.0.0.1:0"))
+	require.NoError(t, err)
+	if s.KafkaAddr == "" {
+		s.KafkaAddr = config.Kafka.Addr().String()
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error)
 	go func() { served <- server.New(config).Serve(ctx, listener) }()

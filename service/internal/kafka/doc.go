@@ -1,0 +1,29 @@
+// Package kafka serves the logs of an engine to Kafka clients. A log is a topic. The table in
+// apis.go lists the APIs and their versions.
+//
+// # Order
+//
+// Each connection has a reader and a writer. The reader gives the batches of a Produce request their
+// offsets at once, and goes on to the next request. The writer waits until they are durable. So
+// pipelined requests share syncs. Any other request runs alone: after the earlier answers, and before
+// the reader takes the next request. Answers leave in the order of their requests.
+//
+// # Memory
+//
+// The reader checks the length of a request against the limit of its API, and allocates as the bytes
+// arrive. A decoded array element takes far more memory than its bytes. So the reader counts the
+// elements before package kmsg decodes them. Requests and answers count against the server's budgets.
+//
+// # Where things are
+//
+//	server.go    Config and Serve
+//	conn.go      the reader and the writer; frame.go reads one request, and shape.go counts its elements
+//	apis.go      the table of APIs, and the answer to a request outside it
+//	access.go    SASL, and the checks of identity and rights
+//	errors.go    from a reason to Kafka's code
+//	produce.go   Produce and InitProducerId
+//	fetch.go     Fetch; offsets.go has ListOffsets and DeleteRecords
+//	metadata.go  Metadata, DescribeCluster and FindCoordinator
+//	topics.go    creates, grows and deletes topics; configs.go has their settings
+//	groups.go    consumer groups, on package group
+package kafka

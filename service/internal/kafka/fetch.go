@@ -1,0 +1,223 @@
+package kafka
+
+import (
+	"context"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	largestAnswer  = 4 << 20  // bytes of batches, unless the first batch is larger
+	smallestAnswer = 16 << 10 // the same, when the budget is short
+
+	maxWait   = time.Minute
+	zstdFetch = 10 // the first version with zstd (KIP-110)
+)
+
+// fetching is one Fetch request. Each round adds the batches that have come since the last one.
+type fetching struct {
+	*conn
+	version int16
+	sources []source
+
+	size     int  // of all batches so far
+	maxBytes int  // of all batches
+	ready    bool // waiting would not help: the answer is full or has an error
+}
+
+// source is one partition of a request.
+type source struct {
+	topic    string
+	offset   int64 // of the next record
+	maxBytes int
+	result   *kmsg.FetchResponseTopicPartition
+	changed  <-chan struct{} // from before the last round
+}
+
+func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.FetchResponse)
+	if req.SessionID != 0 { // each answer has the session id 0, which means no session
+		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
+		return resp
+	}
+	f := &fetching{conn: c, version: req.Version, maxBytes: min(int(req.MaxBytes), largestAnswer)}
+	for _, topic := range req.Topics {
+		results := make([]kmsg.FetchResponseTopicPartition, len(topic.Partitions))
+		for i, p := range topic.Partitions {
+			results[i].Default()
+			// librdkafka refuses null as the batches.
+			results[i].Partition, results[i].HighWatermark, results[i].RecordBatches = p.Partition, -1, []byte{}
+			f.sources = append(f.sources, source{topic: topic.Topic, offset: p.FetchOffset, maxBytes: int(p.PartitionMaxBytes), result: &results[i]})
+		}
+		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: topic.Topic, Partitions: results})
+	}
+
+	timeout := time.NewTimer(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait))
+	defer timeout.Stop()
+	for f.round(ctx); !f.ready && f.size < int(req.MinBytes) && f.await(ctx, timeout.C); f.round(ctx) {
+		if err := c.identified(); err != nil {
+			c.hangUp(err)
+			break
+		}
+	}
+	return resp
+}
+
+// await reports whether a partition has changed in time.
+func (f *fetching) await(ctx context.Context, timeout <-chan time.Time) bool {
+	receive := func(channel any) reflect.SelectCase {
+		return reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(channel)}
+	}
+	cases := append(make([]reflect.SelectCase, 0, 2+len(f.sources)), receive(ctx.Done()), receive(timeout))
+	for _, s := range f.sources {
+		cases = append(cases, receive(s.changed))
+	}
+	chosen, _, _ := reflect.Select(cases)
+	return chosen >= 2
+}
+
+func (f *fetching) round(ctx context.Context) {
+	for i := range f.sources {
+		s := &f.sources[i]
+		if !s.stale() {
+			continue
+		}
+		// If there is an error after some batches, the next request finds it again.
+		if err := f.fill(ctx, s); err != nil {
+			if reason.Of(err) == reason.Corrupt { // clients repeat a fetch after KAFKA_STORAGE_ERROR, and tell no one
+				err = as(kerr.CorruptMessage, err)
+			}
+			if f.ready = true; len(s.result.RecordBatches) == 0 {
+				s.result.ErrorCode = f.code(err)
+			}
+		}
+	}
+	f.ready = f.ready || f.size > 0 && f.Answers.Short()
+}
+
+// stale reports whether the partition may have changed since the last round.
+func (s *source) stale() bool {
+	select {
+	case <-s.changed:
+		return true
+	default:
+		return s.changed == nil
+	}
+}
+
+func (f *fetching) fill(ctx context.Context, s *source) error {
+	_, p, err := f.partition(auth.Read, s.topic, s.result.Partition)
+	if err != nil {
+		return err
+	}
+	s.changed = p.Changed()
+	bounds, err := p.Bounds()
+	if err != nil {
+		return err
+	}
+	if s.offset != int64(bounds.HighWatermark) {
+		err = f.read(ctx, s, p)
+	}
+	end := int64(bounds.HighWatermark)
+	if err == nil {
+		end = max(end, s.offset) // the cursor may have seen later appends
+	}
+	s.result.HighWatermark, s.result.LastStableOffset, s.result.LogStartOffset = end, end, int64(bounds.Start)
+	return err
+}
+
+// read adds batches of p to the result. The first batch of an answer may exceed any limit, so that a
+// consumer never gets stuck (KIP-74).
+func (f *fetching) read(ctx context.Context, s *source, p engine.Partition) error {
+	if f.size == 0 {
+		if err := f.Answers.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	if f.Answers.Short() {
+		f.maxBytes = min(f.maxBytes, smallestAnswer)
+	}
+	room := min(s.maxBytes-len(s.result.RecordBatches), f.maxBytes-f.size)
+	if f.size > 0 && room <= 0 {
+		f.ready = true
+		return nil
+	}
+	cursor, err := p.Cursor(uint64(s.offset))
+	if err != nil {
+		return err
+	}
+	defer cursor.Close()
+	if f.batches == nil {
+		f.batches = newBuffer()
+	}
+	// The booking comes first, so that many fetches at once see each other.
+	booked, from := f.out.Size(), len(f.batches.bytes)
+	f.out.Add(int64(max(room, 0)))
+	err = f.collect(cursor, room)
+	f.out.Add(int64(cap(f.batches.bytes)+f.size) - booked - int64(max(room, 0)))
+
+	s.offset = int64(cursor.Offset())
+	if added := f.batches.bytes[from:]; len(s.result.RecordBatches) > 0 {
+		s.result.RecordBatches = append(s.result.RecordBatches, added...)
+	} else if len(added) > 0 {
+		s.result.RecordBatches = slices.Clip(added)
+	}
+	return err
+}
+
+// collect appends up to room bytes of batches to f.batches.
+func (f *fetching) collect(cursor engine.Cursor, room int) error {
+	for e, err := range cursor.Entries() {
+		if err != nil {
+			return err
+		}
+		if e.Compacted && !hasRecord(e, cursor.Offset()) {
+			cursor.Advance(e.Next())
+			continue
+		}
+		if f.version < zstdFetch && e.Codec == entry.Kafka && entry.KafkaCompression(e.Payload) == entry.Zstd {
+			return invalid(kerr.UnsupportedCompressionType, "the batch at offset %d has zstd, which needs version %d of Fetch", e.Base, zstdFetch)
+		}
+		batches, err := entry.AppendKafka(f.batches.bytes, e)
+		if err != nil {
+			return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
+		}
+		size := len(batches) - len(f.batches.bytes)
+		if size > room && f.size > 0 {
+			f.ready = true
+			return nil
+		}
+		f.Metrics.Read(entry.KafkaRecords(batches[len(f.batches.bytes):]))
+		f.batches.bytes, f.size, room = batches, f.size+size, room-size
+		cursor.Advance(e.Next())
+		if size > room { // the next batch is probably as large, and reading it would be in vain
+			f.ready = true
+			return nil
+		}
+	}
+	return nil
+}
+
+// hasRecord reports whether e has a record at offset from or later. Several clients mishandle a batch
+// without one: kafka-go rewinds, and sarama crawls through the gap. Compaction keeps the last record of
+// a partition, so a consumer reaches the end without such a batch.
+func hasRecord(e entry.Entry, from uint64) bool {
+	if from <= e.Base {
+		return e.Codec != entry.NoCodec
+	}
+	for key, err := range entry.Keys(e) {
+		if err != nil || key.Offset >= from {
+			return true
+		}
+	}
+	return false
+}

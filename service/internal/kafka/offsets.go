@@ -1,0 +1,173 @@
+package kafka
+
+import (
+	"context"
+	"iter"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// The timestamps that have a meaning of their own in ListOffsets.
+const (
+	latest       = -1
+	earliest     = -2
+	maxTimestamp = -3 // KIP-734
+)
+
+// place is an offset, and the timestamp of its record. Either is -1 if there is none.
+type place struct{ offset, time int64 }
+
+var nowhere = place{-1, -1}
+
+func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+	for _, topic := range req.Topics {
+		results := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
+		for _, asked := range topic.Partitions {
+			found := nowhere
+			_, p, err := c.partition(auth.Read, topic.Topic, asked.Partition)
+			for again := err == nil; again; again = reason.Of(err) == reason.Trimmed { // a trim has overtaken the search
+				found, err = locate(ctx, p, asked.Timestamp)
+			}
+			results.Partitions = append(results.Partitions, kmsg.ListOffsetsResponseTopicPartition{
+				Partition: asked.Partition, ErrorCode: c.code(err), Offset: found.offset, Timestamp: found.time, LeaderEpoch: noEpoch,
+			})
+		}
+		resp.Topics = append(resp.Topics, results)
+	}
+	return resp
+}
+
+func locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
+	bounds, err := p.Bounds()
+	switch {
+	case err != nil:
+		return nowhere, err
+	case ms == latest:
+		return place{int64(bounds.HighWatermark), -1}, nil
+	case ms == earliest:
+		return place{int64(bounds.Start), -1}, nil
+	case ms == maxTimestamp:
+		return newest(ctx, p, bounds)
+	case ms < 0:
+		return nowhere, reason.New(reason.Unsupported, "ListOffsets: the timestamp %d has no meaning here", ms)
+	}
+	return firstSince(ctx, p, ms)
+}
+
+// firstSince finds the first record with a timestamp of ms or later.
+func firstSince(ctx context.Context, p engine.Partition, ms int64) (place, error) {
+	offset, err := p.FindTime(ctx, ms)
+	if err != nil {
+		return nowhere, err
+	}
+	for r, err := range records(ctx, p, offset) {
+		if err != nil {
+			return nowhere, err
+		} else if r.TimestampMs >= ms {
+			return place{int64(r.Offset), r.TimestampMs}, nil
+		}
+	}
+	return nowhere, nil
+}
+
+// newest finds the first record with the highest timestamp.
+func newest(ctx context.Context, p engine.Partition, bounds engine.Bounds) (found place, err error) {
+	if found = nowhere; bounds.Start == bounds.HighWatermark {
+		return found, nil
+	}
+	cursor, err := p.Cursor(bounds.HighWatermark - 1)
+	if err != nil {
+		return found, err
+	}
+	defer cursor.Close()
+	for last, err := range cursor.Entries() {
+		if err == nil {
+			found, err = firstSince(ctx, p, last.MaxTime)
+		}
+		if err != nil || found != nowhere {
+			return found, err
+		}
+	}
+	// A trim or compaction has dropped the record that MaxTime stands for.
+	for r, err := range records(ctx, p, bounds.Start) {
+		if err != nil {
+			return nowhere, err
+		} else if found == nowhere || r.TimestampMs > found.time {
+			found = place{int64(r.Offset), r.TimestampMs}
+		}
+	}
+	return found, nil
+}
+
+// records returns an iterator over the records from an offset up to the high watermark.
+func records(ctx context.Context, p engine.Partition, from uint64) iter.Seq2[*pb.Record, error] {
+	return func(yield func(*pb.Record, error) bool) {
+		cursor, err := p.Cursor(from)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer cursor.Close()
+		for e, err := range cursor.Entries() {
+			if err == nil {
+				err = ctx.Err()
+			}
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for r, err := range entry.RecordsFrom(e, from) {
+				if err != nil {
+					err = reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
+				}
+				if !yield(r, err) || err != nil {
+					return
+				}
+			}
+			cursor.Advance(e.Next())
+		}
+	}
+}
+
+func (c *conn) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DeleteRecordsResponse)
+	for _, topic := range req.Topics {
+		results := kmsg.DeleteRecordsResponseTopic{Topic: topic.Topic}
+		for _, p := range topic.Partitions {
+			start, err := c.trim(ctx, topic.Topic, p)
+			results.Partitions = append(results.Partitions, kmsg.DeleteRecordsResponseTopicPartition{
+				Partition: p.Partition, ErrorCode: c.code(err), LowWatermark: start,
+			})
+		}
+		resp.Topics = append(resp.Topics, results)
+	}
+	return resp
+}
+
+func (c *conn) trim(ctx context.Context, topic string, req kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
+	_, p, err := c.partition(auth.Trim, topic, req.Partition)
+	if err != nil {
+		return -1, err
+	}
+	before := uint64(req.Offset)
+	if req.Offset == latest {
+		bounds, _ := p.Bounds() // Trim returns the error
+		before = bounds.HighWatermark
+	} else if req.Offset < 0 {
+		return -1, invalid(kerr.OffsetOutOfRange, "DeleteRecords: the offset is %d, want -1 or more", req.Offset)
+	}
+	start, err := p.Trim(ctx, before)
+	if err != nil {
+		return -1, err
+	}
+	c.logger().Info("trimmed", "log", topic, "partition", req.Partition, "start_offset", start)
+	return int64(start), nil
+}

@@ -1,0 +1,187 @@
+package kafka
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	oldestProduce = 3 // the first version with record batches
+	zstdProduce   = 7 // the first version with zstd (KIP-110)
+)
+
+// ordered is a batch that has its place, or was refused.
+type ordered struct {
+	partition engine.Partition
+	ticket    engine.Ticket
+	err       error
+	count     uint32
+	size      int
+	result    *kmsg.ProduceResponseTopicPartition
+}
+
+// produce gives the batches of req their places, and keeps none of its bytes. It returns the function
+// that waits for them, or nil if the client wants no answer.
+func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
+	began, refusal := time.Now(), checkProduce(req)
+	resp := req.ResponseKind().(*kmsg.ProduceResponse)
+	var batches []ordered
+	for _, topic := range req.Topics {
+		results := make([]kmsg.ProduceResponseTopicPartition, len(topic.Partitions))
+		for i, p := range topic.Partitions {
+			o := ordered{err: refusal}
+			if refusal == nil {
+				o = c.order(req.Version, topic.Topic, p)
+			}
+			o.result = &results[i]
+			o.result.Default()
+			o.result.Partition, o.result.BaseOffset = p.Partition, -1
+			batches = append(batches, o)
+		}
+		resp.Topics = append(resp.Topics, kmsg.ProduceResponseTopic{Topic: topic.Topic, Partitions: results})
+	}
+	if req.Acks != 0 {
+		return func() kmsg.Response {
+			await(batches)
+			for _, o := range batches {
+				o.err = c.explainGap(o)
+				c.report(o, began)
+			}
+			return resp
+		}
+	}
+	for _, o := range batches {
+		if o.err != nil {
+			c.hangUp(o.err) // the only way to tell this client
+		} else {
+			c.report(o, began)
+		}
+	}
+	return nil
+}
+
+func checkProduce(req *kmsg.ProduceRequest) error {
+	switch {
+	case req.Version < oldestProduce:
+		return reason.New(reason.Unsupported, "the client has sent Produce in version %d, want %d or later: it must use the protocol of Kafka 0.11 or later", req.Version, oldestProduce)
+	case req.TransactionID != nil:
+		return noTransactions()
+	case req.Acks < -1 || req.Acks > 1:
+		return invalid(kerr.InvalidRequiredAcks, "acks is %d, want 0, 1 or all", req.Acks)
+	}
+	return nil
+}
+
+func noTransactions() error {
+	return as(kerr.TransactionalIDAuthorizationFailed,
+		reason.New(reason.Unsupported, "Tidemark has no transactions: remove transactional.id; enable.idempotence works"))
+}
+
+func (c *conn) order(version int16, topic string, req kmsg.ProduceRequestTopicPartition) ordered {
+	log, p, err := c.partition(auth.Append, topic, req.Partition)
+	if err != nil {
+		return ordered{err: err}
+	}
+	batch, producer, err := log.AdmitKafka(req.Records)
+	switch {
+	case err != nil:
+		return ordered{err: refusedBatch(err)}
+	case version < zstdProduce && entry.KafkaCompression(batch.Payload) == entry.Zstd:
+		return ordered{err: invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, version)}
+	case producer.ID != 0:
+		producer.ID = c.principal.ScopeProducer(producer.ID)
+	}
+	ticket, err := p.Append(batch, engine.Conditions{Producer: producer})
+	return ordered{partition: p, ticket: ticket, err: err, count: batch.Count, size: len(batch.Payload)}
+}
+
+// refusedBatch gives an error of AdmitKafka its code.
+func refusedBatch(err error) error {
+	switch {
+	case errors.Is(err, entry.ErrChecksum):
+		return as(kerr.CorruptMessage, err)
+	case errors.Is(err, engine.ErrTimestamp):
+		return as(kerr.InvalidTimestamp, err)
+	case reason.Of(err) == reason.Invalid:
+		return as(kerr.InvalidRecord, err)
+	case reason.Of(err) == reason.Unsupported:
+		return as(kerr.UnsupportedForMessageFormat, err)
+	}
+	return err
+}
+
+// await waits for the outcome of each batch. The goroutine that waits for a batch also syncs it, so
+// several partitions need several goroutines.
+func await(batches []ordered) {
+	var others sync.WaitGroup
+	seen := map[engine.Partition]bool{}
+	for _, o := range batches[min(1, len(batches)):] {
+		if o.err == nil && !seen[o.partition] && !o.ticket.Done() {
+			seen[o.partition] = true
+			others.Go(func() { o.ticket.Wait(context.Background()) })
+		}
+	}
+	for i, o := range batches {
+		if o.err == nil {
+			batches[i].err = o.ticket.Wait(context.Background())
+		}
+	}
+	others.Wait()
+}
+
+// explainGap returns the error of o. A partition that expects sequence 0 may have forgotten the
+// producer. UNKNOWN_PRODUCER_ID lets the client begin again, where librdkafka would otherwise give up.
+// But if the first batch has just failed, the client must send that again instead.
+func (c *conn) explainGap(o ordered) error {
+	switch info := reason.InfoOf(o.err); {
+	case o.err == nil:
+		delete(c.failing, o.partition)
+	case info.GetReason() != reason.SequenceGap:
+		if o.partition != nil && len(c.failing) < engine.MaxPartitions {
+			c.failing[o.partition] = true
+		}
+	case info.Expected == 0 && !c.failing[o.partition]:
+		return as(kerr.UnknownProducerID, o.err)
+	}
+	return o.err
+}
+
+func (c *conn) report(o ordered, began time.Time) {
+	if o.partition != nil {
+		if bounds, err := o.partition.Bounds(); err == nil {
+			o.result.LogStartOffset = int64(bounds.Start)
+		}
+	}
+	if o.result.ErrorCode, o.result.ErrorMessage = c.code(o.err), message(o.err); o.err == nil {
+		r := o.ticket.Result()
+		o.result.BaseOffset = int64(r.Base)
+		c.Metrics.Appended(o.count, o.size, r, began)
+	}
+}
+
+// initProducerID always returns a new id. Kafka does so too for a producer without transactions.
+func (c *conn) initProducerID(_ context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
+	var producer entry.Producer
+	err := as(kerr.ClusterAuthorizationFailed, c.Guard.AllowSome(c.principal, auth.Append))
+	if req.TransactionalID != nil {
+		err = noTransactions()
+	} else if err == nil {
+		producer, err = c.Engine.InitProducer("")
+	}
+	resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = c.code(err), -1, -1
+	if err == nil {
+		resp.ProducerID, resp.ProducerEpoch = int64(c.principal.ScopeProducer(producer.ID)), 0
+	}
+	return resp
+}

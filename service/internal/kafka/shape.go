@@ -1,0 +1,122 @@
+package kafka
+
+import "encoding/binary"
+
+const (
+	maxElements = 20_000 // of all arrays and tagged fields of a request
+	elementCost = 512    // bytes that a decoded element and its part of the answer take, at most about
+)
+
+// shape steps over one field of a request. It knows only as much as it needs to find each array.
+//
+// Package kmsg allocates an array from its length, and checks only that each element has one byte
+// left. So without this count, 4 MiB of input could take over 400 MiB.
+type shape func(*walker)
+
+// walker is a position in a request.
+type walker struct {
+	rest     []byte
+	version  int16
+	flexible bool // lengths are varints, and objects end in tagged fields (KIP-482)
+
+	elements  int
+	textBytes int  // the decoder copies strings
+	cut       bool // a field goes beyond the end
+}
+
+func (w *walker) take(size int) []byte {
+	if size > len(w.rest) {
+		w.rest, w.cut = nil, true
+		return nil
+	}
+	taken := w.rest[:size]
+	w.rest = w.rest[size:]
+	return taken
+}
+
+func (w *walker) uvarint() int {
+	v, size := binary.Uvarint(w.rest)
+	if size <= 0 || v > maxProduce {
+		w.rest, w.cut = nil, true
+		return 0
+	}
+	w.rest = w.rest[size:]
+	return int(v)
+}
+
+// length reads the length of an array or of bytes. Null counts as empty.
+func (w *walker) length() int {
+	if w.flexible {
+		return max(w.uvarint()-1, 0)
+	} else if b := w.take(4); !w.cut {
+		return max(int(int32(binary.BigEndian.Uint32(b))), 0)
+	}
+	return 0
+}
+
+func (w *walker) textLength() int {
+	if w.flexible {
+		return w.length()
+	} else if b := w.take(2); !w.cut {
+		return max(int(int16(binary.BigEndian.Uint16(b))), 0)
+	}
+	return 0
+}
+
+// repeat counts n elements, and steps over them.
+func (w *walker) repeat(n int, element shape) {
+	w.elements += min(n, maxElements+1)
+	for ; n > 0 && !w.cut && w.elements <= maxElements; n-- {
+		element(w)
+	}
+}
+
+func (w *walker) tags() {
+	if w.flexible {
+		w.repeat(w.uvarint(), tag)
+	}
+}
+
+// tag counts its bytes as elements, because the value may have tagged fields of its own.
+func tag(w *walker) {
+	w.uvarint()
+	w.elements += len(w.take(w.uvarint())) / 2
+}
+
+func text(w *walker) { w.textBytes += len(w.take(w.textLength())) }
+func blob(w *walker) { w.take(w.length()) }
+
+// fixed is any number of integers and booleans that take size bytes together.
+func fixed(size int) shape { return func(w *walker) { w.take(size) } }
+
+func array(element shape) shape { return func(w *walker) { w.repeat(w.length(), element) } }
+
+// objects is an array of objects.
+func objects(fields ...shape) shape { return array(object(fields...)) }
+
+func object(fields ...shape) shape {
+	return func(w *walker) {
+		for _, field := range fields {
+			field(w)
+		}
+		w.tags()
+	}
+}
+
+// since is a field that exists from a version on.
+func since(version int16, field shape) shape {
+	return func(w *walker) {
+		if w.version >= version {
+			field(w)
+		}
+	}
+}
+
+// until is a field that exists up to and in a version.
+func until(version int16, field shape) shape {
+	return func(w *walker) {
+		if w.version <= version {
+			field(w)
+		}
+	}
+}

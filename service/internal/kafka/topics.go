@@ -1,0 +1,139 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+	for _, topic := range req.Topics {
+		config, err := c.planTopic(topic)
+		if err == nil && !req.ValidateOnly {
+			_, err = c.create(topic.Topic, config)
+		}
+		result := kmsg.NewCreateTopicsResponseTopic()
+		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.code(err), message(err)
+		if err == nil {
+			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), 1
+			for _, s := range settings {
+				d := s.describe(config)
+				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
+			}
+		}
+		resp.Topics = append(resp.Topics, result)
+	}
+	return resp
+}
+
+// planTopic checks a new topic, and returns its configuration.
+func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, error) {
+	switch _, err := c.topic(auth.Admin, topic.Topic); {
+	case err == nil:
+		return nil, reason.New(reason.LogExists, "log %s exists already", topic.Topic)
+	case reason.Of(err) != reason.NoSuchLog:
+		return nil, err
+	case topic.NumPartitions == 0 || topic.NumPartitions < -1 || topic.NumPartitions > engine.MaxPartitions:
+		return nil, invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", topic.NumPartitions, engine.MaxPartitions)
+	case topic.ReplicationFactor != 1 && topic.ReplicationFactor != -1:
+		return nil, invalid(kerr.InvalidReplicationFactor, "the replication factor is %d, and there is 1 server", topic.ReplicationFactor)
+	}
+	config := &pb.LogConfig{Partitions: uint32(max(int(topic.NumPartitions), len(topic.ReplicaAssignment), 1))}
+	for _, assigned := range topic.ReplicaAssignment {
+		if err := checkReplicas(assigned.Replicas); err != nil {
+			return nil, err
+		}
+	}
+	changes := make([]change, len(topic.Configs))
+	for i, setting := range topic.Configs {
+		changes[i] = change{Name: setting.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: setting.Value}
+	}
+	return config, configure(config, changes)
+}
+
+func checkReplicas(nodes []int32) error {
+	if !slices.Equal(nodes, onlyNode) {
+		return invalid(kerr.InvalidReplicaAssignment, "a partition must be on broker %d alone", nodeID)
+	}
+	return nil
+}
+
+func (c *conn) create(name string, config *pb.LogConfig) (*engine.Log, error) {
+	log, err := c.Engine.CreateLog(name, config)
+	if err == nil {
+		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
+	}
+	return log, tooManyPartitions(err)
+}
+
+func tooManyPartitions(err error) error {
+	if reason.Of(err) == reason.TooLarge {
+		return as(kerr.PolicyViolation, err)
+	}
+	return err
+}
+
+func (c *conn) deleteTopics(_ context.Context, req *kmsg.DeleteTopicsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
+	for _, name := range req.TopicNames {
+		_, err := c.topic(auth.Admin, name)
+		if err == nil {
+			err = c.Engine.DeleteLog(name)
+		}
+		if err == nil {
+			c.logger().Info("log deleted", "log", name)
+		}
+		resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: c.code(err), ErrorMessage: message(err)})
+	}
+	return resp
+}
+
+func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
+	c.altering.Lock()
+	defer c.altering.Unlock()
+	for _, topic := range req.Topics {
+		config, err := c.planPartitions(topic)
+		if err == nil && !req.ValidateOnly {
+			err = c.update(topic.Topic, config)
+		}
+		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.code(err), ErrorMessage: message(err)})
+	}
+	return resp
+}
+
+func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogConfig, error) {
+	log, err := c.topic(auth.Admin, topic.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if have := int32(log.Config.Partitions); topic.Count <= have || topic.Count > engine.MaxPartitions {
+		return nil, invalid(kerr.InvalidPartitions, "log %s: got %d partitions, want more than %d and at most %d", log.Name, topic.Count, have, engine.MaxPartitions)
+	}
+	for _, assigned := range topic.Assignment {
+		if err := checkReplicas(assigned.Replicas); err != nil {
+			return nil, err
+		}
+	}
+	config := proto.CloneOf(log.Config)
+	config.Partitions = uint32(topic.Count)
+	return config, nil
+}
+
+func (c *conn) update(name string, config *pb.LogConfig) error {
+	_, err := c.Engine.UpdateLog(name, config)
+	if err == nil {
+		c.logger().Info("log updated", "log", name, "config", string(plain.Marshal(config)))
+	}
+	return tooManyPartitions(err)
+}

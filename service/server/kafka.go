@@ -1,0 +1,44 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark/tidemark/service/internal/kafka"
+)
+
+// CheckKafkaAdvertise returns the error with which Serve refuses c.KafkaAdvertise.
+func (c Config) CheckKafkaAdvertise() error {
+	_, err := c.advertised()
+	return err
+}
+
+func (c Config) advertised() (kafka.Address, error) {
+	if c.KafkaAdvertise == "" {
+		return kafka.Address{}, nil
+	}
+	return kafka.ParseAddress(c.KafkaAdvertise)
+}
+
+// serveKafka serves Config.Kafka until ctx ends, or waits for that if there is no such listener.
+func (s *Server) serveKafka(ctx context.Context, slots chan struct{}) error {
+	c := s.config
+	if c.Kafka == nil {
+		<-ctx.Done()
+		return nil
+	}
+	listener := limit(c.Kafka, slots)
+	defer listener.Close()
+	if err := c.CheckAddress(listener.Addr()); err != nil {
+		return err
+	}
+	advertised, err := c.advertised()
+	if err != nil {
+		return fmt.Errorf("server: KafkaAdvertise: %w", err)
+	}
+	return kafka.Serve(ctx, listener, kafka.Config{
+		Engine: c.Engine, Groups: s.groups, Guard: c.Guard, Logger: c.Logger, Metrics: s.metrics,
+		Advertise: advertised, AutoCreate: c.AutoCreate, Requests: &s.requests, Answers: &s.answers,
+		Stall: c.Limits.Stall, Idle: 2 * c.Limits.Idle, Shutdown: c.Limits.Shutdown,
+	})
+}
