@@ -64,7 +64,8 @@ var (
 		return w
 	})
 	zstdReader = sync.OnceValue(func() *zstd.Decoder {
-		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxWindow), zstd.WithDecodeAllCapLimit(true))
+		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxWindow), zstd.WithDecodeAllCapLimit(true),
+			zstd.WithDecoderConcurrency(0)) // GOMAXPROCS; the default is at most 4
 		return r
 	})
 )

@@ -111,8 +111,8 @@
 // Consumers get the stored bytes. So the log refuses forms that only some of them can read.
 //
 //	gzip    one member
-//	snappy  one block, or the framing of the Java client: 82 "SNAPPY" 00, 8 bytes of versions, and
-//	        blocks that each follow their size in 4 bytes. Keep writes one block
+//	snappy  one block, or the framing of the Java client: 82 "SNAPPY" 00, a version above 0 in 4
+//	        bytes, 4 ignored bytes, and blocks, each after its size in 4 bytes. Keep writes one block
 //	lz4     one frame of independent blocks, without a dictionary. Keep writes blocks of 64 KiB
 //	zstd    frames with windows of at most 128 MiB, without a dictionary. Keep writes one frame
 //

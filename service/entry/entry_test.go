@@ -6,7 +6,7 @@ import (
 	"encoding/hex"
 	"os"
 	"regexp"
-	"runtime"
+	"runtime/metrics"
 	"slices"
 	"strings"
 	"testing"
@@ -145,12 +145,14 @@ func TestCutRecordAfterTheLastIsMalformed(t *testing.T) {
 	require.ErrorIs(t, err, ErrMalformed)
 }
 
+// allocated returns the bytes that f allocates. Unlike ReadMemStats, it is fast enough for fuzzing.
 func allocated(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
+	sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(sample)
+	before := sample[0].Value.Uint64()
 	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
+	metrics.Read(sample)
+	return sample[0].Value.Uint64() - before
 }
 
 func TestBombsAreRefusedWithLittleMemory(t *testing.T) {
@@ -201,7 +203,10 @@ func FuzzEntry(f *testing.F) {
 		}
 		require.True(t, len(records) == int(e.Count) || e.Compacted)
 		if e.Codec == Protobuf { // the other targets have Kafka batches with the right CRC
-			requireReads(t, e, records...)
+			known := new(pb.RecordBatch) // a Kafka consumer gets no unknown fields
+			data, _ := proto.Marshal(&pb.RecordBatch{Records: records})
+			require.NoError(t, proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data, known))
+			requireEqual(t, known.Records, consume(t, e))
 		}
 		require.NoError(t, keepErr)
 		requireRecords(t, odd, slices.DeleteFunc(records, func(r *pb.Record) bool { return r.Offset%2 == 0 })...)

@@ -176,6 +176,7 @@ func TestCompressionThatAConsumerCannotReadIsRefused(t *testing.T) {
 	bad := []framing{
 		{"two members", Gzip, halves(franz(kgo.GzipCompression()))},
 		{"S2", Snappy, func(b []byte) []byte { return s2.Encode(nil, b) }},
+		{"version 0", Snappy, func(b []byte) []byte { b = xerial(b); b[11] = 0; return b }},
 		{"two frames", LZ4, halves(lz4With())},
 		{"linked blocks", LZ4, linked},
 		{"legacy", LZ4, lz4With(lz4.LegacyOption(true))},

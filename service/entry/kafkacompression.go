@@ -25,8 +25,8 @@ const (
 )
 
 var (
-	errExpands  = reason.New(reason.TooLarge, "the batch expands to more than %d bytes, which is the limit", MaxPayload).WithExpected(MaxPayload, MaxPayload+1)
-	errTrailing = errors.New("bytes follow the compressed data")
+	errExpands = reason.New(reason.TooLarge, "the batch expands to more than the limit of %d bytes",
+		MaxPayload).WithExpected(MaxPayload, MaxPayload+1)
 
 	lz4Readers = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	lz4Writers = sync.Pool{New: func() any {
@@ -113,12 +113,15 @@ func (s *scratch) expandGzip() error {
 	if err := s.fill(r); err != nil || s.source.Len() == 0 {
 		return err
 	}
-	return errTrailing
+	return errors.New("bytes follow the first member")
 }
 
 func (s *scratch) expandSnappy(src []byte) error {
 	if len(src) < xerialHeader || string(src[:len(xerialMagic)]) != xerialMagic {
 		return s.expandSnappyBlock(src)
+	}
+	if version := int32(be.Uint32(src[len(xerialMagic):])); version < 1 { // Java's consumer would refuse it
+		return fmt.Errorf("the framing has version %d, want at least 1", version)
 	}
 	for src = src[xerialHeader:]; len(src) > 0; {
 		if len(src) < 4 || uint64(be.Uint32(src)) > uint64(len(src)-4) {
