@@ -28,6 +28,7 @@ type storm struct {
 	*rig
 	current atomic.Pointer[Coordinator]
 	calm    atomic.Bool
+	running sync.WaitGroup
 
 	mu     sync.Mutex
 	random *rand.Rand
@@ -83,11 +84,10 @@ func (s *storm) blow() {
 	})
 	s.current.Store(s.Coordinator)
 	ctx, stop := context.WithCancel(s.t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
+	defer s.running.Wait()
 	defer stop()
 	for i := range clients {
-		running.Go(func() {
+		s.running.Go(func() {
 			for ctx.Err() == nil {
 				s.process(ctx, i)
 			}
@@ -210,13 +210,13 @@ func (s *storm) work(ctx context.Context, caller Caller, role string) bool {
 			time.Sleep(s.upTo(2 * session))
 		}
 		if role == "owner" && committing.TryLock() {
-			go func() {
+			s.running.Go(func() {
 				defer committing.Unlock()
 				if s.current.Load().CommitAs(caller, at("a", counter+1), nil) == nil {
 					counter++
 					s.acknowledge(counter)
 				}
-			}()
+			})
 		}
 		time.Sleep(time.Second)
 		c := s.current.Load()
