@@ -13,7 +13,6 @@ import (
 const (
 	recordSize = 256 // bytes
 	batchSize  = 64  // records
-	window     = 16  // batches of one client without an acknowledgement
 )
 
 // noise returns a fast source of bytes that nothing can compress.
@@ -64,9 +63,11 @@ func closedLoop(clients int, d time.Duration) work {
 	}
 }
 
-func pipelined(clients int, d time.Duration) work {
+func pipelined(clients, window int, d time.Duration) work {
 	return func(ctx context.Context, t *trial) (result, error) {
-		return t.throughput(ctx, clients, t.inBatches, d)
+		return t.throughput(ctx, clients, func(ctx context.Context, c conn, more func() bool) error {
+			return t.inBatches(ctx, c, window, more)
+		}, d)
 	}
 }
 
@@ -78,9 +79,9 @@ func (t *trial) throughput(ctx context.Context, clients int, l loop, d time.Dura
 	return s.result(s.rate()), err
 }
 
-// inBatches is a loop that keeps a window of batches in flight. It repeats one batch, because new
-// random bytes would take CPU time from the servers. Neither server compresses.
-func (t *trial) inBatches(ctx context.Context, c conn, more func() bool) error {
+// inBatches keeps a window of batches in flight. It repeats one batch, because new random bytes
+// would take CPU time from the servers. Neither server compresses.
+func (t *trial) inBatches(ctx context.Context, c conn, window int, more func() bool) error {
 	source, values := noise(), make([][]byte, batchSize)
 	for i := range values {
 		values[i] = make([]byte, recordSize)

@@ -11,10 +11,10 @@ import (
 )
 
 func TestEveryRowRunsAndLeavesNothingBehind(t *testing.T) {
-	p := plan{dir: t.TempDir(), rounds: 1, period: 10 * time.Millisecond, idle: 10 * time.Millisecond, diskMiB: 1}
+	p := plan{dir: t.TempDir(), rounds: 1, period: 10 * time.Millisecond, idle: 10 * time.Millisecond, diskMiB: 1, window: 1}
 	var out strings.Builder
 	require.NoError(t, p.run(t.Context(), &out))
-	require.Equal(t, 6, strings.Count(out.String(), "| yes |")+strings.Count(out.String(), "| NO |"), out.String())
+	require.Equal(t, 12, strings.Count(out.String(), "| yes |")+strings.Count(out.String(), "| NO |"), out.String())
 	require.NotRegexp(t, "NaN|Inf", out.String())
 	left, err := os.ReadDir(p.dir)
 	require.NoError(t, err)
@@ -48,7 +48,16 @@ func TestBarJudgesTheMedianOfTheRatiosWithinRounds(t *testing.T) {
 	}
 }
 
+func TestCPUBarJudgesTheCPUTimesOfEachRival(t *testing.T) {
+	var out strings.Builder
+	r := row{"row", "title", "records/s", 1, []line{{name: "ours"}, {name: "cheap"}, {name: "costly"}}}
+	r.printCPU(&out, [][]result{{{100, 1}}, {{900, 2}}, {{100, 4}}}, bar{"<=", 0.333})
+	require.Equal(t, "| row: server CPU a record | ours | 1.000 µs |  |  |  |  |\n"+
+		"|  | cheap | 2.000 µs |  | 0.500 | <= 0.333 | NO |\n"+
+		"|  | costly | 4.000 µs |  | 0.250 | <= 0.333 | yes |\n", out.String())
+}
+
 func TestPatternWithoutARowIsAnError(t *testing.T) {
-	p := plan{rounds: 1, period: 1, idle: 1, diskMiB: 1, only: "other"}
+	p := plan{rounds: 1, period: 1, idle: 1, diskMiB: 1, window: 1, only: "other"}
 	require.ErrorContains(t, p.run(t.Context(), nil), "no row matches")
 }

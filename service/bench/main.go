@@ -38,6 +38,26 @@
 //	           of Append until the follower has the record. The divisor is an append without a tail.
 //
 // The rows "disk" and "idle" take long, and run only once.
+//
+// # Kafka rows
+//
+// In these rows the client of Tidemark is franz-go, on a topic with one partition. To run only them:
+//
+//	go run ./bench -only kafka
+//
+// The producer is idempotent, with acks=all and up to 5 requests in flight; these are its defaults.
+// Two settings differ from the defaults. Compression is off, because the records are random. The
+// linger is 0 instead of 10 ms, because nats.go does not wait for more records either.
+//
+//	kafka-latency    As "latency", with ProduceSync.
+//	kafka-pipelined  As "pipelined": on both sides, a client keeps 1,024 records unacknowledged and
+//	                 makes one call for each record. franz-go forms its own batches from them. The
+//	                 CPU times of the same measurements follow as a row. Its bar holds for both
+//	                 modes of JetStream, and so for the cheaper one.
+//	kafka-consume    4 producers fill a log as in "kafka-pipelined". Then each of 4 new consumers
+//	                 reads another quarter of it, so each record counts once. The time includes
+//	                 their connecting. They have the defaults of franz-go and no group, and check
+//	                 each CRC, offset and length. The bench does not empty the page cache first.
 package main
 
 import (
@@ -68,6 +88,7 @@ type plan struct {
 	period  time.Duration // of one measurement
 	idle    time.Duration // of the row "idle"
 	diskMiB int           // of the row "disk"
+	window  int           // batches of one pipelined client without an acknowledgement
 	only    string        // a regular expression that selects rows by name
 }
 
@@ -78,7 +99,9 @@ func main() {
 	flag.DurationVar(&p.period, "for", time.Second, "how long one measurement takes")
 	flag.DurationVar(&p.idle, "idle", 10*time.Second, "how long to measure the idle tails")
 	flag.IntVar(&p.diskMiB, "disk", 100, "how many `MiB` the row disk appends")
-	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail")
+	flag.IntVar(&p.window, "window", 16, "how many `batches` of 64 records a pipelined client keeps unacknowledged")
+	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail, "+
+		"kafka-latency, kafka-pipelined, kafka-consume")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -114,13 +137,16 @@ func (p plan) run(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		r.print(w, results)
+		if b, ok := cpuBars[r.name]; ok {
+			r.printCPU(w, results, b)
+		}
 	}
 	return nil
 }
 
 func (p plan) selected() ([]row, error) {
-	if p.rounds < 1 || p.period <= 0 || p.idle <= 0 || p.diskMiB < 1 {
-		return nil, errors.New("-rounds, -for, -idle and -disk must be above 0")
+	if p.rounds < 1 || p.period <= 0 || p.idle <= 0 || p.diskMiB < 1 || p.window < 1 {
+		return nil, errors.New("-rounds, -for, -idle, -disk and -window must be above 0")
 	}
 	pattern, err := regexp.Compile(p.only)
 	if err != nil {

@@ -33,10 +33,11 @@ func (b bar) met(x float64) bool {
 	return map[string]bool{"<": x < b.bound, "<=": x <= b.bound, ">=": x >= b.bound}[b.relation]
 }
 
+const ours, synced, unsynced = "Tidemark", "JetStream, sync_always", "JetStream, no sync"
+
 func (p plan) rows() []row {
 	one, many := latency(p.period), closedLoop(64, p.period)
-	batches := pipelined(4, p.period)
-	const ours, synced, unsynced = "Tidemark", "JetStream, sync_always", "JetStream, no sync"
+	batches := pipelined(4, p.window, p.period)
 	return []row{
 		{"latency", "1 client, p50", "µs", p.rounds, []line{
 			{ours, startTidemark, one, nil},
@@ -62,7 +63,39 @@ func (p plan) rows() []row {
 			{"Tidemark, append to tail", startTidemark, tailLatency(p.period), nil},
 			{"Tidemark, append", startTidemark, one, &bar{"<=", 2}},
 		}},
+		{"kafka-latency", "1 client, p50", "µs", p.rounds, []line{
+			{ours, startKafka, one, nil},
+			{synced, startSyncedNATS, one, &bar{"<=", 1}},
+		}},
+		{kafkaPipelined, "4 clients", "records/s", p.rounds, []line{
+			{ours, startKafka, batches, nil},
+			{unsynced, startNATS, batches, &bar{">=", 3}},
+			{synced, startSyncedNATS, batches, &bar{">=", 100}},
+		}},
+		{"kafka-consume", "4 clients", "records/s", p.rounds, []line{
+			{"Tidemark, consume", startKafka, consumed(4, batches), nil},
+			{"Tidemark, produce", startKafka, batches, &bar{">=", 2}},
+		}},
 	}
+}
+
+const kafkaPipelined = "kafka-pipelined"
+
+// cpuBars are the bars for the ratios of the servers' CPU times, by row.
+var cpuBars = map[string]bar{kafkaPipelined: {"<=", 0.333}}
+
+// printCPU writes the CPU times in the results as a row of their own.
+func (r row) printCPU(w io.Writer, results [][]result, b bar) {
+	r.title, r.unit, r.lines = "server CPU a record", "µs", slices.Clone(r.lines)
+	times := make([][]result, len(results))
+	for i := range r.lines {
+		r.lines[i].bar = &b
+		for _, measured := range results[i] {
+			times[i] = append(times[i], result{value: measured.cpu})
+		}
+	}
+	r.lines[0].bar = nil
+	r.print(w, times)
 }
 
 const head = `| row | server | result | server CPU a record, µs | first line ÷ this one | bar | met |

@@ -35,6 +35,7 @@ func Build(ctx context.Context, bin string, packages ...string) error {
 // Process is a running server. The kernel kills it when this process ends.
 type Process struct {
 	Address string // host:port
+	Kafka   string // host:port; only Serve sets it
 	Data    string // the directory with all that the server stores
 
 	cmd    *exec.Cmd
@@ -45,10 +46,23 @@ type Process struct {
 
 // Serve runs "tidemark serve" from bin with its defaults. Its files go below dir.
 func Serve(bin, dir string) (*Process, error) {
-	return Start(dir, filepath.Join(bin, "tidemark"), "serve", "--listen", "127.0.0.1:0", "--data", "data")
+	p, err := Start(dir, filepath.Join(bin, "tidemark"), "serve", "--listen", "127.0.0.1:0", "--data", "data", "--json")
+	if err != nil {
+		return nil, err
+	}
+	match := kafkaAddress.FindStringSubmatch(p.printed()) // the server prints both addresses at once
+	if match == nil {
+		p.Kill()
+		return nil, p.explain(errors.New("no address for Kafka clients"))
+	}
+	p.Kafka = match[1]
+	return p, nil
 }
 
-var address = regexp.MustCompile(`(127\.0\.0\.1:[1-9]\d*)\D`)
+var (
+	address      = regexp.MustCompile(`(127\.0\.0\.1:[1-9]\d*)\D`)
+	kafkaAddress = regexp.MustCompile(`"kafka":\s*"([^"]+)"`)
+)
 
 // Start runs a program in dir, and waits until it prints its address on loopback. The program must
 // keep its data in the subdirectory "data".

@@ -1,0 +1,112 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark/tidemark/service/bench/internal/peer"
+)
+
+// topic is the log with which a new server starts. It has one partition.
+const topic = "default"
+
+func startKafka(_ context.Context, bin, dir string) (server, error) {
+	p, err := peer.Serve(bin, dir)
+	return server{p, func() (conn, error) { return dialKafka(p.Kafka) }}, err
+}
+
+type kafkaConn struct{ client *kgo.Client }
+
+func dialKafka(address string) (kafkaConn, error) {
+	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(topic),
+		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	return kafkaConn{c}, err
+}
+
+func (c kafkaConn) append(ctx context.Context, value []byte) error {
+	return c.client.ProduceSync(ctx, &kgo.Record{Value: value}).FirstErr()
+}
+
+func (c kafkaConn) send(ctx context.Context, values [][]byte) (func() error, error) {
+	var failure error
+	records, left, done := make([]kgo.Record, len(values)), len(values), make(chan struct{})
+	answered := func(_ *kgo.Record, err error) { // franz-go makes these calls one at a time
+		if err != nil {
+			failure = err
+		}
+		if left--; left == 0 {
+			close(done)
+		}
+	}
+	for i, value := range values {
+		records[i].Value = value
+		c.client.Produce(ctx, &records[i], answered)
+	}
+	return func() error {
+		select {
+		case <-done:
+			return failure
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}, nil
+}
+
+func (c kafkaConn) stored(ctx context.Context) (uint64, error) {
+	admin := kadm.NewClient(c.client)
+	starts, startErr := admin.ListStartOffsets(ctx, topic)
+	ends, endErr := admin.ListEndOffsets(ctx, topic)
+	err := errors.Join(startErr, endErr, starts.Error(), ends.Error())
+	return uint64(ends[topic][0].Offset - starts[topic][0].Offset), err
+}
+
+func (c kafkaConn) close() { c.client.Close() }
+
+// consumed lets so many clients do the work fill. It then measures how fast as many consumers read
+// the records, each its own part of the log.
+func consumed(clients int, fill work) work {
+	return func(ctx context.Context, t *trial) (result, error) {
+		if _, err := fill(ctx, t); err != nil {
+			return result{}, err
+		}
+		total := t.records.Load()
+		border := func(i int) int64 { return total * int64(i) / int64(clients) }
+		s, err := t.run(ctx, func(ctx context.Context, c conn, _ func() bool) error {
+			i := slices.Index(t.conns, c)
+			return consume(ctx, t.Kafka, border(i), border(i+1))
+		}, nil)
+		s.records = total
+		return s.result(s.rate()), err
+	}
+}
+
+// consume reads the offsets from next to before end with a new client.
+func consume(ctx context.Context, address string, next, end int64) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // a consumer would wait for a lost record forever
+	defer cancel()
+	c, err := kgo.NewClient(kgo.SeedBrokers(address),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().At(next)}}))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for next < end {
+		fetches := c.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("consume offset %d: %w", next, err)
+		}
+		for r := range fetches.RecordsAll() {
+			if r.Offset != next || len(r.Value) != recordSize {
+				return fmt.Errorf("the consumer got offset %d with %d bytes, want %d with %d", r.Offset, len(r.Value), next, recordSize)
+			}
+			next++
+		}
+	}
+	return nil
+}
