@@ -56,16 +56,16 @@ func init() {
 	add(1, 4, (*conn).describeConfigs, objects(i8, text, array(text)), i8, since(3, i8))
 	add(0, 1, (*conn).alterConfigs, objects(i8, text, objects(text, i8, text)), i8)
 
-	// add(0, 9, (*conn).joinGroup, text, i32, since(1, i32), text, since(5, text), text, objects(text, blob), since(8, text))
-	// add(0, 5, (*conn).syncGroup, text, i32, text, since(3, text), since(5, text), since(5, text), objects(text, blob))
-	// add(0, 4, (*conn).heartbeat, text, i32, text, since(3, text))
-	// add(0, 5, (*conn).leaveGroup, text, until(2, text), since(3, objects(text, text, since(5, text))))
-	// add(2, 8, (*conn).offsetCommit, text, i32, text, since(7, text), until(4, i64), objects(text, objects(i32, i64, since(6, i32), text)))
-	// add(1, 8, (*conn).offsetFetch, until(7, text), until(7, partitionsOfTopics), since(8, objects(text, partitionsOfTopics)), since(7, i8))
-	// add(0, 0, (*conn).offsetDelete, text, objects(text, objects(i32)))
-	// add(0, 5, (*conn).describeGroups, array(text), since(3, i8))
-	// add(0, 4, (*conn).listGroups, since(4, array(text)))
-	// add(0, 2, (*conn).deleteGroups, array(text))
+	add(0, 9, (*conn).joinGroup, text, i32, since(1, i32), text, since(5, text), text, objects(text, blob), since(8, text))
+	add(0, 5, (*conn).syncGroup, text, i32, text, since(3, text), since(5, text), since(5, text), objects(text, blob))
+	add(0, 4, (*conn).heartbeat, text, i32, text, since(3, text))
+	add(0, 5, (*conn).leaveGroup, text, until(2, text), since(3, objects(text, text, since(5, text))))
+	add(2, 8, (*conn).offsetCommit, text, i32, text, since(7, text), until(4, i64), objects(text, objects(i32, i64, since(6, i32), text)))
+	add(1, 8, (*conn).offsetFetch, until(7, text), until(7, partitionsOfTopics), since(8, objects(text, partitionsOfTopics)), since(7, i8))
+	add(0, 0, (*conn).offsetDelete, text, objects(text, objects(i32)))
+	add(0, 5, (*conn).describeGroups, array(text), since(3, i8))
+	add(0, 4, (*conn).listGroups, since(4, array(text)))
+	add(0, 2, (*conn).deleteGroups, array(text))
 }
 
 func (c *conn) apiVersions(_ context.Context, req *kmsg.ApiVersionsRequest) kmsg.Response {

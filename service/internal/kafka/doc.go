@@ -25,5 +25,5 @@
 //	fetch.go     Fetch; offsets.go has ListOffsets and DeleteRecords
 //	metadata.go  Metadata, DescribeCluster and FindCoordinator
 //	topics.go    creates, grows and deletes topics; configs.go has their settings
-//	groups.go    consumer groups, on package group
+//	groups.go    consumer groups, on package group; commits.go has their offsets
 package kafka
