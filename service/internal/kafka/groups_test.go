@@ -3,7 +3,9 @@ package kafka_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -28,6 +30,22 @@ type groupSite struct {
 	ctx    context.Context // only a test that fails reaches its deadline
 	client *kgo.Client
 	admin  *kadm.Client
+
+	// down makes clients wait with new connections. If the port refuses a heartbeat's connection,
+	// franz-go gives up its partitions by itself.
+	down sync.RWMutex
+}
+
+func (s *groupSite) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	s.down.RLock()
+	defer s.down.RUnlock()
+	return new(net.Dialer).DialContext(ctx, network, address)
+}
+
+func (s *groupSite) restart() {
+	s.down.Lock()
+	defer s.down.Unlock()
+	s.Restart()
 }
 
 func startGroupSite(t *testing.T, options servertest.Options) *groupSite {
@@ -46,7 +64,7 @@ func startGroupSite(t *testing.T, options servertest.Options) *groupSite {
 
 func (s *groupSite) connect(options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(s.KafkaAddr), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(10 * time.Millisecond),
+		kgo.SeedBrokers(s.KafkaAddr), kgo.Dialer(s.dial), kgo.AlwaysRetryEOF(), kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 	}, options...)...)
 	require.NoError(s.t, err)
@@ -175,7 +193,7 @@ func TestConsumersOutliveARestartOfTheServer(t *testing.T) {
 	id, generation := a.GroupMetadata()
 	revoked := a.revoked.Load() + b.revoked.Load()
 
-	s.Restart()
+	s.restart()
 	offsets, err := kadm.NewClient(s.connect()).FetchOffsets(s.ctx, "g") // kadm would not retry on a dead connection
 	require.NoError(t, err)
 	require.Len(t, offsets["orders"], 4)
