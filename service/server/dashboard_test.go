@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -41,7 +42,7 @@ func dashboardFile(t *testing.T) (d dashboard) {
 	return d
 }
 
-// dashboardScrape returns the metrics of a server with TLS and a disk, which has all of them.
+// dashboardScrape returns the metrics of a server with TLS, a disk and a group, which has all of them.
 func dashboardScrape(t *testing.T) []byte {
 	file := auth.Config{CertFile: t.TempDir() + "/cert", KeyFile: t.TempDir() + "/key"}
 	ca, err := devcert.NewCA()
@@ -50,6 +51,7 @@ func dashboardScrape(t *testing.T) []byte {
 	require.NoError(t, err)
 	require.NoError(t, certificate.WriteFiles(file.CertFile, file.KeyFile))
 	s := servertest.Start(t, servertest.Options{Auth: file})
+	require.NoError(t, s.Engine.CommitOffsets("g", []*pb.GroupOffset{{Log: "default"}}))
 
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, DisableKeepAlives: true}}
 	response, err := client.Get(s.URL + "/metrics")

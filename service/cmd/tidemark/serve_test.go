@@ -48,6 +48,7 @@ func TestAServerThatCannotStartMakesNoFile(t *testing.T) {
 	tidemark("certs", "dev", "a").ok(t)
 	tidemark("certs", "dev", "b").ok(t)
 	write(t, "junk.pem", "junk")
+	write(t, "acl", `{"rules": [{"principals": ["*"], "actions": ["read", "group"], "logs": ["a"], "effect": "allow"}]}`)
 	busy, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer busy.Close()
@@ -60,6 +61,7 @@ func TestAServerThatCannotStartMakesNoFile(t *testing.T) {
 		try("--tls-cert=junk.pem", "--tls-key=a/server-key.pem").fails(t, exitError, "junk.pem")
 		try("--tls-cert=a/server.pem", "--tls-key=b/server-key.pem").fails(t, exitError, "does not match")
 		try("--acl=junk.pem").fails(t, exitError)
+		try("--acl=acl").fails(t, exitError, `rule 1: got no field "groups"`)
 	}
 	require.Contains(t, tidemark("config", "check", "--listen=:0", "--insecure").ok(t), "ANYONE who reaches the port")
 	require.Equal(t, before, snapshot(t, "."))
