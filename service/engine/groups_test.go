@@ -222,7 +222,7 @@ func bulky(size int) *pb.Membership {
 }
 
 func TestSnapshotFitsAtAllLimits(t *testing.T) {
-	r := start(t, Options{Memory: 1 << 30}, nil)
+	r := onFiles(t, nil)
 	r.commit("g", "a/0=1")
 	for i := range maxNamedProducers {
 		r.meta.setProducer(&pb.NamedProducer{Name: fmt.Sprintf("%0*d", maxProducerName, i), Id: 1<<63 - 1, Epoch: 1<<32 - 1})
@@ -242,6 +242,10 @@ func TestSnapshotFitsAtAllLimits(t *testing.T) {
 	require.Greater(t, r.meta.snapshot.size, 25<<20)
 	require.Less(t, r.meta.snapshot.size+MaxPartitions*1024, maxMetaRecord, "the logs fit too")
 
+	want := groupsText(r.Engine)
+	require.NoError(t, CheckDirectory(r.options), "a read-only log has the default limit for records")
+	r.restart()
+	require.Equal(t, want, groupsText(r.Engine))
 	require.NoError(t, r.DeleteGroup("g"))
 	r.commit("h", "a/0=1")
 }
