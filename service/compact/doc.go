@@ -1,0 +1,53 @@
+// Package compact keeps only the newest record of each key in a write-ahead log.
+//
+// The caller appends to its [wal.Log] as before. [Log.Compact] copies the records that are still
+// needed into closed logs, and then truncates the front of the caller's log. [Log.Records] reads
+// both as one. A [Format] finds the keys in the caller's records. [Keyed] makes one for the simple
+// case: one key in each record.
+//
+// # Words
+//
+//	tail       the caller's log, which takes the appends
+//	run        a closed log with the records that a compaction has kept
+//	manifest   the file that names the runs
+//	item       a value with a position, and maybe a key. A record has any number of items
+//	position   numbers the items, and never changes. With Keyed it is the LSN of the append
+//	tombstone  an item that deletes its key
+//	clean      the part in the runs. The rest is dirty
+//
+// # Promises
+//
+//   - An item is dropped only if a newer, durable item has its key, if it is an expired tombstone,
+//     or if [Log.Trim] asks for it. So items without a key stay.
+//   - A key occurs at most once in the runs. So no older item outlives a tombstone.
+//   - A tombstone stays for Pass.KeepTombstones, counted from the moment when it enters a run. A
+//     reader that takes less than that to reach the end misses no deletion.
+//   - The item at the last position of the runs stays, even if it is an expired tombstone. So a
+//     reader that has seen the last item knows that it is at the end.
+//   - A crash, an I/O error or a full disk loses nothing. Compaction commits one run at a time, by
+//     replacing the manifest. Only then it drops the input of that run.
+//   - Readers go on while runs are replaced. A reader that stalls delays nothing.
+//   - [Open] reports a lost manifest, a lost run, and a tail from an older or newer copy.
+//
+// The caller must leave the front of the tail to this package: call Log.Trim instead of
+// TruncateFront, and never Reset. TruncateBack must not drop records that a [Pass] has covered.
+//
+// To copy a log, stop compaction, and copy the tail together with the directory of the runs.
+//
+// # Files
+//
+//	manifest             the commit point
+//	manifest.tmp         zeros, which keep space for the next manifest on a full disk
+//	<first>-<random>/    a run
+//
+// The manifest is a [Manifest] as one line of JSON. A second line has the CRC-32C of the first,
+// without its newline, as eight hex digits.
+//
+// A run is a write-ahead log that starts at LSN 1. Its meta is the name of its directory. Each of its
+// records has four unsigned varints, and then the caller's data:
+//
+//	first    the first position of the record
+//	count    the number of its positions, with those of dropped items; at least 1
+//	gap      the number of positions between it and the next record, or the end of the run
+//	cleaned  when it first entered a run, in ms since 1970. 0 means the Cleaned of this run
+package compact

@@ -1,0 +1,130 @@
+package compact
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+	"regexp"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+const (
+	version      = 1
+	manifestFile = "manifest"
+)
+
+var (
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
+	runName    = regexp.MustCompile(`^[0-9]{20}-[a-z2-7]{13}$`)
+)
+
+// Manifest says where the records of a log are.
+type Manifest struct {
+	Version int    `json:"version"` // 1
+	Owner   string `json:"owner"`   // see Options.Owner
+
+	// Start is the lowest position that Trim has left.
+	Start uint64 `json:"start"`
+
+	// End divides the log. The runs have the positions below it, and the tail has the others.
+	End uint64 `json:"end"`
+
+	// Tail is the LSN of the first record that is read from the tail.
+	Tail wal.LSN `json:"tail"`
+
+	// Seen is the LSN of the last record of the tail that may have replaced an older one.
+	Seen wal.LSN `json:"seen"`
+
+	// Runs are in the order of their positions. Each begins at the End of the one before it.
+	Runs []Run `json:"runs"`
+}
+
+// Run describes a run. It may have no record.
+type Run struct {
+	Name    string  `json:"name"` // of its directory
+	First   uint64  `json:"first"`
+	End     uint64  `json:"end"`     // it covers the positions from First on and below End
+	Records wal.LSN `json:"records"` // their number, which is the LSN of the last one
+	Bytes   int64   `json:"bytes"`   // in its segments
+	Cleaned int64   `json:"cleaned"` // when it was committed, in ms since 1970
+
+	// Tombstone is the time at which its oldest tombstone first entered a run. 0: it has none. A
+	// tombstone at the last position of all runs does not count.
+	Tombstone int64 `json:"tombstone"`
+}
+
+// Bytes returns the size of all runs.
+func (m Manifest) Bytes() (size int64) {
+	for _, r := range m.Runs {
+		size += r.Bytes
+	}
+	return size
+}
+
+// ReadManifest reads the manifest in dir, and changes nothing. It is for tools that inspect a log,
+// also beside its writer. The errors are fs.ErrNotExist if dir has neither a manifest nor a run,
+// [wal.ErrCorrupt], [wal.ErrVersion], and those of the file system.
+func ReadManifest(on files.FS, dir string) (Manifest, error) {
+	path := filepath.Join(dir, manifestFile)
+	entries, _ := on.ReadDir(dir) // first, because a writer makes the manifest before any run
+	data, err := on.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		for _, e := range entries {
+			if runName.MatchString(e.Name()) {
+				return Manifest{}, damaged(path, "it is missing, and there are runs")
+			}
+		}
+	}
+	if err != nil {
+		return Manifest{}, err
+	}
+	return decodeManifest(path, data)
+}
+
+func (m Manifest) encode() []byte {
+	line, _ := json.Marshal(m) // it has only numbers and strings
+	return withChecksum(line)
+}
+
+func withChecksum(line []byte) []byte {
+	return fmt.Appendf(nil, "%s\n%08x\n", line, crc32.Checksum(line, castagnoli))
+}
+
+func decodeManifest(path string, data []byte) (m Manifest, err error) {
+	line, _, _ := bytes.Cut(data, []byte("\n"))
+	if !bytes.Equal(data, withChecksum(line)) {
+		return m, damaged(path, "checksum mismatch")
+	}
+	if err = json.Unmarshal(line, &m); m.Version > version {
+		return m, fmt.Errorf("compact: %s has version %d, want %d: %w", path, m.Version, version, wal.ErrVersion)
+	} else if err != nil || m.Version != version || m.Tail == 0 {
+		return m, damaged(path, "it is no manifest")
+	}
+	covered := m.Start
+	for i, r := range m.Runs {
+		if !runName.MatchString(r.Name) || r.First > covered || i > 0 && r.First < covered || r.End <= covered {
+			return m, damaged(path, "run %.40q does not continue at position %d", r.Name, covered)
+		}
+		covered = r.End
+	}
+	if covered != max(m.Start, m.End) {
+		return m, damaged(path, "its runs end at position %d, want %d", covered, m.End)
+	}
+	return m, nil
+}
+
+// damage is an error about files that have the wrong content, or are missing.
+type damage string
+
+func damaged(path, format string, args ...any) error {
+	return damage(fmt.Sprintf("compact: %s: %s", path, fmt.Sprintf(format, args...)))
+}
+
+func (d damage) Error() string { return string(d) }
+func (d damage) Unwrap() error { return wal.ErrCorrupt }

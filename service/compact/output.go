@@ -1,0 +1,128 @@
+package compact
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	// An append to the tail may have to wait for one sync or one unlink of a compaction. These sizes
+	// keep both short.
+	syncSize       = 256 << 10 // bytes
+	minSegmentSize = 16 << 20  // bytes; a large run has larger segments, and so needs fewer descriptors
+
+	maxRecordSize = 1 << 30 // bytes: the most that package wal allows
+	fresh         = math.MaxInt64
+)
+
+// output is a run that is being written.
+type output struct {
+	Run       // Tombstone is fresh while all tombstones are from the tail
+	round     *round
+	reclaimed int64
+
+	fs    wal.FS
+	log   *wal.Log // nil before the first write
+	batch wal.Batch
+	last  Record // is written when its Next is known; End is 0 if there is none
+
+	buffer []byte
+}
+
+func newOutput(r *round, first uint64) *output {
+	// With a random name, no run of another attempt or copy passes for this one.
+	name := fmt.Sprintf("%020d-%.13s", first, strings.ToLower(rand.Text()))
+	o := &output{Run: Run{Name: name, First: first}, round: r}
+	o.batch.SetMeta([]byte(name))
+	return o
+}
+
+func (o *output) full() bool { return o != nil && o.Bytes >= o.round.RunSize }
+
+func (o *output) noteTombstone(cleaned int64) {
+	o.Tombstone = min(cmp.Or(o.Tombstone, fresh), cmp.Or(cleaned, fresh))
+}
+
+func (o *output) add(r Record) error {
+	if r.First < max(o.last.End, o.First) {
+		return damaged(o.round.dir, "a record of the tail has position %d, want at least %d", r.First, max(o.last.End, o.First))
+	}
+	o.addLast(r.First)
+	r.Data = append(o.last.Data[:0], r.Data...)
+	o.last, o.Bytes = r, o.Bytes+int64(len(r.Data))
+	if o.batch.Size() < syncSize {
+		return nil
+	}
+	return o.write()
+}
+
+func (o *output) addLast(next uint64) {
+	if o.last.End > 0 {
+		o.last.Next = next
+		o.buffer = appendRecord(o.buffer[:0], o.last)
+		o.batch.Add(o.buffer)
+		o.Records++
+	}
+}
+
+// write makes the batch durable.
+func (o *output) write() (err error) {
+	r := o.round
+	if r.Room != nil {
+		if err := r.Room(int64(o.batch.Size())); err != nil {
+			return err
+		}
+	}
+	if o.log == nil {
+		if o.fs, err = r.store.newRun(o.Name); err != nil {
+			return err
+		}
+		// Under SyncAlways the log might fill its segments with zeros first.
+		options := &wal.Options{
+			FS: o.fs, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: min(max(minSegmentSize, r.RunSize/8), maxRecordSize),
+		}
+		if o.log, err = wal.Open(filepath.Join(r.dir, o.Name), options); err != nil {
+			return err
+		}
+	}
+	if _, err = o.log.AppendBatch(&o.batch); err != nil {
+		return err
+	}
+	o.batch.Reset()
+	return o.log.Sync()
+}
+
+// close ends the run at position end, and opens it for reading.
+func (o *output) close(end uint64) (*run, error) {
+	o.addLast(end)
+	if err := o.write(); err != nil {
+		return nil, err
+	}
+	o.End, o.Bytes = end, 0
+	for _, s := range o.log.Segments() {
+		o.Bytes += s.Size
+	}
+	if err := o.log.Close(); err != nil {
+		return nil, err
+	}
+	o.Cleaned = time.Now().UnixMilli()
+	if o.Tombstone == fresh {
+		o.Tombstone = o.Cleaned
+	}
+	return openRun(o.round.dir, o.Run, o.fs)
+}
+
+// discard removes a run that no manifest has named.
+func (o *output) discard() {
+	if o.log != nil {
+		o.log.Close()
+	}
+	o.round.store.removeRun(o.Name, func() {}) // after an error, the next sweep removes it
+}

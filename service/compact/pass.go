@@ -1,0 +1,305 @@
+package compact
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// The defaults of a Pass.
+const (
+	DefaultKeepTombstones = 24 * time.Hour
+	DefaultMaxKeys        = 1 << 21  // take up to about 110 MiB
+	DefaultRunSize        = 64 << 20 // bytes
+)
+
+// maxRuns is about the number of runs in a large log. Their size grows with the log.
+const maxRuns = 16
+
+// Pass says what [Log.Compact] does. The zero value compacts all records, at full speed.
+type Pass struct {
+	// Before limits the pass to the records of the tail below that LSN. Later ones stay, and replace
+	// no others. 0 means all records: Compact then syncs the tail and ends its active segment, so that
+	// its space comes back too. A record that is not durable never takes part.
+	Before wal.LSN
+
+	// Start drops the positions below it, as a Trim does.
+	Start uint64
+
+	// KeepTombstones is how long a tombstone stays after it has first entered a run. 0 means 24 hours.
+	KeepTombstones time.Duration
+
+	// MaxKeys bounds the memory. If the dirty records have more keys, Compact takes several rounds, and
+	// each rewrites all runs. A round may exceed the bound by the keys of one record.
+	MaxKeys int
+
+	// RunSize is the size in bytes at which a run is committed, or else a sixteenth of the log if that
+	// is more. Compact needs free space for about two runs.
+	RunSize int64
+
+	// Share is the share of the time in which Compact works, above 0 and up to 1. It rests in between,
+	// and leaves the disk and the processor to appends. 0 means 1.
+	Share float64
+
+	// Room, if it is not nil, is asked before Compact writes more bytes. Its error ends the pass.
+	Room func(bytes int64) error
+}
+
+// Expiry returns the time from which on a pass would drop a tombstone from the runs. It reports
+// whether there is any. keep is Pass.KeepTombstones.
+func (m Manifest) Expiry(keep time.Duration) (at time.Time, ok bool) {
+	for _, r := range m.Runs {
+		if t := expiry(r.Tombstone, keep); r.Tombstone != 0 && (!ok || t.Before(at)) {
+			at, ok = t, true
+		}
+	}
+	return at, ok
+}
+
+// expiry rounds cleaned up, since it has lost its fraction of a millisecond.
+func expiry(cleaned int64, keep time.Duration) time.Time {
+	return time.UnixMilli(cleaned + 1).Add(cmp.Or(keep, DefaultKeepTombstones))
+}
+
+// Compact drops the items that newer ones have replaced, and the tombstones that have expired. It
+// returns once that is durable. Appends and reads go on meanwhile. A second Compact waits.
+//
+// Each call reads and writes all runs. So call it when the tail is about as large as the runs, or
+// at their [Manifest.Expiry].
+//
+// After an error the log is whole, and keeps the progress so far. The errors are those of ctx, of the
+// Format, of Pass.Room and of the file system, [wal.ErrClosed], and [wal.ErrCorrupt] for a damaged
+// record.
+func (l *Log) Compact(ctx context.Context, pass Pass) error {
+	l.compacting.Lock()
+	defer l.compacting.Unlock()
+	if l.life.Err() != nil {
+		return wal.ErrClosed
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(l.life, func() { cancel(wal.ErrClosed) })()
+
+	if pass.Before == 0 {
+		pass.Before = l.tail.LastLSN() + 1
+		if err := l.tail.Rotate(); err != nil {
+			return err
+		}
+	}
+	pass.Before = min(pass.Before, l.tail.DurableLSN()+1)
+	if err := l.sweep(); err != nil {
+		return err
+	}
+	defer l.total.Store(0)
+	l.done.Store(0)
+	for {
+		r := &round{Log: l, Pass: pass, began: time.Now(), keys: newKeyTable(), pacer: pacer{ctx, pass.Share, time.Now()}}
+		if err := r.run(); err != nil || r.before >= pass.Before {
+			return err
+		}
+	}
+}
+
+// round is the part of a pass that one key table covers.
+//
+// It notes the keys of some records at the front of the tail. Then it rewrites the log up to the last
+// of these, oldest first. This guarantees that when a tombstone enters a run, the older items of its
+// key are gone.
+type round struct {
+	*Log
+	Pass
+	pacer
+
+	began  time.Time
+	keys   *keyTable
+	before wal.LSN // keys covers the records of the tail below it
+	end    uint64  // the End of the manifest after the round
+	out    *output // nil between two runs
+	kept   []uint64
+}
+
+func (r *round) run() (err error) {
+	clean, dirty := r.Manifest().Bytes(), r.dirtyBytes()
+	r.total.Store(r.done.Load() + clean + 2*dirty + 1)
+	r.RunSize = max(cmp.Or(r.RunSize, DefaultRunSize), (clean+dirty)/maxRuns)
+	defer func() {
+		if r.out != nil {
+			r.out.discard()
+		}
+	}()
+	if err := r.noteKeys(); err != nil {
+		return err
+	}
+	at := r.current.Load()
+	end := at.End
+	for _, source := range at.open {
+		if err := r.copyRun(source); err != nil {
+			return err
+		}
+	}
+	err = r.eachDirty(r.before, func(lsn wal.LSN, record Record) (bool, error) {
+		if r.out.full() {
+			if err := r.finish(end, lsn); err != nil {
+				return false, err
+			}
+		}
+		r.begin(end)
+		end = max(end, record.End)
+		return true, r.copy(record)
+	})
+	if err != nil {
+		return err
+	}
+	return r.finish(end, r.before)
+}
+
+func (r *round) dirtyBytes() (size int64) {
+	for _, s := range r.tail.Segments() {
+		if s.First < r.Before {
+			size += s.Size
+		}
+	}
+	return size
+}
+
+func (r *round) noteKeys() error {
+	r.before, r.end = r.Before, r.Manifest().End
+	return r.eachDirty(r.Before, func(lsn wal.LSN, record Record) (bool, error) {
+		if len(r.keys.newest) >= cmp.Or(max(r.MaxKeys, 0), DefaultMaxKeys) {
+			r.before = lsn
+			return false, nil
+		}
+		for item, err := range r.format.Items(record) {
+			if err != nil {
+				return false, err
+			}
+			r.keys.add(item)
+		}
+		r.end = record.End
+		return true, r.worked(record)
+	})
+}
+
+// eachDirty visits the records of the tail below LSN before that have positions. It skips those that
+// a Trim drops meanwhile.
+func (r *round) eachDirty(before wal.LSN, visit func(wal.LSN, Record) (more bool, err error)) error {
+	reader, err := r.tail.NewReader(r.tail.LastLSN() + 1)
+	if err != nil {
+		return err
+	}
+	defer reader.Close()
+	lsn := r.Manifest().Tail
+	for err = reader.Seek(lsn); lsn < before; {
+		if err == nil && !reader.Next() {
+			err = cmp.Or(reader.Err(), wal.ErrNotFound)
+		}
+		if first := r.Manifest().Tail; errors.Is(err, wal.ErrTruncated) && first > lsn {
+			lsn, err = first, reader.Seek(first)
+			continue
+		} else if err != nil {
+			return err
+		}
+		record, err := r.span(reader.Record())
+		if err != nil {
+			return err
+		}
+		if record.End > record.First {
+			if more, err := visit(lsn, record); !more || err != nil {
+				return err
+			}
+		}
+		lsn++
+	}
+	return nil
+}
+
+func (r *round) copyRun(source *run) error {
+	if r.out.full() {
+		if err := r.finish(source.First, 0); err != nil {
+			return err
+		}
+	}
+	r.begin(source.First)
+	var failed error
+	_, err := source.scan(max(r.Start, r.Manifest().Start), func(record Record) bool {
+		failed = r.copy(record)
+		return failed == nil
+	})
+	if source.End <= r.Manifest().Start { // a Trim has closed it
+		return failed
+	}
+	return cmp.Or(failed, err)
+}
+
+// copy writes the items of record that stay.
+func (r *round) copy(record Record) error {
+	start, size := max(r.Start, r.Manifest().Start), len(record.Data)
+	expired := record.cleaned != 0 && !r.began.Before(expiry(record.cleaned, r.KeepTombstones))
+	items, tombstones := 0, false
+	r.kept = r.kept[:0]
+	for item, err := range r.format.Items(record) {
+		if err != nil {
+			return err
+		}
+		items++
+		expires := item.Tombstone && item.Key != nil && item.Position+1 < r.end
+		if item.Position >= start && !(expires && expired) && !r.keys.replaces(item) {
+			r.kept, tombstones = append(r.kept, item.Position), tombstones || expires
+		}
+	}
+	if err := r.worked(record); err != nil || len(r.kept) == 0 {
+		r.out.reclaimed += int64(size)
+		return err
+	}
+	if len(r.kept) < items {
+		var err error
+		record.Data, err = r.format.Keep(record, func(position uint64) bool {
+			_, found := slices.BinarySearch(r.kept, position)
+			return found
+		})
+		if err != nil {
+			return err
+		}
+		r.out.reclaimed += int64(max(0, size-len(record.Data)))
+	}
+	if tombstones {
+		r.out.noteTombstone(record.cleaned)
+	}
+	return r.out.add(record)
+}
+
+func (r *round) worked(record Record) error {
+	r.done.Add(int64(len(record.Data)))
+	return r.rest()
+}
+
+// begin makes sure that there is an output. A new one begins at position first.
+func (r *round) begin(first uint64) {
+	if r.out == nil {
+		r.out = newOutput(r, first)
+	}
+}
+
+// finish commits the output, which ends at position end. The tail is then needed from LSN keep on.
+func (r *round) finish(end uint64, keep wal.LSN) error {
+	var added *run
+	var reclaimed int64
+	if r.out != nil {
+		var err error
+		if added, err = r.out.close(end); err != nil {
+			return err
+		}
+		reclaimed, r.out = r.out.reclaimed, nil
+	}
+	err := r.commit(added, func(m *Manifest) {
+		m.Start, m.Tail, m.Seen = max(m.Start, r.Start), max(m.Tail, keep), max(m.Seen, r.before-1)
+	}, func() { r.rest() })
+	if err == nil {
+		r.reclaimed.Add(reclaimed)
+	}
+	return err
+}
