@@ -245,7 +245,7 @@ var conformance = map[string]func(*testing.T, *rig){
 			{Delete: true, RetentionMs: math.MaxUint64}: reason.Invalid,
 			{SegmentBytes: 1}:                           reason.Invalid,
 			{MaxRecordBytes: 1 << 30}:                   reason.Invalid,
-			{Compact: true}:                             reason.Unsupported,
+			{MinCompactionLagMs: 1 << 63}:               reason.Invalid,
 			{Partitions: MaxPartitions}:                 reason.TooLarge,
 		} {
 			_, err := r.CreateLog("b", config)

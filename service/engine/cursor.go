@@ -34,6 +34,9 @@ func (p *local) Cursor(offset uint64) (Cursor, error) {
 	if offset == bounds.HighWatermark {
 		return &cursor{p, offset, last + 1}, nil
 	}
+	if offset < p.manifest().End {
+		return &cursor{partition: p, offset: offset}, nil
+	}
 	if c, ok := p.hint(offset); ok {
 		return &c, nil
 	}
@@ -75,6 +78,7 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 		err := c.scan(yield)
 		// The cursor may point at an entry without records. A trim may drop that entry and keep the
 		// cursor's offset, so scan again. If the offset is trimmed too, that scan returns Trimmed.
+		// If compaction has dropped the entry, that scan reads the runs.
 		for errors.Is(err, wal.ErrTruncated) {
 			c.lsn = max(c.lsn, c.partition.log.FirstLSN())
 			err = c.scan(yield)
@@ -87,13 +91,27 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 
 func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 	p := c.partition
-	bounds, last, err := p.view()
-	if err == nil {
-		err = outOfRange(p.name, c.offset, bounds)
+	for {
+		bounds, last, err := p.view()
+		if err == nil {
+			err = outOfRange(p.name, c.offset, bounds)
+		}
+		if err != nil || c.offset == bounds.HighWatermark {
+			return err
+		}
+		m := p.manifest()
+		if c.offset >= m.End {
+			c.lsn = max(c.lsn, m.Tail)
+			return c.scanTail(last, yield)
+		}
+		if more, err := c.scanRuns(m.End, yield); !more {
+			return err
+		}
 	}
-	if err != nil || c.offset == bounds.HighWatermark {
-		return err
-	}
+}
+
+func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) error {
+	p := c.partition
 	for record, err := range p.log.Records(c.lsn) {
 		if err != nil {
 			return translate(p.name, err)

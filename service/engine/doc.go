@@ -10,6 +10,7 @@
 //	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
+//	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
@@ -21,6 +22,8 @@
 //   - A checkpoint covers only durable entries, and is replaced in one step. If it is missing or
 //     damaged, Open reads the entries instead. It then forgets producers with no entry left.
 //   - A trim is an entry. The files go later, after a checkpoint.
+//   - Compaction drops entries from the write-ahead log only after a checkpoint, and once the runs
+//     have their records. Before the first time, the meta of that log notes that there are runs.
 //   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
@@ -38,7 +41,8 @@
 //	recover.go     opens such a partition; checkpoint.go has the file
 //	cursor.go      reads; search.go finds offsets and times
 //	trim.go        trims and retention
+//	cleaner.go     decides when to compact; runs.go reads the result
 //	producers.go   recognizes repeated appends
 //	store.go       disk or memory; reserve.go keeps space free
-//	inspect.go     Verify and Dump; inspectlog.go checks one partition
+//	inspect.go     Verify and Dump; inspectlog.go checks one partition, inspectruns.go its runs
 package engine

@@ -37,7 +37,12 @@ type Options struct {
 	CheckpointEvery int64
 
 	// MaintainEvery is the time between two passes of retention and checkpoints. 0 means 5 s.
+	// Compaction looks for work as often.
 	MaintainEvery time.Duration
+
+	// CompactionShare is the share of the time in which a compaction works, up to 1. It rests in
+	// between, so that appends stay fast. 0 means 0.25.
+	CompactionShare float64
 
 	Logger *slog.Logger // nil: no lines
 	Disk   *Disk        // nil: the operating system's
@@ -53,6 +58,7 @@ type Engine struct {
 	reserve  reserve
 	stop     context.CancelFunc
 	working  sync.WaitGroup
+	cleaner  chan struct{} // is full while a partition is compacted
 
 	// admin is held while the meta log changes, and during Close. Appends and reads never take it.
 	admin  sync.Mutex
@@ -77,7 +83,8 @@ func Open(options Options) (*Engine, error) {
 	options.Logger = cmp.Or(options.Logger, slog.New(slog.DiscardHandler))
 	options.CheckpointEvery = cmp.Or(options.CheckpointEvery, 64<<20)
 	options.MaintainEvery = cmp.Or(options.MaintainEvery, 5*time.Second)
-	e := &Engine{options: options}
+	options.CompactionShare = cmp.Or(options.CompactionShare, 0.25)
+	e := &Engine{options: options, cleaner: make(chan struct{}, 1)}
 	e.logs.Store(&map[string]*Log{})
 	if options.Memory > 0 {
 		e.store = memory{}
@@ -105,7 +112,8 @@ func Open(options Options) (*Engine, error) {
 
 	ctx, stop := context.WithCancel(context.Background())
 	e.stop = stop
-	e.working.Go(func() { e.work(ctx) })
+	e.working.Go(func() { e.repeat(ctx, e.maintain) })
+	e.working.Go(func() { e.repeat(ctx, e.clean) })
 	return e, nil
 }
 
@@ -163,18 +171,22 @@ func (e *Engine) hasRecords(id uint64) bool {
 	return false
 }
 
-func (e *Engine) work(ctx context.Context) {
+func (e *Engine) repeat(ctx context.Context, work func(context.Context)) {
 	ticker := time.NewTicker(e.options.MaintainEvery)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
-			if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {
-				e.options.Logger.Warn("retention or a checkpoint failed; trying again soon", "error", err)
-			}
+			work(ctx)
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+func (e *Engine) maintain(ctx context.Context) {
+	if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {
+		e.options.Logger.Warn("retention or a checkpoint failed; trying again soon", "error", err)
 	}
 }
 

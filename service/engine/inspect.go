@@ -109,7 +109,7 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 
 // Dump checks one partition as [Verify] does, and passes each readable entry to visit. It goes on
 // after damage, and stops at an error of visit. It skips batches that are trimmed; the first one may
-// begin before start. The payload is valid until visit returns.
+// begin before start. The payload is valid until visit returns. A compacted entry has the LSN 0.
 //
 // The name of the log may be "#" and its id. That works without the meta log.
 func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
@@ -240,6 +240,8 @@ func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
 	c := &partitionCheck{place: placeOf(d.path, d.identity.ServerID, log, partition), store: d.store, logID: log.LogId}
 	c.report = Report{Log: log.Log, Partition: partition, Dir: c.walDir()}
+	m, _ := d.store.manifest(c.runsDir())
+	c.size = m.Bytes()
 	files, _ := os.ReadDir(c.walDir()) // only for the progress
 	for _, f := range files {
 		if info, err := f.Info(); err == nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/recovery"
@@ -115,6 +116,9 @@ type partitionCheck struct {
 	open     []*Span // of the damage since the last readable entry, which the next one closes
 	lastLost wal.LSN // the end of the last gap; if no entry follows, the checkpoint may know its offset
 	begun    bool    // there was an entry or damage
+	noRuns   bool    // the manifest is unusable
+	clean    uint64  // the offsets below it are checked
+	inRuns   uint64  // the offsets below it are checked, and compaction has covered them
 }
 
 // run fills in the report. It returns only errors of ctx and of visit.
@@ -124,18 +128,20 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		c.badCheckpoint(err.Error())
 	}
 	c.state, c.report.Start, c.report.Next = emptyState(), c.saved.start, c.saved.start
+	manifest, _ := c.store.manifest(c.runsDir()) // checkManifest reads it again
 	plan := c.report.examine()
 	if plan == nil {
 		return ctx.Err()
 	}
 	refusal := plan.Refusal()
-	if refusal == nil && string(plan.Meta) != c.owner {
+	if refusal == nil && strings.TrimSuffix(string(plan.Meta), withRuns) != c.owner {
 		c.report.add(Finding{
 			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.walDir(), plan.Meta, c.owner),
 			Advice: "Stop the server, and put the right directory in its place.",
 		})
 		return ctx.Err()
 	}
+	c.checkManifest(manifest, plan)
 	if err := c.walk(ctx, plan, visit); err != nil {
 		return err
 	}
@@ -144,7 +150,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			span.Before = &c.saved.next
 		}
 	}
-	if refusal == nil && !c.begun && plan.Report.Last > 0 {
+	if refusal == nil && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
 		c.report.add(findingOf(c.noEntries(), nil))
 	}
 	switch {
@@ -180,6 +186,11 @@ func (r *Report) excuseTrimmed() {
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {
 	whole := plan.Refusal() == nil
 	for piece, err := range recovery.Rescue(recovery.Config{Dir: c.walDir(), Live: true}) {
+		if c.state.lsn == 0 { // the entries before this piece may be in runs
+			if err := c.walkRuns(ctx, visit); err != nil {
+				return err
+			}
+		}
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -187,7 +198,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 			c.report.add(findingOf(err, nil))
 		case whole && piece.LSN > plan.Report.Last: // a torn write, or an append since the examination
 			return nil
-		case piece.Kind == recovery.PieceGap && whole: // a trim since the examination
+		case piece.Kind == recovery.PieceGap && whole: // a trim or a compaction since the examination
 			c.state = emptyState()
 		case piece.Kind == recovery.PieceGap:
 			f := findingOf(piece.Why, nil)
@@ -199,14 +210,15 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 			}
 			c.report.add(f)
 		case piece.Kind == recovery.PieceRecord:
-			if e, ok := c.check(wal.Record{LSN: piece.LSN, Data: piece.Data}); ok {
+			if e, ok := c.check(wal.Record{LSN: piece.LSN, Data: piece.Data}); ok && e.Base >= c.inRuns {
+				c.clean = max(c.clean, e.Next())
 				if err := visit(piece.LSN, e); err != nil {
 					return err
 				}
 			}
 		}
 	}
-	return ctx.Err()
+	return cmp.Or(ctx.Err(), c.walkRuns(ctx, visit))
 }
 
 // lose notes that entries are lost here, and returns their offsets. The next entry sets the end.
@@ -230,7 +242,7 @@ func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
 		c.report.Start = max(c.report.Start, e.Base)
 	}
 	c.open, c.begun = nil, true
-	c.report.Start, c.report.Next = max(c.report.Start, e.Start()), e.Next()
+	c.report.Start, c.report.Next = max(c.report.Start, e.Start()), max(c.inRuns, e.Next())
 	if record.LSN == c.saved.lsn && c.state.position != c.saved.position {
 		c.badCheckpoint(fmt.Sprintf("%s does not match the entry at LSN %d: it is of another copy of the log", c.checkpointFile(), record.LSN))
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -62,7 +63,8 @@ type local struct {
 	logger *slog.Logger
 
 	config atomic.Pointer[pb.LogConfig]
-	reads  atomic.Uint64 // entries read
+	reads  atomic.Uint64               // entries read
+	runs   atomic.Pointer[compact.Log] // nil before the first compaction; set under upkeep
 
 	// upkeep is held during a checkpoint and a truncation.
 	upkeep sync.Mutex
@@ -85,6 +87,9 @@ type local struct {
 		changed   chan struct{} // nil if no reader waits
 		watched   bool          // watch will run
 		closed    error
+
+		cleanerErr error // of the last compaction
+		cleanedAt  time.Time
 	}
 }
 
@@ -377,6 +382,8 @@ func (p *local) Stats() Stats {
 		s.Bytes += segment.Size
 		s.Segments++
 	}
+	s.Compaction = p.compaction(bounds, s.Bytes)
+	s.Bytes += p.manifest().Bytes()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s.Producers, s.Lost = len(p.mu.committed.producers), p.mu.lost
@@ -397,6 +404,7 @@ func (p *local) close(cause error) error {
 	p.mu.closed = cause
 	p.wake()
 	p.mu.Unlock()
+	p.closeRuns()
 
 	if reason.Of(cause) != reason.NoSuchLog {
 		if err := p.checkpoint(); err != nil {

@@ -115,12 +115,12 @@ func CheckConfig(c *pb.LogConfig) error {
 	switch {
 	case err != nil:
 		return reason.New(reason.Invalid, "%w", err)
-	case c.Compact || c.DeleteRetentionMs != 0 || c.MinCompactionLagMs != 0:
-		return reason.New(reason.Unsupported, "this version does not compact logs")
-	case bounded && !c.Delete:
+	case bounded && !c.Delete && !c.Compact: // Kafka's tools set retention on compacted logs too
 		return reason.New(reason.Invalid, "retention_ms and retention_bytes take effect only with delete: set it too, or leave them out")
 	case c.RetentionMs > math.MaxInt64 || c.RetentionBytes > math.MaxInt64:
 		return reason.New(reason.Invalid, "retention_ms and retention_bytes must be below 2^63; 0 means no limit")
+	case c.DeleteRetentionMs > math.MaxInt64 || c.MinCompactionLagMs > math.MaxInt64:
+		return reason.New(reason.Invalid, "delete_retention_ms and min_compaction_lag_ms must be below 2^63")
 	case c.SegmentBytes != 0 && c.SegmentBytes < wal.MinSegmentSize:
 		return reason.New(reason.Invalid, "segment_bytes is %d, want at least %d", c.SegmentBytes, wal.MinSegmentSize)
 	case c.MaxRecordBytes > entry.MaxPayload:

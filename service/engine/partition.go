@@ -108,13 +108,15 @@ type Cursor interface {
 // Stats describe a partition.
 type Stats struct {
 	Bounds
-	Bytes     int64    // in its segments, without space that is only allocated
+	Bytes     int64    // in its segments and runs, without space that is only allocated
 	Segments  int      // files of the write-ahead log
 	Producers int      // that it remembers
 	Reads     uint64   // entries read since Open
 	Lost      uint64   // appends that failed after they had their place
 	Err       error    // why it takes no appends until the next Open; nil if it does
 	WAL       *wal.Log // only for metrics; nil if the partition could not be opened
+
+	Compaction *Compaction // nil if it has no runs, and is not set to compact
 }
 
 // partition is what the engine itself needs of a Partition.
@@ -122,8 +124,11 @@ type partition interface {
 	Partition
 	configure(*pb.LogConfig)
 	maintain(context.Context) error // retention, checkpoints, and the removal of trimmed files
-	failure() error                 // see Engine.Err
-	close(cause error) error        // later calls return cause
+	compactNow(context.Context) error
+	compactIfDue(context.Context)
+	compactionErr() error
+	failure() error          // see Engine.Err
+	close(cause error) error // later calls return cause
 }
 
 // broken is a partition that could not be opened.
@@ -138,6 +143,9 @@ func (b broken) Trim(context.Context, uint64) (uint64, error)    { return 0, b.e
 func (b broken) Stats() Stats                                    { return Stats{Err: b.err} }
 func (b broken) configure(*pb.LogConfig)                         {}
 func (b broken) maintain(context.Context) error                  { return nil }
+func (b broken) compactNow(context.Context) error                { return b.err }
+func (b broken) compactIfDue(context.Context)                    {}
+func (b broken) compactionErr() error                            { return nil }
 func (b broken) close(error) error                               { return nil }
 
 func (b broken) failure() error {

@@ -103,10 +103,11 @@ func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 		}
 		return nil, translate(at.name, err)
 	}
-	if err = checkOwner(p.log, at.walDir(), at.owner); err == nil {
+	if err = p.openRuns(); err == nil {
 		err = p.replay(saved)
 	}
 	if err != nil {
+		p.closeRuns()
 		p.log.Close()
 		return nil, err
 	}
@@ -156,14 +157,18 @@ func (p *local) replay(s state) error {
 	} else if s.lsn+1 < first { // a trim could not write its checkpoint
 		s = emptyState()
 	}
+	m := p.manifest()
+	start := max(s.start, m.Start) // as far as trims have recorded it
 	for record, err := range p.log.Records(max(s.lsn+1, first)) {
 		if err != nil {
 			return translate(p.name, err)
 		}
 		p.reads.Add(1)
-		if _, err := s.follow(p.place, record); err != nil {
+		e, err := s.follow(p.place, record)
+		if err != nil {
 			return err
 		}
+		start = max(start, e.Start())
 		p.mu.unsaved += replayCost(len(record.Data))
 	}
 	// A trim on a full disk may have dropped entries, and then crashed before its own entry.
@@ -172,6 +177,10 @@ func (p *local) replay(s state) error {
 			s.start = max(s.start, h.Base)
 		}
 	}
+	if len(m.Runs) > 0 { // they have the entries before the tail
+		s.start = start
+	}
+	s.start = max(s.start, start)
 	p.mu.committed = s
 	return nil
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"sync"
 	"time"
 
@@ -59,11 +60,22 @@ func (e *Engine) reserveDisk(d *Disk) {
 	e.reserve.shortage = "only the reserve is left on the disk"
 	e.reserve.measure = func() (int64, error) {
 		free, total, err := d.Space(e.options.Dir)
-		if e.options.Reserve > 0 {
-			return free - e.options.Reserve, err
-		}
-		return free - min(total/reserveShare, maxReserve), err
+		return free - e.reserved(total), err
 	}
+}
+
+// reserved returns the size of the reserve on a disk of total bytes.
+func (e *Engine) reserved(total int64) int64 {
+	return max(0, cmp.Or(e.options.Reserve, min(total/reserveShare, maxReserve)))
+}
+
+// roomToCompact lets a compaction write size bytes. It may use half of the reserve, since it frees
+// space afterwards. In memory it may exceed the limit for that time.
+func (e *Engine) roomToCompact(where string, size int64) error {
+	if free, total := e.Space(); total > 0 && free-size < e.reserved(total)/2 {
+		return reason.New(reason.NoSpace, "%s: compaction needs more than half of the disk's reserve; trim or delete a log", where)
+	}
+	return nil
 }
 
 func (e *Engine) reserveMemory() {

@@ -16,8 +16,8 @@ type hit struct {
 	damage error // the entry before lsn is damaged, and might have matched
 }
 
-// search finds the first committed entry that matches, by bisection. Once match is true, it must
-// stay true along the log. If no entry matches, the hit is the end of the log.
+// search finds the first committed entry of the tail that matches, by bisection. Once match is true,
+// it must stay true along the log. If no entry matches, the hit is the end of the log.
 func (p *local) search(match func(entry.Header) bool) (hit, error) {
 	bounds, last, err := p.view()
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *local) FindTime(ctx context.Context, ms int64) (uint64, error) {
 
 func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
 	bounds, _, _ := p.view()
-	found, err := p.search(func(h entry.Header) bool { return h.MaxTime >= ms && h.Next() > bounds.Start })
+	found, err := p.searchAll(func(h entry.Header) bool { return h.MaxTime >= ms && h.Next() > bounds.Start })
 	if err != nil {
 		return 0, err
 	} else if found.damage != nil && found.base > bounds.Start {
@@ -113,7 +113,7 @@ func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
 	c := &cursor{partition: p, lsn: found.lsn, offset: max(found.base, bounds.Start)}
 	defer c.Close() // a read at that offset follows
 
-	// The first batch has the matching record. If that record is trimmed, a later batch may match.
+	// The first batch has the matching record. If that record is gone, a later batch may match.
 	for e, err := range c.Entries() {
 		if err != nil {
 			return 0, err

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 
+	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -13,6 +14,8 @@ import (
 // store is where an engine keeps its files.
 type store interface {
 	openLog(dir string, options *wal.Options) (*wal.Log, error)
+	openRuns(dir string, tail *wal.Log, options compact.Options) (*compact.Log, error)
+	manifest(dir string) (compact.Manifest, error)
 	read(name string) ([]byte, error)
 	replace(name string, data []byte) error // durably, and in one step
 	list(dir string) ([]string, error)      // a missing directory has no names
@@ -40,6 +43,15 @@ func (d *Disk) openLog(dir string, options *wal.Options) (*wal.Log, error) {
 		}
 	}
 	return wal.Open(dir, options)
+}
+
+func (d *Disk) openRuns(dir string, tail *wal.Log, options compact.Options) (*compact.Log, error) {
+	options.Files, options.Logs = d.Files, d.Logs
+	return compact.Open(dir, tail, entries{}, &options)
+}
+
+func (d *Disk) manifest(dir string) (compact.Manifest, error) {
+	return compact.ReadManifest(d.Files, dir)
 }
 
 func (d *Disk) read(name string) ([]byte, error) { return d.Files.ReadFile(name) }
@@ -95,6 +107,12 @@ func (memory) openLog(_ string, options *wal.Options) (*wal.Log, error) {
 	}
 	return wal.Open("memory", options)
 }
+
+func (memory) openRuns(_ string, tail *wal.Log, options compact.Options) (*compact.Log, error) {
+	return compact.Open("", tail, entries{}, &options)
+}
+
+func (memory) manifest(string) (compact.Manifest, error) { return compact.Manifest{}, fs.ErrNotExist }
 
 func (memory) read(string) ([]byte, error)   { return nil, fs.ErrNotExist }
 func (memory) replace(string, []byte) error  { return nil }

@@ -3,10 +3,12 @@ package engine
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 func (p *local) Trim(ctx context.Context, before uint64) (uint64, error) {
@@ -46,11 +48,17 @@ func (p *local) appendTrim(ctx context.Context, before uint64) error {
 	return t.Wait(ctx)
 }
 
-// reclaim drops the trimmed entries from the log, if that frees a segment.
+// reclaim drops the trimmed entries from the log, if that frees a segment or a run.
 func (p *local) reclaim() error {
 	bounds, last, err := p.view()
 	if err != nil || bounds.Start == 0 {
 		return err
+	}
+	if runs := p.manifest().Runs; len(runs) > 0 {
+		if runs[0].End > bounds.Start {
+			return nil
+		}
+		return p.dropBelow(bounds.Start)
 	}
 	segments := p.log.Segments()
 	if len(segments) < 2 || segments[1].First > last {
@@ -72,7 +80,10 @@ func (p *local) dropBelow(start uint64) error {
 	if err != nil {
 		return err
 	}
-	first, err := p.find(start)
+	var first hit
+	if start >= p.manifest().End {
+		first, err = p.find(start)
+	}
 	if err == nil && first.lsn > last {
 		var h entry.Header
 		h, err = p.header(last, new([]byte))
@@ -85,7 +96,13 @@ func (p *local) dropBelow(start uint64) error {
 	if err := p.checkpoint(); err != nil {
 		p.logger.Warn("no checkpoint written; after a crash, a repeated append of a trimmed batch is not recognized", "error", err)
 	}
-	if err := p.log.TruncateFront(first.lsn); err != nil {
+	if runs := p.runs.Load(); runs != nil {
+		// A compaction may have overtaken the search, so first.base may be above start.
+		err, first.base = runs.Trim(start, first.lsn), start
+	} else {
+		err = p.log.TruncateFront(first.lsn)
+	}
+	if err != nil {
 		return translate(p.name, err)
 	}
 	p.mu.Lock()
@@ -130,7 +147,7 @@ func (p *local) expired() (before uint64, err error) {
 	}
 	if age := config.GetRetentionMs(); age > 0 {
 		oldest := time.Now().UnixMilli() - int64(age)
-		found, err := p.search(func(h entry.Header) bool { return h.Time >= oldest })
+		found, err := p.searchAll(func(h entry.Header) bool { return h.Time >= oldest })
 		if err != nil {
 			return 0, err
 		} else if found.damage == nil { // otherwise the damaged entry may be young
@@ -144,18 +161,26 @@ func (p *local) expired() (before uint64, err error) {
 	return before, nil
 }
 
-// startForSize counts segments from the newest back, until they hold at least size bytes. It returns
-// the first offset in those segments.
+// startForSize counts segments and runs from the newest back, until they hold at least size bytes. It
+// returns the first offset in them.
 func (p *local) startForSize(size int64) (uint64, error) {
 	_, last, _ := p.view()
-	segments := p.log.Segments()
-	for i := len(segments) - 1; i > 0; i-- {
-		if size -= segments[i].Size; size <= 0 && segments[i].First <= last {
+	m, segments := p.manifest(), p.log.Segments()
+	for i := len(segments) - 1; i >= 0 && segments[i].First >= m.Tail; i-- {
+		if size -= segments[i].Size; size <= 0 && i > 0 && segments[i].First <= last {
 			h, err := p.header(segments[i].First, new([]byte))
-			if reason.Of(err) != reason.Corrupt { // otherwise keep one more segment
+			if errors.Is(err, wal.ErrTruncated) { // the sizes have changed
+				return 0, nil
+			} else if reason.Of(err) != reason.Corrupt { // otherwise keep one more segment
 				return h.Base, err
 			}
 		}
+	}
+	for _, run := range slices.Backward(m.Runs) {
+		if size <= 0 {
+			return run.End, nil
+		}
+		size -= run.Bytes
 	}
 	return 0, nil
 }

@@ -64,12 +64,9 @@ func reading(p provocation, log string, offset uint64) provocation {
 	return p
 }
 
-func creating(p provocation, config *pb.LogConfig, body string) provocation {
-	p.method, p.message = rpc.AdminServiceCreateLogProcedure, &pb.CreateLogRequest{Log: "default", Config: config}
-	p.line, p.body, p.headers = "PUT /v1/logs/default", body, []string{"If-None-Match: *"}
-	if config != nil {
-		p.message.(*pb.CreateLogRequest).Log, p.line = "new", "PUT /v1/logs/new"
-	}
+func creating(p provocation) provocation {
+	p.method, p.message = rpc.AdminServiceCreateLogProcedure, &pb.CreateLogRequest{Log: "default"}
+	p.line, p.headers = "PUT /v1/logs/default", []string{"If-None-Match: *"}
 	return p
 }
 
@@ -136,8 +133,11 @@ var provocations = []provocation{
 	deletingGroup(provocation{reason: reason.NoSuchGroup, code: codes.NotFound, status: 404}),
 	deletingGroup(provocation{reason: reason.GroupInUse, code: codes.FailedPrecondition, status: 409, prepare: func(r *rig) { r.addMember("g") }}),
 
-	creating(provocation{reason: reason.LogExists, code: codes.AlreadyExists, status: 409}, nil, ""),
-	creating(provocation{reason: reason.Unsupported, code: codes.Unimplemented, status: 501}, &pb.LogConfig{Compact: true}, `{"compact":true}`),
+	creating(provocation{reason: reason.LogExists, code: codes.AlreadyExists, status: 409}),
+	{
+		reason: reason.Unsupported, code: codes.Unimplemented, status: 501, method: rpc.AdminServiceAddMemberProcedure, message: &pb.AddMemberRequest{},
+		line: "POST /v1/logs/default/records", body: "x", headers: []string{"Content-Encoding: br"},
+	},
 }
 
 func (p provocation) start(t *testing.T) *rig {
