@@ -215,6 +215,12 @@ func (c *Client) DeleteLog(ctx context.Context, name string) error {
 	return err
 }
 
+// CompactLog compacts a log now, and returns when that is done. The server also compacts by itself.
+// If the log is not set to compact, the reason is Invalid. It is safe to repeat.
+func (c *Client) CompactLog(ctx context.Context, name string) (*LogInfo, error) {
+	return query(ctx, c, c.admin.CompactLog, &pb.CompactLogRequest{Log: name})
+}
+
 // ListLogs returns the logs whose names start with prefix.
 func (c *Client) ListLogs(ctx context.Context, prefix string) ([]*LogInfo, error) {
 	list, err := query(ctx, c, c.admin.ListLogs, &pb.ListLogsRequest{Prefix: prefix})

@@ -80,6 +80,22 @@ func (a api) DeleteLog(ctx context.Context, req *pb.DeleteLogRequest) (*pb.Delet
 	return new(pb.DeleteLogResponse), nil
 }
 
+func (a api) CompactLog(ctx context.Context, req *pb.CompactLogRequest) (*pb.LogInfo, error) {
+	c := callOf(ctx)
+	if err := a.administer(c, req.Log); err != nil {
+		return nil, err
+	}
+	if err := a.config.Engine.CompactLog(ctx, req.Log); err != nil {
+		return nil, err
+	}
+	c.logger().Info("log compacted", "log", req.Log)
+	log, err := a.config.Engine.Log(req.Log)
+	if err != nil {
+		return nil, err
+	}
+	return a.describe(log), nil
+}
+
 // ListLogs lists the logs to which the caller has any right.
 func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLogsResponse, error) {
 	answer := new(pb.ListLogsResponse)
@@ -98,9 +114,20 @@ func (a api) describe(log *engine.Log) *pb.LogInfo {
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
 			Leader: a.config.Engine.Identity().ServerID, Epoch: uint32(s.Epoch), Error: errorText(s.Err),
+			Compaction: describeCompaction(s.Compaction),
 		})
 	}
 	return info
+}
+
+func describeCompaction(c *engine.Compaction) *pb.CompactionInfo {
+	if c == nil {
+		return nil
+	}
+	return &pb.CompactionInfo{
+		CleanOffset: c.Clean, DirtyBytes: uint64(c.Dirty), ReclaimedBytes: uint64(c.Reclaimed),
+		Running: c.Running, Progress: c.Progress, Error: errorText(c.Err),
+	}
 }
 
 func errorText(err error) string {
@@ -123,6 +150,7 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 	if damage := a.metrics.damage.Load(); damage != nil {
 		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
 	}
+	warnings = append(warnings, a.config.Engine.CompactionErr())
 	for _, err := range warnings {
 		if err != nil {
 			status.Warnings = append(status.Warnings, errorText(err))
@@ -133,10 +161,6 @@ func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status,
 
 func noCluster() error {
 	return reason.New(reason.Unsupported, "this version runs as one server, not as a cluster")
-}
-
-func (api) CompactLog(context.Context, *pb.CompactLogRequest) (*pb.LogInfo, error) {
-	return nil, reason.New(reason.Unsupported, "this version does not compact logs")
 }
 
 func (api) AddMember(context.Context, *pb.AddMemberRequest) (*pb.Status, error) {

@@ -42,7 +42,8 @@ func dashboardFile(t *testing.T) (d dashboard) {
 	return d
 }
 
-// dashboardScrape returns the metrics of a server with TLS, a disk and a group, which has all of them.
+// dashboardScrape returns the metrics of a server with TLS, a disk, a group and a compacted log.
+// It has all of them.
 func dashboardScrape(t *testing.T) []byte {
 	file := auth.Config{CertFile: t.TempDir() + "/cert", KeyFile: t.TempDir() + "/key"}
 	ca, err := devcert.NewCA()
@@ -52,6 +53,8 @@ func dashboardScrape(t *testing.T) []byte {
 	require.NoError(t, certificate.WriteFiles(file.CertFile, file.KeyFile))
 	s := servertest.Start(t, servertest.Options{Auth: file})
 	require.NoError(t, s.Engine.CommitOffsets("g", []*pb.GroupOffset{{Log: "default"}}))
+	_, err = s.Engine.CreateLog("compacted", &pb.LogConfig{Compact: true})
+	require.NoError(t, err)
 
 	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, DisableKeepAlives: true}}
 	response, err := client.Get(s.URL + "/metrics")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -142,11 +143,24 @@ var (
 		{perPartition("lost_appends_total", "Appends that failed after they had their place. With ack none, no client learns of it."), prometheus.CounterValue,
 			func(s engine.Stats) float64 { return float64(s.Lost) }},
 	}
+	compactionMetrics = []partitionMetric{ // only for partitions with a Compaction
+		{perPartition("compaction_ok", "0 if the last compaction has failed."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(boolToInt(s.Compaction.Err == nil)) }},
+		{perPartition("compaction_progress_ratio", "How far the running compaction is, up to 1. 0 if none runs."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return s.Compaction.Progress }},
+		{perPartition("compaction_clean_offset", "Compaction has covered the offsets below it."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.Compaction.Clean) }},
+		{perPartition("compaction_dirty_bytes", "Bytes in the segments that compaction has not covered."), prometheus.GaugeValue,
+			func(s engine.Stats) float64 { return float64(s.Compaction.Dirty) }},
+		{perPartition("compaction_reclaimed_bytes_total", "Bytes that compaction has dropped."), prometheus.CounterValue,
+			func(s engine.Stats) float64 { return float64(s.Compaction.Reclaimed) }},
+	}
+	allPartitionMetrics = slices.Concat(partitionMetrics, compactionMetrics)
 )
 
 func (partitions) Describe(ch chan<- *prometheus.Desc) {
 	ch <- partitionOK
-	for _, m := range partitionMetrics {
+	for _, m := range allPartitionMetrics {
 		ch <- m.desc
 	}
 	walprom.NewCollector().Describe(ch)
@@ -161,7 +175,11 @@ func (p partitions) Collect(ch chan<- prometheus.Metric) {
 			if s.WAL == nil {
 				continue
 			}
-			for _, m := range partitionMetrics {
+			metrics := partitionMetrics
+			if s.Compaction != nil {
+				metrics = allPartitionMetrics
+			}
+			for _, m := range metrics {
 				ch <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(s), log.Name, partition)
 			}
 			logs.Add(log.Name+"/"+partition, s.WAL) // fails only if the log was deleted just now

@@ -16,10 +16,11 @@ import (
 )
 
 type logsCommand struct {
-	List   listCommand   `cmd:"" default:"withargs" help:"List the logs. \"tidemark logs\" does the same."`
-	Create createCommand `cmd:"" help:"Create a log."`
-	Update updateCommand `cmd:"" help:"Change the given settings of a log, and keep the others."`
-	Delete deleteCommand `cmd:"" help:"Delete a log and all its records, for good."`
+	List    listCommand    `cmd:"" default:"withargs" help:"List the logs. \"tidemark logs\" does the same."`
+	Create  createCommand  `cmd:"" help:"Create a log."`
+	Update  updateCommand  `cmd:"" help:"Change the given settings of a log, and keep the others."`
+	Compact compactCommand `cmd:"" help:"Compact a log now, and wait until that is done."`
+	Delete  deleteCommand  `cmd:"" help:"Delete a log and all its records, for good."`
 }
 
 type listCommand struct {
@@ -55,14 +56,24 @@ func (c *listCommand) Run(t *tool) error {
 				}
 			}
 		}
+		if table := compactions(logs...); table != "" {
+			problems = "\n\n" + table + problems
+		}
 		return t.put(nil, "%s%s", columns(rows...), problems)
 	})
 }
 
+func periodOf(ms uint64) period {
+	return period(time.Duration(min(ms, math.MaxInt64/1_000_000)) * time.Millisecond)
+}
+
 func retention(c *client.LogConfig) string {
+	if !c.GetDelete() {
+		return "for ever"
+	}
 	var limits []string
 	if ms := c.GetRetentionMs(); ms > 0 {
-		limits = append(limits, period(time.Duration(min(ms, math.MaxInt64/1_000_000))*time.Millisecond).String())
+		limits = append(limits, periodOf(ms).String())
 	}
 	if c.GetRetentionBytes() > 0 {
 		limits = append(limits, size(c.GetRetentionBytes()).String())
@@ -79,11 +90,18 @@ type logFlags struct {
 	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record. The default is 1MiB."`
 	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
 	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
+
+	Compact        *bool   `negatable:"" help:"Keep only the newest record of each key. A record without a value deletes its key."`
+	KeepTombstones *period `placeholder:"AGE" help:"How long compaction keeps a record without a value. The default is 1d."`
+	CompactAfter   *period `placeholder:"AGE" help:"Compact only records that are older. The default is 0."`
 }
 
 func (f logFlags) applyTo(c *client.LogConfig) error {
 	if f.Partitions != nil {
 		c.Partitions = *f.Partitions
+	}
+	if !c.Delete && (f.Retention != nil || f.RetentionSize != nil) {
+		c.RetentionMs, c.RetentionBytes = 0, 0 // one limit must not bring the other into effect
 	}
 	if f.Retention != nil {
 		c.RetentionMs = uint64(time.Duration(*f.Retention).Milliseconds())
@@ -93,6 +111,15 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 	}
 	if f.Retention != nil || f.RetentionSize != nil {
 		c.Delete = c.RetentionMs > 0 || c.RetentionBytes > 0
+	}
+	if f.KeepTombstones != nil { // the server takes 0 for the default
+		c.DeleteRetentionMs = uint64(max(1, time.Duration(*f.KeepTombstones).Milliseconds()))
+	}
+	if f.CompactAfter != nil {
+		c.MinCompactionLagMs = uint64(time.Duration(*f.CompactAfter).Milliseconds())
+	}
+	if c.Compact = *cmp.Or(f.Compact, &c.Compact); !c.Compact && !c.Delete {
+		c.RetentionMs, c.RetentionBytes = 0, 0 // they have no effect, and only a compacted log may have them
 	}
 	segment := *cmp.Or(f.SegmentSize, new(size(c.SegmentBytes)))
 	record := *cmp.Or(f.MaxRecord, new(size(c.MaxRecordBytes)))
@@ -113,6 +140,9 @@ func (t *tool) putLog(verb string, log *client.LogInfo) error {
 		"  Segment size\t" + size(cmp.Or(c.GetSegmentBytes(), 64<<20)).String(),
 		"  Largest record\t" + size(cmp.Or(c.GetMaxRecordBytes(), engine.DefaultMaxRecord)).String(),
 		"  Compression\t" + cmp.Or(c.GetCompression(), "none"),
+	}
+	if c.GetCompact() {
+		rows = append(rows, "  Compaction\t"+compactionSettings(c))
 	}
 	if c.GetIgnoreReserve() {
 		rows = append(rows, "  Disk reserve\tignored")

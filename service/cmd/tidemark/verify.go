@@ -161,6 +161,9 @@ func (c *dumpCommand) Run(t *tool) error {
 func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 	value := map[string]any{"lsn": lsn, "kind": e.Kind.String(), "time_ms": e.Time, "base_offset": e.Base, "count": e.Count}
 	text := fmt.Sprintf("LSN %d  %s  ", lsn, formatTime(e.Time))
+	if lsn == 0 {
+		text = fmt.Sprintf("in a run  %s  ", formatTime(e.Time))
+	}
 	if e.Kind == entry.KindTrim {
 		value["start_offset"] = e.Start()
 		return t.put(value, "%strim before offset %d", text, e.Start())

@@ -96,6 +96,7 @@ var logOperations = []operation{
 	{request{adminService + "CreateLog", `{"log":"{log}"}`, "", ""}, "A", reason.LogExists, ok},
 	{request{adminService + "UpdateLog", `{"log":"{log}","config":{"partitions":2}}`, "", ""}, "A", ok, notFound},
 	{request{adminService + "DeleteLog", `{"log":"{log}"}`, "DELETE /v1/logs/{log}", ""}, "A", ok, notFound},
+	{request{adminService + "CompactLog", `{"log":"{log}"}`, "", ""}, "A", reason.Invalid, notFound}, // it is not set to compact
 	{request{"", "", "PUT /v1/logs/{log}", `{"partitions":2}`}, "A", ok, ok},
 	{request{"", "", "GET /v1/logs/{log}", ""}, "artA", ok, notFound},
 }
@@ -106,7 +107,6 @@ var serverOperations = []operation{
 	{request: getStatus, needs: "m"},
 	{request: request{route: "GET /metrics"}, needs: "m"},
 	{request: request{method: logService + "InitProducer", message: `{"name":"p"}`}, needs: "p"},
-	unsupported("CompactLog"),
 	unsupported("AddMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 

@@ -22,17 +22,17 @@ const (
 
 type LogConfig struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
-	Partitions         uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`                                          // 0: 1; only ever raised
-	Delete             bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`                                                  // turns retention by age and bytes on
-	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                // UNSUPPORTED in this version, as are fields 8 and 9
-	RetentionMs        uint64                 `protobuf:"varint,4,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`                     // 0: for ever
-	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`            // each partition keeps at least this much; 0: no limit
-	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                  // 0: 64 MiB; a change takes effect at the next start
-	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`          // 0: 1 MiB
-	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"` // of tombstones; 0: 24 h
-	MinCompactionLagMs uint64                 `protobuf:"varint,9,opt,name=min_compaction_lag_ms,json=minCompactionLagMs,proto3" json:"min_compaction_lag_ms,omitempty"`
-	Compression        string                 `protobuf:"bytes,10,opt,name=compression,proto3" json:"compression,omitempty"`                           // of stored batches: none, gzip, snappy, lz4 or zstd; "": none
-	IgnoreReserve      bool                   `protobuf:"varint,11,opt,name=ignore_reserve,json=ignoreReserve,proto3" json:"ignore_reserve,omitempty"` // appends go on when only the disk reserve is left
+	Partitions         uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`                                               // 0: 1; only ever raised
+	Delete             bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`                                                       // turns retention by age and bytes on
+	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                     // keep only the newest record of each key, and those without a key
+	RetentionMs        uint64                 `protobuf:"varint,4,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`                          // 0: for ever
+	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`                 // each partition keeps at least this much; 0: no limit
+	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                       // 0: 64 MiB; a change takes effect at the next start
+	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`               // 0: 1 MiB
+	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"`      // a tombstone stays so long after its first compaction; 0: 24 h
+	MinCompactionLagMs uint64                 `protobuf:"varint,9,opt,name=min_compaction_lag_ms,json=minCompactionLagMs,proto3" json:"min_compaction_lag_ms,omitempty"` // compaction leaves younger records alone
+	Compression        string                 `protobuf:"bytes,10,opt,name=compression,proto3" json:"compression,omitempty"`                                             // of stored batches: none, gzip, snappy, lz4 or zstd; "": none
+	IgnoreReserve      bool                   `protobuf:"varint,11,opt,name=ignore_reserve,json=ignoreReserve,proto3" json:"ignore_reserve,omitempty"`                   // appends go on when only the disk reserve is left
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -214,7 +214,7 @@ type PartitionInfo struct {
 	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`           // why the partition takes no appends; "": it does
-	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log was never set to compact
+	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log is not set to compact, and was never compacted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -315,7 +315,7 @@ func (x *PartitionInfo) GetCompaction() *CompactionInfo {
 type CompactionInfo struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	CleanOffset    uint64                 `protobuf:"varint,1,opt,name=clean_offset,json=cleanOffset,proto3" json:"clean_offset,omitempty"`          // compaction has covered the offsets below it
-	DirtyBytes     uint64                 `protobuf:"varint,2,opt,name=dirty_bytes,json=dirtyBytes,proto3" json:"dirty_bytes,omitempty"`             // of the records from there on
+	DirtyBytes     uint64                 `protobuf:"varint,2,opt,name=dirty_bytes,json=dirtyBytes,proto3" json:"dirty_bytes,omitempty"`             // of the segments with the records from there on
 	ReclaimedBytes uint64                 `protobuf:"varint,3,opt,name=reclaimed_bytes,json=reclaimedBytes,proto3" json:"reclaimed_bytes,omitempty"` // since the server started
 	Running        bool                   `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
 	Progress       float64                `protobuf:"fixed64,5,opt,name=progress,proto3" json:"progress,omitempty"` // of the running pass, from 0 to 1

@@ -20,8 +20,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Record is one record of a log. A record without a value is a tombstone. This version does not
-// compact logs, so a tombstone deletes nothing. An empty value is not a tombstone.
+// Record is one record of a log. A record without a value is a tombstone. In a log that is set
+// to compact, it deletes the older records of its key. An empty value is not a tombstone.
 type Record struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`

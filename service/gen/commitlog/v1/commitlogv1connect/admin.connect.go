@@ -178,7 +178,7 @@ type AdminServiceClient interface {
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
-	// CompactLog compacts a log now, and returns when it is done.
+	// CompactLog compacts a log now, and returns when it is done. The log must be set to compact.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
 	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
 	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
@@ -211,7 +211,7 @@ type AdminServiceHandler interface {
 	UpdateLog(context.Context, *v1.UpdateLogRequest) (*v1.LogInfo, error)
 	DeleteLog(context.Context, *v1.DeleteLogRequest) (*v1.DeleteLogResponse, error)
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
-	// CompactLog compacts a log now, and returns when it is done.
+	// CompactLog compacts a log now, and returns when it is done. The log must be set to compact.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
 	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
 	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
