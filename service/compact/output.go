@@ -109,7 +109,8 @@ func (o *output) close(end uint64) (*run, error) {
 	for _, s := range o.log.Segments() {
 		o.Bytes += s.Size
 	}
-	if err := o.log.Close(); err != nil {
+	// wal.Open reads the whole last segment, and fails if that is damaged. So leave an empty one.
+	if err := cmp.Or(o.log.Rotate(), o.log.Close()); err != nil {
 		return nil, err
 	}
 	o.Cleaned = time.Now().UnixMilli()

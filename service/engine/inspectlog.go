@@ -197,7 +197,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 		case err != nil:
 			c.report.add(findingOf(err, nil))
 		case whole && piece.LSN > plan.Report.Last: // a torn write, or an append since the examination
-			return nil
+			return c.walkRuns(ctx, visit)
 		case piece.Kind == recovery.PieceGap && whole: // a trim or a compaction since the examination
 			c.state = emptyState()
 		case piece.Kind == recovery.PieceGap:

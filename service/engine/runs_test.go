@@ -1,0 +1,156 @@
+package engine
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+func (r *rig) verify() Report {
+	r.t.Helper()
+	reports, err := Verify(ctx, r.options.Dir, func(done, total int64) {})
+	require.NoError(r.t, err)
+	return reports[1]
+}
+
+// dump returns the records as words does. It calls each after each entry.
+func (r *rig) dump(each func()) (string, Report) {
+	r.t.Helper()
+	var words []string
+	report, err := Dump(ctx, r.options.Dir, "a", 0, func(start uint64, _ wal.LSN, e entry.Entry) error {
+		for record, err := range entry.RecordsFrom(e, start) {
+			require.NoError(r.t, err)
+			words = append(words, wordOf(record))
+		}
+		each()
+		return nil
+	})
+	require.NoError(r.t, err)
+	return strings.Join(words, " "), report
+}
+
+// flipInRun flips a bit in the record at offset, in whichever run has it.
+func (r *rig) flipInRun(offset uint64) {
+	r.t.Helper()
+	paths, _ := filepath.Glob(r.path("runs", "*", "*.seg"))
+	for _, path := range paths {
+		data, err := os.ReadFile(path)
+		require.NoError(r.t, err)
+		if at := bytes.Index(data, valueAt(offset)); at >= 0 {
+			data[at+20] ^= 1
+			require.NoError(r.t, os.WriteFile(path, data, 0o600))
+			return
+		}
+	}
+	r.t.Fatalf("no run has offset %d", offset)
+}
+
+func TestVerifyAndDumpCoverTheRuns(t *testing.T) {
+	r := onFiles(t, compacting())
+	r.set("a b a c d c")
+	r.trim(1)
+	r.compactTo("1b 2a 4d 5c")
+	r.set("b")
+	r.trim(2)
+	r.restart()
+	words, report := r.dump(func() {})
+	require.Equal(t, "2a 4d 5c 6b", words)
+	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Start: 2, Next: 7}, report)
+}
+
+func TestDumpGoesOnWhileAServerCompacts(t *testing.T) {
+	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, compacting())
+	r.setMany("k", 120)
+	entries := 0
+	words, report := r.dump(func() {
+		if entries++; entries%50 == 1 {
+			require.NoError(t, r.CompactLog(ctx, "a"))
+		}
+	})
+	require.Equal(t, r.words(), words)
+	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Next: 120}, report)
+}
+
+func TestLostOrMixedFilesAreDamageAndNoTrim(t *testing.T) {
+	r, copies := onFiles(t, compacting()), t.TempDir()
+	save := func(name string) {
+		require.NoError(t, r.Close())
+		require.NoError(t, os.CopyFS(filepath.Join(copies, name), os.DirFS(r.path())))
+		r.open()
+	}
+	restore := func(name, part string) {
+		require.NoError(t, os.RemoveAll(r.path(part)))
+		require.NoError(t, os.CopyFS(r.path(part), os.DirFS(filepath.Join(copies, name, part))))
+	}
+	r.set("a a b")
+	save("never compacted")
+	r.compactTo("1a 2b")
+	save("older")
+	r.set("c b")
+	r.compactTo("1a 3c 4b")
+	save("newest")
+	run := r.path("runs", r.a().(*local).manifest().Runs[0].Name)
+
+	for name, damage := range map[string]func(){
+		"no directory":      func() { os.RemoveAll(r.path("runs")) },
+		"no manifest":       func() { os.Remove(r.path("runs", "manifest")) },
+		"an empty manifest": func() { os.Truncate(r.path("runs", "manifest"), 0) },
+		"no run":            func() { os.RemoveAll(run) },
+		"no segment":        func() { os.Remove(filepath.Join(run, "0000000000000001.seg")) },
+		"older runs":        func() { restore("older", "runs") },
+		"an older tail":     func() { restore("older", "wal") },
+		"the first tail":    func() { restore("never compacted", "wal") },
+		"another run": func() {
+			others, _ := filepath.Glob(filepath.Join(copies, "older", "runs", "0*"))
+			os.RemoveAll(run)
+			os.CopyFS(run, os.DirFS(others[0]))
+		},
+	} {
+		require.NoError(t, r.Close())
+		restore("newest", "")
+		require.NoError(t, os.Remove(r.path("checkpoint")))
+		damage()
+		require.Equal(t, Damaged, r.verify().Verdict, name)
+		r.open()
+		require.Equal(t, reason.Corrupt, reason.Of(r.a().Stats().Err), name)
+	}
+}
+
+func TestDamageStopsCompactionAndDropsNothing(t *testing.T) {
+	for name, flip := range map[string]func(*rig){
+		"in a run":    func(r *rig) { r.flipInRun(10) },
+		"in the tail": func(r *rig) { r.flip(70) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := onFiles(t, compacting())
+			r.setMany("k", 60)
+			require.NoError(t, r.CompactLog(ctx, "a"))
+			r.setMany("k", 60)
+			require.NoError(t, r.Close())
+			flip(r)
+			before, report := r.dump(func() {})
+			require.Len(t, strings.Fields(before), 119)
+			require.Len(t, report.Findings, 1)
+			lost := report.Findings[0].Offsets
+			require.Equal(t, lost.From+1, *lost.Before)
+
+			r.open()
+			require.NoError(t, r.a().Stats().Err)
+			requireReason(t, reason.Corrupt, r.CompactLog(ctx, "a"))
+			requireReason(t, reason.Corrupt, r.a().Stats().Compaction.Err)
+			requireReason(t, reason.Corrupt, checkValues(r.a(), lost.From, lost.From+1))
+			require.NoError(t, checkValues(r.a(), 0, lost.From))
+			require.NoError(t, checkValues(r.a(), lost.From+2, 120))
+			after, _ := r.dump(func() {})
+			require.Equal(t, before, after)
+		})
+	}
+}
