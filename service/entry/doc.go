@@ -2,8 +2,8 @@
 // format.
 //
 // An entry is one record of the write-ahead log. Most entries hold one batch of a client's records.
-// The log numbers entries with LSNs, and clients number records with offsets. The log checksums each
-// entry, so an entry has no checksum of its own.
+// The log numbers entries with LSNs, and clients number records with offsets. The log checksums
+// each entry, so an entry has no checksum of its own.
 //
 // # 1. Header
 //
@@ -45,8 +45,8 @@
 // rise, and are below count. Unless the entry is compacted, it has a record for each offset.
 //
 // Compaction removes records, and leaves no hole between entries. It raises the count of an entry
-// to take the offsets of removed entries after it, or it writes an empty entry for them. So a reader
-// goes on at base plus count after the last record of an entry.
+// to take the offsets of removed entries after it, or it writes an empty entry for them. So a
+// reader goes on at base plus count after the last record of an entry.
 //
 // # 3. Protobuf batches
 //
@@ -59,8 +59,8 @@
 // a Zstandard frame. It must expand to exactly that size.
 //
 // A batch has at most [MaxItems] records and headers together, and at most [MaxPayload] bytes. A
-// compacted one may have 256 KiB more, for its deltas. A reader checks the size before it allocates,
-// and stops when the output exceeds it. So a small entry cannot make it use much memory.
+// compacted one may have 256 KiB more, for its deltas. A reader checks the size before it
+// allocates, and stops when the output exceeds it. So a small entry cannot make it use much memory.
 //
 // # 4. Kafka batches
 //
@@ -84,24 +84,24 @@
 //	61        the records, compressed as section 5 says
 //
 // A record is its length, an unused byte, a timestamp delta, an offset delta, a key, a value, the
-// number of headers, and the key and the value of each header. Numbers are zigzag varints of 32 bits,
-// except for the timestamp delta with 64. A key or a value is a length and that many bytes. The
-// length -1 means null, which differs from empty.
+// number of headers, and the key and the value of each header. Numbers are zigzag varints of 32
+// bits, except for the timestamp delta with 64. A key or a value is a length and that many bytes.
+// The length -1 means null, which differs from empty.
 //
-// The timestamp is the base timestamp plus the delta. A timestamp of -1 means the time of the append.
-// [Records] replaces each run of bytes in a header's key that is not UTF-8 with "?".
+// The timestamp is the base timestamp plus the delta. A timestamp of -1 means the time of the
+// append. [Records] replaces each run of bytes in a header's key that is not UTF-8 with "?".
 //
 // [FromKafka] accepts a batch if and only if:
 //
 //  1. the magic is 2, and the length and the CRC are right;
 //  2. it has at most [MaxPayload] bytes, both compressed and expanded;
-//  3. the attributes have only a compression. The other bits are for transactions or for the broker.
-//     With LogAppendTime, for example, a consumer would see other timestamps than the log does;
+//  3. the attributes have only a compression. The other bits are for transactions or for the
+//     broker. With LogAppendTime, a consumer would see other timestamps than the log does;
 //  4. it has at least one record, and the last offset delta is one less than their number;
 //  5. the producer is -1, or it is above 0 and neither epoch nor sequence is negative;
 //  6. it expands to exactly that many records, with the offset deltas 0, 1, 2 and so on;
-//  7. in each record, the fields fill the length exactly, the timestamp does not overflow, there are
-//     at most [MaxItems] headers, and no header has a null key.
+//  7. in each record, the fields fill the length exactly, the timestamp does not overflow, there
+//     are at most [MaxItems] headers, and no header has a null key.
 //
 // [Keep] copies the bytes of the records that stay. It changes only the length, the CRC, the max
 // timestamp, the number of records, and the compression if that saves nothing any more.
@@ -112,12 +112,12 @@
 //
 //	gzip    one member
 //	snappy  one block, or the framing of the Java client: 82 "SNAPPY" 00, a version above 0 in 4
-//	        bytes, 4 ignored bytes, and blocks, each after its size in 4 bytes. Keep writes one block
+//	        bytes, 4 unused bytes, and blocks, each after its size in 4 bytes. Keep writes a block
 //	lz4     one frame of independent blocks, without a dictionary. Keep writes blocks of 64 KiB
 //	zstd    frames with windows of at most 128 MiB, without a dictionary. Keep writes one frame
 //
-// A reader stops when the output exceeds [MaxPayload]. Whatever the batch declares, it needs at most
-// a buffer of about that size, and for LZ4 two blocks of up to 4 MiB.
+// A reader stops when the output exceeds [MaxPayload]. Whatever the batch declares, it needs at
+// most a buffer of about that size, and for LZ4 two blocks of up to 4 MiB.
 //
 // # 6. What a Kafka consumer gets
 //

@@ -10,8 +10,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// ErrChecksum says that a Kafka batch has a wrong CRC or length. It may have been damaged on its way
-// here, so it is worth sending again.
+// ErrChecksum says that a Kafka batch has a wrong CRC or length. It may have been damaged on its
+// way here, so it is worth sending again.
 var ErrChecksum = errors.New("the Kafka batch is damaged")
 
 // The header of a Kafka batch, by section 4 of the format.

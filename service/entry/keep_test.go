@@ -56,10 +56,31 @@ func TestKeepCanBeRepeated(t *testing.T) {
 	}
 }
 
-func TestKeepSetsTheMaxTimestampOfAKafkaBatch(t *testing.T) {
-	var b kmsg.RecordBatch
-	require.NoError(t, b.ReadFrom(kept(t, admitted(t, plain.batch(sample...)), 102).Payload))
-	require.EqualValues(t, baseTime-5, b.MaxTimestamp)
+func TestBatchesThatTheLogWritesHaveTheRightMaxTimestamp(t *testing.T) {
+	for want, e := range map[int64]Entry{
+		baseTime - 5:     kept(t, admitted(t, plain.batch(sample...)), 102),
+		-1:               kept(t, admitted(t, plain.batch(kmsg.Record{TimestampDelta64: -baseTime - 1}, sample[0])), 100),
+		baseTime + 1<<33: packed(t, None, sampled...),
+	} {
+		batch, err := AppendKafka(nil, e)
+		require.NoError(t, err)
+		var b kmsg.RecordBatch
+		require.NoError(t, b.ReadFrom(batch))
+		require.Equal(t, want, b.MaxTimestamp)
+	}
+}
+
+func TestRecordsFromStartsAtOrAfterItsOffset(t *testing.T) {
+	for name, whole := range samples(t) {
+		for from, want := range map[uint64][]uint64{0: {100, 102}, 101: {102}, 102: {102}, 103: nil} {
+			var got []uint64
+			for r, err := range RecordsFrom(kept(t, whole, 100, 102), from) {
+				require.NoError(t, err)
+				got = append(got, r.Offset)
+			}
+			require.Equal(t, want, got, "%s from %d", name, from)
+		}
+	}
 }
 
 func TestKeepWritesTheLZ4HeaderOfJava(t *testing.T) {

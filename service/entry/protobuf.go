@@ -19,8 +19,8 @@ const (
 	timeField    = 4
 )
 
-// maxCompacted is the limit for a compacted RecordBatch, in bytes. An offset delta is below MaxItems
-// and takes 3 bytes at most.
+// maxCompacted is the limit for a compacted RecordBatch, in bytes. An offset delta is below
+// MaxItems and takes 3 bytes at most.
 const maxCompacted = MaxPayload + 4*MaxItems
 
 // field is one field of a protobuf message.

@@ -11,8 +11,8 @@ import (
 )
 
 // Records returns an iterator over the records of e, with their offsets and timestamps set. They
-// belong to the caller. A trim, a command and an empty entry have none. If the payload is not as the
-// format says, the last step has [ErrMalformed].
+// belong to the caller. A trim, a command and an empty entry have none. If the payload is not as
+// the format says, the last step has [ErrMalformed].
 //
 // The offsets of a compacted entry have gaps, also at its end. The next entry starts at e.Next().
 func Records(e Entry) iter.Seq2[*pb.Record, error] { return RecordsFrom(e, 0) }

@@ -79,7 +79,7 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 			buffer = buffer[:0]
 		}
 	}
-	// The id must also pass compacted offsets. If they were trimmed later, the client could not resume.
+	// The id must also pass compacted offsets. After a trim of those, the client could not resume.
 	if n := len(answer.Records); n == 0 || answer.Records[n-1].Offset+1 < answer.NextOffset {
 		buffer = format.heartbeat(buffer, answer.NextOffset)
 	}

@@ -72,8 +72,8 @@ func (r *reading) fill() error {
 	return err
 }
 
-// collect adds records until the answer is full. It moves the cursor over offsets that compaction has
-// left without a record, but not beyond stopAt.
+// collect adds records until the answer is full. It moves the cursor over offsets that compaction
+// has left without a record, but not beyond stopAt.
 func (r *reading) collect(ceiling int) error {
 	for e, err := range r.cursor.Entries() {
 		if err != nil {
