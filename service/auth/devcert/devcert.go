@@ -1,6 +1,6 @@
 // Package devcert makes a CA and certificates for development and tests.
 //
-// The keys are ECDSA P-256, which browsers, OpenSSL and Go all accept. Whoever has the key of a CA
+// The keys are ECDSA P-256, which browsers, OpenSSL and Go all accept. Anyone with the key of a CA
 // can impersonate any site to a client that trusts this CA. So [CA] keeps its key in memory only.
 package devcert
 
