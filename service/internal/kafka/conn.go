@@ -52,9 +52,10 @@ type conn struct {
 	clientID string // of the last request; the answer to a Produce must not read it
 
 	// Owned by the writer.
-	out     budget.Booking            // of the present answer
-	batches *buffer                   // of the present answer, if it is to a Fetch
-	failing map[engine.Partition]bool // the last batch for it has failed
+	out       budget.Booking            // of the present answer
+	batches   *buffer                   // of the present answer, if it is to a Fetch
+	lastFetch int                       // bytes of the batches in the last answer that had some
+	failing   map[engine.Partition]bool // the last batch for it has failed
 
 	due    atomic.Int32 // answers
 	logged atomic.Int32 // the reason of the last error in the server's log
@@ -195,8 +196,11 @@ func (c *conn) write(queue <-chan *turn) {
 				c.hangUp(err)
 			}
 		}
-		c.batches.recycle()
-		c.batches = nil
+		if c.batches != nil {
+			c.lastFetch = len(c.batches.bytes)
+			c.batches.recycle()
+			c.batches = nil
+		}
 		c.out.Release()
 		t.memory.Release()
 		if c.due.Add(-1); t.done != nil {
@@ -210,7 +214,11 @@ func (c *conn) send(t *turn) error {
 	if response == nil && !t.bare {
 		return nil
 	}
-	frame := newBuffer()
+	size := 128
+	if c.batches != nil {
+		size += len(c.batches.bytes)
+	}
+	frame := newBuffer(size)
 	defer frame.recycle()
 	frame.bytes = append(frame.bytes, 0, 0, 0, 0)
 	if !t.bare {

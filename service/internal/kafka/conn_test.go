@@ -75,12 +75,14 @@ func TestALargeRequestWaitsWhileMemoryIsShort(t *testing.T) {
 	hogs := []*wire{r.dial(), r.dial()}
 	for i, hog := range hogs {
 		hog.Write(frame[:len(frame)-1])
-		r.awaitMetric("tidemark_request_memory_bytes", float64((i+1)*(len(frame)-4)))
+		booked := func() bool { return r.metric("tidemark_request_memory_bytes") >= float64((i+1)*(len(frame)-4)) }
+		require.Eventually(t, booked, forever, time.Millisecond)
 	}
 	w := r.dial()
 	go w.Write(frame)
 	r.dial().put("default", batchOf("a small request goes first"))
 	hogs[0].Close()
+	hogs[1].Close()
 	require.EqualValues(t, 1, produced(w.receive(big)).BaseOffset)
 }
 

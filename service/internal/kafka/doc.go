@@ -18,6 +18,7 @@
 //
 //	server.go    Config and Serve
 //	conn.go      the reader and the writer; frame.go reads one request, and shape.go counts its elements
+//	buffer.go    reuses the memory of large messages
 //	apis.go      the table of APIs, and the answer to a request outside it
 //	access.go    SASL, and the checks of identity and rights
 //	errors.go    from a reason to Kafka's code

@@ -157,7 +157,7 @@ func (f *fetching) read(ctx context.Context, s *source, p engine.Partition) erro
 	}
 	defer cursor.Close()
 	if f.batches == nil {
-		f.batches = newBuffer()
+		f.batches = newBuffer(min(f.lastFetch, max(f.maxBytes, 0)))
 	}
 	// The booking comes first, so that many fetches at once see each other.
 	booked, from := f.out.Size(), len(f.batches.bytes)

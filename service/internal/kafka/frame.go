@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -24,20 +23,6 @@ const (
 	minHeader = 10 // API, version, correlation id, and the length of the client id
 )
 
-// buffer is a slice that can be reused.
-type buffer struct{ bytes []byte }
-
-var buffers = sync.Pool{New: func() any { return new(buffer) }}
-
-func newBuffer() *buffer { return buffers.Get().(*buffer) }
-
-func (b *buffer) recycle() {
-	if b != nil && cap(b.bytes) <= 2*largestAnswer {
-		b.bytes = b.bytes[:0]
-		buffers.Put(b)
-	}
-}
-
 // receive reads one request, and sets the answer of t if the request gets one.
 func (c *conn) receive(t *turn) error {
 	size, key, err := c.readLength()
@@ -46,7 +31,7 @@ func (c *conn) receive(t *turn) error {
 	}
 	frame := new(buffer)
 	if key == kmsg.Produce && size > smallRequest { // the only request that does not outlive this call
-		frame = newBuffer()
+		frame = newBuffer(min(size, int(c.Requests.Limit/16)))
 		defer frame.recycle()
 	}
 	if err := c.readFrame(t, frame, size); err != nil {
