@@ -120,24 +120,21 @@ func (k kcatClient) stored(want entry.Compression) (records []*pb.Record) {
 	return records
 }
 
-// kcatValue shrinks under each compression.
+// kcatValue shrinks under each compression. Each record needs it: librdkafka may put any record in a
+// batch of its own, and sends a batch uncompressed if it does not shrink.
 var kcatValue = strings.Repeat("tide", 100)
 
 func TestKcatConsumesWhatItHasProduced(t *testing.T) {
 	kcatEachCompression(t, nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
-		lines := fmt.Sprintf("ann:%s\n:%[1]s\nann:\n", kcatValue)
+		expand := strings.NewReplacer("KEY", strings.ToUpper(kcatValue), "VALUE", kcatValue).Replace
+		lines := expand("KEY:VALUE\n:VALUE\nKEY:\n")
 		k.produce(lines, "-H", "colour=red", "-H", "size=9")
 		k.with("enable.idempotence=true").produce(lines)
 		require.Len(t, k.stored(compression), 6)
 
-		want := strings.ReplaceAll(`0 ann VALUE colour=red,size=9
-1 NULL VALUE colour=red,size=9
-2 ann NULL colour=red,size=9
-3 ann VALUE 
-4 NULL VALUE 
-5 ann NULL 
-`, "VALUE", kcatValue)
-		require.Equal(t, want, k.consume("beginning", `%o %k %s %h\n`))
+		want := expand("0 KEY VALUE [colour=red,size=9]\n1 NULL VALUE [colour=red,size=9]\n2 KEY NULL [colour=red,size=9]\n" +
+			"3 KEY VALUE []\n4 NULL VALUE []\n5 KEY NULL []\n")
+		require.Equal(t, want, k.consume("beginning", `%o %k %s [%h]\n`))
 		require.Equal(t, "4:400 5:-1 ", k.consume("-2", "%o:%S "), "offsets and sizes of the last two")
 	})
 }
