@@ -12,7 +12,7 @@ import (
 // do not trust a count, as kmsg's would.
 const consumerType = "consumer"
 
-// addTopics adds the topics in a consumer's metadata to a set, and reports whether it is well formed.
+// addTopics adds the topics in a consumer's metadata to a set. It reports whether that worked.
 func addTopics(topics map[string]bool, metadata []byte) bool {
 	r := kbin.Reader{Src: metadata}
 	r.Int16() // the version

@@ -37,7 +37,7 @@ func (s *groupSite) commit(group string, offsets ...kadm.Offset) (errs []error) 
 	return errs
 }
 
-// offsetFetch returns a request for group "g" that fits every version. Without a topic it asks for all.
+// offsetFetch returns a request for group "g" that fits every version. No topic means all.
 func offsetFetch(topic string, partitions ...int32) *kmsg.OffsetFetchRequest {
 	req := &kmsg.OffsetFetchRequest{Group: "g", Groups: []kmsg.OffsetFetchRequestGroup{{Group: "g"}}}
 	if topic != "" {
@@ -158,7 +158,8 @@ func TestAFailedDiskMakesTheCoordinatorUnavailable(t *testing.T) {
 	require.Equal(t, []string{"orders 0: 1"}, fetchedOffsets(send(offsetFetch(""))))
 }
 
-// startGuardedGroupSite allows only the log "orders" and one group. Group "g" has offsets of both logs.
+// startGuardedGroupSite allows only the log "orders" and one group. Group "g" has offsets
+// of both logs.
 func startGuardedGroupSite(t *testing.T, group string) *groupSite {
 	acl := filepath.Join(t.TempDir(), "acl.json")
 	rules := fmt.Appendf(nil, `{"rules": [{"principals": ["*"], "actions": ["read", "group"], "logs": ["orders"], "groups": [%q], "effect": "allow"}]}`, group)

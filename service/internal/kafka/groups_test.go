@@ -269,8 +269,8 @@ func TestAWorkerOfAnotherProtocolTypeWorksInEveryVersion(t *testing.T) {
 	}
 }
 
-// inVersion returns a function that sends a request as it is, without retries, in version n or in the
-// nearest one that its API has.
+// inVersion returns a function that sends a request as it is, without retries, in version n or
+// in the nearest one that its API has.
 func (s *groupSite) inVersion(n int16) func(kmsg.Request) kmsg.Response {
 	versions := kversion.Stable()
 	for key, oldest := range map[kmsg.Key]int16{
