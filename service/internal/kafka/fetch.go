@@ -19,14 +19,12 @@ const (
 	largestAnswer  = 4 << 20  // bytes of batches, unless the first batch is larger
 	smallestAnswer = 16 << 10 // the same, when the budget is short
 
-	maxWait   = time.Minute
-	zstdFetch = 10 // the first version with zstd (KIP-110)
+	maxWait = time.Minute
 )
 
 // fetching is one Fetch request. Each round adds the batches that have come since the last one.
 type fetching struct {
 	*conn
-	version int16
 	sources []source
 
 	size     int  // of all batches so far
@@ -49,7 +47,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 		resp.ErrorCode = kerr.FetchSessionIDNotFound.Code
 		return resp
 	}
-	f := &fetching{conn: c, version: req.Version, maxBytes: min(int(req.MaxBytes), largestAnswer)}
+	f := &fetching{conn: c, maxBytes: min(int(req.MaxBytes), largestAnswer)}
 	for _, topic := range req.Topics {
 		results := make([]kmsg.FetchResponseTopicPartition, len(topic.Partitions))
 		for i, p := range topic.Partitions {
@@ -183,9 +181,6 @@ func (f *fetching) collect(cursor engine.Cursor, room int) error {
 		if e.Compacted && !hasRecord(e, cursor.Offset()) {
 			cursor.Advance(e.Next())
 			continue
-		}
-		if f.version < zstdFetch && e.Codec == entry.Kafka && entry.KafkaCompression(e.Payload) == entry.Zstd {
-			return invalid(kerr.UnsupportedCompressionType, "the batch at offset %d has zstd, which needs version %d of Fetch", e.Base, zstdFetch)
 		}
 		batches, err := entry.AppendKafka(f.batches.bytes, e)
 		if err != nil {

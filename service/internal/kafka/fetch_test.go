@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 )
@@ -150,20 +151,29 @@ func TestAWaitingFetchEndsWithItsTimeItsLogOrItsClient(t *testing.T) {
 	requireCode(t, kerr.UnknownTopicOrPartition, fetched(w.receive(request))[0].ErrorCode)
 }
 
+// KIP-110 ties zstd to version 10, but Kafka checks that only for a topic with compression.type=zstd.
+// kafka-python 2.0 relies on it: it reads zstd, and fetches in version 4.
+func TestAnOldFetchGetsZstd(t *testing.T) {
+	r := simulate(t)
+	record := kgo.StringRecord(strings.Repeat("z", 999))
+	require.NoError(t, r.franz(kgo.ProducerBatchCompression(kgo.ZstdCompression())).ProduceSync(r.ctx, record).FirstErr())
+	old := fetching("default", 0)
+	old.Version = 4
+	got := fetched(r.dial().ask(old))[0]
+	requireCode(t, nil, got.ErrorCode)
+	require.Equal(t, entry.Zstd, entry.KafkaCompression(got.RecordBatches))
+}
+
 func TestEachFailedFetchHasKafkasError(t *testing.T) {
 	r := simulate(t)
 	w := r.dial()
-	w.put("default", batchOf("first"), batchOf("second"), batchOf("third"))
-	require.NoError(t, r.franz(kgo.ProducerBatchCompression(kgo.ZstdCompression())).ProduceSync(r.ctx, kgo.StringRecord(strings.Repeat("z", 999))).FirstErr())
+	w.put("default", batchOf("first"), batchOf("second"), batchOf("third"), batchOf("fourth"))
 	require.Contains(t, r.http("POST", "/v1/logs/default/trim?before=1", "", ""), "1")
 	for _, offset := range []int64{-1, 0, 5} {
 		got := fetched(w.ask(waiting(fetching("default", offset))))[0]
 		requireCode(t, kerr.OffsetOutOfRange, got.ErrorCode)
 		require.Equal(t, []int64{1, 4}, []int64{got.LogStartOffset, got.HighWatermark})
 	}
-	old := fetching("default", 3)
-	old.Version = 9
-	requireCode(t, kerr.UnsupportedCompressionType, fetched(w.ask(old))[0].ErrorCode)
 	session := fetching("default", 1)
 	session.SessionID = 4
 	requireCode(t, kerr.FetchSessionIDNotFound, w.ask(session).(*kmsg.FetchResponse).ErrorCode)
