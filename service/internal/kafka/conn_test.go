@@ -202,6 +202,35 @@ func TestACertificateOrABareTokenNamesTheClient(t *testing.T) {
 	require.EqualValues(t, 2, f.stats("default").Next, "two principals with one producer id")
 }
 
+func TestAClientThatAsksLearnsItsRights(t *testing.T) {
+	f := fortify(t)
+	names := func(bits int32) string {
+		var list []string
+		for op := range kmsg.ACLOperation(32) {
+			if bits>>op&1 == 1 {
+				list = append(list, op.String())
+			}
+		}
+		return strings.Join(list, " ")
+	}
+	request := describing("default")
+	request.IncludeClusterAuthorizedOperations, request.IncludeTopicAuthorizedOperations = true, true
+	for user, want := range map[string]struct{ topic, cluster string }{
+		"read":    {"READ DESCRIBE DESCRIBE_CONFIGS", "DESCRIBE DESCRIBE_CONFIGS"},
+		"append":  {"WRITE DESCRIBE DESCRIBE_CONFIGS", "DESCRIBE DESCRIBE_CONFIGS IDEMPOTENT_WRITE"},
+		"trim":    {"DESCRIBE DESCRIBE_CONFIGS", "DESCRIBE DESCRIBE_CONFIGS"},
+		"admin":   {"CREATE DELETE ALTER DESCRIBE DESCRIBE_CONFIGS ALTER_CONFIGS", "CREATE DESCRIBE DESCRIBE_CONFIGS"},
+		"monitor": {"", "DESCRIBE DESCRIBE_CONFIGS"},
+	} {
+		w := f.as(user)
+		got := w.ask(request).(*kmsg.MetadataResponse)
+		require.Equal(t, want.topic, names(got.Topics[0].AuthorizedOperations), user)
+		require.Equal(t, want.cluster, names(got.AuthorizedOperations), user)
+		cluster := w.ask(&kmsg.DescribeClusterRequest{IncludeClusterAuthorizedOperations: true}).(*kmsg.DescribeClusterResponse)
+		require.Equal(t, want.cluster, names(cluster.ClusterAuthorizedOperations), user)
+	}
+}
+
 func TestEachRequestNeedsItsRight(t *testing.T) {
 	f := fortify(t)
 	topic := kmsg.ConfigResourceTypeTopic

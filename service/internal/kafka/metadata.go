@@ -54,6 +54,14 @@ func (c *conn) metadata(_ context.Context, req *kmsg.MetadataRequest) kmsg.Respo
 			resp.Topics = append(resp.Topics, refused)
 		}
 	}
+	if req.IncludeClusterAuthorizedOperations {
+		resp.AuthorizedOperations = c.clusterOperations()
+	}
+	if req.IncludeTopicAuthorizedOperations {
+		for i, topic := range resp.Topics {
+			resp.Topics[i].AuthorizedOperations = c.topicOperations(*topic.Topic)
+		}
+	}
 	return resp
 }
 
@@ -72,7 +80,42 @@ func (c *conn) describeCluster(_ context.Context, req *kmsg.DescribeClusterReque
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
 	resp.Brokers = []kmsg.DescribeClusterResponseBroker{{NodeID: nodeID, Host: c.self.Host, Port: c.self.Port}}
 	resp.ClusterID, resp.ControllerID = c.Engine.Identity().ServerID, nodeID
+	if req.IncludeClusterAuthorizedOperations {
+		resp.ClusterAuthorizedOperations = c.clusterOperations()
+	}
 	return resp
+}
+
+// describeOperations come with any right to a log, and with any connection to the server.
+const describeOperations = 1<<kmsg.ACLOperationDescribe | 1<<kmsg.ACLOperationDescribeConfigs
+
+// logOperations has the set of Kafka's operations that each action stands for (KIP-430). Kafka has
+// none that allows only a trim.
+var logOperations = map[auth.Action]int32{
+	auth.Read:   1 << kmsg.ACLOperationRead,
+	auth.Append: 1 << kmsg.ACLOperationWrite,
+	auth.Trim:   0,
+	auth.Admin:  1<<kmsg.ACLOperationCreate | 1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationAlter | 1<<kmsg.ACLOperationAlterConfigs,
+}
+
+func (c *conn) topicOperations(name string) (set int32) {
+	for action, operations := range logOperations {
+		if c.allow(action, name) == nil {
+			set |= operations | describeOperations
+		}
+	}
+	return set
+}
+
+func (c *conn) clusterOperations() int32 {
+	set := int32(describeOperations)
+	if c.Guard.AllowSome(c.principal, auth.Admin) == nil {
+		set |= 1 << kmsg.ACLOperationCreate
+	}
+	if c.Guard.AllowSome(c.principal, auth.Append) == nil {
+		set |= 1 << kmsg.ACLOperationIdempotentWrite
+	}
+	return set
 }
 
 func (c *conn) findCoordinator(_ context.Context, req *kmsg.FindCoordinatorRequest) kmsg.Response {
