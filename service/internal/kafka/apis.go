@@ -46,7 +46,8 @@ func init() {
 	add(0, 3, (*conn).apiVersions, since(3, text), since(3, text))
 	add(0, 1, (*conn).saslHandshake, text)
 	add(0, 2, (*conn).saslAuthenticate, blob)
-	add(1, 9, (*conn).metadata, objects(text), since(4, i8), since(8, i16))
+	// kafka-python 2.0 sends version 0 right after ApiVersions, and fails if the connection then ends.
+	add(0, 9, (*conn).metadata, objects(text), since(4, i8), since(8, i16))
 	add(0, 0, (*conn).describeCluster, i8)
 	add(0, 4, (*conn).findCoordinator, until(3, text), since(1, i8), since(4, array(text)))
 

@@ -25,7 +25,7 @@ func (c *conn) metadata(_ context.Context, req *kmsg.MetadataRequest) kmsg.Respo
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
 	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: nodeID, Host: c.self.Host, Port: c.self.Port}}
 	resp.ClusterID, resp.ControllerID = new(c.Engine.Identity().ServerID), nodeID
-	if req.Topics == nil {
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 { // version 0 has no null
 		for _, log := range c.Engine.Logs() {
 			if c.Guard.Sees(c.principal, log.Name) {
 				resp.Topics = append(resp.Topics, describeTopic(log))

@@ -125,6 +125,14 @@ func TestMetadataCreatesATopicOnlyIfBothSidesWantIt(t *testing.T) {
 	requireCode(t, nil, code(request))
 }
 
+func TestMetadataWithoutTopicsListsAllOnlyInVersion0(t *testing.T) {
+	w := simulate(t).dial()
+	for version, want := range []int{1, 0} {
+		request := &kmsg.MetadataRequest{Version: int16(version), Topics: []kmsg.MetadataRequestTopic{}}
+		require.Len(t, w.ask(request).(*kmsg.MetadataResponse).Topics, want)
+	}
+}
+
 func TestClientsGetTheAdvertisedAddress(t *testing.T) {
 	r := simulate(t, func(o *servertest.Options) { o.Server.KafkaAdvertise = "logs.example:19092" })
 	w := r.dial()
