@@ -25,6 +25,7 @@ import (
 const (
 	window        = 64       // requests that may wait for their answers; beyond it the reader pauses
 	progressBytes = 64 << 10 // that a client must move within Config.Stall
+	moment        = 10 * time.Millisecond
 	linger        = 100 * time.Millisecond
 )
 
@@ -231,8 +232,18 @@ func (c *conn) send(t *turn) error {
 	}
 	binary.BigEndian.PutUint32(frame.bytes, uint32(len(frame.bytes)-4))
 	c.out.Add(int64(cap(frame.bytes)))
+	return c.transmit(frame.bytes)
+}
 
-	for rest := frame.bytes; len(rest) > 0; {
+// transmit writes an answer in pieces, and gives the client Config.Stall for each. One write costs
+// less, so it tries that first for a moment. A TLS connection would not survive the timeout.
+func (c *conn) transmit(rest []byte) error {
+	if c.tls == nil && len(rest) > progressBytes {
+		c.socket.SetWriteDeadline(time.Now().Add(moment))
+		n, _ := c.socket.Write(rest) // the next write finds any other error again
+		rest = rest[n:]
+	}
+	for len(rest) > 0 {
 		c.socket.SetWriteDeadline(time.Now().Add(c.Stall))
 		n, err := c.socket.Write(rest[:min(len(rest), progressBytes)])
 		if errors.Is(err, os.ErrDeadlineExceeded) {

@@ -1,0 +1,34 @@
+package kafka
+
+import (
+	"crypto/rand"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func TestASlowClientGetsEachByteOnceUntilItStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		c := &conn{broker: new(broker), socket: near}
+		c.Stall = time.Minute
+		answer, failed := make([]byte, 4*progressBytes), make(chan error)
+		rand.Read(answer)
+		go func() { failed <- c.transmit(answer) }()
+
+		got := make([]byte, progressBytes)
+		for i := range 3 {
+			_, err := io.ReadFull(far, got)
+			require.NoError(t, err)
+			require.Equal(t, answer[i*progressBytes:][:progressBytes], got)
+			time.Sleep(c.Stall / 2)
+		}
+		require.Equal(t, reason.Stalled, reason.Of(<-failed))
+	})
+}
