@@ -12,11 +12,18 @@ import (
 // do not trust a count, as kmsg's would.
 const consumerType = "consumer"
 
+// maxTopics bounds a set of topics, and with it the time under the coordinator's mutex.
+const maxTopics = 10_000
+
 // addTopics adds the topics in a consumer's metadata to a set. It reports whether that worked.
 func addTopics(topics map[string]bool, metadata []byte) bool {
 	r := kbin.Reader{Src: metadata}
 	r.Int16() // the version
-	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
+	n := r.ArrayLen()
+	if n > maxTopics || len(topics) > maxTopics {
+		return false
+	}
+	for ; n > 0 && r.Ok(); n-- {
 		topics[r.String()] = true
 	}
 	return r.Ok()

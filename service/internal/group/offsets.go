@@ -58,17 +58,20 @@ func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset
 // GroupInUse if it cannot tell what the members read, and NoSuchGroup for an unknown group.
 func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (subscribed map[string]bool, err error) {
 	subscribed = map[string]bool{}
+	var present *pb.Membership
+	var inUse error
 	check := func(g *group) error {
-		for _, m := range g.members {
-			for _, p := range m.state.Protocols {
-				if g.protocolType != consumerType || !addTopics(subscribed, p.Metadata) {
-					return g.checkEmpty()
-				}
-			}
-		}
+		present, inUse = g.membership(), g.checkEmpty()
 		return g.checkExists()
 	}
 	err = c.write(name, check, func() error {
+		for _, m := range present.Members { // up to 4 MiB, so not under mu
+			for _, p := range m.Protocols {
+				if present.ProtocolType != consumerType || !addTopics(subscribed, p.Metadata) {
+					return inUse
+				}
+			}
+		}
 		return c.deleteOffsets(name, slices.DeleteFunc(slices.Clone(offsets), func(o *pb.GroupOffset) bool { return subscribed[o.Log] }))
 	})
 	return subscribed, err

@@ -102,6 +102,13 @@ func TestOffsetsOfSubscribedLogsAreNotDeleted(t *testing.T) {
 		require.Equal(t, reason.GroupInUse, reason.Of(err))
 		worker.leave()
 
+		greedy := r.consumer()
+		greedy.req.Protocols[0].Metadata = subscription("", make([]string, maxTopics+1)...)
+		r.settle(greedy)
+		_, err = r.DeleteOffsets("g", both)
+		require.Equal(t, reason.GroupInUse, reason.Of(err), "too many topics to read")
+		greedy.leave()
+
 		r.settle(r.consumer())
 		subscribed, err := r.DeleteOffsets("g", both)
 		require.NoError(t, err)
@@ -152,7 +159,7 @@ func FuzzConsumerProtocol(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		topics := map[string]bool{}
 		ok := addTopics(topics, data)
-		if m := new(kmsg.ConsumerMemberMetadata); m.ReadFrom(data) == nil {
+		if m := new(kmsg.ConsumerMemberMetadata); m.ReadFrom(data) == nil && len(m.Topics) <= maxTopics {
 			want := map[string]bool{}
 			for _, topic := range m.Topics {
 				want[topic] = true
