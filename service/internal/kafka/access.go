@@ -110,7 +110,8 @@ func (c *conn) authenticate(secret []byte) error {
 	if err != nil {
 		return err
 	} else if principal != auth.Anonymous && string(principal) != "user:"+parts[1] {
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: the token does not belong to the user %.100q", parts[1])
+		// The name stays out of the log, since some clients put the token there too.
+		return reason.New(reason.Unauthenticated, "SASL PLAIN: the user name must be that of the token, which belongs to %s", principal)
 	}
 	c.credentials, c.principal, c.login = credentials, principal, loggedIn
 	return nil
@@ -144,7 +145,12 @@ func (c *conn) visible(name string) (*engine.Log, error) {
 	return log, missing
 }
 
-func (c *conn) partition(action auth.Action, name string, n int32) (log *engine.Log, p engine.Partition, err error) {
+// partition fails once ctx has ended. A request may name one partition thousands of times, and the
+// work for all of them could delay a shutdown by many minutes.
+func (c *conn) partition(ctx context.Context, action auth.Action, name string, n int32) (log *engine.Log, p engine.Partition, err error) {
+	if err := ctx.Err(); err != nil {
+		return nil, nil, err
+	}
 	if log, err = c.topic(action, name); err == nil {
 		p, err = log.Partition(uint32(n))
 	}

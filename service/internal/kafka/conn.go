@@ -58,8 +58,8 @@ type conn struct {
 	lastFetch int                       // bytes of the batches in the last answer that had some
 	failing   map[engine.Partition]bool // the last batch for it has failed
 
-	due    atomic.Int32 // answers
-	logged atomic.Int32 // the reason of the last error in the server's log
+	due    atomic.Int32  // answers
+	logged atomic.Uint64 // one bit for each reason that is in the server's log
 }
 
 // turn is a request that waits for its answer.
@@ -117,7 +117,9 @@ func (c *conn) greet() error {
 			return reason.New(reason.Unauthenticated, "TLS handshake: %w", err)
 		}
 		c.socket, c.credentials.TLS = secure, new(secure.ConnectionState())
-		local.Host = cmp.Or(c.credentials.TLS.ServerName, local.Host) // the client checks the certificate for that name
+		if name := c.credentials.TLS.ServerName; name != "" && len(name) <= maxHost {
+			local.Host = name // the client checks the certificate for that name
+		}
 	}
 	c.self = cmp.Or(c.self, local)
 	c.in = bufio.NewReaderSize(c.socket, 8<<10)
@@ -220,7 +222,6 @@ func (c *conn) send(t *turn) error {
 		size += len(c.batches.bytes)
 	}
 	frame := newBuffer(size)
-	defer frame.recycle()
 	frame.bytes = append(frame.bytes, 0, 0, 0, 0)
 	if !t.bare {
 		frame.bytes = binary.BigEndian.AppendUint32(frame.bytes, uint32(t.correlation))
@@ -231,7 +232,12 @@ func (c *conn) send(t *turn) error {
 		frame.bytes = response.AppendTo(frame.bytes)
 	}
 	binary.BigEndian.PutUint32(frame.bytes, uint32(len(frame.bytes)-4))
-	c.out.Add(int64(cap(frame.bytes)))
+	// A Fetch has waited for its memory, and the answer to a Produce must not get lost.
+	total, optional := c.out.Add(int64(cap(frame.bytes))), t.done != nil && c.batches == nil
+	if optional && len(frame.bytes) > smallestAnswer && total > max(c.Answers.Limit, c.out.Size()) {
+		return c.Answers.Exhausted()
+	}
+	defer frame.recycle() // not before: refused frames would pile up in the pool
 	return c.transmit(frame.bytes)
 }
 

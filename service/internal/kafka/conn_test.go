@@ -298,3 +298,20 @@ func TestARevokedTokenGetsNoFurtherRecord(t *testing.T) {
 	require.NotContains(t, string(reader.frame()), "secret")
 	reader.requireClosed()
 }
+
+func TestATokenAsTheUserNameIsNotRepeated(t *testing.T) {
+	f := fortify(t)
+	w, token := f.secure(), f.tokens["read"]
+	w.ask(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"})
+	answer := w.ask(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("\x00" + token + "\x00" + token)}).(*kmsg.SASLAuthenticateResponse)
+	require.NotContains(t, *answer.ErrorMessage, token, "the server's log has the same text")
+}
+
+// FindCoordinator would repeat the name for each of thousands of keys.
+func TestAnOverlongServerNameIsNotAdvertised(t *testing.T) {
+	f := fortify(t)
+	w := f.dial()
+	w.Conn = tls.Client(w.Conn, &tls.Config{InsecureSkipVerify: true, ServerName: strings.Repeat("x", 10_000)})
+	require.NoError(t, w.logIn("read", f.tokens["read"]))
+	require.Equal(t, "127.0.0.1", w.ask(describing()).(*kmsg.MetadataResponse).Brokers[0].Host)
+}

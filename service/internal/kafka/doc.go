@@ -13,6 +13,7 @@
 // The reader checks the length of a request against the limit of its API, and allocates as the bytes
 // arrive. A decoded array element takes far more memory than its bytes. So the reader counts the
 // elements before package kmsg decodes them. Requests and answers count against the server's budgets.
+// If a large answer exceeds its budget, the connection ends. Produce and Fetch are exempt.
 //
 // # Where things are
 //

@@ -46,7 +46,7 @@ func (c *conn) code(err error) int16 {
 	c.Metrics.Rejected(err)
 
 	// Most responses have no room for a message, so the operator finds it here. Clients repeat failed
-	// requests many times a second, so a connection does not log the same reason twice in a row.
+	// requests many times a second, so a connection logs each reason only once.
 	r, level := reason.Of(err), slog.LevelDebug
 	switch r {
 	case reason.Unauthenticated, reason.Denied, reason.Unsupported, reason.Invalid, reason.TooLarge, reason.NoSpace:
@@ -54,7 +54,7 @@ func (c *conn) code(err error) int16 {
 	case reason.Corrupt, reason.Failed:
 		level = slog.LevelError
 	}
-	if c.Logger.Enabled(c.ctx, level) && c.logged.Swap(int32(r)) != int32(r) {
+	if c.Logger.Enabled(c.ctx, level) && c.logged.Or(1<<r)&(1<<r) == 0 {
 		c.logger().Log(c.ctx, level, "Kafka request", "error", err)
 	}
 

@@ -30,6 +30,7 @@ type fetching struct {
 	size     int  // of all batches so far
 	maxBytes int  // of all batches
 	ready    bool // waiting would not help: the answer is full or has an error
+	starved  bool // the budget has had no room in time
 }
 
 // source is one partition of a request.
@@ -113,7 +114,7 @@ func (s *source) stale() bool {
 }
 
 func (f *fetching) fill(ctx context.Context, s *source) error {
-	_, p, err := f.partition(auth.Read, s.topic, s.result.Partition)
+	_, p, err := f.partition(ctx, auth.Read, s.topic, s.result.Partition)
 	if err != nil {
 		return err
 	}
@@ -136,16 +137,14 @@ func (f *fetching) fill(ctx context.Context, s *source) error {
 // read adds batches of p to the result. The first batch of an answer may exceed any limit, so that a
 // consumer never gets stuck (KIP-74).
 func (f *fetching) read(ctx context.Context, s *source, p engine.Partition) error {
-	if f.size == 0 {
-		if err := f.Answers.Wait(ctx); err != nil {
-			return err
-		}
+	if f.size == 0 && !f.starved { // the client gets no error: Java's consumer would throw
+		f.starved = f.code(f.Answers.Wait(ctx)) != 0
 	}
 	if f.Answers.Short() {
 		f.maxBytes = min(f.maxBytes, smallestAnswer)
 	}
 	room := min(s.maxBytes-len(s.result.RecordBatches), f.maxBytes-f.size)
-	if f.size > 0 && room <= 0 {
+	if f.starved || f.size > 0 && room <= 0 {
 		f.ready = true
 		return nil
 	}
@@ -188,7 +187,8 @@ func (f *fetching) collect(cursor engine.Cursor, room int) error {
 		}
 		size := len(batches) - len(f.batches.bytes)
 		if size > room && f.size > 0 {
-			f.ready = true
+			// The batch counts although it is not sent. Otherwise each further partition would read one.
+			f.ready, f.maxBytes = true, f.maxBytes-size
 			return nil
 		}
 		f.Metrics.Read(entry.KafkaRecords(batches[len(f.batches.bytes):]))

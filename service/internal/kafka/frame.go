@@ -128,8 +128,9 @@ func (c *conn) readFrame(t *turn, frame *buffer, size int) error {
 	return nil
 }
 
+// book leaves strangers out, so that they cannot use up the budget. Their requests are small.
 func (c *conn) book(t *turn, size int) error {
-	if t.memory.Add(int64(size)) > c.Requests.Limit && t.memory.Size() > smallRequest {
+	if c.principal != "" && t.memory.Add(int64(size)) > c.Requests.Limit && t.memory.Size() > smallRequest {
 		return c.Requests.Exhausted()
 	}
 	return nil
@@ -153,9 +154,12 @@ func (c *conn) decode(t *turn, request kmsg.Request, body shape, frame []byte) e
 	encoded := w.rest
 	body(&w)
 
-	name := kmsg.NameForKey(request.Key())
-	if w.elements > maxElements {
-		return reason.New(reason.TooLarge, "a %s request has more than %d elements", name, maxElements)
+	name, limit := kmsg.NameForKey(request.Key()), maxElements
+	if c.principal == "" {
+		limit = fewElements
+	}
+	if w.elements > limit {
+		return reason.New(reason.TooLarge, "a %s request has more than %d elements", name, limit)
 	} else if w.cut {
 		return reason.New(reason.Invalid, "a %s request of version %d ends within a field", name, w.version)
 	}

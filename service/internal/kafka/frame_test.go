@@ -69,10 +69,10 @@ func bareBroker(t testing.TB) *broker {
 	logger := slog.New(slog.DiscardHandler)
 	groups := group.New(e, logger)
 	t.Cleanup(func() { groups.Close(); e.Close() })
-	return &broker{Config: Config{
+	return newBroker(Config{
 		Engine: e, Groups: groups, Guard: guard, Logger: logger, Metrics: failures{t},
 		Requests: &budget.Budget{Limit: 256 << 20}, Answers: &budget.Budget{Limit: 128 << 20},
-	}}
+	})
 }
 
 // receiveOne reads one request from data. It returns the bytes that it has booked and allocated.

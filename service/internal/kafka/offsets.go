@@ -32,9 +32,9 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 		results := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, asked := range topic.Partitions {
 			found := nowhere
-			_, p, err := c.partition(auth.Read, topic.Topic, asked.Partition)
+			_, p, err := c.partition(ctx, auth.Read, topic.Topic, asked.Partition)
 			for again := err == nil; again; again = reason.Of(err) == reason.Trimmed { // a trim has overtaken the search
-				found, err = locate(ctx, p, asked.Timestamp)
+				found, err = c.locate(ctx, p, asked.Timestamp)
 			}
 			results.Partitions = append(results.Partitions, kmsg.ListOffsetsResponseTopicPartition{
 				Partition: asked.Partition, ErrorCode: c.code(err), Offset: found.offset, Timestamp: found.time, LeaderEpoch: noEpoch,
@@ -45,7 +45,7 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 	return resp
 }
 
-func locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
+func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
 	bounds, err := p.Bounds()
 	switch {
 	case err != nil:
@@ -54,10 +54,15 @@ func locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
 		return place{int64(bounds.HighWatermark), -1}, nil
 	case ms == earliest:
 		return place{int64(bounds.Start), -1}, nil
-	case ms == maxTimestamp:
-		return newest(ctx, p, bounds)
-	case ms < 0:
+	case ms < maxTimestamp:
 		return nowhere, reason.New(reason.Unsupported, "ListOffsets: the timestamp %d has no meaning here", ms)
+	}
+	if err := c.searching.Acquire(ctx, 1); err != nil {
+		return nowhere, err
+	}
+	defer c.searching.Release(1)
+	if ms == maxTimestamp {
+		return newest(ctx, p, bounds)
 	}
 	return firstSince(ctx, p, ms)
 }
@@ -153,7 +158,7 @@ func (c *conn) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest
 }
 
 func (c *conn) trim(ctx context.Context, topic string, req kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
-	_, p, err := c.partition(auth.Trim, topic, req.Partition)
+	_, p, err := c.partition(ctx, auth.Trim, topic, req.Partition)
 	if err != nil {
 		return -1, err
 	}

@@ -88,11 +88,11 @@ func noTransactions() error {
 }
 
 func (c *conn) order(version int16, topic string, req kmsg.ProduceRequestTopicPartition) ordered {
-	log, p, err := c.partition(auth.Append, topic, req.Partition)
+	log, p, err := c.partition(c.ctx, auth.Append, topic, req.Partition)
 	if err != nil {
 		return ordered{err: err}
 	}
-	batch, producer, err := log.AdmitKafka(req.Records)
+	batch, producer, err := c.admitBatch(log, req.Records)
 	switch {
 	case err != nil:
 		return ordered{err: refusedBatch(err)}
@@ -103,6 +103,16 @@ func (c *conn) order(version int16, topic string, req kmsg.ProduceRequestTopicPa
 	}
 	ticket, err := p.Append(batch, engine.Conditions{Producer: producer})
 	return ordered{partition: p, ticket: ticket, err: err, count: batch.Count, size: len(batch.Payload)}
+}
+
+func (c *conn) admitBatch(log *engine.Log, batch []byte) (entry.Batch, entry.Producer, error) {
+	if entry.KafkaCompression(batch) != entry.None {
+		if err := c.expanding.Acquire(c.ctx, 1); err != nil {
+			return entry.Batch{}, entry.Producer{}, err
+		}
+		defer c.expanding.Release(1)
+	}
+	return log.AdmitKafka(batch)
 }
 
 // refusedBatch gives an error of AdmitKafka its code.

@@ -7,9 +7,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
@@ -46,6 +49,8 @@ type Metrics interface {
 	KafkaConnections(change int)
 }
 
+const maxHost = 255 // bytes
+
 // Address is the address of a broker.
 type Address struct {
 	Host string
@@ -56,7 +61,7 @@ type Address struct {
 func ParseAddress(s string) (Address, error) {
 	host, text, _ := net.SplitHostPort(s)
 	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || port == 0 || host == "" || len(host) > 255 || net.ParseIP(host).IsUnspecified() {
+	if err != nil || port == 0 || host == "" || len(host) > maxHost || net.ParseIP(host).IsUnspecified() {
 		return Address{}, fmt.Errorf("got %q, want the host and the port that clients reach, such as logs.example.com:9092", s)
 	}
 	return Address{host, int32(port)}, nil
@@ -68,12 +73,21 @@ type broker struct {
 	tls *tls.Config // nil: plain text
 
 	altering sync.Mutex // held from reading the configuration of a log until its update
+
+	// Decompression, and a search by time, take a few MiB outside the budgets for a request of a few
+	// bytes. So only a few run at a time.
+	expanding, searching *semaphore.Weighted
+}
+
+func newBroker(config Config) *broker {
+	cores := int64(runtime.GOMAXPROCS(0))
+	return &broker{Config: config, tls: config.Guard.TLSConfig(), expanding: semaphore.NewWeighted(cores), searching: semaphore.NewWeighted(2 * cores)}
 }
 
 // Serve serves the connections of listener until ctx ends, and closes the listener. It then answers
 // the requests that it has taken, closes all connections, and returns nil.
 func Serve(ctx context.Context, listener net.Listener, config Config) error {
-	b := &broker{Config: config, tls: config.Guard.TLSConfig()}
+	b := newBroker(config)
 	var running sync.WaitGroup
 	defer running.Wait()
 	ctx, stop := context.WithCancel(ctx)

@@ -4,6 +4,7 @@ import "encoding/binary"
 
 const (
 	maxElements = 20_000 // of all arrays and tagged fields of a request
+	fewElements = 16     // the same, before the client has proved a principal
 	elementCost = 512    // bytes that a decoded element and its part of the answer take, at most about
 )
 

@@ -131,6 +131,9 @@ func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogC
 }
 
 func (c *conn) update(name string, config *pb.LogConfig) error {
+	if err := c.ctx.Err(); err != nil { // a request may ask for thousands of syncs
+		return err
+	}
 	_, err := c.Engine.UpdateLog(name, config)
 	if err == nil {
 		c.logger().Info("log updated", "log", name, "config", string(plain.Marshal(config)))
