@@ -17,7 +17,7 @@ type store interface {
 	create() error
 	save(Manifest) error // durably; after an error a crash may leave the old manifest or the new one
 	runs() ([]string, error)
-	newRun(name string) (wal.FS, error)        // makes its directory, durably
+	newRun(name string) (wal.FS, error)        // makes its directory; wal.Open syncs the name
 	removeRun(name string, pause func()) error // pauses after each file
 }
 
@@ -68,10 +68,7 @@ func (d disk) runs() (names []string, err error) {
 }
 
 func (d disk) newRun(name string) (wal.FS, error) {
-	if err := d.files.Mkdir(filepath.Join(d.dir, name), 0o750); err != nil {
-		return nil, err
-	}
-	return d.logs, d.files.SyncDir(d.dir)
+	return d.logs, d.files.Mkdir(filepath.Join(d.dir, name), 0o750)
 }
 
 func (d disk) removeRun(name string, pause func()) error {

@@ -165,12 +165,15 @@ func TestATrimFromBeforeTheCompactionHoldsWithoutACheckpoint(t *testing.T) {
 	r := simulated(t, compacting())
 	r.set("a b b c")
 	r.trim(1)
-	r.compactTo("2b 3c")
+	r.setMany("k", 50)
+	r.clean(ctx) // it appends no trim entry of its own
+	want := r.words()
+	require.True(t, strings.HasPrefix(want, "2b 3c "), want)
 	require.NoError(t, r.Close())
 	require.NoError(t, r.disk.Remove(r.path("checkpoint")))
 	r.open()
-	require.Equal(t, Bounds{1, 4, 4, 1}, r.bounds())
-	require.Equal(t, "2b 3c", r.words())
+	require.Equal(t, Bounds{1, 54, 54, 1}, r.bounds())
+	require.Equal(t, want, r.words())
 }
 
 func TestFindTimeSearchesRunsAndTail(t *testing.T) {
