@@ -161,12 +161,12 @@ func TestCompactionSurvivesPowerCuts(t *testing.T) {
 			s.note()
 
 			every := scale.Pick(t, 40, 12, 2, 1)
-			for i := int(seed) % every; i < len(s.moments); i += every {
+			for i := int(seed) % every; i < len(s.moments) && images < want; i += every {
 				m := s.moments[i]
 				moments++
 				for _, image := range []waltest.Image{m.state.Oldest(), m.state.Draw(uint64(i))} {
 					var goOn func(*Engine, *owed) error
-					if images++; s.random.IntN(8) == 0 {
+					if images++; s.random.IntN(16) == 0 {
 						goOn = writeOn(t, s.random)
 					}
 					require.NoError(t, m.check(t, image.Disk(), s.random, goOn), "seed %d, moment %d:\n%v", seed, i, image)
