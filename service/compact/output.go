@@ -15,8 +15,8 @@ import (
 const (
 	// An append to the tail may have to wait for one sync or one unlink of a compaction. These sizes
 	// keep both short.
-	syncSize       = 256 << 10 // bytes
-	minSegmentSize = 16 << 20  // bytes; a large run has larger segments, and so needs fewer descriptors
+	syncSize       = 1 << 20  // bytes
+	minSegmentSize = 16 << 20 // bytes; a large run has larger segments, and so needs fewer descriptors
 
 	maxRecordSize = 1 << 30 // bytes: the most that package wal allows
 	fresh         = math.MaxInt64

@@ -5,8 +5,10 @@ import (
 	"time"
 )
 
-// slice is how long a compaction works between two rests.
-const slice = 2 * time.Millisecond
+// slice is how long a compaction works between two rests. The kernel may wake an append on the core
+// of the compaction, where it waits for the rest. With 2 ms, the 99th percentile of appends rose
+// fourfold (go run ./bench/compaction).
+const slice = 50 * time.Microsecond
 
 // pacer lets a compaction work for only a share of the time. A limit in bytes per second would be too
 // low for a fast machine, and too high for a slow one.

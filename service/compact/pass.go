@@ -42,7 +42,8 @@ type Pass struct {
 	RunSize int64
 
 	// Share is the share of the time in which Compact works, above 0 and up to 1. It rests in between,
-	// and leaves the disk and the processor to appends. 0 means 1.
+	// and leaves the disk and the processor to appends. 0 means 1. In an idle process a rest
+	// takes at least 1 ms, so Compact then gets a smaller share.
 	Share float64
 
 	// Room, if it is not nil, is asked before Compact writes more bytes. Its error ends the pass.
