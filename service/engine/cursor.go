@@ -112,10 +112,13 @@ func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 
 func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) error {
 	p := c.partition
-	for record, err := range p.log.Records(c.lsn) {
-		if err != nil {
-			return translate(p.name, err)
-		}
+	r, err := p.engine.readers.take(p.log, c.lsn)
+	if err != nil {
+		return translate(p.name, err)
+	}
+	defer p.engine.readers.put(r)
+	for r.Next() {
+		record := r.Record()
 		p.reads.Add(1)
 		e, err := p.decode(record.LSN, record.Data)
 		if err != nil {
@@ -131,7 +134,7 @@ func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) err
 			break
 		}
 	}
-	return nil
+	return translate(p.name, r.Err())
 }
 
 // gap returns the error for a cursor that finds a later offset than its own.

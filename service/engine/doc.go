@@ -39,7 +39,7 @@
 //	partition.go   the interface
 //	local.go       the partition on one write-ahead log: appends
 //	recover.go     opens such a partition; checkpoint.go has the file
-//	cursor.go      reads; search.go finds offsets and times
+//	cursor.go      reads; search.go finds offsets and times, and readers.go reuses buffers
 //	trim.go        trims and retention
 //	cleaner.go     decides when to compact; runs.go reads the result
 //	producers.go   recognizes repeated appends

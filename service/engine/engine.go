@@ -56,6 +56,7 @@ type Engine struct {
 	identity Identity
 	meta     *meta
 	reserve  reserve
+	readers  readers
 	stop     context.CancelFunc
 	working  sync.WaitGroup
 	cleaner  chan struct{} // is full while a partition is compacted

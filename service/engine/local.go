@@ -411,5 +411,6 @@ func (p *local) close(cause error) error {
 			p.logger.Warn("no checkpoint written; the next start reads more entries", "error", err)
 		}
 	}
+	defer p.engine.readers.forget(p.log)
 	return translate(p.name, p.log.Close())
 }
