@@ -174,7 +174,7 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 	}
 	pass, err := p.preparePass(cover)
 	if err == nil {
-		err = p.runs.Load().Compact(ctx, pass)
+		err = p.runPass(ctx, pass)
 	}
 	err = p.explain(err)
 	if _, _, closed := p.view(); closed != nil || ctx.Err() != nil || reason.Of(err) == reason.Invalid {
@@ -188,6 +188,26 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 	defer p.mu.Unlock()
 	p.mu.cleanerErr, p.mu.cleanedAt = err, time.Now()
 	return err
+}
+
+// runPass runs a pass. If the appends have outrun it, the next one gets twice its share of the time.
+func (p *local) runPass(ctx context.Context, pass compact.Pass) error {
+	p.mu.Lock()
+	end := p.mu.committed.next
+	pass.Share = max(p.mu.share, p.engine.options.CompactionShare)
+	p.mu.Unlock()
+	clean := max(p.manifest().End, pass.Start)
+
+	if err := p.runs.Load().Compact(ctx, pass); err != nil {
+		return err
+	}
+	covered := max(p.manifest().End, clean) - clean
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.mu.share = pass.Share / 2; covered > 0 && p.mu.committed.next-end > covered {
+		p.mu.share = min(1, 2*pass.Share)
+	}
+	return nil
 }
 
 func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, err error) {
@@ -211,7 +231,7 @@ func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, e
 	config := p.config.Load()
 	return compact.Pass{
 		Before: before, Start: bounds.Start, KeepTombstones: millis(config.DeleteRetentionMs),
-		MaxKeys: maxKeys, RunSize: int64(config.SegmentBytes), Share: p.engine.options.CompactionShare, Room: p.allowWrite,
+		MaxKeys: maxKeys, RunSize: int64(config.SegmentBytes), Room: p.allowWrite,
 	}, p.checkpoint()
 }
 

@@ -121,6 +121,19 @@ func TestABusyLogIsCompactedWithoutWaiting(t *testing.T) {
 	})
 }
 
+func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {
+	r := simulated(t, compacting())
+	r.set("a a")
+	p := r.a().(*local)
+	pass, err := p.preparePass(p.coverAll)
+	require.NoError(t, err)
+	pass.Room = func(int64) error { r.set("a a a"); return nil }
+	require.NoError(t, p.runPass(ctx, pass))
+	require.Equal(t, 0.25, p.mu.share)
+	r.compactTo("4a")
+	require.Equal(t, 0.125, p.mu.share)
+}
+
 func TestATombstoneStaysForItsTimeAfterItsFirstCompaction(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.set("a -a b")
@@ -250,43 +263,6 @@ func TestCompactionUsesOnlyHalfOfTheReserve(t *testing.T) {
 	free = 600_000
 	r.compactTo("1a")
 	require.NoError(t, r.CompactionErr())
-}
-
-func TestAStalledReaderDelaysNothingAndGoesOnAfterTheSwap(t *testing.T) {
-	r := simulated(t, compacting())
-	r.setMany("k", 200)
-	c, err := r.a().Cursor(0)
-	require.NoError(t, err)
-	var words []string
-	require.NoError(t, scan(c, func(record *pb.Record) {
-		if words = append(words, wordOf(record)); record.Offset%50 == 1 {
-			require.NoError(t, r.CompactLog(ctx, "a"))
-		}
-	}))
-	require.Equal(t, r.words(), strings.Join(words, " "))
-}
-
-func TestAReaderInTheRunsLearnsOfATrim(t *testing.T) {
-	r := simulated(t, compacting())
-	r.setMany("k", 200)
-	require.NoError(t, r.CompactLog(ctx, "a"))
-	c, err := r.a().Cursor(0)
-	require.NoError(t, err)
-	requireReason(t, reason.Trimmed, scan(c, func(*pb.Record) { r.trim(150) }))
-}
-
-func TestAReaderInTheRunsResumesWithoutASearch(t *testing.T) {
-	r := simulated(t, &pb.LogConfig{Compact: true})
-	r.setMany("k", 200)
-	require.NoError(t, r.CompactLog(ctx, "a"))
-	reads := func(from uint64) int {
-		r.disk.Fail(waltest.Fault{At: -1, Match: func(c waltest.Call) bool { return c.Op == waltest.Read }})
-		require.NoError(t, checkValues(r.a(), from, from+1))
-		return r.disk.Matched()
-	}
-	reads(0) // opens the files
-	search := reads(100)
-	require.Less(t, 2*reads(101), search)
 }
 
 func TestCloseAndDeleteLogEndACompaction(t *testing.T) {

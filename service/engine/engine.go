@@ -41,7 +41,8 @@ type Options struct {
 	MaintainEvery time.Duration
 
 	// CompactionShare is the share of the time in which a compaction works, up to 1. It rests in
-	// between, so that appends stay fast. 0 means 0.25.
+	// between, so that appends stay fast. 0 means 0.125. A partition that grows faster than it is
+	// compacted gets more, since it would fill the disk.
 	CompactionShare float64
 
 	Logger *slog.Logger // nil: no lines
@@ -84,7 +85,7 @@ func Open(options Options) (*Engine, error) {
 	options.Logger = cmp.Or(options.Logger, slog.New(slog.DiscardHandler))
 	options.CheckpointEvery = cmp.Or(options.CheckpointEvery, 64<<20)
 	options.MaintainEvery = cmp.Or(options.MaintainEvery, 5*time.Second)
-	options.CompactionShare = cmp.Or(options.CompactionShare, 0.25)
+	options.CompactionShare = cmp.Or(options.CompactionShare, 0.125)
 	e := &Engine{options: options, cleaner: make(chan struct{}, 1)}
 	e.logs.Store(&map[string]*Log{})
 	if options.Memory > 0 {

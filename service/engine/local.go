@@ -88,7 +88,8 @@ type local struct {
 		watched   bool          // watch will run
 		closed    error
 
-		cleanerErr error // of the last compaction
+		cleanerErr error   // of the last compaction
+		share      float64 // for the next compaction, if that is above Options.CompactionShare
 		cleanedAt  time.Time
 	}
 }

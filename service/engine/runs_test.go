@@ -10,8 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 func (r *rig) verify() Report {
@@ -51,6 +53,43 @@ func (r *rig) flipInRun(offset uint64) {
 		}
 	}
 	r.t.Fatalf("no run has offset %d", offset)
+}
+
+func TestAStalledReaderDelaysNothingAndGoesOnAfterTheSwap(t *testing.T) {
+	r := simulated(t, compacting())
+	r.setMany("k", 200)
+	c, err := r.a().Cursor(0)
+	require.NoError(t, err)
+	var words []string
+	require.NoError(t, scan(c, func(record *pb.Record) {
+		if words = append(words, wordOf(record)); record.Offset%50 == 1 {
+			require.NoError(t, r.CompactLog(ctx, "a"))
+		}
+	}))
+	require.Equal(t, r.words(), strings.Join(words, " "))
+}
+
+func TestAReaderInTheRunsLearnsOfATrim(t *testing.T) {
+	r := simulated(t, compacting())
+	r.setMany("k", 200)
+	require.NoError(t, r.CompactLog(ctx, "a"))
+	c, err := r.a().Cursor(0)
+	require.NoError(t, err)
+	requireReason(t, reason.Trimmed, scan(c, func(*pb.Record) { r.trim(150) }))
+}
+
+func TestAReaderInTheRunsResumesWithoutASearch(t *testing.T) {
+	r := simulated(t, &pb.LogConfig{Compact: true})
+	r.setMany("k", 200)
+	require.NoError(t, r.CompactLog(ctx, "a"))
+	reads := func(from uint64) int {
+		r.disk.Fail(waltest.Fault{At: -1, Match: func(c waltest.Call) bool { return c.Op == waltest.Read }})
+		require.NoError(t, checkValues(r.a(), from, from+1))
+		return r.disk.Matched()
+	}
+	reads(0) // opens the files
+	search := reads(100)
+	require.Less(t, 2*reads(101), search)
 }
 
 func TestVerifyAndDumpCoverTheRuns(t *testing.T) {
