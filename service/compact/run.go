@@ -131,8 +131,9 @@ func (r *run) seek(position uint64) (wal.LSN, error) {
 			return s.lsn, nil
 		}
 	}
-	lsn, _, err := bisect(1, r.Records+1, r.reader(), func(record Record) (bool, error) { return record.Next > position, nil })
-	return lsn, err
+	// Look for the record after the wanted one. Then damage right before the wanted one does no harm.
+	lsn, _, err := bisect(1, r.Records+1, r.reader(), func(record Record) (bool, error) { return record.First > position, nil })
+	return max(lsn, 2) - 1, err
 }
 
 // reader returns a function that reads one record after another into the same buffer.

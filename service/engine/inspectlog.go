@@ -186,6 +186,9 @@ func (r *Report) excuseTrimmed() {
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {
 	whole := plan.Refusal() == nil
 	for piece, err := range recovery.Rescue(recovery.Config{Dir: c.walDir(), Live: true}) {
+		if piece.Kind == recovery.PieceRecord && piece.LSN != c.state.lsn+1 {
+			c.state = emptyState() // Rescue skips the segments that a server drops meanwhile
+		}
 		if c.state.lsn == 0 { // the entries before this piece may be in runs
 			if err := c.walkRuns(ctx, visit); err != nil {
 				return err

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -118,6 +119,28 @@ func TestDumpGoesOnWhileAServerCompacts(t *testing.T) {
 	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Next: 120}, report)
 }
 
+func TestDumpGoesOnWhileAServerDropsSomeSegments(t *testing.T) {
+	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, compacting())
+	r.setMany("k", 120)
+	words, report := r.dump(sync.OnceFunc(func() {
+		require.NoError(t, r.a().(*local).compact(ctx, func() (wal.LSN, error) { return 110, nil }))
+	}))
+	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Next: 120}, report)
+	require.Equal(t, r.words(), words)
+}
+
+func TestATrimPastDamageInARunLetsCompactionGoOn(t *testing.T) {
+	r := onFiles(t, &pb.LogConfig{Compact: true})
+	r.set("a b c d e")
+	r.compactTo("0a 1b 2c 3d 4e")
+	require.NoError(t, r.Close())
+	r.flipInRun(2)
+	r.open()
+	r.trim(3)
+	r.compactTo("3d 4e")
+	require.Equal(t, Sound, r.verify().Verdict)
+}
+
 func TestLostOrMixedFilesAreDamageAndNoTrim(t *testing.T) {
 	r, copies := onFiles(t, compacting()), t.TempDir()
 	save := func(name string) {
@@ -187,7 +210,7 @@ func TestDamageStopsCompactionAndDropsNothing(t *testing.T) {
 			requireReason(t, reason.Corrupt, r.a().Stats().Compaction.Err)
 			requireReason(t, reason.Corrupt, checkValues(r.a(), lost.From, lost.From+1))
 			require.NoError(t, checkValues(r.a(), 0, lost.From))
-			require.NoError(t, checkValues(r.a(), lost.From+2, 120))
+			require.NoError(t, checkValues(r.a(), *lost.Before, 120))
 			after, _ := r.dump(func() {})
 			require.Equal(t, before, after)
 		})
