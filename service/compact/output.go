@@ -44,7 +44,9 @@ func newOutput(r *round, first uint64) *output {
 	return o
 }
 
-func (o *output) full() bool { return o != nil && o.Bytes >= o.round.RunSize }
+// full counts the dropped bytes too. Otherwise a log with few survivors would free no space before the
+// end of the pass, and need room for all of them.
+func (o *output) full() bool { return o != nil && o.Bytes+o.reclaimed >= o.round.RunSize }
 
 func (o *output) noteTombstone(cleaned int64) {
 	o.Tombstone = min(cmp.Or(o.Tombstone, fresh), cmp.Or(cleaned, fresh))

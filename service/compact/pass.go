@@ -37,8 +37,9 @@ type Pass struct {
 	// each rewrites all runs. A round may exceed the bound by the keys of one record.
 	MaxKeys int
 
-	// RunSize is the size in bytes at which a run is committed, or else a sixteenth of the log if that
-	// is more. Compact needs free space for about two runs.
+	// RunSize is the number of bytes that Compact reads before it commits a run and frees them, or else
+	// a sixteenth of the log if that is more. Compact needs free space for the survivors of about twice
+	// as many bytes.
 	RunSize int64
 
 	// Share is the share of the time in which Compact works, above 0 and up to 1. It rests in between,

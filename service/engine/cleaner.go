@@ -14,10 +14,13 @@ import (
 )
 
 const (
-	// A pass rewrites all runs. So a few dirty records wait for minPatience, and for another second
-	// for each idleRate bytes in the runs.
+	// A pass rewrites all runs. So a few dirty records or expired tombstones wait for minPatience,
+	// and for another second for each idleRate bytes in the runs.
 	minPatience = time.Minute
 	idleRate    = 64 << 10
+
+	// After a failed pass the next one waits for minPatience, and retryFactor times as long as it took.
+	retryFactor = 10
 
 	century = 100 * 365 * 24 * time.Hour
 )
@@ -81,9 +84,9 @@ func (p *local) compactNow(ctx context.Context) error {
 
 func (p *local) compactIfDue(ctx context.Context) {
 	p.mu.Lock()
-	failed, at := p.mu.cleanerErr != nil, p.mu.cleanedAt
+	failed, retry := p.mu.cleanerErr != nil, p.mu.cleanerRetry
 	p.mu.Unlock()
-	if p.failure() != nil || failed && time.Since(at) < p.patience() {
+	if p.failure() != nil || failed && time.Now().Before(retry) {
 		return
 	}
 	if cover := p.due(); cover != nil {
@@ -124,7 +127,7 @@ func (p *local) due() (cover func() (wal.LSN, error)) {
 			return p.coverAll
 		}
 	}
-	if at, ok := m.Expiry(millis(config.DeleteRetentionMs)); ok && !time.Now().Before(at) {
+	if at, ok := m.Expiry(millis(config.DeleteRetentionMs)); ok && time.Since(at) >= p.patience() {
 		return p.coverAll
 	}
 	return nil
@@ -172,6 +175,7 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 	case <-ctx.Done():
 		return translate(p.name, ctx.Err())
 	}
+	began := time.Now()
 	pass, err := p.preparePass(cover)
 	if err == nil {
 		err = p.runPass(ctx, pass)
@@ -186,7 +190,7 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.cleanerErr, p.mu.cleanedAt = err, time.Now()
+	p.mu.cleanerErr, p.mu.cleanerRetry = err, time.Now().Add(minPatience+retryFactor*time.Since(began))
 	return err
 }
 
@@ -216,7 +220,7 @@ func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, e
 	if _, _, closed := p.view(); closed != nil {
 		return pass, closed
 	}
-	if err := p.allowWrite(0); err != nil {
+	if err := p.checkCompact(); err != nil {
 		return pass, err
 	}
 	if err := p.beginRuns(); err != nil {
@@ -237,10 +241,14 @@ func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, e
 
 // allowWrite returns an error unless the pass may go on, and write size more bytes.
 func (p *local) allowWrite(size int64) error {
+	return cmp.Or(p.checkCompact(), p.engine.roomToCompact(p.name, size))
+}
+
+func (p *local) checkCompact() error {
 	if !p.config.Load().Compact {
 		return reason.New(reason.Invalid, "%s is not set to compact", p.name)
 	}
-	return p.engine.roomToCompact(p.name, size)
+	return nil
 }
 
 // compaction returns nil if the partition has no runs, and is not set to compact.

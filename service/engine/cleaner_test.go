@@ -104,7 +104,7 @@ func TestTheEngineCompactsAnIdleLogAndExpiresItsTombstones(t *testing.T) {
 		r.set("a b -a c -c")
 		time.Sleep(minPatience + 1500*time.Millisecond)
 		require.Equal(r.t, "1b 2-a 4-c", r.words())
-		time.Sleep(keepTombstones + time.Second)
+		time.Sleep(keepTombstones + minPatience + time.Second)
 		require.Equal(r.t, "1b 4-c", r.words(), "the last record stays")
 
 		r.disk.Trace()
@@ -146,8 +146,7 @@ func TestATombstoneStaysForItsTimeAfterItsFirstCompaction(t *testing.T) {
 		time.Sleep(keepTombstones / 2)
 		r.compactTo("1-a 3-b 4c")
 		time.Sleep(time.Millisecond)
-		r.clean(ctx)
-		require.Equal(r.t, "3-b 4c", r.words())
+		r.compactTo("3-b 4c")
 	})
 }
 

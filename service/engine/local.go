@@ -88,9 +88,9 @@ type local struct {
 		watched   bool          // watch will run
 		closed    error
 
-		cleanerErr error   // of the last compaction
-		share      float64 // for the next compaction, if that is above Options.CompactionShare
-		cleanedAt  time.Time
+		share        float64   // for the next compaction, if that is above Options.CompactionShare
+		cleanerErr   error     // of the last compaction
+		cleanerRetry time.Time // after an error, no pass is due before it
 	}
 }
 
