@@ -239,7 +239,7 @@ func (at *layout) with(added *run, change func(*Manifest)) (next *layout, droppe
 type Stats struct {
 	Running   bool
 	Progress  float64 // of the running Compact, from 0 to 1; an estimate
-	Reclaimed int64   // bytes of data that they have dropped
+	Reclaimed int64   // bytes of data that compaction has dropped
 }
 
 // Stats returns the counters as they are now. It does no I/O.

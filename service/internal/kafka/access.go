@@ -111,7 +111,8 @@ func (c *conn) authenticate(secret []byte) error {
 		return err
 	} else if principal != auth.Anonymous && string(principal) != "user:"+parts[1] {
 		// The name stays out of the log, since some clients put the token there too.
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: the user name must be that of the token, which belongs to %s", principal)
+		return reason.New(reason.Unauthenticated, "SASL PLAIN: want the user name %q, which is the name of the token",
+			strings.TrimPrefix(string(principal), "user:"))
 	}
 	c.credentials, c.principal, c.login = credentials, principal, loggedIn
 	return nil

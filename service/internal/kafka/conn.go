@@ -113,6 +113,8 @@ func (c *conn) greet() error {
 		c.socket.SetDeadline(time.Now().Add(c.Stall))
 		if err := secure.HandshakeContext(c.ctx); errors.Is(err, io.EOF) {
 			return err // a probe of the port
+		} else if _, plain := errors.AsType[tls.RecordHeaderError](err); plain {
+			return reason.New(reason.Unauthenticated, "this listener speaks TLS, and the client does not: set security.protocol=SSL or SASL_SSL")
 		} else if err != nil {
 			return reason.New(reason.Unauthenticated, "TLS handshake: %w", err)
 		}

@@ -55,7 +55,7 @@ func (c *conn) code(err error) int16 {
 		level = slog.LevelError
 	}
 	if c.Logger.Enabled(c.ctx, level) && c.logged.Or(1<<r)&(1<<r) == 0 {
-		c.logger().Log(c.ctx, level, "Kafka request", "error", err)
+		c.logger().Log(c.ctx, level, "a Kafka request has failed", "error", err)
 	}
 
 	if e, ok := errors.AsType[exact](err); ok {
