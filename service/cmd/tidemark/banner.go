@@ -93,6 +93,9 @@ func (s *settings) promises() string {
 	} else {
 		rows = append(rows, "  New logs\tonly by \"tidemark logs create\"")
 	}
+	if s.kafka != nil && s.server.KafkaAdvertise != "" {
+		rows = append(rows, "  Kafka\tafter their first request, clients connect to "+s.server.KafkaAdvertise)
+	}
 
 	access := s.server.Guard.Describe()
 	var proofs []string

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 type compactCommand struct {
@@ -13,14 +14,26 @@ type compactCommand struct {
 	remote
 }
 
+func (*compactCommand) Help() string {
+	return "Compaction has covered the offsets below CLEAN BELOW. DIRTY is the size of the later records. " +
+		"RECLAIMED counts from the start of the server. \"tidemark logs\" prints the same table."
+}
+
 func (c *compactCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
 		log, err := server.CompactLog(t.ctx, c.Name)
-		if err != nil {
+		if reason.Of(err) == reason.Invalid && isUncompacted(t, server, c.Name) {
+			return advise(err, "To keep only the newest record of each key from now on, run: tidemark logs update %s --compact", c.Name)
+		} else if err != nil {
 			return err
 		}
 		return t.put(log, "Compacted the log %s.\n%s", log.Log, compactions(log))
 	})
+}
+
+func isUncompacted(t *tool, server *client.Client, name string) bool {
+	log, err := findLog(t.ctx, server, name)
+	return err == nil && !log.Config.GetCompact()
 }
 
 func compactionSettings(c *client.LogConfig) string {

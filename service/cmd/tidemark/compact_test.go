@@ -19,5 +19,5 @@ func TestACompactedLogKeepsTheNewestRecordOfEachKey(t *testing.T) {
 	require.Contains(t, tidemark("logs", "update", "tides", "--compact-after=1h").ok(t), "by key after 1h; tombstones stay for 2h\n")
 	tidemark("logs", "update", "tides", "--no-compact").ok(t)
 	require.Regexp(t, `tides +0 +off +5 `, tidemark("logs").ok(t))
-	require.Contains(t, tidemark("logs", "compact", "tides").stderr, "log tides is not set to compact")
+	require.Contains(t, tidemark("logs", "compact", "tides").stderr, "log tides is not set to compact (INVALID)\nTo keep only")
 }

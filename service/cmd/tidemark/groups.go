@@ -87,6 +87,7 @@ type describeGroupCommand struct {
 
 func (*describeGroupCommand) Help() string {
 	return "COMMITTED is the offset of the next record that the group reads, and LAG is its distance from the end. " +
+		"A partition without a commit shows \"-\", and does not count in the group's lag. " +
 		"Only Kafka consumers are members. The logs that you may not read are left out."
 }
 
@@ -149,7 +150,12 @@ type move struct {
 
 func (c *resetGroupCommand) Run(t *tool) error {
 	return c.call(func(server *client.Client) error {
-		moves, err := c.plan(t.ctx, server)
+		g, err := server.DescribeGroup(t.ctx, c.Name)
+		isNew := reason.Of(err) == reason.NoSuchGroup
+		if err != nil && !isNew {
+			return err
+		}
+		moves, err := c.plan(t.ctx, server, g)
 		if err != nil {
 			return adviseOnGroup(err)
 		}
@@ -160,11 +166,16 @@ func (c *resetGroupCommand) Run(t *tool) error {
 			rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%d", m.Log, m.Partition, number(m.Old), m.New))
 		}
 		summary := "A dry run: the group %s is as it was."
+		if isNew {
+			summary = "A dry run: there is no group %s, and a reset would create it."
+		}
 		if !c.DryRun {
 			if err := server.CommitOffsets(t.ctx, c.Name, offsets...); err != nil {
 				return adviseOnGroup(err)
 			}
-			summary = "Reset the group %s."
+			if summary = "Reset the group %s."; isNew {
+				summary = "There was no group %s. Created it."
+			}
 		}
 		if !t.json {
 			return t.put(nil, summary+"\n%s", c.Name, columns(rows...))
@@ -176,11 +187,9 @@ func (c *resetGroupCommand) Run(t *tool) error {
 	})
 }
 
-func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client) (moves []move, err error) {
-	g, err := server.DescribeGroup(ctx, c.Name)
-	if err != nil && reason.Of(err) != reason.NoSuchGroup {
-		return nil, err
-	} else if n := len(g.GetMembers()); n > 0 { // the server checks that too, but not for a dry run
+// plan returns the moves for g, which is nil if the group does not exist.
+func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client, g *client.GroupInfo) (moves []move, err error) {
+	if n := len(g.GetMembers()); n > 0 { // the server checks that too, but not for a dry run
 		return nil, reason.New(reason.GroupInUse, "group %s has %s", c.Name, count(uint64(n), "member"))
 	}
 	partitions, err := c.partitions(ctx, server)

@@ -1,5 +1,5 @@
-// Tidemark serves logs over gRPC and HTTP. It is also a client of such a server, and checks its data
-// directory. "tidemark --help" lists the commands.
+// Tidemark serves logs over gRPC, HTTP and Kafka's protocol. It is also a client of such a server,
+// and checks its data directory. "tidemark --help" lists the commands.
 package main
 
 import (
@@ -23,7 +23,7 @@ import (
 type commands struct {
 	JSON bool `help:"Print JSON, one object a line. An error goes to stderr as {\"error\": ...}."`
 
-	Serve  serveCommand `cmd:"" group:"Run a server" help:"Serve logs over gRPC and HTTP."`
+	Serve  serveCommand `cmd:"" group:"Run a server" help:"Serve logs over gRPC, HTTP and Kafka's protocol."`
 	Config struct {
 		Check checkCommand `cmd:"" help:"Check the flags and files of serve, and change nothing."`
 	} `cmd:"" group:"Run a server" help:"Check a configuration."`
@@ -156,7 +156,7 @@ type command interface{ Run(*tool) error }
 func newParser(grammar *commands, options ...kong.Option) *kong.Kong {
 	return kong.Must(grammar, append(options,
 		kong.Name("tidemark"),
-		kong.Description("A durable log over gRPC and HTTP. To begin, run \"tidemark serve\"."),
+		kong.Description("A durable log for gRPC, HTTP and Kafka clients. To begin, run \"tidemark serve\"."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
 		kong.Help(printHelp),
 	)...)

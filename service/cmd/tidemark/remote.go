@@ -39,6 +39,8 @@ func (p partitionFlags) String() string {
 	return fmt.Sprintf("%s, partition %d", p.Log, p.Partition)
 }
 
+const adviceOnDamage = "Run \"tidemark verify DIR\" on the server's data directory. It says what is affected, and what to do."
+
 // call runs do with a client of the server.
 func (r *remote) call(do func(*client.Client) error) error { return r.callAs("", do) }
 
@@ -62,9 +64,12 @@ func (r *remote) callAs(producer string, do func(*client.Client) error) (err err
 	case untrusted:
 		return advise(err, "Name the CA of the server's certificate with --ca.")
 	case errors.Is(err, client.ErrUnreachable):
-		return advise(err, "Check that \"tidemark serve\" runs at %s. If it has TLS, use --ca or an https URL.", r.Server)
+		return advise(err, "Check that \"tidemark serve\" runs at %s, and that this is not its port for Kafka clients. "+
+			"If it has TLS, use --ca or an https URL.", r.Server)
 	case reason.Of(err) == reason.Unauthenticated:
 		return advise(err, "Identify yourself with --cert and --cert-key, or with --token-file.")
+	case reason.Of(err) == reason.Corrupt:
+		return advise(err, adviceOnDamage)
 	}
 	return err
 }

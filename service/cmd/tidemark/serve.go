@@ -83,5 +83,9 @@ func (c *checkCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return t.put(s.summary(), "The configuration is good. The server would listen on %s.\n\n%s", s.address, s.promises())
+	where := s.address.String() + " for gRPC and HTTP"
+	if s.kafka != nil {
+		where += ", and on " + s.kafka.String() + " for Kafka clients"
+	}
+	return t.put(s.summary(), "The configuration is good. The server would listen on %s.\n\n%s", where, s.promises())
 }

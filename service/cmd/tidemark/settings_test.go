@@ -121,3 +121,9 @@ func FuzzConfig(f *testing.F) {
 		}
 	})
 }
+
+func TestConfigCheckShowsTheAddressesForKafkaClients(t *testing.T) {
+	out := tidemark("config", "check", "--memory", "--kafka-listen=127.0.0.2:7", "--kafka-advertise=k:8").ok(t)
+	require.Contains(t, out, "on 127.0.0.2:7 for Kafka clients")
+	require.Contains(t, out, "clients connect to k:8\n")
+}

@@ -108,7 +108,8 @@ func (d dataArgument) salvage(r engine.Report) []string {
 	}
 	return []string{
 		"If the server still serves this log, read on after the damage, or trim past it.",
-		"Otherwise copy the readable records to a new log, where they get new offsets:",
+		"A trim drops all earlier records. In a compacted log those are the current values of their keys.",
+		"To keep all readable records, copy them to a new log, where they get new offsets:",
 		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", quote(d.Dir), quote(r.Log), r.Partition), "  " + load,
 	}
 }
