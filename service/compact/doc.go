@@ -21,7 +21,8 @@
 //     or if [Log.Trim] asks for it. So items without a key stay.
 //   - A key occurs at most once in the runs. So no older item outlives a tombstone.
 //   - A tombstone stays for Pass.KeepTombstones, counted from the moment when it enters a run. A
-//     reader that takes less than that to reach the end misses no deletion.
+//     reader that takes less than that to reach the end misses no deletion. The wall clock measures
+//     that time, so a jump forward shortens it.
 //   - The item at the last position of the runs stays, even if it is an expired tombstone. So a
 //     reader that has seen the last item knows that it is at the end.
 //   - A crash, an I/O error or a full disk loses nothing. Compaction commits one run at a time, by

@@ -27,7 +27,8 @@ type Pass struct {
 	// its space comes back too. A record that is not durable never takes part.
 	Before wal.LSN
 
-	// Start drops the positions below it, as a Trim does.
+	// Start drops the positions below it, as a Trim does. Their records must be durable. Otherwise new
+	// records could get these positions after a crash, and would be dropped too.
 	Start uint64
 
 	// KeepTombstones is how long a tombstone stays after it has first entered a run. 0 means 24 hours.
