@@ -59,7 +59,7 @@ type layout struct {
 
 // Open opens the runs of tail in dir. If there are none, it creates dir, whose parent must exist. It
 // finishes a compaction that a crash has interrupted, or removes its files. If dir is "", the runs
-// are in memory, and Close loses them.
+// are in memory. Close then loses all compacted records, so use that only with a tail in memory.
 //
 // The tail must be open for writing, and stay open until Close. Its lock protects dir too.
 //

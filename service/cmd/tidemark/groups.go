@@ -168,6 +168,8 @@ func (c *resetGroupCommand) Run(t *tool) error {
 		summary := "A dry run: the group %s is as it was."
 		if isNew {
 			summary = "A dry run: there is no group %s, and a reset would create it."
+		} else if len(g.Members) > 0 {
+			summary = "A dry run: the group %s has members. Stop them before the reset."
 		}
 		if !c.DryRun {
 			if err := server.CommitOffsets(t.ctx, c.Name, offsets...); err != nil {
@@ -189,9 +191,6 @@ func (c *resetGroupCommand) Run(t *tool) error {
 
 // plan returns the moves for g, which is nil if the group does not exist.
 func (c *resetGroupCommand) plan(ctx context.Context, server *client.Client, g *client.GroupInfo) (moves []move, err error) {
-	if n := len(g.GetMembers()); n > 0 { // the server checks that too, but not for a dry run
-		return nil, reason.New(reason.GroupInUse, "group %s has %s", c.Name, count(uint64(n), "member"))
-	}
 	partitions, err := c.partitions(ctx, server)
 	if err != nil {
 		return nil, err

@@ -34,7 +34,7 @@ const (
 type serveFlags struct {
 	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it."`
 	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port."`
-	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it. The default is on for loopback, and otherwise off."`
+	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it, and so may a Kafka client that asks for it. The default is on for loopback, and otherwise off."`
 	Reflection bool   `env:"TIDEMARK_REFLECTION" help:"Serve gRPC server reflection, for tools such as grpcurl."`
 	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
