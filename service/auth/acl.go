@@ -34,8 +34,8 @@ func (a Action) object() string {
 }
 
 // Allow returns nil if p may do a on the log with that name, and otherwise an error with
-// [reason.Denied]. For Group, it is the name of a group. The name must be empty for Monitor and
-// Cluster, and only for them. An ACL denies anything else.
+// [reason.Denied]. For the action Group, name is the name of a group. The name must be empty for
+// Monitor and Cluster, and only for them. An ACL denies anything else.
 func (g *Guard) Allow(p Principal, a Action, name string) error {
 	switch {
 	case p != "" && g.acl.Load().allows(p, a, name):

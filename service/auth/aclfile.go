@@ -302,7 +302,8 @@ func (d *draft) finish() error {
 	return nil
 }
 
-// finishGroups gives a rule for all logs all groups too, unless it lists some.
+// finishGroups checks the field "groups". Without that field, a rule for all logs covers all
+// groups.
 func (d *draft) finishGroups() error {
 	hasGroup, allLogs := slices.Contains(d.actions, Group), d.logs.match("")
 	onlyGroup := !slices.ContainsFunc(d.actions, Action.hasLog)

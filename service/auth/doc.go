@@ -48,8 +48,8 @@
 // The actions monitor and cluster concern the whole server. A rule with only these actions needs no
 // "logs". In any other rule, they apply only if "logs" has the pattern *.
 //
-// The action group concerns the consumer groups in "groups". A rule without that field applies to all
-// groups if "logs" has the pattern *, and otherwise to none. To commit, fetch or delete the offsets
+// The action group applies to the consumer groups that a rule lists in "groups". If a rule has the
+// pattern * in "logs" and no "groups", it covers all groups. To commit, fetch or delete the offsets
 // of a log, a caller also needs read on that log.
 //
 // # Reloading and revoking

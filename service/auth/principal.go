@@ -12,7 +12,7 @@ func (g *Guard) Sees(p Principal, log string) bool {
 }
 
 // ScopeProducer maps the id of a producer between p's view and the engine's, in either direction.
-// Two principals that both pick the id 1 then do not take each other's appends for repetitions.
+// So two principals may both pick the id 1, and the engine still sees two producers.
 func (p Principal) ScopeProducer(id uint64) uint64 {
 	if p == Anonymous {
 		return id
