@@ -68,8 +68,8 @@ func (c kafkaConn) stored(ctx context.Context) (uint64, error) {
 
 func (c kafkaConn) close() { c.client.Close() }
 
-// consumed lets so many clients do the work fill. It then measures how fast as many consumers read
-// the records, each its own part of the log.
+// consumed runs fill with the given number of clients. It then measures how fast the same number of
+// consumers read the records. Each consumer reads its own part of the log.
 func consumed(clients int, fill work) work {
 	return func(ctx context.Context, t *trial) (result, error) {
 		if _, err := fill(ctx, t); err != nil {
@@ -86,7 +86,7 @@ func consumed(clients int, fill work) work {
 	}
 }
 
-// consume reads the offsets from next to before end with a new client.
+// consume reads the offsets in [next, end) with a new client.
 func consume(ctx context.Context, address string, next, end int64) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute) // a consumer would wait for a lost record forever
 	defer cancel()

@@ -2,10 +2,10 @@
 //
 //	go run ./bench/compaction
 //
-// Each round fills a log with keyed records, three quarters of them dead. Then writers append to that
-// log, each waiting for its last append: first for a while without compaction, then as long as
-// CompactLog runs, and then without it again. The writers call the engine directly, so no network
-// hides a delay. The exit code is 1 if the median ratio of the 99th percentiles is above 1.5.
+// Each round fills a log with keyed records, three quarters of them dead. Then writers append to
+// that log, one record at a time each. The round measures them before, during and after CompactLog.
+// The writers call the engine directly, so no network hides a delay. The exit code is 1 if the
+// median ratio of the 99th percentiles is above 1.5.
 package main
 
 import (
@@ -132,7 +132,7 @@ func put(p engine.Partition, b entry.Batch) error {
 	return ticket.Wait(context.Background())
 }
 
-// measure returns the latencies of the appends while the function runs.
+// measure returns the latencies of the appends while the function during runs.
 func measure(p engine.Partition, during func() error) ([]time.Duration, error) {
 	running, stop := context.WithCancel(context.Background())
 	latencies := make([][]time.Duration, *writers)
