@@ -216,7 +216,7 @@ func (c *Client) DeleteLog(ctx context.Context, name string) error {
 }
 
 // CompactLog compacts a log now, and returns when that is done. The server also compacts by itself.
-// If the log is not set to compact, the reason is Invalid. It is safe to repeat.
+// If the log is not set to compact, the reason is Invalid. The call is safe to repeat.
 func (c *Client) CompactLog(ctx context.Context, name string) (*LogInfo, error) {
 	return query(ctx, c, c.admin.CompactLog, &pb.CompactLogRequest{Log: name})
 }

@@ -17,15 +17,16 @@ type (
 // CommitOffsets durably stores where a group goes on reading: all of the offsets, or none. Each is
 // the offset of the next record to read. The first commit creates the group.
 //
-// An offset above the high watermark has the reason BeyondEnd. While Kafka consumers are members of
-// the group, the reason is GroupInUse. After UnknownOutcome, the caller can safely repeat the call.
+// If an offset is above the high watermark, the reason of the error is BeyondEnd. While Kafka
+// consumers are members of the group, the reason is GroupInUse. After UnknownOutcome, the caller
+// can safely repeat the call.
 func (c *Client) CommitOffsets(ctx context.Context, group string, offsets ...*GroupOffset) error {
 	_, err := change(ctx, c, c.admin.CommitOffsets, &pb.CommitOffsetsRequest{Group: group, Offsets: offsets})
 	return err
 }
 
 // FetchOffsets returns the committed offsets of a group, sorted by log and partition. An unknown
-// group has none. It leaves out the logs that the caller may not read.
+// group has none. FetchOffsets leaves out the logs that the caller may not read.
 func (c *Client) FetchOffsets(ctx context.Context, group string) ([]*GroupOffset, error) {
 	fetched, err := query(ctx, c, c.admin.FetchOffsets, &pb.FetchOffsetsRequest{Group: group})
 	return fetched.GetOffsets(), err

@@ -29,8 +29,8 @@ func Earliest() Start {
 	return Start{func(r *pb.TailRequest) { r.Start = &pb.TailRequest_Earliest{Earliest: true} }}
 }
 
-// Last starts a tail n offsets before the end. If compaction has removed records there, that is
-// fewer than n records. With 0, the tail has only new records.
+// Last starts a tail n offsets before the end. If compaction has removed records there, the tail
+// gets fewer than n old records. With 0, the tail has only new records.
 func Last(n uint64) Start {
 	return Start{func(r *pb.TailRequest) { r.Start = &pb.TailRequest_Last{Last: n} }}
 }
