@@ -11,27 +11,27 @@
 //	run        a closed log with the records that a compaction has kept
 //	manifest   the file that names the runs
 //	item       a value with a position, and maybe a key. A record has any number of items
-//	position   numbers the items, and never changes. With Keyed it is the LSN of the append
+//	position   the number of an item, which never changes. With Keyed it is the LSN of the append
 //	tombstone  an item that deletes its key
 //	clean      the part in the runs. The rest is dirty
 //
 // # Promises
 //
-//   - An item is dropped only if a newer, durable item has its key, if it is an expired tombstone,
-//     or if [Log.Trim] asks for it. So items without a key stay.
+//   - An item is dropped in only three cases: a newer, durable item has its key; it is an expired
+//     tombstone; or [Log.Trim] drops it. So only a trim drops items without a key.
 //   - A key occurs at most once in the runs. So no older item outlives a tombstone.
 //   - A tombstone stays for Pass.KeepTombstones, counted from the moment when it enters a run. A
-//     reader that takes less than that to reach the end misses no deletion. The wall clock measures
+//     reader that reaches the end within that time misses no deletion. The wall clock measures
 //     that time, so a jump forward shortens it.
 //   - The item at the last position of the runs stays, even if it is an expired tombstone. So a
 //     reader that has seen the last item knows that it is at the end.
 //   - A crash, an I/O error or a full disk loses nothing. Compaction commits one run at a time, by
-//     replacing the manifest. Only then it drops the input of that run.
+//     replacing the manifest. Only then does it drop the input of that run.
 //   - Readers go on while runs are replaced. A reader that stalls delays nothing.
 //   - [Open] reports a lost manifest, a lost run, and a tail from an older or newer copy.
 //
-// The caller must leave the front of the tail to this package: call Log.Trim instead of
-// TruncateFront, and never Reset. TruncateBack must not drop records that a [Pass] has covered.
+// Only this package may truncate the front of the tail. Call Log.Trim instead of TruncateFront, and
+// never call Reset. TruncateBack must not drop records that a [Pass] has covered.
 //
 // To copy a log, stop compaction, and copy the tail together with the directory of the runs.
 //

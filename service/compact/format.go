@@ -8,12 +8,12 @@ import (
 
 // Record is a record of the tail or of a run.
 type Record struct {
-	// First and End say which positions the record took when it was appended: First and those after
-	// it, below End. Compaction does not change them.
+	// The record took the positions in [First, End) when it was appended. Compaction does not change
+	// them.
 	First, End uint64
 
 	// Next is End, or higher if compaction has dropped the records that followed. No record has a
-	// position from End on and below Next.
+	// position in [End, Next).
 	Next uint64
 
 	// Data is valid until the next step of the loop. The caller must not change it.
@@ -32,16 +32,16 @@ type Item struct {
 // Format reads the caller's records. Its methods may be called concurrently. An error stops the
 // compaction or the read, and drops nothing.
 type Format interface {
-	// Span returns the positions of a record of the tail: from first on, and below end. A record
-	// begins at the end of the one before it, or later. Compaction drops a record without positions.
+	// Span returns the positions of a record of the tail, as the range [first, end). A record begins
+	// at the end of the one before it, or later. Compaction drops a record without positions.
 	Span(r wal.Record) (first, end uint64, err error)
 
 	// Items returns an iterator over the items that r still has, in order. A key must stay valid until
 	// the next step.
 	Items(r Record) iter.Seq2[Item, error]
 
-	// Keep returns the data of r with only the items at the positions that keep accepts. It is called
-	// only if keep accepts some of the items, and not all.
+	// Keep returns the data of r with only the items at the positions that keep accepts. Compaction
+	// calls it only if keep accepts some of the items, but not all.
 	Keep(r Record, keep func(position uint64) bool) ([]byte, error)
 }
 

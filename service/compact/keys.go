@@ -9,9 +9,9 @@ const saltSize = 16 // bytes
 
 // keyTable has the position of the newest item of each key.
 //
-// It stores 128 bits of a salted SHA-256 instead of the key, so its size does not depend on the keys.
-// A collision would drop a live item. Nobody can craft one without the salt, and among 2^32 keys one
-// occurs by chance with a probability of 2^-65.
+// It stores 128 bits of a salted SHA-256 instead of the key, so its size does not depend on the
+// keys. A collision would drop a live item. An attacker cannot craft a collision without the salt.
+// Among 2^32 keys, the chance of a collision is 2^-65.
 type keyTable struct {
 	newest map[[16]byte]uint64
 	buffer []byte // the salt, and then the last key

@@ -19,8 +19,8 @@ type Options struct {
 	// Owner names the log. Open refuses a manifest that was made with another name.
 	Owner string
 
-	// Adopt lets Open begin with a tail that the caller has truncated. Without it, such a tail and no
-	// manifest mean that the runs are lost. Set it only for the first Open.
+	// Adopt lets Open begin with a tail that the caller has truncated. Otherwise, if such a tail has
+	// no manifest, Open reports the runs as lost. Set Adopt only for the first Open.
 	Adopt bool
 
 	Files files.FS // nil: the operating system's
@@ -94,7 +94,7 @@ func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, err
 	l.current.Store(at)
 	l.life, l.end = context.WithCancel(context.Background())
 
-	// After an error only space stays in use, and the next Compact tries again.
+	// An error only leaves unused files, and the next Compact tries again.
 	l.sweep()
 	tail.TruncateFront(m.Tail)
 	return l, nil
@@ -163,9 +163,9 @@ func (l *Log) Manifest() Manifest { return l.current.Load().Manifest }
 // Trim drops the positions below start, and the records of the tail below LSN keep. Those records
 // must have only positions below start. With [Keyed], start and keep are the same number.
 //
-// Trim returns once that is durable. It removes the runs that end at start or earlier, and the next
-// Compact drops the rest. It works on a full disk, and while Compact runs. After an error a crash may
-// still complete the trim.
+// Trim returns once that is durable. It removes the runs that end at start or earlier. The next
+// Compact frees the rest of the space. It works on a full disk, and while Compact runs. After an
+// error a crash may still complete the trim.
 func (l *Log) Trim(start uint64, keep wal.LSN) error {
 	if keep > l.tail.DurableLSN()+1 {
 		if err := l.tail.WaitDurable(l.life, keep-1); err != nil {
@@ -175,8 +175,8 @@ func (l *Log) Trim(start uint64, keep wal.LSN) error {
 	return l.commit(nil, func(m *Manifest) { m.Start, m.Tail = max(m.Start, start), max(m.Tail, keep) }, func() {})
 }
 
-// commit changes the manifest, and then drops what it no longer needs. If added is not nil, that run
-// replaces those that it covers. commit owns it from then on.
+// commit changes the manifest, and then drops what it no longer needs. If added is not nil, it
+// replaces the runs that it covers, and commit takes ownership of it.
 func (l *Log) commit(added *run, change func(*Manifest), pause func()) error {
 	dropped, err := l.swap(added, change)
 	closeRuns(dropped) // their readers go on in the new layout

@@ -49,13 +49,13 @@ type Manifest struct {
 type Run struct {
 	Name    string  `json:"name"` // of its directory
 	First   uint64  `json:"first"`
-	End     uint64  `json:"end"`     // it covers the positions from First on and below End
+	End     uint64  `json:"end"`     // the run covers the positions in [First, End)
 	Records wal.LSN `json:"records"` // their number, which is the LSN of the last one
 	Bytes   int64   `json:"bytes"`   // in its segments
 	Cleaned int64   `json:"cleaned"` // when it was committed, in ms since 1970
 
-	// Tombstone is the time at which its oldest tombstone first entered a run. 0: it has none. A
-	// tombstone at the last position of all runs does not count.
+	// Tombstone is the time at which the run's oldest tombstone first entered a run, or 0 if it has
+	// none. A tombstone at the last position of all runs does not count.
 	Tombstone int64 `json:"tombstone"`
 }
 
@@ -68,8 +68,8 @@ func (m Manifest) Bytes() (size int64) {
 }
 
 // ReadManifest reads the manifest in dir, and changes nothing. It is for tools that inspect a log,
-// also beside its writer. The errors are fs.ErrNotExist if dir has neither a manifest nor a run,
-// [wal.ErrCorrupt], [wal.ErrVersion], and those of the file system.
+// and also works while another process writes the log. The errors are fs.ErrNotExist if dir has
+// neither a manifest nor a run, [wal.ErrCorrupt], [wal.ErrVersion], and those of the file system.
 func ReadManifest(on files.FS, dir string) (Manifest, error) {
 	path := filepath.Join(dir, manifestFile)
 	entries, _ := on.ReadDir(dir) // first, because a writer makes the manifest before any run
@@ -77,7 +77,7 @@ func ReadManifest(on files.FS, dir string) (Manifest, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		for _, e := range entries {
 			if runName.MatchString(e.Name()) {
-				return Manifest{}, damaged(path, "it is missing, and there are runs")
+				return Manifest{}, damaged(path, "it is missing, although there are runs")
 			}
 		}
 	}
@@ -104,7 +104,7 @@ func decodeManifest(path string, data []byte) (m Manifest, err error) {
 	if err = json.Unmarshal(line, &m); m.Version > version {
 		return m, fmt.Errorf("compact: %s has version %d, want %d: %w", path, m.Version, version, wal.ErrVersion)
 	} else if err != nil || m.Version != version || m.Tail == 0 {
-		return m, damaged(path, "it is no manifest")
+		return m, damaged(path, "it is not a manifest")
 	}
 	covered := m.Start
 	for i, r := range m.Runs {

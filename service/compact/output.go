@@ -24,7 +24,7 @@ const (
 
 // output is a run that is being written.
 type output struct {
-	Run       // Tombstone is fresh while all tombstones are from the tail
+	Run       // Run.Tombstone has the value fresh while all tombstones are from the tail
 	round     *round
 	reclaimed int64
 
@@ -37,15 +37,15 @@ type output struct {
 }
 
 func newOutput(r *round, first uint64) *output {
-	// With a random name, no run of another attempt or copy passes for this one.
+	// The name is random, so a run from another attempt or copy cannot be mistaken for this one.
 	name := fmt.Sprintf("%020d-%.13s", first, strings.ToLower(rand.Text()))
 	o := &output{Run: Run{Name: name, First: first}, round: r}
 	o.batch.SetMeta([]byte(name))
 	return o
 }
 
-// full counts the dropped bytes too. Otherwise a log with few survivors would free no space before the
-// end of the pass, and need room for all of them.
+// full reports whether to commit the run. It counts the dropped bytes too. Otherwise a log with few
+// survivors would free no space before the end of the pass.
 func (o *output) full() bool { return o != nil && o.Bytes+o.reclaimed >= o.round.RunSize }
 
 func (o *output) noteTombstone(cleaned int64) {

@@ -6,8 +6,8 @@ import (
 )
 
 // slice is how long a compaction works between two rests. The kernel may wake an append on the core
-// of the compaction, where it waits for the rest. With 2 ms, the 99th percentile of appends rose
-// fourfold (go run ./bench/compaction).
+// that runs the compaction. The append then waits until the compaction rests. With 2 ms, the 99th
+// percentile of appends rose fourfold (go run ./bench/compaction).
 const slice = 50 * time.Microsecond
 
 // pacer lets a compaction work for only a share of the time. A limit in bytes per second would be too

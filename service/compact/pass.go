@@ -22,9 +22,9 @@ const maxRuns = 16
 
 // Pass says what [Log.Compact] does. The zero value compacts all records, at full speed.
 type Pass struct {
-	// Before limits the pass to the records of the tail below that LSN. Later ones stay, and replace
-	// no others. 0 means all records: Compact then syncs the tail and ends its active segment, so that
-	// its space comes back too. A record that is not durable never takes part.
+	// Before limits the pass to the records of the tail below that LSN. Later records stay, and do
+	// not replace older ones. 0 means all records: Compact then syncs the tail and ends its active
+	// segment, to free that space too. Compact ignores records that are not durable.
 	Before wal.LSN
 
 	// Start drops the positions below it, as a Trim does. Their records must be durable. Otherwise new
@@ -38,22 +38,23 @@ type Pass struct {
 	// each rewrites all runs. A round may exceed the bound by the keys of one record.
 	MaxKeys int
 
-	// RunSize is the number of bytes that Compact reads before it commits a run and frees them, or else
-	// a sixteenth of the log if that is more. Compact needs free space for the survivors of about twice
-	// as many bytes.
+	// RunSize is the number of bytes that Compact reads before it commits a run and frees them.
+	// Compact raises it to at least a sixteenth of the log. The disk needs room for the records that
+	// survive from about twice as many bytes.
 	RunSize int64
 
-	// Share is the share of the time in which Compact works, above 0 and up to 1. It rests in between,
-	// and leaves the disk and the processor to appends. 0 means 1. In an idle process a rest
+	// Share is the share of the time in which Compact works, above 0 and up to 1. Compact rests in
+	// between, and leaves the disk and the processor to appends. 0 means 1. In an idle process a rest
 	// takes at least 1 ms, so Compact then gets a smaller share.
 	Share float64
 
-	// Room, if it is not nil, is asked before Compact writes more bytes. Its error ends the pass.
+	// Room is optional. Compact calls it before it writes more bytes. An error from Room ends the
+	// pass.
 	Room func(bytes int64) error
 }
 
-// Expiry returns the time from which on a pass would drop a tombstone from the runs. It reports
-// whether there is any. keep is Pass.KeepTombstones.
+// Expiry returns the earliest time at which a pass would drop a tombstone from the runs. ok is
+// false if there is no such tombstone. keep is Pass.KeepTombstones.
 func (m Manifest) Expiry(keep time.Duration) (at time.Time, ok bool) {
 	for _, r := range m.Runs {
 		if t := expiry(r.Tombstone, keep); r.Tombstone != 0 && (!ok || t.Before(at)) {
@@ -74,9 +75,9 @@ func expiry(cleaned int64, keep time.Duration) time.Time {
 // Each call reads and writes all runs. So call it when the tail is about as large as the runs, or
 // at their [Manifest.Expiry].
 //
-// After an error the log is whole, and keeps the progress so far. The errors are those of ctx, of the
-// Format, of Pass.Room and of the file system, [wal.ErrClosed], and [wal.ErrCorrupt] for a damaged
-// record.
+// After an error the log is intact, and keeps the progress so far. The error is [wal.ErrCorrupt]
+// for a damaged record, and [wal.ErrClosed] after Close. Other errors come from ctx, the Format,
+// Pass.Room or the file system.
 func (l *Log) Compact(ctx context.Context, pass Pass) error {
 	l.compacting.Lock()
 	defer l.compacting.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Records returns an iterator over the records with positions from from on, first those of the runs
-// and then those of the tail. The first record may begin earlier. The loop ends at the end of the
+// Records returns an iterator over the records, starting at position from. It reads the runs, and
+// then the tail. The first record may begin before that position. The loop ends at the end of the
 // tail. It skips positions that are trimmed, so from may be 0.
 //
 // The body of the loop may take any time, and call any method. If there is an error, the last step
@@ -22,8 +22,8 @@ func (l *Log) Records(from uint64) iter.Seq2[Record, error] {
 	})
 }
 
-// Clean is like [Log.Records], but reads only the runs. The loop ends at the End that the manifest had
-// when the loop began, or at a later one. It is for a caller that reads the tail by itself.
+// Clean is like [Log.Records], but reads only the runs. The loop ends at the End that the manifest
+// had when the loop began, or at a later End. It is for a caller that reads the tail by itself.
 func (l *Log) Clean(from uint64) iter.Seq2[Record, error] {
 	return l.iterate(from, func(at *layout, from uint64, yield func(Record) bool) error {
 		_, err := at.scan(from, yield)
@@ -103,9 +103,10 @@ func (l *Log) span(record wal.Record) (Record, error) {
 	return Record{First: first, End: end, Next: end, Data: record.Data}, err
 }
 
-// Search returns the End of the last record in the runs that does not match, or else the Start of the
-// manifest. Once match is true, it must stay true along the log, as for a time. Search reads about
-// log2(n) of n records. A damaged record counts as a match, unless a later one does not match.
+// Search returns the End of the last record in the runs that does not match. If all records match,
+// it returns the Start of the manifest. Once match is true, it must stay true along the log, as for
+// a time. Search reads about log2(n) of n records. A damaged record counts as a match, unless a
+// later one does not match.
 func (l *Log) Search(match func(Record) (bool, error)) (position uint64, err error) {
 	err = l.retry(func(at *layout) error {
 		position = at.Start
@@ -124,8 +125,8 @@ func (l *Log) Search(match func(Record) (bool, error)) (position uint64, err err
 }
 
 // bisect returns the LSN after the last record that does not match, and the End of that record. It
-// looks from low up to high. It steps over damaged records. Otherwise one of them would make many
-// others unreachable.
+// looks from low up to high. It skips damaged records. Otherwise one damaged record would hide many
+// intact ones.
 func bisect(low, high wal.LSN, read func(wal.LSN) (Record, error), match func(Record) (bool, error)) (lsn wal.LSN, end uint64, err error) {
 	for low < high {
 		middle := low + (high-low)/2

@@ -78,7 +78,7 @@ func (r Run) Decode(record wal.Record) (Record, error) {
 	for i := range fields {
 		var size int
 		if fields[i], size = binary.Uvarint(data); size <= 0 {
-			return Record{}, damaged(r.Name, "LSN %d is no record of a run", record.LSN)
+			return Record{}, damaged(r.Name, "LSN %d is not a record of a run", record.LSN)
 		}
 		data = data[size:]
 	}
@@ -118,7 +118,7 @@ func (r *run) scan(from uint64, yield func(Record) bool) (finished bool, err err
 	return true, nil
 }
 
-// seek returns an LSN before which no record ends after position.
+// seek returns an LSN at which to start a scan. All earlier records end at or before position.
 func (r *run) seek(position uint64) (wal.LSN, error) {
 	if position <= r.First {
 		return 1, nil

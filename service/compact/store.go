@@ -81,7 +81,7 @@ func (d disk) removeRun(name string, pause func()) error {
 	return d.files.RemoveAll(dir)
 }
 
-// memory keeps each run in a file system of its own, which ends with the run.
+// memory keeps each run in a file system of its own, which is freed with the run.
 type memory struct{}
 
 func (memory) load() (Manifest, error)        { return Manifest{}, fs.ErrNotExist }
