@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	// A pass rewrites all runs. So a few dirty records or expired tombstones wait for minPatience,
-	// and for another second for each idleRate bytes in the runs.
+	// A pass rewrites all runs. So if there is little to do, the cleaner first waits: for
+	// minPatience, plus a second for each idleRate bytes in the runs.
 	minPatience = time.Minute
 	idleRate    = 64 << 10
 
-	// After a failed pass the next one waits for minPatience, and retryFactor times as long as it took.
+	// After a failed pass the cleaner waits for minPatience, plus retryFactor times the duration of
+	// that pass.
 	retryFactor = 10
 
 	century = 100 * 365 * 24 * time.Hour
@@ -40,9 +41,9 @@ func millis(ms uint64) time.Duration {
 	return time.Duration(min(ms, uint64(century.Milliseconds()))) * time.Millisecond
 }
 
-// CompactLog compacts all partitions of a log, and returns once that is durable. It covers the records
-// that are durable and older than min_compaction_lag_ms. One partition of the engine is compacted at a
-// time, so it may have to wait.
+// CompactLog compacts all partitions of a log, and returns once that is durable. It covers the
+// records that are durable and older than min_compaction_lag_ms. The engine compacts one partition
+// at a time, so the call may have to wait.
 //
 // The reason of an error is Invalid if the log is not set to compact, Corrupt if a record is damaged,
 // and NoSpace if the disk has no room for a run. No record is lost.
@@ -110,7 +111,7 @@ func (p *local) olderThan(age time.Duration) (end wal.LSN, dirty bool, err error
 	return found.lsn, found.base > clean, cmp.Or(err, found.damage)
 }
 
-// due returns the function that prepares a pass, or nil if none is worth its work now.
+// due returns the function that prepares a pass, or nil if a pass is not worth the work yet.
 func (p *local) due() (cover func() (wal.LSN, error)) {
 	config, m := p.config.Load(), p.manifest()
 	lag := millis(config.MinCompactionLagMs)
@@ -194,7 +195,8 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 	return err
 }
 
-// runPass runs a pass. If the appends have outrun it, the next one gets twice its share of the time.
+// runPass runs a pass. If the appends were faster than the pass, the next pass gets twice the share
+// of the time.
 func (p *local) runPass(ctx context.Context, pass compact.Pass) error {
 	p.mu.Lock()
 	end := p.mu.committed.next

@@ -23,7 +23,8 @@
 //     damaged, Open reads the entries instead. It then forgets producers with no entry left.
 //   - A trim is an entry. The files go later, after a checkpoint.
 //   - Compaction drops entries from the write-ahead log only after a checkpoint, and once the runs
-//     have their records. Before the first time, the meta of that log notes that there are runs.
+//     have their records. Before the first compaction, the engine notes in the meta of that log
+//     that there are runs.
 //   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.

@@ -36,13 +36,13 @@ type Options struct {
 	// means 64 MiB.
 	CheckpointEvery int64
 
-	// MaintainEvery is the time between two passes of retention and checkpoints. 0 means 5 s.
-	// Compaction looks for work as often.
+	// MaintainEvery is the time between two passes of retention and checkpoints. 0 means 5 s. The
+	// engine checks at the same interval whether a compaction is due.
 	MaintainEvery time.Duration
 
 	// CompactionShare is the share of the time in which a compaction works, up to 1. It rests in
 	// between, so that appends stay fast. 0 means 0.125. A partition that grows faster than it is
-	// compacted gets more, since it would fill the disk.
+	// compacted gets a larger share. Otherwise it would fill the disk.
 	CompactionShare float64
 
 	Logger *slog.Logger // nil: no lines

@@ -20,7 +20,8 @@ const (
 	// MaxOffsetMetadata is the limit for the metadata of a committed offset, in bytes.
 	MaxOffsetMetadata = 4096
 
-	// fullBatch ends an append to the meta log. With one more command it is below maxMetaRecord.
+	// fullBatch is the size at which an append to the meta log takes no more commands. With the last
+	// command, the append still stays below maxMetaRecord.
 	fullBatch = 1 << 20 // bytes
 )
 
@@ -41,19 +42,20 @@ func (e *Engine) Groups() []*pb.GroupState {
 	return all
 }
 
-// Group is [Engine.Groups] for one group. It returns nil if there is none. A group exists while it
-// has offsets or members.
+// Group is like [Engine.Groups], but returns one group, or nil if it does not exist. A group exists
+// while it has offsets or members.
 func (e *Engine) Group(name string) *pb.GroupState { return e.meta.groups.get(name) }
 
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
 // changes of groups share a sync. If a partition is named twice, the last offset counts. In the
-// metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be outside its partition.
+// metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be below the start or above the
+// end of its partition.
 //
 // Offsets never expire. DeleteLog drops those of its log.
 //
 // The reasons of an error include Invalid, NoSuchLog for an unknown log or partition, and TooLarge
-// beyond MaxOffsetMetadata. All groups together have a limit of 16 MiB. At that limit, a change that
-// needs more room fails with TooLarge.
+// for metadata above MaxOffsetMetadata. All groups together have a limit of 16 MiB. At that limit,
+// a change that needs more room fails with TooLarge.
 func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 	logs := map[string]string{} // the name of each log to its ID
 	var kept []*pb.GroupOffset

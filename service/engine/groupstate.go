@@ -156,7 +156,7 @@ func lastOfEach(offsets []*pb.GroupOffset) []*pb.GroupOffset {
 	return slices.CompactFunc(offsets, func(a, b *pb.GroupOffset) bool { return byPartition(a, b) == 0 })
 }
 
-// growth returns the size of next less the size of old, in bytes.
+// growth returns the size of next minus the size of old, in bytes.
 func growth(old, next *pb.GroupState) int {
 	size := sizeWithoutMembers(next) - sizeWithoutMembers(old)
 	if a, b := old.GetMembership(), next.GetMembership(); a != b {

@@ -17,7 +17,7 @@ import (
 )
 
 // checkManifest reports a manifest that does not fit the write-ahead log. A running server changes
-// both. So before is the manifest from before the examination of that log.
+// both. So the caller reads the manifest before it examines that log, and passes it as before.
 func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.Plan) {
 	m, err := c.store.manifest(c.runsDir())
 	switch marked := string(plan.Meta) == c.owner+withRuns; {

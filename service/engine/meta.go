@@ -177,7 +177,7 @@ func (m *meta) countFromSnapshot(size int) {
 	m.snapshot.size, m.snapshot.commands, m.snapshot.appended = size, 0, 0
 }
 
-// snapshotIfDue replaces the commands by a snapshot. After an error the log only stays longer, until
+// snapshotIfDue replaces the commands by a snapshot. An error does no harm: the commands stay until
 // the next snapshot is due.
 func (m *meta) snapshotIfDue() {
 	many := m.snapshot.commands >= int(snapshotEvery) || m.snapshot.appended >= snapshotEveryBytes

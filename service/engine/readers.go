@@ -51,7 +51,8 @@ func (rs *readers) put(r reader) {
 	rs.idle = append(rs.idle, r)
 }
 
-// forget drops the readers of a closed log. They would keep all records of a log in memory alive.
+// forget drops the readers of a closed log. For a log in memory, they would keep all its records
+// from being freed.
 func (rs *readers) forget(log *wal.Log) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

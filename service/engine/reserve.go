@@ -70,7 +70,7 @@ func (e *Engine) reserved(total int64) int64 {
 }
 
 // roomToCompact lets a compaction write size bytes. It may use half of the reserve, since it frees
-// space afterwards. In memory it may exceed the limit for that time.
+// space afterwards. If the logs are in memory, a running compaction may exceed their limit.
 func (e *Engine) roomToCompact(where string, size int64) error {
 	if free, total := e.Space(); total > 0 && free-size < e.reserved(total)/2 {
 		return reason.New(reason.NoSpace, "%s: compaction needs more than half of the disk's reserve; trim or delete a log", where)

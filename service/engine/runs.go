@@ -13,8 +13,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// withRuns follows the owner in the meta of a write-ahead log that compaction may have truncated.
-// Without it, lost runs would look like a trim.
+// withRuns is a suffix of the owner in the meta of a write-ahead log. It says that compaction may
+// have truncated that log. Without it, lost runs would look like a trim.
 const withRuns = " with runs"
 
 func (p place) runsDir() string { return filepath.Join(p.dir, "runs") }
@@ -71,7 +71,8 @@ func decodeKept(r compact.Record) (entry.Entry, error) {
 	return e, nil
 }
 
-// stretched returns the entry in r. It also takes the offsets of the dropped entries after it.
+// stretched returns the entry in r. The entry also covers the offsets of the dropped entries after
+// it.
 func stretched(r compact.Record) (entry.Entry, error) {
 	e, err := decodeKept(r)
 	if r.Next > r.End {
@@ -104,8 +105,8 @@ func (p *local) openRuns() error {
 	return translate(p.name, err)
 }
 
-// checkNoRuns judges the manifest beside a write-ahead log that is not marked withRuns. A crash in
-// beginRuns leaves an empty one.
+// checkNoRuns checks the manifest beside a write-ahead log that is not marked withRuns. A crash in
+// beginRuns leaves an empty manifest.
 func (p place) checkNoRuns(m compact.Manifest, err error) error {
 	if err == nil && m.End > 0 {
 		return reason.New(reason.Corrupt, "%s: %s is an older copy than %s; restore both from one copy", p.name, p.walDir(), p.runsDir())

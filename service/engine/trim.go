@@ -161,8 +161,8 @@ func (p *local) expired() (before uint64, err error) {
 	return before, nil
 }
 
-// startForSize counts segments and runs from the newest back, until they hold at least size bytes. It
-// returns the first offset in them.
+// startForSize counts segments and runs from the newest to the oldest, until they hold at least
+// size bytes. It returns the first offset in them.
 func (p *local) startForSize(size int64) (uint64, error) {
 	_, last, _ := p.view()
 	m, segments := p.manifest(), p.log.Segments()
