@@ -45,8 +45,8 @@
 // rise, and are below count. Unless the entry is compacted, it has a record for each offset.
 //
 // Compaction removes records, and leaves no hole between entries. It raises the count of an entry
-// to take the offsets of removed entries after it, or it writes an empty entry for them. So a
-// reader goes on at base plus count after the last record of an entry.
+// to cover the offsets of the removed entries after it. Or it writes an empty entry for those
+// offsets. So a reader goes on at base plus count after the last record of an entry.
 //
 // # 3. Protobuf batches
 //
@@ -85,11 +85,11 @@
 //
 // A record is its length, an unused byte, a timestamp delta, an offset delta, a key, a value, the
 // number of headers, and the key and the value of each header. Numbers are zigzag varints of 32
-// bits, except for the timestamp delta with 64. A key or a value is a length and that many bytes.
-// The length -1 means null, which differs from empty.
+// bits, except for the timestamp delta, which has 64 bits. A key or a value is a length and that
+// many bytes. The length -1 means null, which differs from empty.
 //
 // The timestamp is the base timestamp plus the delta. A timestamp of -1 means the time of the
-// append. [Records] replaces each run of bytes in a header's key that is not UTF-8 with "?".
+// append. [Records] puts "?" in place of each run of invalid UTF-8 bytes in the key of a header.
 //
 // [FromKafka] accepts a batch if and only if:
 //
@@ -104,11 +104,11 @@
 //     are at most [MaxItems] headers, and no header has a null key.
 //
 // [Keep] copies the bytes of the records that stay. It changes only the length, the CRC, the max
-// timestamp, the number of records, and the compression if that saves nothing any more.
+// timestamp and the number of records. If the compression no longer saves space, Keep removes it.
 //
 // # 5. Compression of Kafka batches
 //
-// Consumers get the stored bytes. So the log refuses forms that only some of them can read.
+// Consumers get the stored bytes. So the log refuses forms that only some consumers can read.
 //
 //	gzip    one member
 //	snappy  one block, or the framing of the Java client: 82 "SNAPPY" 00, a version above 0 in 4
@@ -122,7 +122,7 @@
 // # 6. What a Kafka consumer gets
 //
 // [AppendKafka] makes one batch of each entry. The base offset is base, the last offset delta is
-// count less 1, and the leader epoch is -1. So a consumer also goes on at base plus count.
+// count minus 1, and the leader epoch is -1. So a consumer also goes on at base plus count.
 //
 // A Kafka batch is otherwise unchanged. A protobuf batch becomes an uncompressed one with producer
 // -1. The empty entry becomes a batch without records.

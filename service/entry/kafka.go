@@ -11,7 +11,7 @@ import (
 )
 
 // ErrChecksum says that a Kafka batch has a wrong CRC or length. It may have been damaged on its
-// way here, so it is worth sending again.
+// way to the server, so the client should send it again.
 var ErrChecksum = errors.New("the Kafka batch is damaged")
 
 // The header of a Kafka batch, by section 4 of the format.

@@ -162,8 +162,8 @@ func (s *scratch) expandLZ4(src []byte) error {
 	return s.fill(r)
 }
 
-// checkLZ4Frame checks that src is exactly one frame of independent blocks. The library reads more
-// than that, but Java's consumer does not.
+// checkLZ4Frame checks that src is exactly one frame of independent blocks. The library accepts
+// other forms too, but Java's consumer does not.
 func checkLZ4Frame(src []byte) error {
 	const (
 		magic           = 0x184d2204
@@ -192,8 +192,8 @@ func checkLZ4Frame(src []byte) error {
 }
 
 // expandZstd decodes straight into the buffer, so the window that a frame declares costs nothing. A
-// streamed frame does not say its size. If the buffer is too small for it, the second try has the
-// largest one.
+// streamed frame does not say its size. If the buffer is too small for it, the second try uses the
+// largest buffer.
 func (s *scratch) expandZstd(src []byte) error {
 	const largest = MaxPayload + 2*zstdBlock // the block that exceeds the limit still fits
 	s.reserve(min(4*len(src), largest))

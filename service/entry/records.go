@@ -75,8 +75,8 @@ func Keys(e Entry) iter.Seq2[Key, error] {
 	}
 }
 
-// Keep returns e as a compacted entry, with only the records for which keep returns true. It asks
-// once for each record, in order. A trim or a command is returned as it is. The error is
+// Keep returns e as a compacted entry, with only the records for which keep returns true. It calls
+// keep once for each record, in order. A trim or a command is returned as it is. The error is
 // [ErrMalformed].
 //
 // The result has the offsets, times, producer and codec of e. It has the same compression too,

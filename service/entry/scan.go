@@ -11,8 +11,8 @@ import (
 // record is a record of either codec, parsed in place.
 type record struct {
 	raw         []byte // as the codec has it
-	delta       int64  // its offset less the base of the entry
-	time        int64  // the time of the append if it is untimed
+	delta       int64  // its offset minus the base of the entry
+	time        int64  // for a record without a timestamp, the time of the append
 	untimed     bool
 	key, value  []byte // nil for null
 	headers     []byte // encoded; with Protobuf, among other fields
@@ -28,7 +28,7 @@ type scratch struct {
 
 var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
-// scanner is the only walker of the records in an entry.
+// scanner steps through the records of an entry. All readers of records use it.
 type scanner struct {
 	record // valid until next or close
 
@@ -69,7 +69,7 @@ func (s *scanner) next() bool {
 	}
 	if s.left == 0 {
 		if s.header.Codec == Kafka && len(s.rest) > 0 || len(s.deltas) > 0 {
-			s.cause = fmt.Errorf("more follows the last of %d records", s.index)
+			s.cause = fmt.Errorf("bytes follow the last of %d records", s.index)
 		}
 		return false
 	}
