@@ -43,7 +43,7 @@ func (b *Budget) half() int64 { return b.Limit/2 + 1 }
 // Used returns the booked bytes.
 func (b *Budget) Used() int64 { return b.used.Load() }
 
-// Short reports whether half of the budget is used. The rest is for calls that have begun.
+// Short reports whether at least half of the budget is used. The rest is for calls that have begun.
 func (b *Budget) Short() bool { return b.used.Load() >= b.half() }
 
 // Exhausted returns the error for a call that finds no room.
@@ -52,7 +52,7 @@ func (b *Budget) Exhausted() error { return Overloaded("the server has no memory
 // Wait returns once the budget has room. The caller must hold none of it.
 func (b *Budget) Wait(ctx context.Context) error { return b.waitBelow(ctx, b.Limit) }
 
-// WaitWhileShort returns once at most half of the budget is used.
+// WaitWhileShort returns once less than half of the budget is used.
 func (b *Budget) WaitWhileShort(ctx context.Context) error { return b.waitBelow(ctx, b.half()) }
 
 func (b *Budget) waitBelow(ctx context.Context, level int64) error {
