@@ -9,7 +9,7 @@ import (
 
 // consumerType is the one protocol type whose metadata and assignments the coordinator understands.
 // Every version of them begins with the same fields. The readers here stop after those fields, and
-// do not trust a count, as kmsg's would.
+// do not trust a count. The decoders of kmsg would allocate whatever a count asks for.
 const consumerType = "consumer"
 
 // maxTopics bounds a set of topics, and with it the time under the coordinator's mutex.

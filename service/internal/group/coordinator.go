@@ -66,8 +66,8 @@ type Coordinator struct {
 	closed bool
 }
 
-// New returns a coordinator with the members that e has saved. Close it before e. A nil logger
-// means no lines.
+// New returns a coordinator with the members that e has saved. Close it before e. If logger is nil,
+// the coordinator logs nothing.
 func New(e *engine.Engine, logger *slog.Logger) *Coordinator { return start(e, logger, defaultLimits) }
 
 func start(s store, logger *slog.Logger, l limits) *Coordinator {
@@ -101,8 +101,8 @@ func (c *Coordinator) Close() {
 	c.writing.Wait()
 }
 
-// open returns the group with that name, and makes an empty one if need be. The caller must call
-// its advance method before it unlocks mu, which drops the group again if it is not in use.
+// open returns the group with that name, and creates it if necessary. Before it unlocks mu, the
+// caller must call the group's advance method. That drops the group again if it is not in use.
 func (c *Coordinator) open(name string) *group {
 	g := c.groups[name]
 	if g == nil {
@@ -129,8 +129,8 @@ func (c *Coordinator) find(name string) (*group, *kerr.Error) {
 	return nil, kerr.UnknownMemberID
 }
 
-// Caller is what a request says about its sender. A sender that is no member has the generation -1
-// and no ids.
+// Caller is what a request says about its sender. A sender that is not a member has the generation
+// -1 and no ids.
 type Caller struct {
 	Group      string
 	Generation int32

@@ -103,7 +103,7 @@ type place struct {
 
 type partitionRows map[place]*pb.GroupPartition
 
-// get returns the row of a partition, and adds it if need be. It returns nil if there is no such
+// get returns the row of a partition, and adds it if necessary. It returns nil if there is no such
 // partition: a leader may assign anything.
 func (rows partitionRows) get(s store, name string, n uint32) *pb.GroupPartition {
 	if row := rows[place{name, n}]; row != nil {

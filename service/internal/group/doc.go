@@ -1,14 +1,14 @@
 // Package group coordinates consumer groups with Kafka's classic protocol. The members divide the
-// work themselves. The coordinator only decides who is a member, and passes their messages on.
+// work themselves. The coordinator only keeps the list of members, and passes their messages on.
 //
 // A group goes through Kafka's four states:
 //
-//	Empty                no members; anybody may commit offsets
+//	Empty                no members; any client may commit offsets
 //	PreparingRebalance   waits for the JoinGroup of every member, and then begins a generation
 //	CompletingRebalance  waits for the leader's SyncGroup, which has the assignments, and saves them
 //	Stable               the members work, send heartbeats and commit offsets
 //
-// When a member comes, goes or changes its protocols, the group goes back to PreparingRebalance.
+// When a member joins, leaves or changes its protocols, the group goes back to PreparingRebalance.
 // A static member has an instance id, and a new process with that id takes its place without a
 // rebalance.
 //

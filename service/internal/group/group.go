@@ -85,7 +85,7 @@ func (g *group) maySave() bool {
 		return true // even after Close, or the members would be back after the restart
 	case g.c.closed:
 		return false
-	case g.state == Stable: // only a static member's new process waits, and the others commit on
+	case g.state == Stable: // only a static member's new process waits; the others keep committing
 		return !slices.ContainsFunc(g.members, func(m *member) bool { return m.join != nil && m.writes > 0 })
 	}
 	return g.writes == 0
@@ -262,8 +262,8 @@ func (g *group) saved(err error) {
 	}
 }
 
-// admit checks the limits for that many more members and bytes. If other groups use up the server's
-// memory, the error is retriable.
+// admit checks that the additional members and bytes stay within the limits. If other groups use up
+// the server's memory, the error is retriable.
 func (g *group) admit(members, bytes int) (refusal *kerr.Error) {
 	c := g.c
 	var what string

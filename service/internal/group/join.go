@@ -77,7 +77,7 @@ func stateOf(client Client, req *kmsg.JoinGroupRequest) *pb.MemberState {
 	return s
 }
 
-// join either refuses w, or leaves it with a member.
+// join either refuses w, or attaches it to a member.
 func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberState) *kerr.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +158,7 @@ func (g *group) rejoin(w *joinWait, m *member, s *pb.MemberState) *kerr.Error {
 	case w.replaced != "" && g.state == Stable && g.keepsAssignments(old, s):
 		g.unsaved = true // the answer waits until the new id is durable (KIP-345)
 	case w.replaced == "" && sameProtocols(old, s) && (g.state == CompletingRebalance || g.state == Stable && m != g.leader):
-		g.answerJoin(m) // it has missed an answer; but a leader joins a stable group to assign again
+		g.answerJoin(m) // it has missed an answer. A leader differs: it joins to assign again
 	default:
 		g.rebalance()
 	}
@@ -184,8 +184,8 @@ func (g *group) answerJoin(m *member) {
 	switch {
 	case m != g.leader:
 	case g.state == Stable && w.version < 9:
-		// A stable group would ignore new assignments. Before KIP-814, a static leader only leaves
-		// them out if it takes itself for a follower.
+		// A stable group would ignore new assignments. Before KIP-814, a static leader skips the
+		// assignment only if the answer calls it a follower.
 		resp.LeaderID = w.replaced
 	default:
 		resp.SkipAssignment = g.state == Stable

@@ -21,8 +21,8 @@ type member struct {
 	synced  bool  // it has sent a SyncGroup in this generation
 	writes  int   // its commits in flight, which include those of a process that it has replaced
 
-	// The requests that wait. Each channel has room for its one answer, so a request whose client
-	// has gone blocks nothing. Such a request still counts: the client may repeat it.
+	// The requests that wait. Each channel has room for its one answer, so nothing blocks if the
+	// client has gone. Such a request still counts: the client may repeat it.
 	join *joinWait
 	sync chan *kmsg.SyncGroupResponse
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// Commit stores offsets for a caller that is no member, and returns once they are durable. While
+// Commit stores offsets for a caller that is not a member, and returns once they are durable. While
 // the group has members, the reason is GroupInUse. The other errors are those of the engine.
 func (c *Coordinator) Commit(name string, offsets []*pb.GroupOffset) error {
 	return c.write(name, (*group).checkEmpty, func() error { return c.store.CommitOffsets(name, offsets) })
@@ -53,9 +53,10 @@ func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset
 	})
 }
 
-// DeleteOffsets deletes offsets by log and partition, and returns once that is durable. It keeps
-// those of the logs that members subscribe to, and returns the set of these logs. The reason is
-// GroupInUse if it cannot tell what the members read, and NoSuchGroup for an unknown group.
+// DeleteOffsets deletes offsets by log and partition, and returns once that is durable. If a member
+// subscribes to a log, the offsets of that log stay. DeleteOffsets returns the set of such logs.
+// The reason is GroupInUse if it cannot tell what the members read, and NoSuchGroup for an unknown
+// group.
 func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (subscribed map[string]bool, err error) {
 	subscribed = map[string]bool{}
 	var present *pb.Membership
@@ -96,8 +97,8 @@ func (c *Coordinator) Delete(name string) error {
 	return c.write(name, check, func() error { return c.store.DeleteGroup(name) })
 }
 
-// write runs check under mu. If that succeeds, it runs change without mu. The group hands out no
-// new generation's assignments in between.
+// write runs check under mu. If that succeeds, it runs change without mu. Until change returns, no
+// member gets an assignment of a new generation.
 func (c *Coordinator) write(name string, check func(*group) error, change func() error) error {
 	g, err := c.beginWrite(name, check)
 	if err != nil {
