@@ -135,7 +135,7 @@ func (c *conn) topic(action auth.Action, name string) (*engine.Log, error) {
 	return log, missing
 }
 
-// visible is topic for any right.
+// visible is like topic, but any right to the log is enough.
 func (c *conn) visible(name string) (*engine.Log, error) {
 	log, missing := c.Engine.Log(name)
 	if reason.Of(missing) == reason.Invalid {
@@ -146,8 +146,9 @@ func (c *conn) visible(name string) (*engine.Log, error) {
 	return log, missing
 }
 
-// partition fails once ctx has ended. A request may name one partition thousands of times, and the
-// work for all of them could delay a shutdown by many minutes.
+// partition is like topic, but returns one partition. It fails once ctx has ended. A request may
+// name one partition thousands of times, and the work for all of them could delay a shutdown by
+// many minutes.
 func (c *conn) partition(ctx context.Context, action auth.Action, name string, n int32) (log *engine.Log, p engine.Partition, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err

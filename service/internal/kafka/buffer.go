@@ -8,8 +8,8 @@ import (
 // buffer is a slice that can be reused.
 type buffer struct{ bytes []byte }
 
-// buffers has one pool for each power of two, up to 8 MiB. A buffer counts against a budget with its
-// capacity, so a small message must not get a large one.
+// buffers has one pool for each power of two, up to 8 MiB. A buffer counts against a budget with
+// its capacity, so a small message must not get a large buffer.
 var buffers [24]sync.Pool
 
 // newBuffer returns an empty buffer for about size bytes. Its capacity is below 4*size, and may be 0.

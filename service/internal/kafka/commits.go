@@ -66,7 +66,7 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 
 // allowOffset checks that a partition exists, and that the client may change its offsets.
 func (c *conn) allowOffset(topic string, partition int32) error {
-	// A consumer may send its last commit, and go without the answer.
+	// A consumer may send its last commit, and leave before the answer.
 	_, _, err := c.partition(context.Background(), auth.Read, topic, partition)
 	if reason.Of(err) == reason.Invalid { // clients do not expect INVALID_TOPIC_EXCEPTION here
 		return as(kerr.UnknownTopicOrPartition, err)

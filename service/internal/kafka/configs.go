@@ -46,7 +46,8 @@ func constant(name string, kind kmsg.ConfigType, value string) setting {
 	return setting{name, kind, value, func(*pb.LogConfig) string { return value }, nil}
 }
 
-// number is a setting whose field is 0 for the default. Where Kafka's 0 means "at once", it becomes 1.
+// number is a setting whose field is 0 for the default. In Kafka, 0 may mean "at once". The field
+// then gets the value 1.
 func number[T uint32 | uint64](name string, standard int64, field func(*pb.LogConfig) *T) setting {
 	kind, highest := kmsg.ConfigTypeLong, int64(math.MaxInt64)
 	if uint64(^T(0)) == math.MaxUint32 {
@@ -127,7 +128,7 @@ func configure(c *pb.LogConfig, changes []change) error {
 		}
 	}
 	if !c.Compact && (c.RetentionMs != 0 || c.RetentionBytes != 0) {
-		c.Delete = true // as getPolicy has said all along
+		c.Delete = true // getPolicy has already reported "delete"
 	}
 	return as(kerr.InvalidConfig, engine.CheckConfig(c))
 }

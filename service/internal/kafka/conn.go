@@ -24,7 +24,7 @@ import (
 
 const (
 	window        = 64       // requests that may wait for their answers; beyond it the reader pauses
-	progressBytes = 64 << 10 // that a client must move within Config.Stall
+	progressBytes = 64 << 10 // a client must send or read this many bytes within Config.Stall
 	moment        = 10 * time.Millisecond
 	linger        = 100 * time.Millisecond
 )
@@ -105,7 +105,8 @@ func (b *broker) serve(ctx context.Context, socket net.Conn) {
 	<-interrupted
 }
 
-// greet makes the TLS handshake, and notes who the client is and how it has reached the server.
+// greet makes the TLS handshake, and notes the client's principal and the address that it has
+// connected to.
 func (c *conn) greet() error {
 	local, _ := ParseAddress(c.socket.LocalAddr().String())
 	if c.tls != nil {
@@ -234,7 +235,8 @@ func (c *conn) send(t *turn) error {
 		frame.bytes = response.AppendTo(frame.bytes)
 	}
 	binary.BigEndian.PutUint32(frame.bytes, uint32(len(frame.bytes)-4))
-	// A Fetch has waited for its memory, and the answer to a Produce must not get lost.
+	// Two answers may exceed the budget. A Fetch has already waited for its memory, and the answer to
+	// a Produce must not get lost.
 	total, optional := c.out.Add(int64(cap(frame.bytes))), t.done != nil && c.batches == nil
 	if optional && len(frame.bytes) > smallestAnswer && total > max(c.Answers.Limit, c.out.Size()) {
 		return c.Answers.Exhausted()
@@ -243,8 +245,9 @@ func (c *conn) send(t *turn) error {
 	return c.transmit(frame.bytes)
 }
 
-// transmit writes an answer in pieces, and gives the client Config.Stall for each. One write costs
-// less, so it tries that first for a moment. A TLS connection would not survive the timeout.
+// transmit writes an answer in pieces, and gives the client Config.Stall for each. A single write
+// costs less, so transmit first tries one with a short timeout. It skips that with TLS, where a
+// timeout breaks the connection.
 func (c *conn) transmit(rest []byte) error {
 	if c.tls == nil && len(rest) > progressBytes {
 		c.socket.SetWriteDeadline(time.Now().Add(moment))

@@ -19,7 +19,7 @@ type exact struct {
 
 func (e exact) Unwrap() error { return e.error }
 
-// as gives err the code, unless err is nil.
+// as attaches a Kafka code to err. It returns nil if err is nil.
 func as(code *kerr.Error, err error) error {
 	if err == nil {
 		return nil

@@ -53,7 +53,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 		results := make([]kmsg.FetchResponseTopicPartition, len(topic.Partitions))
 		for i, p := range topic.Partitions {
 			results[i].Default()
-			// librdkafka refuses null as the batches.
+			// librdkafka refuses an answer in which the batches are null.
 			results[i].Partition, results[i].HighWatermark, results[i].RecordBatches = p.Partition, -1, []byte{}
 			f.sources = append(f.sources, source{topic: topic.Topic, offset: p.FetchOffset, maxBytes: int(p.PartitionMaxBytes), result: &results[i]})
 		}
@@ -92,7 +92,7 @@ func (f *fetching) round(ctx context.Context) {
 		}
 		// If there is an error after some batches, the next request finds it again.
 		if err := f.fill(ctx, s); err != nil {
-			if reason.Of(err) == reason.Corrupt { // clients repeat a fetch after KAFKA_STORAGE_ERROR, and tell no one
+			if reason.Of(err) == reason.Corrupt { // clients repeat a fetch after KAFKA_STORAGE_ERROR, and do not report it
 				err = as(kerr.CorruptMessage, err)
 			}
 			if f.ready = true; len(s.result.RecordBatches) == 0 {
@@ -194,7 +194,7 @@ func (f *fetching) collect(cursor engine.Cursor, room int) error {
 		f.Metrics.Read(entry.KafkaRecords(batches[len(f.batches.bytes):]))
 		f.batches.bytes, f.size, room = batches, f.size+size, room-size
 		cursor.Advance(e.Next())
-		if size > room { // the next batch is probably as large, and reading it would be in vain
+		if size > room { // the next batch is probably as large, so do not read it
 			f.ready = true
 			return nil
 		}
@@ -202,9 +202,9 @@ func (f *fetching) collect(cursor engine.Cursor, room int) error {
 	return nil
 }
 
-// hasRecord reports whether e has a record at offset from or later. Several clients mishandle a batch
-// without one: kafka-go rewinds, and sarama crawls through the gap. Compaction keeps the last record of
-// a partition, so a consumer reaches the end without such a batch.
+// hasRecord reports whether e has a record at offset from or later. Several clients mishandle a
+// batch without one: kafka-go rewinds, and sarama crosses the gap very slowly. Compaction keeps the
+// last record of a partition, so a consumer reaches the end without such a batch.
 func hasRecord(e entry.Entry, from uint64) bool {
 	if from <= e.Base {
 		return e.Codec != entry.NoCodec

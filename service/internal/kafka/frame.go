@@ -128,7 +128,8 @@ func (c *conn) readFrame(t *turn, frame *buffer, size int) error {
 	return nil
 }
 
-// book leaves strangers out, so that they cannot use up the budget. Their requests are small.
+// book counts size bytes against the budget. It skips clients without a principal, so that they
+// cannot use up the budget. Their requests are small.
 func (c *conn) book(t *turn, size int) error {
 	if c.principal != "" && t.memory.Add(int64(size)) > c.Requests.Limit && t.memory.Size() > smallRequest {
 		return c.Requests.Exhausted()
@@ -143,7 +144,7 @@ func (c *conn) stalled(err error) error {
 	return err
 }
 
-// decode decodes the frame into request, once it knows that the elements are few enough.
+// decode decodes the frame into request, after it has checked the number of elements.
 func (c *conn) decode(t *turn, request kmsg.Request, body shape, frame []byte) error {
 	w := walker{rest: frame[8:], version: request.GetVersion()}
 	if id := w.take(w.textLength()); string(id) != c.clientID { // never in the compact form

@@ -55,7 +55,7 @@ func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place,
 	case ms == earliest:
 		return place{int64(bounds.Start), -1}, nil
 	case ms < maxTimestamp:
-		return nowhere, reason.New(reason.Unsupported, "ListOffsets: the timestamp %d has no meaning here", ms)
+		return nowhere, reason.New(reason.Unsupported, "ListOffsets: got the timestamp %d, want a time in ms, or -1, -2 or -3", ms)
 	}
 	if err := c.searching.Acquire(ctx, 1); err != nil {
 		return nowhere, err
@@ -101,7 +101,7 @@ func newest(ctx context.Context, p engine.Partition, bounds engine.Bounds) (foun
 			return found, err
 		}
 	}
-	// A trim or compaction has dropped the record that MaxTime stands for.
+	// A trim or compaction has dropped the record with the timestamp MaxTime.
 	for r, err := range records(ctx, p, bounds.Start) {
 		if err != nil {
 			return nowhere, err

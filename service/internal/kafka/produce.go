@@ -20,7 +20,7 @@ const (
 	zstdProduce   = 7 // the first version with zstd (KIP-110)
 )
 
-// ordered is a batch that has its place, or was refused.
+// ordered is a batch that has its offsets, or was refused.
 type ordered struct {
 	partition engine.Partition
 	ticket    engine.Ticket
@@ -30,8 +30,8 @@ type ordered struct {
 	result    *kmsg.ProduceResponseTopicPartition
 }
 
-// produce gives the batches of req their places, and keeps none of its bytes. It returns the function
-// that waits for them, or nil if the client wants no answer.
+// produce gives the batches of req their offsets, and keeps none of its bytes. It returns the
+// function that waits for them, or nil if the client wants no answer.
 func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 	began, refusal := time.Now(), checkProduce(req)
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
@@ -150,8 +150,9 @@ func await(batches []ordered) {
 }
 
 // explainGap returns the error of o. A partition that expects sequence 0 may have forgotten the
-// producer. UNKNOWN_PRODUCER_ID lets the client begin again, where librdkafka would otherwise give up.
-// But if the first batch has just failed, the client must send that again instead.
+// producer. UNKNOWN_PRODUCER_ID lets the client begin again. After the usual error for a gap,
+// librdkafka would give up. But if the first batch has just failed, the client must send that again
+// instead.
 func (c *conn) explainGap(o ordered) error {
 	switch info := reason.InfoOf(o.err); {
 	case o.err == nil:

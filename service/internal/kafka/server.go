@@ -74,8 +74,8 @@ type broker struct {
 
 	altering sync.Mutex // held from reading the configuration of a log until its update
 
-	// Decompression, and a search by time, take a few MiB outside the budgets for a request of a few
-	// bytes. So only a few run at a time.
+	// Even for a tiny request, decompression or a search by time may take a few MiB outside the
+	// budgets. So only a few run at a time.
 	expanding, searching *semaphore.Weighted
 }
 

@@ -5,13 +5,13 @@ import "encoding/binary"
 const (
 	maxElements = 20_000 // of all arrays and tagged fields of a request
 	fewElements = 16     // the same, before the client has proved a principal
-	elementCost = 512    // bytes that a decoded element and its part of the answer take, at most about
+	elementCost = 512    // bytes that a decoded element and its part of the answer take; a rough upper bound
 )
 
 // shape steps over one field of a request. It knows only as much as it needs to find each array.
 //
-// Package kmsg allocates an array from its length, and checks only that each element has one byte
-// left. So without this count, 4 MiB of input could take over 400 MiB.
+// Package kmsg allocates an array from its length, and checks only that the input has one byte for
+// each element. So without this count, 4 MiB of input could take over 400 MiB.
 type shape func(*walker)
 
 // walker is a position in a request.
@@ -113,7 +113,7 @@ func since(version int16, field shape) shape {
 	}
 }
 
-// until is a field that exists up to and in a version.
+// until is a field that exists up to and including a version.
 func until(version int16, field shape) shape {
 	return func(w *walker) {
 		if w.version <= version {

@@ -46,7 +46,7 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, er
 	case topic.NumPartitions == 0 || topic.NumPartitions < -1 || topic.NumPartitions > engine.MaxPartitions:
 		return nil, invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", topic.NumPartitions, engine.MaxPartitions)
 	case topic.ReplicationFactor != 1 && topic.ReplicationFactor != -1:
-		return nil, invalid(kerr.InvalidReplicationFactor, "the replication factor is %d, and there is 1 server", topic.ReplicationFactor)
+		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want 1: there is only one server", topic.ReplicationFactor)
 	}
 	config := &pb.LogConfig{Partitions: uint32(max(int(topic.NumPartitions), len(topic.ReplicaAssignment), 1))}
 	for _, assigned := range topic.ReplicaAssignment {
