@@ -1,5 +1,5 @@
-// Package server serves the logs of an engine on one port: gRPC, gRPC-Web, Connect and plain HTTP.
-// A second port serves Kafka clients, with the same rights, budgets and metrics.
+// Package server serves the logs of an engine. One port speaks gRPC, gRPC-Web, Connect and plain
+// HTTP. A second port serves Kafka clients, with the same rights, budgets and metrics.
 //
 // The four protocols of the first port call the same methods of one type, api. So they share the
 // checks of access, the limits and the errors. The file README.md of the module describes
@@ -19,10 +19,10 @@
 //	kafka.go    starts the second listener; listener.go limits the connections of both
 //	call.go     one request on any protocol: its principal, its bookings, and how it is ended
 //	meter.go    books the bytes of a call, and notes when it waits for its client
-//	append.go   api: appends; read.go has reads and tails, and admin.go the rest
+//	append.go   api: appends; read.go has reads and tails, groups.go the groups, admin.go the rest
 //	rpc.go      api over connect; codec.go decodes its requests
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes
 //	health.go   /livez, /readyz and grpc.health.v1
-//	metrics.go  /metrics
+//	metrics.go  /metrics; lag.go has the lag of groups
 //	page.go     the page at /
 package server

@@ -79,7 +79,8 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 			buffer = buffer[:0]
 		}
 	}
-	// The id must also pass compacted offsets. After a trim of those, the client could not resume.
+	// The id must also move past compacted offsets. Otherwise the client could not resume after a
+	// trim of those offsets.
 	if n := len(answer.Records); n == 0 || answer.Records[n-1].Offset+1 < answer.NextOffset {
 		buffer = format.heartbeat(buffer, answer.NextOffset)
 	}

@@ -20,7 +20,7 @@ func (c Config) advertised() (kafka.Address, error) {
 	return kafka.ParseAddress(c.KafkaAdvertise)
 }
 
-// serveKafka serves Config.Kafka until ctx ends, or waits for that if there is no such listener.
+// serveKafka serves Config.Kafka until ctx ends. Without that listener, it only waits for ctx.
 func (s *Server) serveKafka(ctx context.Context, slots chan struct{}) error {
 	c := s.config
 	if c.Kafka == nil {

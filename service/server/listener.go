@@ -14,7 +14,7 @@ func defaultConnections() int {
 	return int(min(16_384, max(descriptors/2, descriptors-4*engine.MaxPartitions)))
 }
 
-// limited is a listener that shares a number of connections with other listeners.
+// limited is a listener that shares a limit on connections with other listeners.
 type limited struct {
 	net.Listener
 	slots  chan struct{}

@@ -146,7 +146,7 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 	return a.read(ctx, req, math.MaxUint64)
 }
 
-// read is Read for the offsets before stopAt.
+// read is like Read, but only for the offsets before stopAt.
 func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.ReadResponse, error) {
 	c := callOf(ctx)
 	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)

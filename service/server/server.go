@@ -107,7 +107,8 @@ type Server struct {
 	}
 }
 
-// New returns a server. Call [Server.Serve] next: the sessions of consumers run from now on.
+// New returns a server. Call [Server.Serve] soon, because the session timeouts of saved group
+// members start now.
 func New(config Config) *Server {
 	config.Logger = cmp.Or(config.Logger, slog.New(slog.DiscardHandler))
 	if config.Guard == nil {
