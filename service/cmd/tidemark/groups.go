@@ -65,7 +65,7 @@ func lag(partitions ...*client.GroupPartition) *uint64 {
 	return sum
 }
 
-// cell makes a client's text fit for one cell of a table.
+// cell makes text from a client safe to print in one cell of a table.
 func cell(text string) string { return printable([]byte(cmp.Or(text, "-"))) }
 
 func number(n *uint64) string {
@@ -128,14 +128,14 @@ type resetGroupCommand struct {
 	groupName
 	Log       string      `short:"l" required:"" help:"The log."`
 	Partition *uint32     `short:"p" placeholder:"N" help:"Only this partition. The default is all of them."`
-	To        destination `required:"" placeholder:"PLACE" help:"\"earliest\", \"latest\", an offset, a time such as 2026-01-31T12:00:00Z, or so long ago, such as 15m or 2d."`
+	To        destination `required:"" placeholder:"PLACE" help:"\"earliest\", \"latest\", an offset, a time such as 2026-01-31T12:00:00Z, or a duration before now, such as 15m or 2d."`
 	DryRun    bool        `help:"Print the old and the new offsets, and change nothing."`
 	remote
 }
 
 func (*resetGroupCommand) Help() string {
-	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first: " +
-		"a group with members is refused, and any other consumer would overwrite the offsets with its next commit."
+	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first. " +
+		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit."
 }
 
 // move is the reset of one partition.
@@ -165,7 +165,7 @@ func (c *resetGroupCommand) Run(t *tool) error {
 			offsets = append(offsets, &client.GroupOffset{Log: m.Log, Partition: m.Partition, Offset: m.New})
 			rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%d", m.Log, m.Partition, number(m.Old), m.New))
 		}
-		summary := "A dry run: the group %s is as it was."
+		summary := "A dry run: the group %s is unchanged."
 		if isNew {
 			summary = "A dry run: there is no group %s, and a reset would create it."
 		} else if len(g.Members) > 0 {

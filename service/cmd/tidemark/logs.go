@@ -93,7 +93,7 @@ type logFlags struct {
 
 	Compact        *bool   `negatable:"" help:"Keep only the newest record of each key. A record without a value deletes its key."`
 	KeepTombstones *period `placeholder:"AGE" help:"How long compaction keeps a record without a value. The default is 1d."`
-	CompactAfter   *period `placeholder:"AGE" help:"Compact only records that are older. The default is 0."`
+	CompactAfter   *period `placeholder:"AGE" help:"Compact only records that are older than this. The default is 0."`
 }
 
 func (f logFlags) applyTo(c *client.LogConfig) error {

@@ -40,7 +40,7 @@ type serveFlags struct {
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
 
 	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0."`
-	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. The default is the one that each has connected to."`
+	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server. A directory that was used under another name is refused."`
@@ -125,8 +125,9 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	return s, nil
 }
 
-// kafkaAddress returns the address of the Kafka listener, or nil. The default is on loopback even if
-// the other listener is not, so that no second port opens to the network unasked.
+// kafkaAddress returns the address of the Kafka listener, or nil. The default is on loopback even
+// if the other listener is not, so that a second port opens to the network only if the operator
+// asks for it.
 func (f *serveFlags) kafkaAddress(other *net.TCPAddr) (*net.TCPAddr, error) {
 	standard := defaultKafka
 	if other.Port == 0 {

@@ -23,7 +23,7 @@ var exitOf = map[engine.Verdict]exit{
 type verifyCommand struct{ dataArgument }
 
 func (*verifyCommand) Help() string {
-	return `It checks every checksum, that each directory is in its place, that the offsets have no gap, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
+	return `It checks every checksum, that each directory is in its place, that no batch is missing, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
 
 The worst verdict decides the exit code:
 
