@@ -29,7 +29,7 @@ type LogConfig struct {
 	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`                 // each partition keeps at least this much; 0: no limit
 	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                       // 0: 64 MiB; a change takes effect at the next start
 	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`               // 0: 1 MiB
-	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"`      // a tombstone stays so long after its first compaction; 0: 24 h
+	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"`      // how long a tombstone stays after its first compaction; 0: 24 h
 	MinCompactionLagMs uint64                 `protobuf:"varint,9,opt,name=min_compaction_lag_ms,json=minCompactionLagMs,proto3" json:"min_compaction_lag_ms,omitempty"` // compaction leaves younger records alone
 	Compression        string                 `protobuf:"bytes,10,opt,name=compression,proto3" json:"compression,omitempty"`                                             // of stored batches: none, gzip, snappy, lz4 or zstd; "": none
 	IgnoreReserve      bool                   `protobuf:"varint,11,opt,name=ignore_reserve,json=ignoreReserve,proto3" json:"ignore_reserve,omitempty"`                   // appends go on when only the disk reserve is left
@@ -319,7 +319,7 @@ type CompactionInfo struct {
 	ReclaimedBytes uint64                 `protobuf:"varint,3,opt,name=reclaimed_bytes,json=reclaimedBytes,proto3" json:"reclaimed_bytes,omitempty"` // since the server started
 	Running        bool                   `protobuf:"varint,4,opt,name=running,proto3" json:"running,omitempty"`
 	Progress       float64                `protobuf:"fixed64,5,opt,name=progress,proto3" json:"progress,omitempty"` // of the running pass, from 0 to 1
-	Error          string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`         // why the last pass failed; "": it did not
+	Error          string                 `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`         // why the last pass failed; empty if it succeeded
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }

@@ -151,7 +151,8 @@ func (x *Header) GetValue() []byte {
 }
 
 // RecordBatch is the stored form of one append; see the Go package entry. Its records have
-// consecutive offsets until compaction removes some. Then offset_delta says where the others are.
+// consecutive offsets until compaction removes some. Then offset_delta says where the remaining
+// ones are.
 type RecordBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`

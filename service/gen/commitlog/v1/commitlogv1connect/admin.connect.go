@@ -180,9 +180,9 @@ type AdminServiceClient interface {
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
 	// CompactLog compacts a log now, and returns when it is done. The log must be set to compact.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
-	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
-	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
-	// watermark is BEYOND_END. It stores all of the offsets or none.
+	// CommitOffsets durably stores where a group goes on reading. It stores all of the offsets or
+	// none. If an offset is above the high watermark, it returns BEYOND_END. While Kafka consumers
+	// are members of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
 	// leaves out the logs that the caller may not read.
@@ -213,9 +213,9 @@ type AdminServiceHandler interface {
 	ListLogs(context.Context, *v1.ListLogsRequest) (*v1.ListLogsResponse, error)
 	// CompactLog compacts a log now, and returns when it is done. The log must be set to compact.
 	CompactLog(context.Context, *v1.CompactLogRequest) (*v1.LogInfo, error)
-	// CommitOffsets durably stores where a group goes on reading. While Kafka consumers are members
-	// of the group, it returns GROUP_IN_USE, and so does DeleteGroup. An offset above the high
-	// watermark is BEYOND_END. It stores all of the offsets or none.
+	// CommitOffsets durably stores where a group goes on reading. It stores all of the offsets or
+	// none. If an offset is above the high watermark, it returns BEYOND_END. While Kafka consumers
+	// are members of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
 	// leaves out the logs that the caller may not read.
