@@ -124,16 +124,18 @@ func TestAFetchWaitsOnAllItsPartitionsForEnoughBytes(t *testing.T) {
 	r := simulate(t)
 	r.create("two", &pb.LogConfig{Partitions: 2})
 	reader, writer, request := r.dial(), r.dial(), waiting(fetching("two", 0, 0))
-	request.MinBytes = int32(3 * len(sealed(batchOf("a"))))
+	request.MinBytes = int32(4 * len(sealed(batchOf("a"))))
+	writer.put("default", batchOf(strings.Repeat("x", 5000)))
+	reader.ask(fetching("default", 0)) // so the next answer has all partitions in one reused buffer
 	reader.send(request)
-	for i, value := range []string{"a", "b", "c"} {
-		r.awaitMetric("tidemark_read_records_total", float64(i))
+	for i, value := range []string{"a", "b", "c", "d"} {
+		r.awaitMetric("tidemark_read_records_total", float64(1+i))
 		produce := producing("two", batchOf(value))
 		produce.Topics[0].Partitions[0].Partition = int32(1 - i%2)
 		writer.ask(produce)
 	}
 	got := fetched(reader.receive(request))
-	require.Equal(t, "[b] [a c]", fmt.Sprint(valuesIn(t, got[0]), valuesIn(t, got[1])))
+	require.Equal(t, "[b d] [a c]", fmt.Sprint(valuesIn(t, got[0]), valuesIn(t, got[1])))
 }
 
 func TestAWaitingFetchEndsWithItsTimeItsLogOrItsClient(t *testing.T) {
