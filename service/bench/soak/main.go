@@ -129,7 +129,7 @@ func (s *soak) run(ctx context.Context) error {
 	fmt.Fprintf(s.out, "%d records acknowledged, and each of %d tails got them all; %d reconnects; trims removed %d segments\n",
 		s.acknowledged.Load(), tails, s.reconnects.Load(), s.removed.Load())
 	if s.removed.Load() == 0 {
-		err = errors.New("the trims have removed no segment; raise -for or -rate if the run has filled none")
+		err = errNoTrim
 	}
 	return errors.Join(err, judgeMemory(s.out, lines), s.awaitRest(ctx, before))
 }
@@ -168,7 +168,10 @@ func (s *soak) watch(ctx context.Context) (lines [][]float64, err error) {
 	return lines, nil
 }
 
-var errNotFlat = fmt.Errorf("resident memory is not flat within %.0f %%", 100*tolerance)
+var (
+	errNotFlat = fmt.Errorf("resident memory is not flat within %.0f %%", 100*tolerance)
+	errNoTrim  = errors.New("the trims have removed no segment; raise -for or -rate if the run has filled none")
+)
 
 // judgeMemory checks that the resident MiB are flat after the first sixth of the lines.
 func judgeMemory(w io.Writer, lines [][]float64) error {

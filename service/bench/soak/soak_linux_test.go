@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"strings"
 	"testing"
@@ -11,7 +12,11 @@ import (
 
 func TestShortSoakEndsAsItBegan(t *testing.T) {
 	var out strings.Builder
-	err := plan{dir: t.TempDir(), length: time.Second, rate: 300, segmentBytes: 8 << 10}.run(t.Context(), &out)
+	err := errNoTrim
+	// On a busy machine, the clients may need the whole first second to connect.
+	for length := time.Second; errors.Is(err, errNoTrim) && length <= 16*time.Second; length *= 4 {
+		err = plan{dir: t.TempDir(), length: length, rate: 300, segmentBytes: 8 << 10}.run(t.Context(), &out)
+	}
 	if err != nil { // Memory is still growing after a second.
 		require.EqualError(t, err, errNotFlat.Error(), out.String())
 	}

@@ -187,7 +187,8 @@ func FuzzFrame(f *testing.F) {
 		booked, allocated, _ := b.receiveOne(data)
 		const slack = 4 * progressBytes
 		require.LessOrEqual(t, booked, int64(5*len(data)+min(len(data), maxElements)*elementCost+slack))
-		require.LessOrEqual(t, allocated, 2*booked+2*int64(len(data))+slack)
+		// The total includes garbage: outgrown frames, and the texts of errors.
+		require.LessOrEqual(t, allocated, 3*booked+2*int64(len(data))+slack)
 	})
 }
 
