@@ -32,7 +32,7 @@ type storm struct {
 
 	mu     sync.Mutex
 	random *rand.Rand
-	acked  uint64 // the counter's highest acknowledged value
+	acked  map[uint64]bool // values of the counter; two owners may report theirs out of order
 }
 
 func (s *storm) below(n int) int {
@@ -62,9 +62,12 @@ func TestRandomFaultsKeepTheInvariants(t *testing.T) {
 	for seed := range uint64(seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
-				s := &storm{rig: r, random: rand.New(rand.NewPCG(seed, 0))}
+				s := &storm{rig: r, random: rand.New(rand.NewPCG(seed, 0)), acked: map[uint64]bool{}}
 				s.blow()
-				counted += s.acked
+				for value := range uint64(len(s.acked)) {
+					require.True(t, s.acked[value+1], "the counter has skipped %d", value+1)
+					counted++
+				}
 			})
 		})
 	}
@@ -238,6 +241,6 @@ func (s *storm) work(ctx context.Context, caller Caller, role string) bool {
 func (s *storm) acknowledge(counter uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	assert.Equal(s.t, s.acked+1, counter, "the counter")
-	s.acked = counter
+	assert.False(s.t, s.acked[counter], "the counter has taken %d twice", counter)
+	s.acked[counter] = true
 }
