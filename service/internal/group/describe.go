@@ -51,14 +51,6 @@ func (c *Coordinator) Views() (views []View) {
 	return views
 }
 
-// List describes all groups, sorted by name.
-func (c *Coordinator) List() (infos []*pb.GroupInfo) {
-	for _, v := range c.Views() {
-		infos = append(infos, c.info(v))
-	}
-	return infos
-}
-
 // Describe describes a group with its members and partitions. The reason of an error is NoSuchGroup
 // or Invalid. The caller owns the result.
 func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {

@@ -59,6 +59,9 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 		}
 		resp.Topics = append(resp.Topics, kmsg.FetchResponseTopic{Topic: topic.Topic, Partitions: results})
 	}
+	if len(f.sources) == 0 { // a client without any right could otherwise hold memory while it waits
+		return resp
+	}
 
 	timeout := time.NewTimer(min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait))
 	defer timeout.Stop()

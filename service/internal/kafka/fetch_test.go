@@ -144,9 +144,11 @@ func TestAWaitingFetchEndsWithItsTimeItsLogOrItsClient(t *testing.T) {
 	request.MaxWaitMillis = 5
 	require.Empty(t, valuesIn(t, fetched(w.ask(request))[0]))
 
+	w.ask(waiting(fetching("default"))) // without a partition there is nothing to wait for
+
 	w.send(waiting(request))
 	gone.send(request)
-	r.awaitMetric(`tidemark_kafka_requests_total{api="Fetch"}`, 3)
+	r.awaitMetric(`tidemark_kafka_requests_total{api="Fetch"}`, 4)
 	gone.Close()
 	r.awaitMetric("tidemark_kafka_connections", 1)
 	require.NoError(t, r.Engine.DeleteLog("default"))
