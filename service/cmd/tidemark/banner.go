@@ -123,7 +123,7 @@ func (s *settings) promises() string {
 func (s *settings) retention() string {
 	var bounded uint64
 	for _, log := range s.server.Engine.Logs() {
-		if log.Config.GetRetentionMs() > 0 || log.Config.GetRetentionBytes() > 0 {
+		if c := log.Config; c.Compact || c.RetentionMs > 0 || c.RetentionBytes > 0 {
 			bounded++
 		}
 	}
