@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -41,20 +40,7 @@ func (r *rig) dump(each func()) (string, Report) {
 }
 
 // flipInRun flips a bit in the record at offset, in whichever run has it.
-func (r *rig) flipInRun(offset uint64) {
-	r.t.Helper()
-	paths, _ := filepath.Glob(r.path("runs", "*", "*.seg"))
-	for _, path := range paths {
-		data, err := os.ReadFile(path)
-		require.NoError(r.t, err)
-		if at := bytes.Index(data, valueAt(offset)); at >= 0 {
-			data[at+20] ^= 1
-			require.NoError(r.t, os.WriteFile(path, data, 0o600))
-			return
-		}
-	}
-	r.t.Fatalf("no run has offset %d", offset)
-}
+func (r *rig) flipInRun(offset uint64) { r.flipIn(r.path("runs", "*"), offset) }
 
 func TestAStalledReaderDelaysNothingAndGoesOnAfterTheSwap(t *testing.T) {
 	r := simulated(t, compacting())

@@ -228,9 +228,11 @@ func requireReason(t testing.TB, want reason.Reason, err error) *pb.ErrorInfo {
 }
 
 // flip flips a bit in the record at offset, in whichever segment has it.
-func (r *rig) flip(offset uint64) {
+func (r *rig) flip(offset uint64) { r.flipIn(r.path("wal"), offset) }
+
+func (r *rig) flipIn(dirs string, offset uint64) {
 	r.t.Helper()
-	paths, _ := filepath.Glob(filepath.Join(r.path("wal"), "*.seg"))
+	paths, _ := filepath.Glob(filepath.Join(dirs, "*.seg"))
 	for _, path := range paths {
 		data, err := os.ReadFile(path)
 		require.NoError(r.t, err)

@@ -23,8 +23,8 @@ func (c *conn) allowGroup(name string) error {
 	return as(kerr.GroupAuthorizationFailed, c.allow(auth.Group, name))
 }
 
-// groupCode is like code, but for the answer of a coordinator. Clients treat the storage errors of
-// a partition as fatal there, and retry only the errors of a coordinator.
+// groupCode returns Kafka's code for an error in the answer of a coordinator. There, clients treat
+// the storage errors of a partition as fatal, and retry only the errors of a coordinator.
 func (c *conn) groupCode(err error) int16 {
 	if refusal, ok := errors.AsType[*kerr.Error](err); ok {
 		return refusal.Code // a step of the protocol, not a failure
