@@ -45,8 +45,9 @@ type Options struct {
 	// compacted gets a larger share. Otherwise it would fill the disk.
 	CompactionShare float64
 
-	Logger *slog.Logger // nil: no lines
-	Disk   *Disk        // nil: the operating system's
+	Cluster *Cluster     // nil: a single server
+	Logger  *slog.Logger // nil: no lines
+	Disk    *Disk        // nil: the operating system's
 }
 
 // Engine is an open data directory. Its methods are safe for concurrent use.
@@ -125,7 +126,7 @@ func (e *Engine) openLog(c *pb.LogCommand) {
 		p, err := e.openLocal(e.place(c, i), c.Config)
 		if partitions[i] = p; err != nil {
 			e.options.Logger.Error("a partition cannot be opened; the others are served", "error", err)
-			partitions[i] = broken{err}
+			partitions[i] = broken{err, e.Coordinator()}
 		}
 	}
 	e.publish(c, partitions)

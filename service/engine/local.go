@@ -108,6 +108,13 @@ type flight struct {
 func (p *local) configure(c *pb.LogConfig) { p.config.Store(c) }
 func (p *local) failure() error            { return failure(p.name, p.log) }
 
+func (p *local) Leader() Leader { return p.engine.Coordinator() }
+
+func (p *local) ReadBarrier(context.Context) error {
+	_, err := p.Bounds()
+	return err
+}
+
 func (p *local) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	if b.Count == 0 || b.Codec != entry.Protobuf && b.Codec != entry.Kafka {
 		return nil, reason.New(reason.Invalid, "%s: the batch is not from entry.Pack or entry.FromKafka", p.name)

@@ -17,11 +17,18 @@ type Partition interface {
 	// payload. It blocks only while more than 4 MiB wait for the disk.
 	//
 	// After an error this call has added nothing. The reasons are Conflict, SequenceGap, Fenced,
-	// Invalid, NoSpace and Failed.
+	// Invalid, NoSpace, NotLeader and Failed.
 	Append(entry.Batch, Conditions) (Ticket, error)
 
 	// Bounds returns the offsets at one moment.
 	Bounds() (Bounds, error)
+
+	// ReadBarrier returns once readers on this server see every append that had succeeded before the
+	// call, on any member. If no majority answers within a few seconds, the reason is NotLeader.
+	ReadBarrier(context.Context) error
+
+	// Leader returns the member that takes the appends.
+	Leader() Leader
 
 	// Cursor returns a cursor at offset, which may be the high watermark. The reasons of an error
 	// are Trimmed, BeyondEnd and Corrupt.
@@ -132,10 +139,15 @@ type partition interface {
 }
 
 // broken is a partition that could not be opened.
-type broken struct{ err error }
+type broken struct {
+	err    error
+	leader Leader
+}
 
 func (b broken) Append(entry.Batch, Conditions) (Ticket, error)  { return nil, b.err }
 func (b broken) Bounds() (Bounds, error)                         { return Bounds{}, b.err }
+func (b broken) ReadBarrier(context.Context) error               { return b.err }
+func (b broken) Leader() Leader                                  { return b.leader }
 func (b broken) Cursor(uint64) (Cursor, error)                   { return nil, b.err }
 func (b broken) FindTime(context.Context, int64) (uint64, error) { return 0, b.err }
 func (b broken) Changed() <-chan struct{}                        { return nil }

@@ -113,7 +113,7 @@ func (a api) describe(log *engine.Log) *pb.LogInfo {
 		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
-			Leader: a.config.Engine.Identity().ServerID, Epoch: uint32(s.Epoch), Error: errorText(s.Err),
+			Leader: a.config.Engine.Identity().ServerID, Epoch: s.Epoch, Error: errorText(s.Err),
 			Compaction: describeCompaction(s.Compaction),
 		})
 	}
@@ -175,6 +175,10 @@ func (api) TransferLeadership(context.Context, *pb.TransferLeadershipRequest) (*
 	return nil, noCluster()
 }
 
-func (api) Promote(context.Context, *pb.PromoteRequest) (*pb.Status, error) {
+func (api) UpdateMember(context.Context, *pb.UpdateMemberRequest) (*pb.Status, error) {
+	return nil, noCluster()
+}
+
+func (api) Promote(context.Context, *pb.PromoteRequest) (*pb.PromoteResponse, error) {
 	return nil, noCluster()
 }

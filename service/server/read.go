@@ -109,7 +109,7 @@ func (r *reading) take() *pb.ReadResponse {
 	b, _ := r.partition.Bounds() // the next fill returns an error
 	answer := &pb.ReadResponse{
 		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.logID,
-		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: uint32(b.Epoch),
+		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: b.Epoch,
 	}
 	r.records, r.size, r.cost, r.full = nil, 0, 0, false
 	r.call.server.metrics.Read(len(answer.Records))
@@ -267,6 +267,6 @@ func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.Get
 	if err != nil {
 		return nil, err
 	}
-	answer.StartOffset, answer.HighWatermark, answer.NextOffset, answer.Epoch = b.Start, b.HighWatermark, b.Next, uint32(b.Epoch)
+	answer.StartOffset, answer.HighWatermark, answer.NextOffset, answer.Epoch = b.Start, b.HighWatermark, b.Next, b.Epoch
 	return answer, nil
 }

@@ -107,7 +107,7 @@ var serverOperations = []operation{
 	{request: getStatus, needs: "m"},
 	{request: request{route: "GET /metrics"}, needs: "m"},
 	{request: request{method: logService + "InitProducer", message: `{"name":"p"}`}, needs: "p"},
-	unsupported("AddMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
+	unsupported("AddMember"), unsupported("UpdateMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 
 func unsupported(method string) operation {

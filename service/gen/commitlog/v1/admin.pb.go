@@ -211,8 +211,8 @@ type PartitionInfo struct {
 	HighWatermark uint64                 `protobuf:"varint,3,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	Bytes         uint64                 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Segments      uint32                 `protobuf:"varint,5,opt,name=segments,proto3" json:"segments,omitempty"`
-	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	Epoch         uint32                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Leader        string                 `protobuf:"bytes,6,opt,name=leader,proto3" json:"leader,omitempty"` // the id of a member; empty if there is no leader
+	Epoch         uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`           // why the partition takes no appends; "": it does
 	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log is not set to compact, and was never compacted
 	unknownFields protoimpl.UnknownFields
@@ -291,7 +291,7 @@ func (x *PartitionInfo) GetLeader() string {
 	return ""
 }
 
-func (x *PartitionInfo) GetEpoch() uint32 {
+func (x *PartitionInfo) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
@@ -1454,12 +1454,14 @@ type Status struct {
 	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ServerId      string                 `protobuf:"bytes,2,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
 	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Replication   string                 `protobuf:"bytes,4,opt,name=replication,proto3" json:"replication,omitempty"` // "none", "raft", "manual"
-	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
-	Epoch         uint32                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Members       []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`
-	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`     // why some log takes no appends until a restart; empty if there is none
-	Warnings      []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"` // a full disk, a refused access file, damage that a read has met
+	Replication   string                 `protobuf:"bytes,4,opt,name=replication,proto3" json:"replication,omitempty"`            // "none", "raft", "manual"
+	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`  // of the meta log; empty if there is no leader
+	Epoch         uint64                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`                       // of that leader
+	Members       []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                    // none on a single server
+	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`                      // why some log takes no appends until a restart; empty if there is none
+	Warnings      []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`                  // a full disk, a refused access file, damage that a read has met
+	MemberId      string                 `protobuf:"bytes,10,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the server that answers
+	Leaderless    uint32                 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`            // partitions without a leader
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1529,7 +1531,7 @@ func (x *Status) GetLeaderId() string {
 	return ""
 }
 
-func (x *Status) GetEpoch() uint32 {
+func (x *Status) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
@@ -1557,14 +1559,36 @@ func (x *Status) GetWarnings() []string {
 	return nil
 }
 
+func (x *Status) GetMemberId() string {
+	if x != nil {
+		return x.MemberId
+	}
+	return ""
+}
+
+func (x *Status) GetLeaderless() uint32 {
+	if x != nil {
+		return x.Leaderless
+	}
+	return 0
+}
+
+// Member is a server of a cluster, as the server that answers sees it.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Learner       bool                   `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`
-	Match         uint64                 `protobuf:"varint,4,opt,name=match,proto3" json:"match,omitempty"` // entries it has, of those that the leader knows of
-	LagEntries    uint64                 `protobuf:"varint,5,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`                                    // its name
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                          // for clients, as a URL
+	Learner       bool                   `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`                         // it is meant to copy the logs, and not to vote
+	LagEntries    uint64                 `protobuf:"varint,5,opt,name=lag_entries,json=lagEntries,proto3" json:"lag_entries,omitempty"` // entries that other members have applied and it has not; 0 unless live
 	Live          bool                   `protobuf:"varint,6,opt,name=live,proto3" json:"live,omitempty"`
+	PeerAddress   string                 `protobuf:"bytes,7,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	KafkaAddress  string                 `protobuf:"bytes,8,opt,name=kafka_address,json=kafkaAddress,proto3" json:"kafka_address,omitempty"`
+	Number        uint64                 `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`      // its id in raft and as a Kafka broker; never used again
+	Leads         uint32                 `protobuf:"varint,10,opt,name=leads,proto3" json:"leads,omitempty"`       // partitions
+	Settled       bool                   `protobuf:"varint,11,opt,name=settled,proto3" json:"settled,omitempty"`   // it has its role in all partitions
+	Leaving       bool                   `protobuf:"varint,12,opt,name=leaving,proto3" json:"leaving,omitempty"`   // it is removed, and some partitions still have it
+	Promoted      bool                   `protobuf:"varint,13,opt,name=promoted,proto3" json:"promoted,omitempty"` // with replication "manual": it is meant to lead
+	Version       string                 `protobuf:"bytes,14,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1620,13 +1644,6 @@ func (x *Member) GetLearner() bool {
 	return false
 }
 
-func (x *Member) GetMatch() uint64 {
-	if x != nil {
-		return x.Match
-	}
-	return 0
-}
-
 func (x *Member) GetLagEntries() uint64 {
 	if x != nil {
 		return x.LagEntries
@@ -1641,10 +1658,68 @@ func (x *Member) GetLive() bool {
 	return false
 }
 
+func (x *Member) GetPeerAddress() string {
+	if x != nil {
+		return x.PeerAddress
+	}
+	return ""
+}
+
+func (x *Member) GetKafkaAddress() string {
+	if x != nil {
+		return x.KafkaAddress
+	}
+	return ""
+}
+
+func (x *Member) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Member) GetLeads() uint32 {
+	if x != nil {
+		return x.Leads
+	}
+	return 0
+}
+
+func (x *Member) GetSettled() bool {
+	if x != nil {
+		return x.Settled
+	}
+	return false
+}
+
+func (x *Member) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
+func (x *Member) GetPromoted() bool {
+	if x != nil {
+		return x.Promoted
+	}
+	return false
+}
+
+func (x *Member) GetVersion() string {
+	if x != nil {
+		return x.Version
+	}
+	return ""
+}
+
 type AddMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	PeerAddress   string                 `protobuf:"bytes,2,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	PeerAddress   string                 `protobuf:"bytes,2,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"` // with replace, empty keeps the address
+	Learner       bool                   `protobuf:"varint,3,opt,name=learner,proto3" json:"learner,omitempty"`                           // it stays a learner
+	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`                           // it takes the name and the role of a member whose data is lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1693,6 +1768,72 @@ func (x *AddMemberRequest) GetPeerAddress() string {
 	return ""
 }
 
+func (x *AddMemberRequest) GetLearner() bool {
+	if x != nil {
+		return x.Learner
+	}
+	return false
+}
+
+func (x *AddMemberRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+type UpdateMemberRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Learner       bool                   `protobuf:"varint,2,opt,name=learner,proto3" json:"learner,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateMemberRequest) Reset() {
+	*x = UpdateMemberRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateMemberRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateMemberRequest) ProtoMessage() {}
+
+func (x *UpdateMemberRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateMemberRequest.ProtoReflect.Descriptor instead.
+func (*UpdateMemberRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *UpdateMemberRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *UpdateMemberRequest) GetLearner() bool {
+	if x != nil {
+		return x.Learner
+	}
+	return false
+}
+
 type RemoveMemberRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -1702,7 +1843,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1714,7 +1855,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[28]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1727,7 +1868,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveMemberRequest) GetId() string {
@@ -1746,7 +1887,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +1899,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[29]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +1912,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1784,15 +1925,15 @@ func (x *TransferLeadershipRequest) GetTo() string {
 type PromoteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
+	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`                 // go on without a majority, as the only voter. That may lose records
+	DryRun        bool                   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"` // with force: only report what may be lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +1945,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_admin_proto_msgTypes[30]
+	mi := &file_commitlog_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +1958,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *PromoteRequest) GetId() string {
@@ -1827,18 +1968,141 @@ func (x *PromoteRequest) GetId() string {
 	return ""
 }
 
-func (x *PromoteRequest) GetEpoch() uint32 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
 func (x *PromoteRequest) GetForce() bool {
 	if x != nil {
 		return x.Force
 	}
 	return false
+}
+
+func (x *PromoteRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type PromoteResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Status        *Status                `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
+	Losses        []*Loss                `protobuf:"bytes,2,rep,name=losses,proto3" json:"losses,omitempty"` // with force: one for each partition
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PromoteResponse) Reset() {
+	*x = PromoteResponse{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PromoteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PromoteResponse) ProtoMessage() {}
+
+func (x *PromoteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PromoteResponse.ProtoReflect.Descriptor instead.
+func (*PromoteResponse) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *PromoteResponse) GetStatus() *Status {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+func (x *PromoteResponse) GetLosses() []*Loss {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+// Loss says which acknowledged records a forced promotion may lose in a partition.
+type Loss struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Log       string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	FirstLost uint64                 `protobuf:"varint,3,opt,name=first_lost,json=firstLost,proto3" json:"first_lost,omitempty"` // the new leader has no record with this offset or a higher one
+	// If the other voters have elected a leader that this member has never heard of, the loss may begin
+	// at this lower offset. It equals first_lost if that cannot be.
+	FirstDoubtful uint64 `protobuf:"varint,4,opt,name=first_doubtful,json=firstDoubtful,proto3" json:"first_doubtful,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Loss) Reset() {
+	*x = Loss{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Loss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Loss) ProtoMessage() {}
+
+func (x *Loss) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Loss.ProtoReflect.Descriptor instead.
+func (*Loss) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Loss) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *Loss) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Loss) GetFirstLost() uint64 {
+	if x != nil {
+		return x.FirstLost
+	}
+	return 0
+}
+
+func (x *Loss) GetFirstDoubtful() uint64 {
+	if x != nil {
+		return x.FirstDoubtful
+	}
+	return 0
 }
 
 var File_commitlog_v1_admin_proto protoreflect.FileDescriptor
@@ -1874,7 +2138,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12\x1a\n" +
 	"\bsegments\x18\x05 \x01(\rR\bsegments\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\tR\x06leader\x12\x14\n" +
-	"\x05epoch\x18\a \x01(\rR\x05epoch\x12\x14\n" +
+	"\x05epoch\x18\a \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05error\x18\b \x01(\tR\x05error\x12<\n" +
 	"\n" +
 	"compaction\x18\t \x01(\v2\x1c.commitlog.v1.CompactionInfoR\n" +
@@ -1950,7 +2214,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\x05 \x01(\x04R\rhighWatermark\x12\x1b\n" +
 	"\tmember_id\x18\x06 \x01(\tR\bmemberIdB\t\n" +
 	"\a_offset\"\x12\n" +
-	"\x10GetStatusRequest\"\x97\x02\n" +
+	"\x10GetStatusRequest\"\xd4\x02\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -1958,29 +2222,56 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12 \n" +
 	"\vreplication\x18\x04 \x01(\tR\vreplication\x12\x1b\n" +
 	"\tleader_id\x18\x05 \x01(\tR\bleaderId\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\rR\x05epoch\x12.\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\x12.\n" +
 	"\amembers\x18\a \x03(\v2\x14.commitlog.v1.MemberR\amembers\x12\x16\n" +
 	"\x06failed\x18\b \x01(\tR\x06failed\x12\x1a\n" +
-	"\bwarnings\x18\t \x03(\tR\bwarnings\"\x97\x01\n" +
+	"\bwarnings\x18\t \x03(\tR\bwarnings\x12\x1b\n" +
+	"\tmember_id\x18\n" +
+	" \x01(\tR\bmemberId\x12\x1e\n" +
+	"\n" +
+	"leaderless\x18\v \x01(\rR\n" +
+	"leaderless\"\xe7\x02\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
-	"\alearner\x18\x03 \x01(\bR\alearner\x12\x14\n" +
-	"\x05match\x18\x04 \x01(\x04R\x05match\x12\x1f\n" +
+	"\alearner\x18\x03 \x01(\bR\alearner\x12\x1f\n" +
 	"\vlag_entries\x18\x05 \x01(\x04R\n" +
 	"lagEntries\x12\x12\n" +
-	"\x04live\x18\x06 \x01(\bR\x04live\"E\n" +
+	"\x04live\x18\x06 \x01(\bR\x04live\x12!\n" +
+	"\fpeer_address\x18\a \x01(\tR\vpeerAddress\x12#\n" +
+	"\rkafka_address\x18\b \x01(\tR\fkafkaAddress\x12\x16\n" +
+	"\x06number\x18\t \x01(\x04R\x06number\x12\x14\n" +
+	"\x05leads\x18\n" +
+	" \x01(\rR\x05leads\x12\x18\n" +
+	"\asettled\x18\v \x01(\bR\asettled\x12\x18\n" +
+	"\aleaving\x18\f \x01(\bR\aleaving\x12\x1a\n" +
+	"\bpromoted\x18\r \x01(\bR\bpromoted\x12\x18\n" +
+	"\aversion\x18\x0e \x01(\tR\aversionJ\x04\b\x04\x10\x05\"y\n" +
 	"\x10AddMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
-	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\"%\n" +
+	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x18\n" +
+	"\alearner\x18\x03 \x01(\bR\alearner\x12\x18\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\"?\n" +
+	"\x13UpdateMemberRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\alearner\x18\x02 \x01(\bR\alearner\"%\n" +
 	"\x13RemoveMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"+\n" +
 	"\x19TransferLeadershipRequest\x12\x0e\n" +
-	"\x02to\x18\x01 \x01(\tR\x02to\"L\n" +
+	"\x02to\x18\x01 \x01(\tR\x02to\"U\n" +
 	"\x0ePromoteRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force2\x95\t\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRunJ\x04\b\x02\x10\x03\"k\n" +
+	"\x0fPromoteResponse\x12,\n" +
+	"\x06status\x18\x01 \x01(\v2\x14.commitlog.v1.StatusR\x06status\x12*\n" +
+	"\x06losses\x18\x02 \x03(\v2\x12.commitlog.v1.LossR\x06losses\"|\n" +
+	"\x04Loss\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1d\n" +
+	"\n" +
+	"first_lost\x18\x03 \x01(\x04R\tfirstLost\x12%\n" +
+	"\x0efirst_doubtful\x18\x04 \x01(\x04R\rfirstDoubtful2\xe7\t\n" +
 	"\fAdminService\x12B\n" +
 	"\tCreateLog\x12\x1e.commitlog.v1.CreateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12B\n" +
 	"\tUpdateLog\x12\x1e.commitlog.v1.UpdateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12L\n" +
@@ -1996,9 +2287,10 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\rDescribeGroup\x12\".commitlog.v1.DescribeGroupRequest\x1a\x17.commitlog.v1.GroupInfo\"\x03\x90\x02\x01\x12F\n" +
 	"\tGetStatus\x12\x1e.commitlog.v1.GetStatusRequest\x1a\x14.commitlog.v1.Status\"\x03\x90\x02\x01\x12A\n" +
 	"\tAddMember\x12\x1e.commitlog.v1.AddMemberRequest\x1a\x14.commitlog.v1.Status\x12G\n" +
+	"\fUpdateMember\x12!.commitlog.v1.UpdateMemberRequest\x1a\x14.commitlog.v1.Status\x12G\n" +
 	"\fRemoveMember\x12!.commitlog.v1.RemoveMemberRequest\x1a\x14.commitlog.v1.Status\x12S\n" +
-	"\x12TransferLeadership\x12'.commitlog.v1.TransferLeadershipRequest\x1a\x14.commitlog.v1.Status\x12=\n" +
-	"\aPromote\x12\x1c.commitlog.v1.PromoteRequest\x1a\x14.commitlog.v1.StatusBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
+	"\x12TransferLeadership\x12'.commitlog.v1.TransferLeadershipRequest\x1a\x14.commitlog.v1.Status\x12F\n" +
+	"\aPromote\x12\x1c.commitlog.v1.PromoteRequest\x1a\x1d.commitlog.v1.PromoteResponseBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
 
 var (
 	file_commitlog_v1_admin_proto_rawDescOnce sync.Once
@@ -2012,7 +2304,7 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
@@ -2042,9 +2334,12 @@ var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*Status)(nil),                    // 25: commitlog.v1.Status
 	(*Member)(nil),                    // 26: commitlog.v1.Member
 	(*AddMemberRequest)(nil),          // 27: commitlog.v1.AddMemberRequest
-	(*RemoveMemberRequest)(nil),       // 28: commitlog.v1.RemoveMemberRequest
-	(*TransferLeadershipRequest)(nil), // 29: commitlog.v1.TransferLeadershipRequest
-	(*PromoteRequest)(nil),            // 30: commitlog.v1.PromoteRequest
+	(*UpdateMemberRequest)(nil),       // 28: commitlog.v1.UpdateMemberRequest
+	(*RemoveMemberRequest)(nil),       // 29: commitlog.v1.RemoveMemberRequest
+	(*TransferLeadershipRequest)(nil), // 30: commitlog.v1.TransferLeadershipRequest
+	(*PromoteRequest)(nil),            // 31: commitlog.v1.PromoteRequest
+	(*PromoteResponse)(nil),           // 32: commitlog.v1.PromoteResponse
+	(*Loss)(nil),                      // 33: commitlog.v1.Loss
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	0,  // 0: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
@@ -2059,41 +2354,45 @@ var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	22, // 9: commitlog.v1.GroupInfo.members:type_name -> commitlog.v1.GroupMember
 	23, // 10: commitlog.v1.GroupInfo.partitions:type_name -> commitlog.v1.GroupPartition
 	26, // 11: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
-	4,  // 12: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	5,  // 13: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	6,  // 14: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	9,  // 15: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	8,  // 16: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
-	12, // 17: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	14, // 18: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	16, // 19: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	18, // 20: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
-	20, // 21: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
-	24, // 22: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	27, // 23: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	28, // 24: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	29, // 25: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	30, // 26: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	1,  // 27: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 28: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	7,  // 29: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	10, // 30: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	1,  // 31: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
-	13, // 32: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	15, // 33: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	17, // 34: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	19, // 35: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
-	21, // 36: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
-	25, // 37: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	25, // 38: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	25, // 39: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	25, // 40: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	25, // 41: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.Status
-	27, // [27:42] is the sub-list for method output_type
-	12, // [12:27] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	25, // 12: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
+	33, // 13: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
+	4,  // 14: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	5,  // 15: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	6,  // 16: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	9,  // 17: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	8,  // 18: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	12, // 19: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	14, // 20: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	16, // 21: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	18, // 22: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	20, // 23: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	24, // 24: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	27, // 25: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	28, // 26: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
+	29, // 27: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	30, // 28: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	31, // 29: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	1,  // 30: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 31: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	7,  // 32: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	10, // 33: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 34: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	13, // 35: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	15, // 36: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	17, // 37: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	19, // 38: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	21, // 39: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	25, // 40: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	25, // 41: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	25, // 42: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
+	25, // 43: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	25, // 44: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	32, // 45: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
+	30, // [30:46] is the sub-list for method output_type
+	14, // [14:30] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -2108,7 +2407,7 @@ func file_commitlog_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -130,7 +130,7 @@ const (
 	ErrorInfo_CONFLICT           ErrorInfo_Reason = 3  // FAILED_PRECONDITION, 412
 	ErrorInfo_SEQUENCE_GAP       ErrorInfo_Reason = 4  // FAILED_PRECONDITION, 412
 	ErrorInfo_FENCED             ErrorInfo_Reason = 5  // ABORTED, 409
-	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE, 503; this version never returns it
+	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE, 503; ask the member at leader_address, or try again if it is empty
 	ErrorInfo_UNKNOWN_OUTCOME    ErrorInfo_Reason = 7  // UNAVAILABLE, 503; the append may or may not be there
 	ErrorInfo_NO_SPACE           ErrorInfo_Reason = 8  // RESOURCE_EXHAUSTED, 507
 	ErrorInfo_OVERLOADED         ErrorInfo_Reason = 9  // RESOURCE_EXHAUSTED, 429
@@ -597,7 +597,7 @@ type ReadResponse struct {
 	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // the offset for the next read; it may advance even if there is no record
 	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the lowest offset that can be read
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
-	Epoch         uint32                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
+	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -661,7 +661,7 @@ func (x *ReadResponse) GetHighWatermark() uint64 {
 	return 0
 }
 
-func (x *ReadResponse) GetEpoch() uint32 {
+func (x *ReadResponse) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
@@ -902,7 +902,7 @@ type GetOffsetsResponse struct {
 	StartOffset       uint64                 `protobuf:"varint,1,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
 	HighWatermark     uint64                 `protobuf:"varint,2,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	NextOffset        uint64                 `protobuf:"varint,3,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"` // of an append that would come now
-	Epoch             uint32                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch             uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OffsetAtTimestamp *uint64                `protobuf:"varint,5,opt,name=offset_at_timestamp,json=offsetAtTimestamp,proto3,oneof" json:"offset_at_timestamp,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
@@ -959,7 +959,7 @@ func (x *GetOffsetsResponse) GetNextOffset() uint64 {
 	return 0
 }
 
-func (x *GetOffsetsResponse) GetEpoch() uint32 {
+func (x *GetOffsetsResponse) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
@@ -1425,7 +1425,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"nextOffset\x12!\n" +
 	"\fstart_offset\x18\x03 \x01(\x04R\vstartOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x04 \x01(\x04R\rhighWatermark\x12\x14\n" +
-	"\x05epoch\x18\x05 \x01(\rR\x05epoch\x12\x15\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x15\n" +
 	"\x06log_id\x18\x06 \x01(\tR\x05logId\"\xa3\x02\n" +
 	"\vTailRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
@@ -1451,7 +1451,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x0ehigh_watermark\x18\x02 \x01(\x04R\rhighWatermark\x12\x1f\n" +
 	"\vnext_offset\x18\x03 \x01(\x04R\n" +
 	"nextOffset\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\rR\x05epoch\x123\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x123\n" +
 	"\x13offset_at_timestamp\x18\x05 \x01(\x04H\x00R\x11offsetAtTimestamp\x88\x01\x01B\x16\n" +
 	"\x14_offset_at_timestamp\"U\n" +
 	"\vTrimRequest\x12\x10\n" +

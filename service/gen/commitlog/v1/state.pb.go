@@ -20,6 +20,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Peer_Role int32
+
+const (
+	Peer_VOTER   Peer_Role = 0
+	Peer_LEARNER Peer_Role = 1
+	Peer_REMOVED Peer_Role = 2
+)
+
+// Enum value maps for Peer_Role.
+var (
+	Peer_Role_name = map[int32]string{
+		0: "VOTER",
+		1: "LEARNER",
+		2: "REMOVED",
+	}
+	Peer_Role_value = map[string]int32{
+		"VOTER":   0,
+		"LEARNER": 1,
+		"REMOVED": 2,
+	}
+)
+
+func (x Peer_Role) Enum() *Peer_Role {
+	p := new(Peer_Role)
+	*p = x
+	return p
+}
+
+func (x Peer_Role) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Peer_Role) Descriptor() protoreflect.EnumDescriptor {
+	return file_commitlog_v1_state_proto_enumTypes[0].Descriptor()
+}
+
+func (Peer_Role) Type() protoreflect.EnumType {
+	return &file_commitlog_v1_state_proto_enumTypes[0]
+}
+
+func (x Peer_Role) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Peer_Role.Descriptor instead.
+func (Peer_Role) EnumDescriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6, 0}
+}
+
 // Command is an entry of the meta log, which keeps the logs, the groups and the named producers.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -34,7 +83,11 @@ type Command struct {
 	//	*Command_Snapshot
 	//	*Command_DeleteOffsets
 	//	*Command_SetMembership
-	Command       isCommand_Command `protobuf_oneof:"command"`
+	//	*Command_SetRoster
+	Command isCommand_Command `protobuf_oneof:"command"`
+	// In a cluster, a command takes effect only if MetaState.version is still this one.
+	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
+	Nonce         uint64 `protobuf:"fixed64,14,opt,name=nonce,proto3" json:"nonce,omitempty"` // tells the member that has proposed it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +210,29 @@ func (x *Command) GetSetMembership() *GroupState {
 	return nil
 }
 
+func (x *Command) GetSetRoster() *Roster {
+	if x != nil {
+		if x, ok := x.Command.(*Command_SetRoster); ok {
+			return x.SetRoster
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Command) GetNonce() uint64 {
+	if x != nil {
+		return x.Nonce
+	}
+	return 0
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -197,6 +273,10 @@ type Command_SetMembership struct {
 	SetMembership *GroupState `protobuf:"bytes,11,opt,name=set_membership,json=setMembership,proto3,oneof"` // without offsets
 }
 
+type Command_SetRoster struct {
+	SetRoster *Roster `protobuf:"bytes,12,opt,name=set_roster,json=setRoster,proto3,oneof"`
+}
+
 func (*Command_CreateLog) isCommand_Command() {}
 
 func (*Command_UpdateLog) isCommand_Command() {}
@@ -215,11 +295,14 @@ func (*Command_DeleteOffsets) isCommand_Command() {}
 
 func (*Command_SetMembership) isCommand_Command() {}
 
+func (*Command_SetRoster) isCommand_Command() {}
+
 type LogCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	LogId         uint64                 `protobuf:"varint,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	LogId         uint64                 `protobuf:"varint,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"` // never used again
 	Log           string                 `protobuf:"bytes,2,opt,name=log,proto3" json:"log,omitempty"`
 	Config        *LogConfig             `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
+	Foundings     []*Founding            `protobuf:"bytes,4,rep,name=foundings,proto3" json:"foundings,omitempty"` // by partition. A log from before the cluster has fewer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +358,74 @@ func (x *LogCommand) GetConfig() *LogConfig {
 	return nil
 }
 
+func (x *LogCommand) GetFoundings() []*Founding {
+	if x != nil {
+		return x.Foundings
+	}
+	return nil
+}
+
+// Founding is how the raft group of a partition begins.
+type Founding struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // of the meta log, after the command that has made the partition
+	Voters        []uint64               `protobuf:"varint,2,rep,packed,name=voters,proto3" json:"voters,omitempty"`
+	Incarnation   uint32                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Founding) Reset() {
+	*x = Founding{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Founding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Founding) ProtoMessage() {}
+
+func (x *Founding) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Founding.ProtoReflect.Descriptor instead.
+func (*Founding) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Founding) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Founding) GetVoters() []uint64 {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *Founding) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
 type NamedProducer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -286,7 +437,7 @@ type NamedProducer struct {
 
 func (x *NamedProducer) Reset() {
 	*x = NamedProducer{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -298,7 +449,7 @@ func (x *NamedProducer) String() string {
 func (*NamedProducer) ProtoMessage() {}
 
 func (x *NamedProducer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -311,7 +462,7 @@ func (x *NamedProducer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedProducer.ProtoReflect.Descriptor instead.
 func (*NamedProducer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NamedProducer) GetName() string {
@@ -341,13 +492,15 @@ type MetaState struct {
 	Groups        []*GroupState          `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"`
 	Producers     []*NamedProducer       `protobuf:"bytes,3,rep,name=producers,proto3" json:"producers,omitempty"`
 	NextLogId     uint64                 `protobuf:"varint,5,opt,name=next_log_id,json=nextLogId,proto3" json:"next_log_id,omitempty"`
+	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"` // the number of commands in a cluster, without those for groups
+	Roster        *Roster                `protobuf:"bytes,7,opt,name=roster,proto3" json:"roster,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MetaState) Reset() {
 	*x = MetaState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -359,7 +512,7 @@ func (x *MetaState) String() string {
 func (*MetaState) ProtoMessage() {}
 
 func (x *MetaState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -372,7 +525,7 @@ func (x *MetaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaState.ProtoReflect.Descriptor instead.
 func (*MetaState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MetaState) GetLogs() []*LogCommand {
@@ -403,6 +556,502 @@ func (x *MetaState) GetNextLogId() uint64 {
 	return 0
 }
 
+func (x *MetaState) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *MetaState) GetRoster() *Roster {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
+// Roster has the members that the operator wants. The leader of each raft group brings that about.
+type Roster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`         // rises with each change
+	Members       []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`          // by id; removed ones stay
+	Promoted      uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`       // with manual elections, this member leads
+	Incarnation   uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the last takeover
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Roster) Reset() {
+	*x = Roster{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Roster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Roster) ProtoMessage() {}
+
+func (x *Roster) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Roster.ProtoReflect.Descriptor instead.
+func (*Roster) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Roster) GetVersion() uint64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *Roster) GetMembers() []*Peer {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *Roster) GetPromoted() uint64 {
+	if x != nil {
+		return x.Promoted
+	}
+	return 0
+}
+
+func (x *Roster) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+type Peer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // in raft; the first server has 1
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	ServerId      string                 `protobuf:"bytes,3,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"` // from server.json, so a wiped server is another one
+	PeerAddress   string                 `protobuf:"bytes,4,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
+	ClientAddress string                 `protobuf:"bytes,5,opt,name=client_address,json=clientAddress,proto3" json:"client_address,omitempty"`
+	KafkaAddress  string                 `protobuf:"bytes,6,opt,name=kafka_address,json=kafkaAddress,proto3" json:"kafka_address,omitempty"`
+	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Peer) Reset() {
+	*x = Peer{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Peer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Peer) ProtoMessage() {}
+
+func (x *Peer) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Peer.ProtoReflect.Descriptor instead.
+func (*Peer) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Peer) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Peer) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Peer) GetServerId() string {
+	if x != nil {
+		return x.ServerId
+	}
+	return ""
+}
+
+func (x *Peer) GetPeerAddress() string {
+	if x != nil {
+		return x.PeerAddress
+	}
+	return ""
+}
+
+func (x *Peer) GetClientAddress() string {
+	if x != nil {
+		return x.ClientAddress
+	}
+	return ""
+}
+
+func (x *Peer) GetKafkaAddress() string {
+	if x != nil {
+		return x.KafkaAddress
+	}
+	return ""
+}
+
+func (x *Peer) GetRole() Peer_Role {
+	if x != nil {
+		return x.Role
+	}
+	return Peer_VOTER
+}
+
+// Takeover is a forced promotion. It begins a new incarnation of the cluster.
+type Takeover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Incarnation   uint32                 `protobuf:"varint,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	By            uint64                 `protobuf:"varint,2,opt,name=by,proto3" json:"by,omitempty"`
+	PreviousBy    uint64                 `protobuf:"varint,3,opt,name=previous_by,json=previousBy,proto3" json:"previous_by,omitempty"` // of the takeover before it; 0 if there was none
+	Forks         []*Fork                `protobuf:"bytes,4,rep,name=forks,proto3" json:"forks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Takeover) Reset() {
+	*x = Takeover{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Takeover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Takeover) ProtoMessage() {}
+
+func (x *Takeover) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Takeover.ProtoReflect.Descriptor instead.
+func (*Takeover) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Takeover) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *Takeover) GetBy() uint64 {
+	if x != nil {
+		return x.By
+	}
+	return 0
+}
+
+func (x *Takeover) GetPreviousBy() uint64 {
+	if x != nil {
+		return x.PreviousBy
+	}
+	return 0
+}
+
+func (x *Takeover) GetForks() []*Fork {
+	if x != nil {
+		return x.Forks
+	}
+	return nil
+}
+
+// Fork is the end of the new leader's log in one raft group, at the takeover.
+type Fork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Commit        uint64                 `protobuf:"varint,4,opt,name=commit,proto3" json:"commit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Fork) Reset() {
+	*x = Fork{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Fork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Fork) ProtoMessage() {}
+
+func (x *Fork) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Fork.ProtoReflect.Descriptor instead.
+func (*Fork) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Fork) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *Fork) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Fork) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *Fork) GetCommit() uint64 {
+	if x != nil {
+		return x.Commit
+	}
+	return 0
+}
+
+// Seats are the members of one raft group.
+type Seats struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Voters        []uint64               `protobuf:"varint,1,rep,packed,name=voters,proto3" json:"voters,omitempty"`
+	Learners      []uint64               `protobuf:"varint,2,rep,packed,name=learners,proto3" json:"learners,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`   // they include all changes up to this entry
+	Roster        uint64                 `protobuf:"varint,4,opt,name=roster,proto3" json:"roster,omitempty"` // the version of the roster that the last change has followed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Seats) Reset() {
+	*x = Seats{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Seats) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Seats) ProtoMessage() {}
+
+func (x *Seats) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Seats.ProtoReflect.Descriptor instead.
+func (*Seats) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Seats) GetVoters() []uint64 {
+	if x != nil {
+		return x.Voters
+	}
+	return nil
+}
+
+func (x *Seats) GetLearners() []uint64 {
+	if x != nil {
+		return x.Learners
+	}
+	return nil
+}
+
+func (x *Seats) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Seats) GetRoster() uint64 {
+	if x != nil {
+		return x.Roster
+	}
+	return 0
+}
+
+// ReplicaState is in the meta of the write-ahead log of a raft group.
+type ReplicaState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // the server, the log and the partition
+	Seats         *Seats                 `protobuf:"bytes,2,opt,name=seats,proto3" json:"seats,omitempty"`
+	Made          uint64                 `protobuf:"varint,3,opt,name=made,proto3" json:"made,omitempty"` // in the meta log: the partitions of this version have their files
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplicaState) Reset() {
+	*x = ReplicaState{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplicaState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplicaState) ProtoMessage() {}
+
+func (x *ReplicaState) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplicaState.ProtoReflect.Descriptor instead.
+func (*ReplicaState) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReplicaState) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *ReplicaState) GetSeats() *Seats {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *ReplicaState) GetMade() uint64 {
+	if x != nil {
+		return x.Made
+	}
+	return 0
+}
+
+// GroupSnapshot is the data of a snapshot that a leader sends.
+type GroupSnapshot struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seats         *Seats                 `protobuf:"bytes,1,opt,name=seats,proto3" json:"seats,omitempty"`
+	State         []byte                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // a MetaState, or a Checkpoint
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupSnapshot) Reset() {
+	*x = GroupSnapshot{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupSnapshot) ProtoMessage() {}
+
+func (x *GroupSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupSnapshot.ProtoReflect.Descriptor instead.
+func (*GroupSnapshot) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *GroupSnapshot) GetSeats() *Seats {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *GroupSnapshot) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
 type GroupState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -414,7 +1063,7 @@ type GroupState struct {
 
 func (x *GroupState) Reset() {
 	*x = GroupState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -426,7 +1075,7 @@ func (x *GroupState) String() string {
 func (*GroupState) ProtoMessage() {}
 
 func (x *GroupState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -439,7 +1088,7 @@ func (x *GroupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
 func (*GroupState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupState) GetGroup() string {
@@ -477,7 +1126,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -489,7 +1138,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -502,7 +1151,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Membership) GetGeneration() int32 {
@@ -553,7 +1202,7 @@ type MemberState struct {
 
 func (x *MemberState) Reset() {
 	*x = MemberState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -565,7 +1214,7 @@ func (x *MemberState) String() string {
 func (*MemberState) ProtoMessage() {}
 
 func (x *MemberState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -578,7 +1227,7 @@ func (x *MemberState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberState.ProtoReflect.Descriptor instead.
 func (*MemberState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MemberState) GetMember() *GroupMember {
@@ -626,7 +1275,7 @@ type MemberProtocol struct {
 
 func (x *MemberProtocol) Reset() {
 	*x = MemberProtocol{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -638,7 +1287,7 @@ func (x *MemberProtocol) String() string {
 func (*MemberProtocol) ProtoMessage() {}
 
 func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -651,7 +1300,7 @@ func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProtocol.ProtoReflect.Descriptor instead.
 func (*MemberProtocol) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MemberProtocol) GetName() string {
@@ -679,14 +1328,16 @@ type Checkpoint struct {
 	MaxTimeMs     int64                  `protobuf:"zigzag64,5,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
 	StartOffset   uint64                 `protobuf:"varint,6,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
 	Producers     []*ProducerState       `protobuf:"bytes,7,rep,name=producers,proto3" json:"producers,omitempty"`
-	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"` // the server, the log and the partition
+	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`          // the server, the log and the partition
+	Covered       uint64                 `protobuf:"varint,12,opt,name=covered,proto3" json:"covered,omitempty"`     // if it is above lsn, the producers include all entries up to it
+	Compacted     bool                   `protobuf:"varint,13,opt,name=compacted,proto3" json:"compacted,omitempty"` // in a snapshot: runs have the records from start_offset up to next_offset
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -698,7 +1349,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -711,7 +1362,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -770,6 +1421,20 @@ func (x *Checkpoint) GetOwner() string {
 	return ""
 }
 
+func (x *Checkpoint) GetCovered() uint64 {
+	if x != nil {
+		return x.Covered
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetCompacted() bool {
+	if x != nil {
+		return x.Compacted
+	}
+	return false
+}
+
 type ProducerState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -781,7 +1446,7 @@ type ProducerState struct {
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +1458,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +1471,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -842,7 +1507,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -854,7 +1519,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -867,7 +1532,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -902,7 +1567,7 @@ var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xe6\x04\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xcd\x05\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
@@ -916,22 +1581,73 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\bsnapshot\x18\t \x01(\v2\x17.commitlog.v1.MetaStateH\x00R\bsnapshot\x12K\n" +
 	"\x0edelete_offsets\x18\n" +
 	" \x01(\v2\".commitlog.v1.CommitOffsetsRequestH\x00R\rdeleteOffsets\x12A\n" +
-	"\x0eset_membership\x18\v \x01(\v2\x18.commitlog.v1.GroupStateH\x00R\rsetMembershipB\t\n" +
-	"\acommand\"f\n" +
+	"\x0eset_membership\x18\v \x01(\v2\x18.commitlog.v1.GroupStateH\x00R\rsetMembership\x125\n" +
+	"\n" +
+	"set_roster\x18\f \x01(\v2\x14.commitlog.v1.RosterH\x00R\tsetRoster\x12\x18\n" +
+	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
+	"\x05nonce\x18\x0e \x01(\x06R\x05nonceB\t\n" +
+	"\acommand\"\x9c\x01\n" +
 	"\n" +
 	"LogCommand\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\tR\x03log\x12/\n" +
-	"\x06config\x18\x03 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\"I\n" +
+	"\x06config\x18\x03 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x124\n" +
+	"\tfoundings\x18\x04 \x03(\v2\x16.commitlog.v1.FoundingR\tfoundings\"^\n" +
+	"\bFounding\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
+	"\x06voters\x18\x02 \x03(\x04R\x06voters\x12 \n" +
+	"\vincarnation\x18\x03 \x01(\rR\vincarnation\"I\n" +
 	"\rNamedProducer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
-	"\x05epoch\x18\x03 \x01(\rR\x05epoch\"\xc6\x01\n" +
+	"\x05epoch\x18\x03 \x01(\rR\x05epoch\"\x8e\x02\n" +
 	"\tMetaState\x12,\n" +
 	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x120\n" +
 	"\x06groups\x18\x02 \x03(\v2\x18.commitlog.v1.GroupStateR\x06groups\x129\n" +
 	"\tproducers\x18\x03 \x03(\v2\x1b.commitlog.v1.NamedProducerR\tproducers\x12\x1e\n" +
-	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\"\x91\x01\n" +
+	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\x12\x18\n" +
+	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
+	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\"\x8e\x01\n" +
+	"\x06Roster\x12\x18\n" +
+	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
+	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
+	"\bpromoted\x18\x03 \x01(\x04R\bpromoted\x12 \n" +
+	"\vincarnation\x18\x04 \x01(\rR\vincarnation\"\x90\x02\n" +
+	"\x04Peer\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
+	"\tserver_id\x18\x03 \x01(\tR\bserverId\x12!\n" +
+	"\fpeer_address\x18\x04 \x01(\tR\vpeerAddress\x12%\n" +
+	"\x0eclient_address\x18\x05 \x01(\tR\rclientAddress\x12#\n" +
+	"\rkafka_address\x18\x06 \x01(\tR\fkafkaAddress\x12+\n" +
+	"\x04role\x18\a \x01(\x0e2\x17.commitlog.v1.Peer.RoleR\x04role\"+\n" +
+	"\x04Role\x12\t\n" +
+	"\x05VOTER\x10\x00\x12\v\n" +
+	"\aLEARNER\x10\x01\x12\v\n" +
+	"\aREMOVED\x10\x02\"\x87\x01\n" +
+	"\bTakeover\x12 \n" +
+	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x0e\n" +
+	"\x02by\x18\x02 \x01(\x04R\x02by\x12\x1f\n" +
+	"\vprevious_by\x18\x03 \x01(\x04R\n" +
+	"previousBy\x12(\n" +
+	"\x05forks\x18\x04 \x03(\v2\x12.commitlog.v1.ForkR\x05forks\"^\n" +
+	"\x04Fork\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x16\n" +
+	"\x06commit\x18\x04 \x01(\x04R\x06commit\"i\n" +
+	"\x05Seats\x12\x16\n" +
+	"\x06voters\x18\x01 \x03(\x04R\x06voters\x12\x1a\n" +
+	"\blearners\x18\x02 \x03(\x04R\blearners\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
+	"\x06roster\x18\x04 \x01(\x04R\x06roster\"c\n" +
+	"\fReplicaState\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\tR\x05owner\x12)\n" +
+	"\x05seats\x18\x02 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x12\n" +
+	"\x04made\x18\x03 \x01(\x04R\x04made\"P\n" +
+	"\rGroupSnapshot\x12)\n" +
+	"\x05seats\x18\x01 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\fR\x05state\"\x91\x01\n" +
 	"\n" +
 	"GroupState\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
@@ -958,7 +1674,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"assignment\"@\n" +
 	"\x0eMemberProtocol\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
-	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\x80\x02\n" +
+	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\xb8\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03lsn\x18\x01 \x01(\x04R\x03lsn\x12\x12\n" +
@@ -969,7 +1685,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vmax_time_ms\x18\x05 \x01(\x12R\tmaxTimeMs\x12!\n" +
 	"\fstart_offset\x18\x06 \x01(\x04R\vstartOffset\x129\n" +
 	"\tproducers\x18\a \x03(\v2\x1b.commitlog.v1.ProducerStateR\tproducers\x12\x14\n" +
-	"\x05owner\x18\v \x01(\tR\x05owner\"l\n" +
+	"\x05owner\x18\v \x01(\tR\x05owner\x12\x18\n" +
+	"\acovered\x18\f \x01(\x04R\acovered\x12\x1c\n" +
+	"\tcompacted\x18\r \x01(\bR\tcompacted\"l\n" +
 	"\rProducerState\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x125\n" +
@@ -993,51 +1711,69 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_state_proto_rawDescData
 }
 
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_commitlog_v1_state_proto_goTypes = []any{
-	(*Command)(nil),              // 0: commitlog.v1.Command
-	(*LogCommand)(nil),           // 1: commitlog.v1.LogCommand
-	(*NamedProducer)(nil),        // 2: commitlog.v1.NamedProducer
-	(*MetaState)(nil),            // 3: commitlog.v1.MetaState
-	(*GroupState)(nil),           // 4: commitlog.v1.GroupState
-	(*Membership)(nil),           // 5: commitlog.v1.Membership
-	(*MemberState)(nil),          // 6: commitlog.v1.MemberState
-	(*MemberProtocol)(nil),       // 7: commitlog.v1.MemberProtocol
-	(*Checkpoint)(nil),           // 8: commitlog.v1.Checkpoint
-	(*ProducerState)(nil),        // 9: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil),        // 10: commitlog.v1.ProducedBatch
-	(*CommitOffsetsRequest)(nil), // 11: commitlog.v1.CommitOffsetsRequest
-	(*DeleteGroupRequest)(nil),   // 12: commitlog.v1.DeleteGroupRequest
-	(*LogConfig)(nil),            // 13: commitlog.v1.LogConfig
-	(*GroupOffset)(nil),          // 14: commitlog.v1.GroupOffset
-	(*GroupMember)(nil),          // 15: commitlog.v1.GroupMember
+	(Peer_Role)(0),               // 0: commitlog.v1.Peer.Role
+	(*Command)(nil),              // 1: commitlog.v1.Command
+	(*LogCommand)(nil),           // 2: commitlog.v1.LogCommand
+	(*Founding)(nil),             // 3: commitlog.v1.Founding
+	(*NamedProducer)(nil),        // 4: commitlog.v1.NamedProducer
+	(*MetaState)(nil),            // 5: commitlog.v1.MetaState
+	(*Roster)(nil),               // 6: commitlog.v1.Roster
+	(*Peer)(nil),                 // 7: commitlog.v1.Peer
+	(*Takeover)(nil),             // 8: commitlog.v1.Takeover
+	(*Fork)(nil),                 // 9: commitlog.v1.Fork
+	(*Seats)(nil),                // 10: commitlog.v1.Seats
+	(*ReplicaState)(nil),         // 11: commitlog.v1.ReplicaState
+	(*GroupSnapshot)(nil),        // 12: commitlog.v1.GroupSnapshot
+	(*GroupState)(nil),           // 13: commitlog.v1.GroupState
+	(*Membership)(nil),           // 14: commitlog.v1.Membership
+	(*MemberState)(nil),          // 15: commitlog.v1.MemberState
+	(*MemberProtocol)(nil),       // 16: commitlog.v1.MemberProtocol
+	(*Checkpoint)(nil),           // 17: commitlog.v1.Checkpoint
+	(*ProducerState)(nil),        // 18: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 19: commitlog.v1.ProducedBatch
+	(*CommitOffsetsRequest)(nil), // 20: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 21: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 22: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 23: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 24: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
-	1,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
-	1,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
-	1,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	11, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	12, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
-	2,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
-	3,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	11, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	4,  // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
-	13, // 9: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	1,  // 10: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	4,  // 11: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
-	2,  // 12: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	14, // 13: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
-	5,  // 14: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
-	6,  // 15: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
-	15, // 16: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
-	7,  // 17: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
-	9,  // 18: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	10, // 19: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	2,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
+	2,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
+	2,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
+	20, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	21, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	4,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
+	5,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
+	20, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	13, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
+	6,  // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
+	22, // 10: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	3,  // 11: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
+	2,  // 12: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	13, // 13: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	4,  // 14: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	6,  // 15: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
+	7,  // 16: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
+	0,  // 17: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
+	9,  // 18: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
+	10, // 19: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
+	10, // 20: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
+	23, // 21: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	14, // 22: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	15, // 23: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	24, // 24: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	16, // 25: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	18, // 26: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	19, // 27: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -1056,19 +1792,21 @@ func file_commitlog_v1_state_proto_init() {
 		(*Command_Snapshot)(nil),
 		(*Command_DeleteOffsets)(nil),
 		(*Command_SetMembership)(nil),
+		(*Command_SetRoster)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   11,
+			NumEnums:      1,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_commitlog_v1_state_proto_goTypes,
 		DependencyIndexes: file_commitlog_v1_state_proto_depIdxs,
+		EnumInfos:         file_commitlog_v1_state_proto_enumTypes,
 		MessageInfos:      file_commitlog_v1_state_proto_msgTypes,
 	}.Build()
 	File_commitlog_v1_state_proto = out.File

@@ -48,6 +48,8 @@ const (
 	AdminServiceGetStatusProcedure = "/commitlog.v1.AdminService/GetStatus"
 	// AdminServiceAddMemberProcedure is the procedure name of the AdminService's AddMember RPC.
 	AdminServiceAddMemberProcedure = "/commitlog.v1.AdminService/AddMember"
+	// AdminServiceUpdateMemberProcedure is the procedure name of the AdminService's UpdateMember RPC.
+	AdminServiceUpdateMemberProcedure = "/commitlog.v1.AdminService/UpdateMember"
 	// AdminServiceRemoveMemberProcedure is the procedure name of the AdminService's RemoveMember RPC.
 	AdminServiceRemoveMemberProcedure = "/commitlog.v1.AdminService/RemoveMember"
 	// AdminServiceTransferLeadershipProcedure is the procedure name of the AdminService's
@@ -147,6 +149,13 @@ var (
 			Procedure:  AdminServiceAddMemberProcedure,
 		}
 	})
+	adminServiceUpdateMemberSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("AdminService").Methods().ByName("UpdateMember"),
+			Procedure:  AdminServiceUpdateMemberProcedure,
+		}
+	})
 	adminServiceRemoveMemberSpec = sync.OnceValue(func() connect.Spec {
 		return connect.Spec{
 			StreamType: connect.StreamTypeUnary,
@@ -191,10 +200,19 @@ type AdminServiceClient interface {
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
 	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
+	// The three calls for members return once the change is durable. The partitions then follow one by
+	// one: see Member.settled.
+	//
+	// AddMember adds a server that runs on an empty directory. It votes once it has caught up.
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)
+	UpdateMember(context.Context, *v1.UpdateMemberRequest) (*v1.Status, error)
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.Status, error)
+	// TransferLeadership moves all leaders to one member, and returns when it leads. It needs
+	// replication "raft".
 	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.Status, error)
-	Promote(context.Context, *v1.PromoteRequest) (*v1.Status, error)
+	// Promote makes a member the leader of a cluster with replication "manual", and returns when it
+	// leads. Only that member takes the call. The others answer NOT_LEADER with its address.
+	Promote(context.Context, *v1.PromoteRequest) (*v1.PromoteResponse, error)
 }
 
 // NewAdminServiceClient constructs a client for the commitlog.v1.AdminService service. Multiple
@@ -224,10 +242,19 @@ type AdminServiceHandler interface {
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
 	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
+	// The three calls for members return once the change is durable. The partitions then follow one by
+	// one: see Member.settled.
+	//
+	// AddMember adds a server that runs on an empty directory. It votes once it has caught up.
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)
+	UpdateMember(context.Context, *v1.UpdateMemberRequest) (*v1.Status, error)
 	RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.Status, error)
+	// TransferLeadership moves all leaders to one member, and returns when it leads. It needs
+	// replication "raft".
 	TransferLeadership(context.Context, *v1.TransferLeadershipRequest) (*v1.Status, error)
-	Promote(context.Context, *v1.PromoteRequest) (*v1.Status, error)
+	// Promote makes a member the leader of a cluster with replication "manual", and returns when it
+	// leads. Only that member takes the call. The others answer NOT_LEADER with its address.
+	Promote(context.Context, *v1.PromoteRequest) (*v1.PromoteResponse, error)
 }
 
 // RegisterAdminServiceHandler registers svc as the commitlog.v1.AdminService implementation on
@@ -247,6 +274,7 @@ func RegisterAdminServiceHandler(server *connect.Server, svc AdminServiceHandler
 		connect.Method{Spec: adminServiceDescribeGroupSpec(), Handler: adapter.describeGroup},
 		connect.Method{Spec: adminServiceGetStatusSpec(), Handler: adapter.getStatus},
 		connect.Method{Spec: adminServiceAddMemberSpec(), Handler: adapter.addMember},
+		connect.Method{Spec: adminServiceUpdateMemberSpec(), Handler: adapter.updateMember},
 		connect.Method{Spec: adminServiceRemoveMemberSpec(), Handler: adapter.removeMember},
 		connect.Method{Spec: adminServiceTransferLeadershipSpec(), Handler: adapter.transferLeadership},
 		connect.Method{Spec: adminServicePromoteSpec(), Handler: adapter.promote},
@@ -304,6 +332,10 @@ func (UnimplementedAdminServiceHandler) AddMember(context.Context, *v1.AddMember
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.AddMember is not implemented")
 }
 
+func (UnimplementedAdminServiceHandler) UpdateMember(context.Context, *v1.UpdateMemberRequest) (*v1.Status, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.UpdateMember is not implemented")
+}
+
 func (UnimplementedAdminServiceHandler) RemoveMember(context.Context, *v1.RemoveMemberRequest) (*v1.Status, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.RemoveMember is not implemented")
 }
@@ -312,7 +344,7 @@ func (UnimplementedAdminServiceHandler) TransferLeadership(context.Context, *v1.
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.TransferLeadership is not implemented")
 }
 
-func (UnimplementedAdminServiceHandler) Promote(context.Context, *v1.PromoteRequest) (*v1.Status, error) {
+func (UnimplementedAdminServiceHandler) Promote(context.Context, *v1.PromoteRequest) (*v1.PromoteResponse, error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.AdminService.Promote is not implemented")
 }
 
@@ -416,6 +448,14 @@ func (c *adminServiceClient) AddMember(ctx context.Context, req *v1.AddMemberReq
 	return &res, nil
 }
 
+func (c *adminServiceClient) UpdateMember(ctx context.Context, req *v1.UpdateMemberRequest) (*v1.Status, error) {
+	var res v1.Status
+	if err := c.client.CallUnary(ctx, adminServiceUpdateMemberSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
 func (c *adminServiceClient) RemoveMember(ctx context.Context, req *v1.RemoveMemberRequest) (*v1.Status, error) {
 	var res v1.Status
 	if err := c.client.CallUnary(ctx, adminServiceRemoveMemberSpec(), req, &res); err != nil {
@@ -432,8 +472,8 @@ func (c *adminServiceClient) TransferLeadership(ctx context.Context, req *v1.Tra
 	return &res, nil
 }
 
-func (c *adminServiceClient) Promote(ctx context.Context, req *v1.PromoteRequest) (*v1.Status, error) {
-	var res v1.Status
+func (c *adminServiceClient) Promote(ctx context.Context, req *v1.PromoteRequest) (*v1.PromoteResponse, error) {
+	var res v1.PromoteResponse
 	if err := c.client.CallUnary(ctx, adminServicePromoteSpec(), req, &res); err != nil {
 		return nil, err
 	}
@@ -580,6 +620,18 @@ func (h adminServiceHandler) addMember(ctx context.Context, _ connect.Spec, stre
 		return err
 	}
 	res, err := h.svc.AddMember(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h adminServiceHandler) updateMember(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.UpdateMemberRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.UpdateMember(ctx, &req)
 	if err != nil {
 		return err
 	}
