@@ -54,6 +54,10 @@ type Options struct {
 	// Token is a bearer token. It needs TLS.
 	Token string
 
+	// Pinned keeps the client at its one address. A call that needs another member then fails at once
+	// with the reason NotLeader.
+	Pinned bool
+
 	// Ack says when the server acknowledges an append. The default is AckQuorum.
 	Ack Ack
 

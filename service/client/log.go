@@ -13,7 +13,8 @@ import (
 type Log struct {
 	client *Client
 	partition
-	writer func() *writer // starts it at the first call
+	writer      func() *writer // starts it at the first call
+	consistency pb.Consistency
 }
 
 type partition struct {
@@ -26,10 +27,23 @@ type partition struct {
 func (c *Client) Log(name string) *Log { return c.log(partition{cmp.Or(name, "default"), 0}) }
 
 // Partition returns another partition of the same log.
-func (l *Log) Partition(index uint32) *Log { return l.client.log(partition{l.name, index}) }
+func (l *Log) Partition(index uint32) *Log {
+	other := l.client.log(partition{l.name, index})
+	other.consistency = l.consistency
+	return other
+}
+
+// Linearizable returns the same partition with stricter reads. Its Read, Offsets and OffsetAt see
+// every append that had succeeded before the call. In a cluster, they need an answer from a majority.
+// Other reads return only durable records too, but a member may lag.
+func (l *Log) Linearizable() *Log {
+	strict := *l
+	strict.consistency = pb.Consistency_CONSISTENCY_LINEARIZABLE
+	return &strict
+}
 
 func (c *Client) log(p partition) *Log {
-	return &Log{c, p, sync.OnceValue(func() *writer { return c.writer(p) })}
+	return &Log{client: c, partition: p, writer: sync.OnceValue(func() *writer { return c.writer(p) })}
 }
 
 // ReadOptions bound a read. The zero value reads up to 1 MiB, and does not wait.
@@ -49,21 +63,21 @@ type ReadOptions struct {
 func (l *Log) Read(ctx context.Context, offset uint64, options *ReadOptions) (*Page, error) {
 	o := cmp.Or(options, &ReadOptions{})
 	return query(ctx, l.client, l.client.logs.Read, &pb.ReadRequest{
-		Log: l.name, Partition: l.index, Offset: offset,
+		Log: l.name, Partition: l.index, Offset: offset, Consistency: l.consistency,
 		MaxRecords: o.MaxRecords, MaxBytes: o.MaxBytes, MinBytes: o.MinBytes, MaxWaitMs: milliseconds(o.MaxWait),
 	})
 }
 
 // Offsets returns where the partition starts and ends.
 func (l *Log) Offsets(ctx context.Context) (*Offsets, error) {
-	return query(ctx, l.client, l.client.logs.GetOffsets, &pb.GetOffsetsRequest{Log: l.name, Partition: l.index})
+	return query(ctx, l.client, l.client.logs.GetOffsets, &pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency})
 }
 
 // OffsetAt returns the offset of the first record with the time t or a later one. If there is no
 // such record, it returns the high watermark.
 func (l *Log) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
 	offsets, err := query(ctx, l.client, l.client.logs.GetOffsets,
-		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, TimestampMs: new(t.UnixMilli())})
+		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency, TimestampMs: new(t.UnixMilli())})
 	if err != nil {
 		return 0, err
 	}

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -135,50 +134,4 @@ func errorText(err error) string {
 		return ""
 	}
 	return reason.Text(err.Error())
-}
-
-func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status, error) {
-	if err := callOf(ctx).allow(auth.Monitor, ""); err != nil {
-		return nil, err
-	}
-	id := a.config.Engine.Identity().ServerID
-	status := &pb.Status{
-		ClusterId: id, ServerId: id, LeaderId: id, Version: a.config.Version,
-		Replication: "none", Epoch: 1, Failed: errorText(a.config.Engine.Err()),
-	}
-	warnings := []error{a.config.Engine.Full(), a.config.Guard.Err()}
-	if damage := a.metrics.damage.Load(); damage != nil {
-		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
-	}
-	warnings = append(warnings, a.config.Engine.CompactionErr())
-	for _, err := range warnings {
-		if err != nil {
-			status.Warnings = append(status.Warnings, errorText(err))
-		}
-	}
-	return status, nil
-}
-
-func noCluster() error {
-	return reason.New(reason.Unsupported, "this version runs as one server, not as a cluster")
-}
-
-func (api) AddMember(context.Context, *pb.AddMemberRequest) (*pb.Status, error) {
-	return nil, noCluster()
-}
-
-func (api) RemoveMember(context.Context, *pb.RemoveMemberRequest) (*pb.Status, error) {
-	return nil, noCluster()
-}
-
-func (api) TransferLeadership(context.Context, *pb.TransferLeadershipRequest) (*pb.Status, error) {
-	return nil, noCluster()
-}
-
-func (api) UpdateMember(context.Context, *pb.UpdateMemberRequest) (*pb.Status, error) {
-	return nil, noCluster()
-}
-
-func (api) Promote(context.Context, *pb.PromoteRequest) (*pb.PromoteResponse, error) {
-	return nil, noCluster()
 }

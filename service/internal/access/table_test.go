@@ -29,13 +29,14 @@ const tableACL = `{"rules": [
   {"principals": ["user:*"], "actions": ["*"], "logs": ["secret"], "effect": "deny"},
   {"principals": ["dns:janitor.test"], "actions": ["trim"], "logs": ["*"], "effect": "allow"},
   {"principals": ["dns:janitor.test"], "actions": ["trim"], "logs": ["default"], "effect": "deny"},
-  {"principals": ["dns:prometheus.test"], "actions": ["monitor"], "effect": "allow"}
+  {"principals": ["dns:prometheus.test"], "actions": ["monitor"], "effect": "allow"},
+  {"principals": ["user:ops"], "actions": ["cluster"], "effect": "allow"}
 ]}`
 
 // row says what a caller may do under tableACL. A person has worked that out, not package auth.
 //
 // On a log: a is append, r is read, t is trim, A is admin. On the server: k means that it knows the
-// caller, m is monitor, and p is append to at least one log.
+// caller, m is monitor, c is cluster, and p is append to at least one log.
 type row struct {
 	orders, secret, defaults, ghost, server string // the log ghost does not exist
 	certificate, token                      string
@@ -43,18 +44,18 @@ type row struct {
 
 var table = []row{
 	// orders secret default ghost  server certificate, token
-	{"artA", "artA", "artA", "artA", "kmp", "spiffe://test/root", ""},
-	{"----", "----", "----", "----", "k--", "spiffe://test/rootless", ""},
-	{"ar--", "----", "----", "a---", "k-p", "spiffe://test/apps/shop", ""},
-	{"a---", "----", "----", "a---", "k-p", "spiffe://test/apps/till", ""},
-	{"--t-", "--t-", "----", "--t-", "k--", "janitor.test", ""},
-	{"----", "----", "----", "----", "km-", "prometheus.test", ""},
-	{"-r--", "----", "-r--", "-r--", "k--", "", "ann"},
-	{"----", "----", "ar--", "----", "k-p", "", "bob"},
-	{"---A", "----", "---A", "---A", "k--", "", "ops"},
-	{"-r--", "----", "-r--", "-r--", "k--", "spiffe://test/root", "ann"}, // a proxy
-	{"----", "----", "----", "----", "---", "spiffe://test/root", "wrong"},
-	{"----", "----", "----", "----", "---", "", ""},
+	{"artA", "artA", "artA", "artA", "kmpc", "spiffe://test/root", ""},
+	{"----", "----", "----", "----", "k---", "spiffe://test/rootless", ""},
+	{"ar--", "----", "----", "a---", "k-p-", "spiffe://test/apps/shop", ""},
+	{"a---", "----", "----", "a---", "k-p-", "spiffe://test/apps/till", ""},
+	{"--t-", "--t-", "----", "--t-", "k---", "janitor.test", ""},
+	{"----", "----", "----", "----", "km--", "prometheus.test", ""},
+	{"-r--", "----", "-r--", "-r--", "k---", "", "ann"},
+	{"----", "----", "ar--", "----", "k-p-", "", "bob"},
+	{"---A", "----", "---A", "---A", "k--c", "", "ops"},
+	{"-r--", "----", "-r--", "-r--", "k---", "spiffe://test/root", "ann"}, // a proxy
+	{"----", "----", "----", "----", "----", "spiffe://test/root", "wrong"},
+	{"----", "----", "----", "----", "----", "", ""},
 }
 
 func (r row) rights(log string) string {
@@ -111,7 +112,7 @@ var serverOperations = []operation{
 }
 
 func unsupported(method string) operation {
-	return operation{request: request{method: adminService + method, message: `{}`}, needs: "k", there: reason.Unsupported}
+	return operation{request: request{method: adminService + method, message: `{}`}, needs: "c", there: reason.Unsupported}
 }
 
 // on fills in the log. A URL cannot have an empty name.

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark/tidemark/service/auth"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+func (a api) GetStatus(ctx context.Context, _ *pb.GetStatusRequest) (*pb.Status, error) {
+	if err := callOf(ctx).allow(auth.Monitor, ""); err != nil {
+		return nil, err
+	}
+	return a.status(ctx), nil
+}
+
+func (a api) status(ctx context.Context) *pb.Status {
+	status := a.config.Engine.Status(ctx)
+	status.Version, status.Failed = a.config.Version, errorText(a.config.Engine.Err())
+	warnings := []error{a.config.Engine.Full(), a.config.Guard.Err()}
+	if damage := a.metrics.damage.Load(); damage != nil {
+		warnings = append(warnings, fmt.Errorf("since the start, a request has met damage: %w", damage))
+	}
+	warnings = append(warnings, a.config.Engine.CompactionErr())
+	for _, err := range warnings {
+		if err != nil {
+			status.Warnings = append(status.Warnings, errorText(err))
+		}
+	}
+	return status
+}
+
+// changeCluster checks the caller's right, makes a change, and returns the status after it. It logs
+// a failure too, because the change may have happened all the same.
+func (a api) changeCluster(ctx context.Context, change func() error, what string, attrs ...any) (*pb.Status, error) {
+	c := callOf(ctx)
+	if err := c.allow(auth.Cluster, ""); err != nil {
+		return nil, err
+	}
+	if err := change(); err != nil {
+		c.logger().Info(what, append(attrs, "error", err)...)
+		return nil, err
+	}
+	c.logger().Info(what, attrs...)
+	return a.status(ctx), nil
+}
+
+func (a api) AddMember(ctx context.Context, req *pb.AddMemberRequest) (*pb.Status, error) {
+	return a.changeCluster(ctx, func() error { return a.config.Engine.AddMember(ctx, req) },
+		"add member", "member", req.Id, "peer_address", req.PeerAddress, "learner", req.Learner, "replace", req.Replace)
+}
+
+func (a api) UpdateMember(ctx context.Context, req *pb.UpdateMemberRequest) (*pb.Status, error) {
+	role := pb.Peer_VOTER
+	if req.Learner {
+		role = pb.Peer_LEARNER
+	}
+	return a.changeCluster(ctx, func() error { return a.config.Engine.SetRole(ctx, req.Id, role) },
+		"update member", "member", req.Id, "learner", req.Learner)
+}
+
+func (a api) RemoveMember(ctx context.Context, req *pb.RemoveMemberRequest) (*pb.Status, error) {
+	return a.changeCluster(ctx, func() error { return a.config.Engine.SetRole(ctx, req.Id, pb.Peer_REMOVED) },
+		"remove member", "member", req.Id)
+}
+
+func (a api) TransferLeadership(ctx context.Context, req *pb.TransferLeadershipRequest) (*pb.Status, error) {
+	return a.changeCluster(ctx, func() error { return a.config.Engine.TransferLeadership(ctx, req.To) },
+		"transfer leadership", "member", req.To)
+}
+
+func (a api) Promote(ctx context.Context, req *pb.PromoteRequest) (*pb.PromoteResponse, error) {
+	var losses []*pb.Loss
+	status, err := a.changeCluster(ctx, func() (err error) {
+		losses, err = a.config.Engine.Promote(ctx, req)
+		return err
+	}, "promote", "member", req.Id, "force", req.Force, "dry_run", req.DryRun)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.PromoteResponse{Status: status, Losses: losses}, nil
+}
