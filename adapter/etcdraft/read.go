@@ -114,12 +114,12 @@ func (s *Storage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 		default:
 			return nil, fmt.Errorf("etcdraft: read entry %d: %w", index, err)
 		}
-		if size += uint64(len(r.Data)); size > maxSize && index > lo {
-			return entries, nil
+		e, err := s.decode(r)
+		if err != nil {
+			return nil, err
 		}
-		e := new(pb.Entry)
-		if proto.Unmarshal(r.Data, e) != nil || e.GetIndex() != index {
-			return nil, fmt.Errorf("etcdraft: %w: record %d is not entry %[2]d", wal.ErrCorrupt, index)
+		if size += uint64(proto.Size(e)); size > maxSize && index > lo {
+			return entries, nil
 		}
 		if entries = append(entries, e); index+1 == hi || size >= maxSize {
 			return entries, nil

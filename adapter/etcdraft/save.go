@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -196,8 +194,9 @@ func (s *Storage) writeNext() (more bool) {
 func (s *Storage) store(p *step) error {
 	enc := encoders.Get().(*encoder)
 	defer encoders.Put(enc)
-	err := enc.encode(p)
-	if err == nil && p.snapshot != nil {
+	enc.encode(p, s.format)
+	var err error
+	if p.snapshot != nil {
 		err = s.snapshots.write(p.snapshot)
 	}
 	if err == nil {
@@ -217,7 +216,7 @@ type encoder struct {
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
-func (enc *encoder) encode(p *step) (err error) {
+func (enc *encoder) encode(p *step, format Format) {
 	b, from := &enc.batch, wal.LSN(p.from())
 	b.Reset()
 	if p.snapshot != nil {
@@ -228,12 +227,8 @@ func (enc *encoder) encode(p *step) (err error) {
 	b.SetFirst(from)
 	enc.buf = p.after.encode(enc.buf[:0])
 	b.SetMeta(enc.buf)
-	sized := proto.MarshalOptions{UseCachedSize: true, AllowPartial: true} // plan has called Size
 	for _, e := range p.entries {
-		if enc.buf, err = sized.MarshalAppend(enc.buf[:0], e); err != nil {
-			return err
-		}
+		enc.buf = format.Append(enc.buf[:0], e)
 		b.Add(enc.buf)
 	}
-	return nil
 }

@@ -68,6 +68,13 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 	return err
 }
 
+// ReadSnapshot reads and verifies a snapshot of the storage in dir, and changes nothing. It is for
+// tools that open the log read-only: [DecodeMeta] has the index. If the file is damaged or missing,
+// the error is [wal.ErrCorrupt]. A running node removes the file when it has a newer snapshot.
+func ReadSnapshot(on files.FS, dir string, index uint64) (*pb.Snapshot, error) {
+	return snapshots{fs: on, dir: dir}.read(index)
+}
+
 func (s snapshots) read(index uint64) (*pb.Snapshot, error) {
 	path := s.path(index)
 	file, err := s.fs.ReadFile(path)

@@ -87,6 +87,24 @@ func decodeState(meta []byte) (state, error) {
 	return st, nil
 }
 
+// Meta is the state of a storage, as the meta of its log has it.
+type Meta struct {
+	Term, Vote uint64
+	Commit     uint64 // a running node may know a higher one
+	Compacted  uint64 // the index before the first entry. The log may still have older records
+	Snapshot   uint64 // its index; 0: there is none
+	Last       uint64 // the index of the newest entry
+	AppState   []byte
+}
+
+// DecodeMeta decodes the result of [wal.Log.Meta]. It is for tools that open the log read-only. The
+// result shares the memory of meta. The errors are [ErrForeign], [wal.ErrVersion] and
+// [wal.ErrCorrupt]. A storage that has saved nothing has an empty meta, which counts as foreign.
+func DecodeMeta(meta []byte) (Meta, error) {
+	st, err := decodeState(meta)
+	return Meta{st.term, st.vote, st.commit, st.compacted, st.snapshot, st.last, st.app}, err
+}
+
 // install replaces all entries by a snapshot.
 func (st *state) install(index, term uint64) {
 	st.compacted, st.snapshot, st.commit = index, index, index

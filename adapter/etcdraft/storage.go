@@ -48,6 +48,19 @@ type Options struct {
 	// goroutine can serve many groups without a select over all of them. Notify must not block or
 	// call the storage. Calls may overlap, and the last one may come after Close has returned.
 	Notify func()
+
+	// Format says how an entry is stored; nil: as a protocol buffer. Always open a storage with the
+	// same format.
+	Format Format
+
+	// Adopt, if not nil, lets Open take over a log of another program in place. Open calls it
+	// instead of returning [ErrForeign] for such a log. Adopt may read the log and its meta. If it
+	// returns an error, Open returns that error.
+	//
+	// Each record becomes a committed entry, so Format must read it. The term is that of the last
+	// entry, and there is no vote. One write replaces the meta. After a crash the log is either
+	// adopted or as it was, except perhaps for an unused snapshot file.
+	Adopt func(log *wal.Log) (Adoption, error)
 }
 
 func (o *Options) check() error {
@@ -79,6 +92,7 @@ type Storage struct {
 	// Set by Open, then read-only.
 	log       *wal.Log
 	snapshots snapshots
+	format    Format
 	limits    limits
 	logger    *slog.Logger
 	notify    func()
@@ -109,6 +123,7 @@ var _ raft.Storage = (*Storage)(nil)
 //   - [ErrForeign]: dir has the log of another program, or the files of etcd's wal.
 //   - [wal.ErrVersion]: a newer version of this package has written the storage.
 //   - [wal.ErrCorrupt]: entries or the snapshot are missing. Let the node join under a new id.
+//   - [ErrInvalid]: the result of Options.Adopt does not fit the log.
 //   - An error that names a refused option.
 func Open(dir string, opts *Options) (*Storage, error) {
 	s, err := open(dir, *cmp.Or(opts, &Options{}))
@@ -124,6 +139,9 @@ func open(dir string, o Options) (s *Storage, err error) {
 	}
 	if dir == "" {
 		return nil, errors.New("the name of the directory is empty")
+	}
+	if o.Format == nil {
+		o.Format = protobuf{}
 	}
 	if o.Files == nil {
 		o.Files = files.OS()
@@ -141,11 +159,15 @@ func open(dir string, o Options) (s *Storage, err error) {
 	s = &Storage{
 		log:       log,
 		snapshots: snapshots{o.Files, dir, o.Log.FilePerm | 0o600},
+		format:    o.Format,
 		limits:    limitsOf(&o.Log),
 		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
 		notify:    o.Notify,
 	}
 	st, err := s.loadState()
+	if errors.Is(err, ErrForeign) && o.Adopt != nil {
+		st, err = s.adopt(o.Adopt)
+	}
 	if err == nil {
 		err = s.snapshots.keepOnly(st.snapshot)
 	}
