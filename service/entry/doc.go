@@ -11,7 +11,7 @@
 //
 //	at  size  field
 //	 0     1  format: 1
-//	 1     1  kind: 1 records, 4 trim, 5 command. 2 and 3 are reserved for replication
+//	 1     1  kind: 1 records, 2 noop, 3 conf, 4 trim, 5 command
 //	 2     1  codec of the payload: 0 none, 1 protobuf, 2 Kafka
 //	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression
 //	 4     4  count: the number of offsets that the entry takes; below 2^31
@@ -36,10 +36,12 @@
 //	records  codec 1: a commitlog.v1.RecordBatch; see section 3
 //	         codec 2: a Kafka RecordBatch; see section 4. The compression in the flags is 0
 //	         codec 0: nothing. This is the empty entry. It is compacted, and its compression is 0
+//	noop     nothing. A new leader of a raft group begins its term with this entry
+//	conf     a raftpb.ConfChangeV2 of at least 1 byte, which changes the members of the group
 //	trim     8 bytes: the new start offset of the log, at most base
 //	command  a commitlog.v1.Command. Only the meta log has these
 //
-// Trim and command have codec 0, flags 0 and count 0. An entry of records has a count above 0.
+// An entry of records has a count above 0. All other kinds have codec 0, flags 0 and count 0.
 //
 // A batch has at least one record. The offset of a record is base plus its offset delta. The deltas
 // rise, and are below count. Unless the entry is compacted, it has a record for each offset.
@@ -132,7 +134,7 @@
 // [Decode] accepts an entry if and only if:
 //
 //  1. it is at least as long as its header;
-//  2. format, kind, codec and flags have values that section 1 defines and does not reserve;
+//  2. format, kind, codec and flags have values that section 1 defines;
 //  3. base plus count is below 2^63;
 //  4. the producer, if there is one, has an id and a sequence in range;
 //  5. count is below 2^31, and codec, flags, count and payload are as section 2 says for its kind.

@@ -30,15 +30,21 @@ type Kind uint8
 // The kinds.
 const (
 	KindRecords Kind = 1
+	KindNoop    Kind = 2
+	KindConf    Kind = 3
 	KindTrim    Kind = 4
 	KindCommand Kind = 5
 )
 
-// String returns "records", "trim" or "command".
+// String returns "records", "noop", "conf", "trim" or "command".
 func (k Kind) String() string {
 	switch k {
 	case KindRecords:
 		return "records"
+	case KindNoop:
+		return "noop"
+	case KindConf:
+		return "conf"
 	case KindTrim:
 		return "trim"
 	case KindCommand:
@@ -173,7 +179,7 @@ func Decode(data []byte) (Entry, error) {
 		Time:        int64(le.Uint64(data[24:])),
 		MaxTime:     int64(le.Uint64(data[32:])),
 	}}
-	knownKind := e.Kind == KindRecords || e.Kind == KindTrim || e.Kind == KindCommand
+	knownKind := KindRecords <= e.Kind && e.Kind <= KindCommand
 	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression) == 0 && e.Compression <= Zstd
 	if data[0] != format || !knownKind || e.Codec > Kafka || !knownFlags { // rule 2
 		return Entry{}, fmt.Errorf("%w: it starts with % x", ErrVersion, data[:4])
@@ -207,7 +213,15 @@ func (e Entry) fitsKind() bool {
 	if e.Codec != NoCodec || e.Compacted || e.Compression != None || e.Producer.ID != 0 || e.Count != 0 {
 		return false
 	}
-	return e.Kind != KindTrim || len(e.Payload) == trimSize && e.Start() <= e.Base
+	switch e.Kind {
+	case KindNoop:
+		return len(e.Payload) == 0
+	case KindConf:
+		return len(e.Payload) > 0
+	case KindTrim:
+		return len(e.Payload) == trimSize && e.Start() <= e.Base
+	}
+	return true
 }
 
 func malformed(format string, args ...any) error {

@@ -81,7 +81,10 @@ func TestEachRuleRefuses(t *testing.T) {
 		"1 short":                {worked(t, 0)[:39], ErrMalformed},
 		"1 short producer":       {worked(t, 0)[:55], ErrMalformed},
 		"2 format":               {with(0, 2), ErrVersion},
-		"2 kind":                 {with(1, 2), ErrVersion},
+		"2 kind":                 {with(1, 6), ErrVersion},
+		"5 noop with bytes":      {Entry{Header{Kind: KindNoop}, []byte{0}}.Append(nil), ErrMalformed},
+		"5 conf without bytes":   {Entry{Header{Kind: KindConf}, nil}.Append(nil), ErrMalformed},
+		"5 noop with a count":    {Entry{Header{Kind: KindNoop, Count: 1}, nil}.Append(nil), ErrMalformed},
 		"2 codec":                {with(2, 3), ErrVersion},
 		"2 flag":                 {with(3, 1<<5), ErrVersion},
 		"2 compression":          {with(3, 5<<2), ErrVersion},
@@ -211,4 +214,16 @@ func FuzzEntry(f *testing.F) {
 		require.NoError(t, keepErr)
 		requireRecords(t, odd, slices.DeleteFunc(records, func(r *pb.Record) bool { return r.Offset%2 == 0 })...)
 	})
+}
+
+func TestEntriesOfRaftDecodeAndHaveNoRecords(t *testing.T) {
+	for kind, payload := range map[Kind][]byte{KindNoop: {}, KindConf: {8, 0}} {
+		want := Entry{Header{Kind: kind, Term: 3, Base: 5}, payload}
+		got, err := Decode(want.Append(nil))
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+		for range Records(got) {
+			t.Fatalf("a %v has a record", kind)
+		}
+	}
 }

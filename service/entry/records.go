@@ -11,7 +11,7 @@ import (
 )
 
 // Records returns an iterator over the records of e, with their offsets and timestamps set. They
-// belong to the caller. A trim, a command and an empty entry have none. If the payload is not as
+// belong to the caller. The empty entry and the other kinds have none. If the payload is not as
 // the format says, the last step has [ErrMalformed].
 //
 // The offsets of a compacted entry have gaps, also at its end. The next entry starts at e.Next().
@@ -76,7 +76,7 @@ func Keys(e Entry) iter.Seq2[Key, error] {
 }
 
 // Keep returns e as a compacted entry, with only the records for which keep returns true. It calls
-// keep once for each record, in order. A trim or a command is returned as it is. The error is
+// keep once for each record, in order. Any other kind is returned as it is. The error is
 // [ErrMalformed].
 //
 // The result has the offsets, times, producer and codec of e. It has the same compression too,
