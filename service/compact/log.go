@@ -23,6 +23,11 @@ type Options struct {
 	// no manifest, Open reports the runs as lost. Set Adopt only for the first Open.
 	Adopt bool
 
+	// Truncate, if not nil, is called instead of the tail's TruncateFront, once the manifest no longer
+	// needs the records below first. It may drop fewer of them, or drop them later. It may be called
+	// again with the same LSN, and Open calls it too. It must not call Trim, Compact or Close.
+	Truncate func(first wal.LSN) error
+
 	Files files.FS // nil: the operating system's
 	Logs  wal.FS   // the same file system, for the runs; nil: the operating system's
 }
@@ -30,12 +35,13 @@ type Options struct {
 // Log is a tail with the runs before it. Its methods are safe for concurrent use.
 type Log struct {
 	// Set by Open.
-	dir    string
-	tail   *wal.Log
-	format Format
-	store  store
-	life   context.Context // ends with Close
-	end    context.CancelFunc
+	dir      string
+	tail     *wal.Log
+	truncate func(first wal.LSN) error
+	format   Format
+	store    store
+	life     context.Context // ends with Close
+	end      context.CancelFunc
 
 	// compacting is held during Compact, and taken before commits.
 	compacting sync.Mutex
@@ -69,6 +75,9 @@ type layout struct {
 func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, error) {
 	o := *cmp.Or(options, &Options{})
 	l := &Log{dir: dir, tail: tail, format: format, store: disk{cmp.Or(o.Files, files.OS()), o.Logs, dir}}
+	if l.truncate = o.Truncate; l.truncate == nil {
+		l.truncate = tail.TruncateFront
+	}
 	if dir == "" {
 		l.store = memory{}
 	}
@@ -96,7 +105,7 @@ func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, err
 
 	// An error only leaves unused files, and the next Compact tries again.
 	l.sweep()
-	tail.TruncateFront(m.Tail)
+	l.truncate(m.Tail)
 	return l, nil
 }
 
@@ -198,7 +207,7 @@ func (l *Log) swap(added *run, change func(*Manifest)) (dropped []*run, err erro
 	if err == nil {
 		l.commits.doubtful = nil
 		l.current.Store(next)
-		return dropped, l.tail.TruncateFront(next.Tail)
+		return dropped, l.truncate(next.Tail)
 	}
 	if added == nil {
 		return nil, err
