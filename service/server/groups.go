@@ -83,7 +83,11 @@ func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.D
 
 func (a api) ListGroups(ctx context.Context, req *pb.ListGroupsRequest) (*pb.ListGroupsResponse, error) {
 	c, answer := callOf(ctx), new(pb.ListGroupsResponse)
-	for _, v := range a.groups.Views() {
+	views, err := a.groups.Views()
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range views {
 		if !strings.HasPrefix(v.Name, req.Prefix) || a.config.Guard.Allow(c.principal, auth.Group, v.Name) != nil {
 			continue
 		}

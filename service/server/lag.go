@@ -18,7 +18,8 @@ var (
 		"Offsets between the commits of a group and the ends of a log's partitions. Only the 1000 largest are reported.", []string{"group", "log"}, nil)
 )
 
-// lags collects how far the consumer groups are from the ends of their logs.
+// lags collects how far the consumer groups are from the ends of their logs. In a cluster only the
+// coordinator reports them, so a sum over all members counts each group once.
 type lags struct{ engine *engine.Engine }
 
 type lag struct {
@@ -32,6 +33,9 @@ func (lags) Describe(ch chan<- *prometheus.Desc) {
 }
 
 func (l lags) Collect(ch chan<- prometheus.Metric) {
+	if !l.engine.Coordinator().Here {
+		return
+	}
 	groups := l.engine.Groups()
 	stats := map[string][]engine.Stats{}
 	for _, log := range l.engine.Logs() {

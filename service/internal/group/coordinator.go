@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"sync"
 	"time"
@@ -38,6 +39,9 @@ var defaultLimits = limits{groups: 10_000, members: 1000, groupBytes: 4 << 20, t
 
 // store is the part of the engine that a coordinator uses. Tests delay its writes, and fail them.
 type store interface {
+	Clustered() bool
+	Coordinator() engine.Leader
+	Barrier(context.Context) error
 	Log(name string) (*engine.Log, error)
 	Groups() []*pb.GroupState
 	Group(name string) *pb.GroupState
@@ -51,18 +55,22 @@ type store interface {
 // keep no byte slice of a request. The caller must not change the byte slices of an answer.
 //
 // An error is a [*kerr.Error] if only Kafka's protocol can cause it. Any other error has a reason.
+// If another server coordinates, the reason is NotLeader, and the code is NOT_COORDINATOR.
 type Coordinator struct {
 	// Set by New.
-	store   store
-	logger  *slog.Logger
-	limits  limits
-	writing sync.WaitGroup
+	store     store
+	logger    *slog.Logger
+	limits    limits
+	stopWatch func()
+	running   sync.WaitGroup // the writes and watch
 
 	// mu guards these fields, and all groups and members.
 	mu     sync.Mutex
 	groups map[string]*group // only those with members, pending members or a write in flight
 	size   int               // the sum of their sizes
 	warned time.Time         // of the last line about a limit
+	leads  bool              // the groups are loaded
+	epoch  uint64            // of the meta log when they were loaded
 	closed bool
 }
 
@@ -72,12 +80,11 @@ func New(e *engine.Engine, logger *slog.Logger) *Coordinator { return start(e, l
 
 func start(s store, logger *slog.Logger, l limits) *Coordinator {
 	c := &Coordinator{store: s, logger: cmp.Or(logger, slog.New(slog.DiscardHandler)), limits: l, groups: map[string]*group{}}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, saved := range s.Groups() {
-		if len(saved.GetMembership().GetMembers()) > 0 {
-			c.open(saved.Group).restore(saved.Membership)
-		}
+	ctx, stop := context.WithCancel(context.Background())
+	c.stopWatch = stop
+	c.Err() // the sessions of the saved members start now
+	if s.Clustered() {
+		c.running.Go(func() { c.watch(ctx) })
 	}
 	return c
 }
@@ -88,17 +95,11 @@ func (c *Coordinator) Close() {
 	c.mu.Lock()
 	c.closed = true
 	for _, g := range c.groups {
-		g.phase.stop()
-		for _, expiry := range g.pending {
-			expiry.stop()
-		}
-		for _, m := range g.members {
-			m.release(kerr.NotCoordinator)
-			m.session.stop()
-		}
+		g.halt()
 	}
 	c.mu.Unlock()
-	c.writing.Wait()
+	c.stopWatch()
+	c.running.Wait()
 }
 
 // open returns the group with that name, and creates it if necessary. Before it unlocks mu, the
@@ -118,11 +119,11 @@ func (c *Coordinator) open(name string) *group {
 
 // find returns the group with that name, for a request that only a member may send.
 func (c *Coordinator) find(name string) (*group, *kerr.Error) {
-	switch g := c.groups[name]; {
-	case c.closed:
+	switch {
+	case c.closed || c.follow() != nil:
 		return nil, kerr.NotCoordinator
-	case g != nil:
-		return g, nil
+	case c.groups[name] != nil:
+		return c.groups[name], nil
 	case engine.CheckGroupName(name) != nil:
 		return nil, kerr.InvalidGroupID
 	}
@@ -144,11 +145,16 @@ func (c *Coordinator) identify(caller Caller) (*group, *member, *kerr.Error) {
 	if refusal != nil {
 		return nil, nil, refusal
 	}
+	m, refusal := g.identify(caller)
+	return g, m, refusal
+}
+
+func (g *group) identify(caller Caller) (*member, *kerr.Error) {
 	m, refusal := g.member(caller.MemberID, text(caller.InstanceID))
 	if refusal == nil && caller.Generation != g.generation {
 		refusal = kerr.IllegalGeneration
 	}
-	return g, m, refusal
+	return m, refusal
 }
 
 // alarm is a timer that runs its function under mu. Once it is stopped or set again, the function
@@ -161,7 +167,7 @@ func (a *alarm) set(g *group, after time.Duration, f func()) {
 	timer = time.AfterFunc(after, func() {
 		g.c.mu.Lock()
 		defer g.c.mu.Unlock()
-		if a.timer == timer {
+		if g.c.follow() == nil && a.timer == timer {
 			a.timer = nil
 			f()
 			g.advance()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // View is a group at one moment. Do not change its messages.
@@ -17,25 +18,33 @@ type View struct {
 	Offsets    []*pb.GroupOffset
 }
 
-// View returns the group with that name. The reason of an error is NoSuchGroup or Invalid.
+// View returns the group with that name. The reason of an error is NoSuchGroup, Invalid or
+// NotLeader.
 func (c *Coordinator) View(name string) (View, error) {
 	saved := c.store.Group(name)
 	v := View{Name: name, State: Empty, Offsets: saved.GetOffsets()}
 	c.mu.Lock()
+	err := c.follow()
 	if g := c.groups[name]; g != nil {
 		v.State, v.Membership = g.state, g.membership()
 	} else {
 		v.Membership = &pb.Membership{Generation: saved.GetMembership().GetGeneration(), ProtocolType: saved.GetMembership().GetProtocolType()}
 	}
 	c.mu.Unlock()
-	if v.State == Empty && len(v.Offsets) == 0 {
+	if err != nil {
+		return View{}, err
+	} else if v.State == Empty && len(v.Offsets) == 0 {
 		return View{}, cmp.Or(engine.CheckGroupName(name), noSuchGroup(name))
 	}
 	return v, nil
 }
 
-// Views returns all groups that have members or offsets, sorted by name.
-func (c *Coordinator) Views() (views []View) {
+// Views returns all groups that have members or offsets, sorted by name. The reason of an error is
+// NotLeader.
+func (c *Coordinator) Views() (views []View, _ error) {
+	if err := c.Err(); err != nil {
+		return nil, err
+	}
 	c.mu.Lock()
 	names := slices.Collect(maps.Keys(c.groups))
 	c.mu.Unlock()
@@ -46,13 +55,15 @@ func (c *Coordinator) Views() (views []View) {
 	for _, name := range slices.Compact(names) {
 		if v, err := c.View(name); err == nil {
 			views = append(views, v)
+		} else if reason.Of(err) == reason.NotLeader {
+			return nil, err
 		}
 	}
-	return views
+	return views, nil
 }
 
-// Describe describes a group with its members and partitions. The reason of an error is NoSuchGroup
-// or Invalid. The caller owns the result.
+// Describe describes a group with its members and partitions. The errors are those of
+// [Coordinator.View]. The caller owns the result.
 func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {
 	v, err := c.View(name)
 	if err != nil {

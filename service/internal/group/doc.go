@@ -24,6 +24,12 @@
 //
 // One mutex guards all groups, and is never held during a write. So no heartbeat waits for the disk.
 //
+// # In a cluster
+//
+// The leader of the meta log coordinates all groups. When a server takes the lead, it loads the saved
+// generations, as after a restart. When it loses the lead, it forgets its groups and saves nothing
+// more. Waiting requests then get NOT_COORDINATOR.
+//
 // # Differences from Kafka
 //
 // The first rebalance of a group waits 100 ms for more members, not 3 s. A session may be as short

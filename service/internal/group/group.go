@@ -223,13 +223,14 @@ func (g *group) membership() *pb.Membership {
 func (g *group) save() {
 	c, s := g.c, g.membership()
 	g.unsaved, g.saving = false, true
-	c.writing.Go(func() {
+	c.running.Go(func() {
 		err := c.store.SetMembership(g.name, s) // the commit point of a generation
 		if err != nil {
 			c.logger.Warn("the members of a group cannot be saved", "group", g.name, "generation", s.Generation, "error", err)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		c.follow() // may drop g
 		g.saving = false
 		current := g.generation == s.Generation && !g.unsaved && (g.state == CompletingRebalance || g.state == Stable)
 		if current && !c.closed {

@@ -81,7 +81,7 @@ func stateOf(client Client, req *kmsg.JoinGroupRequest) *pb.MemberState {
 func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberState) *kerr.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.closed {
+	if c.closed || c.follow() != nil {
 		return kerr.NotCoordinator
 	}
 	g := c.open(name)

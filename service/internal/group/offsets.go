@@ -25,7 +25,7 @@ func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset
 		if caller.Generation < 0 && g.state == Empty {
 			return nil
 		}
-		_, m, refusal := c.identify(caller)
+		m, refusal := g.identify(caller)
 		if refusal != nil {
 			return refusal
 		} else if g.state == CompletingRebalance {
@@ -107,9 +107,10 @@ func (c *Coordinator) write(name string, check func(*group) error, change func()
 	defer func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
+		c.follow() // may drop g, which then saves nothing
 		g.writes--
 		g.advance()
-		c.writing.Done()
+		c.running.Done()
 	}()
 	return change()
 }
@@ -122,6 +123,8 @@ func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group,
 	defer c.mu.Unlock()
 	if c.closed {
 		return nil, reason.New(reason.Stopping, "the server is stopping")
+	} else if err := c.follow(); err != nil {
+		return nil, err
 	}
 	g := c.open(name)
 	defer g.advance()
@@ -129,7 +132,7 @@ func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group,
 		return nil, err
 	}
 	g.writes++
-	c.writing.Add(1)
+	c.running.Add(1)
 	return g, nil
 }
 

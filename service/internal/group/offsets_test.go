@@ -83,7 +83,7 @@ func TestOnlyAnEmptyGroupIsDeleted(t *testing.T) {
 		require.Equal(t, reason.GroupInUse, reason.Of(r.Delete("g")))
 		a.leave()
 		require.NoError(t, r.Delete("g"))
-		require.Empty(t, r.Views())
+		require.Empty(t, r.views())
 		require.Empty(t, r.groups)
 	})
 }

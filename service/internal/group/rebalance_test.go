@@ -76,7 +76,7 @@ func TestAPendingMemberMayLeave(t *testing.T) {
 
 func TestMembersVoteForAProtocol(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		protocol := func() string { return r.Views()[0].Membership.Protocol }
+		protocol := func() string { return r.views()[0].Membership.Protocol }
 		a, b := r.stable(r.consumer("own", "range", "sticky"), r.consumer("sticky", "range"))
 		require.Equal(t, "range", protocol(), "the leader breaks a tie")
 		r.settle(a, b, r.consumer("other", "sticky", "range"))

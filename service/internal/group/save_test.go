@@ -52,7 +52,7 @@ func TestAnEmptyGroupStaysEmptyAfterARestart(t *testing.T) {
 		r.restart()
 		r.is(Empty)
 		r.settle(r.consumer())
-		require.EqualValues(t, 4, r.Views()[0].Membership.Generation)
+		require.EqualValues(t, 4, r.views()[0].Membership.Generation)
 	})
 }
 

@@ -23,10 +23,23 @@ const (
 // disk is an engine whose writes first call a hook, which may block or fail.
 type disk struct {
 	*engine.Engine
-	mu    sync.Mutex
-	hook  func(write, group string) error
-	ended chan struct{} // closed at the end of the test, so that a failed test does not hang
+	clustered bool
+
+	mu     sync.Mutex
+	leader engine.Leader // of the meta log
+	hook   func(write, group string) error
+	ended  chan struct{} // closed at the end of the test, so that a failed test does not hang
 }
+
+func (d *disk) Clustered() bool { return d.clustered }
+
+func (d *disk) Coordinator() engine.Leader {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.leader
+}
+
+func (d *disk) Barrier(context.Context) error { return d.before("barrier", "g") }
 
 func (d *disk) before(write, group string) error {
 	d.mu.Lock()
@@ -97,7 +110,7 @@ func run(t *testing.T, test func(t *testing.T, r *rig)) {
 			_, err = e.CreateLog(log, &pb.LogConfig{Partitions: 2})
 			require.NoError(t, err)
 		}
-		r := &rig{t: t, disk: &disk{Engine: e, ended: make(chan struct{})}}
+		r := &rig{t: t, disk: &disk{Engine: e, leader: e.Coordinator(), ended: make(chan struct{})}}
 		r.Coordinator = start(r.disk, nil, defaultLimits)
 		defer func() { r.Close() }()
 		defer close(r.disk.ended)
@@ -135,6 +148,12 @@ func (r *rig) is(state string, members ...*consumer) {
 	}
 	require.Equal(r.t, state, v.State)
 	require.Equal(r.t, want, got)
+}
+
+func (r *rig) views() []View {
+	views, err := r.Views()
+	require.NoError(r.t, err)
+	return views
 }
 
 func (r *rig) has(want *kerr.Error, code int16) {

@@ -27,16 +27,19 @@ type topicPartition struct {
 // offsetCommit commits all acceptable partitions of the request in one write.
 func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
-	denied := c.allowGroup(req.Group)
+	denied := cmp.Or(c.allowGroup(req.Group), c.Groups.Err())
 	accepted := map[topicPartition]kmsg.OffsetCommitRequestTopicPartition{} // the last of each counts
 	for _, topic := range req.Topics {
 		results := kmsg.OffsetCommitResponseTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
-			err := cmp.Or(denied, c.allowOffset(topic.Topic, p.Partition), checkMetadata(p.Metadata))
+			err := denied
+			if err == nil {
+				err = cmp.Or(c.allowOffset(topic.Topic, p.Partition), checkMetadata(p.Metadata))
+			}
 			if err == nil {
 				accepted[topicPartition{topic.Topic, p.Partition}] = p
 			}
-			results.Partitions = append(results.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.code(err)})
+			results.Partitions = append(results.Partitions, kmsg.OffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(err)})
 		}
 		resp.Topics = append(resp.Topics, results)
 	}
@@ -91,10 +94,10 @@ func checkMetadata(metadata *string) error {
 
 func (c *conn) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetFetchResponse)
-	short := c.Answers.WaitWhileShort(ctx)
+	unable := cmp.Or(c.Answers.WaitWhileShort(ctx), c.Groups.Confirm(ctx))
 	if req.Version >= 8 {
 		for _, g := range distinct(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			result := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: c.groupCode(cmp.Or(c.allowGroup(g.Group), short))}
+			result := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: c.groupCode(cmp.Or(c.allowGroup(g.Group), unable))}
 			if result.ErrorCode == 0 {
 				result.Topics = c.committed(g, 0)
 			}
@@ -111,7 +114,7 @@ func (c *conn) offsetFetch(ctx context.Context, req *kmsg.OffsetFetchRequest) km
 	for _, topic := range req.Topics {
 		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Topic, Partitions: topic.Partitions})
 	}
-	resp.ErrorCode = c.groupCode(cmp.Or(c.allowGroup(g.Group), short))
+	resp.ErrorCode = c.groupCode(cmp.Or(c.allowGroup(g.Group), unable))
 	if resp.ErrorCode != 0 && req.Version >= 2 { // version 1 has errors only for partitions
 		return resp
 	}
@@ -173,7 +176,7 @@ func (c *conn) readable(offsets []*pb.GroupOffset) (topics []kmsg.OffsetFetchReq
 
 func (c *conn) offsetDelete(_ context.Context, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
-	if resp.ErrorCode = c.code(c.allowGroup(req.Group)); resp.ErrorCode != 0 {
+	if resp.ErrorCode = c.groupCode(cmp.Or(c.allowGroup(req.Group), c.Groups.Err())); resp.ErrorCode != 0 {
 		return resp
 	}
 	var offsets []*pb.GroupOffset
@@ -184,7 +187,7 @@ func (c *conn) offsetDelete(_ context.Context, req *kmsg.OffsetDeleteRequest) km
 			if err == nil {
 				offsets = append(offsets, &pb.GroupOffset{Log: topic.Topic, Partition: uint32(p.Partition)})
 			}
-			results.Partitions = append(results.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: c.code(err)})
+			results.Partitions = append(results.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.Partition, ErrorCode: c.groupCode(err)})
 		}
 		resp.Topics = append(resp.Topics, results)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // allowGroup checks the name of a group, and the client's right to it.
@@ -89,23 +90,26 @@ func (c *conn) describeGroups(ctx context.Context, req *kmsg.DescribeGroupsReque
 	short := c.Answers.WaitWhileShort(ctx)
 	for _, name := range distinct(req.Groups, itself) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
-		g.Group, g.ErrorCode = name, c.groupCode(cmp.Or(c.allowGroup(name), short))
-		if g.ErrorCode == 0 {
-			c.describeGroup(&g)
-			if req.IncludeAuthorizedOperations {
-				g.AuthorizedOperations = groupOperations
-			}
+		g.Group = name
+		err := cmp.Or(c.allowGroup(name), short)
+		if err == nil {
+			err = c.describeGroup(&g)
+		}
+		if g.ErrorCode = c.groupCode(err); err == nil && req.IncludeAuthorizedOperations {
+			g.AuthorizedOperations = groupOperations
 		}
 		resp.Groups = append(resp.Groups, g)
 	}
 	return resp
 }
 
-func (c *conn) describeGroup(g *kmsg.DescribeGroupsResponseGroup) {
+func (c *conn) describeGroup(g *kmsg.DescribeGroupsResponseGroup) error {
 	v, err := c.Groups.View(g.Group)
-	if err != nil {
+	if reason.Of(err) == reason.NoSuchGroup {
 		g.State = "Dead" // up to version 5, an unknown group is no error
-		return
+		return nil
+	} else if err != nil {
+		return err
 	}
 	g.State, g.ProtocolType = v.State, v.Membership.ProtocolType
 	if v.State == group.Stable {
@@ -121,6 +125,7 @@ func (c *conn) describeGroup(g *kmsg.DescribeGroupsResponseGroup) {
 		}
 		g.Members = append(g.Members, m)
 	}
+	return nil
 }
 
 func (c *conn) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Response {
@@ -132,7 +137,12 @@ func (c *conn) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg
 	for _, state := range req.StatesFilter {
 		wanted[strings.ToLower(state)] = true
 	}
-	for _, v := range c.Groups.Views() {
+	// A client asks all brokers, and joins their lists. So only the lack of a coordinator is an error.
+	views, err := c.Groups.Views()
+	if leader := c.Engine.Coordinator(); err != nil && (leader.Peer == nil || leader.Peer.Id == c.Engine.Self().Id) {
+		resp.ErrorCode = c.code(as(kerr.CoordinatorNotAvailable, err))
+	}
+	for _, v := range views {
 		if (len(wanted) == 0 || wanted[strings.ToLower(v.State)]) && c.allow(auth.Group, v.Name) == nil {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: v.Name, ProtocolType: v.Membership.ProtocolType, GroupState: v.State})
 		}
@@ -149,7 +159,7 @@ func (c *conn) deleteGroups(ctx context.Context, req *kmsg.DeleteGroupsRequest) 
 }
 
 func (c *conn) deleteGroup(ctx context.Context, name string) error {
-	if err := cmp.Or(c.allowGroup(name), ctx.Err()); err != nil {
+	if err := cmp.Or(c.allowGroup(name), ctx.Err(), c.Groups.Err()); err != nil {
 		return err
 	}
 	for _, o := range c.Engine.Group(name).GetOffsets() {
