@@ -22,7 +22,7 @@ jobs:
           go-version-file: go.mod
       - run: sudo apt-get update -qq && sudo apt-get install -y -qq strace protobuf-compiler
       - run: sudo ln -s "$(command -v google-chrome)" /usr/local/bin/chromium || sudo snap install chromium
-      - run: bash .ci/run
+      - run: bash .ci/run all
 
   tests:
     strategy:

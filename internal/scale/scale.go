@@ -17,7 +17,7 @@ type Level uint8
 const (
 	Quick Level = iota // the default with -race, which makes tests ten times slower
 	Test               // the default without -race
-	CI                 // used by .ci/run: ten minutes
+	CI                 // used by .ci/run: minutes
 	Long               // hours
 )
 
