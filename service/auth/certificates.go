@@ -35,7 +35,7 @@ func parseKeyPair(contents [][]byte) (*tls.Certificate, error) {
 	return &pair, nil
 }
 
-// authorities are the CAs that may issue client certificates.
+// authorities are the CAs that may issue the certificates of clients, or those of members.
 type authorities struct {
 	list []*x509.Certificate
 	pool *x509.CertPool
@@ -50,7 +50,7 @@ func parseAuthorities(data []byte) (*authorities, error) {
 	for i, c := range list {
 		if c.Version >= 3 && !c.IsCA { // older versions cannot say whether they are a CA
 			return nil, fmt.Errorf("certificate %d, %q, is not a CA: "+
-				"want the certificate that signed the client certificates", i+1, c.Subject)
+				"want the certificate that signed the others", i+1, c.Subject)
 		}
 		pool.AddCert(c)
 	}

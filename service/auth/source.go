@@ -23,7 +23,7 @@ type source[T any] struct {
 	paths []string
 	parse func(contents [][]byte) (*T, error)
 
-	// Under Guard.reloading.
+	// Under the owner's lock, reloading.
 	contents [][]byte // of the value in force
 	problem  string   // the error logged last; empty while the files on disk are in force
 }

@@ -52,6 +52,9 @@ func Localhost() Spec {
 	return Spec{Usage: Server, DNS: []string{"localhost"}, IPs: []string{"127.0.0.1", "::1"}}
 }
 
+// Member returns the Spec of a member of a cluster.
+func Member(name string) Spec { return Spec{Usage: Server | Client, DNS: []string{name}} }
+
 // CA issues certificates. It is safe for concurrent use.
 type CA struct {
 	CertPEM []byte // for the CA file of a server or a client
