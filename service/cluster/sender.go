@@ -1,0 +1,196 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/service/engine"
+)
+
+// A queue takes a packet while it is below both limits. So a packet of any size fits in an empty one.
+const (
+	maxQueuedBytes   = 64 << 20
+	maxQueuedPackets = 16_384
+)
+
+// lane is one of the two connections to a member.
+type lane int
+
+const (
+	urgent lane = iota
+	bulk
+	lanes
+)
+
+// laneOf lets a heartbeat overtake entries. That is safe, since a leader puts no commit index in it
+// beyond the entries that the follower has confirmed.
+func laneOf(m engine.Message) lane {
+	switch m.GetType() {
+	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp,
+		raftpb.MsgPreVote, raftpb.MsgPreVoteResp, raftpb.MsgVote, raftpb.MsgVoteResp:
+		return urgent
+	}
+	return bulk
+}
+
+type route struct {
+	name, address string
+	lane          lane
+}
+
+// sender sends the messages of one route.
+type sender struct {
+	// Set by Send.
+	transport *Transport
+	route
+	wake chan struct{}
+
+	// Under transport.mu.
+	queue  []engine.Packet // may also have messages of the other lane
+	queued int             // bytes
+	pushed bool            // since the last look of retire
+
+	// Owned by run.
+	spare  []engine.Packet
+	warned time.Time
+	down   bool // the last line in the log says so
+}
+
+func (s *sender) push(p engine.Packet) {
+	s.pushed = true
+	if s.queued >= maxQueuedBytes || len(s.queue) >= maxQueuedPackets {
+		return
+	}
+	s.queue = append(s.queue, p)
+	for _, m := range p.Messages {
+		if laneOf(m) == s.lane {
+			s.queued += sizeOf(m)
+		}
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// sizeOf returns about the memory that m holds, in bytes.
+func sizeOf(m engine.Message) int {
+	size := 200 + len(m.GetSnapshot().GetData())
+	for _, e := range m.Entries {
+		size += 100 + len(e.GetData())
+	}
+	return size
+}
+
+// take empties the queue. The result is valid until the next call.
+func (s *sender) take() []engine.Packet {
+	s.transport.mu.Lock()
+	defer s.transport.mu.Unlock()
+	s.queue, s.spare, s.queued = s.spare[:0], s.queue, 0
+	return s.spare
+}
+
+// retire removes the sender if it got no packet since the last call.
+func (s *sender) retire() bool {
+	s.transport.mu.Lock()
+	defer s.transport.mu.Unlock()
+	idle := !s.pushed
+	if s.pushed = false; idle {
+		delete(s.transport.mu.senders, s.route)
+	}
+	return idle
+}
+
+func (s *sender) run() {
+	ctx := s.transport.ctx
+	idle := time.NewTicker(idleAfter / 2)
+	defer idle.Stop()
+	for s.wait(ctx, idle.C) {
+		began := time.Now()
+		err := s.connect(idle.C)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		s.report(err)
+		pause := redialEvery
+		if !isHangUp(err) {
+			pause = time.Second // a refusal needs an operator, and a handshake is expensive
+		}
+		clear(s.take()) // stale
+		sleep(ctx, pause-time.Since(began))
+	}
+}
+
+// wait returns true when there may be packets. It returns false if ctx ends or the sender retires.
+func (s *sender) wait(ctx context.Context, idle <-chan time.Time) bool {
+	for {
+		select {
+		case <-s.wake:
+			return true
+		case <-ctx.Done():
+			return false
+		case <-idle:
+			if s.retire() {
+				return false
+			}
+		}
+	}
+}
+
+// connect sends packets over one connection until it fails. It returns nil if the sender has retired.
+func (s *sender) connect(idle <-chan time.Time) error {
+	t := s.transport
+	raw, err := t.dial(t.ctx, s.address)
+	if err != nil {
+		return err
+	}
+	ctx, fail := context.WithCancelCause(t.ctx)
+	defer fail(nil)
+	defer closeWith(ctx, raw)()
+	conn, err := t.greet(raw, s.name)
+	if err != nil {
+		return err
+	}
+	t.working.Go(func() { fail(s.watch(conn)) })
+
+	frames := packetWriter{to: conn, lane: s.lane}
+	for began := time.Now(); ; {
+		packets := s.take()
+		if err := frames.write(packets); err != nil {
+			fail(err)
+		}
+		clear(packets)
+		if s.down && time.Since(began) > pulseEvery && ctx.Err() == nil { // a refusal would have come by now
+			s.down = false
+			t.config.Logger.Info("reached a member again", "member", s.name, "address", s.address)
+		}
+		if !s.wait(ctx, idle) {
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// watch returns when the acceptor's bytes stop, or when its certificate is no longer valid.
+func (s *sender) watch(conn net.Conn) error {
+	for pulses := make([]byte, 64); ; {
+		conn.SetReadDeadline(time.Now().Add(patience))
+		if _, err := conn.Read(pulses); err != nil {
+			return fmt.Errorf("the connection is lost: %w", err)
+		}
+		if err := s.transport.verify(conn, s.name); err != nil {
+			return err
+		}
+	}
+}
+
+// report logs for the urgent lane only. That lane is always busy, and the other one fails with it.
+func (s *sender) report(err error) {
+	if s.lane == urgent && time.Since(s.warned) >= quietFor {
+		s.warned, s.down = time.Now(), true
+		s.transport.config.Logger.Warn("cannot reach a member", "member", s.name, "address", s.address, "error", err)
+	}
+}
