@@ -1,15 +1,17 @@
-// Package servertest runs a server in the process of a test, on a port of loopback.
+// Package servertest runs a server or a cluster in the process of a test, on ports of loopback.
 package servertest
 
 import (
 	"cmp"
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -17,7 +19,7 @@ import (
 // Options configure the server. With the zero value it has a temporary directory, no TLS, the log
 // "default", and creates no other by itself.
 type Options struct {
-	Engine engine.Options
+	Engine engine.Options // in Engine.Cluster, Start sets the network and the addresses
 	Auth   auth.Config
 	Server server.Config // Start sets Engine, Guard and Kafka
 }
@@ -27,12 +29,14 @@ type Server struct {
 	Addr      string // host:port
 	URL       string
 	KafkaAddr string // host:port
+	PeerAddr  string // host:port; empty unless Options.Engine.Cluster is set
 	Engine    *engine.Engine
 	Guard     *auth.Guard
 	Options   Options // Restart uses them
 
-	t    testing.TB
-	stop func()
+	t        testing.TB
+	stop     func()
+	isolated atomic.Bool
 }
 
 // Start starts a server, and stops it at the end of the test.
@@ -47,7 +51,8 @@ func Start(t testing.TB, options Options) *Server {
 	return s
 }
 
-// Stop shuts the server down as SIGTERM does, and closes the engine. Further calls do nothing.
+// Stop shuts the server down as SIGTERM does, and closes the engine. Further calls do nothing. A
+// member does not hand over its leadership, unless the test calls Engine.Resign first.
 func (s *Server) Stop() {
 	if stop := s.stop; stop != nil {
 		s.stop = nil
@@ -63,28 +68,17 @@ func (s *Server) Restart() {
 	var err error
 	s.Guard, err = auth.Load(s.Options.Auth)
 	require.NoError(t, err)
-	s.Engine, err = engine.Open(s.Options.Engine)
-	require.NoError(t, err)
-	if s.Engine.IsNew() {
-		_, err = s.Engine.CreateLog(server.DefaultLog, nil)
-		require.NoError(t, err)
-	}
-	listener, err := net.Listen("tcp", cmp.Or(s.Addr, "127.0.0.1:0"))
-	require.NoError(t, err)
-	if s.Addr == "" {
-		s.Addr, s.URL = listener.Addr().String(), "http://"+listener.Addr().String()
-		if s.Guard.TLSConfig() != nil {
+	config := s.Options.Server
+	listener := s.listen(&s.Addr)
+	config.Guard, config.Kafka = s.Guard, s.listen(&s.KafkaAddr)
+	if s.URL == "" {
+		if s.URL = "http://" + s.Addr; s.Guard.TLSConfig() != nil {
 			s.URL = "https://" + s.Addr
 		}
 	}
+	disconnect := s.open()
+	config.Engine = s.Engine
 
-	config := s.Options.Server
-	config.Engine, config.Guard = s.Engine, s.Guard
-	config.Kafka, err = net.Listen("tcp", cmp.Or(s.KafkaAddr, "127.0.0.1:0"))
-	require.NoError(t, err)
-	if s.KafkaAddr == "" {
-		s.KafkaAddr = config.Kafka.Addr().String()
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error)
 	go func() { served <- server.New(config).Serve(ctx, listener) }()
@@ -97,5 +91,43 @@ func (s *Server) Restart() {
 		if failed, err := config.Engine.Err(), config.Engine.Close(); err != nil && failed == nil {
 			t.Logf("close the engine: %v", err)
 		}
+		disconnect()
 	}
+}
+
+// listen listens at *address. If that is empty, it picks a port and sets it.
+func (s *Server) listen(address *string) net.Listener {
+	listener, err := net.Listen("tcp", cmp.Or(*address, "127.0.0.1:0"))
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { // in case the start fails
+		if s.stop == nil {
+			listener.Close()
+		}
+	})
+	*address = cmp.Or(*address, listener.Addr().String())
+	return listener
+}
+
+// open sets s.Engine. The result closes the transport of a member.
+func (s *Server) open() (disconnect func()) {
+	options, disconnect := s.Options.Engine, func() {}
+	var peers *cluster.Transport
+	if options.Cluster != nil {
+		peers = cluster.New(cluster.Config{Listener: s.listen(&s.PeerAddr), Logger: options.Logger})
+		c := *options.Cluster
+		c.Network, c.Version = link{s, peers}, s.Options.Server.Version
+		c.PeerAddress, c.ClientAddress, c.KafkaAddress = s.PeerAddr, cmp.Or(c.ClientAddress, s.URL), cmp.Or(c.KafkaAddress, s.KafkaAddr)
+		options.Cluster, disconnect = &c, peers.Close
+	}
+	var err error
+	s.Engine, err = engine.Open(options)
+	require.NoError(s.t, err)
+	if peers != nil {
+		peers.Start(inlet{s, s.Engine})
+	}
+	if (options.Cluster == nil || options.Cluster.Bootstrap) && s.Engine.IsNew() {
+		_, err = s.Engine.CreateLog(server.DefaultLog, nil)
+		require.NoError(s.t, err)
+	}
+	return disconnect
 }
