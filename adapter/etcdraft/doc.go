@@ -63,9 +63,15 @@
 // forgotten entries and votes that other nodes rely on. Remove it from the group, and add it under
 // a new id. Options.Log.MustExist makes a missing directory an error.
 //
+// # A log of your own
+//
+// With [Options.Format], the records of the log have the application's format, and its readers can
+// use [Storage.Log]. [Options.Adopt] turns an existing log into a storage, without a copy.
+//
 // # Files
 //
 // The directory is a log of package [wal], which the command walctl can inspect. Each record is a
-// raftpb.Entry as a protocol buffer, and its LSN is the index. The log's meta has the rest of the
-// state, and names the snapshot. The snapshot is the file snapshot-INDEX in the same directory.
+// raftpb.Entry, by default as a protocol buffer, and its LSN is the index. The log's meta has the
+// rest of the state, and names the snapshot. The snapshot is the file snapshot-INDEX in the same
+// directory. Tools read these with [DecodeMeta] and [ReadSnapshot].
 package etcdraft
