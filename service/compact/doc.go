@@ -30,10 +30,16 @@
 //   - Readers go on while runs are replaced. A reader that stalls delays nothing.
 //   - [Open] reports a lost manifest, a lost run, and a tail from an older or newer copy.
 //
-// Only this package may truncate the front of the tail. Call Log.Trim instead of TruncateFront, and
-// never call Reset. TruncateBack must not drop records that a [Pass] has covered.
+// Only this package may truncate the front of the tail. Call Log.Trim instead of TruncateFront.
+// Call Reset only after [Log.Stage]. TruncateBack must not drop records that a [Pass] has covered.
 //
 // To copy a log, stop compaction, and copy the tail together with the directory of the runs.
+//
+// # Replicas
+//
+// Each replica of a log compacts its committed records by itself. A replica that is below the tail
+// of the others needs their runs. [Log.Chunk] reads them, and [Log.Stage] stores them beside the old
+// ones. The reset of the tail then replaces the runs too, in the same step.
 //
 // # Files
 //

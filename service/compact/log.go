@@ -43,7 +43,7 @@ type Log struct {
 	life     context.Context // ends with Close
 	end      context.CancelFunc
 
-	// compacting is held during Compact, and taken before commits.
+	// compacting is held during Compact and Stage, and taken before commits.
 	compacting sync.Mutex
 
 	// commits is held while the manifest changes.
@@ -60,7 +60,8 @@ type Log struct {
 // layout is a manifest with its open runs.
 type layout struct {
 	Manifest
-	open []*run
+	open   []*run
+	staged *layout // of Manifest.Staged
 }
 
 // Open opens the runs of tail in dir. If there are none, it creates dir, whose parent must exist. It
@@ -85,7 +86,9 @@ func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, err
 	if errors.Is(err, fs.ErrNotExist) {
 		m, err = l.begin(o)
 	}
-	if err == nil {
+	wasStaged := m.Staged != nil
+	m = m.For(tail.FirstLSN())
+	if m.Staged = nil; err == nil {
 		err = l.check(m, o.Owner)
 	}
 	if err != nil {
@@ -99,6 +102,12 @@ func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, err
 			return nil, err
 		}
 		at.open = append(at.open, r)
+	}
+	if wasStaged {
+		if err := l.store.save(m); err != nil {
+			closeRuns(at.open)
+			return nil, err
+		}
 	}
 	l.current.Store(at)
 	l.life, l.end = context.WithCancel(context.Background())
@@ -149,7 +158,7 @@ func (m Manifest) Check(path, owner string, first, last wal.LSN) error {
 	return nil
 }
 
-// sweep removes the runs that the manifest does not name. No run is being written.
+// sweep removes the runs that the manifest does not name. No run is being written or staged.
 func (l *Log) sweep() error {
 	l.commits.Lock()
 	defer l.commits.Unlock()
@@ -167,7 +176,7 @@ func (l *Log) sweep() error {
 }
 
 // Manifest returns the manifest as it is now. It does no I/O. The caller must not change its Runs.
-func (l *Log) Manifest() Manifest { return l.current.Load().Manifest }
+func (l *Log) Manifest() Manifest { return l.now().Manifest }
 
 // Trim drops the positions below start, and the records of the tail below LSN keep. Those records
 // must have only positions below start. With [Keyed], start and keep are the same number.
@@ -199,8 +208,11 @@ func (l *Log) commit(added *run, change func(*Manifest), pause func()) error {
 func (l *Log) swap(added *run, change func(*Manifest)) (dropped []*run, err error) {
 	l.commits.Lock()
 	defer l.commits.Unlock()
-	old := l.current.Load()
-	next, dropped := old.with(added, change)
+	old, now := l.current.Load(), l.now()
+	next, dropped := now.with(added, change)
+	if now != old {
+		dropped = append(dropped, old.open...)
+	}
 	if err = wal.ErrClosed; l.life.Err() == nil {
 		err = l.store.save(next.Manifest) // the commit point
 	}
@@ -224,7 +236,11 @@ func (l *Log) swap(added *run, change func(*Manifest)) (dropped []*run, err erro
 // with returns the layout after a commit, and the runs that it leaves out.
 func (at *layout) with(added *run, change func(*Manifest)) (next *layout, dropped []*run) {
 	next = &layout{Manifest: at.Manifest}
-	change(&next.Manifest)
+	if change(&next.Manifest); next.Staged != nil {
+		next.staged = at.staged
+	} else if at.staged != nil {
+		dropped = slices.Clone(at.staged.open)
+	}
 	all := slices.Clone(at.open)
 	if added != nil {
 		all, next.End = append(all, added), max(next.End, added.End)
@@ -268,5 +284,7 @@ func (l *Log) Close() {
 	defer l.compacting.Unlock()
 	l.commits.Lock()
 	defer l.commits.Unlock()
-	closeRuns(l.current.Load().open)
+	for at := l.current.Load(); at != nil; at = at.staged {
+		closeRuns(at.open)
+	}
 }

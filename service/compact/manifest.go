@@ -43,6 +43,9 @@ type Manifest struct {
 
 	// Runs are in the order of their positions. Each begins at the End of the one before it.
 	Runs []Run `json:"runs"`
+
+	// Staged is a copy that replaces all of this once the tail is reset: see [Manifest.For].
+	Staged *Manifest `json:"staged,omitempty"`
 }
 
 // Run describes a run. It may have no record.
@@ -103,20 +106,30 @@ func decodeManifest(path string, data []byte) (m Manifest, err error) {
 	}
 	if err = json.Unmarshal(line, &m); m.Version > version {
 		return m, fmt.Errorf("compact: %s has version %d, want %d: %w", path, m.Version, version, wal.ErrVersion)
-	} else if err != nil || m.Version != version || m.Tail == 0 {
+	} else if err != nil {
 		return m, damaged(path, "it is not a manifest")
+	}
+	return m, m.validate(path)
+}
+
+func (m Manifest) validate(path string) error {
+	if m.Version != version || m.Tail == 0 {
+		return damaged(path, "it is not a manifest")
 	}
 	covered := m.Start
 	for i, r := range m.Runs {
 		if !runName.MatchString(r.Name) || r.First > covered || i > 0 && r.First < covered || r.End <= covered {
-			return m, damaged(path, "run %.40q does not continue at position %d", r.Name, covered)
+			return damaged(path, "run %.40q does not continue at position %d", r.Name, covered)
 		}
 		covered = r.End
 	}
 	if covered != max(m.Start, m.End) {
-		return m, damaged(path, "its runs end at position %d, want %d", covered, m.End)
+		return damaged(path, "its runs end at position %d, want %d", covered, m.End)
 	}
-	return m, nil
+	if m.Staged != nil {
+		return m.Staged.validate(path)
+	}
+	return nil
 }
 
 // damage is an error about files that have the wrong content, or are missing.

@@ -79,15 +79,11 @@ func expiry(cleaned int64, keep time.Duration) time.Time {
 // for a damaged record, and [wal.ErrClosed] after Close. Other errors come from ctx, the Format,
 // Pass.Room or the file system.
 func (l *Log) Compact(ctx context.Context, pass Pass) error {
-	l.compacting.Lock()
-	defer l.compacting.Unlock()
-	if l.life.Err() != nil {
-		return wal.ErrClosed
+	ctx, done, err := l.beginPass(ctx)
+	if err != nil {
+		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(l.life, func() { cancel(wal.ErrClosed) })()
-
+	defer done()
 	if pass.Before == 0 {
 		pass.Before = l.tail.LastLSN() + 1
 		if err := l.tail.Rotate(); err != nil {
@@ -106,6 +102,23 @@ func (l *Log) Compact(ctx context.Context, pass Pass) error {
 			return err
 		}
 	}
+}
+
+// beginPass takes l.compacting until done is called. The context also ends with Close.
+func (l *Log) beginPass(ctx context.Context) (_ context.Context, done func(), err error) {
+	l.compacting.Lock()
+	if l.life.Err() != nil {
+		err = wal.ErrClosed
+	} else if l.current.Load().staged != nil {
+		err = ErrStaged
+	}
+	if err != nil {
+		l.compacting.Unlock()
+		return nil, nil, err
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	stop := context.AfterFunc(l.life, func() { cancel(wal.ErrClosed) })
+	return ctx, func() { stop(); cancel(nil); l.compacting.Unlock() }, nil
 }
 
 // round is the part of a pass that one key table covers.

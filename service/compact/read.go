@@ -50,8 +50,8 @@ func (l *Log) iterate(from uint64, scan func(at *layout, from uint64, yield func
 // retry calls read until it succeeds, or fails in a layout that is still the current one.
 func (l *Log) retry(read func(*layout) error) error {
 	for l.life.Err() == nil {
-		at := l.current.Load()
-		if err := read(at); err == nil || l.current.Load() == at {
+		at := l.now()
+		if err := read(at); err == nil || l.now() == at {
 			return err
 		}
 	}
