@@ -37,8 +37,9 @@ func (c *conn) admit(t *turn, key kmsg.Key, version int16) error {
 		if resp := errorResponse(key, version, kerr.SaslAuthenticationFailed, err); resp != nil {
 			c.alone(t, func() kmsg.Response { return resp })
 		}
+		return err
 	}
-	return err
+	return c.checkMember()
 }
 
 // identified checks the credentials against the files that are now in force.
@@ -123,37 +124,51 @@ func (c *conn) allow(action auth.Action, name string) error {
 	return c.Guard.Allow(c.principal, action, name)
 }
 
-// topic returns a log if the client has a right to it. A client without the right does not learn
+// topic returns a log for a change of the log itself. A client without the right does not learn
 // whether the log exists.
-func (c *conn) topic(action auth.Action, name string) (*engine.Log, error) {
+func (c *conn) topic(name string) (*engine.Log, error) {
+	denied := c.allow(auth.Admin, name)
+	if denied == nil {
+		denied = c.catchUp() // the change must start from the newest configuration
+	}
+	return c.find(name, 0, denied)
+}
+
+// visible returns a log if the client has any right to it.
+func (c *conn) visible(name string) (*engine.Log, error) {
+	var denied error
+	if !c.Guard.Sees(c.principal, name) {
+		denied = reason.New(reason.Denied, "%s has no right to the log %s", c.principal, name)
+	}
+	return c.find(name, 0, denied)
+}
+
+// find returns a log, unless its name is invalid or denied is not nil. If the log or its partition n
+// is missing, this server may lag. So find catches up, and looks again.
+func (c *conn) find(name string, n int32, denied error) (*engine.Log, error) {
 	log, missing := c.Engine.Log(name)
-	if reason.Of(missing) == reason.Invalid {
+	switch {
+	case reason.Of(missing) == reason.Invalid:
 		return nil, as(kerr.InvalidTopicException, missing)
-	} else if err := c.allow(action, name); err != nil {
+	case denied != nil:
+		return nil, denied
+	case !c.Engine.Clustered() || missing == nil && uint32(n) < log.Config.Partitions:
+		return log, missing
+	}
+	if err := c.catchUp(); err != nil {
 		return nil, err
 	}
-	return log, missing
+	return c.Engine.Log(name)
 }
 
-// visible is like topic, but any right to the log is enough.
-func (c *conn) visible(name string) (*engine.Log, error) {
-	log, missing := c.Engine.Log(name)
-	if reason.Of(missing) == reason.Invalid {
-		return nil, as(kerr.InvalidTopicException, missing)
-	} else if !c.Guard.Sees(c.principal, name) {
-		return nil, reason.New(reason.Denied, "%s has no right to the log %s", c.principal, name)
-	}
-	return log, missing
-}
-
-// partition is like topic, but returns one partition. It fails once ctx has ended. A request may
-// name one partition thousands of times, and the work for all of them could delay a shutdown by
-// many minutes.
+// partition returns a partition if the client has a right to it. It fails once ctx has ended. A
+// request may name one partition thousands of times, and the work for all of them could delay a
+// shutdown by many minutes.
 func (c *conn) partition(ctx context.Context, action auth.Action, name string, n int32) (log *engine.Log, p engine.Partition, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, nil, err
 	}
-	if log, err = c.topic(action, name); err == nil {
+	if log, err = c.find(name, n, c.allow(action, name)); err == nil {
 		p, err = log.Partition(uint32(n))
 	}
 	return log, p, err

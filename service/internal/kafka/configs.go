@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -25,10 +24,11 @@ type setting struct {
 	standard string // the default
 	get      func(*pb.LogConfig) string
 	set      func(*pb.LogConfig, string) error // nil: it has only its default
+	implied  []string                          // values that ask for less than the default gives; setting them changes nothing
 }
 
-var settings = []setting{
-	{"cleanup.policy", kmsg.ConfigTypeList, "delete", getPolicy, setPolicy},
+var logSettings = []setting{
+	{"cleanup.policy", kmsg.ConfigTypeList, "delete", getPolicy, setPolicy, nil},
 	number("retention.ms", -1, func(c *pb.LogConfig) *uint64 { return &c.RetentionMs }),
 	number("retention.bytes", -1, func(c *pb.LogConfig) *uint64 { return &c.RetentionBytes }),
 	number("segment.bytes", 64<<20, func(c *pb.LogConfig) *uint32 { return &c.SegmentBytes }),
@@ -39,11 +39,20 @@ var settings = []setting{
 	// Kafka Streams and many deployment tools spell these out.
 	constant("compression.type", kmsg.ConfigTypeString, "producer"),
 	constant("message.timestamp.type", kmsg.ConfigTypeString, "CreateTime"),
-	constant("min.insync.replicas", kmsg.ConfigTypeInt, "1"),
+}
+
+// settings returns the configs of a topic.
+func (c *conn) settings() []setting {
+	majority := c.majority()
+	inSync := constant("min.insync.replicas", kmsg.ConfigTypeInt, fmt.Sprint(majority))
+	for n := 1; n < majority; n++ {
+		inSync.implied = append(inSync.implied, fmt.Sprint(n))
+	}
+	return append(slices.Clip(logSettings), inSync)
 }
 
 func constant(name string, kind kmsg.ConfigType, value string) setting {
-	return setting{name, kind, value, func(*pb.LogConfig) string { return value }, nil}
+	return setting{name: name, kind: kind, standard: value, get: func(*pb.LogConfig) string { return value }}
 }
 
 // number is a setting whose field is 0 for the default. In Kafka, 0 may mean "at once". The field
@@ -54,7 +63,7 @@ func number[T uint32 | uint64](name string, standard int64, field func(*pb.LogCo
 		kind, highest = kmsg.ConfigTypeInt, math.MaxInt32
 	}
 	get := func(c *pb.LogConfig) string { return fmt.Sprint(cmp.Or(int64(*field(c)), standard)) }
-	return setting{name, kind, fmt.Sprint(standard), get, func(c *pb.LogConfig, text string) error {
+	return setting{name: name, kind: kind, standard: fmt.Sprint(standard), get: get, set: func(c *pb.LogConfig, text string) error {
 		switch n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); {
 		case err != nil || n < min(standard, 0) || n > highest:
 			return fmt.Errorf("want a number from %d to %d", min(standard, 0), highest)
@@ -112,8 +121,9 @@ func (s setting) describe(c *pb.LogConfig) kmsg.DescribeConfigsResponseResourceC
 
 type change = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
-// configure applies changes to c, and checks the result.
-func configure(c *pb.LogConfig, changes []change) error {
+// configure applies changes to config, and checks the result.
+func (c *conn) configure(config *pb.LogConfig, changes []change) error {
+	settings := c.settings()
 	for _, ch := range changes {
 		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == ch.Name })
 		if i < 0 {
@@ -123,14 +133,14 @@ func configure(c *pb.LogConfig, changes []change) error {
 			}
 			return invalid(kerr.InvalidConfig, "Tidemark has no config %.60q; it has %s", ch.Name, strings.Join(known, ", "))
 		}
-		if err := settings[i].apply(c, ch); err != nil {
+		if err := settings[i].apply(config, ch); err != nil {
 			return invalid(kerr.InvalidConfig, "%s: %w", ch.Name, err)
 		}
 	}
-	if !c.Compact && (c.RetentionMs != 0 || c.RetentionBytes != 0) {
-		c.Delete = true // getPolicy has already reported "delete"
+	if !config.Compact && (config.RetentionMs != 0 || config.RetentionBytes != 0) {
+		config.Delete = true // getPolicy has already reported "delete"
 	}
-	return as(kerr.InvalidConfig, engine.CheckConfig(c))
+	return as(kerr.InvalidConfig, engine.CheckConfig(config))
 }
 
 func (s setting) apply(c *pb.LogConfig, ch change) error {
@@ -152,7 +162,7 @@ func (s setting) apply(c *pb.LogConfig, ch change) error {
 	var err error
 	if s.set != nil {
 		err = s.set(c, value)
-	} else if value != s.standard {
+	} else if value != s.standard && !slices.Contains(s.implied, value) {
 		err = fmt.Errorf("it is always %s", s.standard)
 	}
 	if err != nil {
@@ -187,19 +197,20 @@ func (c *conn) describeConfigs(_ context.Context, req *kmsg.DescribeConfigsReque
 func (c *conn) settingsOf(kind kmsg.ConfigResourceType, name string) ([]setting, *pb.LogConfig, error) {
 	switch kind {
 	case kmsg.ConfigResourceTypeTopic:
+		c.catchUp() // the client may have changed them on another broker
 		log, err := c.visible(name)
 		if err != nil {
 			return nil, nil, err
 		}
-		return settings, log.Config, nil
+		return c.settings(), log.Config, nil
 	case kmsg.ConfigResourceTypeBroker:
-		if name != "" && name != fmt.Sprint(nodeID) {
-			return nil, nil, invalid(kerr.InvalidRequest, "there is no broker %.60q, only broker %d", name, nodeID)
+		if id := c.Engine.Self().Id; name != "" && name != fmt.Sprint(id) {
+			return nil, nil, invalid(kerr.InvalidRequest, "the client has asked broker %d for the configs of broker %.60q", id, name)
 		}
 		return []setting{
 			constant("auto.create.topics.enable", kmsg.ConfigTypeBoolean, fmt.Sprint(c.AutoCreate)),
 			constant("delete.topic.enable", kmsg.ConfigTypeBoolean, "true"),
-			constant("default.replication.factor", kmsg.ConfigTypeInt, "1"),
+			constant("default.replication.factor", kmsg.ConfigTypeInt, fmt.Sprint(len(c.members()))),
 			constant("num.partitions", kmsg.ConfigTypeInt, "1"),
 		}, nil, nil
 	}
@@ -216,7 +227,7 @@ func (c *conn) alterConfigs(_ context.Context, req *kmsg.IncrementalAlterConfigs
 			err = c.update(resource.ResourceName, config)
 		}
 		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: c.code(err), ErrorMessage: message(err),
+			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: c.adminCode(err), ErrorMessage: message(err),
 		})
 	}
 	return resp
@@ -226,10 +237,10 @@ func (c *conn) planConfig(resource kmsg.IncrementalAlterConfigsRequestResource) 
 	if resource.ResourceType != kmsg.ConfigResourceTypeTopic {
 		return nil, invalid(kerr.InvalidRequest, "only the configs of topics can be changed; the server has flags instead")
 	}
-	log, err := c.topic(auth.Admin, resource.ResourceName)
+	log, err := c.topic(resource.ResourceName)
 	if err != nil {
 		return nil, err
 	}
 	config := proto.CloneOf(log.Config)
-	return config, configure(config, resource.Configs)
+	return config, c.configure(config, resource.Configs)
 }

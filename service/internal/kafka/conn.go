@@ -52,6 +52,9 @@ type conn struct {
 
 	clientID string // of the last request; the answer to a Produce must not read it
 
+	waits    waits // of the last request; the answer to a Produce must not use them
+	pipeline pipeline
+
 	// Owned by the writer.
 	out       budget.Booking            // of the present answer
 	batches   *buffer                   // of the present answer, if it is to a Fetch

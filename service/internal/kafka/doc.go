@@ -8,6 +8,15 @@
 // pipelined requests share syncs. Any other request runs alone: after the earlier answers, and before
 // the reader takes the next request. Answers leave in the order of their requests.
 //
+// # In a cluster
+//
+// Each member is a broker, and has every partition. Only the leader of a partition takes Produce,
+// Fetch, ListOffsets and DeleteRecords. The leader of the meta log coordinates the groups. Any member
+// changes topics. A member may lag, so it asks a majority before it calls a topic unknown.
+//
+// During an election, Metadata and FindCoordinator wait up to 2 s for its result. So a client learns
+// the new leader from its first request.
+//
 // # Memory
 //
 // The reader checks the length of a request against the limit of its API, and allocates as the bytes
@@ -22,8 +31,9 @@
 //	buffer.go    reuses the memory of large messages
 //	apis.go      the table of APIs, and the answer to a request outside it
 //	access.go    SASL, and the checks of identity and rights
+//	cluster.go   the brokers, and the waits for leaders
 //	errors.go    from a reason to Kafka's code
-//	produce.go   Produce and InitProducerId
+//	produce.go   Produce and InitProducerId; pipeline.go keeps the order when the leader changes
 //	fetch.go     Fetch; offsets.go has ListOffsets and DeleteRecords
 //	metadata.go  Metadata, DescribeCluster and FindCoordinator
 //	topics.go    creates, grows and deletes topics; configs.go has their settings

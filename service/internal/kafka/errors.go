@@ -64,6 +64,18 @@ func (c *conn) code(err error) int16 {
 	return reason.CodesOf(r).Kafka.Code
 }
 
+// noLeaderAs attaches a Kafka code to err if its reason is NotLeader. Clients retry
+// NOT_LEADER_OR_FOLLOWER only in requests for a partition.
+func noLeaderAs(code *kerr.Error, err error) error {
+	if reason.Of(err) == reason.NotLeader {
+		return as(code, err)
+	}
+	return err
+}
+
+// adminCode is code for the answer to a change of a topic.
+func (c *conn) adminCode(err error) int16 { return c.code(noLeaderAs(kerr.NotController, err)) }
+
 // message returns the text of err for a response, or nil.
 func message(err error) *string {
 	if err == nil {

@@ -117,11 +117,14 @@ func (s *source) stale() bool {
 }
 
 func (f *fetching) fill(ctx context.Context, s *source) error {
-	_, p, err := f.partition(ctx, auth.Read, s.topic, s.result.Partition)
+	_, p, err := f.led(ctx, auth.Read, s.topic, s.result.Partition)
 	if err != nil {
 		return err
 	}
 	s.changed = p.Changed()
+	if leader := p.Leader(); !leader.Here { // it has changed just now, and s.changed will not tell
+		return leader.Err("log " + s.topic)
+	}
 	bounds, err := p.Bounds()
 	if err != nil {
 		return err

@@ -52,6 +52,7 @@ func (c *conn) receive(t *turn) error {
 	if err := c.admit(t, key, version); err != nil {
 		return err
 	}
+	c.waits = waits{}
 	request := key.Request()
 	request.SetVersion(version)
 	if err := c.decode(t, request, a.shape, frame.bytes); err != nil {

@@ -11,49 +11,38 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-const (
-	nodeID = 1
+// noEpoch tells clients not to check for truncation (KIP-320). They read only committed records, and
+// no election takes those back.
+const noEpoch = -1
 
-	// noEpoch tells clients not to check for truncation (KIP-320). They read only durable records, and
-	// the server never takes those back.
-	noEpoch = -1
-)
-
-var onlyNode = []int32{nodeID}
-
-func (c *conn) metadata(_ context.Context, req *kmsg.MetadataRequest) kmsg.Response {
+func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
-	resp.Brokers = []kmsg.MetadataResponseBroker{{NodeID: nodeID, Host: c.self.Host, Port: c.self.Port}}
-	resp.ClusterID, resp.ControllerID = new(c.Engine.Identity().ServerID), nodeID
-	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 { // version 0 has no null
-		for _, log := range c.Engine.Logs() {
-			if c.Guard.Sees(c.principal, log.Name) {
-				resp.Topics = append(resp.Topics, describeTopic(log))
-			}
-		}
-	}
-	seen := map[string]bool{}
-	for _, topic := range req.Topics {
-		name := *topic.Topic // null only from version 10 on
-		if seen[name] {
-			continue
-		}
-		seen[name] = true
+	wanted := len(req.Topics) > 0 && (req.Version < 4 || req.AllowAutoTopicCreation)
+	var logs []*engine.Log
+	var places []int // of the logs in resp.Topics
+	for _, name := range c.topicNames(req) {
 		log, err := c.visible(name)
-		wanted := req.Version < 4 || req.AllowAutoTopicCreation
 		if reason.Of(err) == reason.NoSuchLog && wanted && c.AutoCreate && c.allow(auth.Append, name) == nil {
-			if log, err = c.create(name, nil); reason.Of(err) == reason.LogExists {
-				log, err = c.Engine.Log(name)
-			}
+			log, err = c.autoCreate(name)
 		}
 		if err == nil {
-			resp.Topics = append(resp.Topics, describeTopic(log))
-		} else {
-			refused := kmsg.NewMetadataResponseTopic()
-			refused.Topic, refused.ErrorCode = &name, c.code(err)
-			resp.Topics = append(resp.Topics, refused)
+			logs, places = append(logs, log), append(places, len(resp.Topics))
 		}
+		topic := kmsg.NewMetadataResponseTopic()
+		topic.Topic, topic.ErrorCode = &name, c.code(noLeaderAs(kerr.LeaderNotAvailable, err))
+		resp.Topics = append(resp.Topics, topic)
 	}
+	if c.Engine.Clustered() {
+		c.awaitLeaders(ctx, logs)
+	}
+	l := c.layout()
+	for i, log := range logs {
+		resp.Topics[places[i]].Partitions = l.partitions(log)
+	}
+	for _, b := range l.brokers {
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port})
+	}
+	resp.ClusterID, resp.ControllerID = new(c.Engine.ClusterID()), l.controller
 	if req.IncludeClusterAuthorizedOperations {
 		resp.AuthorizedOperations = c.clusterOperations()
 	}
@@ -65,21 +54,58 @@ func (c *conn) metadata(_ context.Context, req *kmsg.MetadataRequest) kmsg.Respo
 	return resp
 }
 
-func describeTopic(log *engine.Log) kmsg.MetadataResponseTopic {
-	topic := kmsg.NewMetadataResponseTopic()
-	topic.Topic = &log.Name
-	for n := range int32(log.Config.Partitions) {
-		topic.Partitions = append(topic.Partitions, kmsg.MetadataResponseTopicPartition{
-			Partition: n, Leader: nodeID, LeaderEpoch: noEpoch, Replicas: onlyNode, ISR: onlyNode,
-		})
+// topicNames returns the topics that req asks for, each of them once.
+func (c *conn) topicNames(req *kmsg.MetadataRequest) (names []string) {
+	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 { // version 0 has no null
+		c.catchUp() // without a majority, the list is the best that this server has
+		for _, log := range c.Engine.Logs() {
+			if c.Guard.Sees(c.principal, log.Name) {
+				names = append(names, log.Name)
+			}
+		}
 	}
-	return topic
+	for _, topic := range req.Topics {
+		names = append(names, *topic.Topic) // null only from version 10 on
+	}
+	return distinct(names, itself)
+}
+
+func (c *conn) autoCreate(name string) (*engine.Log, error) {
+	log, err := c.create(name, nil)
+	switch reason.Of(err) {
+	case reason.LogExists:
+		return c.Engine.Log(name)
+	case reason.UnknownOutcome:
+		return nil, as(kerr.LeaderNotAvailable, err)
+	}
+	return log, err
+}
+
+// partitions describes the partitions of a log, and adds their leaders to the brokers.
+func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartition {
+	all := make([]kmsg.MetadataResponseTopicPartition, log.Config.Partitions)
+	for n := range all {
+		d := kmsg.MetadataResponseTopicPartition{
+			Partition: int32(n), Leader: -1, LeaderEpoch: noEpoch, Replicas: l.replicas, ISR: l.inSync, OfflineReplicas: l.offline,
+		}
+		p, _ := log.Partition(uint32(n))
+		if leader := p.Leader().Peer; l.list(leader) {
+			d.Leader = int32(leader.Id)
+		} else {
+			d.ErrorCode = kerr.LeaderNotAvailable.Code
+		}
+		all[n] = d
+	}
+	return all
 }
 
 func (c *conn) describeCluster(_ context.Context, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
-	resp.Brokers = []kmsg.DescribeClusterResponseBroker{{NodeID: nodeID, Host: c.self.Host, Port: c.self.Port}}
-	resp.ClusterID, resp.ControllerID = c.Engine.Identity().ServerID, nodeID
+	l := c.layout()
+	for _, b := range l.brokers {
+		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port})
+	}
+	resp.ClusterID, resp.ControllerID = c.Engine.ClusterID(), l.controller
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = c.clusterOperations()
 	}
@@ -133,10 +159,13 @@ func (c *conn) findCoordinator(_ context.Context, req *kmsg.FindCoordinatorReque
 
 func (c *conn) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCoordinator {
 	const ofGroup, ofTransaction = 0, 1
+	var found node
 	var err error
 	switch kind {
 	case ofGroup:
-		err = as(kerr.GroupAuthorizationFailed, c.allow(auth.Group, key))
+		if err = as(kerr.GroupAuthorizationFailed, c.allow(auth.Group, key)); err == nil {
+			found, err = c.groupCoordinator()
+		}
 	case ofTransaction:
 		err = noTransactions()
 	default:
@@ -145,5 +174,15 @@ func (c *conn) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCo
 	if err != nil {
 		return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: c.code(err), ErrorMessage: message(err)}
 	}
-	return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: nodeID, Host: c.self.Host, Port: c.self.Port}
+	return kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: found.id, Host: found.Host, Port: found.Port}
+}
+
+// groupCoordinator waits for an election, so that it does not name a dead coordinator.
+func (c *conn) groupCoordinator() (node, error) {
+	err := c.catchUp()
+	found, ok := c.nodeOf(c.Engine.Coordinator().Peer)
+	if err == nil && !ok {
+		err = reason.New(reason.NotLeader, "the meta log has no leader with a Kafka listener")
+	}
+	return found, as(kerr.CoordinatorNotAvailable, err)
 }

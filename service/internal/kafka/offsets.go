@@ -32,7 +32,7 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 		results := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, asked := range topic.Partitions {
 			found := nowhere
-			_, p, err := c.partition(ctx, auth.Read, topic.Topic, asked.Partition)
+			p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
 			for again := err == nil; again; again = reason.Of(err) == reason.Trimmed { // a trim has overtaken the search
 				found, err = c.locate(ctx, p, asked.Timestamp)
 			}
@@ -43,6 +43,15 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 		resp.Topics = append(resp.Topics, results)
 	}
 	return resp
+}
+
+// current is like led, but also makes sure that no newer leader has a higher end.
+func (c *conn) current(ctx context.Context, action auth.Action, topic string, n int32) (engine.Partition, error) {
+	_, p, err := c.led(ctx, action, topic, n)
+	if err != nil {
+		return nil, err
+	}
+	return p, p.ReadBarrier(ctx)
 }
 
 func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
@@ -158,7 +167,7 @@ func (c *conn) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest
 }
 
 func (c *conn) trim(ctx context.Context, topic string, req kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
-	_, p, err := c.partition(ctx, auth.Trim, topic, req.Partition)
+	p, err := c.current(ctx, auth.Trim, topic, req.Partition)
 	if err != nil {
 		return -1, err
 	}

@@ -22,9 +22,11 @@ const (
 
 // ordered is a batch that has its offsets, or was refused.
 type ordered struct {
+	at        topicPartition
 	partition engine.Partition
 	ticket    engine.Ticket
 	err       error
+	entered   bool // it is in conn.pipeline
 	count     uint32
 	size      int
 	result    *kmsg.ProduceResponseTopicPartition
@@ -35,13 +37,17 @@ type ordered struct {
 func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 	began, refusal := time.Now(), checkProduce(req)
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
-	var batches []ordered
+	total := 0
+	for _, topic := range req.Topics {
+		total += len(topic.Partitions)
+	}
+	batches := make([]ordered, 0, total)
 	for _, topic := range req.Topics {
 		results := make([]kmsg.ProduceResponseTopicPartition, len(topic.Partitions))
 		for i, p := range topic.Partitions {
-			o := ordered{err: refusal}
+			o := ordered{at: topicPartition{topic.Topic, p.Partition}, err: refusal}
 			if refusal == nil {
-				o = c.order(req.Version, topic.Topic, p)
+				o.err = c.order(&o, req.Version, p.Records)
 			}
 			o.result = &results[i]
 			o.result.Default()
@@ -87,22 +93,41 @@ func noTransactions() error {
 		reason.New(reason.Unsupported, "Tidemark has no transactions: remove transactional.id; enable.idempotence works"))
 }
 
-func (c *conn) order(version int16, topic string, req kmsg.ProduceRequestTopicPartition) ordered {
-	log, p, err := c.partition(c.ctx, auth.Append, topic, req.Partition)
-	if err != nil {
-		return ordered{err: err}
+// order appends a batch, and sets the fields of o that describe the append.
+func (c *conn) order(o *ordered, version int16, records []byte) error {
+	log, p, err := c.led(c.ctx, auth.Append, o.at.topic, o.at.partition)
+	if err == nil || reason.Of(err) == reason.NotLeader {
+		err = c.enter(o, p, err)
 	}
-	batch, producer, err := c.admitBatch(log, req.Records)
+	if err != nil {
+		return err
+	}
+	batch, producer, err := c.admitBatch(log, records)
 	switch {
 	case err != nil:
-		return ordered{err: refusedBatch(err)}
+		return refusedBatch(err)
 	case version < zstdProduce && entry.KafkaCompression(batch.Payload) == entry.Zstd:
-		return ordered{err: invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, version)}
+		return invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, version)
 	case producer.ID != 0:
 		producer.ID = c.principal.ScopeProducer(producer.ID)
 	}
-	ticket, err := p.Append(batch, engine.Conditions{Producer: producer})
-	return ordered{partition: p, ticket: ticket, err: err, count: batch.Count, size: len(batch.Payload)}
+	o.partition, o.count, o.size = p, batch.Count, len(batch.Payload)
+	if o.ticket, err = p.Append(batch, engine.Conditions{Producer: producer}); reason.Of(err) == reason.NotLeader {
+		c.pipeline.fail(o.at)
+	}
+	return err
+}
+
+// enter adds o to the pipeline. It returns notLeader, or an error if o must not pass an earlier batch.
+func (c *conn) enter(o *ordered, p engine.Partition, notLeader error) error {
+	epoch := uint64(noLeader)
+	if notLeader == nil {
+		epoch = p.Leader().Epoch
+	}
+	if o.entered = true; !c.pipeline.enter(o.at, epoch) && notLeader == nil {
+		return reason.New(reason.NotLeader, "log %s, partition %d: the leader has changed since an earlier batch, which must come first", o.at.topic, o.at.partition)
+	}
+	return notLeader
 }
 
 func (c *conn) admitBatch(log *engine.Log, batch []byte) (entry.Batch, entry.Producer, error) {
@@ -168,6 +193,9 @@ func (c *conn) explainGap(o ordered) error {
 }
 
 func (c *conn) report(o ordered, began time.Time) {
+	if o.entered {
+		c.pipeline.leave(o.at)
+	}
 	if o.partition != nil {
 		if bounds, err := o.partition.Bounds(); err == nil {
 			o.result.LogStartOffset = int64(bounds.Start)

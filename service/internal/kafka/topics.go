@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/plain"
@@ -23,10 +22,10 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 			_, err = c.create(topic.Topic, config)
 		}
 		result := kmsg.NewCreateTopicsResponseTopic()
-		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.code(err), message(err)
+		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
-			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), 1
-			for _, s := range settings {
+			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.members()))
+			for _, s := range c.settings() {
 				d := s.describe(config)
 				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
 			}
@@ -38,19 +37,19 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 
 // planTopic checks a new topic, and returns its configuration.
 func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, error) {
-	switch _, err := c.topic(auth.Admin, topic.Topic); {
+	switch _, err := c.topic(topic.Topic); {
 	case err == nil:
 		return nil, reason.New(reason.LogExists, "log %s exists already", topic.Topic)
 	case reason.Of(err) != reason.NoSuchLog:
 		return nil, err
 	case topic.NumPartitions == 0 || topic.NumPartitions < -1 || topic.NumPartitions > engine.MaxPartitions:
 		return nil, invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", topic.NumPartitions, engine.MaxPartitions)
-	case topic.ReplicationFactor != 1 && topic.ReplicationFactor != -1:
-		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want 1: there is only one server", topic.ReplicationFactor)
+	case topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 || int(topic.ReplicationFactor) > len(c.members()):
+		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", topic.ReplicationFactor, len(c.members()))
 	}
 	config := &pb.LogConfig{Partitions: uint32(max(int(topic.NumPartitions), len(topic.ReplicaAssignment), 1))}
 	for _, assigned := range topic.ReplicaAssignment {
-		if err := checkReplicas(assigned.Replicas); err != nil {
+		if err := c.checkReplicas(assigned.Replicas); err != nil {
 			return nil, err
 		}
 	}
@@ -58,12 +57,19 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, er
 	for i, setting := range topic.Configs {
 		changes[i] = change{Name: setting.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: setting.Value}
 	}
-	return config, configure(config, changes)
+	return config, c.configure(config, changes)
 }
 
-func checkReplicas(nodes []int32) error {
-	if !slices.Equal(nodes, onlyNode) {
-		return invalid(kerr.InvalidReplicaAssignment, "a partition must be on broker %d alone", nodeID)
+// checkReplicas accepts any set of members, since all members get the partition.
+func (c *conn) checkReplicas(nodes []int32) error {
+	all, known := c.layout().replicas, 0
+	for _, id := range all {
+		if slices.Contains(nodes, id) {
+			known++
+		}
+	}
+	if known == 0 || known < len(nodes) {
+		return invalid(kerr.InvalidReplicaAssignment, "the replicas of a partition must be different brokers out of %v", all)
 	}
 	return nil
 }
@@ -86,14 +92,14 @@ func tooManyPartitions(err error) error {
 func (c *conn) deleteTopics(_ context.Context, req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	for _, name := range req.TopicNames {
-		_, err := c.topic(auth.Admin, name)
+		_, err := c.topic(name)
 		if err == nil {
 			err = c.Engine.DeleteLog(name)
 		}
 		if err == nil {
 			c.logger().Info("log deleted", "log", name)
 		}
-		resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: c.code(err), ErrorMessage: message(err)})
+		resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})
 	}
 	return resp
 }
@@ -107,13 +113,13 @@ func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsReq
 		if err == nil && !req.ValidateOnly {
 			err = c.update(topic.Topic, config)
 		}
-		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.code(err), ErrorMessage: message(err)})
+		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})
 	}
 	return resp
 }
 
 func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogConfig, error) {
-	log, err := c.topic(auth.Admin, topic.Topic)
+	log, err := c.topic(topic.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +127,7 @@ func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogC
 		return nil, invalid(kerr.InvalidPartitions, "log %s: got %d partitions, want more than %d and at most %d", log.Name, topic.Count, have, engine.MaxPartitions)
 	}
 	for _, assigned := range topic.Assignment {
-		if err := checkReplicas(assigned.Replicas); err != nil {
+		if err := c.checkReplicas(assigned.Replicas); err != nil {
 			return nil, err
 		}
 	}

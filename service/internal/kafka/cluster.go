@@ -1,0 +1,162 @@
+package kafka
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// electionTime is how long one request may wait for leaders. It covers two rounds of an election.
+const electionTime = 2 * time.Second
+
+// waits is what one request has waited for. The zero value is a new request.
+type waits struct {
+	deadline time.Time // set by the first wait
+	caughtUp bool
+	barrier  error
+}
+
+// limit returns a context that ends electionTime after the first wait of the request.
+func (w *waits) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if w.deadline.IsZero() {
+		w.deadline = time.Now().Add(electionTime)
+	}
+	return context.WithDeadline(ctx, w.deadline)
+}
+
+// catchUp returns nil once this server knows all logs that existed when the request came. Otherwise
+// the reason is NotLeader. It asks the other members only once for each request.
+func (c *conn) catchUp() error {
+	if w := &c.waits; !w.caughtUp && c.Engine.Clustered() {
+		ctx, cancel := w.limit(context.Background()) // a consumer may leave right after its last commit
+		defer cancel()
+		if w.caughtUp, w.barrier = true, c.Engine.Barrier(ctx); w.barrier != nil && ctx.Err() != nil {
+			w.barrier = reason.New(reason.NotLeader, "no majority of the members has answered within %v", electionTime)
+		}
+	}
+	return c.waits.barrier
+}
+
+// led is like partition, but this server must lead the partition. While it takes the lead or hands
+// it over, led waits for the outcome.
+func (c *conn) led(ctx context.Context, action auth.Action, name string, n int32) (*engine.Log, engine.Partition, error) {
+	log, p, err := c.partition(ctx, action, name, n)
+	if err != nil || !c.Engine.Clustered() || p.Leader().Here {
+		return log, p, err
+	}
+	ctx, cancel := c.waits.limit(ctx)
+	defer cancel()
+	for {
+		changed, leader := p.Changed(), p.Leader()
+		if leader.Here || leader.Peer.GetId() != c.Engine.Self().Id || ctx.Err() != nil {
+			return log, p, leader.Err(fmt.Sprintf("log %s, partition %d", name, n))
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// awaitLeaders waits until each partition has a leader that is alive, or the request's time is up.
+// After a leader dies, its followers still name it until they elect another. A client that gets the
+// old name, or none, may wait for seconds before it asks again: franz-go waits 5 s.
+func (c *conn) awaitLeaders(ctx context.Context, logs []*engine.Log) {
+	ctx, cancel := c.waits.limit(ctx)
+	defer cancel()
+	alive := map[uint64]bool{}
+	for _, log := range logs {
+		for n := range log.Config.Partitions {
+			p, _ := log.Partition(n)
+			if ctx.Err() == nil && !alive[p.Leader().Peer.GetId()] && p.ReadBarrier(ctx) == nil {
+				peer := p.Leader().Peer
+				alive[peer.GetId()] = peer != nil
+			}
+		}
+	}
+}
+
+// checkMember refuses the clients of a server that is in no cluster yet. It knows no broker, so the
+// client must try another address.
+func (c *conn) checkMember() error {
+	if c.Engine.Clustered() && c.Engine.Self().Id == 0 {
+		return reason.New(reason.NotLeader, "this server waits to be added to a cluster")
+	}
+	return nil
+}
+
+// node is a member that Kafka clients can reach.
+type node struct {
+	id int32
+	Address
+}
+
+// nodeOf reports false if there is no peer, or it has no Kafka listener.
+func (c *conn) nodeOf(peer *pb.Peer) (node, bool) {
+	if address, err := ParseAddress(peer.GetKafkaAddress()); err == nil {
+		return node{int32(peer.Id), address}, true
+	}
+	return node{int32(peer.GetId()), c.self}, peer != nil && peer.Id == c.Engine.Self().Id
+}
+
+// members returns all members. Each of them has every partition.
+func (c *conn) members() []*pb.Peer { return c.Engine.Peers() }
+
+// majority returns the number of members that have a record before its append succeeds.
+func (c *conn) majority() int {
+	voters := 0
+	for _, m := range c.members() {
+		if m.Role == pb.Peer_VOTER {
+			voters++
+		}
+	}
+	return voters/2 + 1
+}
+
+// layout is the cluster as one answer describes it.
+type layout struct {
+	*conn
+	brokers                   []node
+	replicas, inSync, offline []int32
+	controller                int32
+}
+
+func (c *conn) layout() *layout {
+	// Any member takes the requests for the controller.
+	l := &layout{conn: c, controller: int32(c.Engine.Self().Id)}
+	heard, coordinator := c.Engine.Peers(), c.Engine.Coordinator().Peer
+	for _, m := range c.members() {
+		l.replicas = append(l.replicas, int32(m.Id))
+		if !slices.ContainsFunc(heard, func(p *pb.Peer) bool { return p.Id == m.Id }) {
+			l.offline = append(l.offline, int32(m.Id))
+			if coordinator == nil { // this server may be the one that is cut off
+				l.list(m)
+			}
+		} else if l.list(m); m.Role == pb.Peer_VOTER {
+			l.inSync = append(l.inSync, int32(m.Id))
+		}
+	}
+	l.list(c.Engine.Self()) // a new member may not have the roster yet
+	if l.list(coordinator) {
+		l.controller = int32(coordinator.Id)
+	}
+	return l
+}
+
+// list makes sure that peer is among the brokers. It reports false if clients cannot reach it.
+func (l *layout) list(peer *pb.Peer) bool {
+	if slices.ContainsFunc(l.brokers, func(n node) bool { return n.id == int32(peer.GetId()) }) {
+		return true
+	}
+	n, ok := l.nodeOf(peer)
+	if ok {
+		l.brokers = append(l.brokers, n)
+	}
+	return ok
+}

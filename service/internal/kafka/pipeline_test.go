@@ -1,0 +1,27 @@
+package kafka
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNoBatchPassesOneOfAnotherLeader(t *testing.T) {
+	at, other := topicPartition{"a", 0}, topicPartition{"a", 1}
+	for name, first := range map[string]func(*pipeline){
+		"refused":        func(p *pipeline) { p.enter(at, noLeader) },
+		"failed":         func(p *pipeline) { p.enter(at, 7); p.fail(at) },
+		"an older epoch": func(p *pipeline) { p.enter(at, 5) },
+	} {
+		var p pipeline
+		first(&p)
+		require.False(t, p.enter(at, 7), name)
+		require.True(t, p.enter(other, 7), name)
+		p.leave(at)
+		require.False(t, p.enter(at, 7), "the second batch has no answer yet")
+		p.leave(at)
+		p.leave(at)
+		require.True(t, p.enter(at, 7), name)
+		require.True(t, p.enter(at, 7), name)
+	}
+}
