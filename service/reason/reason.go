@@ -32,7 +32,7 @@ const (
 	Conflict        = pb.ErrorInfo_CONFLICT           // the caller expected offset Expected, and the next is Actual
 	SequenceGap     = pb.ErrorInfo_SEQUENCE_GAP       // the log expected sequence Expected, and got Actual
 	Fenced          = pb.ErrorInfo_FENCED             // the producer has epoch Expected now, and the caller Actual
-	NotLeader       = pb.ErrorInfo_NOT_LEADER         // another server leads; a single server never says so
+	NotLeader       = pb.ErrorInfo_NOT_LEADER         // ask the member at LeaderAddress; if that is empty, try again
 	UnknownOutcome  = pb.ErrorInfo_UNKNOWN_OUTCOME    // the change may or may not be in the log
 	NoSpace         = pb.ErrorInfo_NO_SPACE           // the disk is full, or only its reserve is left
 	Overloaded      = pb.ErrorInfo_OVERLOADED         // try again after RetryAfterMs
@@ -55,7 +55,7 @@ const (
 // Codes are the forms of one reason on the wire.
 type Codes struct {
 	RPC   connect.Code // of gRPC, gRPC-Web and Connect
-	HTTP  int          // status of the plain HTTP routes
+	HTTP  int          // status of the plain HTTP routes; NotLeader has 307 if it names a leader
 	Kafka *kerr.Error  // unless the request has a more exact one
 }
 

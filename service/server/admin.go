@@ -17,6 +17,7 @@ func (a api) Trim(ctx context.Context, req *pb.TrimRequest) (*pb.TrimResponse, e
 	if err != nil {
 		return nil, err
 	}
+	a.awaitLeader(c, p)
 	start, err := p.Trim(ctx, req.Before)
 	if err != nil {
 		return nil, err
@@ -84,6 +85,9 @@ func (a api) CompactLog(ctx context.Context, req *pb.CompactLogRequest) (*pb.Log
 	if err := a.administer(c, req.Log); err != nil {
 		return nil, err
 	}
+	if _, _, err := a.find(c, req.Log, 0); err != nil {
+		return nil, err
+	}
 	if err := a.config.Engine.CompactLog(ctx, req.Log); err != nil {
 		return nil, err
 	}
@@ -97,6 +101,9 @@ func (a api) CompactLog(ctx context.Context, req *pb.CompactLogRequest) (*pb.Log
 
 // ListLogs lists the logs to which the caller has any right.
 func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLogsResponse, error) {
+	if err := a.refresh(ctx); err != nil {
+		return nil, err
+	}
 	answer := new(pb.ListLogsResponse)
 	for _, log := range a.config.Engine.Logs() {
 		if strings.HasPrefix(log.Name, req.Prefix) && a.config.Guard.Sees(callOf(ctx).principal, log.Name) {
@@ -109,10 +116,11 @@ func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLog
 func (a api) describe(log *engine.Log) *pb.LogInfo {
 	info := &pb.LogInfo{Log: log.Name, Config: log.Config}
 	for n, s := range log.Stats() {
+		p, _ := log.Partition(uint32(n)) // it has one for each element of Stats
 		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
-			Leader: a.config.Engine.Identity().ServerID, Epoch: s.Epoch, Error: errorText(s.Err),
+			Leader: p.Leader().Peer.GetName(), Epoch: s.Epoch, Error: errorText(s.Err),
 			Compaction: describeCompaction(s.Compaction),
 		})
 	}

@@ -38,10 +38,21 @@ func (a api) partition(c *call, action auth.Action, name string, n uint32) (log 
 	if name, err = a.authorize(c, action, name); err != nil {
 		return nil, nil, err
 	}
-	if log, err = a.config.Engine.Log(name); err == nil {
-		p, err = log.Partition(n)
+	return a.find(c, name, n)
+}
+
+// find returns a partition. A member may lag, so it asks the leader before it reports NoSuchLog.
+func (a api) find(c *call, name string, n uint32) (log *engine.Log, p engine.Partition, err error) {
+	for asked := false; ; asked = true {
+		if log, err = a.config.Engine.Log(name); err == nil {
+			p, err = log.Partition(n)
+		}
+		if asked || reason.Of(err) != reason.NoSuchLog {
+			return log, p, err
+		} else if err := a.config.Engine.Barrier(c.ctx); err != nil {
+			return nil, nil, c.explain(err)
+		}
 	}
-	return log, p, err
 }
 
 // ordered is an append that has its place, or was refused.
@@ -59,6 +70,9 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 	defer c.consumed()
 	o := ordered{ack: req.Ack, began: time.Now()}
 	p, batch, err := a.prepare(c, req)
+	if err == nil && a.config.Engine.Clustered() {
+		err = a.lead(c, p, req)
+	}
 	if err != nil {
 		return ordered{err: err}
 	}
@@ -81,16 +95,13 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 	case req.Producer != nil && req.Producer.Id == 0:
 		return nil, b, reason.New(reason.Invalid, "the id of the producer is 0, want any other number")
 	}
-	log, err := a.config.Engine.Log(name)
+	log, p, err := a.find(c, name, req.Partition)
 	if reason.Of(err) == reason.NoSuchLog && a.config.AutoCreate && req.Partition == 0 && len(req.Records) > 0 {
-		if log, err = a.create(c, name, nil); reason.Of(err) == reason.LogExists {
-			log, err = a.config.Engine.Log(name)
+		if _, err = a.create(c, name, nil); err == nil || reason.Of(err) == reason.LogExists {
+			log, p, err = a.find(c, name, req.Partition)
 		}
 	}
-	if err != nil {
-		return nil, b, err
-	}
-	if p, err = log.Partition(req.Partition); err == nil {
+	if err == nil {
 		b, err = log.Pack(req.Records)
 	}
 	return p, b, err
@@ -98,6 +109,14 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 
 // ready reports whether answer would return at once.
 func (o ordered) ready() bool { return o.err != nil || o.ack == pb.Ack_ACK_NONE || o.ticket.Done() }
+
+// mayBeStored waits for the outcome, and reports false if the append is certainly not in the log.
+func (o ordered) mayBeStored(ctx context.Context) bool {
+	if o.err == nil {
+		o.err = o.ticket.Wait(ctx)
+	}
+	return o.err == nil || reason.Of(o.err) == reason.UnknownOutcome
+}
 
 // answer waits until the append is as durable as its caller wants.
 func (a api) answer(ctx context.Context, o ordered) (*pb.AppendResponse, error) {
@@ -136,7 +155,11 @@ func (a api) AppendStream(ctx context.Context, stream rpc.LogServiceAppendStream
 	if err != nil {
 		c.end(err)
 	}
-	for range queue { // the stream must not be read after the handler has returned
+	for o := range queue { // the stream must not be read after the handler has returned
+		// These two reasons promise that no append without an answer is in the log.
+		if r := reason.Of(err); (r == reason.NotLeader || r == reason.Stopping) && o.mayBeStored(ctx) {
+			err = reason.New(reason.UnknownOutcome, "an append has failed, and a later one may be in the log: %v", err)
+		}
 	}
 	return cmp.Or(err, received)
 }
@@ -167,7 +190,7 @@ func (a api) receiveAppends(c *call, stream rpc.LogServiceAppendStreamServerStre
 
 func endsStream(err error) bool {
 	switch reason.Of(err) {
-	case reason.UnknownOutcome, reason.Denied, reason.Stopping:
+	case reason.UnknownOutcome, reason.NotLeader, reason.Denied, reason.Stopping:
 		return true
 	case reason.None:
 		return err != nil

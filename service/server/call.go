@@ -47,8 +47,9 @@ type call struct {
 	cancel context.CancelCauseFunc
 
 	in, out  budget.Booking
-	received int64 // bytes of the present message; owned by the goroutine that reads
-	result   error // owned by the handler
+	received int64  // bytes of the present message; owned by the goroutine that reads
+	epoch    uint64 // of the leader at the first append, or 0; owned by the goroutine that reads
+	result   error  // owned by the handler
 
 	admitted    atomic.Bool           // set after credentials and principal
 	right       atomic.Pointer[right] // that check verifies

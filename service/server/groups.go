@@ -20,6 +20,14 @@ func (a api) allowGroup(c *call, name string) error {
 	return c.allow(auth.Group, name)
 }
 
+// coordinate is allowGroup for a call that needs all the commits of the group.
+func (a api) coordinate(ctx context.Context, name string) error {
+	if err := a.allowGroup(callOf(ctx), name); err != nil {
+		return err
+	}
+	return a.groups.Confirm(ctx)
+}
+
 func (a api) mayRead(c *call, log string) bool {
 	return a.config.Guard.Allow(c.principal, auth.Read, log) == nil
 }
@@ -29,12 +37,21 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 	if err := a.allowGroup(c, req.Group); err != nil {
 		return nil, err
 	}
+	if err := a.groups.Err(); err != nil {
+		return nil, err
+	}
 	for _, o := range req.Offsets {
 		log, p, err := a.partition(c, auth.Read, o.Log, o.Partition)
 		if err != nil {
 			return nil, err
 		}
 		bounds, err := p.Bounds()
+		if err == nil && o.Offset > bounds.HighWatermark { // the caller may have read from another member
+			if err := p.ReadBarrier(ctx); err != nil {
+				return nil, err
+			}
+			bounds, err = p.Bounds()
+		}
 		if err != nil {
 			return nil, err
 		} else if o.Offset > bounds.HighWatermark {
@@ -52,7 +69,7 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 
 func (a api) FetchOffsets(ctx context.Context, req *pb.FetchOffsetsRequest) (*pb.FetchOffsetsResponse, error) {
 	c := callOf(ctx)
-	if err := a.allowGroup(c, req.Group); err != nil {
+	if err := a.coordinate(ctx, req.Group); err != nil {
 		return nil, err
 	}
 	answer := new(pb.FetchOffsetsResponse)
@@ -66,7 +83,7 @@ func (a api) FetchOffsets(ctx context.Context, req *pb.FetchOffsetsRequest) (*pb
 
 func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.DeleteGroupResponse, error) {
 	c := callOf(ctx)
-	if err := a.allowGroup(c, req.Group); err != nil {
+	if err := a.coordinate(ctx, req.Group); err != nil {
 		return nil, err
 	}
 	for _, o := range a.config.Engine.Group(req.Group).GetOffsets() {
@@ -102,7 +119,7 @@ func (a api) ListGroups(ctx context.Context, req *pb.ListGroupsRequest) (*pb.Lis
 
 func (a api) DescribeGroup(ctx context.Context, req *pb.DescribeGroupRequest) (*pb.GroupInfo, error) {
 	c := callOf(ctx)
-	if err := a.allowGroup(c, req.Group); err != nil {
+	if err := a.coordinate(ctx, req.Group); err != nil {
 		return nil, err
 	}
 	return a.describeGroup(c, req.Group)

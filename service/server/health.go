@@ -25,6 +25,10 @@ func (s *Server) unready() string {
 		return "the server is stopping"
 	case s.config.Engine.Err() != nil:
 		return "a call to the disk has failed: see the server's log, and restart it"
+	case s.config.Engine.ClusterID() == "":
+		return notAdded
+	case !s.inTouch(s.config.Engine.Coordinator()):
+		return "the server is not in touch with a leader of its cluster"
 	}
 	return ""
 }

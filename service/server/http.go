@@ -26,19 +26,20 @@ import (
 // mountHTTP serves api over plain HTTP. Each route lists its query parameters.
 func (s *Server) mountHTTP() {
 	s.route("POST /v1/logs/{log}/records", (*exchange).append, "partition", "key", "ack")
-	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait")
-	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition")
+	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait", "consistency")
+	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition", "consistency")
 	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "from", "last", "timestamp_ms", "stop_at")
-	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms")
+	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms", "consistency")
 	s.route("POST /v1/logs/{log}/trim", (*exchange).trim, "partition", "before")
 	s.route("GET /v1/logs", (*exchange).listLogs, "prefix")
 	s.route("GET /v1/logs/{log}", (*exchange).getLog)
 	s.route("PUT /v1/logs/{log}", (*exchange).putLog)
 	s.route("DELETE /v1/logs/{log}", (*exchange).deleteLog)
+	s.route("GET /v1/status", (*exchange).status)
 	s.route("GET /metrics", (*exchange).metrics)
 	s.mux.HandleFunc("GET /livez", s.livez)
 	s.mux.HandleFunc("GET /readyz", s.readyz)
-	s.mux.HandleFunc("GET /{$}", servePage)
+	s.mux.HandleFunc("GET /{$}", s.servePage)
 }
 
 // exchange is a call over plain HTTP.
@@ -95,7 +96,21 @@ func (x *exchange) refuse(err error) {
 	if e.Info.Reason == reason.Unauthenticated {
 		x.w.Header().Set("WWW-Authenticate", "Bearer")
 	}
-	x.write(reason.CodesOf(e.Info.Reason).HTTP, errorJSON(e))
+	status := reason.CodesOf(e.Info.Reason).HTTP
+	if leader := e.Info.LeaderAddress; x.mayRedirect(leader) {
+		x.w.Header().Set("Location", strings.TrimRight(leader, "/")+x.r.URL.RequestURI())
+		status = http.StatusTemporaryRedirect
+	} else if e.Info.Reason == reason.NotLeader {
+		x.w.Header().Set("Retry-After", "1")
+	}
+	x.write(status, errorJSON(e))
+}
+
+// mayRedirect reports whether the client can safely repeat its request at the URL of a leader. With
+// --location-trusted, curl would send its token there even without TLS.
+func (x *exchange) mayRedirect(leader string) bool {
+	return leader != "" && leader != x.api.config.Engine.Self().ClientAddress &&
+		(x.r.TLS == nil || strings.HasPrefix(leader, "https://"))
 }
 
 func errorJSON(e *reason.Error) []byte { return append(plain.Append([]byte(`{"error":`), e.Info), '}') }
@@ -156,6 +171,17 @@ func (x *exchange) timestamp() *int64 {
 	return &ms
 }
 
+func (x *exchange) consistency() pb.Consistency {
+	switch text := x.query.Get("consistency"); text {
+	case "linearizable":
+		return pb.Consistency_CONSISTENCY_LINEARIZABLE
+	case "", "committed":
+	default:
+		x.invalid("consistency is %.40q, want committed or linearizable", text)
+	}
+	return pb.Consistency_CONSISTENCY_COMMITTED
+}
+
 func (x *exchange) body() ([]byte, error) {
 	if encoding := x.r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		return nil, reason.New(reason.Unsupported, "Content-Encoding is %.40q; this route takes only uncompressed bodies", encoding)
@@ -171,7 +197,7 @@ func (x *exchange) body() ([]byte, error) {
 
 func (x *exchange) read() error {
 	req := &pb.ReadRequest{
-		Log: x.log, Partition: x.uint32("partition"),
+		Log: x.log, Partition: x.uint32("partition"), Consistency: x.consistency(),
 		MaxRecords: x.uint32("limit"), MaxBytes: x.uint32("max_bytes"), MinBytes: x.uint32("min_bytes"),
 	}
 	if x.query.Has("wait") {
@@ -197,7 +223,7 @@ func (x *exchange) read() error {
 
 func (x *exchange) readOne() error {
 	offset := x.number("the offset", x.r.PathValue("offset"), math.MaxUint64)
-	req := &pb.ReadRequest{Log: x.log, Partition: x.uint32("partition"), Offset: offset, MaxRecords: 1}
+	req := &pb.ReadRequest{Log: x.log, Partition: x.uint32("partition"), Offset: offset, MaxRecords: 1, Consistency: x.consistency()}
 	if x.err != nil {
 		return x.err
 	}
@@ -228,7 +254,7 @@ func (x *exchange) readOne() error {
 }
 
 func (x *exchange) offsets() error {
-	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp()}
+	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp(), Consistency: x.consistency()}
 	if x.err != nil {
 		return x.err
 	}
@@ -252,7 +278,10 @@ func (x *exchange) getLog() error {
 	if _, err := x.api.authorize(x.call, auth.Read, x.log); err != nil && (reason.Of(err) != reason.Denied || !x.api.config.Guard.Sees(x.call.principal, x.log)) {
 		return err
 	}
-	log, err := x.api.config.Engine.Log(x.log)
+	if err := x.api.refresh(x.r.Context()); err != nil {
+		return err
+	}
+	log, _, err := x.api.find(x.call, x.log, 0)
 	if err != nil {
 		return err
 	}
@@ -290,6 +319,8 @@ func (x *exchange) deleteLog() error {
 	}
 	return err
 }
+
+func (x *exchange) status() error { return x.reply(x.api.GetStatus(x.r.Context(), nil)) }
 
 func (x *exchange) metrics() error {
 	err := x.call.allow(auth.Monitor, "")

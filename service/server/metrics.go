@@ -39,6 +39,9 @@ func newMetrics(s *Server) *metrics {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), partitions{s.config.Engine})
 	registry.MustRegister(lags{s.config.Engine})
+	if s.config.Engine.Clustered() {
+		registry.MustRegister(clusterMetrics{s})
+	}
 	with := promauto.With(registry)
 	counter := func(name, help string) prometheus.Counter {
 		return with.NewCounter(prometheus.CounterOpts{Name: name, Help: help})

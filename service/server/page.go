@@ -36,11 +36,15 @@ func hashOfElement(tag string) string {
 }
 
 // servePage needs no credentials. The page holds no data: its script asks the routes that check them.
-func servePage(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) servePage(w http.ResponseWriter, _ *http.Request) {
 	header := w.Header()
 	header.Set("Content-Type", "text/html; charset=utf-8")
 	header.Set("Content-Security-Policy", pagePolicy)
 	header.Set("Referrer-Policy", "no-referrer")
 	header.Set("Cache-Control", "no-cache")
-	io.WriteString(w, page)
+	if s.config.Engine.Clustered() {
+		io.WriteString(w, strings.Replace(page, "<html ", "<html data-cluster ", 1))
+	} else {
+		io.WriteString(w, page)
+	}
 }

@@ -111,6 +111,9 @@ func (r *reading) take() *pb.ReadResponse {
 		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.logID,
 		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: b.Epoch,
 	}
+	if !r.call.server.inTouch(r.partition.Leader()) {
+		answer.Leaderless = new(true)
+	}
 	r.records, r.size, r.cost, r.full = nil, 0, 0, false
 	r.call.server.metrics.Read(len(answer.Records))
 	return answer
@@ -134,12 +137,17 @@ func (r *reading) await(minBytes int, timeout <-chan time.Time) error {
 	}
 }
 
-// checkConsistency accepts both levels. One server acknowledges an append only once it is readable.
-func checkConsistency(c pb.Consistency) error {
-	if pb.Consistency_name[int32(c)] == "" {
-		return reason.New(reason.Invalid, "unknown consistency %d", c)
+// readable returns a partition once it is as fresh as the caller wants.
+func (a api) readable(ctx context.Context, name string, n uint32, level pb.Consistency) (*engine.Log, engine.Partition, error) {
+	log, p, err := a.partition(callOf(ctx), auth.Read, name, n)
+	switch {
+	case err != nil:
+	case pb.Consistency_name[int32(level)] == "":
+		err = reason.New(reason.Invalid, "unknown consistency %d", level)
+	case level == pb.Consistency_CONSISTENCY_LINEARIZABLE:
+		err = p.ReadBarrier(ctx)
 	}
-	return nil
+	return log, p, err
 }
 
 func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, error) {
@@ -149,8 +157,8 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 // read is like Read, but only for the offsets before stopAt.
 func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.ReadResponse, error) {
 	c := callOf(ctx)
-	log, p, err := a.partition(c, auth.Read, req.Log, req.Partition)
-	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
+	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
+	if err != nil {
 		return nil, err
 	}
 	wait := time.Duration(req.MaxWaitMs) * time.Millisecond
@@ -251,8 +259,8 @@ func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (
 }
 
 func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.GetOffsetsResponse, error) {
-	_, p, err := a.partition(callOf(ctx), auth.Read, req.Log, req.Partition)
-	if err = cmp.Or(err, checkConsistency(req.Consistency)); err != nil {
+	_, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
+	if err != nil {
 		return nil, err
 	}
 	answer := new(pb.GetOffsetsResponse)

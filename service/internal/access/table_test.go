@@ -82,7 +82,7 @@ var (
 	appendStream = request{logService + "AppendStream", appendOne.message, "", ""}
 	read         = request{logService + "Read", `{"log":"{log}"}`, "GET /v1/logs/{log}/records", ""}
 	listLogs     = request{adminService + "ListLogs", `{}`, "GET /v1/logs", ""}
-	getStatus    = request{adminService + "GetStatus", `{}`, "", ""}
+	getStatus    = request{adminService + "GetStatus", `{}`, "GET /v1/status", ""}
 	reflection   = request{"grpc.reflection.v1.ServerReflection/ServerReflectionInfo", `{"listServices":""}`, "", ""}
 )
 

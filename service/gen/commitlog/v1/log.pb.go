@@ -24,8 +24,8 @@ type Ack int32
 
 const (
 	Ack_ACK_UNSPECIFIED Ack = 0 // as QUORUM
-	Ack_ACK_QUORUM      Ack = 1 // durable on a majority of the servers; this version has one server
-	Ack_ACK_LEADER      Ack = 2 // durable on the leader; with one server, the same as QUORUM
+	Ack_ACK_QUORUM      Ack = 1 // durable on a majority of the servers
+	Ack_ACK_LEADER      Ack = 2 // the same as QUORUM
 	Ack_ACK_NONE        Ack = 3 // ordered, not durable: a crash or a full disk may lose it, and reuse its offsets
 )
 
@@ -130,7 +130,7 @@ const (
 	ErrorInfo_CONFLICT           ErrorInfo_Reason = 3  // FAILED_PRECONDITION, 412
 	ErrorInfo_SEQUENCE_GAP       ErrorInfo_Reason = 4  // FAILED_PRECONDITION, 412
 	ErrorInfo_FENCED             ErrorInfo_Reason = 5  // ABORTED, 409
-	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE, 503; ask the member at leader_address, or try again if it is empty
+	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE; ask the member at leader_address (307), or try again (503)
 	ErrorInfo_UNKNOWN_OUTCOME    ErrorInfo_Reason = 7  // UNAVAILABLE, 503; the append may or may not be there
 	ErrorInfo_NO_SPACE           ErrorInfo_Reason = 8  // RESOURCE_EXHAUSTED, 507
 	ErrorInfo_OVERLOADED         ErrorInfo_Reason = 9  // RESOURCE_EXHAUSTED, 429
@@ -599,6 +599,7 @@ type ReadResponse struct {
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
 	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
+	Leaderless    *bool                  `protobuf:"varint,7,opt,name=leaderless,proto3,oneof" json:"leaderless,omitempty"`                      // set if this member is not in touch with a leader: another may have more
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -673,6 +674,13 @@ func (x *ReadResponse) GetLogId() string {
 		return x.LogId
 	}
 	return ""
+}
+
+func (x *ReadResponse) GetLeaderless() bool {
+	if x != nil && x.Leaderless != nil {
+		return *x.Leaderless
+	}
+	return false
 }
 
 type TailRequest struct {
@@ -1418,7 +1426,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\rR\bmaxBytes\x12\x1b\n" +
 	"\tmin_bytes\x18\x06 \x01(\rR\bminBytes\x12\x1e\n" +
 	"\vmax_wait_ms\x18\a \x01(\rR\tmaxWaitMs\x12;\n" +
-	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\"\xd6\x01\n" +
+	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\"\x8a\x02\n" +
 	"\fReadResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.commitlog.v1.RecordR\arecords\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
@@ -1426,7 +1434,11 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\fstart_offset\x18\x03 \x01(\x04R\vstartOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x04 \x01(\x04R\rhighWatermark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x15\n" +
-	"\x06log_id\x18\x06 \x01(\tR\x05logId\"\xa3\x02\n" +
+	"\x06log_id\x18\x06 \x01(\tR\x05logId\x12#\n" +
+	"\n" +
+	"leaderless\x18\a \x01(\bH\x00R\n" +
+	"leaderless\x88\x01\x01B\r\n" +
+	"\v_leaderless\"\xa3\x02\n" +
 	"\vTailRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -1607,6 +1619,7 @@ func file_commitlog_v1_log_proto_init() {
 	}
 	file_commitlog_v1_record_proto_init()
 	file_commitlog_v1_log_proto_msgTypes[1].OneofWrappers = []any{}
+	file_commitlog_v1_log_proto_msgTypes[5].OneofWrappers = []any{}
 	file_commitlog_v1_log_proto_msgTypes[6].OneofWrappers = []any{
 		(*TailRequest_Offset)(nil),
 		(*TailRequest_TimestampMs)(nil),

@@ -104,8 +104,8 @@ type LogServiceClient interface {
 	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
 	// producer's sequence numbers prevent that.
 	//
-	// UNKNOWN_OUTCOME, STOPPING, DENIED and UNAUTHENTICATED end the stream. Before the last two, the
-	// server answers all appends that it has accepted.
+	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. After all but
+	// the first, no append without an answer is in the log. A stream does not outlast its leader's epoch.
 	AppendStream(context.Context) (LogServiceAppendStreamClientStream, error)
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -194,8 +194,8 @@ type LogServiceHandler interface {
 	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
 	// producer's sequence numbers prevent that.
 	//
-	// UNKNOWN_OUTCOME, STOPPING, DENIED and UNAUTHENTICATED end the stream. Before the last two, the
-	// server answers all appends that it has accepted.
+	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. After all but
+	// the first, no append without an answer is in the log. A stream does not outlast its leader's epoch.
 	AppendStream(context.Context, LogServiceAppendStreamServerStream) error
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.

@@ -1,0 +1,44 @@
+package server
+
+import (
+	"fmt"
+
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var (
+	liveMembers = prometheus.NewDesc("tidemark_live_members", "This member, and those that it has heard from in the last second.", nil, nil)
+	leaderless  = prometheus.NewDesc("tidemark_leaderless_partitions", "Partitions for which this member is not in touch with a leader.", nil, nil)
+	coordinates = prometheus.NewDesc("tidemark_coordinator", "1 if this member leads the meta log, and so has the consumer groups.", nil, nil)
+	leads       = perPartition("leader", "1 if this member leads the partition.")
+	epoch       = perPartition("epoch", "Epoch of the leader. It rises with each election.")
+)
+
+// clusterMetrics collects what a member knows of its cluster. It asks no other member.
+type clusterMetrics struct{ *Server }
+
+func (clusterMetrics) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range []*prometheus.Desc{liveMembers, leaderless, coordinates, leads, epoch} {
+		ch <- desc
+	}
+}
+
+func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
+	gauge := func(desc *prometheus.Desc, value int64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...)
+	}
+	e, without := m.config.Engine, int64(0)
+	for _, log := range e.Logs() {
+		for n := range log.Config.Partitions {
+			if p, err := log.Partition(n); err == nil {
+				l := p.Leader()
+				without += boolToInt(!m.inTouch(l))
+				gauge(leads, boolToInt(l.Here), log.Name, fmt.Sprint(n))
+				gauge(epoch, int64(l.Epoch), log.Name, fmt.Sprint(n))
+			}
+		}
+	}
+	gauge(leaderless, without)
+	gauge(liveMembers, int64(len(e.Peers())))
+	gauge(coordinates, boolToInt(e.Coordinator().Here))
+}
