@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -33,7 +32,7 @@ type (
 // The points at which the server can acknowledge an append.
 const (
 	AckQuorum = pb.Ack_ACK_QUORUM // durable on a majority of the servers, or on the only one
-	AckLeader = pb.Ack_ACK_LEADER // durable on the leader: a failover may lose it
+	AckLeader = pb.Ack_ACK_LEADER // the same as AckQuorum
 	AckNone   = pb.Ack_ACK_NONE   // ordered, but not durable: a crash may lose it
 )
 
@@ -54,8 +53,8 @@ type Options struct {
 	// Token is a bearer token. It needs TLS.
 	Token string
 
-	// Pinned keeps the client at its one address. A call that needs another member then fails at once
-	// with the reason NotLeader.
+	// Pinned keeps the client at its one address. A call that needs another member then fails with
+	// the reason NotLeader, and is not retried.
 	Pinned bool
 
 	// Ack says when the server acknowledges an append. The default is AckQuorum.
@@ -70,7 +69,7 @@ type Options struct {
 	BufferBytes int
 
 	// RetryFor is how long the client retries without progress. The default is 30 s, and a negative
-	// value turns retries off. Until the server has answered once, the limit is at most 1 s.
+	// value turns retries off. Until a server has answered, the limit is at most 1 s an address.
 	RetryFor time.Duration
 
 	// Producer names the writer. A later Client with the same name and principal fences this one.
@@ -96,17 +95,15 @@ type Stats struct {
 	Duplicates uint64 // resent batches that the server had stored already
 }
 
-// Client talks to one server.
+// Client talks to one server, or to the members of one cluster.
 type Client struct {
 	// Set by New, then read-only.
 	options Options
-	address string
-	logs    commitlogv1connect.LogServiceClient
-	admin   commitlogv1connect.AdminServiceClient
+	routes  *routes
 	ctx     context.Context // ends at Close
 	cancel  context.CancelCauseFunc
 
-	reached                     atomic.Bool // the server has answered once
+	reached                     atomic.Bool // a server has answered once
 	batches, resent, duplicates atomic.Uint64
 	abandoned                   atomic.Int64 // appends that Close has failed
 
@@ -122,7 +119,8 @@ type Client struct {
 }
 
 // New returns a client of the server at address: "host:port", "http://host:port" or
-// "https://host:port". The options may be nil. New does not connect; the first call does.
+// "https://host:port". For a cluster, give the addresses of its members with commas between them.
+// The options may be nil. New does not connect; the first call does.
 func New(address string, options *Options) (*Client, error) {
 	o := *cmp.Or(options, &Options{})
 	if err := o.check(); err != nil {
@@ -131,17 +129,14 @@ func New(address string, options *Options) (*Client, error) {
 	o.BatchBytes = min(cmp.Or(o.BatchBytes, 1<<20), entry.MaxPayload)
 	o.BufferBytes = cmp.Or(o.BufferBytes, 16<<20)
 	o.RetryFor = cmp.Or(o.RetryFor, 30*time.Second)
-	url, err := baseURL(address, &o)
-	if err != nil {
-		return nil, err
-	}
-	c := &Client{options: o, address: url, named: make(chan *pb.InitProducerResponse, 1)}
+	c := &Client{options: o, named: make(chan *pb.InitProducerResponse, 1)}
 	c.named <- nil
 	c.mu.writers = make(map[partition]*writer)
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
-	rpc := newRPC(c)
-	c.logs = commitlogv1connect.NewLogServiceClient(rpc)
-	c.admin = commitlogv1connect.NewAdminServiceClient(rpc)
+	var err error
+	if c.routes, err = newRoutes(c, address); err != nil {
+		return nil, err
+	}
 	return c, nil
 }
 
@@ -195,7 +190,7 @@ func (c *Client) namedProducer(ctx context.Context) (named *pb.InitProducerRespo
 		return nil, ended(ctx)
 	}
 	if named == nil {
-		named, err = query(ctx, c, c.logs.InitProducer, &pb.InitProducerRequest{Name: c.options.Producer})
+		named, err = query(ctx, c, anyMember, (*server).InitProducer, &pb.InitProducerRequest{Name: c.options.Producer})
 	}
 	c.named <- named
 	return named, err
@@ -204,34 +199,36 @@ func (c *Client) namedProducer(ctx context.Context) (named *pb.InitProducerRespo
 // CreateLog creates a log. A nil config has the defaults. If the name is taken, the reason is
 // LogExists. After UnknownOutcome, the log may exist.
 func (c *Client) CreateLog(ctx context.Context, name string, config *LogConfig) (*LogInfo, error) {
-	return change(ctx, c, c.admin.CreateLog, &pb.CreateLogRequest{Log: name, Config: config})
+	return change(ctx, c, anyMember, (*server).CreateLog, &pb.CreateLogRequest{Log: name, Config: config})
 }
 
 // UpdateLog replaces the whole configuration of a log. A field that is 0 goes back to its default.
 // The exception is Partitions: 0 keeps the present number.
 func (c *Client) UpdateLog(ctx context.Context, name string, config *LogConfig) (*LogInfo, error) {
-	return change(ctx, c, c.admin.UpdateLog, &pb.UpdateLogRequest{Log: name, Config: config})
+	return change(ctx, c, anyMember, (*server).UpdateLog, &pb.UpdateLogRequest{Log: name, Config: config})
 }
 
 // DeleteLog deletes a log and its records. After UnknownOutcome, the log may be gone.
 func (c *Client) DeleteLog(ctx context.Context, name string) error {
-	_, err := change(ctx, c, c.admin.DeleteLog, &pb.DeleteLogRequest{Log: name})
+	_, err := change(ctx, c, anyMember, (*server).DeleteLog, &pb.DeleteLogRequest{Log: name})
 	return err
 }
 
 // CompactLog compacts a log now, and returns when that is done. The server also compacts by itself.
+// In a cluster, the call compacts only the copy of the member that answers.
+//
 // If the log is not set to compact, the reason is Invalid. The call is safe to repeat.
 func (c *Client) CompactLog(ctx context.Context, name string) (*LogInfo, error) {
-	return query(ctx, c, c.admin.CompactLog, &pb.CompactLogRequest{Log: name})
+	return query(ctx, c, anyMember, (*server).CompactLog, &pb.CompactLogRequest{Log: name})
 }
 
 // ListLogs returns the logs whose names start with prefix.
 func (c *Client) ListLogs(ctx context.Context, prefix string) ([]*LogInfo, error) {
-	list, err := query(ctx, c, c.admin.ListLogs, &pb.ListLogsRequest{Prefix: prefix})
+	list, err := query(ctx, c, anyMember, (*server).ListLogs, &pb.ListLogsRequest{Prefix: prefix})
 	return list.GetLogs(), err
 }
 
 // Status returns the identity, the version and the health of the server.
 func (c *Client) Status(ctx context.Context) (*Status, error) {
-	return query(ctx, c, c.admin.GetStatus, &pb.GetStatusRequest{})
+	return query(ctx, c, anyMember, (*server).GetStatus, &pb.GetStatusRequest{})
 }

@@ -19,27 +19,27 @@ type (
 // once the change is durable. The partitions then follow one by one, until the member is Settled.
 // After UnknownOutcome, [Client.Status] shows whether the change has happened.
 func (c *Client) AddMember(ctx context.Context, member *AddMemberRequest) (*Status, error) {
-	return change(ctx, c, c.admin.AddMember, member)
+	return change(ctx, c, anyMember, (*server).AddMember, member)
 }
 
 // UpdateMember makes a member a voter or a learner. It returns as [Client.AddMember] does.
 func (c *Client) UpdateMember(ctx context.Context, member *UpdateMemberRequest) (*Status, error) {
-	return change(ctx, c, c.admin.UpdateMember, member)
+	return change(ctx, c, anyMember, (*server).UpdateMember, member)
 }
 
 // RemoveMember removes a member. It returns once that is durable. The status shows the member as
 // Leaving until it has left all partitions.
 func (c *Client) RemoveMember(ctx context.Context, name string) (*Status, error) {
-	return change(ctx, c, c.admin.RemoveMember, &pb.RemoveMemberRequest{Id: name})
+	return change(ctx, c, anyMember, (*server).RemoveMember, &pb.RemoveMemberRequest{Id: name})
 }
 
 // TransferLeadership moves all leaders to a member, and returns when it leads.
 func (c *Client) TransferLeadership(ctx context.Context, name string) (*Status, error) {
-	return change(ctx, c, c.admin.TransferLeadership, &pb.TransferLeadershipRequest{To: name})
+	return change(ctx, c, anyMember, (*server).TransferLeadership, &pb.TransferLeadershipRequest{To: name})
 }
 
 // Promote makes a member the leader of a cluster with manual elections, and returns when it leads.
 // With Force, acknowledged records may be lost, and the answer says which.
 func (c *Client) Promote(ctx context.Context, promotion *PromoteRequest) (*PromoteResponse, error) {
-	return change(ctx, c, c.admin.Promote, promotion)
+	return change(ctx, c, anyMember, (*server).Promote, promotion)
 }

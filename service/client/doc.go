@@ -1,5 +1,5 @@
-// Package client is the Go client of a Tidemark server. It speaks gRPC over HTTP/2, with or without
-// TLS. A [Client] and its [Log] values are safe for concurrent use.
+// Package client is the Go client of a Tidemark server or cluster. It speaks gRPC over HTTP/2, with
+// or without TLS. A [Client] and its [Log] values are safe for concurrent use.
 //
 // # Batches
 //
@@ -11,7 +11,7 @@
 //
 // Each append is atomic, and its records get consecutive offsets. If Append or AppendAsync returns
 // before another append to the same partition starts, its records come first. This holds for one
-// Client, across retries and server restarts.
+// Client, across retries, server restarts and changes of the leader.
 //
 // A failed append does not stop the later ones. If an append must depend on the one before, use
 // [Log.AppendAt], or wait for the earlier result.
@@ -45,4 +45,17 @@
 // The server forgets a producer after seven days, or when the log is deleted. It also keeps at most
 // 100,000 producers a partition. The client then starts its numbers again. If that happens between
 // two tries of the first batch of an epoch, the server stores the batch a second time.
+//
+// # Clusters
+//
+// Give [New] the addresses of several members. A member that does not lead a partition names the
+// leader. The client goes there, and remembers the address. It never follows a redirect from https
+// to http. If a member is dead, is stopping or knows no leader, the client tries the next one.
+//
+// A member may also fall silent, because it is paused or the network drops its packets. If a call
+// waits and the member sends nothing for 200 ms, the client asks it for a sign of life. Without an
+// answer in 1 s, the client closes its connections to that member. A slow member keeps its calls.
+//
+// Each member serves reads, and a follower may lag. [Log.Linearizable] rules that out.
+// [Options.Pinned] keeps a client at one member.
 package client

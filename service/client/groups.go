@@ -21,32 +21,32 @@ type (
 // consumers are members of the group, the reason is GroupInUse. After UnknownOutcome, the caller
 // can safely repeat the call.
 func (c *Client) CommitOffsets(ctx context.Context, group string, offsets ...*GroupOffset) error {
-	_, err := change(ctx, c, c.admin.CommitOffsets, &pb.CommitOffsetsRequest{Group: group, Offsets: offsets})
+	_, err := change(ctx, c, coordinator, (*server).CommitOffsets, &pb.CommitOffsetsRequest{Group: group, Offsets: offsets})
 	return err
 }
 
 // FetchOffsets returns the committed offsets of a group, sorted by log and partition. An unknown
 // group has none. FetchOffsets leaves out the logs that the caller may not read.
 func (c *Client) FetchOffsets(ctx context.Context, group string) ([]*GroupOffset, error) {
-	fetched, err := query(ctx, c, c.admin.FetchOffsets, &pb.FetchOffsetsRequest{Group: group})
+	fetched, err := query(ctx, c, coordinator, (*server).FetchOffsets, &pb.FetchOffsetsRequest{Group: group})
 	return fetched.GetOffsets(), err
 }
 
 // ListGroups describes the groups whose names start with prefix.
 func (c *Client) ListGroups(ctx context.Context, prefix string) ([]*GroupInfo, error) {
-	list, err := query(ctx, c, c.admin.ListGroups, &pb.ListGroupsRequest{Prefix: prefix})
+	list, err := query(ctx, c, coordinator, (*server).ListGroups, &pb.ListGroupsRequest{Prefix: prefix})
 	return list.GetGroups(), err
 }
 
 // DescribeGroup returns the state, the members and the partitions of a group. If the group has
 // neither offsets nor members, the reason is NoSuchGroup.
 func (c *Client) DescribeGroup(ctx context.Context, group string) (*GroupInfo, error) {
-	return query(ctx, c, c.admin.DescribeGroup, &pb.DescribeGroupRequest{Group: group})
+	return query(ctx, c, coordinator, (*server).DescribeGroup, &pb.DescribeGroupRequest{Group: group})
 }
 
 // DeleteGroup deletes a group with its offsets. The reasons of an error include NoSuchGroup and
 // GroupInUse. After UnknownOutcome, the group may be gone.
 func (c *Client) DeleteGroup(ctx context.Context, group string) error {
-	_, err := change(ctx, c, c.admin.DeleteGroup, &pb.DeleteGroupRequest{Group: group})
+	_, err := change(ctx, c, coordinator, (*server).DeleteGroup, &pb.DeleteGroupRequest{Group: group})
 	return err
 }

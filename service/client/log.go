@@ -62,21 +62,31 @@ type ReadOptions struct {
 // read starts at NextOffset.
 func (l *Log) Read(ctx context.Context, offset uint64, options *ReadOptions) (*Page, error) {
 	o := cmp.Or(options, &ReadOptions{})
-	return query(ctx, l.client, l.client.logs.Read, &pb.ReadRequest{
+	return query(ctx, l.client, l.partition, l.read, &pb.ReadRequest{
 		Log: l.name, Partition: l.index, Offset: offset, Consistency: l.consistency,
 		MaxRecords: o.MaxRecords, MaxBytes: o.MaxBytes, MinBytes: o.MinBytes, MaxWaitMs: milliseconds(o.MaxWait),
 	})
 }
 
+// read makes the next call go to another member if this one may get no more records.
+func (l *Log) read(s *server, ctx context.Context, request *pb.ReadRequest) (*Page, error) {
+	page, err := s.Read(ctx, request)
+	if page.GetLeaderless() && len(page.Records) == 0 {
+		l.client.routes.note(l.partition, s, errLeaderless)
+	}
+	return page, err
+}
+
 // Offsets returns where the partition starts and ends.
 func (l *Log) Offsets(ctx context.Context) (*Offsets, error) {
-	return query(ctx, l.client, l.client.logs.GetOffsets, &pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency})
+	return query(ctx, l.client, l.partition, (*server).GetOffsets,
+		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency})
 }
 
 // OffsetAt returns the offset of the first record with the time t or a later one. If there is no
 // such record, it returns the high watermark.
 func (l *Log) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
-	offsets, err := query(ctx, l.client, l.client.logs.GetOffsets,
+	offsets, err := query(ctx, l.client, l.partition, (*server).GetOffsets,
 		&pb.GetOffsetsRequest{Log: l.name, Partition: l.index, Consistency: l.consistency, TimestampMs: new(t.UnixMilli())})
 	if err != nil {
 		return 0, err
@@ -87,7 +97,7 @@ func (l *Log) OffsetAt(ctx context.Context, t time.Time) (uint64, error) {
 // Trim durably drops all records below an offset, and returns the new start offset. After
 // UnknownOutcome, the caller can safely repeat it.
 func (l *Log) Trim(ctx context.Context, before uint64) (start uint64, err error) {
-	trimmed, err := change(ctx, l.client, l.client.logs.Trim,
+	trimmed, err := change(ctx, l.client, l.partition, (*server).Trim,
 		&pb.TrimRequest{Log: l.name, Partition: l.index, Before: before})
 	return trimmed.GetStartOffset(), err
 }

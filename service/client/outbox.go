@@ -169,8 +169,10 @@ func (o *outbox) unsend() {
 	}
 }
 
-// turnedAway takes back the flight after the server has refused a stream without taking an append.
+// turnedAway takes back the flight after the server has ended a stream, and has certainly stored
+// none of the batches without an answer.
 func (o *outbox) turnedAway() {
+	o.void = 0
 	if len(o.flight) > 0 && !o.doubt {
 		o.requeue(0)
 	}

@@ -17,31 +17,40 @@ import (
 const (
 	firstDelay   = 2 * time.Millisecond
 	maxDelay     = 500 * time.Millisecond
-	firstContact = time.Second // bounds retries until the server has answered once
+	firstContact = time.Second           // bounds retries for each address, until a server has answered
+	searchDelay  = 50 * time.Millisecond // bounds the pauses while a cluster may be electing a leader
 )
 
 // backoff paces the retries of one outage. The zero value means that there is none.
 type backoff struct {
-	since time.Time
-	delay time.Duration
+	since    time.Time
+	delay    time.Duration
+	followed bool // the last try has followed a redirect without a pause
 }
 
-// next returns the pause before the next try after err. It returns false if the client gives up.
-func (b *backoff) next(c *Client, err error) (time.Duration, bool) {
+// next returns the pause before the next try, after s has failed a call for p with err. It returns
+// false if the client gives up. Either way, the next call for p may go to another server.
+func (b *backoff) next(p partition, s *server, err error) (time.Duration, bool) {
+	c := s.client
 	if b.since.IsZero() {
 		b.since = time.Now()
 	}
-	bound := c.options.RetryFor
-	if !c.reached.Load() {
-		bound = min(bound, firstContact)
+	if b.followed = c.routes.note(p, s, err) && !b.followed; b.followed {
+		return 0, true
 	}
-	left := bound - time.Since(b.since)
-	if left <= 0 || !temporary(err) {
+	bound, known, outage := c.options.RetryFor, c.routes.known(), time.Since(b.since)
+	if !c.reached.Load() {
+		bound = min(bound, time.Duration(known)*firstContact)
+	}
+	if outage >= bound || !temporary(err) || c.options.Pinned && reason.Of(err) == reason.NotLeader {
 		return 0, false
 	}
 	b.delay = min(max(2*b.delay, firstDelay), maxDelay)
+	if known > 1 && elsewhere(err) {
+		b.delay = min(b.delay, max(searchDelay, outage/40)) // It grows after 2 s.
+	}
 	asked := time.Duration(reason.InfoOf(err).GetRetryAfterMs()) * time.Millisecond
-	return min(max(b.delay/2+rand.N(b.delay/2), asked), left), true
+	return min(max(b.delay/2+rand.N(b.delay/2), asked), bound-outage), true
 }
 
 // temporary reports whether a later try may succeed. It does not say that a retry is safe.
@@ -84,7 +93,7 @@ func ended(ctx context.Context) error {
 }
 
 // explain turns an error of connect into an error of this package.
-func (c *Client) explain(ctx context.Context, err error) error {
+func (s *server) explain(ctx context.Context, err error) error {
 	if err = reason.FromRPC(err); reason.Of(err) != reason.None {
 		return err
 	}
@@ -94,7 +103,7 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ended(ctx)
 	}
-	return fmt.Errorf("%w at %s: %w", ErrUnreachable, c.address, err)
+	return fmt.Errorf("%w at %s: %w", ErrUnreachable, s.url, err)
 }
 
 // unknown returns the error for a change that the server may have made.
@@ -106,20 +115,30 @@ func unknown(cause error) error {
 }
 
 // method is a unary call of the protocol.
-type method[In, Out any] func(context.Context, *In) (*Out, error)
+type method[In, Out any] func(*server, context.Context, *In) (*Out, error)
+
+// try makes the call once.
+func (call method[In, Out]) try(ctx context.Context, s *server, in *In) (*Out, error) {
+	defer s.watch(probeAfter, always)()
+	out, err := call(s, ctx, in)
+	if err != nil {
+		return nil, s.explain(ctx, err)
+	}
+	return out, nil
+}
 
 // query makes a call that is safe to repeat.
-func query[In, Out any](ctx context.Context, c *Client, call method[In, Out], in *In) (*Out, error) {
+func query[In, Out any](ctx context.Context, c *Client, p partition, call method[In, Out], in *In) (*Out, error) {
 	ctx, release := c.bind(ctx)
 	defer release()
 	var b backoff
 	for ctx.Err() == nil {
-		out, err := call(ctx, in)
+		s := c.routes.pick(p)
+		out, err := call.try(ctx, s, in)
 		if err == nil {
 			return out, nil
 		}
-		err = c.explain(ctx, err)
-		delay, ok := b.next(c, err)
+		delay, ok := b.next(p, s, err)
 		if !ok {
 			return nil, err
 		}
@@ -129,7 +148,7 @@ func query[In, Out any](ctx context.Context, c *Client, call method[In, Out], in
 }
 
 // change makes a call, and repeats it only if the server has certainly not carried it out.
-func change[In, Out any](ctx context.Context, c *Client, call method[In, Out], in *In) (*Out, error) {
+func change[In, Out any](ctx context.Context, c *Client, p partition, call method[In, Out], in *In) (*Out, error) {
 	ctx, release := c.bind(ctx)
 	defer release()
 	var connected atomic.Bool
@@ -139,16 +158,15 @@ func change[In, Out any](ctx context.Context, c *Client, call method[In, Out], i
 	var b backoff
 	for ctx.Err() == nil {
 		connected.Store(false)
-		out, err := call(ctx, in)
+		s := c.routes.pick(p)
+		out, err := call.try(ctx, s, in)
 		if err == nil {
 			return out, nil
 		}
-		err = c.explain(ctx, err)
+		delay, ok := b.next(p, s, err)
 		if r := reason.Of(err); r == reason.UnknownOutcome || r == reason.None && connected.Load() {
 			return nil, unknown(err)
-		}
-		delay, ok := b.next(c, err)
-		if !ok {
+		} else if !ok {
 			return nil, err
 		}
 		pause(ctx, delay)

@@ -49,8 +49,8 @@ type TailOptions struct {
 	MaxBytes uint32
 
 	// Heartbeat is how often an idle server sends a message. If three are missing, the client
-	// replaces the connection. The time in the body of the loop does not count. The default is 5 s,
-	// and the minimum 100 ms.
+	// replaces the connection. The time in the body of the loop does not count. The minimum is
+	// 100 ms. The default is 5 s, or 1 s if the client knows several members of a cluster.
 	Heartbeat time.Duration
 }
 
@@ -61,14 +61,19 @@ type TailOptions struct {
 // skips nor repeats a record. If that offset was trimmed meanwhile, the reason is Trimmed. If
 // another log has taken the name meanwhile, the reason is NoSuchLog, or BeyondEnd if it is shorter.
 //
+// In a cluster, Tail resumes on another member if its own fails or has lost touch with the leader.
+//
 // An error is the last step of the iterator. The end of ctx is an error too.
 func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.Seq2[*Record, error] {
 	o := *cmp.Or(options, &TailOptions{})
-	heartbeat := milliseconds(max(cmp.Or(o.Heartbeat, 5*time.Second), 100*time.Millisecond))
+	if o.Heartbeat == 0 && l.client.routes.known() > 1 {
+		o.Heartbeat = time.Second
+	}
+	heartbeat := max(cmp.Or(o.Heartbeat, 5*time.Second), 100*time.Millisecond)
 	return func(yield func(*Record, error) bool) {
-		t := tail{client: l.client, yield: yield, patience: 3 * time.Duration(heartbeat) * time.Millisecond}
+		t := tail{client: l.client, partition: l.partition, yield: yield, heartbeat: heartbeat, patience: 3 * heartbeat}
 		t.request = &pb.TailRequest{
-			Log: l.name, Partition: l.index, StopAt: o.StopAt, MaxBytes: o.MaxBytes, HeartbeatMs: heartbeat,
+			Log: l.name, Partition: l.index, StopAt: o.StopAt, MaxBytes: o.MaxBytes, HeartbeatMs: milliseconds(heartbeat),
 		}
 		if start.set != nil {
 			start.set(t.request)
@@ -81,21 +86,27 @@ func (l *Log) Tail(ctx context.Context, start Start, options *TailOptions) iter.
 
 // tail is one loop over Log.Tail.
 type tail struct {
-	client   *Client
-	yield    func(*Record, error) bool
-	request  *pb.TailRequest // starts after the last record that the loop has got
-	patience time.Duration   // for one message
-	logID    string          // from the first message
-	backoff  backoff
+	client    *Client
+	partition partition
+	heartbeat time.Duration
+	yield     func(*Record, error) bool
+	request   *pb.TailRequest // starts after the last record that the loop has got
+	patience  time.Duration   // for one message
+	logID     string          // from the first message
+	backoff   backoff
 }
 
-var errSilent = errors.New("no heartbeat")
+var (
+	errSilent     = errors.New("no heartbeat")
+	errLeaderless = reason.New(reason.NotLeader, "the member is not in touch with a leader")
+)
 
 func (t *tail) run(ctx context.Context) error {
 	ctx, release := t.client.bind(ctx)
 	defer release()
 	for ctx.Err() == nil {
-		err := t.stream(ctx)
+		s := t.client.routes.pick(t.partition)
+		err := t.stream(ctx, s)
 		if err == nil {
 			return nil
 		}
@@ -103,9 +114,9 @@ func (t *tail) run(ctx context.Context) error {
 			err = fmt.Errorf("%w for %v", err, t.patience)
 			t.patience *= 2 // On a slow link, a large message may need longer.
 		}
-		err = t.client.explain(ctx, err)
-		delay, ok := t.backoff.next(t.client, err)
-		if !ok {
+		err = s.explain(ctx, err)
+		delay, ok := t.backoff.next(t.partition, s, err)
+		if !ok && err != errLeaderless {
 			return err
 		}
 		pause(ctx, delay)
@@ -114,7 +125,8 @@ func (t *tail) run(ctx context.Context) error {
 }
 
 // stream follows one stream. It returns nil if the loop is over.
-func (t *tail) stream(ctx context.Context) (err error) {
+func (t *tail) stream(ctx context.Context, s *server) (err error) {
+	defer s.watch(t.heartbeat, always)()
 	var conn atomic.Pointer[net.Conn]
 	live, cancel := context.WithCancelCause(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(info httptrace.GotConnInfo) { conn.Store(&info.Conn) },
@@ -128,12 +140,12 @@ func (t *tail) stream(ctx context.Context) (err error) {
 			drop(conn.Load())
 		}
 	}()
-	stream, err := t.client.logs.Tail(live, t.request)
+	stream, err := s.Tail(live, t.request)
 	if err != nil {
 		return err
 	}
 	defer stream.Close()
-	for {
+	for first := true; ; first = false {
 		page, err := stream.Receive()
 		if err != nil {
 			return err
@@ -155,6 +167,10 @@ func (t *tail) stream(ctx context.Context) (err error) {
 		}
 		t.request.Start = &pb.TailRequest_Offset{Offset: page.NextOffset}
 		t.backoff = backoff{}
+		// The first message comes at once. If no member has a leader, the tail must not rush round.
+		if !first && page.GetLeaderless() && len(page.Records) == 0 && t.client.routes.known() > 1 {
+			return errLeaderless
+		}
 		watchdog.Reset(t.patience)
 	}
 }

@@ -1,10 +1,8 @@
 package client
 
 import (
-	"context"
 	"encoding/binary"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -48,64 +46,41 @@ func baseURL(address string, o *Options) (string, error) {
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
-func newRPC(c *Client) *connect.Client {
-	t := &transport{client: c}
-	t.http = &http.Transport{
-		DialContext:         t.dial,
-		TLSClientConfig:     c.options.TLS.Clone(),
+func newTransport(s *server) *http.Transport {
+	t := &http.Transport{
+		DialContext:         s.dial,
+		TLSClientConfig:     s.client.options.TLS.Clone(),
 		TLSHandshakeTimeout: dialTimeout,
 		Protocols:           new(http.Protocols),
 		HTTP2:               &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingTimeout},
 	}
-	t.http.Protocols.SetHTTP2(true)
-	t.http.Protocols.SetUnencryptedHTTP2(true)
+	t.Protocols.SetHTTP2(true)
+	t.Protocols.SetUnencryptedHTTP2(true)
+	return t
+}
+
+func newRPC(s *server) *connect.Client {
 	compression := connecthttp.WithCompressors()
-	if c.options.Gzip {
+	if s.client.options.Gzip {
 		compression = connecthttp.WithSendGzip()
 	}
-	return connect.NewClient(connecthttp.NewTransport(t, c.address, connecthttp.WithGRPC(), compression,
+	return connect.NewClient(connecthttp.NewTransport(s, s.url, connecthttp.WithGRPC(), compression,
 		connecthttp.WithCompressMinBytes(1<<10), connecthttp.WithReadMaxBytes(maxAnswer)))
 }
 
-// transport is the HTTP client of a Client. It follows no redirect, which could expose the token.
-type transport struct {
-	client *Client
-	http   *http.Transport
-}
-
-func (t *transport) Do(request *http.Request) (*http.Response, error) {
-	if token := t.client.options.Token; token != "" {
+// Do sends a request of connect. It follows no redirect of HTTP, which could expose the token.
+func (s *server) Do(request *http.Request) (*http.Response, error) {
+	if token := s.client.options.Token; token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
 	}
 	if strings.HasSuffix(request.URL.Path, commitlogv1connect.LogServiceAppendStreamProcedure) {
 		request.Body = &joinedBody{ReadCloser: request.Body}
 	}
-	response, err := t.http.RoundTrip(request)
+	response, err := s.http.RoundTrip(request)
 	if err == nil {
-		t.client.reached.Store(true)
+		s.client.reached.Store(true)
 	}
 	return response, err
-}
-
-// dial returns a connection that closes with the Client, even if it is still in use.
-func (t *transport) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	ctx, release := t.client.bind(ctx)
-	defer release()
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return &ownedConn{conn, context.AfterFunc(t.client.ctx, func() { conn.Close() })}, nil
-}
-
-type ownedConn struct {
-	net.Conn
-	disown func() bool
-}
-
-func (c *ownedConn) Close() error {
-	c.disown()
-	return c.Conn.Close()
 }
 
 // joinedBody returns the prefix of a gRPC message together with the bytes after it. Connect writes

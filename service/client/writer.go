@@ -134,7 +134,8 @@ func (w *writer) run() {
 		if idle {
 			w.sleep(ctx)
 		} else if w.identify(ctx) {
-			pause(ctx, w.resume(w.stream(ctx)))
+			s := w.client.routes.pick(w.partition)
+			pause(ctx, w.resume(s, w.stream(ctx, s)))
 		}
 	}
 
@@ -173,14 +174,13 @@ func (w *writer) identify(ctx context.Context) bool {
 }
 
 // resume decides how to go on after err has ended a stream, and returns the pause before the next.
-func (w *writer) resume(err error) time.Duration {
+func (w *writer) resume(s *server, err error) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err == ErrClosed {
 		return 0
 	}
-	// Before it ends a stream for one of these reasons, the server answers the appends it has taken.
-	if r := reason.Of(err); !w.mu.answered && (r == reason.Denied || r == reason.Unauthenticated) {
+	if w.refusedRest(err) {
 		w.mu.turnedAway()
 	}
 	w.mu.broken(err)
@@ -189,7 +189,7 @@ func (w *writer) resume(err error) time.Duration {
 		w.mu.backoff = backoff{}
 		return 0
 	}
-	delay, ok := w.mu.backoff.next(w.client, err)
+	delay, ok := w.mu.backoff.next(w.partition, s, err)
 	if !ok {
 		w.mu.giveUp(err)
 		w.mu.backoff = backoff{}
@@ -197,13 +197,32 @@ func (w *writer) resume(err error) time.Duration {
 	return delay
 }
 
+// refusedRest reports whether the server has ended the stream with err, and has stored none of the
+// batches without an answer. The caller holds w.mu.
+func (w *writer) refusedRest(err error) bool {
+	switch reason.Of(err) {
+	case reason.Denied, reason.Unauthenticated:
+		return !w.mu.answered
+	case reason.NotLeader, reason.Stopping:
+		return !w.mu.ending
+	}
+	return false
+}
+
+func (w *writer) waiting() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.mu.idle()
+}
+
 // stream runs one stream, and returns the error that has ended it.
-func (w *writer) stream(ctx context.Context) error {
+func (w *writer) stream(ctx context.Context, s *server) error {
+	defer s.watch(probeAfter, w.waiting)()
 	live, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := w.client.logs.AppendStream(live)
+	stream, err := s.AppendStream(live)
 	if err != nil {
-		return w.client.explain(ctx, err)
+		return s.explain(ctx, err)
 	}
 	defer stream.Close()
 	stream.SendHeaders() // Receive returns the error, if there is one.
@@ -212,7 +231,7 @@ func (w *writer) stream(ctx context.Context) error {
 
 	received := make(chan error)
 	go func() {
-		err := w.receive(ctx, stream)
+		err := w.receive(ctx, s, stream)
 		cancel()
 		received <- err
 	}()
@@ -270,11 +289,11 @@ func (w *writer) fill(request *pb.AppendRequest) bool {
 }
 
 // receive applies answers until the stream ends, or must end.
-func (w *writer) receive(ctx context.Context, stream appendStream) error {
+func (w *writer) receive(ctx context.Context, s *server, stream appendStream) error {
 	for {
 		response, err := stream.Receive()
 		if err != nil {
-			return w.client.explain(ctx, err)
+			return s.explain(ctx, err)
 		}
 		if err := w.apply(response.Answers); err != nil {
 			return err

@@ -1,0 +1,140 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+)
+
+// An election takes up to a second. So a shorter wait for a silent leader would gain nothing.
+const (
+	probeAfter   = 200 * time.Millisecond // of silence while a call waits
+	probeTimeout = time.Second
+)
+
+var errNoAnswer = fmt.Errorf("no sign of life for %v", probeTimeout)
+
+// server is one address of a Client, with its connections.
+type server struct {
+	commitlogv1connect.LogServiceClient
+	commitlogv1connect.AdminServiceClient
+
+	client *Client
+	url    string
+	http   *http.Transport
+
+	reads   atomic.Uint64 // that have got bytes, on all connections
+	probing sync.Mutex
+
+	mu struct {
+		sync.Mutex
+		life context.Context // of the present connections and dials
+		end  context.CancelCauseFunc
+	}
+}
+
+func newServer(c *Client, url string) *server {
+	s := &server{client: c, url: url}
+	s.mu.life, s.mu.end = context.WithCancelCause(c.ctx)
+	s.http = newTransport(s)
+	rpc := newRPC(s)
+	s.LogServiceClient = commitlogv1connect.NewLogServiceClient(rpc)
+	s.AdminServiceClient = commitlogv1connect.NewAdminServiceClient(rpc)
+	return s
+}
+
+// watch makes the calls to s fail if s is paused or cut off from the client. It looks at s once in
+// each interval in which waiting reports true, until stop is called. A client that knows no other
+// server has nowhere to go, and does not watch.
+func (s *server) watch(interval time.Duration, waiting func() bool) (stop func()) {
+	if s.client.routes.known() == 1 {
+		return func() {}
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	go func() {
+		for {
+			reads := s.reads.Load()
+			if pause(ctx, interval); ctx.Err() != nil {
+				return
+			} else if waiting() {
+				s.probe(reads)
+			}
+		}
+	}()
+	return stop
+}
+
+func always() bool { return true }
+
+// probe closes all connections if s has sent nothing since it had that number of reads, and does
+// not answer a request that needs no disk. So a member that is only slow keeps its calls.
+func (s *server) probe(reads uint64) {
+	if s.reads.Load() != reads || !s.probing.TryLock() {
+		return
+	}
+	defer s.probing.Unlock()
+	ctx, cancel := context.WithTimeout(s.client.ctx, probeTimeout)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.url+"/livez", nil)
+	if err != nil {
+		return
+	}
+	if response, err := s.http.RoundTrip(request); err == nil {
+		response.Body.Close()
+	} else if ctx.Err() != nil && s.reads.Load() == reads { // On a slow link, the probe queues up.
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.end(errNoAnswer)
+		s.mu.life, s.mu.end = context.WithCancelCause(s.client.ctx)
+	}
+}
+
+// dial returns a connection that closes with the Client or after a failed probe, even if it is
+// still in use.
+func (s *server) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	s.mu.Lock()
+	life := s.mu.life
+	s.mu.Unlock()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(life, cancel)()
+	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+	if err != nil {
+		return nil, causeOr(life, err)
+	}
+	return &ownedConn{conn, s, life, context.AfterFunc(life, func() { conn.Close() })}, nil
+}
+
+func causeOr(life context.Context, err error) error {
+	if context.Cause(life) == errNoAnswer {
+		return errNoAnswer
+	}
+	return err
+}
+
+type ownedConn struct {
+	net.Conn
+	server *server
+	life   context.Context
+	disown func() bool
+}
+
+func (c *ownedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		return n, causeOr(c.life, err)
+	}
+	c.server.reads.Add(1)
+	return n, nil
+}
+
+func (c *ownedConn) Close() error {
+	c.disown()
+	return c.Conn.Close()
+}
