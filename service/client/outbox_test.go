@@ -113,6 +113,10 @@ func (s *simulation) step() {
 		o.giveUp(errCut)
 	case n == 97 && len(s.appends) > 0:
 		o.withdraw(s.appends[s.IntN(len(s.appends))], errCut)
+	case n == 99 && !slices.ContainsFunc(s.answers, func(a *answer) bool { return a.GetError() == nil }):
+		s.requests = nil // The server no longer leads, and takes none of them.
+		o.turnedAway()
+		s.cut(errCut)
 	case n == 98 && len(s.answers) == 0 && len(slices.Concat(s.late...)) == 0 && !o.doubt:
 		// The producer expires. By then, all requests and answers have arrived.
 		s.next, s.recent = entry.Producer{}, nil
