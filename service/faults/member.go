@@ -1,0 +1,215 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+)
+
+const (
+	clientPort = "8080"
+	kafkaPort  = "9092"
+	peerPort   = "7000"
+
+	dumpStacks = syscall.SIGQUIT
+)
+
+// member is a place for a server: a network namespace with an address, and a data directory.
+type member struct {
+	name   string // also of the namespace, and of the link to it
+	ip     string
+	client *client.Client // pinned to this member, and without retries
+
+	data    string
+	joined  bool     // the cluster has it
+	process *process // the last one; nil before the first start
+}
+
+// process is one run of a server.
+type process struct {
+	*exec.Cmd
+	printed int64 // bytes in the member's output before this run
+	doomed  bool  // the row expects it to end
+	done    chan struct{}
+}
+
+func (m *member) address() string     { return m.ip + ":" + clientPort }
+func (m *member) peerAddress() string { return m.ip + ":" + peerPort }
+
+func addresses(members []*member) string {
+	var list []string
+	for _, m := range members {
+		list = append(list, m.address())
+	}
+	return strings.Join(list, ",")
+}
+
+func (m *member) running() bool { return m.process != nil && !isClosed(m.process.done) }
+
+// end returns the high watermark by a linearizable read.
+func (m *member) end() (uint64, error) {
+	offsets, err := ask(m.client.Log(logName).Linearizable().Offsets)
+	return offsets.GetHighWatermark(), err
+}
+
+// prepare makes places for n servers, and starts none.
+func (r *rig) prepare(n int) {
+	r.must(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0)) // of the rig's own namespace
+	for i := 1; i <= n; i++ {
+		m := &member{name: fmt.Sprint("m", i), ip: fmt.Sprintf("10.0.%d.2", i)}
+		m.data = filepath.Join(r.dir, m.name)
+		r.connect(m, fmt.Sprintf("10.0.%d.1", i))
+		var err error
+		m.client, err = client.New(m.address(), &client.Options{Pinned: true, RetryFor: -1, NoIdempotence: true})
+		r.must(err)
+		r.members = append(r.members, m)
+	}
+}
+
+// begin starts a cluster of n voters, and the load.
+func (r *rig) begin(n int) {
+	if r.members == nil {
+		r.prepare(n)
+	}
+	r.found(r.members[0])
+	r.createLog(logName, 1<<20)
+	for _, m := range r.members[1:n] {
+		r.add(m)
+	}
+	r.startLoad()
+	r.settle()
+}
+
+func (r *rig) found(m *member) {
+	m.joined = true
+	r.launch(m, "--peer-listen", m.peerAddress(), "--bootstrap")
+	r.awaitAnswer(m)
+	r.await("the first leader", func() bool { status, _ := ask(m.client.Status); return status.GetLeaderId() != "" })
+}
+
+func (r *rig) createLog(name string, segmentBytes uint32) {
+	_, err := r.members[0].client.CreateLog(context.Background(), name, &client.LogConfig{SegmentBytes: segmentBytes})
+	r.must(err)
+}
+
+func (r *rig) add(m *member, flags ...string) {
+	r.start(m)
+	r.tidemark(append([]string{"members", "add", m.name, m.peerAddress()}, flags...)...)
+	m.joined = true
+}
+
+// replace gives a member that has ended an empty directory and a new id.
+func (r *rig) replace(m *member) {
+	r.must(os.RemoveAll(m.data))
+	m.joined = false
+	r.start(m)
+	r.tidemark("members", "replace", m.name)
+	m.joined = true
+	r.settle()
+}
+
+func (r *rig) launch(m *member, flags ...string) {
+	r.note("start %s", m.name)
+	output := r.output(m.name + ".log")
+	defer output.Close()
+	info, err := output.Stat()
+	r.must(err)
+	cmd := exec.Command("nsenter", slices.Concat([]string{"--net=/run/netns/" + m.name, r.program, "serve",
+		"--name", m.name, "--data", m.data, "--listen", m.address(), "--kafka-listen", m.ip + ":" + kafkaPort,
+		"--insecure", "--reserve", "0"}, r.flags, flags)...)
+	cmd.Stdout, cmd.Stderr = output, output
+	r.must(cmd.Start())
+	p := &process{Cmd: cmd, printed: info.Size(), done: make(chan struct{})}
+	m.process = p
+	go func() {
+		p.Wait() // ProcessState has the result
+		close(p.done)
+	}()
+}
+
+// spawn starts servers, and does not wait.
+func (r *rig) spawn(members ...*member) {
+	for _, m := range members {
+		r.launch(m, "--peer-listen", m.peerAddress())
+	}
+}
+
+// start starts servers, and waits until they answer.
+func (r *rig) start(members ...*member) {
+	r.spawn(members...)
+	for _, m := range members {
+		r.awaitAnswer(m)
+	}
+}
+
+func (r *rig) awaitAnswer(m *member) {
+	r.await(m.name+" to answer", func() bool {
+		_, err := ask(func(ctx context.Context) ([]*client.LogInfo, error) { return m.client.ListLogs(ctx, logName) })
+		return err == nil
+	})
+}
+
+func (r *rig) signal(m *member, signal syscall.Signal) {
+	r.note("%s: signal %d (%v)", m.name, signal, signal)
+	m.process.Process.Signal(signal) // fails only if it has ended
+}
+
+// end sends a signal to all of the servers, and then waits until they have ended.
+func (r *rig) end(signal syscall.Signal, members []*member) {
+	for _, m := range members {
+		r.checkAlive(m)
+		m.process.doomed = true
+		r.signal(m, signal)
+	}
+	for _, m := range members {
+		select {
+		case <-m.process.done:
+		case <-time.After(patience):
+			r.fatal("%s still runs %v after signal %d", m.name, patience, signal)
+		}
+	}
+}
+
+func (r *rig) kill(members ...*member) { r.end(syscall.SIGKILL, members) }
+
+func (r *rig) stop(members ...*member) {
+	r.end(syscall.SIGTERM, members)
+	for _, m := range members {
+		if !m.process.ProcessState.Success() {
+			r.fatal("%s stopped with %v: %s", m.name, m.process.ProcessState, r.lastWords(m))
+		}
+	}
+}
+
+// awaitFailure waits until a server ends by itself, with an exit code above 0 and a text in its output.
+func (r *rig) awaitFailure(m *member, text string) {
+	m.process.doomed = true
+	r.await(m.name+" to end", func() bool { return !m.running() })
+	words := r.lastWords(m)
+	if m.process.ProcessState.ExitCode() <= 0 || !strings.Contains(words, text) || strings.Contains(words, "goroutine ") {
+		r.fatal("%s ended with %v, want an error with %q: %s", m.name, m.process.ProcessState, text, words)
+	}
+}
+
+func (r *rig) checkAlive(m *member) {
+	if m.process != nil && !m.process.doomed && !m.running() {
+		r.fatal("%s ended by itself with %v: %s", m.name, m.process.ProcessState, r.lastWords(m))
+	}
+}
+
+// lastWords returns the end of what the last process of m has printed.
+func (r *rig) lastWords(m *member) string {
+	text, err := os.ReadFile(filepath.Join(r.dir, m.name+".log"))
+	r.must(err)
+	return strings.TrimSpace(string(text[max(int(m.process.printed), len(text)-2000):]))
+}

@@ -1,0 +1,230 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/check"
+)
+
+// stuff appends random records of 64 KiB to a log.
+func (r *rig) stuff(name string, mebibytes int) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	defer cancel()
+	c := r.cluster()
+	defer c.Close()
+	value := make([]byte, 64<<10)
+	for i := range value {
+		value[i] = byte(r.random.Uint32())
+	}
+	for range 16 * mebibytes {
+		_, err := c.Log(name).AppendAsync(ctx, &client.Record{Value: value})
+		r.must(err)
+	}
+	r.must(c.Log(name).Flush(ctx))
+}
+
+func slowSyncs(r *rig) {
+	r.begin(3)
+	for _, d := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond} {
+		r.slowFollower(d)
+	}
+	for _, d := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond, 3 * time.Second} {
+		r.slowLeader(d)
+	}
+	r.finish()
+}
+
+// slowFollower takes turns with and without the delay, so that a drift of the machine hits both.
+func (r *rig) slowFollower(d time.Duration) {
+	var normal, slow durations
+	var hits int
+	for range r.scaled(5) {
+		normal = append(normal, latencies(r.acked(r.hold(2*time.Second), protocols...))...)
+		undo := r.inject(delay(d), r.follower())
+		slow = append(slow, latencies(r.acked(r.hold(2*time.Second), protocols...))...)
+		hits += undo()
+		r.settle()
+	}
+	before, after := normal.quantile(0.5), slow.quantile(0.5)
+	r.bar(after > 0 && after < before*12/10, "%d syncs of a follower +%v: p50 of appends from %v to %v, %+.0f %%; want below +20 %%",
+		hits, d, before.Round(time.Microsecond), after.Round(time.Microsecond), 100*(float64(after)/float64(before)-1))
+}
+
+func (r *rig) slowLeader(d time.Duration) {
+	leader := r.leader()
+	undo := r.inject(delay(d), leader)
+	start := r.now()
+	moved := r.within(10*time.Second, func() bool { return claimant(r.except(leader)) != nil })
+	span := r.since(start)
+	r.hold(d) // strace counts a sync when it returns
+	undo()
+	if took := span.End - start; moved {
+		r.bar(took <= 5*time.Second, "syncs of the leader +%v: another member leads after %.1f s; want <= 5 s", d, took.Seconds())
+	} else {
+		r.bar(false, "syncs of the leader +%v: it still leads after 10 s; want <= 5 s", d)
+	}
+	r.figure("p50 of appends until then: %v", latencies(r.acked(span, protocols...)).quantile(0.5).Round(time.Microsecond))
+	r.settle()
+	r.hold(2 * time.Second)
+}
+
+func failingDisks(r *rig) {
+	r.prepareDisks(3)
+	r.begin(3)
+	for range r.scaled(2) {
+		for _, victim := range []func() *member{r.leader, r.follower} {
+			r.failSync(victim())
+			r.failNeededSync(victim())
+			r.fillDisk(victim())
+		}
+	}
+	r.finish()
+}
+
+// oneEIO fails the first sync of each thread. A server that tries again succeeds.
+const oneEIO = "error=EIO:when=1"
+
+func (r *rig) failSync(m *member) {
+	role := r.role(m)
+	m.process.doomed = true
+	undo := r.inject(oneEIO, m)
+	r.awaitFailure(m, "input/output error")
+	r.awaitWrites()
+	r.bar(true, "EIO in %d syncs of a %s: it ended, and the others went on", undo(), role)
+	r.start(m)
+	r.settle()
+}
+
+// failNeededSync fails the sync of one known append. The third member is down, so no majority has it.
+func (r *rig) failNeededSync(m *member) {
+	w := r.load.newWriter("single")
+	r.stopLoad()
+	leader, role := r.leader(), r.role(m)
+	third := r.pick(r.except(leader, m))
+	r.kill(third)
+	m.process.doomed = true
+	undo := r.inject(oneEIO, m)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+	defer cancel()
+	err := w.appendOnce(ctx, leader)
+	r.awaitFailure(m, "input/output error")
+	undo()
+	if err == nil {
+		r.fatal("an append was acknowledged, although its sync failed on one of two members")
+	}
+	r.bar(true, "EIO on a %s that the majority needs: the append got %s", role, describe(err))
+	r.start(m, third)
+	r.startLoad()
+	r.settle()
+}
+
+func (r *rig) fillDisk(m *member) {
+	role := r.role(m)
+	m.process.doomed = true
+	undo := r.fill(m)
+	r.awaitFailure(m, "space")
+	r.awaitWrites()
+	r.bar(true, "the disk of a %s is full: it ended, and the others went on", role)
+	undo()
+	r.start(m)
+	r.settle()
+}
+
+func (r *rig) role(m *member) string {
+	if m == r.leader() {
+		return "leader"
+	}
+	return "follower"
+}
+
+func damages(r *rig) {
+	r.begin(3)
+	old := func(s []segment) segment { return s[r.random.IntN(len(s)-1)] }
+	newest := func(s []segment) segment { return s[len(s)-1] }
+	r.damage("a flipped bit in an old segment", func(s []segment) { r.flip(old(s)) })
+	r.damage("a flipped bit in the newest segment", func(s []segment) { r.flip(newest(s)) })
+	r.damage("an old segment cut in half", func(s []segment) { r.truncate(old(s)) })
+	r.damage("the newest segment cut in half", func(s []segment) { r.truncate(newest(s)) })
+	r.damage("an old segment deleted", func(s []segment) { r.delete(old(s)) })
+	r.damage("the newest segment deleted", func(s []segment) { r.delete(newest(s)) })
+	r.finish()
+}
+
+// damage harms a member that has acknowledged records together with only the leader. It then kills
+// the leader. If the damaged member voted or led now, the third one could not know of a loss.
+func (r *rig) damage(name string, harm func([]segment)) {
+	leader := r.leader()
+	victim := r.pick(r.except(leader))
+	third := r.pick(r.except(leader, victim))
+	r.kill(third)
+	r.awaitWrites()
+	r.await("segments to damage", func() bool {
+		s := r.segments(victim)
+		return len(s) >= 3 && len(s[len(s)-1].data) > 100<<10 && len(s[len(s)-1].data) < 500<<10
+	})
+	r.kill(leader, victim)
+	r.note("%s: %s", victim.name, name)
+	harm(r.segments(victim))
+
+	r.start(third)
+	alone := r.during(func() {
+		r.spawn(victim)
+		r.awaitFailure(victim, "members replace")
+		r.hold(time.Second)
+	})
+	r.start(leader)
+	r.awaitWrites()
+	r.spawn(victim)
+	victim.process.doomed = true
+	_, refused := r.try(2*time.Second, "transfer", victim.name)
+	r.awaitFailure(victim, "members replace")
+	r.bar(refused != nil && len(r.acked(alone, r.allLanes()...)) == 0 && r.probed(alone, victim) == 0,
+		"%s: %s does not start, vote or lead", name, victim.name)
+	r.replace(victim)
+	r.tidemark("transfer", victim.name)
+	r.settle()
+}
+
+func powerCuts(r *rig) {
+	r.prepareDisks(3)
+	r.begin(3)
+	var one, all uint64
+	rounds := r.scaled(10)
+	for range rounds {
+		one += r.powerCut(r.pick(r.members))
+		all += r.powerCut(r.members...)
+	}
+	r.finish()
+	r.bar(one > 0, "%d power cuts of one member dropped %d records that were written and not synced", rounds, one)
+	r.bar(all > 0, "%d power cuts of all members dropped %d such records", rounds, all)
+}
+
+// powerCut delays the syncs first. Otherwise few cuts would fall between a write and its sync.
+func (r *rig) powerCut(members ...*member) (forgotten uint64) {
+	undo := r.inject(delay(30*time.Millisecond), members...)
+	r.hold(r.between(0.5, 1))
+	forgotten = r.cutPower(members...)
+	undo()
+	r.start(members...)
+	r.settle()
+	return forgotten
+}
+
+// control makes all syncs return at once, and then cuts the power. It passes if the checker objects.
+func control(r *rig) {
+	r.prepareDisks(3)
+	r.begin(3)
+	undo := r.inject("retval=0", r.members...)
+	r.hold(time.Second)
+	r.stopLoad()
+	forgotten := r.cutPower(r.members...)
+	r.figure("%d syncs were skipped, and the power cut dropped %d records", undo(), forgotten)
+	anomalies := r.collect(r.members).Check()
+	r.bar(slices.ContainsFunc(anomalies, func(a check.Anomaly) bool { return a.Kind == check.LostWrite }),
+		"the checker reports %v", anomalies)
+}
