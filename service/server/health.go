@@ -21,7 +21,7 @@ const healthPath = "/grpc.health.v1.Health/"
 // unready returns why the server should get no requests, or "".
 func (s *Server) unready() string {
 	switch {
-	case s.stopping.Load():
+	case s.stopping.Load() || s.resigned.Load():
 		return "the server is stopping"
 	case s.config.Engine.Err() != nil:
 		return "a call to the disk has failed: see the server's log, and restart it"

@@ -95,6 +95,7 @@ type Server struct {
 	requests budget.Budget
 	answers  budget.Budget
 
+	resigned atomic.Bool
 	stopping atomic.Bool
 	admitted atomic.Int64 // calls
 	watches  atomic.Int32 // streams of grpc.health.v1
@@ -161,6 +162,14 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	both.Go(func() error { return s.serveWeb(ctx, limit(listener, slots)) })
 	both.Go(func() error { return s.serveKafka(ctx, slots) })
 	return both.Wait()
+}
+
+// Resign prepares a planned stop. The server stops being ready, and a member hands its leadership to
+// the others. The server still takes calls, so it can send its clients to the new leaders. Resign
+// returns when that is done, or when ctx ends.
+func (s *Server) Resign(ctx context.Context) {
+	s.resigned.Store(true)
+	s.config.Engine.Resign(ctx)
 }
 
 func (s *Server) serveWeb(ctx context.Context, listener net.Listener) error {
