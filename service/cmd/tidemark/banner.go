@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -23,6 +24,7 @@ type summary struct {
 	URL        string           `json:"url"`
 	Listen     string           `json:"listen"`
 	Kafka      string           `json:"kafka,omitempty"`
+	Peer       string           `json:"peer,omitempty"` // the advertised address
 	Data       string           `json:"data,omitempty"`
 	Memory     int64            `json:"memory_limit,omitempty"`
 	AutoCreate bool             `json:"auto_create"`
@@ -30,14 +32,17 @@ type summary struct {
 }
 
 func (s *settings) summary() summary {
-	return summary{s.url(), s.address.String(), s.broker(), s.engine.Dir, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
+	peer := cmp.Or(s.engine.Cluster, new(engine.Cluster)).PeerAddress
+	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
 }
 
-func (s *settings) url() string {
+func (s *settings) url() string { return s.scheme() + s.reach(s.address) }
+
+func (s *settings) scheme() string {
 	if s.auth.CertFile != "" {
-		return "https://" + s.reach(s.address)
+		return "https://"
 	}
-	return "http://" + s.reach(s.address)
+	return "http://"
 }
 
 // broker returns the address for Kafka clients, or "".
@@ -55,13 +60,18 @@ func (s *settings) reach(address *net.TCPAddr) string {
 	if address.IP != nil && !address.IP.IsUnspecified() {
 		host = address.IP.String()
 	}
+	return s.certified(host, address.Port)
+}
+
+// certified returns host:port. If the server's certificate lacks that host, it takes one from there.
+func (s *settings) certified(host string, port int) string {
 	if c := s.server.Guard.Describe().Certificate; c != nil {
 		i := slices.IndexFunc(c.Names, func(name string) bool { return !strings.ContainsAny(name, "*/=:") })
 		if i >= 0 && !slices.Contains(c.Names, host) {
 			host = c.Names[i]
 		}
 	}
-	return net.JoinHostPort(host, strconv.Itoa(address.Port))
+	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
 // banner is the text with which a server starts.
@@ -76,14 +86,21 @@ func (s *settings) banner(program string) string {
 	if s.kafka != nil {
 		where += ", and on " + s.broker() + bound(s.kafka) + " for Kafka clients"
 	}
+	advice := s.suggestions
+	if s.peers != nil {
+		advice = s.memberAdvice
+	}
 	return fmt.Sprintf("Tidemark listens on %s.\n\n%s\n\n%s\n\nWatch the logs at %s/ in a browser. Ctrl-C stops the server.",
-		where, s.promises(), s.suggestions(program), s.url())
+		where, s.promises(), advice(program), s.url())
 }
 
 func (s *settings) promises() string {
 	rows := []string{"  Data\t" + s.engine.Dir, "  Appends\tsynced to disk before they are acknowledged, unless a client asks not to wait"}
 	if s.engine.Memory > 0 {
 		rows = []string{"  Data\tin memory only, up to " + size(s.engine.Memory).String(), "  Appends\tLOST when the server stops"}
+	} else if s.peers != nil {
+		rows[1] = strings.Replace(rows[1], "to disk", "on a majority of the voters", 1)
+		rows = append(s.memberRows(), rows...)
 	}
 	if s.server.Engine != nil {
 		rows = append(rows, "  Retention\t"+s.retention())
@@ -93,7 +110,7 @@ func (s *settings) promises() string {
 	} else {
 		rows = append(rows, "  New logs\tonly by \"tidemark logs create\"")
 	}
-	if s.kafka != nil && s.server.KafkaAdvertise != "" {
+	if s.kafka != nil && s.server.KafkaAdvertise != "" && s.peers == nil {
 		rows = append(rows, "  Kafka\tafter their first request, clients connect to "+s.server.KafkaAdvertise)
 	}
 

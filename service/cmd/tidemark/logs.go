@@ -44,6 +44,11 @@ func (c *listCommand) Run(t *tool) error {
 			return t.put(nil, "No logs.")
 		}
 		rows, problems := []string{"LOG\tPARTITION\tSTART\tEND\tSIZE\tRETENTION"}, ""
+		status, _ := server.Status(t.ctx) // the caller may lack the right
+		clustered := len(status.GetMembers()) > 0
+		if clustered {
+			rows[0] += "\tLEADER"
+		}
 		for _, log := range logs {
 			for _, p := range log.Partitions {
 				figures := fmt.Sprintf("%d\t%d\t%s", p.StartOffset, p.HighWatermark, size(p.Bytes))
@@ -51,6 +56,9 @@ func (c *listCommand) Run(t *tool) error {
 					figures = "?\t?\t?"
 				}
 				rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%s", log.Log, p.Partition, figures, retention(log.Config)))
+				if clustered {
+					rows[len(rows)-1] += "\t" + cmp.Or(p.Leader, "NONE")
+				}
 				if p.Error != "" {
 					problems += "\n\n" + p.Error
 				}
@@ -237,41 +245,5 @@ func (c *deleteCommand) Run(t *tool) error {
 			return err
 		}
 		return t.put(map[string]string{"deleted": c.Name}, "Deleted the log %s.", c.Name)
-	})
-}
-
-type statusCommand struct{ remote }
-
-func (*statusCommand) Help() string {
-	return "The exit code is 1 unless the health is good."
-}
-
-func (c *statusCommand) Run(t *tool) error {
-	return c.call(func(server *client.Client) error {
-		status, err := server.Status(t.ctx)
-		if err != nil {
-			return err
-		}
-		logs, err := server.ListLogs(t.ctx, "")
-		if err != nil {
-			return err
-		}
-		var bytes uint64
-		for _, log := range logs {
-			for _, p := range log.Partitions {
-				bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
-			}
-		}
-		problems := status.Warnings
-		if status.Failed != "" {
-			problems = append([]string{status.Failed}, problems...)
-		}
-		t.put(status, "%s", columns("Server\t"+c.Server, "Id\t"+status.ServerId, "Version\t"+status.Version,
-			"Replication\t"+status.Replication, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)),
-			"Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good")))
-		if len(problems) > 0 {
-			return exit(exitError)
-		}
-		return nil
 	})
 }

@@ -24,6 +24,7 @@ type commands struct {
 	JSON bool `help:"Print JSON, one object a line. An error goes to stderr as {\"error\": ...}."`
 
 	Serve  serveCommand `cmd:"" group:"Run a server" help:"Serve logs over gRPC, HTTP and Kafka's protocol."`
+	Dev    devCommand   `cmd:"" group:"Run a server" help:"Run a cluster on this machine, to try it."`
 	Config struct {
 		Check checkCommand `cmd:"" help:"Check the flags and files of serve, and change nothing."`
 	} `cmd:"" group:"Run a server" help:"Check a configuration."`
@@ -39,7 +40,11 @@ type commands struct {
 	Trim    trimCommand    `cmd:"" group:"Use a server" help:"Drop the records below an offset, for good."`
 	Logs    logsCommand    `cmd:"" group:"Use a server" help:"List, create, update and delete logs."`
 	Groups  groupsCommand  `cmd:"" group:"Use a server" help:"List, describe, reset and delete consumer groups."`
-	Status  statusCommand  `cmd:"" group:"Use a server" help:"Print the version and the health of the server."`
+	Status  statusCommand  `cmd:"" group:"Use a server" help:"Print the health, and the members, leaders and lag."`
+
+	Members  membersCommand  `cmd:"" group:"Operate a cluster" help:"List, add, replace and remove members."`
+	Transfer transferCommand `cmd:"" group:"Operate a cluster" help:"Move all leaders to one member."`
+	Promote  promoteCommand  `cmd:"" group:"Operate a cluster" help:"Choose the leader of a cluster with --elect manual."`
 
 	Verify verifyCommand `cmd:"" group:"Look at a data directory" help:"Check all files; say what is damaged and what to do."`
 	Dump   dumpCommand   `cmd:"" group:"Look at a data directory" help:"Print the records that the files have, also after damage."`
@@ -191,7 +196,7 @@ func (t *tool) exitCode(err error) int {
 		return exitDamaged
 	case r == reason.Conflict || r == reason.Fenced:
 		return exitConflict
-	case r == reason.Stopping || r == reason.Overloaded || errors.Is(err, client.ErrUnreachable):
+	case r == reason.Stopping || r == reason.Overloaded || r == reason.NotLeader || errors.Is(err, client.ErrUnreachable):
 		return exitUnavailable
 	}
 	return exitError

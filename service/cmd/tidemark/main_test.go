@@ -14,7 +14,6 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/internal/servertest"
@@ -171,8 +170,6 @@ func TestTheReadmeHasAllCommandsServeFlagsAndExitCodes(t *testing.T) {
 		require.Contains(t, readme, fmt.Sprintf("| %d | %s |", e.code, e.text))
 	}
 }
-
-func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }
 
 func TestTheShellGetsCompletions(t *testing.T) {
 	require.Equal(t, "complete -C tidemark tidemark\n", tidemark("completion", "bash").ok(t))

@@ -16,7 +16,7 @@ import (
 
 // remote are the flags of the commands that call a server.
 type remote struct {
-	Server    string        `group:"Server" short:"s" env:"TIDEMARK_SERVER" default:"127.0.0.1:8080" help:"The server: HOST:PORT, or a URL with http or https."`
+	Server    string        `group:"Server" short:"s" env:"TIDEMARK_SERVER" default:"127.0.0.1:8080" help:"The server: HOST:PORT, or a URL with http or https. For a cluster, list several members with commas."`
 	CA        string        `group:"Server" env:"TIDEMARK_CA" placeholder:"FILE" predictor:"file" help:"Use TLS, and trust these CAs instead of the system's."`
 	Cert      string        `group:"Server" env:"TIDEMARK_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS, and show this client certificate."`
 	CertKey   string        `group:"Server" env:"TIDEMARK_CERT_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate, if it has a file of its own."`

@@ -3,12 +3,16 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
+	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -17,10 +21,17 @@ type serveCommand struct{ serveFlags }
 func (*serveCommand) Help() string {
 	return "A flag overrides its environment variable, and that overrides the file of --config. " +
 		"The server follows changes to the certificates, the tokens and the ACL by itself; SIGHUP makes it look at once.\n\n" +
-		"After Ctrl-C or SIGTERM it answers the appends that it has taken, and stops. A second signal stops it at once."
+		"After Ctrl-C or SIGTERM it answers the appends that it has taken, and stops. A second signal stops it at once.\n\n" +
+		"A member of a cluster first hands its leadership to the others. If its disk fails or it is removed, it stops by itself, with an exit code above 0."
 }
 
-func (c *serveCommand) Run(t *tool) (err error) {
+// The times that a member gets when it stops.
+const (
+	resignFor = 3 * time.Second // to hand over its leadership
+	failFor   = time.Second     // to answer and to close its files after a failure. Its disk may hang
+)
+
+func (c *serveCommand) Run(t *tool) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer close(hangups)
@@ -31,31 +42,15 @@ func (c *serveCommand) Run(t *tool) (err error) {
 	if err != nil {
 		return err
 	}
-	listener, err := net.ListenTCP("tcp", s.address)
-	if err != nil {
-		return advise(err, "Choose another address with --listen, such as 127.0.0.1:0 for any free port.")
+	var l listeners
+	defer l.close()
+	if err := l.open(s); err != nil {
+		return err
 	}
-	defer listener.Close()
-	s.address.Port = listener.Addr().(*net.TCPAddr).Port
-	if s.kafka != nil {
-		if s.server.Kafka, err = net.Listen("tcp", s.kafka.String()); err != nil {
-			return advise(err, "Choose another address for Kafka clients with --kafka-listen, or set it to off.")
-		}
-		defer s.server.Kafka.Close()
-		s.kafka.Port = s.server.Kafka.Addr().(*net.TCPAddr).Port
-	}
-	logs, err := engine.Open(s.engine)
+	closeEngine, err := s.openEngine(l.peers)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, logs.Close()) }()
-	if logs.IsNew() {
-		if _, err := logs.CreateLog(server.DefaultLog, nil); err != nil {
-			return err
-		}
-	}
-	s.server.Engine = logs
-
 	go func() {
 		for range hangups {
 			s.server.Logger.Info("SIGHUP: reloading the certificates, the tokens and the ACL")
@@ -64,8 +59,109 @@ func (c *serveCommand) Run(t *tool) (err error) {
 	}()
 	t.put(s.summary(), "%s", s.banner(t.program))
 	t.out.Flush() // the server also runs if nobody reads this
-	defer context.AfterFunc(t.ctx, func() { s.server.Logger.Info("stopping; a second signal stops at once") })()
-	return server.New(s.server).Serve(t.ctx, listener)
+	return s.serve(t, l.clients, closeEngine)
+}
+
+// listeners are the open ports of a server. Some may be nil.
+type listeners struct{ clients, kafka, peers net.Listener }
+
+// open also sets the ports in s.
+func (l *listeners) open(s *settings) (err error) {
+	listen := func(address *net.TCPAddr, advice string) (net.Listener, error) {
+		listener, err := net.Listen("tcp", address.String())
+		if err != nil {
+			return nil, advise(err, "Choose another address %s.", advice)
+		}
+		address.Port = listener.Addr().(*net.TCPAddr).Port
+		return listener, nil
+	}
+	l.clients, err = listen(s.address, "with --listen, such as 127.0.0.1:0 for any free port")
+	if err == nil && s.kafka != nil {
+		l.kafka, err = listen(s.kafka, "for Kafka clients with --kafka-listen, or set it to off")
+		s.server.Kafka = l.kafka
+	}
+	if err == nil && s.peers != nil {
+		l.peers, err = listen(s.peers.address, "for the other members with --peer-listen")
+		s.advertise()
+	}
+	return err
+}
+
+func (l *listeners) close() {
+	for _, listener := range []net.Listener{l.clients, l.kafka, l.peers} {
+		if listener != nil {
+			listener.Close()
+		}
+	}
+}
+
+// openEngine sets s.server.Engine, and connects a member with the others.
+func (s *settings) openEngine(peers net.Listener) (closeAll func() error, err error) {
+	var network *cluster.Transport
+	disconnect := func() {}
+	if s.peers != nil {
+		network = cluster.New(cluster.Config{Listener: peers, TLS: s.peers.tls, Logger: s.engine.Logger})
+		s.engine.Cluster.Network, disconnect = network, network.Close
+	}
+	logs, err := engine.Open(s.engine)
+	if err != nil {
+		disconnect()
+		return nil, s.explain(err)
+	}
+	closeAll = func() error {
+		defer disconnect()
+		return logs.Close()
+	}
+	if network != nil {
+		network.Start(logs)
+	}
+	if founder := s.peers == nil || s.engine.Cluster.Bootstrap && logs.Self().Id == 1; founder && logs.IsNew() {
+		if _, err := logs.CreateLog(server.DefaultLog, nil); err != nil {
+			return nil, errors.Join(err, closeAll())
+		}
+	}
+	s.server.Engine = logs
+	return closeAll, nil
+}
+
+// explain adds the remedy to an error that keeps a member from running.
+func (s *settings) explain(err error) error {
+	if s.peers != nil && reason.Of(err) == reason.Corrupt {
+		return advise(err, "The other members have the records. Move %s away, start this server again without --bootstrap, "+
+			"and run \"tidemark members replace %s\".", s.engine.Dir, quote(s.engine.Name))
+	}
+	return err
+}
+
+// serve serves until the user interrupts it, or until the member fails.
+func (s *settings) serve(t *tool, listener net.Listener, closeEngine func() error) error {
+	logs, front := s.server.Engine, server.New(s.server)
+	ctx, stop := context.WithCancel(t.untilDevEnds())
+	defer stop()
+	defer context.AfterFunc(t.ctx, func() {
+		s.server.Logger.Info("stopping; a second signal stops at once")
+		resigning, cancel := context.WithTimeout(ctx, min(resignFor, s.server.Limits.Shutdown))
+		defer cancel()
+		front.Resign(resigning)
+		stop()
+	})()
+	ended := make(chan error, 1)
+	go func() { ended <- errors.Join(front.Serve(ctx, listener), closeEngine()) }()
+	select {
+	case err := <-ended:
+		return err
+	case <-logs.Down():
+	}
+	cause := logs.Err()
+	if cause == nil { // closeEngine has stopped it
+		return <-ended
+	}
+	stop()
+	select {
+	case <-ended:
+	case <-time.After(failFor):
+	}
+	return s.explain(fmt.Errorf("the member %s has stopped: %w", s.engine.Name, cause))
 }
 
 type checkCommand struct{ serveFlags }
@@ -78,7 +174,7 @@ func (*checkCommand) Help() string {
 func (c *checkCommand) Run(t *tool) error {
 	s, err := c.load(t.stderr)
 	if err == nil && !c.Memory {
-		err = engine.CheckDirectory(s.engine)
+		err = s.explain(engine.CheckDirectory(s.engine))
 	}
 	if err != nil {
 		return err

@@ -39,11 +39,11 @@ type serveFlags struct {
 	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
 
-	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0."`
+	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0. It is off for a member whose peers are beyond loopback."`
 	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
-	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server. A directory that was used under another name is refused."`
+	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
 	Reserve     *size  `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free. The default is 5 % of the disk, and at most 5GiB."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
 	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
@@ -56,6 +56,8 @@ type serveFlags struct {
 	ACL        string `group:"Access" env:"TIDEMARK_ACL" placeholder:"FILE" predictor:"file" help:"Allow only the requests that the rules in this file allow."`
 	Insecure   bool   `group:"Access" env:"TIDEMARK_INSECURE" help:"Serve beyond loopback without TLS. Anyone on the network can then read and change the logs."`
 
+	clusterFlags
+
 	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections; further ones wait. The default is 16384, or less if descriptors are short."`
 	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time."`
 	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"256MiB" help:"Memory for arriving requests. Above half of it, new ones are refused."`
@@ -67,7 +69,8 @@ type serveFlags struct {
 // settings are the flags in the form that the packages take.
 type settings struct {
 	address *net.TCPAddr
-	kafka   *net.TCPAddr // nil: off
+	kafka   *net.TCPAddr  // nil: off
+	peers   *peerSettings // nil: a single server
 	auth    auth.Config
 	engine  engine.Options
 	server  server.Config // without Engine; load sets Guard
@@ -122,7 +125,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	if f.Reserve != nil {
 		s.engine.Reserve = cmp.Or(int64(*f.Reserve), -1) // for the engine, 0 is the default
 	}
-	return s, nil
+	return s, f.addCluster(s)
 }
 
 // kafkaAddress returns the address of the Kafka listener, or nil. The default is on loopback even
@@ -168,7 +171,11 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 		return nil, advise(err, "Set --tls-cert and --tls-key; \"tidemark certs dev\" makes them for a trial. "+
 			"If something else protects the network, set --insecure.")
 	}
-	return s, nil
+	if s.peers != nil {
+		s.advertise()
+		err = s.loadPeerTLS()
+	}
+	return s, err
 }
 
 // BeforeResolve makes the file of --config a source of flags. Kong calls it.
@@ -197,6 +204,8 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	}))
 	return nil
 }
+
+func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }
 
 // parseConfig returns the values of a configuration file as a command line would have them.
 func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {

@@ -22,6 +22,10 @@ func settingsOf(t *testing.T, args ...string) *settings {
 	return s
 }
 
+func variableOf(flag string) string {
+	return "TIDEMARK_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+}
+
 // An earlier commit log had the flag acl-model-file, and read the setting acl-mode-file.
 func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 	cases := map[string]struct {
@@ -47,6 +51,15 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"tokens":           {`"t"`, "t", func(s *settings) any { return s.auth.TokensFile }},
 		"acl":              {`"a"`, "a", func(s *settings) any { return s.auth.ACLFile }},
 		"insecure":         {`true`, "true", func(s *settings) any { return s.server.Insecure }},
+		"peer-listen":      {`"127.0.0.2:6"`, "127.0.0.2:6", func(s *settings) any { return s.peers.address }},
+		"peer-advertise":   {`"p:6"`, "p:6", func(s *settings) any { return s.peers.advertise }},
+		"advertise":        {`"https://c:5"`, "https://c:5", func(s *settings) any { return s.peers.clientAdvertise }},
+		"bootstrap":        {`true`, "true", func(s *settings) any { return s.engine.Cluster.Bootstrap }},
+		"elect":            {`"manual"`, "true", func(s *settings) any { return s.engine.Cluster.Manual }},
+		"skip-scan":        {`true`, "true", func(s *settings) any { return s.engine.Cluster.SkipScan }},
+		"peer-cert":        {`"c"`, "c", func(s *settings) any { return s.peers.auth.CertFile }},
+		"peer-key":         {`"k"`, "k", func(s *settings) any { return s.peers.auth.KeyFile }},
+		"peer-ca":          {`"ca"`, "ca", func(s *settings) any { return s.peers.auth.CAFile }},
 		"max-connections":  {`7`, "7", func(s *settings) any { return s.server.Limits.Connections }},
 		"max-calls":        {`12000000`, "12000000", func(s *settings) any { return s.server.Limits.Calls }},
 		"request-budget":   {`"1KiB"`, "1024", func(s *settings) any { return s.server.Limits.RequestBytes }},
@@ -65,12 +78,20 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 				t.Setenv("TIDEMARK_MEMORY", "true")
 			}
 			got := func(args ...string) string { return fmt.Sprint(c.got(settingsOf(t, args...))) }
+			standard := []string(nil)
+			if flag.Group != nil && flag.Group.Key == "Cluster" { // these need each other
+				for name, value := range map[string]string{"name": "n", "peer-listen": "127.0.0.1:1", "peer-cert": "x", "peer-key": "x", "peer-ca": "x"} {
+					if standard = append(standard, "--"+name+"="+value); name != flag.Name {
+						t.Setenv(variableOf(name), value)
+					}
+				}
+			}
 			value := strings.Trim(c.json, `"`)
 			file := write(t, filepath.Join(t.TempDir(), "c.json"), fmt.Sprintf(`{%q: %s}`, flag.Name, c.json))
-			require.NotEqual(t, c.want, got(), "the default")
+			require.NotEqual(t, c.want, got(standard...), "the default")
 			require.Equal(t, c.want, got("--"+flag.Name+"="+value), "the flag")
 			require.Equal(t, c.want, got("--config", file), "the file")
-			t.Setenv("TIDEMARK_"+strings.ToUpper(strings.ReplaceAll(flag.Name, "-", "_")), value)
+			t.Setenv(variableOf(flag.Name), value)
 			require.Equal(t, c.want, got(), "the environment")
 		})
 	}

@@ -7,8 +7,10 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 
 	"github.com/alecthomas/kong"
 	predict "github.com/posener/complete"
@@ -25,12 +27,14 @@ const (
 	serverKeyFile = "server-key.pem"
 	clientFile    = "client.pem"
 	clientKeyFile = "client-key.pem"
+	peerCAFile    = "peer-ca.pem"
 )
 
 type certsCommand struct {
 	Dir       string   `arg:"" optional:"" default:"./tidemark-certs" predictor:"dir" help:"The directory for the files; ${default} by default."`
 	Host      []string `placeholder:"NAME" help:"More names or IP addresses of the server. It always has those of loopback."`
 	Principal string   `default:"spiffe://dev/client" help:"The URI that identifies the client."`
+	Members   []string `placeholder:"NAME" help:"Also make a second CA, and a certificate for each of these members of a cluster."`
 }
 
 func (*certsCommand) Help() string {
@@ -39,7 +43,7 @@ func (*certsCommand) Help() string {
 
 func (c *certsCommand) Run(t *tool) error {
 	in := func(name string) string { return filepath.Join(c.Dir, name) }
-	for _, name := range []string{caFile, serverFile, serverKeyFile, clientFile, clientKeyFile} {
+	for _, name := range []string{caFile, serverFile, serverKeyFile, clientFile, clientKeyFile, peerCAFile} {
 		if _, err := os.Lstat(in(name)); err == nil {
 			return fmt.Errorf("%s exists: remove it, or name another directory", in(name))
 		}
@@ -66,6 +70,9 @@ func (c *certsCommand) Run(t *tool) error {
 	} else if client.TLS.Leaf.URIs[0].Scheme == "" {
 		return fmt.Errorf("--principal is %q, want a URI such as spiffe://dev/ann", c.Principal)
 	}
+	if i := slices.IndexFunc(c.Members, func(name string) bool { return !memberName.MatchString(name) }); i >= 0 {
+		return fmt.Errorf("--members has %q, want names of letters, digits, dots and hyphens", c.Members[i])
+	}
 	if err := os.MkdirAll(c.Dir, 0o750); err != nil {
 		return err
 	}
@@ -74,12 +81,45 @@ func (c *certsCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return t.put(map[string]string{
+	files := map[string]string{
 		"ca": in(caFile), "server_cert": in(serverFile), "server_key": in(serverKeyFile),
 		"client_cert": in(clientFile), "client_key": in(clientKeyFile), "principal": c.Principal,
-	}, "Wrote a CA, a certificate for the server, and one for the client %s. To use them:\n\n"+
-		"  %s serve --tls-cert %s --tls-key %s --client-ca %s\n  %[2]s status --ca %[5]s --cert %s --cert-key %s",
-		c.Principal, t.program, quote(in(serverFile)), quote(in(serverKeyFile)), quote(in(caFile)), quote(in(clientFile)), quote(in(clientKeyFile)))
+	}
+	members, err := c.writeMembers(files)
+	if err != nil {
+		return err
+	}
+	return t.put(files, "Wrote a CA, a certificate for the server, and one for the client %s. To use them:\n\n"+
+		"  %s serve --tls-cert %s --tls-key %s --client-ca %s\n  %[2]s status --ca %[5]s --cert %s --cert-key %s%s",
+		c.Principal, t.program, quote(in(serverFile)), quote(in(serverKeyFile)), quote(in(caFile)), quote(in(clientFile)), quote(in(clientKeyFile)), members)
+}
+
+var memberName = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// writeMembers writes the files of --members, adds them to files, and returns how to use them.
+func (c *certsCommand) writeMembers(files map[string]string) (string, error) {
+	if len(c.Members) == 0 {
+		return "", nil
+	}
+	ca, err := devcert.NewCA()
+	if err != nil {
+		return "", err
+	}
+	text, caPath := "\n\nWrote a second CA for the members of a cluster. Add these flags of serve, one line for each:\n", filepath.Join(c.Dir, peerCAFile)
+	for _, name := range c.Members {
+		certPath, keyPath := filepath.Join(c.Dir, "peer-"+name+"-cert.pem"), filepath.Join(c.Dir, "peer-"+name+"-key.pem")
+		cert, err := ca.Issue(devcert.Member(name))
+		if err == nil {
+			err = cert.WriteFiles(certPath, keyPath)
+		}
+		if err != nil {
+			return "", err
+		}
+		files["peer_"+name+"_cert"], files["peer_"+name+"_key"] = certPath, keyPath
+		text += fmt.Sprintf("\n  --name %s --peer-cert %s --peer-key %s --peer-ca %s", name, quote(certPath), quote(keyPath), quote(caPath))
+	}
+	files["peer_ca"] = caPath
+	return text, ca.WriteFile(caPath)
 }
 
 type tokenCommand struct {

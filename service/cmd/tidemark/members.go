@@ -1,0 +1,254 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+)
+
+type membersCommand struct {
+	List    memberListCommand    `cmd:"" default:"withargs" help:"List the members. \"tidemark members\" does the same."`
+	Add     memberAddCommand     `cmd:"" help:"Add a server that runs on an empty directory."`
+	Promote memberPromoteCommand `cmd:"" help:"Make a learner a voter."`
+	Demote  memberDemoteCommand  `cmd:"" help:"Make a voter a learner, which only copies the logs."`
+	Remove  memberRemoveCommand  `cmd:"" help:"Remove a member, for good."`
+	Replace memberReplaceCommand `cmd:"" help:"Let an empty server take the place of a member."`
+}
+
+type memberListCommand struct{ remote }
+
+func (c *memberListCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		status, err := server.Status(t.ctx)
+		switch {
+		case err != nil:
+			return err
+		case t.json:
+			for _, m := range status.Members {
+				putJSON(t.out, m) // run reports an error of the output
+			}
+			return nil
+		case len(status.Members) == 0:
+			return t.put(nil, "No members. The server is not in a cluster.")
+		}
+		rows := []string{"MEMBER\tROLE\tPEER ADDRESS\tADDRESS\tKAFKA\tBROKER ID\tVERSION"}
+		for _, m := range status.Members {
+			rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%s", m.Id, role(m), m.PeerAddress,
+				cmp.Or(m.Address, "?"), cmp.Or(m.KafkaAddress, "off"), m.Number, cmp.Or(m.Version, "?")))
+		}
+		return t.put(nil, "%s", columns(rows...))
+	})
+}
+
+func findMember(status *client.Status, name string) *client.Member {
+	// A replaced member may still be leaving, under the same name and a lower number.
+	var found *client.Member
+	for _, m := range status.Members {
+		if m.Id == name && m.Number >= found.GetNumber() {
+			found = m
+		}
+	}
+	return found
+}
+
+func wantedRole(m *client.Member) string {
+	if m.Learner {
+		return "learner"
+	}
+	return "voter"
+}
+
+func role(m *client.Member) string {
+	switch {
+	case m.Leaving:
+		return "leaving"
+	case !m.Settled:
+		return "becoming a " + wantedRole(m)
+	case m.Promoted:
+		return wantedRole(m) + ", promoted"
+	}
+	return wantedRole(m)
+}
+
+// memberChange is the common part of the commands that change a member.
+type memberChange struct {
+	Name   string `arg:"" help:"The name of the member."`
+	NoWait bool   `help:"Return once the change is durable. The partitions follow later."`
+	remote
+}
+
+// run makes a change, and waits until the member has its role in all partitions.
+func (c *memberChange) run(t *tool, change func(*client.Client) (*client.Status, error)) error {
+	return c.call(func(server *client.Client) error {
+		status, err := change(server)
+		if err != nil {
+			return err
+		}
+		m := findMember(status, c.Name)
+		if m == nil {
+			return fmt.Errorf("%s was removed in the meantime", c.Name)
+		}
+		if !c.NoWait {
+			if status, err = t.await(server, status, settling(m)); err != nil {
+				return err
+			}
+			m = findMember(status, c.Name)
+		}
+		if !m.Settled {
+			return t.put(m, "%s is becoming a %s. \"tidemark status\" shows how far it is.", m.Id, wantedRole(m))
+		}
+		return t.put(m, "%s is a %s. %s", m.Id, wantedRole(m), tolerance(status))
+	})
+}
+
+// A goal returns what the cluster still has to do, or "".
+type goal func(*client.Status) string
+
+func settling(want *client.Member) goal {
+	return func(status *client.Status) string {
+		switch m := findMember(status, want.Id); {
+		case m == nil || m.Number != want.Number || m.Learner != want.Learner:
+			return "the server does not show the change"
+		case m.Settled:
+			return ""
+		case !m.Live:
+			return fmt.Sprintf("%s does not answer at %s", m.Id, m.PeerAddress)
+		case m.LagEntries > 0:
+			return fmt.Sprintf("%s has a lag of %d", m.Id, m.LagEntries)
+		default:
+			return fmt.Sprintf("%s is %s", m.Id, role(m))
+		}
+	}
+}
+
+// await asks for the status until the goal is reached. It starts with the given one. It reports the
+// progress on stderr, once a second at most.
+func (t *tool) await(server *client.Client, status *client.Status, missing goal) (_ *client.Status, err error) {
+	var said string
+	for saidAt := time.Now(); missing(status) != ""; {
+		if text := missing(status); text != said && time.Since(saidAt) >= time.Second && !t.json {
+			said, saidAt = text, time.Now()
+			fmt.Fprintf(t.stderr, "Waiting: %s.\n", harmless(text))
+		}
+		pause(t.ctx, 100*time.Millisecond)
+		if status, err = server.Status(t.ctx); err != nil {
+			return nil, advise(err, "The cluster goes on with the change. \"tidemark status\" shows how far it is.")
+		}
+	}
+	return status, nil
+}
+
+func pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+}
+
+// tolerance says how many voters may fail.
+func tolerance(status *client.Status) string {
+	var voters uint64
+	for _, m := range status.Members {
+		if !m.Learner && !m.Leaving {
+			voters++
+		}
+	}
+	if voters < 3 {
+		return fmt.Sprintf("The cluster has %s, and stops if one fails.", count(voters, "voter"))
+	}
+	return fmt.Sprintf("The cluster has %d voters, and %d of them may fail.", voters, (voters-1)/2)
+}
+
+type memberAddCommand struct {
+	memberChange
+	PeerAddress string `arg:"" help:"The HOST:PORT at which the members reach it."`
+	Learner     bool   `help:"It only copies the logs, and does not vote."`
+}
+
+func (*memberAddCommand) Help() string {
+	return "Start the server first, with --name and --peer-listen, and without --bootstrap. It copies all logs, and votes once it has caught up."
+}
+
+func (c *memberAddCommand) Run(t *tool) error {
+	return c.run(t, func(server *client.Client) (*client.Status, error) {
+		return server.AddMember(t.ctx, &client.AddMemberRequest{Id: c.Name, PeerAddress: c.PeerAddress, Learner: c.Learner})
+	})
+}
+
+type memberReplaceCommand struct {
+	memberChange
+	PeerAddress string `arg:"" optional:"" help:"The HOST:PORT of the new server, if it differs from that of the old one."`
+}
+
+func (*memberReplaceCommand) Help() string {
+	return "Use it if the data of a member is lost or damaged. Start the new server first, with the same --name, on an empty directory, and without --bootstrap."
+}
+
+func (c *memberReplaceCommand) Run(t *tool) error {
+	return c.run(t, func(server *client.Client) (*client.Status, error) {
+		return server.AddMember(t.ctx, &client.AddMemberRequest{Id: c.Name, PeerAddress: c.PeerAddress, Replace: true})
+	})
+}
+
+type memberPromoteCommand struct{ memberChange }
+
+func (c *memberPromoteCommand) Run(t *tool) error {
+	return c.run(t, func(server *client.Client) (*client.Status, error) {
+		return server.UpdateMember(t.ctx, &client.UpdateMemberRequest{Id: c.Name})
+	})
+}
+
+type memberDemoteCommand struct{ memberChange }
+
+func (c *memberDemoteCommand) Run(t *tool) error {
+	return c.run(t, func(server *client.Client) (*client.Status, error) {
+		return server.UpdateMember(t.ctx, &client.UpdateMemberRequest{Id: c.Name, Learner: true})
+	})
+}
+
+type memberRemoveCommand struct{ memberChange }
+
+func (*memberRemoveCommand) Help() string {
+	return "The member need not run. If it runs, it stops by itself. To add that server again, empty its directory first."
+}
+
+func (c *memberRemoveCommand) Run(t *tool) error {
+	var status *client.Status
+	err := c.call(func(server *client.Client) (err error) {
+		status, err = server.RemoveMember(t.ctx, c.Name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	result := map[string]string{"removed": c.Name}
+	if c.NoWait {
+		return t.put(result, "%s is leaving. \"tidemark status\" shows how far it is.", c.Name)
+	}
+	if status.MemberId == c.Name { // that server is about to stop
+		var others []string
+		for _, m := range status.Members {
+			if m.Id != c.Name && m.Address != "" {
+				others = append(others, m.Address)
+			}
+		}
+		c.Server = cmp.Or(strings.Join(others, ","), c.Server)
+	}
+	return c.call(func(server *client.Client) error {
+		status, err := t.await(server, status, func(status *client.Status) string {
+			if len(status.Members) == 0 || slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Id == c.Name }) {
+				return "some partitions still have " + c.Name
+			}
+			return ""
+		})
+		if err != nil {
+			return err
+		}
+		return t.put(result, "Removed %s. %s", c.Name, tolerance(status))
+	})
+}

@@ -1,0 +1,186 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/auth"
+	"github.com/tidemark/tidemark/service/engine"
+)
+
+// clusterFlags are the flags of "serve" that make it a member of a cluster.
+type clusterFlags struct {
+	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name."`
+	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is that of --peer-listen."`
+	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen."`
+	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
+	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"Who chooses the leaders: raft, or with manual you, by \"tidemark promote\". Set it on all members alike."`
+	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Start without checking all records. A damaged member may then vote and lead, until a read meets the damage."`
+	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
+	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
+	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. They must not issue certificates to clients."`
+}
+
+// peerSettings are the settings of a member. The rest is in engine.Options.Cluster.
+type peerSettings struct {
+	address *net.TCPAddr
+	host    string // at which the others reach this machine
+
+	advertise, clientAdvertise string // the flags; they may be empty
+
+	auth auth.PeerConfig
+	tls  *auth.PeerTLS // set by load; nil: no TLS
+}
+
+// addCluster checks the flags of a cluster, and adds them to s.
+func (f *serveFlags) addCluster(s *settings) (err error) {
+	switch {
+	case f.PeerListen == "" && f.clusterFlags == clusterFlags{Elect: "raft"}:
+		return nil
+	case f.PeerListen == "":
+		return errors.New("got a flag of a cluster, but no --peer-listen: add it, with an address such as 127.0.0.1:7070")
+	case f.Memory:
+		return errors.New("got --memory and --peer-listen: a member must remember its votes, so it needs --data")
+	case f.Name == "":
+		return errors.New("--peer-listen needs --name, such as --name a")
+	case (f.PeerCert == "") != (f.PeerKey == "") || (f.PeerCert == "") != (f.PeerCA == ""):
+		return errors.New("want all of --peer-cert, --peer-key and --peer-ca, or none")
+	}
+	p := &peerSettings{
+		advertise: f.PeerAdvertise,
+		auth:      auth.PeerConfig{Name: f.Name, CertFile: f.PeerCert, KeyFile: f.PeerKey, CAFile: f.PeerCA, Logger: s.engine.Logger},
+	}
+	if p.address, err = net.ResolveTCPAddr("tcp", f.PeerListen); err != nil {
+		return fmt.Errorf("--peer-listen: %w; want an address such as 127.0.0.1:7070", err)
+	}
+	if f.PeerAdvertise != "" {
+		if p.host, err = reachableHost(f.PeerAdvertise); err != nil {
+			return fmt.Errorf("--peer-advertise: %w", err)
+		}
+	} else if p.host, _, _ = net.SplitHostPort(f.PeerListen); isWildcard(p.host) {
+		return fmt.Errorf("--peer-listen %s does not say where the other members reach this one: set --peer-advertise HOST:PORT", f.PeerListen)
+	}
+	s.peers = p
+	s.engine.Cluster = &engine.Cluster{Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual", SkipScan: f.SkipScan}
+	return f.addClientAddresses(s)
+}
+
+// addClientAddresses refuses addresses to which the other members could not send a client.
+func (f *serveFlags) addClientAddresses(s *settings) (err error) {
+	p := s.peers
+	if f.Advertise != "" {
+		if p.clientAdvertise, err = advertisedURL(f.Advertise, s.scheme()); err != nil {
+			return fmt.Errorf("--advertise: %w", err)
+		}
+	}
+	if f.KafkaAdvertise != "" {
+		if _, err := reachableHost(f.KafkaAdvertise); err != nil {
+			return fmt.Errorf("--kafka-advertise: %w", err)
+		}
+	}
+	const unreachable = "%s is on loopback, but the other members would send their clients there: listen beyond loopback, or set %s"
+	switch {
+	case p.address.IP.IsLoopback() || p.host == "localhost" || net.ParseIP(p.host).IsLoopback():
+	case s.address.IP.IsLoopback() && f.Advertise == "":
+		return fmt.Errorf(unreachable, "--listen", "--advertise")
+	case s.kafka == nil || !s.kafka.IP.IsLoopback() || f.KafkaAdvertise != "":
+	case f.KafkaListen == "":
+		s.kafka = nil // the default would send Kafka clients to their own machine
+	default:
+		return fmt.Errorf(unreachable, "--kafka-listen", "--kafka-advertise")
+	}
+	return nil
+}
+
+func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+// reachableHost returns the host of an address that another machine can dial.
+func reachableHost(address string) (string, error) {
+	host, port, err := net.SplitHostPort(address)
+	if n, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil || n == 0 || isWildcard(host) {
+		return "", fmt.Errorf("got %q, want a HOST:PORT that others can connect to", address)
+	}
+	return host, nil
+}
+
+// advertisedURL takes a URL or a HOST:PORT.
+func advertisedURL(text, scheme string) (string, error) {
+	full := strings.TrimSuffix(text, "/")
+	if !strings.Contains(text, "://") {
+		full = scheme + full
+	}
+	u, err := url.Parse(full)
+	if err != nil || full != "http://"+u.Host && full != "https://"+u.Host || isWildcard(u.Hostname()) {
+		return "", fmt.Errorf("got %q, want a URL that clients can connect to, such as %sa.example:8080", text, scheme)
+	}
+	return full, nil
+}
+
+// loadPeerTLS reads the certificates. Without any, it refuses an address beyond loopback.
+func (s *settings) loadPeerTLS() (err error) {
+	p := s.peers
+	if p.auth.CertFile != "" {
+		p.tls, err = auth.LoadPeerTLS(p.auth)
+	} else if !p.address.IP.IsLoopback() && !s.server.Insecure {
+		err = advise(fmt.Errorf("--peer-listen %v is beyond loopback, and without TLS anyone on the network could act as a member", p.address),
+			"Set --peer-cert, --peer-key and --peer-ca; \"tidemark certs dev --members a,b,c\" makes them for a trial. "+
+				"If something else protects the network, set --insecure.")
+	}
+	return err
+}
+
+// advertise sets the addresses that a member tells the others. A listener on all interfaces gets
+// the host of the peer address. Call it again once the ports are known.
+func (s *settings) advertise() {
+	p, c := s.peers, s.engine.Cluster
+	outside := func(address *net.TCPAddr) string {
+		if address.IP == nil || address.IP.IsUnspecified() {
+			return s.certified(p.host, address.Port)
+		}
+		return s.reach(address)
+	}
+	c.PeerAddress = cmp.Or(p.advertise, net.JoinHostPort(p.host, strconv.Itoa(p.address.Port)))
+	c.ClientAddress = cmp.Or(p.clientAdvertise, s.scheme()+outside(s.address))
+	if s.kafka != nil {
+		c.KafkaAddress = cmp.Or(s.server.KafkaAdvertise, outside(s.kafka))
+	}
+}
+
+// memberRows are the banner's rows about the cluster.
+func (s *settings) memberRows() []string {
+	c, tls := s.engine.Cluster, "without TLS"
+	if s.peers.tls != nil {
+		tls = "with a certificate from " + s.peers.auth.CAFile
+	}
+	leaders, clients := "elected by the members", c.ClientAddress
+	if c.Manual {
+		leaders = "chosen by you, with \"tidemark promote\""
+	}
+	if c.KafkaAddress != "" {
+		clients += ", and Kafka clients to " + c.KafkaAddress
+	}
+	return []string{
+		fmt.Sprintf("  Member\t%s; the others connect to %s %s", s.engine.Name, c.PeerAddress, tls),
+		"  Redirects\tthe others send clients to " + clients,
+		"  Leaders\t" + leaders,
+	}
+}
+
+// memberAdvice says what to do next with a member.
+func (s *settings) memberAdvice(program string) string {
+	name, address := quote(s.engine.Name), quote(s.engine.Cluster.PeerAddress)
+	switch {
+	case s.server.Engine.ClusterID() == "":
+		return fmt.Sprintf("This server waits to be added to a cluster. Run one of these, with the address of a member:\n\n"+
+			"  %s members add --server ADDRESS %s %s\n  %[1]s members replace --server ADDRESS %[2]s %[3]s    if %[2]s has lost its data\n\n"+
+			"To found a new cluster instead, start it with --bootstrap.", program, name, address)
+	case s.engine.Cluster.Bootstrap:
+		return s.suggestions(program) + "\n\nLeave --bootstrap out from now on. If the directory is ever lost, it would found a second cluster."
+	}
+	return s.suggestions(program)
+}

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+type transferCommand struct {
+	Name string `arg:"" help:"The name of a voter."`
+	remote
+}
+
+func (*transferCommand) Help() string {
+	return "It returns when the member leads all partitions, and loses no record. With --elect manual, use \"tidemark promote\"."
+}
+
+func (c *transferCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		done := t.waitingFor(c.Name + " to lead")
+		status, err := server.TransferLeadership(t.ctx, c.Name)
+		if done(); err != nil {
+			return err
+		}
+		return t.put(status, "%s leads all partitions.", c.Name)
+	})
+}
+
+// waitingFor prints a line on stderr, unless the caller calls done within a second.
+func (t *tool) waitingFor(what string) (done func()) {
+	printed := make(chan struct{})
+	timer := time.AfterFunc(time.Second, func() {
+		defer close(printed)
+		if !t.json {
+			fmt.Fprintf(t.stderr, "Waiting for %s.\n", harmless(what))
+		}
+	})
+	return func() {
+		if !timer.Stop() {
+			<-printed
+		}
+	}
+}
+
+type promoteCommand struct {
+	Name   string `arg:"" help:"The name of the member."`
+	Force  bool   `help:"Go on without a majority, with this member as the only voter. That may lose acknowledged records."`
+	DryRun bool   `help:"With --force, only print what may be lost."`
+	remote
+}
+
+func (*promoteCommand) Help() string {
+	return "It is for clusters with --elect manual, and returns when the member leads. Without --force it needs a majority of the voters, and loses no record. " +
+		"A learner swaps roles with the present leader.\n\n" +
+		"Use --force only if a majority is lost. Stop the old leader first if you can: until it hears of the promotion, it may acknowledge records that are then lost."
+}
+
+func (c *promoteCommand) Run(t *tool) error {
+	if c.DryRun && !c.Force {
+		return errors.New("--dry-run needs --force")
+	}
+	return c.call(func(server *client.Client) error {
+		done := t.waitingFor(c.Name + " to lead")
+		res, err := server.Promote(t.ctx, &client.PromoteRequest{Id: c.Name, Force: c.Force, DryRun: c.DryRun})
+		switch done(); {
+		case reason.Of(err) == reason.NotLeader && !c.Force:
+			return advise(err, "Start more voters. If a majority is lost for good, see what \"tidemark promote %s --force --dry-run\" prints.", quote(c.Name))
+		case err != nil:
+			return err
+		case c.DryRun:
+			return t.put(res, "Nothing has changed. If %s took over now:\n\n%s\n\nWithout --dry-run, %[1]s becomes the only voter, and all others become learners.",
+				c.Name, losses(res.Losses))
+		case c.Force:
+			return t.put(res, "%s leads all partitions, and is the only voter.\n\n%s%s", c.Name, losses(res.Losses), c.nextSteps(res.Status))
+		}
+		return t.put(res, "%s leads all partitions. No record is lost.", c.Name)
+	})
+}
+
+func losses(list []*client.Loss) string {
+	if len(list) == 0 {
+		return "There are no logs."
+	}
+	rows, note := []string{"LOG\tPARTITION\tMAY BE LOST"}, ""
+	for _, l := range list {
+		row := fmt.Sprintf("%s\t%d\toffsets from %d on", l.Log, l.Partition, l.FirstLost)
+		if l.FirstDoubtful < l.FirstLost {
+			row += fmt.Sprintf(", and %s (*)", span("offset", l.FirstDoubtful, l.FirstLost-l.FirstDoubtful))
+			note = "\n\n(*) Only if the other voters had a leader that this member has never heard of."
+		}
+		rows = append(rows, row)
+	}
+	return columns(rows...) + note + "\n\nNew records get these offsets again. Recent changes of logs and consumer groups may be lost too."
+}
+
+func (c *promoteCommand) nextSteps(status *client.Status) string {
+	var others []string
+	for _, m := range status.GetMembers() {
+		if m.Id != c.Name && !m.Leaving {
+			others = append(others, m.Id)
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("\n\nNew records have only one copy now. For each of the other members (%s):\n\n"+
+		"  1. Start it. It saves the records that %s lacks in files *.diverged in its directory, and goes on as a learner.\n"+
+		"     If its data is lost, start it on an empty directory, and run \"tidemark members replace NAME\".\n"+
+		"  2. Run \"tidemark members promote NAME\" to let it vote.\n"+
+		"  3. Look at its files *.diverged. \"tidemark append --records -f FILE\" appends those records again.",
+		strings.Join(others, ", "), c.Name)
+}

@@ -1,0 +1,100 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/client"
+)
+
+type statusCommand struct{ remote }
+
+func (*statusCommand) Help() string {
+	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up, and a leader for each partition.\n\n" +
+		"LEADS counts partitions. LAG counts the batches that other members have applied, and this one has not."
+}
+
+func (c *statusCommand) Run(t *tool) error {
+	return c.call(func(server *client.Client) error {
+		status, err := server.Status(t.ctx)
+		if err != nil {
+			return err
+		}
+		rows := []string{"Server\t" + c.Server, "Id\t" + status.ServerId}
+		if len(status.Members) > 0 {
+			rows = []string{"Cluster\t" + status.ClusterId, "Seen from\t" + status.MemberId, "Coordinator\t" + cmp.Or(status.LeaderId, "none")}
+		}
+		rows = append(rows, "Version\t"+status.Version, "Replication\t"+status.Replication)
+		if status.LeaderId != "" { // otherwise the call might wait for one
+			logs, err := server.ListLogs(t.ctx, "")
+			if err != nil {
+				return err
+			}
+			var bytes uint64
+			for _, log := range logs {
+				for _, p := range log.Partitions {
+					bytes, status.Failed = bytes+p.Bytes, cmp.Or(status.Failed, p.Error)
+				}
+			}
+			rows = append(rows, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)))
+		}
+		problems := slices.Concat(clusterProblems(status), status.Warnings)
+		if status.Failed != "" {
+			problems = slices.Insert(problems, 0, status.Failed)
+		}
+		text := columns(append(rows, "Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good"))...)
+		if len(status.Members) > 0 {
+			text += "\n\n" + memberTable(status)
+		}
+		if t.put(status, "%s", text); len(problems) > 0 {
+			return exit(exitError)
+		}
+		return nil
+	})
+}
+
+func clusterProblems(status *client.Status) (problems []string) {
+	if status.Replication == "none" {
+		return nil
+	} else if len(status.Members) == 0 {
+		return []string{"the server waits for \"tidemark members add\""}
+	}
+	var voters, up int
+	for _, m := range status.Members {
+		if !m.Live && !m.Leaving {
+			problems = append(problems, m.Id+" does not answer")
+		}
+		if !m.Learner && !m.Leaving {
+			if voters++; m.Live {
+				up++
+			}
+		}
+	}
+	if status.Leaderless > 0 {
+		problems = append(problems, "no leader for "+count(uint64(status.Leaderless), "partition"))
+	}
+	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
+	switch {
+	case 2*up <= voters:
+		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1))
+	case promotedIsDown:
+		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")
+	case status.LeaderId == "":
+		problems = append(problems, "no coordinator, so logs, groups and members cannot change")
+	}
+	return problems
+}
+
+func memberTable(status *client.Status) string {
+	rows := []string{"MEMBER\tROLE\tSTATE\tLEADS\tLAG\tADDRESS"}
+	for _, m := range status.Members {
+		state := fmt.Sprintf("up\t%d\t%d", m.Leads, m.LagEntries)
+		if !m.Live {
+			state = "DOWN\t-\t-"
+		}
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", m.Id, role(m), state, cmp.Or(m.Address, "?")))
+	}
+	return columns(rows...)
+}
