@@ -23,7 +23,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // bytes.
 func replayCost(size int) int64 { return int64(size) + 256 }
 
-func (p *local) checkpointIfDue() error {
+func (p *ledger) checkpointIfDue() error {
 	p.upkeep.Lock()
 	defer p.upkeep.Unlock()
 	p.mu.Lock()
@@ -36,7 +36,7 @@ func (p *local) checkpointIfDue() error {
 }
 
 // checkpoint saves the committed state, unless the file has it already. The caller holds upkeep.
-func (p *local) checkpoint() error {
+func (p *ledger) checkpoint() error {
 	p.mu.Lock()
 	s, unsaved := p.mu.committed, p.mu.unsaved
 	if unsaved > 0 {
@@ -45,6 +45,9 @@ func (p *local) checkpoint() error {
 	p.mu.Unlock()
 	if unsaved == 0 {
 		return nil
+	}
+	if err := p.writer.sync(); err != nil {
+		return err
 	}
 	if err := p.engine.store.replace(p.checkpointFile(), encodeCheckpoint(s, p.owner)); err != nil {
 		return err
@@ -56,9 +59,19 @@ func (p *local) checkpoint() error {
 }
 
 func encodeCheckpoint(s state, owner string) []byte {
+	c := s.message()
+	c.Owner = owner
+	message, _ := proto.Marshal(c) // fails only if owner is not UTF-8
+	return frameCheckpoint(message)
+}
+
+func (s state) message() *pb.Checkpoint {
 	c := &pb.Checkpoint{
-		Lsn: uint64(s.lsn), Term: localTerm, NextOffset: s.next, TimeMs: s.time, MaxTimeMs: s.maxTime,
-		StartOffset: s.start, Owner: owner,
+		Lsn: uint64(s.lsn), Term: s.coveredTerm, NextOffset: s.next, TimeMs: s.time, MaxTimeMs: s.maxTime,
+		StartOffset: s.start,
+	}
+	if s.covered > s.lsn {
+		c.Covered = uint64(s.covered)
 	}
 	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
 		p := s.producers[id]
@@ -70,8 +83,7 @@ func encodeCheckpoint(s state, owner string) []byte {
 		}
 		c.Producers = append(c.Producers, saved)
 	}
-	message, _ := proto.Marshal(c) // fails only if owner is not UTF-8
-	return frameCheckpoint(message)
+	return c
 }
 
 func frameCheckpoint(message []byte) []byte {
@@ -94,10 +106,14 @@ func decodeCheckpoint(data []byte, owner string) (state, error) {
 	if c.Owner != owner {
 		return state{}, fmt.Errorf("it belongs to %q, want %q", c.Owner, owner)
 	}
+	return stateOf(c)
+}
+
+func stateOf(c *pb.Checkpoint) (state, error) {
 	if c.Lsn == 0 || c.StartOffset > c.NextOffset {
 		return state{}, errors.New("its offsets are out of order")
 	}
-	s := state{position{wal.LSN(c.Lsn), c.NextOffset, c.TimeMs, c.MaxTimeMs}, c.StartOffset, producers{}}
+	s := state{position{wal.LSN(c.Lsn), c.NextOffset, c.TimeMs, c.MaxTimeMs}, c.StartOffset, producers{}, wal.LSN(max(c.Lsn, c.Covered)), c.Term}
 	for _, p := range c.Producers {
 		for _, b := range p.Batches {
 			h := entry.Header{Producer: entry.Producer{Epoch: p.Epoch, Sequence: b.Sequence}, Count: b.Count, Base: b.BaseOffset, Time: b.TimeMs}

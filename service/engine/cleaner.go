@@ -79,15 +79,15 @@ func (e *Engine) clean(ctx context.Context) {
 	}
 }
 
-func (p *local) compactNow(ctx context.Context) error {
+func (p *ledger) compactNow(ctx context.Context) error {
 	return p.compact(ctx, p.coverAll)
 }
 
-func (p *local) compactIfDue(ctx context.Context) {
+func (p *ledger) compactIfDue(ctx context.Context) {
 	p.mu.Lock()
 	failed, retry := p.mu.cleanerErr != nil, p.mu.cleanerRetry
 	p.mu.Unlock()
-	if p.failure() != nil || failed && time.Now().Before(retry) {
+	if p.writer.failure() != nil || failed && time.Now().Before(retry) {
 		return
 	}
 	if cover := p.due(); cover != nil {
@@ -95,13 +95,13 @@ func (p *local) compactIfDue(ctx context.Context) {
 	}
 }
 
-func (p *local) patience() time.Duration {
+func (p *ledger) patience() time.Duration {
 	return minPatience + time.Duration(p.manifest().Bytes()/idleRate)*time.Second
 }
 
 // olderThan returns the end of the entries in the tail that are at least that old. It reports whether
 // these have records that compaction has not covered.
-func (p *local) olderThan(age time.Duration) (end wal.LSN, dirty bool, err error) {
+func (p *ledger) olderThan(age time.Duration) (end wal.LSN, dirty bool, err error) {
 	bounds, last, err := p.view()
 	found, clean := hit{lsn: last + 1, base: bounds.HighWatermark}, max(p.manifest().End, bounds.Start)
 	if err == nil && age > 0 && clean < bounds.HighWatermark {
@@ -112,7 +112,7 @@ func (p *local) olderThan(age time.Duration) (end wal.LSN, dirty bool, err error
 }
 
 // due returns the function that prepares a pass, or nil if a pass is not worth the work yet.
-func (p *local) due() (cover func() (wal.LSN, error)) {
+func (p *ledger) due() (cover func() (wal.LSN, error)) {
 	config, m := p.config.Load(), p.manifest()
 	lag := millis(config.MinCompactionLagMs)
 	end, dirty, err := p.olderThan(lag)
@@ -135,7 +135,7 @@ func (p *local) due() (cover func() (wal.LSN, error)) {
 }
 
 // sealedBelow returns the end and the size of the dirty segments that lie wholly below LSN end.
-func (p *local) sealedBelow(end wal.LSN) (before wal.LSN, size int64) {
+func (p *ledger) sealedBelow(end wal.LSN) (before wal.LSN, size int64) {
 	segments, tail := p.log.Segments(), p.manifest().Tail
 	for i := 1; i < len(segments) && segments[i].First < end; i++ {
 		if segments[i].First > tail {
@@ -147,7 +147,7 @@ func (p *local) sealedBelow(end wal.LSN) (before wal.LSN, size int64) {
 
 // coverAll returns the LSN below which all entries are old enough for compaction. It ends their
 // segment, so that its space comes back.
-func (p *local) coverAll() (before wal.LSN, err error) {
+func (p *ledger) coverAll() (before wal.LSN, err error) {
 	lag := millis(p.config.Load().MinCompactionLagMs)
 	before, dirty, err := p.olderThan(lag)
 	if err != nil || !dirty {
@@ -157,7 +157,7 @@ func (p *local) coverAll() (before wal.LSN, err error) {
 		if err := p.log.Rotate(); err != nil {
 			return 0, err
 		}
-		p.settle() // the segment may have taken more entries
+		p.writer.settle() // the segment may have taken more entries
 		if before, _, err = p.olderThan(lag); err != nil {
 			return 0, err
 		}
@@ -169,7 +169,7 @@ func (p *local) coverAll() (before wal.LSN, err error) {
 }
 
 // compact runs one pass over the entries below the LSN that cover returns.
-func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) error {
+func (p *ledger) compact(ctx context.Context, cover func() (wal.LSN, error)) error {
 	select {
 	case p.engine.cleaner <- struct{}{}:
 		defer func() { <-p.engine.cleaner }()
@@ -197,7 +197,7 @@ func (p *local) compact(ctx context.Context, cover func() (wal.LSN, error)) erro
 
 // runPass runs a pass. If the appends were faster than the pass, the next pass gets twice the share
 // of the time.
-func (p *local) runPass(ctx context.Context, pass compact.Pass) error {
+func (p *ledger) runPass(ctx context.Context, pass compact.Pass) error {
 	p.mu.Lock()
 	end := p.mu.committed.next
 	pass.Share = max(p.mu.share, p.engine.options.CompactionShare)
@@ -216,7 +216,7 @@ func (p *local) runPass(ctx context.Context, pass compact.Pass) error {
 	return nil
 }
 
-func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, err error) {
+func (p *ledger) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, err error) {
 	p.upkeep.Lock()
 	defer p.upkeep.Unlock()
 	if _, _, closed := p.view(); closed != nil {
@@ -242,11 +242,11 @@ func (p *local) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, e
 }
 
 // allowWrite returns an error unless the pass may go on, and write size more bytes.
-func (p *local) allowWrite(size int64) error {
+func (p *ledger) allowWrite(size int64) error {
 	return cmp.Or(p.checkCompact(), p.engine.roomToCompact(p.name, size))
 }
 
-func (p *local) checkCompact() error {
+func (p *ledger) checkCompact() error {
 	if !p.config.Load().Compact {
 		return reason.New(reason.Invalid, "%s is not set to compact", p.name)
 	}
@@ -254,7 +254,7 @@ func (p *local) checkCompact() error {
 }
 
 // compaction returns nil if the partition has no runs, and is not set to compact.
-func (p *local) compaction(b Bounds, tailBytes int64) *Compaction {
+func (p *ledger) compaction(b Bounds, tailBytes int64) *Compaction {
 	c := &Compaction{Clean: max(p.manifest().End, b.Start), Err: p.compactionErr()}
 	if runs := p.runs.Load(); runs != nil {
 		c.Stats = runs.Stats()
@@ -267,7 +267,7 @@ func (p *local) compaction(b Bounds, tailBytes int64) *Compaction {
 	return c
 }
 
-func (p *local) compactionErr() error {
+func (p *ledger) compactionErr() error {
 	if !p.config.Load().Compact {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 type cursor struct {
-	partition *local
+	partition *ledger
 	offset    uint64
 	lsn       wal.LSN // no entry before it has offset or a later one
 }
@@ -23,7 +23,7 @@ type hints struct {
 	oldest int
 }
 
-func (p *local) Cursor(offset uint64) (Cursor, error) {
+func (p *ledger) Cursor(offset uint64) (Cursor, error) {
 	bounds, last, err := p.view()
 	if err == nil {
 		err = outOfRange(p.name, offset, bounds)
@@ -47,7 +47,7 @@ func (p *local) Cursor(offset uint64) (Cursor, error) {
 	return &cursor{p, offset, found.lsn}, nil
 }
 
-func (p *local) hint(offset uint64) (cursor, bool) {
+func (p *ledger) hint(offset uint64) (cursor, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range &p.mu.hints.places {
@@ -79,11 +79,13 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 		// The cursor may point at an entry without records. A trim may drop that entry and keep the
 		// cursor's offset, so scan again. If the offset is trimmed too, that scan returns Trimmed.
 		// If compaction has dropped the entry, that scan reads the runs.
-		for errors.Is(err, wal.ErrTruncated) {
+		// On a replica, a reader may have seen entries that raft has replaced since.
+		for errors.Is(err, wal.ErrTruncated) || errors.Is(err, wal.ErrRewound) {
 			c.lsn = max(c.lsn, c.partition.log.FirstLSN())
 			err = c.scan(yield)
 		}
 		if err != nil {
+			c.partition.writer.noteDamage(err)
 			yield(entry.Entry{}, err)
 		}
 	}
@@ -117,7 +119,7 @@ func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) err
 		return translate(p.name, err)
 	}
 	defer p.engine.readers.put(r)
-	for r.Next() {
+	for c.lsn <= last && r.Next() {
 		record := r.Record()
 		p.reads.Add(1)
 		e, err := p.decode(record.LSN, record.Data)
@@ -130,7 +132,7 @@ func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) err
 		if e.Next() > c.offset {
 			return nil // the caller has not taken all of it
 		}
-		if c.lsn++; !more || c.lsn > last {
+		if c.lsn++; !more {
 			break
 		}
 	}

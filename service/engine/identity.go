@@ -92,7 +92,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 	if isNew {
 		id, err = e.newIdentity(log)
 	} else {
-		err = checkOwner(log, filepath.Join(dir, metaDir), id.metaOwner())
+		err = checkOwner(string(log.Meta()), filepath.Join(dir, metaDir), id.metaOwner())
 	}
 	if err == nil && (isNew || id.Name == "" && e.options.Name != "") {
 		id.Name = e.options.Name
@@ -114,7 +114,7 @@ func (e *Engine) newIdentity(log *wal.Log) (Identity, error) {
 		return id, translate(metaName, setOwner(log, id.metaOwner()))
 	}
 	id.ServerID = strings.TrimSuffix(strings.TrimPrefix(string(log.Meta()), ownerPrefix), metaSuffix)
-	return id, checkOwner(log, filepath.Join(e.options.Dir, metaDir), id.metaOwner())
+	return id, checkOwner(string(log.Meta()), filepath.Join(e.options.Dir, metaDir), id.metaOwner())
 }
 
 // checkUnused makes sure that a directory without server.json is not someone else's.

@@ -183,7 +183,7 @@ func (d *directory) loadMeta() (m *meta, err error) {
 		if log, err = d.store.openLog(dir, &wal.Options{ReadOnly: true}); err != nil {
 			return nil, translate(metaName, err)
 		}
-		if err = checkOwner(log, dir, d.identity.metaOwner()); err == nil {
+		if err = checkOwner(string(log.Meta()), dir, d.identity.metaOwner()); err == nil {
 			m, err = loadMeta(log)
 		}
 		if log.Close(); err == nil {

@@ -115,6 +115,7 @@ type Cursor interface {
 // Stats describe a partition.
 type Stats struct {
 	Bounds
+	Leader    Leader
 	Bytes     int64    // in its segments and runs, without space that is only allocated
 	Segments  int      // files of the write-ahead log
 	Producers int      // that it remembers
@@ -152,7 +153,7 @@ func (b broken) Cursor(uint64) (Cursor, error)                   { return nil, b
 func (b broken) FindTime(context.Context, int64) (uint64, error) { return 0, b.err }
 func (b broken) Changed() <-chan struct{}                        { return nil }
 func (b broken) Trim(context.Context, uint64) (uint64, error)    { return 0, b.err }
-func (b broken) Stats() Stats                                    { return Stats{Err: b.err} }
+func (b broken) Stats() Stats                                    { return Stats{Err: b.err, Leader: b.leader} }
 func (b broken) configure(*pb.LogConfig)                         {}
 func (b broken) maintain(context.Context) error                  { return nil }
 func (b broken) compactNow(context.Context) error                { return b.err }

@@ -72,8 +72,8 @@ func setOwner(log *wal.Log, owner string) error {
 	return err
 }
 
-func checkOwner(log *wal.Log, dir, owner string) error {
-	if got := string(log.Meta()); got != owner {
+func checkOwner(got, dir, owner string) error {
+	if got != owner {
 		return reason.New(reason.Corrupt, "%s belongs to %.100q, want %q: put the right directory in its place", dir, got, owner)
 	}
 	return nil
@@ -82,16 +82,9 @@ func checkOwner(log *wal.Log, dir, owner string) error {
 // openLocal opens a partition that the meta log has.
 func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 	p := e.newLocal(at, config)
-	saved, err := p.readCheckpoint(e.store)
-	if _, transient := errors.AsType[*fs.PathError](err); transient { // the next checkpoint would replace a good one
-		return nil, reason.New(reason.Failed, "%s: %w; if that persists, remove the file", at.name, err)
-	} else if err != nil {
-		p.logger.Warn("the checkpoint is unusable; reading all entries instead", "error", err)
-	}
-	if saved.lsn > 0 { // the last process may have died before it synced the checkpoint's name
-		if err := e.store.syncDir(at.dir); err != nil {
-			return nil, translate(at.name, err)
-		}
+	saved, err := p.loadCheckpoint()
+	if err != nil {
+		return nil, err
 	}
 	options := p.options()
 	options.MustExist, options.ExpectLSN = true, saved.lsn
@@ -103,7 +96,7 @@ func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 		}
 		return nil, translate(at.name, err)
 	}
-	if err = p.openRuns(); err == nil {
+	if err = p.openRuns(string(p.log.Meta())); err == nil {
 		err = p.replay(saved)
 	}
 	if err != nil {
@@ -115,15 +108,29 @@ func (e *Engine) openLocal(at place, config *pb.LogConfig) (*local, error) {
 }
 
 func (e *Engine) newLocal(at place, config *pb.LogConfig) *local {
-	p := &local{place: at, engine: e, logger: e.options.Logger.With("partition", at.name)}
-	p.config.Store(config)
-	p.mu.committed, p.mu.ahead = emptyState(), producers{}
+	p := new(local)
+	p.init(e, p, at, config)
 	return p
+}
+
+// loadCheckpoint returns the saved state, or the empty one if there is no usable checkpoint.
+func (p *ledger) loadCheckpoint() (state, error) {
+	saved, err := p.readCheckpoint(p.engine.store)
+	if _, transient := errors.AsType[*fs.PathError](err); transient { // the next checkpoint would replace a good one
+		return saved, reason.New(reason.Failed, "%s: %w; if that persists, remove the file", p.name, err)
+	} else if err != nil {
+		p.logger.Warn("the checkpoint is unusable; reading all entries instead", "error", err)
+	}
+	if saved.lsn == 0 {
+		return saved, nil
+	}
+	// The last process may have died before it synced the checkpoint's name.
+	return saved, translate(p.name, p.engine.store.syncDir(p.dir))
 }
 
 func emptyState() state { return state{position: origin, producers: producers{}} }
 
-func (p *local) options() *wal.Options {
+func (p *ledger) options() *wal.Options {
 	return &wal.Options{SegmentSize: int64(p.config.Load().GetSegmentBytes()), Logger: p.engine.options.Logger, Name: p.name}
 }
 

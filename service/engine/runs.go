@@ -82,7 +82,7 @@ func stretched(r compact.Record) (entry.Entry, error) {
 }
 
 // manifest says which offsets are in runs. It is zero if the partition was never compacted.
-func (p *local) manifest() compact.Manifest {
+func (p *ledger) manifest() compact.Manifest {
 	if runs := p.runs.Load(); runs != nil {
 		return runs.Manifest()
 	}
@@ -90,14 +90,14 @@ func (p *local) manifest() compact.Manifest {
 }
 
 // openRuns checks the owner of the write-ahead log, and opens the runs if it has any.
-func (p *local) openRuns() error {
-	if string(p.log.Meta()) != p.owner+withRuns {
-		if err := checkOwner(p.log, p.walDir(), p.owner); err != nil {
+func (p *ledger) openRuns(owner string) error {
+	if owner != p.owner+withRuns {
+		if err := checkOwner(owner, p.walDir(), p.owner); err != nil {
 			return err
 		}
 		return p.checkNoRuns(p.engine.store.manifest(p.runsDir()))
 	}
-	runs, err := p.engine.store.openRuns(p.runsDir(), p.log, compact.Options{Owner: p.owner})
+	runs, err := p.engine.store.openRuns(p.runsDir(), p.log, compact.Options{Owner: p.owner, Truncate: p.writer.truncateFront})
 	if errors.Is(err, wal.ErrCorrupt) {
 		err = fmt.Errorf("%w; run tidemark verify", err)
 	}
@@ -117,7 +117,7 @@ func (p place) checkNoRuns(m compact.Manifest, err error) error {
 }
 
 // beginRuns prepares a partition for its first compaction. The caller holds upkeep.
-func (p *local) beginRuns() error {
+func (p *ledger) beginRuns() error {
 	if p.runs.Load() != nil {
 		return nil
 	}
@@ -125,11 +125,11 @@ func (p *local) beginRuns() error {
 	if err := p.engine.store.remove(p.runsDir()); err != nil {
 		return err
 	}
-	runs, err := p.engine.store.openRuns(p.runsDir(), p.log, compact.Options{Owner: p.owner, Adopt: true})
+	runs, err := p.engine.store.openRuns(p.runsDir(), p.log, compact.Options{Owner: p.owner, Adopt: true, Truncate: p.writer.truncateFront})
 	if err != nil {
 		return err
 	}
-	if err := setOwner(p.log, p.owner+withRuns); err != nil { // the commit point
+	if err := p.writer.setOwner(p.owner + withRuns); err != nil { // the commit point
 		runs.Close()
 		return err
 	}
@@ -137,7 +137,7 @@ func (p *local) beginRuns() error {
 	return nil
 }
 
-func (p *local) closeRuns() {
+func (p *ledger) closeRuns() {
 	if runs := p.runs.Load(); runs != nil {
 		runs.Close()
 	}
@@ -182,16 +182,17 @@ func (c *cursor) scanRuns(end uint64, yield func(entry.Entry, error) bool) (more
 }
 
 // explain gives an error of the runs its reason.
-func (p *local) explain(err error) error {
+func (p *ledger) explain(err error) error {
 	if _, _, closed := p.view(); closed != nil && err != nil {
 		return closed
 	}
+	p.writer.noteDamage(err)
 	return translate(p.name, err)
 }
 
 // searchAll is search for the whole partition. If the first match is in a run, the hit has no LSN,
 // and its base is the end of the entry before the match.
-func (p *local) searchAll(match func(entry.Header) bool) (hit, error) {
+func (p *ledger) searchAll(match func(entry.Header) bool) (hit, error) {
 	found, err := p.search(match)
 	if m := p.manifest(); err != nil || len(m.Runs) == 0 || found.base > m.End {
 		return found, err

@@ -18,7 +18,7 @@ type hit struct {
 
 // search finds the first committed entry of the tail that matches, by bisection. Once match is true,
 // it must stay true along the log. If no entry matches, the hit is the end of the log.
-func (p *local) search(match func(entry.Header) bool) (hit, error) {
+func (p *ledger) search(match func(entry.Header) bool) (hit, error) {
 	bounds, last, err := p.view()
 	if err != nil {
 		return hit{}, err
@@ -31,7 +31,7 @@ func (p *local) search(match func(entry.Header) bool) (hit, error) {
 // bisection is one search. It steps over damaged entries. Otherwise one in the middle of the log
 // would make all records unreachable.
 type bisection struct {
-	partition *local
+	partition *ledger
 	match     func(entry.Header) bool
 	found     hit // the first match so far
 	buffer    []byte
@@ -74,10 +74,11 @@ func (s *bisection) passDamage(damaged, high wal.LSN) (bounded bool, err error) 
 }
 
 // header reads the header of entry lsn, through a buffer that the caller may reuse.
-func (p *local) header(lsn wal.LSN, buffer *[]byte) (entry.Header, error) {
+func (p *ledger) header(lsn wal.LSN, buffer *[]byte) (entry.Header, error) {
 	p.reads.Add(1)
 	var err error
 	if *buffer, err = p.log.Read(lsn, (*buffer)[:0]); err != nil {
+		p.writer.noteDamage(err)
 		return entry.Header{}, translate(p.name, err)
 	}
 	e, err := p.decode(lsn, *buffer)
@@ -85,7 +86,7 @@ func (p *local) header(lsn wal.LSN, buffer *[]byte) (entry.Header, error) {
 }
 
 // find returns the entry that has offset, or the end of the log.
-func (p *local) find(offset uint64) (hit, error) {
+func (p *ledger) find(offset uint64) (hit, error) {
 	found, err := p.search(func(h entry.Header) bool { return h.Next() > offset })
 	if err == nil && found.base > offset {
 		err = found.damage
@@ -93,7 +94,7 @@ func (p *local) find(offset uint64) (hit, error) {
 	return found, err
 }
 
-func (p *local) FindTime(ctx context.Context, ms int64) (uint64, error) {
+func (p *ledger) FindTime(ctx context.Context, ms int64) (uint64, error) {
 	for {
 		offset, err := p.findTime(ctx, ms)
 		if reason.Of(err) != reason.Trimmed { // a trim has overtaken the search
@@ -102,7 +103,7 @@ func (p *local) FindTime(ctx context.Context, ms int64) (uint64, error) {
 	}
 }
 
-func (p *local) findTime(ctx context.Context, ms int64) (uint64, error) {
+func (p *ledger) findTime(ctx context.Context, ms int64) (uint64, error) {
 	bounds, _, _ := p.view()
 	found, err := p.searchAll(func(h entry.Header) bool { return h.MaxTime >= ms && h.Next() > bounds.Start })
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-func (p *local) Trim(ctx context.Context, before uint64) (uint64, error) {
+func (p *ledger) Trim(ctx context.Context, before uint64) (uint64, error) {
 	bounds, _, err := p.view()
 	if err != nil || before <= bounds.Start {
 		return bounds.Start, err
@@ -36,8 +36,8 @@ func (p *local) Trim(ctx context.Context, before uint64) (uint64, error) {
 	return bounds.Start, nil
 }
 
-func (p *local) appendTrim(ctx context.Context, before uint64) error {
-	t, err := p.submit(func(at position, _ int64) (entry.Entry, *ticket, error) {
+func (p *ledger) appendTrim(ctx context.Context, before uint64) error {
+	t, err := p.writer.submit(func(at position, _ int64) (entry.Entry, *ticket, error) {
 		e := entry.Trim(before)
 		e.MaxTime = at.maxTime
 		return e, nil, nil
@@ -49,7 +49,7 @@ func (p *local) appendTrim(ctx context.Context, before uint64) error {
 }
 
 // reclaim drops the trimmed entries from the log, if that frees a segment or a run.
-func (p *local) reclaim() error {
+func (p *ledger) reclaim() error {
 	bounds, last, err := p.view()
 	if err != nil || bounds.Start == 0 {
 		return err
@@ -73,7 +73,7 @@ func (p *local) reclaim() error {
 
 // dropBelow drops the entries that have only offsets below start. It keeps the last entry, since
 // without a checkpoint only an entry tells the next offset.
-func (p *local) dropBelow(start uint64) error {
+func (p *ledger) dropBelow(start uint64) error {
 	p.upkeep.Lock()
 	defer p.upkeep.Unlock()
 	_, last, err := p.view()
@@ -100,7 +100,7 @@ func (p *local) dropBelow(start uint64) error {
 		// A compaction may have overtaken the search, so first.base may be above start.
 		err, first.base = runs.Trim(start, first.lsn), start
 	} else {
-		err = p.log.TruncateFront(first.lsn)
+		err = p.writer.truncateFront(first.lsn)
 	}
 	if err != nil {
 		return translate(p.name, err)
@@ -111,20 +111,25 @@ func (p *local) dropBelow(start uint64) error {
 	return nil
 }
 
-func (p *local) maintain(ctx context.Context) error {
-	if p.failure() != nil {
+func (p *ledger) maintain(ctx context.Context) error {
+	if p.writer.failure() != nil {
 		return nil
 	}
 	before, err := p.expired()
-	if err == nil {
-		_, err = p.Trim(ctx, before)
+	if p.writer.Leader().Here {
+		if err == nil {
+			_, err = p.Trim(ctx, before)
+		}
+		if err = errors.Join(err, p.retire(ctx)); reason.Of(err) == reason.NotLeader { // the next leader does it
+			err = nil
+		}
 	}
-	return errors.Join(err, p.retire(ctx), p.reclaim(), p.checkpointIfDue())
+	return errors.Join(err, p.reclaim(), p.checkpointIfDue())
 }
 
 // retire ends the active segment of a partition that has only trimmed records, so that reclaim can
 // drop it. Otherwise an idle log would keep them, and its space, for ever.
-func (p *local) retire(ctx context.Context) error {
+func (p *ledger) retire(ctx context.Context) error {
 	bounds, last, err := p.view()
 	if err != nil || bounds.Start < bounds.Next || p.log.FirstLSN() >= last {
 		return err
@@ -140,7 +145,7 @@ func (p *local) retire(ctx context.Context) error {
 
 // expired returns the offset below which retention drops the records. Age counts from the append,
 // whatever timestamps the client has sent.
-func (p *local) expired() (before uint64, err error) {
+func (p *ledger) expired() (before uint64, err error) {
 	config := p.config.Load()
 	if !config.GetDelete() {
 		return 0, nil
@@ -163,7 +168,7 @@ func (p *local) expired() (before uint64, err error) {
 
 // startForSize counts segments and runs from the newest to the oldest, until they hold at least
 // size bytes. It returns the first offset in them.
-func (p *local) startForSize(size int64) (uint64, error) {
+func (p *ledger) startForSize(size int64) (uint64, error) {
 	_, last, _ := p.view()
 	m, segments := p.manifest(), p.log.Segments()
 	for i := len(segments) - 1; i >= 0 && segments[i].First >= m.Tail; i-- {
