@@ -4,8 +4,7 @@ import (
 	"context"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
+	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -57,10 +56,7 @@ type Packet struct {
 }
 
 // Message is a message of one raft group.
-type Message struct {
-	Group uint64
-	*raftpb.Message
-}
+type Message = raft.Message
 
 // Leader says who leads a partition or the meta log, as far as this server knows.
 type Leader struct {
@@ -87,66 +83,85 @@ func noCluster() error {
 }
 
 // Clustered reports whether the engine was opened with Options.Cluster.
-func (e *Engine) Clustered() bool { return e.options.Cluster != nil }
+func (e *Engine) Clustered() bool { return e.member != nil }
 
 // ClusterID returns the id of the cluster, which is the id of its first server. A single server is
 // its own cluster. The id is empty while a server waits to be added.
-func (e *Engine) ClusterID() string { return e.identity.ServerID }
+func (e *Engine) ClusterID() string {
+	if e.member == nil {
+		return e.identity.ServerID
+	}
+	return e.member.identity.Load().ClusterID
+}
 
 // Self returns this server. A single server has the id 1, and one that waits to be added has 0.
 func (e *Engine) Self() *pb.Peer {
-	return &pb.Peer{Id: 1, Name: e.identity.ServerID, ServerId: e.identity.ServerID}
+	if e.member == nil {
+		return &pb.Peer{Id: 1, Name: e.identity.ServerID, ServerId: e.identity.ServerID}
+	}
+	return e.member.self.Load()
+}
+
+// Members returns the voters and the learners, by id. The caller must not change them.
+func (e *Engine) Members() (members []*pb.Peer) {
+	if e.member != nil {
+		members = e.member.members()
+	}
+	if len(members) == 0 {
+		return []*pb.Peer{e.Self()}
+	}
+	return members
 }
 
 // Peers returns the members that this server has heard from in the last second, and itself, by id.
-func (e *Engine) Peers() []*pb.Peer { return []*pb.Peer{e.Self()} }
+func (e *Engine) Peers() []*pb.Peer {
+	if e.member == nil {
+		return []*pb.Peer{e.Self()}
+	}
+	return e.member.livePeers()
+}
 
 // Coordinator returns the leader of the meta log. Only that server changes consumer groups. Each
 // time it takes the lead, it has a new epoch.
-func (e *Engine) Coordinator() Leader { return Leader{e.Self(), localTerm, true} }
+func (e *Engine) Coordinator() Leader {
+	if e.member == nil {
+		return Leader{e.Self(), localTerm, true}
+	}
+	return e.member.leader(e.member.metaLog.Load().leadership())
+}
 
 // Barrier returns once this server knows all changes of logs, groups and members that were durable
 // before the call. If no majority answers within a few seconds, the reason is NotLeader.
-func (e *Engine) Barrier(ctx context.Context) error { return nil }
+func (e *Engine) Barrier(ctx context.Context) error {
+	if e.member == nil {
+		return nil
+	}
+	return e.member.barrier(ctx)
+}
 
 // Down returns a channel that is closed when a member has stopped for good: its disk has failed or
 // is damaged, or it was removed. [Engine.Err] has the cause. Close the engine, and end the process.
-func (e *Engine) Down() <-chan struct{} { return nil }
+func (e *Engine) Down() <-chan struct{} {
+	if e.member == nil {
+		return nil
+	}
+	return e.member.down
+}
 
-// Receive takes a packet from another member. It may block while the loop is behind.
-func (e *Engine) Receive(p Packet) {}
+// Receive takes a packet from another member, and never blocks. It needs Options.Cluster.
+func (e *Engine) Receive(p Packet) { e.member.receive(p) }
 
-// Answer answers a call from another server.
-func (e *Engine) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse { return nil }
+// Answer answers a call from another server. It needs Options.Cluster.
+func (e *Engine) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse {
+	response, err := e.member.answer(ctx, req)
+	if err != nil {
+		return &pb.PeerResponse{Error: reason.Text(err.Error())}
+	}
+	return response
+}
 
 // Step does the work that is waiting, and reports whether there was any. See Cluster.Stepped.
-func (e *Engine) Step() bool { return false }
+func (e *Engine) Step() bool { return e.member.step() }
 
 // Tick advances the clock of the raft groups by TickEvery. See Cluster.Stepped.
-func (e *Engine) Tick() {}
-
-// Status describes the cluster. It asks the other members how far they are, for up to a second.
-func (e *Engine) Status(ctx context.Context) *pb.Status {
-	id := e.identity.ServerID
-	return &pb.Status{ClusterId: id, ServerId: id, MemberId: id, LeaderId: id, Replication: "none", Epoch: localTerm}
-}
-
-// AddMember adds the server that answers at the peer address.
-func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error { return noCluster() }
-
-// SetRole makes a member a voter or a learner, or removes it.
-func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
-	return noCluster()
-}
-
-// TransferLeadership moves all leaders to a member, and returns when it leads.
-func (e *Engine) TransferLeadership(ctx context.Context, name string) error { return noCluster() }
-
-// Promote makes this member the leader of a cluster with manual elections.
-func (e *Engine) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
-	return nil, noCluster()
-}
-
-// Resign hands the leadership of all groups to other members, before a planned stop. It returns when
-// that is done, or when ctx ends.
-func (e *Engine) Resign(ctx context.Context) {}
+func (e *Engine) Tick() { e.member.tick() }

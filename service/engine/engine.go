@@ -57,6 +57,7 @@ type Engine struct {
 	store    store
 	identity Identity
 	meta     *meta
+	member   *member // nil on a single server
 	reserve  reserve
 	readers  readers
 	stop     context.CancelFunc
@@ -64,7 +65,7 @@ type Engine struct {
 	cleaner  chan struct{} // is full while a partition is compacted
 
 	// admin is held while the meta log changes, and during Close. Appends and reads never take it.
-	admin  sync.Mutex
+	admin  gate
 	closed error
 	logs   atomic.Pointer[map[string]*Log] // replaced under admin, never changed
 
@@ -78,7 +79,8 @@ type Engine struct {
 //
 // It refuses a directory that another engine has open, that has other files, that belongs to
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
-// stop it: see [Stats].
+// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote without
+// its entries.
 func Open(options Options) (*Engine, error) {
 	if (options.Dir == "") == (options.Memory <= 0) {
 		return nil, reason.New(reason.Invalid, "engine: set either Options.Dir or Options.Memory")
@@ -87,7 +89,7 @@ func Open(options Options) (*Engine, error) {
 	options.CheckpointEvery = cmp.Or(options.CheckpointEvery, 64<<20)
 	options.MaintainEvery = cmp.Or(options.MaintainEvery, 5*time.Second)
 	options.CompactionShare = cmp.Or(options.CompactionShare, 0.125)
-	e := &Engine{options: options, cleaner: make(chan struct{}, 1)}
+	e := &Engine{options: options, cleaner: make(chan struct{}, 1), admin: newGate()}
 	e.logs.Store(&map[string]*Log{})
 	if options.Memory > 0 {
 		e.store = memory{}
@@ -98,26 +100,39 @@ func Open(options Options) (*Engine, error) {
 		e.reserveDisk(disk)
 	}
 
+	open := e.openSingle
+	if options.Cluster != nil {
+		open = e.openMember
+	}
+	if err := open(); err != nil {
+		return nil, err
+	}
+
+	ctx, stop := context.WithCancel(context.Background())
+	e.stop = stop
+	if options.Cluster == nil || !options.Cluster.Stepped {
+		e.working.Go(func() { e.repeat(ctx, e.maintain) })
+		e.working.Go(func() { e.repeat(ctx, e.clean) })
+	}
+	return e, nil
+}
+
+func (e *Engine) openSingle() error {
 	log, err := e.claim()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if e.meta, err = loadMeta(log); err == nil {
 		err = e.sweep()
 	}
 	if err != nil {
 		log.Close()
-		return nil, err
+		return err
 	}
 	for _, c := range e.meta.logs {
 		e.openLog(c)
 	}
-
-	ctx, stop := context.WithCancel(context.Background())
-	e.stop = stop
-	e.working.Go(func() { e.repeat(ctx, e.maintain) })
-	e.working.Go(func() { e.repeat(ctx, e.clean) })
-	return e, nil
+	return nil
 }
 
 func (e *Engine) openLog(c *pb.LogCommand) {
@@ -196,9 +211,12 @@ func (e *Engine) maintain(ctx context.Context) {
 // Maintain applies retention to all logs, and writes the checkpoints that are due. The engine calls
 // it by itself: see Options.MaintainEvery.
 func (e *Engine) Maintain(ctx context.Context) (err error) {
+	if e.member != nil {
+		err = e.member.snapshotIfDue()
+	}
 	for _, log := range e.Logs() {
 		for _, p := range log.partitions {
-			if failed := p.maintain(ctx); reason.Of(failed) != reason.NoSuchLog {
+			if failed := p.maintain(ctx); reason.Of(failed) != reason.NoSuchLog && reason.Of(failed) != reason.Stopping {
 				err = errors.Join(err, failed)
 			}
 		}
@@ -207,19 +225,27 @@ func (e *Engine) Maintain(ctx context.Context) (err error) {
 }
 
 // Identity returns the content of server.json.
-func (e *Engine) Identity() Identity { return e.identity }
+func (e *Engine) Identity() Identity {
+	if e.member != nil {
+		return *e.member.identity.Load()
+	}
+	return e.identity
+}
 
 // IsNew reports whether no log was ever created in the directory.
 func (e *Engine) IsNew() bool {
-	e.admin.Lock()
-	defer e.admin.Unlock()
+	e.meta.mu.Lock()
+	defer e.meta.mu.Unlock()
 	return e.meta.nextLogID == 1
 }
 
 // Err returns an error if a log takes no appends until the next Open: a write or a sync has failed,
 // or Open could not read a file. Err does not report a damaged partition, since another Open would
-// not help.
+// not help. On a member, Err returns the cause of [Engine.Down].
 func (e *Engine) Err() error {
+	if e.member != nil {
+		return e.member.failure()
+	}
 	err := failure(metaName, e.meta.log)
 	for _, log := range e.Logs() {
 		for _, p := range log.partitions {
@@ -233,13 +259,18 @@ func (e *Engine) Err() error {
 // error if a log has failed. Further calls do nothing.
 func (e *Engine) Close() (err error) {
 	e.stop()
+	if e.member != nil {
+		e.member.halt() // that ends all waits for other members
+	}
 	e.working.Wait()
 	e.admin.Lock()
 	defer e.admin.Unlock()
 	if e.closed != nil {
 		return nil
 	}
-	e.closed = reason.New(reason.Stopping, "the server is stopping")
+	if e.closed = errStopping; e.member != nil {
+		return e.member.close()
+	}
 	for _, log := range e.Logs() {
 		err = errors.Join(err, closeAll(log.partitions, e.closed))
 	}

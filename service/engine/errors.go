@@ -61,3 +61,5 @@ func outOfRange(where string, offset uint64, b Bounds) error {
 	e.Info.StartOffset, e.Info.HighWatermark = b.Start, b.HighWatermark
 	return e
 }
+
+var errStopping = reason.New(reason.Stopping, "the server is stopping")

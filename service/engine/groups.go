@@ -57,6 +57,9 @@ func (e *Engine) Group(name string) *pb.GroupState { return e.meta.groups.get(na
 // for metadata above MaxOffsetMetadata. All groups together have a limit of 16 MiB. At that limit,
 // a change that needs more room fails with TooLarge.
 func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
+	if err := e.Coordinator().Err(metaName); err != nil {
+		return err
+	}
 	logs := map[string]string{} // the name of each log to its ID
 	var kept []*pb.GroupOffset
 	for _, o := range offsets {
@@ -153,6 +156,13 @@ func (e *Engine) commitQueue() {
 // commitSome commits the first changes with one append, and returns the others. Each change sees the
 // ones before it. The caller holds admin.
 func (e *Engine) commitSome(changes []*groupChange) []*groupChange {
+	write, err := e.groupWriter()
+	if err != nil {
+		for _, c := range changes {
+			c.done <- err
+		}
+		return nil
+	}
 	draft := e.meta.groups.draft()
 	var accepted []*groupChange
 	var payloads [][]byte
@@ -168,27 +178,40 @@ func (e *Engine) commitSome(changes []*groupChange) []*groupChange {
 			payloads, size = append(payloads, c.payload), size+len(c.payload)
 		}
 	}
-	_, err := e.meta.write(payloads...) // the commit point
-	if err == nil {
-		draft.publish()
+	if err = write(draft, payloads); err == errOvertaken { // the commit point
+		return append(accepted, changes...)
 	}
 	for _, c := range accepted {
 		c.done <- err
 	}
-	if err == nil {
+	if err == nil && e.member == nil {
 		e.meta.snapshotIfDue()
 	}
 	return changes
 }
 
+// groupWriter returns the function that commits the commands of a draft. Call it before you make the
+// draft. The caller holds admin.
+func (e *Engine) groupWriter() (func(*groupDraft, [][]byte) error, error) {
+	if e.closed != nil {
+		return nil, e.closed
+	} else if e.member != nil {
+		return e.member.groupWriter()
+	}
+	return func(draft *groupDraft, payloads [][]byte) error {
+		_, err := e.meta.write(payloads...)
+		if err == nil {
+			draft.publish()
+		}
+		return err
+	}, failure(metaName, e.meta.log)
+}
+
 // stage checks a change, and adds it to the draft. The caller holds admin.
 func (e *Engine) stage(draft *groupDraft, c *groupChange) (changed bool, err error) {
-	if err := cmp.Or(e.closed, failure(metaName, e.meta.log)); err != nil {
-		return false, err
-	}
 	for name, id := range c.logs {
-		if log, err := e.Log(name); err != nil || log.ID != id {
-			return false, reason.New(reason.NoSuchLog, "log %s was deleted", name)
+		if e.logID(e.meta.find(name)) != id {
+			return false, wasDeleted(name)
 		}
 	}
 	old := draft.get(c.group)

@@ -63,10 +63,10 @@ func (r *rig) commit(group, offsets string) {
 func (r *rig) hasGroups(want string) {
 	r.t.Helper()
 	require.Equal(r.t, want, groupsText(r.Engine))
-	size := r.meta.groups.size
+	size := r.meta.groups.mu.size
 	r.losePower()
 	require.Equal(r.t, want, groupsText(r.Engine))
-	require.Equal(r.t, size, r.meta.groups.size)
+	require.Equal(r.t, size, r.meta.groups.mu.size)
 }
 
 // queued starts the changes in this order, and returns once all wait. The caller holds admin.
@@ -122,7 +122,7 @@ func TestGroupExistsWhileItHasOffsetsOrMembers(t *testing.T) {
 	require.NoError(t, r.DeleteGroup("h"))
 	requireReason(t, reason.NoSuchGroup, r.DeleteGroup("g"))
 	r.hasGroups("")
-	require.Zero(t, r.meta.groups.size)
+	require.Zero(t, r.meta.groups.mu.size)
 
 	require.NoError(t, r.Close())
 	requireReason(t, reason.Stopping, r.committing("g", "a/0=1")())

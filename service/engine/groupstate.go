@@ -21,10 +21,9 @@ const (
 
 // groupTable has the durable state of the consumer groups. A state is replaced, never changed.
 type groupTable struct {
-	size int // of all groups, in bytes; guarded by Engine.admin
-
 	mu struct {
-		sync.RWMutex // a writer holds Engine.admin too
+		sync.RWMutex     // there is one writer at a time
+		size         int // of all groups, in bytes
 		byName       map[string]*pb.GroupState
 	}
 }
@@ -79,7 +78,11 @@ type groupDraft struct {
 	changed map[string]*pb.GroupState // a nil state: the group is gone
 }
 
-func (t *groupTable) draft() *groupDraft { return &groupDraft{t, t.size, map[string]*pb.GroupState{}} }
+func (t *groupTable) draft() *groupDraft {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return &groupDraft{t, t.mu.size, map[string]*pb.GroupState{}}
+}
 
 func (d *groupDraft) get(name string) *pb.GroupState {
 	if g, ok := d.changed[name]; ok {
@@ -95,9 +98,9 @@ func (d *groupDraft) set(name string, g *pb.GroupState) {
 
 func (d *groupDraft) publish() {
 	t := d.table
-	t.size = d.size
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.mu.size = d.size
 	for name, g := range d.changed {
 		if t.mu.byName[name] = g; g == nil {
 			delete(t.mu.byName, name)

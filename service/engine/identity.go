@@ -9,13 +9,17 @@ import (
 	"path/filepath"
 	"strings"
 
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
 const (
-	layout       = 1 // the version of the data directory
+	// The versions of the data directory.
+	layout       = 1
+	memberLayout = 2
+
 	identityFile = "server.json"
 	metaDir      = "meta"
 	logsDir      = "logs"
@@ -29,7 +33,27 @@ type Identity struct {
 	Format   int    `json:"format"`
 	ServerID string `json:"server_id"`      // random
 	Name     string `json:"name,omitempty"` // see Options.Name
+
+	// Only a member of a cluster has these.
+	ClusterID string       `json:"cluster_id,omitempty"`
+	MemberID  uint64       `json:"member_id,omitempty"`
+	Takeover  *pb.Takeover `json:"takeover,omitempty"`  // the last one that it knows
+	Rejoining bool         `json:"rejoining,omitempty"` // its logs may have entries that the takeover has lost
+	Unrelated bool         `json:"unrelated,omitempty"` // it has missed a takeover, so the forks say nothing about its logs
 }
+
+func (e *Engine) saveIdentity(id Identity) error {
+	data, _ := json.Marshal(id) // it has only numbers and strings
+	return e.store.replace(filepath.Join(e.options.Dir, identityFile), append(data, '\n'))
+}
+
+func (e *Engine) metaOptions() wal.Options {
+	// With a segment ready, DeleteLog finds room when the disk fills up later.
+	return wal.Options{SegmentSize: metaSegment, MaxRecordSize: maxMetaRecord, KeepReady: true, Logger: e.options.Logger, Name: metaName}
+}
+
+// ErrMember is in the error for a member's directory that is opened without Options.Cluster.
+var ErrMember = errors.New("belongs to a member of a cluster")
 
 func (id Identity) metaOwner() string { return ownerPrefix + id.ServerID + metaSuffix }
 
@@ -53,12 +77,12 @@ func readIdentity(from store, dir string) (id Identity, err error) {
 	}
 	err = json.Unmarshal(data, &id)
 	switch {
-	case id.Format > layout:
-		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, layout)
+	case id.Format > memberLayout:
+		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, memberLayout)
 	case err != nil:
 		return id, reason.New(reason.Corrupt, "%s: %w; restore it from a copy", path, err)
-	case id.Format != layout || id.ServerID == "":
-		return id, reason.New(reason.Corrupt, "%s lacks format or server_id; restore it from a copy", path)
+	case id.Format < layout || id.ServerID == "" || (id.Format == memberLayout) != (id.ClusterID != "" && id.MemberID != 0):
+		return id, reason.New(reason.Corrupt, "%s lacks its format or an id; restore it from a copy", path)
 	}
 	return id, nil
 }
@@ -72,6 +96,8 @@ func (e *Engine) claim() (*wal.Log, error) {
 	switch {
 	case isNew:
 		err = e.checkUnused()
+	case err == nil && id.Format == memberLayout:
+		err = reason.New(reason.Invalid, "%s %w: start the server with --peer-listen", dir, ErrMember)
 	case err == nil:
 		err = id.checkName(e.options)
 	}
@@ -79,9 +105,9 @@ func (e *Engine) claim() (*wal.Log, error) {
 		return nil, err
 	}
 
-	// With a segment ready, DeleteLog finds room when the disk fills up later.
-	options := &wal.Options{MustExist: !isNew, SegmentSize: metaSegment, MaxRecordSize: maxMetaRecord, KeepReady: true, Logger: e.options.Logger, Name: metaName}
-	log, err := e.store.openLog(filepath.Join(dir, metaDir), options)
+	options := e.metaOptions()
+	options.MustExist = !isNew
+	log, err := e.store.openLog(filepath.Join(dir, metaDir), &options)
 	if errors.Is(err, wal.ErrLocked) {
 		return nil, reason.New(reason.Failed, "another server is using %s: %w", dir, err)
 	} else if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) && !isNew {
@@ -96,8 +122,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 	}
 	if err == nil && (isNew || id.Name == "" && e.options.Name != "") {
 		id.Name = e.options.Name
-		data, _ := json.Marshal(id)
-		err = e.store.replace(filepath.Join(dir, identityFile), append(data, '\n'))
+		err = e.saveIdentity(id)
 	}
 	if err != nil {
 		log.Close()

@@ -150,30 +150,41 @@ func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err
 	}
-	e.admin.Lock()
-	defer e.admin.Unlock()
-	if e.meta.logs[name] != nil {
-		return nil, reason.New(reason.LogExists, "log %s exists already", name)
-	}
-	c := &pb.LogCommand{LogId: e.meta.nextLogID, Log: name, Config: withPartitions(config, 1)}
-	return e.change(c, nil, &pb.Command{Command: &pb.Command_CreateLog{CreateLog: c}})
+	return e.changeLog(name, func(all *catalog) (*pb.Command, error) {
+		if all.logs[name] != nil {
+			return nil, reason.New(reason.LogExists, "log %s exists already", name)
+		}
+		c := &pb.LogCommand{LogId: all.nextLogID, Log: name, Config: withPartitions(config, 1)}
+		return &pb.Command{Command: &pb.Command_CreateLog{CreateLog: c}}, e.planPartitions(all, c, nil)
+	})
 }
 
 // UpdateLog replaces the configuration of a log, and returns once that is durable. The number of
 // partitions can only rise, and 0 keeps it.
 func (e *Engine) UpdateLog(name string, config *pb.LogConfig) (*Log, error) {
-	e.admin.Lock()
-	defer e.admin.Unlock()
-	old, err := e.Log(name)
-	if err != nil {
-		return nil, err
+	return e.changeLog(name, func(all *catalog) (*pb.Command, error) {
+		old := all.logs[name]
+		if old == nil {
+			return nil, cmp.Or(CheckName(name), noSuchLog(name))
+		}
+		have := old.Config.Partitions
+		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have)}
+		if c.Config.Partitions < have {
+			return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
+		}
+		return &pb.Command{Command: &pb.Command_UpdateLog{UpdateLog: c}}, e.planPartitions(all, c, old)
+	})
+}
+
+func (e *Engine) changeLog(name string, p plan) (log *Log, err error) {
+	err = e.decide(p, func(command *pb.Command) (err error) {
+		log, err = e.commitLog(command)
+		return err
+	})
+	if err != nil || e.member == nil {
+		return log, err
 	}
-	have := old.Config.Partitions
-	c := &pb.LogCommand{LogId: e.meta.logs[name].LogId, Log: name, Config: withPartitions(config, have)}
-	if c.Config.Partitions < have {
-		return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
-	}
-	return e.change(c, old.partitions, &pb.Command{Command: &pb.Command_UpdateLog{UpdateLog: c}})
+	return e.member.awaitLog(name)
 }
 
 // withPartitions returns a copy of config that has n partitions if config says 0.
@@ -184,20 +195,37 @@ func withPartitions(config *pb.LogConfig, n uint32) *pb.LogConfig {
 	return c
 }
 
-// change makes the partitions that log c lacks, and commits the command. The caller holds admin.
-func (e *Engine) change(c *pb.LogCommand, old []partition, command *pb.Command) (_ *Log, err error) {
-	if err := cmp.Or(e.closed, CheckConfig(c.Config), failure(metaName, e.meta.log)); err != nil {
-		return nil, err
+// planPartitions checks log c, which replaces old. In a cluster it names the founders of the new
+// partitions.
+func (e *Engine) planPartitions(all *catalog, c, old *pb.LogCommand) error {
+	if err := CheckConfig(c.Config); err != nil {
+		return err
 	}
-	total := uint64(c.Config.Partitions) - uint64(len(old))
-	for _, other := range e.meta.logs {
+	total := uint64(c.Config.Partitions) - uint64(old.GetConfig().GetPartitions())
+	for _, other := range all.logs {
 		total += uint64(other.Config.Partitions)
 	}
 	if total > MaxPartitions {
-		return nil, reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d",
+		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d",
 			c.Log, total, MaxPartitions).WithExpected(MaxPartitions, total)
 	}
+	if e.member != nil {
+		e.member.found(all, c, old)
+	}
+	return nil
+}
 
+// commitLog makes the partitions that a log of a single server lacks, and commits the command. The
+// caller holds admin.
+func (e *Engine) commitLog(command *pb.Command) (_ *Log, err error) {
+	if err := cmp.Or(e.closed, failure(metaName, e.meta.log)); err != nil {
+		return nil, err
+	}
+	c := cmp.Or(command.GetCreateLog(), command.GetUpdateLog())
+	var old []partition
+	if log, err := e.Log(c.Log); err == nil {
+		old = log.partitions
+	}
 	partitions := slices.Clone(old)
 	defer func() {
 		if err != nil {
@@ -221,9 +249,14 @@ func (e *Engine) place(c *pb.LogCommand, partition int) place {
 	return placeOf(e.options.Dir, e.identity.ServerID, c, partition)
 }
 
-// publish lets callers find log c. The caller holds admin.
+// logID returns Log.ID, which is the same on all members.
+func (e *Engine) logID(c *pb.LogCommand) string {
+	return fmt.Sprintf("%.8s-%d", e.ClusterID(), c.GetLogId())
+}
+
+// publish lets callers find log c. The caller holds admin, or is the steward of a member.
 func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
-	log := &Log{Name: c.Log, ID: fmt.Sprintf("%.8s-%d", e.identity.ServerID, c.LogId), Config: c.Config, partitions: partitions}
+	log := &Log{Name: c.Log, ID: e.logID(c), Config: c.Config, partitions: partitions}
 	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
 	for _, p := range partitions {
 		p.configure(c.Config)
@@ -236,18 +269,27 @@ func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
 
 // DeleteLog deletes a log with all its records, and returns once that is durable.
 //
-// On a full disk it removes the files first, to make room. If it then fails, or the server crashes,
+// On a full disk a single server removes the files first, to make room. If it then fails, or the server crashes,
 // the log is left without its files. Delete it again.
 func (e *Engine) DeleteLog(name string) error {
-	e.admin.Lock()
-	defer e.admin.Unlock()
+	return e.decide(func(all *catalog) (*pb.Command, error) {
+		if all.logs[name] == nil {
+			return nil, cmp.Or(CheckName(name), noSuchLog(name))
+		}
+		return &pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: all.logs[name]}}, nil
+	}, e.commitDeletion)
+}
+
+func wasDeleted(name string) error { return reason.New(reason.NoSuchLog, "log %s was deleted", name) }
+
+// commitDeletion deletes a log of a single server. The caller holds admin.
+func (e *Engine) commitDeletion(command *pb.Command) error {
+	c := command.GetDeleteLog()
+	name, deleted := c.Log, wasDeleted(c.Log)
 	log, err := e.Log(name)
 	if err != nil {
 		return err
 	}
-	c := e.meta.logs[name]
-	command := &pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: c}}
-	deleted := reason.New(reason.NoSuchLog, "log %s was deleted", name)
 	err = e.meta.commit(command) // the commit point
 	if reason.Of(err) == reason.NoSpace {
 		closeAll(log.partitions, deleted)
@@ -260,13 +302,17 @@ func (e *Engine) DeleteLog(name string) error {
 	if err != nil {
 		return err
 	}
-	logs := maps.Clone(*e.logs.Load())
-	delete(logs, name)
-	e.logs.Store(&logs)
-
+	e.withdraw(name)
 	closeAll(log.partitions, deleted)
 	e.removeLog(c.LogId)
 	return nil
+}
+
+// withdraw undoes publish.
+func (e *Engine) withdraw(name string) {
+	logs := maps.Clone(*e.logs.Load())
+	delete(logs, name)
+	e.logs.Store(&logs)
 }
 
 func (e *Engine) removeLog(id uint64) {

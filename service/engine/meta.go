@@ -1,6 +1,8 @@
 package engine
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
@@ -40,14 +42,16 @@ const snapshotEveryBytes = 4 << 20
 // meta is the meta log, and the state that its commands amount to. It needs no checkpoint, since a
 // snapshot is a command too.
 type meta struct {
-	log *wal.Log
+	// mu guards the catalog. A single server changes it only under Engine.admin too.
+	mu sync.Mutex
+	catalog
 
-	// Guarded by Engine.admin.
-	logs      map[string]*pb.LogCommand
-	nextLogID uint64
-	named     map[string]*pb.NamedProducer
-	time      int64
-	snapshot  struct {
+	// Only a single server has these two. They are guarded by Engine.admin.
+	log  *wal.Log
+	time int64
+
+	// Guarded by Engine.admin, and in a cluster by mu.
+	snapshot struct {
 		size               int // of the last one, even if its append has failed, in bytes
 		commands, appended int // since then: a number, and their bytes
 	}
@@ -56,10 +60,29 @@ type meta struct {
 	epochs sync.Map // the id of a named producer to its epoch; appends read it
 }
 
-// loadMeta replays the commands of log.
-func loadMeta(log *wal.Log) (*meta, error) {
-	m := &meta{log: log, logs: map[string]*pb.LogCommand{}, nextLogID: 1, named: map[string]*pb.NamedProducer{}}
+// catalog is the state of the meta log, without the groups. Its messages are replaced, never changed.
+type catalog struct {
+	logs      map[string]*pb.LogCommand
+	nextLogID uint64
+	named     map[string]*pb.NamedProducer
+	version   uint64     // see pb.MetaState
+	roster    *pb.Roster // nil on a single server
+}
+
+// A plan checks a change against the catalog, and returns its command. It does no I/O. A nil command
+// means that there is nothing to do.
+type plan func(*catalog) (*pb.Command, error)
+
+func newMeta() *meta {
+	m := &meta{catalog: catalog{logs: map[string]*pb.LogCommand{}, nextLogID: 1, named: map[string]*pb.NamedProducer{}}}
 	m.groups.mu.byName = map[string]*pb.GroupState{}
+	return m
+}
+
+// loadMeta replays the commands of a single server's log.
+func loadMeta(log *wal.Log) (*meta, error) {
+	m := newMeta()
+	m.log = log
 	first := log.FirstLSN()
 	for record, err := range log.Records(first) {
 		if err != nil {
@@ -84,16 +107,42 @@ func loadMeta(log *wal.Log) (*meta, error) {
 			m.countFromSnapshot(len(e.Payload))
 		}
 	}
-	for name, c := range m.logs {
-		if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(name) != nil {
-			return nil, reason.New(reason.Corrupt, "%s has a log %.60q with %d partitions", metaName, name, n)
-		} else if err := CheckConfig(c.Config); err != nil {
-			return nil, reason.New(reason.Unsupported, "a newer version has configured log %s: %v", name, err)
+	for _, c := range m.logs {
+		if err := checkLog(c); err != nil {
+			return nil, err
 		}
 	}
 	return m, nil
 }
 
+// checkLog checks a log that the meta log has.
+func checkLog(c *pb.LogCommand) error {
+	if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(c.Log) != nil {
+		return reason.New(reason.Corrupt, "%s has a log %.60q with %d partitions", metaName, c.Log, n)
+	} else if err := CheckConfig(c.Config); err != nil {
+		return reason.New(reason.Unsupported, "a newer version has configured log %s: %v", c.Log, err)
+	}
+	return nil
+}
+
+// applyReplicated applies a command of a cluster, and reports whether it has taken effect. A member
+// plans a command for one version of the catalog. So a repeated command does nothing, and neither does
+// one that another has overtaken. The commands from before the cluster have no nonce.
+func (m *meta) applyReplicated(c *pb.Command) (bool, error) {
+	if c.Nonce != 0 && c.Version != m.version {
+		return false, nil
+	}
+	switch c.Command.(type) {
+	case *pb.Command_CommitOffsets, *pb.Command_DeleteOffsets, *pb.Command_SetMembership, *pb.Command_DeleteGroup:
+	default:
+		if c.Nonce != 0 {
+			m.version++
+		}
+	}
+	return true, m.apply(c)
+}
+
+// apply applies a command. The caller holds mu.
 func (m *meta) apply(command *pb.Command) error {
 	switch c := command.Command.(type) {
 	case *pb.Command_CreateLog:
@@ -113,20 +162,56 @@ func (m *meta) apply(command *pb.Command) error {
 		m.groups.apply(c.DeleteGroup.Group, command)
 	case *pb.Command_NamedProducer:
 		m.setProducer(c.NamedProducer)
+	case *pb.Command_SetRoster:
+		m.roster = c.SetRoster
 	case *pb.Command_Snapshot:
-		clear(m.logs)
-		m.nextLogID = c.Snapshot.NextLogId
-		for _, log := range c.Snapshot.Logs {
-			m.logs[log.Log] = log
-		}
-		for _, p := range c.Snapshot.Producers {
-			m.setProducer(p)
-		}
-		m.groups.restore(c.Snapshot.Groups)
+		m.restore(c.Snapshot)
 	default:
 		return fmt.Errorf("%w: an unknown command", entry.ErrVersion)
 	}
 	return nil
+}
+
+// restore replaces the whole state. The caller holds mu.
+func (m *meta) restore(s *pb.MetaState) {
+	old := m.named
+	m.catalog = catalog{map[string]*pb.LogCommand{}, max(s.NextLogId, 1), map[string]*pb.NamedProducer{}, s.Version, s.Roster}
+	for _, log := range s.Logs {
+		m.logs[log.Log] = log
+	}
+	for _, p := range s.Producers {
+		m.setProducer(p)
+	}
+	for name, p := range old {
+		if m.named[name].GetId() != p.Id {
+			m.epochs.Delete(p.Id)
+		}
+	}
+	m.groups.restore(s.Groups)
+}
+
+// state returns the whole state. The caller holds mu, or admin on a single server.
+func (m *meta) state() *pb.MetaState {
+	return &pb.MetaState{
+		NextLogId: m.nextLogID, Version: m.version, Roster: m.roster,
+		Logs:      slices.Collect(maps.Values(m.logs)),
+		Groups:    m.groups.all(),
+		Producers: slices.Collect(maps.Values(m.named)),
+	}
+}
+
+// sortedLogs returns the logs by id, and the version of the catalog.
+func (m *meta) sortedLogs() ([]*pb.LogCommand, uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.SortedFunc(maps.Values(m.logs), func(a, b *pb.LogCommand) int { return cmp.Compare(a.LogId, b.LogId) }), m.version
+}
+
+// find returns the log with that name, or nil.
+func (m *meta) find(name string) *pb.LogCommand {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.logs[name]
 }
 
 func (m *meta) setProducer(p *pb.NamedProducer) {
@@ -143,11 +228,13 @@ func (m *meta) commit(c *pb.Command) error {
 	if _, err := m.write(payload); err != nil {
 		return err
 	}
-	if err := m.apply(c); err != nil {
-		return err
+	m.mu.Lock()
+	err = m.apply(c)
+	m.mu.Unlock()
+	if err == nil {
+		m.snapshotIfDue()
 	}
-	m.snapshotIfDue()
-	return nil
+	return err
 }
 
 // write appends encoded commands in one step, and returns the first LSN once they are durable.
@@ -177,19 +264,18 @@ func (m *meta) countFromSnapshot(size int) {
 	m.snapshot.size, m.snapshot.commands, m.snapshot.appended = size, 0, 0
 }
 
+func (m *meta) snapshotDue() bool {
+	many := m.snapshot.commands >= int(snapshotEvery) || m.snapshot.appended >= snapshotEveryBytes
+	return many && m.snapshot.appended >= m.snapshot.size
+}
+
 // snapshotIfDue replaces the commands by a snapshot. An error does no harm: the commands stay until
 // the next snapshot is due.
 func (m *meta) snapshotIfDue() {
-	many := m.snapshot.commands >= int(snapshotEvery) || m.snapshot.appended >= snapshotEveryBytes
-	if !many || m.snapshot.appended < m.snapshot.size {
+	if !m.snapshotDue() {
 		return
 	}
-	payload, err := proto.Marshal(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: &pb.MetaState{
-		NextLogId: m.nextLogID,
-		Logs:      slices.Collect(maps.Values(m.logs)),
-		Groups:    m.groups.all(),
-		Producers: slices.Collect(maps.Values(m.named)),
-	}}})
+	payload, err := proto.Marshal(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: m.state()}})
 	if err != nil {
 		panic(err) // each string was encoded before, in its command
 	}
@@ -219,30 +305,51 @@ func (m *meta) checkEpoch(ref entry.Producer) error {
 // With a name, the id is always the same, and the epoch rises durably. From then on, appends with an
 // earlier epoch fail with Fenced. A server keeps up to 10,000 names, for ever.
 func (e *Engine) InitProducer(name string) (entry.Producer, error) {
-	p := &pb.NamedProducer{Name: name}
-	for p.Id == 0 {
-		var random [8]byte
-		rand.Read(random[:])
-		p.Id = binary.LittleEndian.Uint64(random[:]) >> 1
-	}
+	p := &pb.NamedProducer{Name: name, Id: randomID()}
 	if name == "" {
 		return entry.Producer{ID: p.Id}, nil
 	} else if len(name) > maxProducerName {
 		return entry.Producer{}, reason.New(reason.Invalid, "the producer's name has %d bytes, and the limit is %d", len(name), maxProducerName)
 	}
 
-	e.admin.Lock()
-	defer e.admin.Unlock()
-	switch old := e.meta.named[name]; {
-	case old == nil && len(e.meta.named) >= maxNamedProducers:
-		return entry.Producer{}, reason.New(reason.TooLarge, "the server has %d named producers, which is its limit", maxNamedProducers)
-	case old.GetEpoch() == math.MaxUint32:
-		return entry.Producer{}, reason.New(reason.TooLarge, "the producer has used all its epochs: choose another name")
-	case old != nil:
-		p.Id, p.Epoch = old.Id, old.Epoch+1
-	}
-	if err := e.meta.commit(&pb.Command{Command: &pb.Command_NamedProducer{NamedProducer: p}}); err != nil {
+	err := e.decide(func(c *catalog) (*pb.Command, error) {
+		switch old := c.named[name]; {
+		case old == nil && len(c.named) >= maxNamedProducers:
+			return nil, reason.New(reason.TooLarge, "the server has %d named producers, which is its limit", maxNamedProducers)
+		case old.GetEpoch() == math.MaxUint32:
+			return nil, reason.New(reason.TooLarge, "the producer has used all its epochs: choose another name")
+		case old != nil:
+			p = &pb.NamedProducer{Name: name, Id: old.Id, Epoch: old.Epoch + 1}
+		}
+		return &pb.Command{Command: &pb.Command_NamedProducer{NamedProducer: p}}, nil
+	}, e.meta.commit)
+	if err != nil {
 		return entry.Producer{}, err
 	}
 	return entry.Producer{ID: p.Id, Epoch: p.Epoch}, nil
+}
+
+// decide makes a change of the catalog durable. A single server passes the command to commit, under
+// admin. A member proposes it, and its files follow later.
+func (e *Engine) decide(p plan, commit func(*pb.Command) error) error {
+	if e.member != nil {
+		return e.member.decide(context.Background(), p)
+	}
+	e.admin.Lock()
+	defer e.admin.Unlock()
+	command, err := p(&e.meta.catalog)
+	if err != nil {
+		return err
+	}
+	return commit(command)
+}
+
+// randomID returns a number from 1 to 2^63-1.
+func randomID() (id uint64) {
+	for id == 0 {
+		var random [8]byte
+		rand.Read(random[:])
+		id = binary.LittleEndian.Uint64(random[:]) >> 1
+	}
+	return id
 }

@@ -207,10 +207,17 @@ func (s *state) follow(at place, record wal.Record) (entry.Entry, error) {
 	if s.lsn == 0 && record.LSN > 1 {
 		s.position, s.start = position{record.LSN - 1, e.Base, e.Time, e.MaxTime}, e.Base
 	}
+	if err = s.checkNext(at, record.LSN, e); err == nil {
+		s.apply(e.Header, e.Start())
+	}
+	return e, err
+}
+
+// checkNext returns an error unless e can be the entry after s.
+func (s *state) checkNext(at place, lsn wal.LSN, e entry.Entry) error {
 	if e.Kind == entry.KindCommand || e.Base != s.next || e.Time < s.time || e.MaxTime < s.maxTime {
-		return e, at.damaged(record.LSN, fmt.Errorf("%w: %s with offset %d and time %d cannot follow offset %d and time %d",
+		return at.damaged(lsn, fmt.Errorf("%w: %s with offset %d and time %d cannot follow offset %d and time %d",
 			entry.ErrMalformed, e.Kind, e.Base, e.Time, s.next, s.time))
 	}
-	s.apply(e.Header, e.Start())
-	return e, nil
+	return nil
 }

@@ -1,0 +1,300 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	founderID   = 1
+	damagedFile = "damaged" // has the error that a member has met
+)
+
+// member is the part of an engine that belongs to a cluster.
+//
+// Three kinds of goroutine work in it. The loop steps the raft groups, and never waits for a write.
+// The steward opens and closes groups: see steward.go. Callers propose, and wait.
+//
+// The locks are taken in the order: the loop's, the mu of a replica or of the meta log, this mu.
+type member struct {
+	// Set by openMember.
+	engine  *Engine
+	options Cluster
+	disk    *Disk
+	loop    *raft.Loop
+	life    context.Context // ends when the member fails or closes
+	end     context.CancelFunc
+	down    chan struct{}
+	working sync.WaitGroup
+
+	identity atomic.Pointer[Identity]
+	self     atomic.Pointer[pb.Peer]
+	metaLog  atomic.Pointer[metaLog] // nil before the server has joined, and during a takeover
+
+	// stewarding is held while groups open and close. It guards these fields.
+	stewarding gate
+	held       *wal.Log // the meta log of a server that has not joined yet, for its lock
+	open       map[uint64]*openLog
+
+	mu struct {
+		sync.Mutex
+		failure error
+		ticks   int
+
+		// Of the catalog.
+		roster  *pb.Roster
+		version uint64
+
+		// Of the steward.
+		due, stewarded bool          // it has work; its goroutine runs
+		summons        *pb.Hello     // tells this server to join, or of a newer takeover
+		published      uint64        // the version that the logs of the engine have
+		progress       chan struct{} // is closed when that changes
+
+		contacts  map[uint64]*contact
+		deaf      bool // the groups belong to an incarnation that has ended
+		amending  bool
+		promoting int // calls of Promote
+		eager     int // until this tick, it campaigns without the election timeout
+		resigned  bool
+	}
+}
+
+func (e *Engine) openMember() error {
+	o := e.options
+	disk, ok := e.store.(*Disk)
+	if !ok || o.Cluster.Network == nil || o.Cluster.PeerAddress == "" {
+		return reason.New(reason.Invalid, "engine: a member needs Options.Dir, Cluster.Network and Cluster.PeerAddress")
+	} else if err := CheckMemberName(o.Name); err != nil {
+		return err
+	}
+	m := &member{engine: e, options: *o.Cluster, disk: disk, down: make(chan struct{}), stewarding: newGate(), open: map[uint64]*openLog{}}
+	m.life, m.end = context.WithCancel(context.Background())
+	m.loop = raft.NewLoop(m.send, m.fail)
+	m.mu.contacts, m.mu.progress = map[uint64]*contact{}, make(chan struct{})
+
+	if err := m.claim(); err != nil {
+		return err
+	}
+	e.meta, e.member = newMeta(), m
+	m.setIdentity(e.identity)
+	if e.identity.MemberID != 0 {
+		m.stewarding.Lock()
+		err := m.start()
+		m.stewarding.Unlock()
+		if err != nil {
+			m.halt()
+			m.close()
+			return adviseReplacement(err, o.Name)
+		}
+	}
+	if !m.options.Stepped {
+		m.working.Go(m.run)
+	}
+	return nil
+}
+
+// claim reads server.json. In the directory of a single server, it founds a cluster or waits for one.
+func (m *member) claim() (err error) {
+	e := m.engine
+	if e.identity, err = readIdentity(e.store, e.options.Dir); err == nil && e.identity.MemberID != 0 {
+		path := filepath.Join(e.options.Dir, damagedFile)
+		if damage, err := e.store.read(path); err == nil {
+			return adviseReplacement(reason.New(reason.Corrupt, "%s says that this member is damaged: %s", path, damage), e.options.Name)
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return e.identity.checkName(e.options)
+	}
+	if err := e.openSingle(); err != nil {
+		return err
+	}
+	logs := e.Logs()
+	e.logs.Store(&map[string]*Log{})
+	for _, log := range logs {
+		for _, p := range log.partitions {
+			if local, ok := p.(*local); !ok {
+				err = cmp.Or(err, p.Stats().Err)
+			} else if m.options.Bootstrap && !m.options.SkipScan {
+				err = cmp.Or(err, local.scan())
+			}
+		}
+		err = cmp.Or(err, closeAll(log.partitions, errStopping))
+	}
+	switch {
+	case err != nil:
+	case m.options.Bootstrap:
+		e.identity.Format, e.identity.ClusterID, e.identity.MemberID = memberLayout, e.identity.ServerID, founderID
+		err = e.saveIdentity(e.identity) // the commit point; each log is adopted when it is opened
+	case e.meta.log.LastLSN() > 0:
+		err = reason.New(reason.Invalid, "%s has the logs of a single server: found a cluster on them with --bootstrap, "+
+			"or join one with an empty directory", e.options.Dir)
+	default:
+		m.held = e.meta.log
+		return nil
+	}
+	return cmp.Or(err, translate(metaName, e.meta.log.Close()))
+}
+
+func (m *member) setIdentity(id Identity) {
+	o := m.options
+	m.identity.Store(&id)
+	m.self.Store(&pb.Peer{
+		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID,
+		PeerAddress: o.PeerAddress, ClientAddress: o.ClientAddress, KafkaAddress: o.KafkaAddress,
+	})
+}
+
+func (m *member) saveIdentity(id Identity) error {
+	err := m.engine.saveIdentity(id)
+	if err == nil {
+		m.setIdentity(id)
+	}
+	return err
+}
+
+// adviseReplacement adds the remedy to an error that says that a member is damaged. It must never cut
+// its log and go on: it has promised those entries to the others.
+func adviseReplacement(err error, name string) error {
+	if reason.Of(err) != reason.Corrupt {
+		return err
+	}
+	info := reason.InfoOf(err)
+	advised := reason.New(reason.Corrupt, "%w. A damaged member must not vote: move its directory away, "+
+		"start it on an empty one without --bootstrap, and run: tidemark members replace %s", plainError{err, info.Message}, name)
+	advised.Info.Lsn, advised.Info.Path = info.Lsn, info.Path
+	return advised
+}
+
+// plainError is an error without its reason in the text.
+type plainError struct {
+	error
+	text string
+}
+
+func (e plainError) Error() string { return e.text }
+func (e plainError) Unwrap() error { return e.error }
+
+// run is the loop's goroutine.
+func (m *member) run() {
+	ticker := time.NewTicker(TickEvery)
+	defer ticker.Stop()
+	for m.tick(); ; {
+		select {
+		case <-m.loop.Wake():
+			m.step()
+		case <-ticker.C:
+			m.tick()
+		case <-m.life.Done():
+			return
+		}
+	}
+}
+
+func (m *member) step() bool {
+	worked := m.loop.Step()
+	return m.callSteward() || worked
+}
+
+func (m *member) tick() {
+	if m.life.Err() != nil {
+		return
+	}
+	m.loop.Tick(m.nextPolicy())
+	m.ping()
+	m.callSteward()
+	m.amendIfDue()
+}
+
+// spawn runs work on a goroutine that close waits for, and reports whether it does. The caller holds
+// mu.
+func (m *member) spawn(work func()) bool {
+	if m.life.Err() != nil {
+		return false
+	}
+	m.working.Go(work)
+	return true
+}
+
+// fail stops the member for good. It does not wait, since the loop calls it too.
+func (m *member) fail(cause error) {
+	if errors.Is(cause, raft.ErrForgotten) {
+		cause = reason.New(reason.Corrupt, "%w", cause)
+	} else if r := reason.Of(translate("", cause)); reason.Of(cause) == reason.None {
+		if r == reason.UnknownOutcome {
+			r = reason.Failed
+		}
+		cause = reason.New(r, "%w", cause)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	stopping := m.spawn(func() {
+		defer close(m.down)
+		m.loop.Stop()
+		if reason.Of(cause) != reason.Corrupt {
+			return
+		}
+		// The next Open might not see the damage, or take it for the trace of a crash.
+		note := fmt.Appendln(nil, reason.InfoOf(cause).Message)
+		if err := m.disk.replace(filepath.Join(m.engine.options.Dir, damagedFile), note); err != nil {
+			m.engine.options.Logger.Error("the damage is not on record; do not start this directory again", "error", err)
+		}
+	})
+	if stopping {
+		m.mu.failure = adviseReplacement(cause, m.engine.options.Name)
+		m.engine.options.Logger.Error("this member stops", "error", m.mu.failure)
+		m.end()
+	}
+}
+
+func (m *member) failure() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.failure
+}
+
+// halt stops the groups, and with them all waits for other members.
+func (m *member) halt() {
+	m.mu.Lock()
+	m.end()
+	m.mu.Unlock()
+	m.loop.Stop()
+}
+
+// close closes all files, after halt.
+func (m *member) close() error {
+	m.working.Wait()
+	m.stewarding.Lock()
+	defer m.stewarding.Unlock()
+	err := m.closeGroups(errStopping)
+	if m.held != nil {
+		err = errors.Join(err, m.held.Close())
+	}
+	return cmp.Or(m.failure(), err)
+}
+
+// await calls done once a tick, until it returns true.
+func (m *member) await(ctx context.Context, done func() bool) error {
+	for !done() {
+		select {
+		case <-time.After(TickEvery):
+		case <-m.life.Done():
+			return errStopping
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
+}

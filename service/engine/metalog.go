@@ -1,0 +1,314 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	proposeEvery   = 500 * time.Millisecond // raft drops a proposal without a word
+	proposeTimeout = 5 * time.Second
+)
+
+// errOvertaken says that the catalog has changed after a command was planned.
+var errOvertaken = errors.New("another command came first")
+
+// metaLog is the meta log of a member, and the machine of raft group 0.
+type metaLog struct {
+	*meta
+	member *member
+	group  *raft.Group
+
+	// Guarded by meta.mu.
+	applied uint64
+	lead    raft.Leadership
+	waiting map[uint64]chan error // by the nonce of a command that this member has proposed
+}
+
+// openMeta opens the meta log, and replaces the state of the engine by its own. It does not start the
+// group.
+func (m *member) openMeta() (*metaLog, error) {
+	e := m.engine
+	l := &metaLog{meta: e.meta, member: m, waiting: map[uint64]chan error{}}
+	options := etcdraft.Options{Log: e.metaOptions(), Adopt: l.adopt}
+	options.Log.MustExist = !m.identity.Load().Rejoining
+	config := raft.Config{Name: metaName, Logger: e.options.Logger.With("partition", metaName), Forward: true}
+	var err error
+	l.group, err = m.openGroup(config, filepath.Join(e.options.Dir, metaDir), options, e.identity.metaOwner(), foundingOf(nil, 0))
+	if err != nil {
+		return nil, err
+	}
+	if err := l.load(); err != nil {
+		l.group.Close()
+		return nil, translate(metaName, err)
+	}
+	return l, nil
+}
+
+func (l *metaLog) load() error {
+	log := l.group.Storage().Log()
+	for _, err := range log.Records(log.FirstLSN()) {
+		if err != nil {
+			return err
+		}
+	}
+	snapshot, err := l.group.Storage().Snapshot()
+	if err != nil {
+		return err
+	}
+	index := snapshot.GetMetadata().GetIndex()
+	if _, err := l.Restore(index, snapshot.GetData()); err != nil {
+		return err
+	}
+	return l.group.Load(l, index, entry.Header{})
+}
+
+// adopt takes over the meta log of a single server, in place.
+func (l *metaLog) adopt(log *wal.Log) (a etcdraft.Adoption, err error) {
+	e := l.member.engine
+	if err := checkOwner(string(log.Meta()), filepath.Join(e.options.Dir, metaDir), e.identity.metaOwner()); err != nil {
+		return a, err
+	}
+	old, err := loadMeta(log)
+	if a.AppState = adoptedState(log); err != nil || log.LastLSN() == 0 {
+		return a, err
+	}
+	state, err := proto.Marshal(old.state())
+	a.Snapshot = adoptedSnapshot(log.LastLSN(), state)
+	return a, err
+}
+
+// Apply implements raft.Machine.
+func (l *metaLog) Apply(index uint64, e entry.Entry) error {
+	c := new(pb.Command)
+	if e.Kind == entry.KindCommand && proto.Unmarshal(e.Payload, c) != nil {
+		return fmt.Errorf("%w: entry %d is no command", entry.ErrMalformed, index)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.applied = index
+	if l.count(e.Payload); e.Kind != entry.KindCommand {
+		return nil
+	}
+	version := l.version
+	taken, err := l.applyReplicated(c)
+	if err != nil {
+		return err
+	}
+	if l.version != version {
+		l.member.noteCatalog(l.version, l.roster)
+	}
+	if done := l.waiting[c.Nonce]; done != nil {
+		delete(l.waiting, c.Nonce)
+		if !taken {
+			done <- errOvertaken
+		}
+		close(done)
+	}
+	return nil
+}
+
+// Accept implements raft.Machine.
+func (l *metaLog) Accept(_, _ uint64, _ []byte) bool { return true }
+
+// Restore implements raft.Machine.
+func (l *metaLog) Restore(index uint64, snapshot []byte) (entry.Header, error) {
+	state := new(pb.MetaState)
+	if err := proto.Unmarshal(snapshot, state); err != nil {
+		return entry.Header{}, fmt.Errorf("%w: the snapshot: %w", entry.ErrMalformed, err)
+	}
+	l.Abandon() // the snapshot may include the commands
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.restore(state)
+	l.applied = index
+	l.countFromSnapshot(len(snapshot))
+	l.member.noteCatalog(l.version, l.roster)
+	return entry.Header{}, nil
+}
+
+// Lead implements raft.Machine.
+func (l *metaLog) Lead(lead raft.Leadership) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lead = lead
+}
+
+// Abandon implements raft.Machine.
+func (l *metaLog) Abandon() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, done := range l.waiting {
+		done <- reason.New(reason.UnknownOutcome, "%s has changed its leader, which may or may not have the change", metaName)
+	}
+	clear(l.waiting)
+}
+
+func (l *metaLog) leadership() raft.Leadership {
+	if l == nil {
+		return raft.Leadership{}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lead
+}
+
+// propose proposes encoded commands for one version of the catalog, and waits for the last one. With a
+// term, they go only to this member as the leader of that term, and only once.
+func (l *metaLog) propose(ctx context.Context, term, version uint64, payloads ...[]byte) error {
+	var nonce uint64
+	var entries [][]byte
+	for _, payload := range payloads {
+		nonce = randomID()
+		// Protobuf merges messages that follow one another.
+		payload, _ = proto.MarshalOptions{}.MarshalAppend(slices.Clip(payload), &pb.Command{Version: version, Nonce: nonce})
+		e := entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: term, Time: time.Now().UnixMilli()}, Payload: payload}
+		entries = append(entries, e.Append(nil))
+	}
+	done := make(chan error, 1)
+	l.mu.Lock()
+	l.waiting[nonce] = done
+	l.mu.Unlock()
+	defer func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.waiting, nonce)
+	}()
+
+	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
+	defer cancel()
+	for l.group.Propose(term, entries...); ; {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(proposeEvery):
+			if term == 0 {
+				l.group.Propose(term, entries...)
+			}
+		case <-l.member.life.Done():
+			return reason.New(reason.UnknownOutcome, "the server has stopped before it knew the outcome of the change")
+		case <-ctx.Done():
+			return reason.New(reason.UnknownOutcome, "%s has not confirmed the change in time, and may still make it", metaName)
+		}
+	}
+}
+
+// confirm returns the meta log once it has all commands that were committed before the call.
+func (m *member) confirm(ctx context.Context) (*metaLog, error) {
+	l := m.metaLog.Load()
+	if l == nil {
+		return nil, reason.New(reason.NotLeader, "this server waits to join a cluster: see tidemark members add")
+	}
+	err := l.group.Barrier(ctx)
+	return l, m.unanswered(metaName, m.leader(l.leadership()), err)
+}
+
+// unanswered gives the error of a barrier its reason.
+func (m *member) unanswered(where string, leader Leader, err error) error {
+	switch {
+	case errors.Is(err, raft.ErrStopped) && m.life.Err() != nil:
+		return errStopping
+	case !errors.Is(err, raft.ErrStopped) && !errors.Is(err, raft.ErrNoMajority):
+		return err
+	case leader.Peer != nil && !leader.Here:
+		return leader.Err(where)
+	}
+	return reason.New(reason.NotLeader, "%s has no leader that a majority confirms", where)
+}
+
+// barrier is confirm, and also waits until the logs are published.
+func (m *member) barrier(ctx context.Context) error {
+	if _, err := m.confirm(ctx); err != nil {
+		return err
+	}
+	return m.awaitSteward(ctx)
+}
+
+// decide commits the command of a plan. If another command overtakes it, it makes the plan again.
+func (m *member) decide(ctx context.Context, p plan) error {
+	for {
+		l, err := m.confirm(ctx)
+		if err != nil {
+			return err
+		}
+		l.mu.Lock()
+		version, command := l.version, m.amendment(l.roster)
+		amends := command != nil
+		if !amends {
+			command, err = p(&l.catalog)
+		}
+		l.mu.Unlock()
+		if command == nil || err != nil {
+			return err
+		}
+		payload, err := proto.Marshal(command)
+		if err != nil {
+			return reason.New(reason.Invalid, "%s: %w", metaName, err)
+		}
+		switch err := l.propose(ctx, 0, version, payload); {
+		case err == nil && !amends:
+			m.awaitSteward(ctx) // the change is durable, even if this member fails now
+			return nil
+		case err != nil && err != errOvertaken:
+			return err
+		}
+	}
+}
+
+// groupWriter is Engine.groupWriter for a member. Only the leader changes groups, so that the timers
+// of a deposed coordinator change nothing.
+func (m *member) groupWriter() (func(*groupDraft, [][]byte) error, error) {
+	if err := m.engine.Coordinator().Err(metaName); err != nil {
+		return nil, err
+	}
+	l, err := m.confirm(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	l.mu.Lock()
+	version, lead := l.version, l.lead
+	l.mu.Unlock()
+	return func(_ *groupDraft, payloads [][]byte) error {
+		if len(payloads) == 0 {
+			return nil
+		}
+		return l.propose(context.Background(), lead.Term, version, payloads...)
+	}, m.leader(lead).Err(metaName)
+}
+
+// snapshotIfDue replaces the commands of the meta log by a snapshot.
+func (m *member) snapshotIfDue() error {
+	l := m.metaLog.Load()
+	if l == nil || m.life.Err() != nil {
+		return nil
+	}
+	l.mu.Lock()
+	if !l.snapshotDue() || m.metaLog.Load() != l {
+		l.mu.Unlock()
+		return nil
+	}
+	state, index := l.state(), l.applied
+	l.mu.Unlock()
+
+	snapshot, err := proto.Marshal(state)
+	if err == nil {
+		err = l.group.Truncate(index, snapshot)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.countFromSnapshot(len(snapshot))
+	return translate(metaName, err)
+}

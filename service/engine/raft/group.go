@@ -1,0 +1,378 @@
+package raft
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+const (
+	heartbeatTicks = 2
+	electionTicks  = 10 // a follower waits for up to twice as long
+
+	// The flow control for each follower.
+	maxMessage       = 1 << 20 // bytes, unless one entry is larger
+	maxInflight      = 256     // messages
+	maxInflightBytes = 4 << 20
+)
+
+// Machine is what the committed entries of a group amount to. The loop calls it, so a method must not
+// wait for a disk, or call the loop. An error stops all groups.
+type Machine interface {
+	// Apply applies the next entry, which is durable on this member too.
+	Apply(index uint64, e entry.Entry) error
+
+	// Accept is asked before a snapshot of the leader reaches raft. If it returns false, the snapshot
+	// is dropped. The leader sends one again after snapshotTicks.
+	Accept(from, index uint64, state []byte) bool
+
+	// Restore replaces the state by that of a snapshot. It returns the offset and the times there.
+	Restore(index uint64, state []byte) (entry.Header, error)
+
+	// Lead announces a change of the leadership.
+	Lead(Leadership)
+
+	// Abandon says that the outcome of this member's proposals will not be known soon.
+	Abandon()
+}
+
+// Leadership says who leads a group, as far as this member knows.
+type Leadership struct {
+	Term   uint64
+	Leader uint64 // 0: none, or one that hands over
+
+	// Here is true if this member leads, and has applied all entries of earlier terms. While it is
+	// true, raft takes each proposal for this term, in order.
+	Here bool
+}
+
+// Config describes a group.
+type Config struct {
+	ID, Self uint64
+	Name     string // for people
+	Logger   *slog.Logger
+	Forward  bool // followers pass proposals on to the leader
+}
+
+// Group is one raft group on this member. Its exported methods are safe for concurrent use.
+type Group struct {
+	Config
+	loop    *Loop
+	storage *etcdraft.Storage
+	woken   bool // guarded by Loop.mu
+
+	// Guarded by Loop.turn.
+	node          *etcd.RawNode
+	machine       Machine
+	running, busy bool
+	ticks         int
+	seats         *pb.Seats // replaced, never changed
+	applied       place
+	last          uint64          // the index of the last entry that the storage has taken
+	recent        []*raftpb.Entry // up to last; none is applied
+	writes        []write         // oldest first
+	reads         []*read
+	leadership    Leadership
+	office        office
+
+	mu struct {
+		sync.Mutex
+		saved     *pb.ReplicaState
+		proposals []proposal
+		nextRead  *read
+		readID    [16]byte // random, and then counted up
+		stopped   bool
+	}
+}
+
+// place is the position of a log after an entry.
+type place struct {
+	index, term uint64
+	header      entry.Header
+}
+
+type proposal struct {
+	term uint64
+	data []byte
+}
+
+// write is the messages that wait for a save.
+type write struct {
+	etcdraft.Pending
+	began     int // a tick
+	responses []*raftpb.Message
+}
+
+// Open opens the storage of a group in dir. It sets the Format and Notify of options.
+func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
+	g := &Group{Config: c, loop: l}
+	rand.Read(g.mu.readID[:])
+	options.Format, options.Notify = format{}, func() { l.rouse(g) }
+	var err error
+	if g.storage, err = etcdraft.Open(dir, &options); err != nil {
+		return nil, err
+	}
+	if g.mu.saved, err = loadState(g.storage); err != nil {
+		g.storage.Close()
+		return nil, err
+	}
+	return g, nil
+}
+
+// Load gives the group its machine, which has applied the entries up to index. at has the offset and
+// the times there. Load applies the other entries that this member knows to be committed.
+func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
+	return catch(func() {
+		term, err := g.storage.Term(index)
+		g.check(err)
+		g.last, err = g.storage.LastIndex()
+		g.check(err)
+		g.machine, g.seats, g.applied = m, g.State().Seats, place{index, term, at}
+		g.node, err = etcd.NewRawNode(&etcd.Config{
+			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
+			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
+			MaxSizePerMsg: maxMessage, MaxInflightMsgs: maxInflight, MaxInflightBytes: maxInflightBytes,
+			AsyncStorageWrites: true, DisableProposalForwarding: !g.Forward, StepDownOnRemoval: true,
+		})
+		g.check(err)
+		for g.node.HasReady() {
+			g.ready()
+		}
+	})
+}
+
+// Start lets a loaded group take part.
+func (g *Group) Start() {
+	l := g.loop
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	if l.failed {
+		g.stop()
+		return
+	}
+	i, _ := l.find(g.ID)
+	l.groups, g.running = slices.Insert(l.groups, i, g), true
+	l.rouse(g)
+}
+
+// Stop takes the group out of the loop for good. Its storage stays open.
+func (g *Group) Stop() {
+	l := g.loop
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.groups = slices.DeleteFunc(l.groups, func(other *Group) bool { return other == g })
+	g.stop()
+}
+
+func (g *Group) stop() {
+	g.mu.Lock()
+	g.mu.stopped, g.mu.proposals = true, nil
+	g.mu.Unlock()
+	g.running = false
+	g.failReads()
+	if g.machine != nil {
+		g.announce(Leadership{Term: g.leadership.Term})
+		g.machine.Abandon()
+	}
+}
+
+// Close stops the group, and closes its storage.
+func (g *Group) Close() error {
+	g.Stop()
+	return g.storage.Close()
+}
+
+// Propose queues encoded entries, and never blocks. They are dropped unless this member leads in that
+// term. With the term 0 they go to any leader. Only [Machine.Apply] tells the outcome.
+func (g *Group) Propose(term uint64, entries ...[]byte) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mu.stopped {
+		return
+	}
+	if len(g.mu.proposals) == 0 {
+		g.loop.rouse(g)
+	}
+	for _, data := range entries {
+		g.mu.proposals = append(g.mu.proposals, proposal{term, data})
+	}
+}
+
+// check stops all groups if there is an error.
+func (g *Group) check(err error) {
+	if err != nil {
+		panic(fatal{fmt.Errorf("%s: %w", g.Name, err)})
+	}
+}
+
+// receive steps a message of another member.
+func (g *Group) receive(m *raftpb.Message) {
+	if m.GetTo() != g.Self || etcd.IsLocalMsg(m.GetType()) || etcd.IsLocalMsgTarget(m.GetFrom()) {
+		return
+	}
+	switch m.GetType() {
+	case raftpb.MsgProp:
+		if !g.Forward || len(m.GetEntries()) == 0 {
+			return
+		}
+	case raftpb.MsgTransferLeader:
+		g.transfer(m.GetFrom())
+		return
+	case raftpb.MsgReadIndex:
+		if !g.mayRead() {
+			return
+		}
+	case raftpb.MsgHeartbeat:
+		// A heartbeat commits only entries that this member has acknowledged.
+		if m.GetCommit() > g.last && m.GetTerm() >= g.leadership.Term {
+			g.check(fmt.Errorf("%w: it has acknowledged entry %d, and its log ends at %d", ErrForgotten, m.GetCommit(), g.last))
+		}
+	case raftpb.MsgSnap:
+		index := m.GetSnapshot().GetMetadata().GetIndex()
+		if index > g.applied.index && !g.machine.Accept(m.GetFrom(), index, g.unpack(m.GetSnapshot()).State) {
+			return
+		}
+	}
+	g.node.Step(m) // an error means that raft has dropped the message
+}
+
+// advance passes the finished writes and the queued requests to raft, and handles one Ready.
+func (g *Group) advance() {
+	g.finishWrites()
+	g.propose()
+	g.beginRead()
+	if g.node.HasReady() {
+		g.ready()
+		g.finishWrites()
+	}
+	g.observe()
+	g.finishReads()
+	if g.node.HasReady() {
+		g.loop.rouse(g)
+	}
+}
+
+func (g *Group) propose() {
+	g.mu.Lock()
+	proposals := g.mu.proposals
+	g.mu.proposals = nil
+	g.mu.Unlock()
+	if len(proposals) == 0 {
+		return
+	}
+	status := g.node.BasicStatus()
+	entries := make([]*raftpb.Entry, 0, len(proposals))
+	for _, p := range proposals {
+		if p.term == 0 || p.term == status.GetTerm() && status.RaftState == etcd.StateLeader {
+			entries = append(entries, &raftpb.Entry{Data: p.data})
+		}
+	}
+	if len(entries) > 0 {
+		g.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &g.Self, Entries: entries})
+	}
+}
+
+func (g *Group) ready() {
+	rd := g.node.Ready()
+	for _, m := range rd.Messages {
+		switch m.GetType() {
+		case raftpb.MsgStorageAppend:
+			g.save(m)
+		case raftpb.MsgStorageApply:
+			for _, e := range m.GetEntries() {
+				g.apply(e)
+			}
+			g.forget()
+			g.deliver(m.GetResponses())
+		default:
+			g.send(m)
+		}
+	}
+	g.noteReads(rd.ReadStates)
+}
+
+func (g *Group) send(m *raftpb.Message) {
+	if m.GetType() != raftpb.MsgPreVote || g.loop.policy.Campaign {
+		g.loop.post(Message{g.ID, m})
+	}
+}
+
+func (g *Group) deliver(responses []*raftpb.Message) {
+	for _, m := range responses {
+		if m.GetTo() == g.Self {
+			g.node.Step(m)
+		} else {
+			g.send(m)
+		}
+	}
+}
+
+// save begins to store a MsgStorageAppend. Its responses wait in g.writes.
+func (g *Group) save(m *raftpb.Message) {
+	u := etcdraft.Update{HardState: &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}}
+	var change func(*pb.ReplicaState)
+	if !etcd.IsEmptySnap(m.GetSnapshot()) {
+		u.Snapshot, change = g.restore(m.GetSnapshot()), g.noteSeats
+	}
+	u.Entries = g.stamp(m.GetEntries())
+	pending, err := g.submit(u, change)
+	g.check(err)
+	if n := len(g.writes); n == 0 || g.writes[n-1].Pending != pending {
+		g.writes = append(g.writes, write{Pending: pending, began: g.ticks})
+	}
+	w := &g.writes[len(g.writes)-1]
+	w.responses = append(w.responses, m.GetResponses()...)
+}
+
+// restore loads a snapshot of the leader, and returns it as the storage keeps it. It is committed, so
+// the machine need not wait until it is durable here.
+func (g *Group) restore(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
+	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
+	at, err := g.machine.Restore(metadata.GetIndex(), content.State)
+	g.check(err)
+	g.seats, g.applied = content.Seats, place{metadata.GetIndex(), metadata.GetTerm(), at}
+	g.last, g.recent = metadata.GetIndex(), nil
+	g.Logger.Info("starting again from a snapshot of the leader", "index", g.last)
+	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}
+}
+
+func (g *Group) unpack(snapshot *raftpb.Snapshot) *pb.GroupSnapshot {
+	content := new(pb.GroupSnapshot)
+	g.check(proto.Unmarshal(snapshot.GetData(), content))
+	return content
+}
+
+func (g *Group) finishWrites() {
+	for len(g.writes) > 0 {
+		w := g.writes[0]
+		select {
+		case <-w.Done():
+		default:
+			return
+		}
+		g.check(w.Wait(context.Background()))
+		g.writes = slices.Delete(g.writes, 0, 1)
+		g.deliver(w.responses)
+	}
+}
+
+func (g *Group) apply(e *raftpb.Entry) {
+	decoded, err := decode(e, g.applied.header)
+	g.check(err)
+	if decoded.Kind == entry.KindConf {
+		g.changeSeats(e)
+	}
+	g.check(g.machine.Apply(e.GetIndex(), decoded))
+	g.applied = place{e.GetIndex(), e.GetTerm(), decoded.Header}
+}

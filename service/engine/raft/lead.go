@@ -1,0 +1,190 @@
+package raft
+
+import (
+	"fmt"
+	"math/bits"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// Times, in ticks.
+const (
+	abandonTicks  = 10  // for a former leader to learn the outcome of its proposals
+	transferTicks = 20  // between two attempts to hand over
+	snapshotTicks = 20  // until a leader sends a snapshot again
+	markTicks     = 10  // a member that is at most so far behind has caught up
+	slowTicks     = 40  // a write that takes so long makes a leader hand over
+	stuckTicks    = 200 // a write that takes so long stops the server
+
+	// A leader also hands over if a majority is a tick ahead of its own disk in lateLimit of the last
+	// lateWindow ticks.
+	lateLimit, lateWindow = 16, 40
+)
+
+// office is what a member remembers about its own leadership.
+type office struct {
+	hurry int // ticks in which it campaigns without the election timeout
+	left  int // the last tick in which it led; 0 once its proposals are abandoned
+
+	term     uint64 // the fields below belong to this term
+	changing bool   // a change of the seats is not applied yet
+	rest     int    // no transfer begins before this tick
+	mark     uint64 // a recent commit index
+	commit   uint64 // at the last tick
+	late     uint64 // one bit for each tick: see lateLimit
+}
+
+// Hurry lets the member campaign at once. The member that has created a group does that.
+func (g *Group) Hurry() {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	g.office.hurry = electionTicks
+}
+
+func (g *Group) tick() {
+	g.ticks++
+	g.node.Tick()
+	g.retryReads()
+	if g.waiting() >= stuckTicks {
+		g.check(fmt.Errorf("the disk has not finished a write for %d ticks", stuckTicks))
+	}
+	status := g.node.BasicStatus()
+	if status.RaftState == etcd.StateLeader {
+		g.office.left = g.ticks
+		g.govern(status)
+		return
+	}
+	if g.office.left != 0 && g.ticks-g.office.left >= abandonTicks {
+		g.office.left = 0
+		g.machine.Abandon()
+	}
+	hurry := g.office.hurry > 0 || g.loop.policy.Eager || len(g.seats.Voters) == 1
+	g.office.hurry = max(0, g.office.hurry-1)
+	if hurry && status.Lead == 0 && status.RaftState != etcd.StateCandidate && slices.Contains(g.seats.Voters, g.Self) {
+		g.node.Campaign() // a pre-vote, which disturbs no leader
+	}
+}
+
+// waiting returns the age of the oldest write, in ticks. A paused process has no ticks, so a pause
+// does not look like a slow disk.
+func (g *Group) waiting() int {
+	if len(g.writes) == 0 {
+		return 0
+	}
+	return g.ticks - g.writes[0].began
+}
+
+// govern is the work of a leader in each tick.
+func (g *Group) govern(status etcd.BasicStatus) {
+	o, policy := &g.office, &g.loop.policy
+	if o.term != status.GetTerm() {
+		*o = office{left: g.ticks, term: status.GetTerm()}
+	}
+	if g.ticks%markTicks == 0 || o.mark == 0 {
+		o.mark = status.GetCommit()
+	}
+	o.late <<= 1
+	if o.commit > g.applied.index && len(g.writes) > 0 {
+		o.late |= 1
+	}
+	o.commit = status.GetCommit()
+	if g.ticks%snapshotTicks == 0 {
+		for _, id := range slices.Concat(g.seats.Voters, g.seats.Learners) {
+			g.node.ReportSnapshot(id, etcd.SnapshotFailure) // raft ignores it unless one is under way
+		}
+	}
+
+	slow := g.waiting() >= slowTicks || bits.OnesCount64(o.late<<(64-lateWindow)) >= lateLimit
+	switch {
+	case policy.Favorite != 0:
+		g.transfer(policy.Favorite)
+	case policy.Resign:
+		g.transfer(g.successor())
+	case slow && g.transfer(g.successor()):
+		g.Logger.Warn("the disk is slow; handing the leadership over")
+	}
+	if g.leadership.Here && !o.changing {
+		g.followRoster()
+	}
+}
+
+// progress returns what a leader knows about a member.
+func (g *Group) progress(member uint64) (found tracker.Progress) {
+	g.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
+		if id == member {
+			found = p
+		}
+	})
+	return found
+}
+
+func (g *Group) caughtUp(id uint64) bool {
+	p := g.progress(id)
+	return p.State == tracker.StateReplicate && p.Match >= g.office.mark && slices.Contains(g.loop.policy.Live, id)
+}
+
+// successor returns the other voter that is best suited to lead, or 0.
+func (g *Group) successor() (best uint64) {
+	for _, id := range g.seats.Voters {
+		if id != g.Self && g.caughtUp(id) && g.staysVoter(id) && (best == 0 || g.progress(id).Match > g.progress(best).Match) {
+			best = id
+		}
+	}
+	return best
+}
+
+func (g *Group) requestTransfer(to uint64) {
+	if leader := g.leadership.Leader; leader == g.Self {
+		g.transfer(to)
+	} else if leader != to {
+		g.node.TransferLeader(to) // raft passes it on to the leader
+	}
+}
+
+// transfer begins to hand over, and reports whether it did. Raft takes no proposals meanwhile, so the
+// member must have caught up.
+func (g *Group) transfer(to uint64) bool {
+	status := g.node.BasicStatus()
+	if status.RaftState != etcd.StateLeader || status.GetTerm() != g.office.term || g.ticks < g.office.rest ||
+		to == g.Self || !slices.Contains(g.seats.Voters, to) || !g.caughtUp(to) {
+		return false
+	}
+	g.office.rest = g.ticks + transferTicks
+	g.announce(Leadership{Term: status.GetTerm()})
+	g.propose() // the machine has given these their offsets
+	g.node.TransferLeader(to)
+	return true
+}
+
+// observe tells the machine who leads.
+func (g *Group) observe() {
+	status := g.node.BasicStatus()
+	l := Leadership{Term: status.GetTerm(), Leader: status.Lead}
+	if status.RaftState == etcd.StateLeader {
+		g.office.left = max(g.ticks, 1)
+		if l.Here = status.LeadTransferee == 0 && g.applied.term == l.Term; !l.Here {
+			l.Leader = 0
+		}
+	}
+	g.announce(l)
+}
+
+func (g *Group) announce(l Leadership) {
+	if l == g.leadership {
+		return
+	}
+	if l.Here {
+		g.Logger.Info("leading", "epoch", l.Term)
+	} else if g.leadership.Here && g.running {
+		g.Logger.Info("no longer leading", "epoch", g.leadership.Term)
+	}
+	g.leadership = l
+	g.machine.Lead(l)
+	if l.Leader != 0 {
+		for _, r := range g.reads {
+			g.ask(r)
+		}
+	}
+}

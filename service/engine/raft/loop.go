@@ -1,0 +1,261 @@
+package raft
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"sync"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// maxInbox is the number of messages that may wait for the loop. Raft's flow control bounds their
+// bytes.
+const maxInbox = 1 << 16
+
+// The errors of this package.
+var (
+	// ErrStopped: the group is closed, or the loop has failed.
+	ErrStopped = errors.New("the raft group has stopped")
+
+	// ErrNoMajority: a barrier got no answer in time, or this member is far behind.
+	ErrNoMajority = errors.New("no majority has answered in time")
+
+	// ErrForgotten: the member lacks entries that it has acknowledged.
+	ErrForgotten = errors.New("entries that were durable are gone")
+)
+
+// Message is a message of one raft group.
+type Message struct {
+	Group uint64
+	*raftpb.Message
+}
+
+// Policy tells the groups what the server wants. It holds from one tick to the next.
+type Policy struct {
+	Roster   *pb.Roster // nil: the seats stay as they are
+	Live     []uint64   // the members that answer, with this one
+	Campaign bool       // this member may ask for votes
+	Eager    bool       // it need not wait for the election timeout
+	Favorite uint64     // leaders hand over to this member; 0: to none
+	Resign   bool       // leaders hand over to any member
+}
+
+// Loop steps the groups of one server. It has no goroutine: one caller calls Tick by the clock, and
+// Step whenever Wake says so. All methods are safe for concurrent use.
+type Loop struct {
+	send func(to uint64, messages []Message)
+	fail func(error)
+	wake chan struct{}
+
+	// turn is held during a step. It guards these fields, and those of each Group.
+	turn   sync.Mutex
+	groups []*Group // by id
+	busy   []*Group // need a Ready
+	outbox []parcel
+	policy Policy
+	failed bool
+
+	mu struct {
+		sync.Mutex
+		inbox []Message
+		woken []*Group
+	}
+}
+
+type parcel struct {
+	to       uint64
+	messages []Message
+}
+
+// NewLoop returns a loop without groups. It calls send once for each member that a step has messages
+// for. It calls fail once, if a group cannot go on. After that, no group sends anything. Neither
+// function may block or call the loop.
+func NewLoop(send func(to uint64, messages []Message), fail func(error)) *Loop {
+	return &Loop{send: send, fail: fail, wake: make(chan struct{}, 1)}
+}
+
+// Wake returns the channel that has a value when Step has work.
+func (l *Loop) Wake() <-chan struct{} { return l.wake }
+
+func (l *Loop) signal() {
+	select {
+	case l.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Receive queues messages of another member. It never blocks. If the queue is full, it drops them.
+func (l *Loop) Receive(messages []Message) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(messages) > 0 && len(l.mu.inbox) < maxInbox {
+		l.mu.inbox = append(l.mu.inbox, messages...)
+		l.signal()
+	}
+}
+
+// Discard drops the queued messages.
+func (l *Loop) Discard() {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mu.inbox = nil
+}
+
+// rouse makes the next step look at g.
+func (l *Loop) rouse(g *Group) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !g.woken {
+		g.woken, l.mu.woken = true, append(l.mu.woken, g)
+		l.signal()
+	}
+}
+
+func (l *Loop) find(id uint64) (int, bool) {
+	return slices.BinarySearchFunc(l.groups, id, func(g *Group, id uint64) int { return cmp.Compare(g.ID, id) })
+}
+
+func (l *Loop) touch(g *Group) {
+	if !g.busy {
+		g.busy, l.busy = true, append(l.busy, g)
+	}
+}
+
+// Step does the work that is waiting, and reports whether there was any.
+func (l *Loop) Step() (worked bool) {
+	l.run(func() {
+		l.mu.Lock()
+		inbox, woken := l.mu.inbox, l.mu.woken
+		l.mu.inbox, l.mu.woken = nil, nil
+		for _, g := range woken {
+			g.woken = false
+		}
+		l.mu.Unlock()
+		worked = len(inbox)+len(woken) > 0
+
+		for _, g := range woken {
+			if g.running {
+				l.touch(g)
+			}
+		}
+		for _, m := range inbox {
+			if i, ok := l.find(m.Group); ok {
+				l.groups[i].receive(m.Message)
+				l.touch(l.groups[i])
+			}
+		}
+	})
+	return worked
+}
+
+// Tick advances the clock of all groups by one tick.
+func (l *Loop) Tick(policy Policy) {
+	l.run(func() {
+		l.policy = policy
+		for _, g := range l.groups {
+			g.tick()
+			l.touch(g)
+		}
+	})
+}
+
+// Transfer asks the leaders of all groups to hand over to a member.
+func (l *Loop) Transfer(to uint64) {
+	l.run(func() {
+		for _, g := range l.groups {
+			g.requestTransfer(to)
+			l.touch(g)
+		}
+	})
+}
+
+// Stop stops all groups for good, as after a failure. They must still be closed.
+func (l *Loop) Stop() {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	l.halt()
+}
+
+func (l *Loop) halt() {
+	l.failed = true
+	for _, g := range l.groups {
+		g.stop()
+	}
+}
+
+// run calls work, then advances the groups that it has touched, and sends their messages.
+func (l *Loop) run(work func()) {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	if l.failed {
+		return
+	}
+	err := catch(func() {
+		work()
+		for _, g := range l.busy {
+			g.busy = false
+			g.advance()
+		}
+	})
+	if err != nil {
+		l.fail(err)
+		l.halt()
+		return
+	}
+	for _, p := range l.outbox {
+		l.send(p.to, p.messages)
+	}
+	clear(l.busy)
+	clear(l.outbox)
+	l.busy, l.outbox = l.busy[:0], l.outbox[:0]
+}
+
+func (l *Loop) post(m Message) {
+	i := slices.IndexFunc(l.outbox, func(p parcel) bool { return p.to == m.GetTo() })
+	if i < 0 {
+		i, l.outbox = len(l.outbox), append(l.outbox, parcel{to: m.GetTo()})
+	}
+	l.outbox[i].messages = append(l.outbox[i].messages, m)
+}
+
+// fatal is the panic of a group that cannot go on. An error of the storage has no other way out of
+// etcd's raft, so the other errors of a step take the same way.
+type fatal struct{ err error }
+
+func catch(work func()) (err error) {
+	defer func() {
+		switch cause := recover().(type) {
+		case nil:
+		case fatal:
+			err = cause.err
+		default:
+			panic(cause)
+		}
+	}()
+	work()
+	return nil
+}
+
+// Standing describes a group at one moment.
+type Standing struct {
+	Group uint64
+	Leadership
+	Applied uint64
+	Seats   *pb.Seats // do not change them
+}
+
+// Survey returns the standing of all groups, by id.
+func (l *Loop) Survey() []Standing {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	all := make([]Standing, len(l.groups))
+	for i, g := range l.groups {
+		all[i] = Standing{g.ID, g.leadership, g.applied.index, g.seats}
+	}
+	return all
+}

@@ -1,0 +1,106 @@
+package raft
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+func confState(s *pb.Seats) *raftpb.ConfState {
+	return raftpb.EnsureConfState(&raftpb.ConfState{Voters: slices.Clone(s.GetVoters()), Learners: slices.Clone(s.GetLearners())})
+}
+
+// Seat returns the role that a member has in a group.
+func Seat(s *pb.Seats, id uint64) pb.Peer_Role {
+	switch {
+	case slices.Contains(s.Voters, id):
+		return pb.Peer_VOTER
+	case slices.Contains(s.Learners, id):
+		return pb.Peer_LEARNER
+	}
+	return pb.Peer_REMOVED
+}
+
+// staysVoter reports whether the roster leaves a voter as it is.
+func (g *Group) staysVoter(id uint64) bool {
+	return !slices.ContainsFunc(g.loop.policy.Roster.GetMembers(), func(p *pb.Peer) bool {
+		return p.Id == id && p.Role != pb.Peer_VOTER
+	})
+}
+
+// followRoster takes the next step from the seats towards the roster. A new member first copies the
+// log as a learner. The leader's own seat comes last: it hands over, and its successor changes it.
+func (g *Group) followRoster() {
+	roster := g.loop.policy.Roster
+	if roster == nil || roster.Version < g.seats.Roster {
+		return
+	}
+	for _, p := range roster.Members {
+		if change, ok := g.stepFor(p); ok {
+			g.office.changing = g.node.ProposeConfChange(&raftpb.ConfChangeV2{
+				Changes: []*raftpb.ConfChangeSingle{{Type: &change, NodeId: new(p.Id)}},
+				Context: binary.AppendUvarint(nil, roster.Version),
+			}) == nil
+			return
+		}
+	}
+	if !g.staysVoter(g.Self) {
+		g.transfer(g.successor())
+	}
+}
+
+// stepFor returns the change that brings a member closer to its role, if one is possible now.
+func (g *Group) stepFor(p *pb.Peer) (change raftpb.ConfChangeType, ok bool) {
+	switch seat := Seat(g.seats, p.Id); {
+	case seat == p.Role, p.Id == g.Self:
+		return 0, false
+	case seat == pb.Peer_REMOVED:
+		return raftpb.ConfChangeAddLearnerNode, true
+	case p.Role == pb.Peer_VOTER:
+		return raftpb.ConfChangeAddNode, g.caughtUp(p.Id)
+	case p.Role == pb.Peer_LEARNER:
+		return raftpb.ConfChangeAddLearnerNode, g.majorityWithout(p.Id)
+	default:
+		return raftpb.ConfChangeRemoveNode, g.majorityWithout(p.Id)
+	}
+}
+
+// majorityWithout reports whether most of the other voters are live.
+func (g *Group) majorityWithout(leaving uint64) bool {
+	balance := 0
+	for _, id := range g.seats.Voters {
+		switch {
+		case id == leaving:
+		case slices.Contains(g.loop.policy.Live, id):
+			balance++
+		default:
+			balance--
+		}
+	}
+	return balance > 0
+}
+
+// changeSeats applies a committed change of members, unless the seats have it already.
+func (g *Group) changeSeats(e *raftpb.Entry) {
+	g.office.changing = false
+	if e.GetIndex() <= g.seats.Index {
+		return
+	}
+	change := new(raftpb.ConfChangeV2)
+	g.check(proto.Unmarshal(e.GetData(), change))
+	members := g.node.ApplyConfChange(change)
+	roster, _ := binary.Uvarint(change.GetContext())
+	g.seats = &pb.Seats{Voters: members.GetVoters(), Learners: members.GetLearners(), Index: e.GetIndex(), Roster: roster}
+	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners)
+
+	// Nothing need wait for this write. Each later acknowledgement of this member comes after it.
+	_, err := g.submit(etcdraft.Update{}, g.noteSeats)
+	g.check(err)
+}
+
+func (g *Group) noteSeats(s *pb.ReplicaState) { s.Seats = g.seats }

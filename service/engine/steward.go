@@ -1,0 +1,269 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// The steward makes the files and the raft groups of a member follow its catalog. That takes syncs, so
+// the loop cannot do it. A crash may come between a command and its files. So the meta log notes the
+// version whose files are made, before their groups start. From then on, a missing partition is damage.
+
+const leaderPatience = 2 * time.Second // that CreateLog and UpdateLog have for the first elections
+
+// openLog is a log whose groups run.
+type openLog struct {
+	command  *pb.LogCommand
+	replicas []*replica
+}
+
+func (l *openLog) partitions() (all []partition) {
+	for _, p := range l.replicas {
+		all = append(all, p)
+	}
+	return all
+}
+
+// noteCatalog is told of each new version of the catalog.
+func (m *member) noteCatalog(version uint64, roster *pb.Roster) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.version, m.mu.roster, m.mu.due = version, roster, true
+}
+
+// callSteward starts the steward if it has work, and reports whether it has done so.
+func (m *member) callSteward() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !m.mu.due || m.mu.stewarded {
+		return false
+	}
+	m.mu.stewarded = m.spawn(m.steward)
+	return m.mu.stewarded
+}
+
+func (m *member) steward() {
+	m.stewarding.Lock()
+	defer m.stewarding.Unlock()
+	for {
+		m.mu.Lock()
+		due, summons := m.mu.due && m.life.Err() == nil, m.mu.summons
+		m.mu.due, m.mu.summons, m.mu.stewarded = false, nil, due
+		m.mu.Unlock()
+		if !due {
+			return
+		}
+		var err error
+		if summons != nil {
+			err = m.obey(summons)
+		}
+		if l := m.metaLog.Load(); err == nil && l != nil {
+			err = m.follow(l)
+		}
+		if err != nil {
+			m.fail(err)
+		}
+	}
+}
+
+// start opens and starts all groups. The caller holds stewarding.
+func (m *member) start() error {
+	if m.identity.Load().Rejoining {
+		if err := m.rejoin(); err != nil {
+			return err
+		}
+	}
+	l, err := m.openMeta()
+	if err != nil {
+		return err
+	}
+	m.metaLog.Store(l)
+	if id := *m.identity.Load(); id.Rejoining {
+		id.Rejoining, id.Unrelated = false, false
+		if err := m.saveIdentity(id); err != nil {
+			return err
+		}
+	}
+	if err := m.follow(l); err != nil {
+		return err
+	}
+	l.group.Start()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.deaf = false
+	return nil
+}
+
+// follow opens, publishes and removes logs until they are those of the catalog. The caller holds
+// stewarding.
+func (m *member) follow(l *metaLog) error {
+	logs, version := l.sortedLogs()
+	if id := m.identity.Load(); version == 0 && (id.MemberID != founderID || id.Takeover != nil) {
+		// The logs from before the cluster all have the version 0. So their files are made together.
+		return nil
+	}
+	made := l.group.State().Made
+	opened, err := m.openReplicas(logs, made)
+	if err != nil {
+		return err
+	}
+	live, names := map[uint64]bool{}, map[string]bool{}
+	for _, c := range logs {
+		live[c.LogId], names[c.Log] = true, true
+	}
+	deleted, err := m.deletedLogs(l, live, version)
+	if err == nil && made <= version && len(opened)+len(deleted) > 0 {
+		err = l.group.Save(nil, func(s *pb.ReplicaState) { s.Made = version + 1 })
+	} else if err == nil && len(deleted) > 0 {
+		err = l.group.Storage().Sync()
+	}
+	if err != nil {
+		return translate(metaName, err)
+	}
+
+	for _, p := range opened {
+		if l.leadership().Here { // it is the first to have the files
+			p.group.Hurry()
+		}
+		p.group.Start()
+	}
+	for _, c := range logs {
+		if log := m.open[c.LogId]; log.command != c {
+			log.command = c
+			m.engine.publish(c, log.partitions())
+		}
+	}
+	for _, log := range m.engine.Logs() {
+		if !names[log.Name] {
+			m.engine.withdraw(log.Name)
+		}
+	}
+	for _, id := range deleted {
+		m.dropLog(id)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	close(m.mu.progress)
+	m.mu.published, m.mu.progress = version, make(chan struct{})
+	return nil
+}
+
+// openReplicas opens the partitions that are not open yet, and returns them.
+func (m *member) openReplicas(logs []*pb.LogCommand, made uint64) (opened []*replica, err error) {
+	for _, c := range logs {
+		if err := checkLog(c); err != nil {
+			return nil, err
+		}
+		log := m.open[c.LogId]
+		if log == nil {
+			log = new(openLog)
+			m.open[c.LogId] = log
+		}
+		for n := len(log.replicas); n < int(c.Config.Partitions); n++ {
+			if m.life.Err() != nil {
+				return nil, errStopping
+			}
+			p, err := m.openReplica(c, n, made)
+			if err != nil {
+				return nil, err
+			}
+			log.replicas, opened = append(log.replicas, p), append(opened, p)
+		}
+	}
+	return opened, nil
+}
+
+// deletedLogs returns the ids of the logs that have files and are not live in that version. A member
+// that rejoins may have the files of later logs, and keeps them.
+func (m *member) deletedLogs(l *metaLog, live map[uint64]bool, version uint64) (ids []uint64, err error) {
+	l.mu.Lock()
+	next, current := l.nextLogID, l.version == version
+	l.mu.Unlock()
+	for id := range m.open {
+		if !live[id] {
+			ids = append(ids, id)
+		}
+	}
+	names, err := m.disk.list(filepath.Join(m.engine.options.Dir, logsDir))
+	for _, name := range names {
+		if id, err := strconv.ParseUint(name, 10, 64); err == nil && current && id < next && !live[id] && m.open[id] == nil {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids, err
+}
+
+func (m *member) dropLog(id uint64) {
+	if log := m.open[id]; log != nil {
+		closeAll(log.partitions(), wasDeleted(log.command.Log))
+		delete(m.open, id)
+	}
+	m.engine.removeLog(id)
+}
+
+// replicas returns all open partitions. The caller holds stewarding.
+func (m *member) replicas() (all []*replica) {
+	for _, id := range slices.Sorted(maps.Keys(m.open)) {
+		all = append(all, m.open[id].replicas...)
+	}
+	return all
+}
+
+// closeGroups closes all groups. The logs stay published, and their calls return cause. The caller
+// holds stewarding.
+func (m *member) closeGroups(cause error) (err error) {
+	for _, p := range m.replicas() {
+		err = errors.Join(err, p.close(cause))
+	}
+	clear(m.open)
+	if l := m.metaLog.Swap(nil); l != nil {
+		err = errors.Join(err, translate(metaName, l.group.Close()))
+	}
+	return err
+}
+
+// awaitSteward returns once the engine has the logs of the catalog as it is now.
+func (m *member) awaitSteward(ctx context.Context) error {
+	m.mu.Lock()
+	version := m.mu.version
+	m.mu.Unlock()
+	for {
+		m.mu.Lock()
+		published, progress := m.mu.published >= min(version, m.mu.version), m.mu.progress
+		m.mu.Unlock()
+		if published {
+			return nil
+		}
+		select {
+		case <-progress:
+		case <-m.life.Done():
+			return errStopping
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// awaitLog returns a log that was just changed. It gives new partitions a moment to elect leaders, so
+// that the first append finds one.
+func (m *member) awaitLog(name string) (*Log, error) {
+	log, err := m.engine.Log(name)
+	if err != nil {
+		return nil, reason.New(reason.UnknownOutcome, "log %s was changed, but this server does not have it: %w", name, err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), leaderPatience)
+	defer cancel()
+	m.await(ctx, func() bool {
+		return !slices.ContainsFunc(log.partitions, func(p partition) bool { return p.Leader().Peer == nil })
+	})
+	return log, nil
+}
