@@ -118,7 +118,7 @@ func (m *member) claim() (err error) {
 		}
 		return e.identity.checkName(e.options)
 	}
-	if err := e.openSingle(); err != nil {
+	if err = e.openSingle(); err != nil {
 		return err
 	}
 	logs := e.Logs()
