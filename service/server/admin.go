@@ -116,11 +116,10 @@ func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLog
 func (a api) describe(log *engine.Log) *pb.LogInfo {
 	info := &pb.LogInfo{Log: log.Name, Config: log.Config}
 	for n, s := range log.Stats() {
-		p, _ := log.Partition(uint32(n)) // it has one for each element of Stats
 		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
-			Leader: p.Leader().Peer.GetName(), Epoch: s.Epoch, Error: errorText(s.Err),
+			Leader: s.Leader.Peer.GetName(), Epoch: s.Epoch, Error: errorText(s.Err),
 			Compaction: describeCompaction(s.Compaction),
 		})
 	}

@@ -170,6 +170,9 @@ func (c *call) fail(err error) *reason.Error {
 		c.result = e
 	}
 	c.server.metrics.Rejected(e)
+	if member := c.server.config.Engine; e.Info.Reason == reason.Corrupt && member.Clustered() && member.Err() != nil {
+		return reason.New(reason.Stopping, "this member stops; ask another one: %s", e.Info.Message)
+	}
 	return e
 }
 

@@ -29,13 +29,10 @@ func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	e, without := m.config.Engine, int64(0)
 	for _, log := range e.Logs() {
-		for n := range log.Config.Partitions {
-			if p, err := log.Partition(n); err == nil {
-				l := p.Leader()
-				without += boolToInt(!m.inTouch(l))
-				gauge(leads, boolToInt(l.Here), log.Name, fmt.Sprint(n))
-				gauge(epoch, int64(l.Epoch), log.Name, fmt.Sprint(n))
-			}
+		for n, s := range log.Stats() {
+			without += boolToInt(!m.inTouch(s.Leader))
+			gauge(leads, boolToInt(s.Leader.Here), log.Name, fmt.Sprint(n))
+			gauge(epoch, int64(s.Leader.Epoch), log.Name, fmt.Sprint(n))
 		}
 	}
 	gauge(leaderless, without)

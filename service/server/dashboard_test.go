@@ -42,7 +42,7 @@ func dashboardFile(t *testing.T) (d dashboard) {
 	return d
 }
 
-// dashboardScrape returns the metrics of a server with TLS, a disk, a group and a compacted log.
+// dashboardScrape returns the metrics of a cluster's member with TLS, a group and a compacted log.
 // It has all of them.
 func dashboardScrape(t *testing.T) []byte {
 	file := auth.Config{CertFile: t.TempDir() + "/cert", KeyFile: t.TempDir() + "/key"}
@@ -51,7 +51,7 @@ func dashboardScrape(t *testing.T) []byte {
 	certificate, err := ca.Issue(devcert.Localhost())
 	require.NoError(t, err)
 	require.NoError(t, certificate.WriteFiles(file.CertFile, file.KeyFile))
-	s := servertest.Start(t, servertest.Options{Auth: file})
+	s := servertest.StartCluster(t, 1, servertest.Options{Auth: file}).Coordinator()
 	require.NoError(t, s.Engine.CommitOffsets("g", []*pb.GroupOffset{{Log: "default"}}))
 	_, err = s.Engine.CreateLog("compacted", &pb.LogConfig{Compact: true})
 	require.NoError(t, err)

@@ -108,6 +108,7 @@ var provocations = []provocation{
 		r.Engine.Close()
 	}}, "default", 3),
 
+	appending(provocation{reason: reason.NotLeader, code: codes.Unavailable, status: 307}, &pb.AppendRequest{}),
 	appending(provocation{reason: reason.Conflict, code: codes.FailedPrecondition, status: 412},
 		&pb.AppendRequest{ExpectNextOffset: new(uint64(0))}, "If-Next-Offset: 0"),
 	appending(provocation{reason: reason.SequenceGap, code: codes.FailedPrecondition, status: 412},
@@ -141,6 +142,10 @@ var provocations = []provocation{
 }
 
 func (p provocation) start(t *testing.T) *rig {
+	if p.reason == reason.NotLeader {
+		members := servertest.StartCluster(t, 2, servertest.Options{})
+		return rigOf(t, members.Others(members.Leader("default", 0))[0])
+	}
 	options := servertest.Options{Server: server.Config{Limits: p.limits}}
 	if p.acl != "" {
 		options.Auth = auth.Config{ACLFile: filepath.Join(t.TempDir(), "acl.json")}
@@ -200,8 +205,8 @@ func (p provocation) overHTTP(r *rig) {
 // TestErrorTable provokes each reason on each protocol. The codes are written down here a second
 // time, so that a change of the table in package reason does not go unnoticed.
 func TestErrorTable(t *testing.T) {
-	// A single server is always the leader. TestHalfARequestIsStalled has the other one.
-	covered := map[reason.Reason]bool{reason.None: true, reason.NotLeader: true, reason.Stalled: true}
+	covered := map[reason.Reason]bool{reason.None: true}
+	covered[reason.Stalled] = true   // see TestHalfARequestIsStalled
 	covered[reason.Compacted] = true // only over HTTP: see TestGetOfACompactedOffsetIsNotFound
 	for _, p := range provocations {
 		covered[p.reason] = true

@@ -110,7 +110,7 @@ func (r *rig) request(line, body string, headers ...string) *http.Response {
 		req.Header.Set(name, value)
 	}
 	req.Close = true
-	response, err := http.DefaultClient.Do(req)
+	response, err := http.DefaultTransport.RoundTrip(req)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { response.Body.Close() })
 	return response
