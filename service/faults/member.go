@@ -153,10 +153,7 @@ func (r *rig) start(members ...*member) {
 }
 
 func (r *rig) awaitAnswer(m *member) {
-	r.await(m.name+" to answer", func() bool {
-		_, err := ask(func(ctx context.Context) ([]*client.LogInfo, error) { return m.client.ListLogs(ctx, logName) })
-		return err == nil
-	})
+	r.await(m.name+" to answer", func() bool { _, err := ask(m.client.Status); return err == nil })
 }
 
 func (r *rig) signal(m *member, signal syscall.Signal) {
