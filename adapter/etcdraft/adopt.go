@@ -56,7 +56,8 @@ func (s *Storage) adopted(a Adoption) (st state, err error) {
 		return st, err
 	}
 
-	terms := map[uint64]uint64{first - 1: m.GetTerm(), 0: 0}
+	terms := map[uint64]uint64{first - 1: m.GetTerm()}
+	terms[0] = 0
 	for _, index := range []uint64{st.compacted, st.snapshot, last} {
 		if index >= first {
 			entries, err := s.read(index, index+1, 0)

@@ -88,6 +88,9 @@ func TestAdoptedRecordsAreCommittedEntries(t *testing.T) {
 				Term: want.term, Commit: want.last, Compacted: want.compacted, Snapshot: want.snapshot, Last: want.last, AppState: []byte("mine"),
 			}, must(etcdraft.DecodeMeta(s.Log().Meta())))
 			require.Equal(t, c.snap.GetData(), must(s.Snapshot()).GetData())
+			if c.first == 1 {
+				require.Zero(t, must(s.Term(0)))
+			}
 			for i, term := range c.terms {
 				require.Equal(t, term, must(s.Term(uint64(c.first)+uint64(i))))
 			}
