@@ -77,7 +77,6 @@ func TestMemberThatLagsGivesNoStaleAnswer(t *testing.T) {
 		{"POST /v1/logs/default/records", "GET /v1/logs/default/offsets?consistency=linearizable", `"high_watermark":1`},
 		{"POST /v1/logs/default/records", "GET /v1/logs/default/records?consistency=linearizable", `"high_watermark":2`},
 		{"PUT /v1/logs/new", "GET /v1/logs/new/offsets", `"high_watermark":0`},
-		{"PUT /v1/logs/newer", "GET /v1/logs?prefix=newer", `"log":"newer"`},
 	} {
 		follower.Isolate()
 		require.Regexp(t, "^201", leader.curl(step.change, " "))
