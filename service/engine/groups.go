@@ -114,6 +114,7 @@ type groupChange struct {
 	command *pb.Command
 	payload []byte            // the command, encoded
 	logs    map[string]string // these logs must still have these IDs
+	epoch   uint64            // of the coordinator that has asked for it
 	done    chan error
 }
 
@@ -129,7 +130,7 @@ func (e *Engine) changeGroup(group string, command *pb.Command, logs map[string]
 	} else if len(payload) > maxGroupBytes {
 		return groupsTooLarge(group, len(payload))
 	}
-	change := &groupChange{group, command, payload, logs, make(chan error, 1)}
+	change := &groupChange{group, command, payload, logs, e.Coordinator().Epoch, make(chan error, 1)}
 
 	e.queue.Lock()
 	e.queue.changes = append(e.queue.changes, change)
@@ -209,6 +210,9 @@ func (e *Engine) groupWriter() (func(*groupDraft, [][]byte) error, error) {
 
 // stage checks a change, and adds it to the draft. The caller holds admin.
 func (e *Engine) stage(draft *groupDraft, c *groupChange) (changed bool, err error) {
+	if e.Coordinator().Epoch != c.epoch { // another coordinator may have changed the group in between
+		return false, reason.New(reason.NotLeader, "%s has changed its leader while the change of group %q was waiting", metaName, c.group)
+	}
 	for name, id := range c.logs {
 		if e.logID(e.meta.find(name)) != id {
 			return false, wasDeleted(name)
