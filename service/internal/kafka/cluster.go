@@ -12,29 +12,33 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// electionTime is how long one request may wait for leaders. It covers two rounds of an election.
-const electionTime = 2 * time.Second
+const (
+	electionTime = 2 * time.Second        // covers two rounds of an election
+	handoverTime = 250 * time.Millisecond // covers a few round trips with their syncs
+)
 
 // waits is what one request has waited for. The zero value is a new request.
 type waits struct {
-	deadline time.Time // set by the first wait
-	caughtUp bool
-	barrier  error
+	election, handover deadline
+	caughtUp           bool
+	barrier            error
 }
 
-// limit returns a context that ends electionTime after the first wait of the request.
-func (w *waits) limit(ctx context.Context) (context.Context, context.CancelFunc) {
-	if w.deadline.IsZero() {
-		w.deadline = time.Now().Add(electionTime)
+// deadline bounds several waits together. The first one sets it.
+type deadline struct{ at time.Time }
+
+func (d *deadline) limit(ctx context.Context, total time.Duration) (context.Context, context.CancelFunc) {
+	if d.at.IsZero() {
+		d.at = time.Now().Add(total)
 	}
-	return context.WithDeadline(ctx, w.deadline)
+	return context.WithDeadline(ctx, d.at)
 }
 
 // catchUp returns nil once this server knows all logs that existed when the request came. Otherwise
 // the reason is NotLeader. It asks the other members only once for each request.
 func (c *conn) catchUp() error {
 	if w := &c.waits; !w.caughtUp && c.Engine.Clustered() {
-		ctx, cancel := w.limit(context.Background()) // a consumer may leave right after its last commit
+		ctx, cancel := w.election.limit(context.Background(), electionTime) // a consumer may commit and leave
 		defer cancel()
 		if w.caughtUp, w.barrier = true, c.Engine.Barrier(ctx); w.barrier != nil && ctx.Err() != nil {
 			w.barrier = reason.New(reason.NotLeader, "no majority of the members has answered within %v", electionTime)
@@ -43,18 +47,19 @@ func (c *conn) catchUp() error {
 	return c.waits.barrier
 }
 
-// led is like partition, but this server must lead the partition. While it takes the lead or hands
-// it over, led waits for the outcome.
+// led is like partition, but this server must lead the partition. If there is no leader, led waits
+// briefly, since this server may be about to lead. It does not wait for a whole election: the server
+// may be cut off, and the client must then ask another.
 func (c *conn) led(ctx context.Context, action auth.Action, name string, n int32) (*engine.Log, engine.Partition, error) {
 	log, p, err := c.partition(ctx, action, name, n)
 	if err != nil || !c.Engine.Clustered() || p.Leader().Here {
 		return log, p, err
 	}
-	ctx, cancel := c.waits.limit(ctx)
+	ctx, cancel := c.waits.handover.limit(ctx, handoverTime)
 	defer cancel()
 	for {
 		changed, leader := p.Changed(), p.Leader()
-		if leader.Here || leader.Peer.GetId() != c.Engine.Self().Id || ctx.Err() != nil {
+		if leader.Peer != nil || ctx.Err() != nil {
 			return log, p, leader.Err(fmt.Sprintf("log %s, partition %d", name, n))
 		}
 		select {
@@ -68,7 +73,7 @@ func (c *conn) led(ctx context.Context, action auth.Action, name string, n int32
 // After a leader dies, its followers still name it until they elect another. A client that gets the
 // old name, or none, may wait for seconds before it asks again: franz-go waits 5 s.
 func (c *conn) awaitLeaders(ctx context.Context, logs []*engine.Log) {
-	ctx, cancel := c.waits.limit(ctx)
+	ctx, cancel := c.waits.election.limit(ctx, electionTime)
 	defer cancel()
 	alive := map[uint64]bool{}
 	for _, log := range logs {
@@ -105,13 +110,10 @@ func (c *conn) nodeOf(peer *pb.Peer) (node, bool) {
 	return node{int32(peer.GetId()), c.self}, peer != nil && peer.Id == c.Engine.Self().Id
 }
 
-// members returns all members. Each of them has every partition.
-func (c *conn) members() []*pb.Peer { return c.Engine.Peers() }
-
 // majority returns the number of members that have a record before its append succeeds.
 func (c *conn) majority() int {
 	voters := 0
-	for _, m := range c.members() {
+	for _, m := range c.Engine.Members() {
 		if m.Role == pb.Peer_VOTER {
 			voters++
 		}
@@ -131,7 +133,7 @@ func (c *conn) layout() *layout {
 	// Any member takes the requests for the controller.
 	l := &layout{conn: c, controller: int32(c.Engine.Self().Id)}
 	heard, coordinator := c.Engine.Peers(), c.Engine.Coordinator().Peer
-	for _, m := range c.members() {
+	for _, m := range c.Engine.Members() {
 		l.replicas = append(l.replicas, int32(m.Id))
 		if !slices.ContainsFunc(heard, func(p *pb.Peer) bool { return p.Id == m.Id }) {
 			l.offline = append(l.offline, int32(m.Id))

@@ -210,7 +210,7 @@ func (c *conn) settingsOf(kind kmsg.ConfigResourceType, name string) ([]setting,
 		return []setting{
 			constant("auto.create.topics.enable", kmsg.ConfigTypeBoolean, fmt.Sprint(c.AutoCreate)),
 			constant("delete.topic.enable", kmsg.ConfigTypeBoolean, "true"),
-			constant("default.replication.factor", kmsg.ConfigTypeInt, fmt.Sprint(len(c.members()))),
+			constant("default.replication.factor", kmsg.ConfigTypeInt, fmt.Sprint(len(c.Engine.Members()))),
 			constant("num.partitions", kmsg.ConfigTypeInt, "1"),
 		}, nil, nil
 	}

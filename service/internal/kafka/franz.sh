@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
 # Runs TestGroupETL, from franz-go's own suite, against tidemark serve.
 #
-#	franz.sh [N]
+#	franz.sh [N [SERVERS]]
 #
 # It makes N runs (default 1), and then N runs in which the clients cut each connection after about a
 # second. Each run has a new server. The output of a failed run and of its server is kept. go.mod
-# pins the version of franz-go.
+# pins the version of franz-go. With more than 1 server, each run has a cluster from tidemark dev.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
-runs=${1:-1}
-if [[ $# -gt 1 || ! $runs =~ ^[1-9][0-9]*$ ]]; then
-	echo "usage: franz.sh [number of runs]" >&2
+runs=${1:-1} servers=${2:-1}
+if [[ $# -gt 2 || ! $runs =~ ^[1-9][0-9]*$ || ! $servers =~ ^[1-9]$ ]]; then
+	echo "usage: franz.sh [number of runs [number of servers]]" >&2
 	exit 2
 fi
 
@@ -23,8 +23,9 @@ trap '[[ -z $server ]] || stop || true; rm -rf "$work"' EXIT
 start() {
 	rm -rf "$work/data" "$work/summary"
 	mkfifo "$work/summary"
-	"$work/tidemark" --json serve --data "$work/data" --listen 127.0.0.1:0 --kafka-listen 127.0.0.1:0 \
-		>"$work/summary" 2>"$work/server.log" &
+	local command=(serve --listen 127.0.0.1:0 --kafka-listen 127.0.0.1:0)
+	[[ $servers == 1 ]] || command=(dev --servers "$servers" --free-ports)
+	"$work/tidemark" --json "${command[@]}" --data "$work/data" >"$work/summary" 2>"$work/server.log" &
 	server=$!
 	address=$(head -n 1 "$work/summary" | sed -n 's/.*"kafka": *"\([^"]*\)".*/\1/p')
 	if [[ -z $address ]]; then
@@ -42,7 +43,7 @@ stop() {
 
 # suite runs the test. A cached result would say nothing about the server, so -count=1 forbids one.
 suite() {
-	KGO_SEEDS=$address KGO_TEST_RF=1 KGO_TEST_MAX_TOPIC_PARTS=3 KGO_TEST_RECORDS=50000 KGO_TEST_CHAOS=$1 \
+	KGO_SEEDS=$address KGO_TEST_RF=$servers KGO_TEST_MAX_TOPIC_PARTS=3 KGO_TEST_RECORDS=50000 KGO_TEST_CHAOS=$1 \
 		go test -count=1 -v -run TestGroupETL github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
 }
 
@@ -61,6 +62,7 @@ for chaos in 0 1; do
 		if [[ $result == FAIL ]]; then
 			kept=$(mktemp -d "${TMPDIR:-/tmp}/franz.XXXXXX")
 			mv "$work/test.log" "$work/server.log" "$kept"
+			[[ $servers == 1 ]] || mv "$work"/data/*.log "$kept"
 			line+=", output in $kept" status=1
 		fi
 		echo "$line"

@@ -24,7 +24,7 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 		result := kmsg.NewCreateTopicsResponseTopic()
 		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
-			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.members()))
+			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.Engine.Members()))
 			for _, s := range c.settings() {
 				d := s.describe(config)
 				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
@@ -44,8 +44,8 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, er
 		return nil, err
 	case topic.NumPartitions == 0 || topic.NumPartitions < -1 || topic.NumPartitions > engine.MaxPartitions:
 		return nil, invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", topic.NumPartitions, engine.MaxPartitions)
-	case topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 || int(topic.ReplicationFactor) > len(c.members()):
-		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", topic.ReplicationFactor, len(c.members()))
+	case topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 || int(topic.ReplicationFactor) > len(c.Engine.Members()):
+		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", topic.ReplicationFactor, len(c.Engine.Members()))
 	}
 	config := &pb.LogConfig{Partitions: uint32(max(int(topic.NumPartitions), len(topic.ReplicaAssignment), 1))}
 	for _, assigned := range topic.ReplicaAssignment {
