@@ -55,6 +55,10 @@ func (e *Engine) metaOptions() wal.Options {
 // ErrMember is in the error for a member's directory that is opened without Options.Cluster.
 var ErrMember = errors.New("belongs to a member of a cluster")
 
+func needsCluster(dir string) error {
+	return reason.New(reason.Invalid, "%s %w: start the server with --peer-listen", dir, ErrMember)
+}
+
 func (id Identity) metaOwner() string { return ownerPrefix + id.ServerID + metaSuffix }
 
 func (id Identity) checkName(options Options) error {
@@ -97,7 +101,7 @@ func (e *Engine) claim() (*wal.Log, error) {
 	case isNew:
 		err = e.checkUnused()
 	case err == nil && id.Format == memberLayout:
-		err = reason.New(reason.Invalid, "%s %w: start the server with --peer-listen", dir, ErrMember)
+		err = needsCluster(dir)
 	case err == nil:
 		err = id.checkName(e.options)
 	}

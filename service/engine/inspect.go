@@ -43,6 +43,10 @@ type Report struct {
 	Start     uint64    `json:"start_offset"`
 	Next      uint64    `json:"next_offset"` // after the last readable record
 	Findings  []Finding `json:"findings,omitempty"`
+
+	// Only a member of a cluster has these.
+	Member      string       `json:"member,omitempty"` // its name
+	Uncommitted *Uncommitted `json:"uncommitted,omitempty"`
 }
 
 // Finding is one thing that is wrong.
@@ -78,8 +82,9 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 	var done, total int64
 	for _, log := range logs {
 		for i := range int(log.Config.GetPartitions()) {
-			c := d.newCheck(log, i)
-			checks, total = append(checks, c), total+c.size
+			if c := d.newCheck(log, i); !d.awaitsFiles(log, i) {
+				checks, total = append(checks, c), total+c.size
+			}
 		}
 	}
 	for _, c := range checks {
@@ -97,11 +102,11 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 	}
 	progress(done, total)
 
-	reports := []Report{head}
+	reports := []Report{d.forMember(head)}
 	now, err := d.loadMeta()
 	for _, c := range checks {
 		if err != nil || now.logs[c.report.Log].GetLogId() == c.logID { // else a server has deleted it meanwhile
-			reports = append(reports, c.report)
+			reports = append(reports, d.forMember(c.report))
 		}
 	}
 	return reports, nil
@@ -110,6 +115,8 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 // Dump checks one partition as [Verify] does, and passes each readable entry to visit. It goes on
 // after damage, and stops at an error of visit. It skips batches that are trimmed; the first one may
 // begin before start. The payload is valid until visit returns. A compacted entry has the LSN 0.
+//
+// On a member, Dump also passes the entries that the report calls [Uncommitted].
 //
 // The name of the log may be "#" and its id. That works without the meta log.
 func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
@@ -137,11 +144,11 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 		}
 		return visit(c.report.Start, lsn, e)
 	})
-	return c.report, err
+	return d.forMember(c.report), err
 }
 
 // CheckDirectory returns an error if [Open] would refuse options.Dir because of its server.json, its
-// meta log or foreign files. It changes nothing, and ignores the lock of a running server.
+// meta log, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	e := &Engine{options: options, store: osDisk()}
 	id, err := readIdentity(e.store, options.Dir)
@@ -153,8 +160,21 @@ func CheckDirectory(options Options) error {
 	if err := id.checkName(options); err != nil {
 		return err
 	}
-	_, err = (&directory{options.Dir, e.store, id}).loadMeta()
-	return err
+	d := &directory{path: options.Dir, store: e.store, identity: id}
+	switch {
+	case id.MemberID == 0:
+		m, err := d.loadMeta()
+		if c := options.Cluster; err == nil && c != nil && !c.Bootstrap && m.nextLogID > 1 {
+			return notEmpty(options.Dir)
+		}
+		return err
+	case options.Cluster == nil:
+		return needsCluster(options.Dir)
+	}
+	if err = checkNotDamaged(d.store, d.path); err == nil && !id.Rejoining {
+		_, err = d.loadMeta()
+	}
+	return adviseReplacement(err, id.Name)
 }
 
 // directory is a data directory that a server may be changing.
@@ -162,6 +182,14 @@ type directory struct {
 	path     string
 	store    store
 	identity Identity
+	made     uint64 // of a member, as of the last loadMeta: see pb.ReplicaState
+}
+
+// awaitsFiles reports whether a member knows a partition, and may not have made its files yet.
+func (d *directory) awaitsFiles(log *pb.LogCommand, partition int) bool {
+	_, err := os.Stat(placeOf(d.path, "", log, partition).dir)
+	version := foundingOf(log, partition).Version
+	return d.identity.MemberID != 0 && version >= d.made && (version > 0 || err != nil)
 }
 
 func openDirectory(path string) (*directory, error) {
@@ -183,14 +211,28 @@ func (d *directory) loadMeta() (m *meta, err error) {
 		if log, err = d.store.openLog(dir, &wal.Options{ReadOnly: true}); err != nil {
 			return nil, translate(metaName, err)
 		}
-		if err = checkOwner(string(log.Meta()), dir, d.identity.metaOwner()); err == nil {
-			m, err = loadMeta(log)
-		}
+		m, err = d.readMeta(dir, log)
 		if log.Close(); err == nil {
 			break
 		}
 	}
-	return m, err
+	return m, translate(metaName, err)
+}
+
+func (d *directory) readMeta(dir string, log *wal.Log) (*meta, error) {
+	owner := string(log.Meta())
+	g, err := d.readGroup(dir, log.Meta())
+	if err != nil {
+		return nil, err
+	} else if g != nil {
+		owner, d.made = g.state.Owner, g.state.Made
+	}
+	if err := checkOwner(owner, dir, d.identity.metaOwner()); err != nil {
+		return nil, err
+	} else if g != nil {
+		return g.replayMeta(log)
+	}
+	return loadMeta(log)
 }
 
 // verifyMeta returns the report on the meta log, and the logs to check.
@@ -201,6 +243,13 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 	onDisk, used := d.logsOnDisk(), map[uint64]bool{}
 	for _, log := range onDisk {
 		used[log.LogId] = (&Engine{options: Options{Dir: d.path}, store: d.store}).hasRecords(log.LogId)
+	}
+	if err := checkNotDamaged(d.store, d.path); err != nil {
+		report.add(findingOf(err, nil))
+	}
+	if d.identity.Rejoining {
+		report.add(Finding{Verdict: Doubtful, Problem: "the member was rejoining after a forced promotion", Advice: "Start it. It then goes on with that."})
+		return report, nil
 	}
 	switch plan := report.examine(); {
 	case plan == nil:
@@ -215,7 +264,8 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 		return report, onDisk
 	}
 	for _, log := range onDisk {
-		if log.LogId > m.nextLogID || log.LogId == m.nextLogID && used[log.LogId] {
+		// A member that has rejoined keeps its logs while its meta log catches up.
+		if d.identity.MemberID == 0 && (log.LogId > m.nextLogID || log.LogId == m.nextLogID && used[log.LogId]) {
 			report.add(Finding{
 				Verdict: Damaged, Problem: logDir(d.path, log.LogId) + " is not in the meta log, which may be an older copy",
 				Advice: "Restore the newest meta log, or move that directory away.",
@@ -238,7 +288,7 @@ func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 }
 
 func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
-	c := &partitionCheck{place: placeOf(d.path, d.identity.ServerID, log, partition), store: d.store, logID: log.LogId}
+	c := &partitionCheck{place: placeOf(d.path, d.identity.ServerID, log, partition), directory: d, store: d.store, logID: log.LogId}
 	c.report = Report{Log: log.Log, Partition: partition, Dir: c.walDir()}
 	m, _ := d.store.manifest(c.runsDir())
 	c.size = m.Bytes()

@@ -106,10 +106,16 @@ func flaws(dir string, plan *recovery.Plan) (found []Finding) {
 type partitionCheck struct {
 	// Set by newCheck.
 	place
-	store store
-	logID uint64
-	size  int64 // bytes in the files
+	directory *directory
+	store     store
+	logID     uint64
+	size      int64 // bytes in the files
 
+	// Set by examineGroup, on a member.
+	group    *storedGroup
+	snapshot state
+
+	first    wal.LSN // of the write-ahead log
 	report   Report
 	saved    state   // of the checkpoint
 	state    state   // after the last entry; empty at the start and after damage
@@ -129,19 +135,19 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	}
 	c.state, c.report.Start, c.report.Next = emptyState(), c.saved.start, c.saved.start
 	manifest, _ := c.store.manifest(c.runsDir()) // checkManifest reads it again
-	plan := c.report.examine()
+	plan, owner := c.examineGroup()
 	if plan == nil {
 		return ctx.Err()
 	}
 	refusal := plan.Refusal()
-	if refusal == nil && strings.TrimSuffix(string(plan.Meta), withRuns) != c.owner {
+	if c.first = plan.Report.First; refusal == nil && strings.TrimSuffix(owner, withRuns) != c.owner {
 		c.report.add(Finding{
-			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.walDir(), plan.Meta, c.owner),
+			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.walDir(), owner, c.owner),
 			Advice: "Stop the server, and put the right directory in its place.",
 		})
 		return ctx.Err()
 	}
-	c.checkManifest(manifest, plan)
+	c.checkManifest(manifest, plan, owner)
 	if err := c.walk(ctx, plan, visit); err != nil {
 		return err
 	}
@@ -150,7 +156,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			span.Before = &c.saved.next
 		}
 	}
-	if refusal == nil && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
+	if refusal == nil && c.group == nil && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
 		c.report.add(findingOf(c.noEntries(), nil))
 	}
 	switch {
@@ -163,7 +169,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.checkpointFile()),
 		})
 	}
-	if c.report.Verdict == Damaged && c.lastLost <= c.saved.lsn { // so a start does not replay the damage
+	if c.report.Verdict == Damaged && c.group == nil && c.lastLost <= c.saved.lsn { // so a start does not replay the damage
 		if plan, err := recovery.Examine(recovery.Config{Dir: c.walDir(), Live: true}); err == nil && plan.Refusal() == nil {
 			c.report.excuseTrimmed()
 		}
@@ -245,9 +251,17 @@ func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
 		c.report.Start = max(c.report.Start, e.Base)
 	}
 	c.open, c.begun = nil, true
-	c.report.Start, c.report.Next = max(c.report.Start, e.Start()), max(c.inRuns, e.Next())
+	c.report.Next = max(c.inRuns, e.Next())
+	if c.checkReplicated(record.LSN, e) {
+		c.report.Start = max(c.report.Start, e.Start())
+	}
 	if record.LSN == c.saved.lsn && c.state.position != c.saved.position {
-		c.badCheckpoint(fmt.Sprintf("%s does not match the entry at LSN %d: it is of another copy of the log", c.checkpointFile(), record.LSN))
+		problem := fmt.Sprintf("%s does not match the entry at LSN %d: it is of another copy of the log", c.checkpointFile(), record.LSN)
+		if c.group == nil {
+			c.badCheckpoint(problem)
+		} else {
+			c.report.add(Finding{Verdict: Damaged, Problem: problem})
+		}
 	}
 	for _, err := range entry.Records(e) {
 		if err != nil {

@@ -16,11 +16,17 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
+// manifest reads the manifest that counts for the write-ahead log.
+func (c *partitionCheck) manifest() (compact.Manifest, error) {
+	m, err := c.store.manifest(c.runsDir())
+	return m.For(c.first), err
+}
+
 // checkManifest reports a manifest that does not fit the write-ahead log. A running server changes
 // both. So the caller reads the manifest before it examines that log, and passes it as before.
-func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.Plan) {
-	m, err := c.store.manifest(c.runsDir())
-	switch marked := string(plan.Meta) == c.owner+withRuns; {
+func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.Plan, owner string) {
+	m, err := c.manifest()
+	switch marked := owner == c.owner+withRuns; {
 	case errors.Is(err, fs.ErrNotExist):
 		if !marked || plan.Report.First <= 1 {
 			return
@@ -43,7 +49,7 @@ func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.P
 // in the new ones.
 func (c *partitionCheck) walkRuns(ctx context.Context, visit func(wal.LSN, entry.Entry) error) error {
 	for !c.noRuns {
-		m, err := c.store.manifest(c.runsDir())
+		m, err := c.manifest()
 		if c.noRuns = err != nil && !errors.Is(err, fs.ErrNotExist); c.noRuns {
 			c.report.add(findingOf(err, nil))
 		}
@@ -78,7 +84,7 @@ type runCheck struct {
 }
 
 func (c *runCheck) isCurrent() bool {
-	m, err := c.store.manifest(c.runsDir())
+	m, err := c.manifest()
 	return err != nil || slices.Contains(m.Runs, c.run)
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -110,11 +109,8 @@ func (e *Engine) openMember() error {
 func (m *member) claim() (err error) {
 	e := m.engine
 	if e.identity, err = readIdentity(e.store, e.options.Dir); err == nil && e.identity.MemberID != 0 {
-		path := filepath.Join(e.options.Dir, damagedFile)
-		if damage, err := e.store.read(path); err == nil {
-			return adviseReplacement(reason.New(reason.Corrupt, "%s says that this member is damaged: %s", path, damage), e.options.Name)
-		} else if !errors.Is(err, fs.ErrNotExist) {
-			return err
+		if err := checkNotDamaged(e.store, e.options.Dir); err != nil {
+			return adviseReplacement(err, e.options.Name)
 		}
 		return e.identity.checkName(e.options)
 	}
@@ -139,13 +135,17 @@ func (m *member) claim() (err error) {
 		e.identity.Format, e.identity.ClusterID, e.identity.MemberID = memberLayout, e.identity.ServerID, founderID
 		err = e.saveIdentity(e.identity) // the commit point; each log is adopted when it is opened
 	case e.meta.log.LastLSN() > 0:
-		err = reason.New(reason.Invalid, "%s has the logs of a single server: found a cluster on them with --bootstrap, "+
-			"or join one with an empty directory", e.options.Dir)
+		err = notEmpty(e.options.Dir)
 	default:
 		m.held = e.meta.log
 		return nil
 	}
 	return cmp.Or(err, translate(metaName, e.meta.log.Close()))
+}
+
+func notEmpty(dir string) error {
+	return reason.New(reason.Invalid, "%s has the logs of a single server: found a cluster on them with --bootstrap, "+
+		"or join one with an empty directory", dir)
 }
 
 func (m *member) setIdentity(id Identity) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -50,7 +51,7 @@ func (c *verifyCommand) Run(t *tool) error {
 	worst, findings := engine.Sound, ""
 	rows := []string{"LOG\tPARTITION\tSTART\tEND\tVERDICT"}
 	for _, r := range reports {
-		worst, findings = max(worst, r.Verdict), findings+c.describeFindings(r)
+		worst, findings = max(worst, r.Verdict), findings+c.describeFindings(r)+describeUncommitted(r)
 		if t.json {
 			putJSON(t.out, r) // run reports an error of the output
 		} else if r.Log == "" {
@@ -90,27 +91,41 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 			text += "  To do    " + strings.ReplaceAll(f.Advice, "\n", "\n           ") + "\n"
 		}
 	}
-	if r.Verdict == engine.Damaged {
+	if r.Verdict == engine.Damaged && r.Member != "" {
+		text += "  If no other member is left, copy the readable records to a new log:\n" +
+			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --json > saved.json\n    %s\n", quote(d.Dir), quote(cmp.Or(r.Log, "#1")), r.Partition, loadSaved)
+	} else if r.Verdict == engine.Damaged {
 		text += "  If it stays damaged, and you have no copy:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
 	}
 	return text + "\n"
 }
 
+// describeUncommitted is like describeFindings, for the records that a member may still lose.
+func describeUncommitted(r engine.Report) string {
+	u := r.Uncommitted
+	if u == nil || u.Offset >= r.Next {
+		return ""
+	}
+	return fmt.Sprintf("Log %s: this member's files do not show %s as committed (from LSN %d on).\n"+
+		"That is normal while it runs, and after a crash.\n\n", partitionFlags{r.Log, uint32(r.Partition)}, span("offset", u.Offset, r.Next-u.Offset), u.LSN)
+}
+
+const loadSaved = "tidemark append --log NEW --records -f saved.json"
+
 // salvage returns the steps that keep all readable records of a damaged log. They copy them to a new
 // log, so that no offset of the old one gets another record.
 func (d dataArgument) salvage(r engine.Report) []string {
-	const load = "tidemark append --log NEW --records -f saved.json"
 	if r.Log == "" {
 		return []string{
 			"Start a server on a new directory. Then copy each log of the table, such as #1:",
-			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", quote(d.Dir)), "  " + load,
+			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", quote(d.Dir)), "  " + loadSaved,
 		}
 	}
 	return []string{
 		"If the server still serves this log, read on after the damage, or trim past it.",
 		"A trim drops all earlier records. In a compacted log those are the current values of their keys.",
 		"To keep all readable records, copy them to a new log, where they get new offsets:",
-		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", quote(d.Dir), quote(r.Log), r.Partition), "  " + load,
+		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", quote(d.Dir), quote(r.Log), r.Partition), "  " + loadSaved,
 	}
 }
 
@@ -118,13 +133,14 @@ type dumpCommand struct {
 	dataArgument
 	partitionFlags
 	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
-	Entries bool   `help:"Print a line for each stored entry instead: a batch or a trim."`
+	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, or an entry of raft."`
 	recordFormat
 }
 
 func (*dumpCommand) Help() string {
 	return "It needs no server, changes nothing, and works beside a running server. " +
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
+		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
 		"\"tidemark append --records\" reads the output of --json."
 }
 
@@ -151,10 +167,10 @@ func (c *dumpCommand) Run(t *tool) error {
 		return err
 	}
 	t.out.Flush() // the findings come after the records
-	if t.json && report.Verdict != engine.Sound {
+	if t.json && (report.Verdict != engine.Sound || describeUncommitted(report) != "") {
 		putJSON(t.stderr, report)
 	} else {
-		fmt.Fprint(t.stderr, harmless(c.describeFindings(report)))
+		fmt.Fprint(t.stderr, harmless(c.describeFindings(report)+describeUncommitted(report)))
 	}
 	return exitOf[report.Verdict]
 }
@@ -165,9 +181,15 @@ func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {
 	if lsn == 0 {
 		text = fmt.Sprintf("in a run  %s  ", formatTime(e.Time))
 	}
-	if e.Kind == entry.KindTrim {
+	switch e.Kind {
+	case entry.KindTrim:
 		value["start_offset"] = e.Start()
 		return t.put(value, "%strim before offset %d", text, e.Start())
+	case entry.KindNoop:
+		value["epoch"] = e.Term
+		return t.put(value, "%sa leader begins epoch %d", text, e.Term)
+	case entry.KindConf:
+		return t.put(value, "%sa change of the members", text)
 	}
 	compression := e.Compression
 	if e.Codec == entry.Kafka {
