@@ -156,7 +156,7 @@ var conformance = map[string]func(*testing.T, *rig){
 		r.trim(50)
 		r.trim(96)
 		r.fill(32, 3)
-		require.NoError(t, r.a().(*local).dropBelow(96))
+		require.NoError(t, r.a().(interface{ dropBelow(uint64) error }).dropBelow(96))
 		records, err := take(c, 1)
 		require.NoError(t, err)
 		require.Equal(t, valueAt(96), records[0].Value)

@@ -252,7 +252,7 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 		return func(r *rig) { require.NoError(t, os.RemoveAll(filepath.Join(r.options.Dir, name))) }
 	}
 	for want, spoil := range map[string]func(*rig){
-		"use a newer tidemark":    write(identityFile, `{"format":2,"server_id":{}}`),
+		"use a newer tidemark":    write(identityFile, `{"format":3,"server_id":{}}`),
 		"restore it from a copy":  write(identityFile, `{"form`),
 		"put the right directory": write(identityFile, `{"format":1,"server_id":"other"}`),
 		"but no server.json":      remove(identityFile),

@@ -176,7 +176,8 @@ func (r *rig) bounds() Bounds {
 // holds requires that log "a" has exactly the values of the offsets from start to end.
 func (r *rig) holds(start, end uint64) {
 	r.t.Helper()
-	require.Equal(r.t, Bounds{start, end, end, 1}, r.bounds())
+	epoch := r.a().Leader().Epoch
+	require.Equal(r.t, Bounds{start, end, end, epoch}, r.bounds())
 	require.NoError(r.t, checkValues(r.a(), start, end))
 }
 
