@@ -255,11 +255,13 @@ func (e *Engine) Err() error {
 	return err
 }
 
-// Close makes all appends durable, writes the checkpoints, and unlocks the directory. It returns an
-// error if a log has failed. Further calls do nothing.
+// Close makes all appends durable, writes the checkpoints, and unlocks the directory. A member waits
+// for a majority for only a second. Close returns an error if a log has failed. Further calls do
+// nothing.
 func (e *Engine) Close() (err error) {
 	e.stop()
 	if e.member != nil {
+		e.member.drain()
 		e.member.halt() // that ends all waits for other members
 	}
 	e.working.Wait()

@@ -217,6 +217,16 @@ func (p *ledger) head() position {
 	return p.mu.committed.position
 }
 
+// newestFlight returns nil if there is no flight.
+func (p *ledger) newestFlight() *flight {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if n := len(p.mu.flights); n > 0 {
+		return p.mu.flights[n-1]
+	}
+	return nil
+}
+
 // addFlight notes an entry that has its offsets. The caller holds mu.
 func (p *ledger) addFlight(f *flight) {
 	if id := f.header.Producer.ID; id != 0 {

@@ -102,13 +102,7 @@ func (p *local) launch(e entry.Entry, lsn wal.LSN) (*flight, error) {
 
 // watch settles the flights that no caller waits for.
 func (p *local) watch() {
-	p.mu.Lock()
-	var last *flight
-	if n := len(p.mu.flights); n > 0 {
-		last = p.mu.flights[n-1]
-	}
-	p.mu.Unlock()
-	if last != nil {
+	if last := p.newestFlight(); last != nil {
 		p.wait(context.Background(), last) // Stats.Lost counts a failure, and the log reports it
 	}
 	p.mu.Lock()

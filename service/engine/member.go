@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	founderID   = 1
-	damagedFile = "damaged" // has the error that a member has met
+	drainTimeout = time.Second
+	founderID    = 1
+	damagedFile  = "damaged" // has the error that a member has met
 )
 
 // member is the part of an engine that belongs to a cluster.
@@ -263,6 +264,19 @@ func (m *member) failure() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.failure
+}
+
+// drain gives the appends that no caller waits for a moment to be committed.
+func (m *member) drain() {
+	ctx, cancel := context.WithTimeout(m.life, drainTimeout)
+	defer cancel()
+	for _, log := range m.engine.Logs() {
+		for _, p := range log.partitions {
+			if f := p.(*replica).newestFlight(); f != nil && !m.options.Stepped {
+				p.(*replica).wait(ctx, f)
+			}
+		}
+	}
 }
 
 // halt stops the groups, and with them all waits for other members.

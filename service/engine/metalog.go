@@ -209,7 +209,9 @@ func (l *metaLog) propose(ctx context.Context, term, version uint64, payloads ..
 // confirm returns the meta log once it has all commands that were committed before the call.
 func (m *member) confirm(ctx context.Context) (*metaLog, error) {
 	l := m.metaLog.Load()
-	if l == nil {
+	if m.life.Err() != nil {
+		return nil, errStopping
+	} else if l == nil {
 		return nil, reason.New(reason.NotLeader, "this server waits to join a cluster: see tidemark members add")
 	}
 	err := l.group.Barrier(ctx)

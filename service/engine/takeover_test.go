@@ -2,13 +2,13 @@ package engine
 
 import (
 	"bytes"
+	"encoding/json"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -40,9 +40,12 @@ func (n *node) saved(name string) (offsets []uint64) {
 	data, err := n.disk.ReadFile("data/" + name)
 	require.NoError(n.t, err)
 	for line := range bytes.Lines(data) {
-		r, err := plain.ParseRecord(line)
-		require.NoError(n.t, err)
-		require.Equal(n.t, valueAt(r.Offset), r.Value)
+		var r struct {
+			Offset uint64
+			Value  string
+		}
+		require.NoError(n.t, json.Unmarshal(line, &r))
+		require.Equal(n.t, string(valueAt(r.Offset)), r.Value)
 		offsets = append(offsets, r.Offset)
 	}
 	return offsets
