@@ -18,8 +18,7 @@ import (
 //
 // The errors are those of [Storage.Save].
 func (s *Storage) Rewind(index uint64, hard *pb.HardState, appState []byte) error {
-	s.upkeep.Lock()
-	defer s.upkeep.Unlock()
+	defer s.beginUpkeep()()
 	st, err := s.settled()
 	if err != nil {
 		return err

@@ -54,8 +54,7 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 //     would have no voters.
 //   - An error of the file system, such as syscall.ENOSPC, from the snapshot file.
 func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byte) error {
-	s.upkeep.Lock()
-	defer s.upkeep.Unlock()
+	defer s.beginUpkeep()()
 	conf, err := encodeConf(members)
 	if err != nil {
 		return err
@@ -128,8 +127,7 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 //     demand, call CreateSnapshot without data first.
 //   - An error of [wal.Log.TruncateFront].
 func (s *Storage) Compact(index uint64) error {
-	s.upkeep.Lock()
-	defer s.upkeep.Unlock()
+	defer s.beginUpkeep()()
 	if err := s.Sync(); err != nil {
 		return err
 	}

@@ -98,8 +98,9 @@ type Storage struct {
 	notify    func()
 	close     func() error
 
-	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Lock it before mu.
-	upkeep sync.Mutex
+	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Take it before mu. It is no
+	// sync.Mutex, since that would stop the clock of a synctest bubble during a sync.
+	upkeep chan struct{}
 
 	// Nobody holds mu during I/O.
 	mu struct {
@@ -157,6 +158,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 		return nil, err
 	}
 	s = &Storage{
+		upkeep:    make(chan struct{}, 1),
 		log:       log,
 		snapshots: snapshots{o.Files, dir, o.Log.FilePerm | 0o600},
 		format:    o.Format,
@@ -234,8 +236,7 @@ func (s *Storage) Log() *wal.Log { return s.log }
 func (s *Storage) Close() error { return s.close() }
 
 func (s *Storage) shutDown() error {
-	s.upkeep.Lock()
-	defer s.upkeep.Unlock()
+	defer s.beginUpkeep()()
 	saveErr := s.submitAndWait(func() error {
 		s.mu.closed = true
 		return s.queueCommit()
@@ -247,4 +248,9 @@ func (s *Storage) shutDown() error {
 		return fmt.Errorf("etcdraft: close: %w", err)
 	}
 	return saveErr
+}
+
+func (s *Storage) beginUpkeep() (end func()) {
+	s.upkeep <- struct{}{}
+	return func() { <-s.upkeep }
 }

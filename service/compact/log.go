@@ -7,9 +7,9 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -44,11 +44,11 @@ type Log struct {
 	end      context.CancelFunc
 
 	// compacting is held during Compact and Stage, and taken before commits.
-	compacting sync.Mutex
+	compacting gate.Mutex
 
 	// commits is held while the manifest changes.
 	commits struct {
-		sync.Mutex
+		gate.Mutex
 		doubtful []string // runs that only a failed save has named; a crash may bring that save back
 	}
 
@@ -76,6 +76,7 @@ type layout struct {
 func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, error) {
 	o := *cmp.Or(options, &Options{})
 	l := &Log{dir: dir, tail: tail, format: format, store: disk{cmp.Or(o.Files, files.OS()), o.Logs, dir}}
+	l.compacting, l.commits.Mutex = gate.New(), gate.New()
 	if l.truncate = o.Truncate; l.truncate == nil {
 		l.truncate = tail.TruncateFront
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -65,7 +66,7 @@ type Engine struct {
 	cleaner  chan struct{} // is full while a partition is compacted
 
 	// admin is held while the meta log changes, and during Close. Appends and reads never take it.
-	admin  gate
+	admin  gate.Mutex
 	closed error
 	logs   atomic.Pointer[map[string]*Log] // replaced under admin, never changed
 
@@ -89,7 +90,7 @@ func Open(options Options) (*Engine, error) {
 	options.CheckpointEvery = cmp.Or(options.CheckpointEvery, 64<<20)
 	options.MaintainEvery = cmp.Or(options.MaintainEvery, 5*time.Second)
 	options.CompactionShare = cmp.Or(options.CompactionShare, 0.125)
-	e := &Engine{options: options, cleaner: make(chan struct{}, 1), admin: newGate()}
+	e := &Engine{options: options, cleaner: make(chan struct{}, 1), admin: gate.New()}
 	e.logs.Store(&map[string]*Log{})
 	if options.Memory > 0 {
 		e.store = memory{}

@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -75,7 +76,7 @@ type ledger struct {
 	runs   atomic.Pointer[compact.Log] // nil before the first compaction; set under upkeep
 
 	// upkeep is held during a checkpoint and a truncation.
-	upkeep gate
+	upkeep gate.Mutex
 
 	// mu is never held during I/O.
 	mu struct {
@@ -126,16 +127,8 @@ type flight struct {
 	err  error // written before done
 }
 
-// A gate is a mutex that is held during I/O. It is a channel, because the clock of a synctest bubble
-// stands still while a goroutine waits for a sync.Mutex.
-type gate chan struct{}
-
-func newGate() gate    { return make(gate, 1) }
-func (g gate) Lock()   { g <- struct{}{} }
-func (g gate) Unlock() { <-g }
-
 func (p *ledger) init(e *Engine, w writer, at place, config *pb.LogConfig) {
-	p.place, p.engine, p.writer, p.upkeep = at, e, w, newGate()
+	p.place, p.engine, p.writer, p.upkeep = at, e, w, gate.New()
 	p.logger = e.options.Logger.With("partition", at.name)
 	p.config.Store(config)
 	p.mu.committed, p.mu.ahead, p.mu.epoch = emptyState(), producers{}, localTerm

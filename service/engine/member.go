@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -44,7 +45,7 @@ type member struct {
 	metaLog  atomic.Pointer[metaLog] // nil before the server has joined, and during a takeover
 
 	// stewarding is held while groups open and close. It guards these fields.
-	stewarding gate
+	stewarding gate.Mutex
 	held       *wal.Log // the meta log of a server that has not joined yet, for its lock
 	open       map[uint64]*openLog
 
@@ -80,7 +81,7 @@ func (e *Engine) openMember() error {
 	} else if err := CheckMemberName(o.Name); err != nil {
 		return err
 	}
-	m := &member{engine: e, options: *o.Cluster, disk: disk, down: make(chan struct{}), stewarding: newGate(), open: map[uint64]*openLog{}}
+	m := &member{engine: e, options: *o.Cluster, disk: disk, down: make(chan struct{}), stewarding: gate.New(), open: map[uint64]*openLog{}}
 	m.life, m.end = context.WithCancel(context.Background())
 	m.loop = raft.NewLoop(m.send, m.fail)
 	m.mu.contacts, m.mu.progress = map[uint64]*contact{}, make(chan struct{})

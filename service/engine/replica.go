@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -34,7 +35,7 @@ type replica struct {
 	ledger
 	member *member
 	group  *raft.Group
-	order  gate // is held while an append takes its place
+	order  gate.Mutex // is held while an append takes its place
 
 	// Guarded by mu.
 	leadership raft.Leadership
@@ -44,7 +45,7 @@ type replica struct {
 // openReplica opens a partition, and makes its files unless they must exist. It does not start the
 // group.
 func (m *member) openReplica(c *pb.LogCommand, n int, made uint64) (*replica, error) {
-	p := &replica{member: m, order: newGate()}
+	p := &replica{member: m, order: gate.New()}
 	p.init(m.engine, p, m.engine.place(c, n), c.Config)
 	saved, err := p.loadCheckpoint()
 	if err != nil {
