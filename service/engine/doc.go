@@ -1,4 +1,5 @@
-// Package engine stores the logs of one server. It knows nothing of networks or of who calls it.
+// Package engine stores the logs of one server, alone or as a member of a cluster. It knows nothing of
+// sockets or of who calls it.
 //
 // An [Engine] has named logs. A [Log] has one or more partitions. A [Partition] is one write-ahead
 // log, in which each record is an entry of package entry. Errors have a reason of package reason,
@@ -6,11 +7,13 @@
 //
 // # Files
 //
-//	server.json                       the version of this layout, and the server's id and name
+//	server.json                       the version of this layout, the server's id and name, and its cluster
 //	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
+//	damaged                           a member has met damage, and must not start again
+//	<log>-<partition>.<n>.diverged    the records that forced promotion n has lost
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
@@ -29,7 +32,24 @@
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
 //
-// If a partition cannot be opened, every call of it returns the cause. The other partitions work.
+// If a single server cannot open a partition, every call of it returns the cause. The other partitions
+// work.
+//
+// # In a cluster
+//
+// With [Options.Cluster], the meta log and each partition are raft groups, and every member has all of
+// them. The files and the entries stay as they are, so a single server becomes a member in place.
+// These things differ:
+//
+//   - An entry is committed once a majority of the voters has synced it. A member shows it to readers
+//     once it has synced it too.
+//   - Only the leader of a partition appends and trims. Only the leader of the meta log changes groups.
+//   - Any member changes logs and members. Its command names the version of the catalog that it has
+//     seen, and does nothing if another came first. The files follow the command.
+//   - A member that cannot write, or finds damage, stops as a whole: see [Engine.Down]. It has promised
+//     its entries to the others, so it never cuts them off and goes on.
+//   - The roster ties each raft id to the id in server.json. So a server with an empty disk is never
+//     taken for the member that it was.
 //
 // # Where things are
 //
@@ -38,7 +58,8 @@
 //	meta.go        the meta log
 //	groups.go      commits the offsets and members of consumer groups; groupstate.go applies them
 //	partition.go   the interface
-//	local.go       the partition on one write-ahead log: appends
+//	ledger.go      what all partitions share: their state, and the admission of an append
+//	local.go       the partition of a single server
 //	recover.go     opens such a partition; checkpoint.go has the file
 //	cursor.go      reads; search.go finds offsets and times, and readers.go reuses buffers
 //	trim.go        trims and retention
@@ -46,4 +67,12 @@
 //	producers.go   recognizes repeated appends
 //	store.go       disk or memory; reserve.go keeps space free
 //	inspect.go     Verify and Dump; inspectlog.go checks one partition, inspectruns.go its runs
+//
+//	cluster.go     the API of a member; member.go opens and stops one
+//	replica.go     the partition of a member, on a group of package raft
+//	metalog.go     its meta log
+//	steward.go     makes the files and the groups follow the catalog
+//	peers.go       hellos, pings, and who may campaign
+//	roster.go      changes and describes the members; leaders.go moves the leaders
+//	takeover.go    a forced promotion, and the return of the other members
 package engine

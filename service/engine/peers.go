@@ -146,7 +146,7 @@ func (m *member) helloFor(to *pb.Peer) *pb.Hello {
 	c, id, self := m.contact(to.Id), m.identity.Load(), m.self.Load()
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != m.claims() || h.Removed != c.gone {
 		c.hello = &pb.Hello{
-			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, Version: m.options.Version,
+			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: m.options.Version,
 			Takeover: id.Takeover, Manual: m.options.Manual, Claims: m.claims(), Removed: c.gone,
 		}
 	}
@@ -247,6 +247,10 @@ func compareTakeovers(a, b *pb.Takeover) int {
 var (
 	errBusy   = errors.New("this server is joining the cluster")
 	errFenced = errors.New("the sender has missed a forced promotion")
+
+	// A founder that has lost its disk, and has kept --bootstrap, would serve empty logs beside the
+	// real ones.
+	errSecondCluster = errors.New("this server has founded a cluster, and another one has a member of its name at its address")
 )
 
 // admit returns nil if the sender of a hello is a member of this incarnation, and means this server.
@@ -256,6 +260,8 @@ func (m *member) admit(h *pb.Hello) error {
 	switch from := h.GetFrom(); {
 	case from.GetId() == 0 || h.ToId == 0 || from.Id == h.ToId || h.ClusterId == "":
 		return errors.New("the hello lacks an id")
+	case h.ToName == id.Name && id.MemberID == founderID && h.ClusterId != id.ClusterID && len(m.mu.roster.GetMembers()) <= 1:
+		return errSecondCluster
 	case h.ToServerId != id.ServerID:
 		return fmt.Errorf("it means a server with other data; if that data is lost, run: tidemark members replace %s", id.Name)
 	case id.MemberID != 0 && (h.ClusterId != id.ClusterID || h.ToId != id.MemberID):
@@ -295,6 +301,9 @@ func (m *member) receive(p Packet) {
 
 	if answer != nil {
 		m.options.Network.Send(h.From, Packet{Hello: answer})
+	} else if err == errSecondCluster {
+		m.fail(reason.New(reason.Invalid, "%w. To return there, start it on an empty directory without --bootstrap, "+
+			"and run: tidemark members replace %s", err, self.Name))
 	} else if err == nil && h.Removed {
 		m.fail(reason.New(reason.Invalid, "%s %w; to add it again, start it on an empty directory", self.Name, ErrRemoved))
 	}

@@ -333,3 +333,14 @@ func TestMemberWithAStuckDiskStops(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+func TestP7WipedFounderDoesNotServeASecondCluster(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a := f.nodes[0]
+		a.stop()
+		a.disk = waltest.New(512)
+		a.start()
+		<-a.Down()
+		require.ErrorContains(f.t, a.Err(), "without --bootstrap")
+	})
+}

@@ -27,6 +27,7 @@ type Hello struct {
 	From          *Peer                  `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
 	ToId          uint64                 `protobuf:"varint,3,opt,name=to_id,json=toId,proto3" json:"to_id,omitempty"`
 	ToServerId    string                 `protobuf:"bytes,4,opt,name=to_server_id,json=toServerId,proto3" json:"to_server_id,omitempty"`
+	ToName        string                 `protobuf:"bytes,10,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
 	Version       string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`   // of the program
 	Takeover      *Takeover              `protobuf:"bytes,6,opt,name=takeover,proto3" json:"takeover,omitempty"` // the last one; absent if there was none
 	Manual        bool                   `protobuf:"varint,7,opt,name=manual,proto3" json:"manual,omitempty"`    // the sender runs with manual elections
@@ -90,6 +91,13 @@ func (x *Hello) GetToId() uint64 {
 func (x *Hello) GetToServerId() string {
 	if x != nil {
 		return x.ToServerId
+	}
+	return ""
+}
+
+func (x *Hello) GetToName() string {
+	if x != nil {
+		return x.ToName
 	}
 	return ""
 }
@@ -655,14 +663,16 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\x9d\x02\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\xb6\x02\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
 	"\x04from\x18\x02 \x01(\v2\x12.commitlog.v1.PeerR\x04from\x12\x13\n" +
 	"\x05to_id\x18\x03 \x01(\x04R\x04toId\x12 \n" +
 	"\fto_server_id\x18\x04 \x01(\tR\n" +
-	"toServerId\x12\x18\n" +
+	"toServerId\x12\x17\n" +
+	"\ato_name\x18\n" +
+	" \x01(\tR\x06toName\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x122\n" +
 	"\btakeover\x18\x06 \x01(\v2\x16.commitlog.v1.TakeoverR\btakeover\x12\x16\n" +
 	"\x06manual\x18\a \x01(\bR\x06manual\x12\x16\n" +
