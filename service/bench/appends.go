@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
@@ -60,6 +62,19 @@ func latency(d time.Duration) work {
 func closedLoop(clients int, d time.Duration) work {
 	return func(ctx context.Context, t *trial) (result, error) {
 		return t.throughput(ctx, clients, t.oneByOne(recordSize, ignore), d)
+	}
+}
+
+// sharedLoop is closedLoop for writers that share one client, as the goroutines of a program do.
+func sharedLoop(writers int, d time.Duration) work {
+	return func(ctx context.Context, t *trial) (result, error) {
+		return t.throughput(ctx, 1, func(ctx context.Context, c conn, more func() bool) error {
+			group, ctx := errgroup.WithContext(ctx)
+			for range writers {
+				group.Go(func() error { return t.oneByOne(recordSize, ignore)(ctx, c, more) })
+			}
+			return group.Wait()
+		}, d)
 	}
 }
 

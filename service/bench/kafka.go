@@ -18,7 +18,7 @@ const topic = "default"
 
 func startKafka(_ context.Context, bin, dir string) (server, error) {
 	p, err := peer.Serve(bin, dir)
-	return server{p, func() (conn, error) { return dialKafka(p.Kafka) }}, err
+	return alone(p, func() (conn, error) { return overKafka(p) }), err
 }
 
 type kafkaConn struct{ client *kgo.Client }
@@ -79,7 +79,7 @@ func consumed(clients int, fill work) work {
 		border := func(i int) int64 { return total * int64(i) / int64(clients) }
 		s, err := t.run(ctx, func(ctx context.Context, c conn, _ func() bool) error {
 			i := slices.Index(t.conns, c)
-			return consume(ctx, t.Kafka, border(i), border(i+1))
+			return consume(ctx, t.Group[0].Kafka, border(i), border(i+1))
 		}, nil)
 		s.records = total
 		return s.result(s.rate()), err

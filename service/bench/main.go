@@ -58,6 +58,24 @@
 //	                 reads another quarter of it, so each record counts once. The time includes
 //	                 their connecting. They have the defaults of franz-go and no group, and check
 //	                 each CRC, offset and length. The bench does not empty the page cache first.
+//
+// # Clusters
+//
+// Another table compares three members with one server, with the write-ahead log alone, and with
+// three servers each of JetStream and etcd. It needs strace:
+//
+//	go run ./bench -cluster
+//
+// Each member is a process. Their data lies in /dev/shm, and strace delays each fsync and fdatasync
+// of each program by 4 ms. That models one disk for each member. On one real disk, their syncs would
+// wait for each other. The members still share the processors with each other and with the clients.
+//
+// All clients talk to the leader, without TLS. The stream of JetStream has three replicas. Etcd is
+// embedded in bench/etcd with its defaults, and each record is a Put with a new key of 8 bytes.
+//
+// The rows are "latency", "clients" and "disk" as above. In the row "shared", the 64 writers share
+// one client and its connection. Each row exists for gRPC, and with "kafka-" for Kafka. The CPU time
+// is the sum of the members', without that of strace. The row "disk" counts the largest member.
 package main
 
 import (
@@ -68,6 +86,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
@@ -90,11 +109,13 @@ type plan struct {
 	diskMiB int           // of the row "disk"
 	window  int           // batches of one pipelined client without an acknowledgement
 	only    string        // a regular expression that selects rows by name
+	cluster bool          // measure the table of clusters instead
+	sync    time.Duration // the delay of each sync in that table
 }
 
 func main() {
 	var p plan
-	flag.StringVar(&p.dir, "dir", ".", "a `directory` on the disk to measure")
+	flag.StringVar(&p.dir, "dir", "", "a `directory` on the disk to measure (default: this one, or /dev/shm with -cluster)")
 	flag.IntVar(&p.rounds, "rounds", 5, "how often to repeat each measurement")
 	flag.DurationVar(&p.period, "for", time.Second, "how long one measurement takes")
 	flag.DurationVar(&p.idle, "idle", 10*time.Second, "how long to measure the idle tails")
@@ -102,7 +123,14 @@ func main() {
 	flag.IntVar(&p.window, "window", 16, "how many `batches` of 64 records a pipelined client keeps unacknowledged")
 	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail, "+
 		"kafka-latency, kafka-pipelined, kafka-consume")
+	flag.BoolVar(&p.cluster, "cluster", false, "measure clusters of three: the rows latency, clients, shared and disk, also with kafka-")
+	flag.DurationVar(&p.sync, "sync", 4*time.Millisecond, "with -cluster, how long strace delays each sync; 0: no strace")
 	flag.Parse()
+	if p.dir == "" && p.cluster {
+		p.dir = "/dev/shm"
+	} else if p.dir == "" {
+		p.dir = "."
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := p.run(ctx, os.Stdout); err != nil {
@@ -125,14 +153,22 @@ func (p plan) run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer os.RemoveAll(root)
-	if err := peer.Build(ctx, root, peer.Tidemark, peer.NATS); err != nil {
+	bin, err := os.MkdirTemp("", "bench-") // /dev/shm may forbid to run programs
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(bin)
+	if err := p.build(ctx, bin); err != nil {
 		return err
 	}
 
-	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. In brackets: the lowest and the highest round.\n\n%s",
-		load.Machine(p.dir), p.rounds, p.period, head)
+	fmt.Fprintln(w, load.Machine(p.dir))
+	if p.cluster && p.sync != 0 {
+		fmt.Fprintf(w, "The data lies in %s. Strace delays each fsync and fdatasync by %v.\n", p.dir, p.sync)
+	}
+	fmt.Fprintf(w, "Medians of %d rounds of %v. In brackets: the lowest and the highest round.\n\n%s", p.rounds, p.period, head)
 	for _, r := range selected {
-		results, err := p.measure(ctx, root, r)
+		results, err := measure(ctx, bin, root, r)
 		if err != nil {
 			return err
 		}
@@ -144,6 +180,19 @@ func (p plan) run(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
+func (p plan) build(ctx context.Context, bin string) error {
+	if !p.cluster {
+		return peer.Build(ctx, bin, peer.Tidemark, peer.NATS)
+	}
+	if _, err := exec.LookPath("strace"); err != nil && p.sync != 0 {
+		return fmt.Errorf("-cluster needs strace: %w", err)
+	}
+	if err := peer.Build(ctx, bin, peer.Tidemark, peer.NATS, peer.Bare); err != nil {
+		return err
+	}
+	return peer.BuildEtcd(ctx, bin)
+}
+
 func (p plan) selected() ([]row, error) {
 	if p.rounds < 1 || p.period <= 0 || p.idle <= 0 || p.diskMiB < 1 || p.window < 1 {
 		return nil, errors.New("-rounds, -for, -idle, -disk and -window must be above 0")
@@ -152,15 +201,19 @@ func (p plan) selected() ([]row, error) {
 	if err != nil {
 		return nil, fmt.Errorf("-only: %w", err)
 	}
-	selected := slices.DeleteFunc(p.rows(), func(r row) bool { return !pattern.MatchString(r.name) })
+	rows := p.rows()
+	if p.cluster {
+		rows = p.clusterRows()
+	}
+	selected := slices.DeleteFunc(rows, func(r row) bool { return !pattern.MatchString(r.name) })
 	if len(selected) == 0 {
 		return nil, fmt.Errorf("-only: no row matches %q", p.only)
 	}
 	return selected, nil
 }
 
-// measure returns the results by line and round. The programs are in root.
-func (p plan) measure(ctx context.Context, root string, r row) ([][]result, error) {
+// measure returns the results by line and round. The programs are in bin, and the data goes to root.
+func measure(ctx context.Context, bin, root string, r row) ([][]result, error) {
 	results := make([][]result, len(r.lines))
 	for range r.rounds {
 		for _, i := range rand.Perm(len(r.lines)) {
@@ -168,7 +221,7 @@ func (p plan) measure(ctx context.Context, root string, r row) ([][]result, erro
 			if err != nil {
 				return nil, err
 			}
-			result, err := r.lines[i].measure(ctx, root, dir)
+			result, err := r.lines[i].measure(ctx, bin, dir)
 			if err := errors.Join(err, os.RemoveAll(dir), settle(root)); err != nil {
 				return nil, fmt.Errorf("%s, %s: %w", r.name, r.lines[i].name, err)
 			}

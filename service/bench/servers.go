@@ -13,11 +13,13 @@ import (
 	"github.com/tidemark/tidemark/service/client"
 )
 
-// server is a running server with one empty log.
+// server is a running server or cluster with one empty log.
 type server struct {
-	*peer.Process
+	peer.Group
 	dial func() (conn, error)
 }
+
+func alone(p *peer.Process, dial func() (conn, error)) server { return server{peer.Group{p}, dial} }
 
 // starter runs a program from bin, with its files below dir.
 type starter func(ctx context.Context, bin, dir string) (server, error)
@@ -38,7 +40,7 @@ type conn interface {
 
 func startTidemark(_ context.Context, bin, dir string) (server, error) {
 	p, err := peer.Serve(bin, dir)
-	return server{p, func() (conn, error) { return dialTidemark(p.Address) }}, err
+	return alone(p, func() (conn, error) { return overGRPC(p) }), err
 }
 
 type tidemarkConn struct {
@@ -105,7 +107,7 @@ func startJetStream(ctx context.Context, bin, dir, config string) (server, error
 	if err != nil {
 		return server{}, errors.Join(err, p.Stop())
 	}
-	return server{p, func() (conn, error) { return dialNATS(p.Address) }}, nil
+	return alone(p, func() (conn, error) { return dialNATS(p.Address) }), nil
 }
 
 type natsConn struct{ js jetstream.JetStream }

@@ -18,7 +18,7 @@ type row struct {
 // line is one measurement of a row.
 type line struct {
 	name  string
-	start starter
+	start starter // nil: the work needs no server
 	work  work
 	bar   *bar // on the first line for its result, on the others for the ratio; nil: none
 }

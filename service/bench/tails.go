@@ -14,7 +14,7 @@ import (
 
 // follow tails the log from its start with a new client, until next returns false.
 func (t *trial) follow(ctx context.Context, next func(*client.Record) bool) error {
-	c, err := dialTidemark(t.Address)
+	c, err := dialTidemark(t.Group[0].Address)
 	if err != nil {
 		return err
 	}

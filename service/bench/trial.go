@@ -12,7 +12,7 @@ import (
 // result is the outcome of one measurement.
 type result struct {
 	value float64 // in the unit of the row
-	cpu   float64 // µs of the server for each record; 0: not measured
+	cpu   float64 // µs of the servers for each record; 0: not measured
 }
 
 // work is a workload and its measurement.
@@ -21,18 +21,22 @@ type work func(ctx context.Context, t *trial) (result, error)
 // trial is one measurement on one server.
 type trial struct {
 	server
+	bin, dir       string // with the programs, and for the data
 	conns          []conn
 	records, bytes atomic.Int64 // that the server has acknowledged
-	onDisk         int64        // set by finish
+	onDisk         int64        // of the largest member; set by finish
 }
 
 // measure starts a server in dir, does the work, and checks the server.
 func (l line) measure(ctx context.Context, bin, dir string) (result, error) {
-	s, err := l.start(ctx, bin, dir)
-	if err != nil {
+	t := &trial{bin: bin, dir: dir}
+	if l.start == nil {
+		return l.work(ctx, t)
+	}
+	var err error
+	if t.server, err = l.start(ctx, bin, dir); err != nil {
 		return result{}, err
 	}
-	t := &trial{server: s}
 	defer t.Kill()
 	defer t.disconnect()
 	r, err := l.work(ctx, t)
@@ -144,8 +148,9 @@ func (t *trial) finish(ctx context.Context) error {
 	if err := t.Stop(); err != nil {
 		return err
 	}
-	if t.onDisk, err = t.DiskBytes(); err == nil && t.onDisk < t.bytes.Load() {
-		return fmt.Errorf("the files have %d bytes, and the records %d", t.onDisk, t.bytes.Load())
+	var least int64
+	if least, t.onDisk, err = t.DiskBytes(); err == nil && least < t.bytes.Load() {
+		return fmt.Errorf("the files have %d bytes, and the records %d", least, t.bytes.Load())
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"time"
 )
 
@@ -17,6 +18,7 @@ import (
 const (
 	Tidemark = "github.com/tidemark/tidemark/service/cmd/tidemark"
 	NATS     = "github.com/nats-io/nats-server/v2"
+	Bare     = "github.com/tidemark/tidemark/service/bench/internal/bare"
 )
 
 // patience is the time that a server gets to start, and to stop.
@@ -24,7 +26,14 @@ const patience = 30 * time.Second
 
 // Build compiles main packages, and puts the programs into the directory bin.
 func Build(ctx context.Context, bin string, packages ...string) error {
-	args := append([]string{"build", "-buildvcs=false", "-ldflags=-w", "-o", bin + "/"}, packages...)
+	return build(ctx, ".", bin, packages...)
+}
+
+// BuildEtcd compiles the module bench/etcd. The path bin must be absolute.
+func BuildEtcd(ctx context.Context, bin string) error { return build(ctx, "bench/etcd", bin, ".") }
+
+func build(ctx context.Context, dir, bin string, packages ...string) error {
+	args := append([]string{"build", "-C", dir, "-buildvcs=false", "-ldflags=-w", "-o", bin + "/"}, packages...)
 	if output, err := exec.CommandContext(ctx, "go", args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("go build, which must run in the directory service: %w\n%s", err, output)
 	}
@@ -35,7 +44,7 @@ func Build(ctx context.Context, bin string, packages ...string) error {
 // Process is a running server. The kernel kills it when this process ends.
 type Process struct {
 	Address string // host:port
-	Kafka   string // host:port; only Serve sets it
+	Kafka   string // host:port; only Serve and ServeBy set it
 	Data    string // the directory with all that the server stores
 
 	cmd    *exec.Cmd
@@ -46,7 +55,12 @@ type Process struct {
 
 // Serve runs "tidemark serve" from bin with its defaults. Its files go below dir.
 func Serve(bin, dir string) (*Process, error) {
-	p, err := Start(dir, filepath.Join(bin, "tidemark"), "serve", "--listen", "127.0.0.1:0", "--data", "data", "--json")
+	return ServeBy(dir, []string{filepath.Join(bin, "tidemark"), "serve"})
+}
+
+// ServeBy is Serve for a command line that ends with "tidemark serve" and any flags.
+func ServeBy(dir string, command []string) (*Process, error) {
+	p, err := Start(dir, command[0], slices.Concat(command[1:], []string{"--listen", "127.0.0.1:0", "--data", "data", "--json"})...)
 	if err != nil {
 		return nil, err
 	}
