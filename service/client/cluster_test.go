@@ -17,7 +17,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// startCluster returns three members with the log "l". Its tests mostly wait, so they run in parallel.
+// startCluster returns three members with the log "l". It makes the test parallel.
 func startCluster(t *testing.T, member engine.Cluster) *servertest.Cluster {
 	t.Parallel()
 	members := servertest.StartCluster(t, 3, servertest.Options{Engine: engine.Options{Cluster: &member}})

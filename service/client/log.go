@@ -34,8 +34,8 @@ func (l *Log) Partition(index uint32) *Log {
 }
 
 // Linearizable returns the same partition with stricter reads. Its Read, Offsets and OffsetAt see
-// every append that had succeeded before the call. In a cluster, they need an answer from a majority.
-// Other reads return only durable records too, but a member may lag.
+// every append that had succeeded before the call. In a cluster, they need an answer from a
+// majority. Other reads return only durable records too, but a member may lag.
 func (l *Log) Linearizable() *Log {
 	strict := *l
 	strict.consistency = pb.Consistency_CONSISTENCY_LINEARIZABLE

@@ -80,6 +80,13 @@ func TestRefusedRetrySaysNothingAboutTheFirstTry(t *testing.T) {
 	require.ErrorContains(t, err, "UNAUTHENTICATED")
 }
 
+func TestTokenFollowsARedirectOverTLS(t *testing.T) {
+	single, ann := startSecure(t)
+	members := servertest.StartCluster(t, 2, servertest.Options{Auth: single.Options.Auth})
+	must(members.Coordinator().Engine.CreateLog("l", nil))
+	put(t, connect(t, members.Others(members.Leader("l", 0))[0].URL, &ann).Log("l"), "x")
+}
+
 func TestUntrustedServerGetsNoAppend(t *testing.T) {
 	s, ann := startSecure(t)
 	c := connect(t, s.URL, &client.Options{Token: ann.Token, RetryFor: -1})

@@ -51,6 +51,24 @@ func TestFollowerRedirectsAppendsAndServesReads(t *testing.T) {
 	}
 }
 
+func TestRedirectDoesNotGiveUpTLS(t *testing.T) {
+	t.Parallel()
+	files, client := secure(t)
+	members := servertest.StartCluster(t, 2, servertest.Options{Auth: files})
+	leader, follower := members.Members[0], members.Members[1]
+	for address, want := range map[string]int{"https://a.test": 307, "http://a.test": 503} {
+		leader.Options.Engine.Cluster.ClientAddress = address
+		leader.Restart()
+		members.Settle()
+		require.NoError(t, leader.Engine.TransferLeadership(ctx, leader.Name()))
+		members.Settle()
+		response, err := client.Post(follower.URL+"/v1/logs/default/records", "", nil)
+		require.NoError(t, err)
+		response.Body.Close()
+		require.Equal(t, want, response.StatusCode)
+	}
+}
+
 func TestMemberThatIsCutOffSaysSoAndStillLists(t *testing.T) {
 	t.Parallel()
 	_, leader, follower := startCluster(t, server.Config{})
@@ -69,7 +87,7 @@ func TestMemberThatIsCutOffSaysSoAndStillLists(t *testing.T) {
 	require.Equal(t, "1", response.Header.Get("Retry-After"))
 }
 
-// The member lags when each request arrives. It may refuse, but it must not answer with its old state.
+// The member lags when each request arrives. It may refuse, but must not give an old answer.
 func TestMemberThatLagsGivesNoStaleAnswer(t *testing.T) {
 	t.Parallel()
 	_, leader, follower := startCluster(t, server.Config{})

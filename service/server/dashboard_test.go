@@ -42,21 +42,29 @@ func dashboardFile(t *testing.T) (d dashboard) {
 	return d
 }
 
-// dashboardScrape returns the metrics of a cluster's member with TLS, a group and a compacted log.
-// It has all of them.
-func dashboardScrape(t *testing.T) []byte {
+// secure returns the files for a server with TLS, and a client for it that follows no redirect.
+func secure(t *testing.T) (auth.Config, *http.Client) {
 	file := auth.Config{CertFile: t.TempDir() + "/cert", KeyFile: t.TempDir() + "/key"}
 	ca, err := devcert.NewCA()
 	require.NoError(t, err)
 	certificate, err := ca.Issue(devcert.Localhost())
 	require.NoError(t, err)
 	require.NoError(t, certificate.WriteFiles(file.CertFile, file.KeyFile))
+	return file, &http.Client{
+		Transport:     &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, DisableKeepAlives: true},
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
+}
+
+// dashboardScrape returns the metrics of a cluster's member with TLS, a group and a compacted log.
+// It has all of them.
+func dashboardScrape(t *testing.T) []byte {
+	file, client := secure(t)
 	s := servertest.StartCluster(t, 1, servertest.Options{Auth: file}).Coordinator()
 	require.NoError(t, s.Engine.CommitOffsets("g", []*pb.GroupOffset{{Log: "default"}}))
-	_, err = s.Engine.CreateLog("compacted", &pb.LogConfig{Compact: true})
+	_, err := s.Engine.CreateLog("compacted", &pb.LogConfig{Compact: true})
 	require.NoError(t, err)
 
-	client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool()}, DisableKeepAlives: true}}
 	response, err := client.Get(s.URL + "/metrics")
 	require.NoError(t, err)
 	defer response.Body.Close()

@@ -20,7 +20,7 @@
 //	call.go     one request on any protocol: its principal, its bookings, and how it is ended
 //	meter.go    books the bytes of a call, and notes when it waits for its client
 //	append.go   api: appends; read.go has reads and tails, groups.go the groups, admin.go the rest
-//	cluster.go  api: status, members and leaders; leader.go has what a member does if it does not lead
+//	cluster.go  api: status and members; leader.go waits for leaders
 //	rpc.go      api over connect; codec.go decodes its requests
 //	http.go     api over plain HTTP; httpappend.go and httptail.go have the two larger routes
 //	health.go   /livez, /readyz and grpc.health.v1

@@ -35,7 +35,7 @@ func hashOfElement(tag string) string {
 	return "'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'"
 }
 
-// servePage needs no credentials. The page holds no data: its script asks the routes that check them.
+// servePage needs no credentials. The page holds no data: its script asks routes that check them.
 func (s *Server) servePage(w http.ResponseWriter, _ *http.Request) {
 	header := w.Header()
 	header.Set("Content-Type", "text/html; charset=utf-8")
