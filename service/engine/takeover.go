@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -170,6 +171,9 @@ func (m *member) takeOver() ([]*pb.Loss, error) {
 		m.engine.options.Logger.Warn("forced promotion: later records may be lost", "log", loss.Log, "partition", loss.Partition,
 			"first_lost", loss.FirstLost, "first_doubtful", loss.FirstDoubtful)
 	}
+	if err := m.rewindClosed(m.metaLog.Load(), &id); err != nil { // or a new log would get their records
+		return nil, err
+	}
 	if err := m.restart(id); err != nil {
 		return nil, err
 	}
@@ -237,15 +241,7 @@ func (m *member) rejoin() error {
 	if err != nil {
 		return err
 	}
-	logs, _ := l.sortedLogs()
-	for _, c := range logs {
-		for n := 0; n < int(c.Config.Partitions) && err == nil; n++ {
-			err = m.rewind(c, n)
-		}
-	}
-	if err == nil {
-		err = m.removeStrays(logs)
-	}
+	err = m.rewindClosed(l, m.identity.Load())
 	if err = cmp.Or(err, l.group.Close()); err != nil {
 		return err
 	}
@@ -255,26 +251,44 @@ func (m *member) rejoin() error {
 	return m.removeAtOnce(filepath.Join(e.options.Dir, metaDir))
 }
 
-// removeStrays removes the partitions that are not among logs. These are left from a deletion, or from
-// an earlier rejoin whose meta log has not caught up.
-func (m *member) removeStrays(logs []*pb.LogCommand) error {
-	known := map[string]bool{}
-	for _, c := range logs {
-		for n := range int(c.Config.Partitions) {
-			known[m.engine.place(c, n).dir] = true
-		}
-	}
+// rewindClosed rewinds the partitions that have files and are not open, for the takeover in id. After
+// an earlier rejoin, the meta log may not know them all yet. The id of such a log stands for its name.
+func (m *member) rewindClosed(l *metaLog, id *Identity) error {
+	logs, _ := l.sortedLogs()
+	l.mu.Lock()
+	next := l.nextLogID
+	l.mu.Unlock()
 	root := filepath.Join(m.engine.options.Dir, logsDir)
-	ids, err := m.disk.list(root)
-	for _, id := range ids {
-		partitions, _ := m.disk.list(filepath.Join(root, id)) // it may be a file
-		for _, n := range partitions {
-			if dir := filepath.Join(root, id, n); !known[dir] {
-				err = cmp.Or(err, m.removeAtOnce(dir))
+	names, err := m.disk.list(root)
+	for _, name := range names {
+		logID, _ := strconv.ParseUint(name, 10, 64)
+		c := &pb.LogCommand{LogId: logID, Log: "@" + name, Config: new(pb.LogConfig)}
+		if i := slices.IndexFunc(logs, func(c *pb.LogCommand) bool { return c.LogId == logID }); i >= 0 {
+			c = logs[i]
+		}
+		partitions, _ := m.disk.list(filepath.Join(root, name)) // it may be a file
+		for _, partition := range partitions {
+			switch n, other := strconv.ParseUint(partition, 10, 16); {
+			case err != nil:
+				return err
+			case other != nil || c.Config.Partitions == 0 && logID < next: // left from a deletion
+				err = m.removeAtOnce(filepath.Join(root, name, partition))
+			case m.open[logID] == nil || int(n) >= len(m.open[logID].replicas):
+				err = m.rewind(c, int(n), id)
 			}
 		}
 	}
 	return err
+}
+
+// divergedFile returns the name of the file for a partition's lost records. Two members may force the
+// same incarnation, and the second must not replace the file of the first.
+func divergedFile(log string, partition int, id *Identity) string {
+	name := fmt.Sprintf("%s-%d.%d", log, partition, id.Takeover.Incarnation)
+	if id.Unrelated {
+		name += fmt.Sprint("-", id.Takeover.By)
+	}
+	return name + divergedSuffix
 }
 
 // removeAtOnce removes a directory so that a crash leaves all of it or nothing.
@@ -293,15 +307,15 @@ func (m *member) removeAtOnce(dir string) error {
 
 // rewind saves the records of a partition that the new leader lacks, and cuts them off. If a snapshot
 // or a compaction has used them, it removes the partition instead, and the leader sends all of it.
-func (m *member) rewind(c *pb.LogCommand, n int) error {
+func (m *member) rewind(c *pb.LogCommand, n int, id *Identity) error {
 	p, err := m.openReplica(c, n, 0)
 	if err != nil {
 		return err
 	}
-	t, storage := m.identity.Load().Takeover, p.group.Storage()
-	common, err := p.commonPrefix()
+	t, storage := id.Takeover, p.group.Storage()
+	common, err := p.commonPrefix(id)
 	if err == nil {
-		err = p.saveTail(common, filepath.Join(m.engine.options.Dir, fmt.Sprintf("%s-%d.%d%s", c.Log, n, t.Incarnation, divergedSuffix)))
+		err = p.saveTail(common, filepath.Join(m.engine.options.Dir, divergedFile(c.Log, n, id)))
 	}
 	cut := err == nil && p.mayCutAt(common)
 	if cut {
@@ -321,8 +335,8 @@ func (m *member) rewind(c *pb.LogCommand, n int) error {
 }
 
 // commonPrefix returns the index up to which the new leader is known to have this member's entries.
-func (p *replica) commonPrefix() (uint64, error) {
-	id, storage := p.member.identity.Load(), p.group.Storage()
+func (p *replica) commonPrefix(id *Identity) (uint64, error) {
+	storage := p.group.Storage()
 	fork := forkOf(id.Takeover, p.group.ID)
 	if fork == nil || id.Unrelated {
 		return 0, nil

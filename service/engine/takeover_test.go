@@ -154,7 +154,7 @@ func TestOfTwoForcedLeadersOneGivesWay(t *testing.T) {
 		b.connect()
 		f.nodes[0].start()
 		f.hold(0, 3)
-		require.Equal(f.t, []uint64{0, 1, 2, 3, 4}, b.saved("a-0.1.diverged"))
+		require.Equal(f.t, []uint64{0, 1, 2, 3, 4}, b.saved("a-0.1-3.diverged"))
 		require.Equal(f.t, []string{"a learner", "b learner", "c"}, b.roles())
 	})
 }
