@@ -1,0 +1,147 @@
+package cluster_test
+
+// The simulation runs real engines on disks of package waltest, in a bubble of testing/synctest. A
+// seed decides everything: the faults, the requests, and how long each packet and each sync takes.
+//
+//	go test ./cluster -run Simulation -v -sim.seeds 1000
+//	go test ./cluster -run Simulation -sim.seed 17          replays one seed, with a trace
+//
+//	simloop_test.go      the clock, the events and the actors
+//	simserver_test.go    processes and their disks; simnet_test.go has the network
+//	simfaults_test.go    what a seed turns on, and the faults
+//	simclients_test.go   producers and readers; simmeta_test.go has the clients of the meta log
+//	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
+//	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
+
+import (
+	"context"
+	cryptorand "crypto/rand"
+	"flag"
+	"fmt"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/scale"
+)
+
+var (
+	simSeeds = flag.Uint64("sim.seeds", 0, "how many seeds the simulation runs; the default depends on -scale")
+	simFirst = flag.Uint64("sim.first", 1, "the first seed of the simulation")
+	simSeed  = flag.Uint64("sim.seed", 0, "run only this seed, and print its trace")
+	simFails = flag.Int("sim.fails", 1, "stop the simulation after this many seeds have failed")
+)
+
+// simKinds are the events that 1000 seeds must have. Otherwise the simulation proves too little.
+var simKinds = []string{
+	"acks", "acks of a repetition", "unknown outcomes", "refusals", "conflicts", "linearizable reads",
+	"elections", "snapshots of a partition", "trims",
+	"logs created", "logs deleted", "offsets committed",
+	"packets dropped", "packets repeated", "splits", "one-way splits", "bridges",
+	"power losses", "power losses of all", "kills", "stops", "pauses", "failed syncs", "full disks", "slow disks",
+	"servers that became a cluster", "members added", "members demoted", "members promoted", "members removed",
+	"members replaced", "transfers", "promotions", "forced promotions", "diverged records",
+}
+
+func TestSimulation(t *testing.T) {
+	first, n, trace := *simFirst, *simSeeds, io.Writer(nil)
+	if *simSeed != 0 {
+		first, n, trace = *simSeed, 1, os.Stdout
+	} else if n == 0 {
+		n = scale.Pick[uint64](t, 5, 50, 400, 100_000)
+	}
+	t.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
+	began, totals, failed := time.Now(), map[string]int{}, 0
+	for seed := first; seed < first+n; seed++ {
+		s := simulate(t, seed, trace)
+		for kind, count := range s.counts {
+			totals[kind] += count
+		}
+		if s.broken != "" {
+			t.Errorf("seed %d: %s\nreplay: %s", seed, s.broken, replayOf(seed))
+			if failed++; failed == *simFails {
+				return
+			}
+		}
+	}
+	var table strings.Builder
+	for _, kind := range slices.Sorted(maps.Keys(totals)) {
+		fmt.Fprintf(&table, "\n%12d %s", totals[kind], kind)
+	}
+	t.Logf("seeds %d to %d, %d failed, %v%s", first, first+n-1, failed, time.Since(began).Round(time.Millisecond), &table)
+	for _, kind := range simKinds {
+		require.True(t, n < 1000 || totals[kind] > 0, "%d seeds had no %s", n, kind)
+	}
+}
+
+func TestSeedReplays(t *testing.T) {
+	traces := map[string]bool{}
+	for seed := range uint64(5) {
+		var first, second strings.Builder
+		simulate(t, *simFirst+seed, &first)
+		simulate(t, *simFirst+seed, &second)
+		require.Equal(t, first.String(), second.String(), "seed %d", *simFirst+seed)
+		traces[first.String()] = true
+	}
+	require.Len(t, traces, 5)
+}
+
+func replayOf(seed uint64) string {
+	return fmt.Sprintf("go test ./cluster -run Simulation -sim.seed %d", seed)
+}
+
+// simulate runs one seed. It changes settings of the whole process meanwhile. The trace may be nil.
+func simulate(t *testing.T, seed uint64, trace io.Writer) (s *sim) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // goroutines then run in the same order each time
+	defer debug.SetGCPercent(debug.SetGCPercent(1600))
+	defer func(was io.Reader) { cryptorand.Reader = was }(cryptorand.Reader)
+	cryptorand.Reader = &dice{timeouts: rand.NewPCG(seed, 1), ids: rand.NewPCG(seed, 2)}
+
+	// The clock of a bubble stands still while a goroutine waits for a mutex.
+	watchdog := time.AfterFunc(time.Minute, func() {
+		debug.SetTraceback("all")
+		panic("the simulation hangs; replay: " + replayOf(seed))
+	})
+	defer watchdog.Stop()
+
+	// If a goroutine of an engine panics, its traceback has this label.
+	pprof.Do(context.Background(), pprof.Labels("replay", replayOf(seed)), func(context.Context) {
+		synctest.Test(t, func(*testing.T) {
+			s = newSim(seed, trace)
+			s.run()
+		})
+	})
+	return s
+}
+
+// dice replaces crypto/rand. Raft draws a timeout as one byte. Timeouts have their own source, so they
+// do not depend on how many ids other goroutines have drawn.
+type dice struct {
+	mu            sync.Mutex
+	timeouts, ids rand.Source
+}
+
+func (d *dice) Read(p []byte) (int, error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	from := d.ids
+	if len(p) == 1 {
+		from = d.timeouts
+	}
+	for i := range p {
+		p[i] = byte(from.Uint64())
+	}
+	return len(p), nil
+}

@@ -1,0 +1,311 @@
+package cluster_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// ledger has all that the clients have seen.
+type ledger struct {
+	batches []*batch // by number
+	eras    []*era
+	moves   []move
+	votes   map[ballot]uint64
+	trims   map[stream]uint64 // the highest offset that a client has asked for
+}
+
+func newLedger() ledger {
+	return ledger{eras: []*era{{histories: map[stream]*history{}}}, votes: map[ballot]uint64{}, trims: map[stream]uint64{}}
+}
+
+// stream names a partition. No name of a log is used twice.
+type stream struct {
+	log       string
+	partition uint32
+}
+
+func (s stream) String() string { return fmt.Sprintf("%s-%d", s.log, s.partition) }
+
+// history is the one true content of a partition in one era. The first member that shows an offset
+// adds it. All others must agree, for ever.
+type history struct {
+	era       *era
+	records   []fact            // by offset
+	places    map[*batch]uint64 // the offset of its first record
+	sequences map[uint64]uint32 // the next one of each producer
+	leaders   map[uint64]string // by epoch
+	epoch     uint64            // the highest in which a member has shown new records
+	trimmed   uint64            // the highest start that a trim has returned
+}
+
+func (h *history) end() uint64 { return uint64(len(h.records)) }
+
+// fact is a committed record.
+type fact struct {
+	batch *batch
+	index int
+	term  uint64
+	time  int64
+}
+
+func (f fact) record() *pb.Record { return f.batch.records[f.index] }
+func (f fact) String() string {
+	return fmt.Sprintf("%d.%d of term %d", f.batch.number, f.index, f.term)
+}
+
+// view is a partition as one process has it.
+type view struct {
+	engine.Partition
+	stream
+	*history
+	process *process
+	bounds  engine.Bounds // at the last look
+	leads   bool
+}
+
+func (v *view) String() string { return fmt.Sprintf("%v on %v", v.stream, v.process) }
+
+// observe checks a process after each step.
+func (p *process) observe() {
+	for _, log := range p.engine.Logs() {
+		for n := range log.Config.Partitions {
+			partition, err := log.Partition(n)
+			if err != nil {
+				continue
+			}
+			if bounds, err := partition.Bounds(); err == nil {
+				p.viewOf(stream{log.Name, n}, partition, bounds).update(bounds)
+			}
+		}
+	}
+	p.tickets = slices.DeleteFunc(p.tickets, (*attempt).poll)
+}
+
+func (p *process) viewOf(id stream, partition engine.Partition, bounds engine.Bounds) *view {
+	old := p.views[id]
+	if old != nil && old.Partition == partition {
+		return old
+	}
+	v := &view{Partition: partition, stream: id, process: p}
+	p.sim.place(v, old, bounds)
+	p.views[id] = v
+	return v
+}
+
+// view returns nil if the process does not have the partition.
+func (p *process) view(id stream) *view {
+	if v := p.views[id]; v != nil && v.process == p {
+		return v
+	}
+	return nil
+}
+
+func (v *view) update(b engine.Bounds) {
+	s, was := v.process.sim, v.bounds
+	v.bounds = b
+	if b != was {
+		s.logf("%v has %+v", v, b)
+		s.check(b.Start <= b.HighWatermark && b.HighWatermark <= b.Next, "bounds out of order: %v has %+v", v, b)
+		s.check(b.Start >= was.Start && b.HighWatermark >= was.HighWatermark, "bounds go back: %v had %+v, and has %+v", v, was, b)
+		s.check(b.Start <= s.ledger.trims[v.stream] || s.plan.retains, "lost records: %v starts at %d without a trim", v, b.Start)
+	}
+	if b.HighWatermark > v.end() {
+		s.check(b.Start <= v.end(), "lost records: %v starts at %d, and no member has shown offset %d", v, b.Start, v.end())
+		v.epoch = max(v.epoch, b.Epoch)
+		v.read(v.end(), b.HighWatermark)
+	}
+	leader := v.Leader()
+	if v.leads = leader.Here; !v.leads {
+		return
+	}
+	if other, ok := v.leaders[leader.Epoch]; !ok {
+		v.leaders[leader.Epoch] = v.process.name
+		s.note("elections", v, leader.Epoch)
+	} else if other != v.process.name {
+		s.check(false, "two leaders: %v and %s in epoch %d", v, other, leader.Epoch)
+	}
+	if leader.Epoch >= v.epoch && b.Next < v.end() {
+		s.check(false, "lost records: %v leads with %+v, and %d records were committed", v, b, v.end())
+	}
+}
+
+// read checks the records from an offset on. It reports whether it has got to the end.
+func (v *view) read(from, end uint64) bool {
+	s := v.process.sim
+	cursor, err := v.Cursor(from)
+	if err == nil {
+		defer cursor.Close()
+		for e, failed := range cursor.Entries() {
+			if err = failed; err != nil || cursor.Offset() >= end {
+				break
+			}
+			s.check(e.Base <= cursor.Offset() && cursor.Offset() < e.Next(),
+				"wrong offsets: %v has an entry for %d to %d at offset %d", v, e.Base, e.Next(), cursor.Offset())
+			v.checkEntry(e, cursor.Offset())
+			cursor.Advance(e.Next())
+		}
+	}
+	if err != nil {
+		_, closed := v.Bounds()
+		s.check(closed != nil || v.process.doomed || v.process.disk.Killed(), "read fails: %v from offset %d: %v", v, from, err)
+		return false
+	}
+	s.check(cursor.Offset() >= end, "read ends early: %v at offset %d, want %d", v, cursor.Offset(), end)
+	return true
+}
+
+func (v *view) checkEntry(e entry.Entry, from uint64) {
+	s := v.process.sim
+	for r, err := range entry.RecordsFrom(e, from) {
+		s.check(err == nil, "read fails: %v at offset %d: %v", v, from, err)
+		v.checkCompacted(from, r.Offset)
+		from = r.Offset + 1
+		got := fact{s.batchOf(r), int(r.Offset - e.Base), e.Term, e.Time}
+		if r.Offset == v.end() {
+			v.add(got)
+		}
+		if want := v.records[r.Offset]; got != want || !bytes.Equal(r.Value, want.record().Value) {
+			s.check(false, "two values: %v has %v at offset %d, and it was %v", v, got, r.Offset, want)
+		}
+		s.counts["records read"]++
+	}
+	v.checkCompacted(from, e.Next())
+}
+
+func (s *sim) batchOf(r *pb.Record) *batch {
+	digits, _, _ := bytes.Cut(r.Value, []byte("."))
+	number, err := strconv.Atoi(string(digits))
+	s.check(err == nil && number < len(s.ledger.batches), "unknown record: %v", r)
+	return s.ledger.batches[number]
+}
+
+// checkCompacted checks offsets without a record. Each needs a later record with the same key.
+func (v *view) checkCompacted(from, end uint64) {
+	s := v.process.sim
+	for offset := from; offset < end; offset++ {
+		s.check(s.plan.compacts && offset < v.end(), "lost records: %v has none at offset %d", v, offset)
+		key := v.records[offset].record().Key
+		replaced := slices.ContainsFunc(v.records[offset+1:], func(f fact) bool { return bytes.Equal(f.record().Key, key) })
+		s.check(replaced, "lost records: compaction of %v has removed offset %d, the last of its key", v, offset)
+		s.counts["compacted records"]++
+	}
+}
+
+// add makes a record the next one of the history.
+func (v *view) add(f fact) {
+	s, b, offset := v.process.sim, f.batch, v.end()
+	v.records = append(v.records, f)
+	if f.index > 0 {
+		return
+	}
+	first, twice := v.places[b]
+	s.check(!twice, "duplicate: %v has batch %d at offsets %d and %d", v, b.number, first, offset)
+	s.check(b.stream == v.stream, "unknown record: %v has batch %d of %v", v, b.number, b.stream)
+	s.check(b.Expect == nil || *b.Expect == offset, "wrong offsets: %v has batch %d at %d, not where it was expected", v, b.number, offset)
+	v.places[b] = offset
+	v.checkRefused(b)
+	if p := b.Producer; p.ID != 0 {
+		s.check(p.Sequence == v.sequences[p.ID], "out of order: %v has sequence %d at offset %d, want %d", v, p.Sequence, offset, v.sequences[p.ID])
+		v.sequences[p.ID] += uint32(len(b.records))
+	}
+}
+
+// checkRefused checks that a batch is not in the log if all its attempts were refused. A forced
+// promotion may commit a batch that an earlier era has dropped.
+func (v *view) checkRefused(b *batch) {
+	offset, there := v.places[b]
+	mayBe := slices.ContainsFunc(b.attempts, func(t *attempt) bool { return !t.refused || t.era != v.era })
+	v.process.sim.check(!there || mayBe, "refused but stored: %v has batch %d at offset %d", v, b.number, offset)
+}
+
+// attempt is one Append of a batch.
+type attempt struct {
+	*view
+	batch  *batch
+	ticket engine.Ticket
+	wake   func() // may be nil
+
+	done    bool
+	err     error
+	refused bool // this attempt has certainly added nothing
+}
+
+// poll ends the attempt if its ticket has an outcome.
+func (t *attempt) poll() bool {
+	if t.ticket.Done() {
+		t.finish(t.ticket.Wait(t.process.ctx))
+	}
+	return t.done
+}
+
+func (t *attempt) finish(err error) {
+	s, b := t.process.sim, t.batch
+	t.done, t.err = true, err
+	switch {
+	case err == nil:
+		t.acknowledge()
+	case err == errNoAnswer || reason.Of(err) == reason.UnknownOutcome:
+		s.note("unknown outcomes", t.view, b.number, err)
+	default:
+		s.note("refusals", t.view, b.number, err)
+		t.refused = true
+		t.checkRefused(b)
+	}
+	if t.wake != nil {
+		t.wake()
+	}
+}
+
+func (t *attempt) acknowledge() {
+	s, b, result := t.process.sim, t.batch, t.ticket.Result()
+	s.note("acks", t.view, b.number, result)
+	if result.Duplicate {
+		s.counts["acks of a repetition"]++
+	}
+	if result.Duplicate && result.Base < t.bounds.Start {
+		s.counts["acks of a repetition below the start"]++
+	}
+	if _, closed := t.Bounds(); closed == nil || result.Base < t.end() {
+		offset, there := t.places[b]
+		s.check(there, "acknowledged but not committed: %v has no batch %d at offset %d", t.view, b.number, result.Base)
+		s.check(offset == result.Base && t.records[offset].time == result.Time,
+			"wrong offsets: %v acknowledges batch %d with %+v, and has it at offset %d", t.view, b.number, result, offset)
+	}
+	b.acked = true
+	if s.onAck != nil {
+		s.onAck(t.process)
+	}
+}
+
+// ballot is the vote of a member in one term, or the leader of that term if voter is 0.
+type ballot struct {
+	incarnation            uint32
+	by, group, term, voter uint64
+}
+
+// checkVotes checks that a member votes once in a term, and that one member leads in it.
+func (s *sim) checkVotes(p *process, packet engine.Packet) {
+	takeover := packet.Hello.GetTakeover()
+	for _, m := range packet.Messages {
+		key, chosen := ballot{takeover.GetIncarnation(), takeover.GetBy(), m.Group, m.GetTerm(), 0}, m.GetFrom()
+		switch kind := m.GetType(); {
+		case kind == raftpb.MsgVoteResp && !m.GetReject():
+			key.voter, chosen = m.GetFrom(), m.GetTo()
+		case kind != raftpb.MsgApp:
+			continue
+		}
+		if first, ok := s.ledger.votes[key]; ok && first != chosen {
+			s.check(false, "two leaders: %v is for member %d, and before it was %d: %+v", p, chosen, first, key)
+		}
+		s.ledger.votes[key] = chosen
+	}
+}

@@ -1,0 +1,101 @@
+package cluster_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// finish checks a cluster whose faults have ended. It must recover without any new disk.
+func (a *actor) finish() {
+	a.eventually("settle", a.reconcile)
+	for n := range a.plan.partitions {
+		a.eventually("take appends", func() error { return a.appendOnce(stream{mainLog, n}) })
+	}
+	a.eventually("converge", a.converged)
+	for _, v := range a.finalViews() {
+		a.check(v.read(v.bounds.Start, v.end()), "read fails: %v at the end", v)
+		a.compareEntries(v, a.members()[0].views[v.stream])
+	}
+	a.checkEras()
+	a.over = true
+}
+
+func (a *actor) appendOnce(id stream) error {
+	v := a.leaderOf(id)
+	if v == nil || v.era != a.ledger.newest() {
+		return fmt.Errorf("%v has no leader", id)
+	}
+	if t := a.send(v, a.newBatch(id, engine.Conditions{})); !a.await(t, time.Second) {
+		return fmt.Errorf("%v: %v", v, t.err)
+	}
+	return nil
+}
+
+// converged returns nil if all members run, and have the same logs with all their records.
+func (s *sim) converged() error {
+	names := map[string]bool{}
+	for _, server := range s.members() {
+		p := server.process
+		switch {
+		case !p.running() || p.paused():
+			return fmt.Errorf("%v is down", server)
+		case p.era() != s.ledger.newest():
+			return fmt.Errorf("%v is in an old era", p)
+		case len(p.tickets) > 0:
+			return fmt.Errorf("the ticket of batch %d on %v has no outcome", p.tickets[0].batch.number, p)
+		case committedOffset(p.engine) < p.era().committed:
+			return fmt.Errorf("%v has the group at offset %d, want %d", p, committedOffset(p.engine), p.era().committed)
+		}
+		var logs string
+		for _, log := range p.engine.Logs() {
+			logs += " " + log.Name
+			for n, stats := range log.Stats() {
+				v := p.view(stream{log.Name, uint32(n)})
+				if v == nil || stats.Err != nil || v.bounds.HighWatermark != v.end() || v.bounds.Start < v.trimmed || v.Leader().Peer == nil {
+					return fmt.Errorf("%s-%d on %v is behind, or has no leader: %+v", log.Name, n, p, stats)
+				}
+			}
+		}
+		names[logs] = true
+	}
+	if len(names) > 1 {
+		return errors.New("the members have different logs")
+	}
+	return nil
+}
+
+func (s *sim) finalViews() (all []*view) {
+	for _, server := range s.members() {
+		for _, log := range server.process.engine.Logs() {
+			for n := range log.Config.Partitions {
+				all = append(all, server.views[stream{log.Name, n}])
+			}
+		}
+	}
+	return all
+}
+
+// compareEntries checks that two members have the same bytes wherever they have an entry of the same
+// term. That includes raft's own entries, which no reader sees.
+func (s *sim) compareEntries(v, other *view) {
+	const term = 8 // its place in an entry, and its size
+	x, y := v.Stats().WAL, other.Stats().WAL
+	for lsn := max(x.FirstLSN(), y.FirstLSN()); v != other && lsn <= min(x.LastLSN(), y.LastLSN()); lsn++ {
+		got, want := s.entryAt(x, lsn), s.entryAt(y, lsn)
+		if got != nil && want != nil && bytes.Equal(got[term:][:term], want[term:][:term]) {
+			s.check(bytes.Equal(got, want), "two values: %v and %v differ in entry %d:\n%x\n%x", v, other, lsn, got, want)
+			s.counts["entries compared"]++
+		}
+	}
+}
+
+func (s *sim) entryAt(log *wal.Log, lsn wal.LSN) []byte {
+	data, err := log.Read(lsn, nil)
+	s.check(err == nil, "read fails: entry %d: %v", lsn, err)
+	return data
+}

@@ -1,0 +1,216 @@
+package cluster_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+const termsPerIncarnation = 1_000_000_000
+
+// An era is the time from one forced promotion to the next. Eras overlap: members that have not heard
+// of a promotion go on. Two members may even take the same incarnation.
+type era struct {
+	incarnation uint32
+	by          uint64
+	parent      *era       // the era that the promoted member has left
+	losses      []*pb.Loss // nil if Promote has not returned
+	histories   map[stream]*history
+	committed   uint64 // the offset of the consumer group
+}
+
+func (e *era) String() string { return fmt.Sprintf("era %d by member %d", e.incarnation, e.by) }
+
+func (e *era) history(id stream) *history {
+	if e.histories[id] == nil {
+		e.histories[id] = &history{era: e, places: map[*batch]uint64{}, sequences: map[uint64]uint32{}, leaders: map[uint64]string{}}
+	}
+	return e.histories[id]
+}
+
+// newest returns the era that all members must end in.
+func (l *ledger) newest() *era {
+	return slices.MaxFunc(l.eras, func(a, b *era) int {
+		return cmp.Or(cmp.Compare(a.incarnation, b.incarnation), cmp.Compare(a.by, b.by))
+	})
+}
+
+// era returns the era of the process now.
+func (p *process) era() *era {
+	t, l := p.engine.Identity().Takeover, &p.sim.ledger
+	e := l.find(t.GetIncarnation(), t.GetBy())
+	if e == nil {
+		e = &era{incarnation: t.Incarnation, by: t.By, parent: l.find(t.Incarnation-1, t.PreviousBy), histories: map[stream]*history{}}
+		l.eras = append(l.eras, e)
+		p.sim.note("eras", p, e)
+	}
+	return e
+}
+
+func (l *ledger) find(incarnation uint32, by uint64) *era {
+	for _, e := range l.eras {
+		if e.incarnation == incarnation && e.by == by {
+			return e
+		}
+	}
+	return nil
+}
+
+// A move is a partition of a member that has left its era for that of another member.
+type move struct {
+	*view // the last one in the old era
+	to    *era
+}
+
+func (l *ledger) forget(server *simServer) {
+	l.moves = slices.DeleteFunc(l.moves, func(m move) bool { return m.process.simServer == server })
+}
+
+// place gives a new view its history. old is the view before it on the same disk, or nil.
+func (s *sim) place(v, old *view, bounds engine.Bounds) {
+	era := v.process.era()
+	isNew := era.histories[v.stream] == nil
+	v.history = era.history(v.stream)
+	switch {
+	case old == nil || old.era == era:
+	case isNew && era.by == v.process.engine.Self().Id: // the promoted member keeps all that it has shown
+		for _, f := range old.records[:min(old.end(), max(old.bounds.HighWatermark, bounds.Start))] {
+			v.add(f)
+		}
+	default:
+		s.ledger.moves = append(s.ledger.moves, move{old, era})
+	}
+}
+
+// force promotes a member without a majority. Mostly it is cut off, while the others go on.
+func force(a *actor) {
+	p := a.candidate()
+	if p == nil {
+		return
+	}
+	leader := a.coordinator()
+	a.lull = a.now() + 3*time.Second // Promote first waits so long for a majority
+	if leader != nil && a.oneIn(2) { // it gets a tail that no majority has
+		a.separate("splits", []*simServer{leader.simServer}, a.servers, 4*time.Second+a.downtime())
+		a.sleep(a.about(300 * time.Millisecond))
+	}
+	if !a.oneIn(8) {
+		a.separate("splits", []*simServer{p.simServer}, a.servers, 3*time.Second+a.downtime())
+	}
+	if !p.running() || p.paused() {
+		return
+	}
+	if a.oneIn(2) {
+		a.disturbTakeover(oneOf(a.sim, p.simServer, oneOf(a.sim, a.members()...)))
+	}
+	var losses []*pb.Loss
+	a.logf("force %v", p)
+	err := a.call(p, 3*patience, func(ctx context.Context) (err error) {
+		losses, err = p.engine.Promote(ctx, &pb.PromoteRequest{Id: p.name, Force: true})
+		return err
+	})
+	if a.logf("force %v: %v, %v", p, losses, err); err != nil {
+		return
+	}
+	a.counts["forced promotions"]++
+	era := p.era()
+	if era.by != p.engine.Self().Id { // a later one has reached it already
+		return
+	}
+	era.losses, p.role = losses, pb.Peer_VOTER
+	if leader != nil && leader.simServer != p.simServer && era == a.ledger.newest() && a.oneIn(6) {
+		a.wipe(leader.simServer)
+	}
+}
+
+// disturbTakeover ends a process while it takes over, or while it rejoins. Both begin with
+// server.json.
+func (a *actor) disturbTakeover(server *simServer) {
+	server.onIdentity = func(p *process) {
+		a.note("crashes in a takeover", p)
+		p.disk.KillAt(a.IntN(oneOf(a.sim, 5, 30, 150)))
+	}
+}
+
+// checkEras checks that each forced promotion has lost only what it has printed, and that members
+// have saved the records that they dropped.
+func (s *sim) checkEras() {
+	for _, e := range s.ledger.eras {
+		for _, loss := range e.losses {
+			s.checkLoss(e, loss)
+		}
+	}
+	for _, m := range s.ledger.moves {
+		s.checkDiverged(m)
+	}
+}
+
+func (s *sim) checkLoss(e *era, loss *pb.Loss) {
+	id := stream{loss.Log, loss.Partition}
+	was, is := e.parent.history(id), e.history(id)
+	s.check(loss.FirstDoubtful <= loss.FirstLost, "wrong loss: %v", loss)
+	if id.log == mainLog && e == s.ledger.newest() {
+		s.check(is.end() >= loss.FirstLost, "wrong loss: %v has printed %v, and has only %d records", e, loss, is.end())
+	}
+	for offset, f := range is.records {
+		offset := uint64(offset)
+		if kept := f.term < uint64(e.incarnation)*termsPerIncarnation; kept != (offset < loss.FirstLost) {
+			s.check(false, "wrong loss: %v has printed %v, and has %v at offset %d", e, loss, f, offset)
+		}
+		if offset < min(loss.FirstDoubtful, was.end()) && f != was.records[offset] {
+			s.check(false, "wrong loss: %v has printed %v, and has %v at offset %d, which was %v", e, loss, f, offset, was.records[offset])
+		}
+	}
+	s.counts["records lost by force"] += int(was.end() - min(was.end(), loss.FirstLost))
+}
+
+// checkDiverged looks for each record that a member had shown and the new era lacks.
+func (s *sim) checkDiverged(m move) {
+	var saved map[string]bool
+	now := m.to.history(m.stream)
+	for offset := m.bounds.Start; offset < m.bounds.HighWatermark && m.log == mainLog; offset++ {
+		f := m.records[offset]
+		replaced := func(later fact) bool { return s.plan.compacts && bytes.Equal(later.record().Key, f.record().Key) }
+		if offset < now.end() && now.records[offset] == f || slices.ContainsFunc(m.records[offset+1:m.bounds.HighWatermark], replaced) {
+			continue
+		}
+		if saved == nil {
+			saved = s.readDiverged(m)
+		}
+		s.check(saved[fmt.Sprint(offset, " ", string(f.record().Value))] || offset >= now.end() && m.to != s.ledger.newest(),
+			"lost tail: %v had %v at offset %d. It is not in %v, and not among the %d saved: %.20q",
+			m.view, f, offset, m.to, len(saved), slices.Sorted(maps.Keys(saved)))
+		s.counts["diverged records"]++
+	}
+}
+
+// readDiverged returns the offset and the value of each saved record, as they would survive a power loss.
+func (s *sim) readDiverged(m move) map[string]bool {
+	disk, saved := m.process.simServer.disk.State().Oldest().Disk(), map[string]bool{}
+	names, _ := disk.ReadDir(simDir)
+	for _, name := range names {
+		if !strings.Contains(name.Name(), fmt.Sprintf("-%d.", m.partition)) || !strings.HasSuffix(name.Name(), ".diverged") {
+			continue
+		}
+		data, _ := disk.ReadFile(filepath.Join(simDir, name.Name()))
+		for line := range bytes.Lines(data) {
+			var r struct {
+				Offset json.Number
+				Value  string
+			}
+			s.check(json.Unmarshal(line, &r) == nil, "lost tail: %s on %v has the line %q", name.Name(), m.process, line)
+			saved[fmt.Sprint(r.Offset, " ", r.Value)] = true
+		}
+	}
+	return saved
+}

@@ -1,0 +1,106 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Send implements engine.Network.
+func (p *process) Send(to *pb.Peer, packet engine.Packet) {
+	s := p.sim
+	s.post(p, to.PeerAddress, func() {
+		if p.ended() || p.disk.Killed() {
+			return
+		}
+		target := s.server(to.PeerAddress)
+		s.counts["packets"]++
+		s.checkVotes(p, packet)
+		if s.isCut(p.simServer, target) {
+			return
+		} else if !s.calm && s.oneIn(s.plan.dropEvery) {
+			s.counts["packets dropped"]++
+			return
+		}
+		s.after(s.delay(), func() { s.deliver(target, packet) })
+		if !s.calm && s.oneIn(s.plan.repeatEvery) {
+			s.counts["packets repeated"]++
+			s.after(s.delay()*time.Duration(oneOf(s, 1, 10, 100)), func() { s.deliver(target, packet) })
+		}
+	})
+}
+
+// delay returns the time that a packet takes. Packets overtake each other.
+func (s *sim) delay() time.Duration {
+	if !s.calm && s.oneIn(s.plan.delayEvery) {
+		return s.about(oneOf(s, 30*time.Millisecond, 200*time.Millisecond, 1500*time.Millisecond))
+	}
+	return s.about(s.plan.latency)
+}
+
+func (s *sim) deliver(to *simServer, packet engine.Packet) {
+	p := to.process
+	if !p.running() {
+		return
+	} else if p.paused() {
+		s.after(p.pausedUntil-s.now()+s.about(20*time.Millisecond), func() { s.deliver(to, packet) })
+		return
+	}
+	for _, m := range packet.Messages {
+		if s.trace != nil {
+			text := raft.DescribeMessage(m.Message, func([]byte) string { return "" })
+			s.logf("%s to %v, group %x: %s", packet.Hello.From.Name, to, m.Group, text)
+		}
+		if m.GetType() == raftpb.MsgSnap && m.Group == 0 {
+			s.counts["snapshots of the meta log"]++
+		} else if m.GetType() == raftpb.MsgSnap {
+			s.counts["snapshots of a partition"]++
+		}
+	}
+	p.engine.Receive(packet)
+	p.stepSoon()
+}
+
+// Call implements engine.Network.
+func (p *process) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+	s, answer := p.sim, make(chan *pb.PeerResponse, 1)
+	s.post(p, to.PeerAddress, func() {
+		s.spawn(func(a *actor) { answer <- a.carry(p, s.server(to.PeerAddress), req) })
+	})
+	select {
+	case response := <-answer:
+		if response != nil {
+			return response, nil
+		}
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-p.ctx.Done():
+	}
+	return nil, errors.New("the connection has failed")
+}
+
+// carry takes a call to a server, and returns the answer. It returns nil if either gets lost.
+func (a *actor) carry(from *process, to *simServer, req *pb.PeerRequest) *pb.PeerResponse {
+	a.sleep(a.delay())
+	p := to.process
+	if from.ended() || !p.running() || p.paused() || a.isCut(from.simServer, to) {
+		return nil
+	}
+	var response *pb.PeerResponse
+	err := a.call(p, 5*time.Second, func(ctx context.Context) error {
+		response = p.engine.Answer(ctx, req)
+		return nil
+	})
+	a.sleep(a.delay())
+	if err != nil || a.isCut(to, from.simServer) || !a.calm && a.oneIn(a.plan.dropEvery) {
+		return nil
+	}
+	a.post(from, "step", from.step)
+	return response
+}

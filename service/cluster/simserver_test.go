@@ -1,0 +1,318 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+const (
+	maxServers = 5
+	simDir     = "data"
+)
+
+// simServer is a machine. Its name is also its peer address.
+type simServer struct {
+	name    string
+	disk    *waltest.Disk // nil until the server is first used
+	process *process      // nil while it is down
+	starts  int
+
+	role       pb.Peer_Role // that the operator wants
+	single     bool         // it starts without a cluster
+	bootstrap  bool
+	off        bool           // it is no member, and does not run
+	onIdentity func(*process) // a fault that waits for the next sync of server.json; may be nil
+	leaving    bool           // the operator has tried to remove it, so it may refuse to run
+	slowUntil  time.Duration
+	slowSync   time.Duration
+
+	views map[stream]*view // the newest ones, of any process on this disk
+}
+
+func (server *simServer) String() string { return server.name }
+
+// process is one run of an engine.
+type process struct {
+	*simServer
+	sim    *sim
+	alone  bool // it is in no cluster
+	disk   *waltest.Disk
+	ctx    context.Context // ends with the process
+	cancel func()
+
+	engine      *engine.Engine // nil until Open returns
+	doomed      bool           // its disk has a fault, so it may stop
+	pausedUntil time.Duration
+	maintaining bool
+	tickets     []*attempt // without an outcome so far
+}
+
+// wipe gives the server an empty disk, and starts it.
+func (s *sim) wipe(server *simServer) {
+	if server.process != nil {
+		server.process.end()
+	}
+	s.logf("%v gets an empty disk", server)
+	s.ledger.forget(server)
+	server.disk, server.views = waltest.New(oneOf(s, 512, 4096)), map[stream]*view{}
+	server.off, server.leaving, server.bootstrap = false, false, server.bootstrap && server.starts == 0
+	s.start(server)
+}
+
+func (s *sim) start(server *simServer) {
+	p := &process{simServer: server, sim: s, alone: server.single, disk: server.disk}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	server.process = p
+	server.starts++
+	options := p.options()
+	s.logf("%v starts", p)
+	if s.plan.earlyKills && !s.calm && s.oneIn(4) {
+		p.disk.KillAt(s.IntN(30))
+	}
+	go func() {
+		e, err := engine.Open(options)
+		if err == nil {
+			context.AfterFunc(p.ctx, func() { e.Close() })
+		}
+		s.post(p, "open", func() { p.opened(e, err) })
+	}()
+}
+
+func (p *process) options() engine.Options {
+	s := p.sim
+	options := engine.Options{
+		Dir: simDir, Name: p.name, Reserve: -1, CheckpointEvery: s.plan.checkpointEvery, CompactionShare: 1, MaintainEvery: time.Hour,
+		Disk: &engine.Disk{Files: slowFiles{p.disk, p}, Logs: vfs.Wrap(p.disk.FS(), p.onCall)},
+	}
+	if !p.alone {
+		options.Cluster = &engine.Cluster{
+			Network: p, PeerAddress: p.name, ClientAddress: p.name, Stepped: true,
+			Bootstrap: p.bootstrap, Manual: s.plan.manual, SkipScan: s.oneIn(2),
+		}
+	}
+	if s.trace != nil {
+		options.Logger = slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	}
+	return options
+}
+
+// Write puts a line of the engine's log into the trace, without its time.
+func (p *process) Write(line []byte) (int, error) {
+	_, text, _ := strings.Cut(strings.TrimSpace(string(line)), " ")
+	p.sim.post(p, "log", func() {
+		if !p.ended() {
+			p.sim.logf("%v says %s", p, text)
+		}
+	})
+	return len(line), nil
+}
+
+func (p *process) opened(e *engine.Engine, err error) {
+	if p.ended() {
+		return
+	} else if err != nil {
+		p.exit("refuses to start", err)
+		return
+	}
+	p.engine = e
+	p.sim.logf("%v is open", p)
+	p.sim.after(p.sim.about(engine.TickEvery), p.tick)
+	p.step()
+}
+
+// exit ends a process that has failed. Only a fault or a removal excuses that.
+func (p *process) exit(how string, err error) {
+	s := p.sim
+	s.check(p.doomed || p.leaving || p.disk.Killed(), "needless stop: %v %s: %v", p, how, err)
+	s.note("exits", p, how, err)
+	downtime := s.downtime()
+	if p.leaving {
+		downtime += 3 * time.Second
+	}
+	if s.oneIn(2) {
+		p.kill(downtime)
+	} else {
+		p.losePower(downtime)
+	}
+}
+
+func (p *process) ended() bool   { return p.ctx.Err() != nil }
+func (p *process) running() bool { return p != nil && p.engine != nil && !p.ended() }
+func (p *process) paused() bool  { return p.sim.now() < p.pausedUntil }
+
+// end ends the process at once. Its goroutines can no longer reach the disk or the network.
+func (p *process) end() {
+	p.simServer.disk, p.process = p.disk.Kill(), nil
+	p.cancel()
+}
+
+func (p *process) kill(downtime time.Duration) {
+	p.end()
+	starts := p.starts
+	p.sim.after(downtime, func() {
+		if p.starts == starts {
+			p.sim.start(p.simServer)
+		}
+	})
+}
+
+func (p *process) losePower(downtime time.Duration) {
+	p.kill(downtime)
+	if state := p.simServer.disk.State(); p.sim.oneIn(3) {
+		p.simServer.disk = state.Oldest().Disk()
+	} else {
+		p.simServer.disk = state.Draw(p.sim.Uint64()).Disk()
+	}
+}
+
+func (p *process) tick() {
+	if p.ended() {
+		return
+	}
+	s := p.sim
+	s.after(engine.TickEvery+s.about(time.Millisecond), p.tick)
+	if p.paused() {
+		return
+	}
+	if !p.alone {
+		p.engine.Tick()
+	}
+	if !p.maintaining && s.oneIn(s.plan.maintainEvery) {
+		p.maintaining = true
+		go func() {
+			p.engine.Maintain(p.ctx)
+			s.post(p, "maintained", func() { p.maintaining = false })
+		}()
+	}
+	s.post(p, "step", p.step)
+}
+
+// stepSoon sometimes waits a moment, so that one step has several packets and calls.
+func (p *process) stepSoon() {
+	if s := p.sim; s.oneIn(s.plan.dawdleEvery) {
+		s.after(s.about(s.plan.latency), p.step)
+	} else {
+		s.post(p, "step", p.step)
+	}
+}
+
+// step lets the engine do one round of its work, and checks it. If there was work, another round follows.
+func (p *process) step() {
+	if !p.running() || p.paused() {
+		return
+	}
+	if p.disk.Killed() {
+		p.exit("ends", fs.ErrClosed)
+		return
+	}
+	if !p.alone && p.engine.Step() {
+		p.sim.post(p, "step", p.step)
+	}
+	select {
+	case <-p.engine.Down():
+		p.exit("stops", p.engine.Err())
+	default:
+		p.observe()
+	}
+}
+
+// awaitSync blocks a goroutine of the engine for the time of a sync. The simulation ends each sync as
+// an event of its own. So the power can fail meanwhile, and the engine gets a step afterwards.
+func (p *process) awaitSync(name string) {
+	if p.alone { // a single server may hold a mutex meanwhile, which would stop the clock
+		return
+	}
+	s, done := p.sim, make(chan struct{})
+	s.post(p, name, func() {
+		if fault := p.onIdentity; fault != nil && strings.Contains(name, "server.json") {
+			p.onIdentity = nil
+			fault(p)
+		}
+		took := s.about(s.plan.syncTime)
+		if s.now() < p.slowUntil {
+			took = s.about(p.slowSync)
+			p.doomed = p.doomed || took > 3*time.Second // a write may need several syncs
+		}
+		s.after(took, func() {
+			s.counts["syncs"]++
+			if s.trace != nil && !p.ended() {
+				s.logf("%v syncs %s", p, filepath.ToSlash(name))
+			}
+			close(done)
+			s.post(p, "step", p.step)
+		})
+	})
+	select {
+	case <-done:
+	case <-p.ctx.Done():
+	}
+}
+
+func (p *process) onCall(c vfs.Call, do func(int) (int, error)) (int, error) {
+	if c.Op == vfs.Sync {
+		p.awaitSync(c.Name)
+	}
+	return do(int(c.Size))
+}
+
+// slowFiles does for the engine's own files what onCall does for those of the logs.
+type slowFiles struct {
+	files.FS
+	p *process
+}
+
+type slowFile struct {
+	files.File
+	p *process
+}
+
+func (d slowFiles) OpenFile(name string, flag int, perm fs.FileMode) (files.File, error) {
+	f, err := d.FS.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return slowFile{f, d.p}, nil
+}
+
+func (f slowFile) Sync() error {
+	f.p.awaitSync(f.Name())
+	return f.File.Sync()
+}
+
+// up returns the processes that take calls.
+func (s *sim) up() (all []*process) {
+	for _, server := range s.servers {
+		if server.process.running() {
+			all = append(all, server.process)
+		}
+	}
+	return all
+}
+
+// anyProcess waits until a process takes calls, and returns one.
+func (a *actor) anyProcess() *process {
+	for len(a.up()) == 0 {
+		a.sleep(100 * time.Millisecond)
+	}
+	return oneOf(a.sim, a.up()...)
+}
+
+func (s *sim) server(name string) *simServer {
+	for _, server := range s.servers {
+		if server.name == name {
+			return server
+		}
+	}
+	panic(fmt.Sprintf("there is no server %q", name))
+}
