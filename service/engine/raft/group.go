@@ -85,6 +85,7 @@ type Group struct {
 	reads         []*read
 	leadership    Leadership
 	office        office
+	probed        []uint64 // members, in this tick: see repeatsProbe
 
 	mu struct {
 		sync.Mutex
@@ -237,6 +238,10 @@ func (g *Group) receive(m *raftpb.Message) {
 		// A heartbeat commits only entries that this member has acknowledged.
 		if m.GetCommit() > g.last && m.GetTerm() >= g.leadership.Term {
 			g.check(fmt.Errorf("%w: it has acknowledged entry %d, and its log ends at %d", ErrForgotten, m.GetCommit(), g.last))
+		}
+	case raftpb.MsgHeartbeatResp:
+		if g.repeatsProbe(m) {
+			return
 		}
 	case raftpb.MsgSnap:
 		index := m.GetSnapshot().GetMetadata().GetIndex()

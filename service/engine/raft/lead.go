@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 )
 
@@ -45,6 +46,7 @@ func (g *Group) Hurry() {
 
 func (g *Group) tick() {
 	g.ticks++
+	g.probed = g.probed[:0]
 	g.node.Tick()
 	g.retryReads()
 	if g.waiting() >= stuckTicks {
@@ -118,6 +120,19 @@ func (g *Group) progress(member uint64) (found tracker.Progress) {
 		}
 	})
 	return found
+}
+
+// repeatsProbe reports whether the answer to a heartbeat would cause a second probe in this tick. While
+// raft looks for the end of a member's log, it reads and sends up to maxMessage for each such answer.
+// After a partition, hundreds of them arrive at once.
+func (g *Group) repeatsProbe(m *raftpb.Message) bool {
+	if m.GetTerm() != g.leadership.Term || g.progress(m.GetFrom()).State != tracker.StateProbe {
+		return false
+	} else if slices.Contains(g.probed, m.GetFrom()) {
+		return true
+	}
+	g.probed = append(g.probed, m.GetFrom())
+	return false
 }
 
 func (g *Group) caughtUp(id uint64) bool {

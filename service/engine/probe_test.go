@@ -1,0 +1,62 @@
+package engine
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3/raftpb"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// echo is a link that repeats each answer to a heartbeat, as a burst after a partition does.
+type echo struct{ link }
+
+func (e echo) Send(to *pb.Peer, p Packet) {
+	for _, m := range p.Messages {
+		for i := 0; i < 100 && m.GetType() == raftpb.MsgHeartbeatResp; i++ {
+			e.link.Send(to, Packet{p.Hello, []Message{m}})
+		}
+	}
+	e.link.Send(to, p)
+}
+
+// meter is a link that counts the entries for one member.
+type meter struct {
+	link
+	to      string
+	entries *atomic.Int64
+}
+
+func (c meter) Send(to *pb.Peer, p Packet) {
+	for _, m := range p.Messages {
+		if to.Name == c.to {
+			c.entries.Add(int64(len(m.Entries)))
+		}
+	}
+	c.link.Send(to, p)
+}
+
+func TestBurstOfHeartbeatAnswersCausesNoBurstOfProbes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t).grow(3, small())
+		behind, entries := f.nodes[2], new(atomic.Int64)
+		behind.stop()
+		for _, n := range f.nodes[:2] { // A new leader probes all members.
+			n.stop()
+			n.options.Cluster.Network = meter{link{f, n.name}, behind.name, entries}
+			n.start()
+		}
+		f.leader().fill(50, 1)
+		time.Sleep(time.Second)
+
+		entries.Store(0)
+		behind.options.Cluster.Network = echo{link{f, behind.name}}
+		behind.start()
+		f.hold(0, 50)
+		require.Less(t, entries.Load(), int64(3*50))
+	})
+}
