@@ -143,11 +143,11 @@ func (s *Storage) Compact(index uint64) error {
 	if err != nil {
 		return err
 	}
-	// The log keeps the entry at index. After a crash, Open reads its term from there.
+	// At first the log keeps the entry at index. After a crash, Open reads its term from there.
 	if err := s.log.TruncateFront(wal.LSN(index)); err != nil {
 		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
 	}
-	return s.submitAndWait(func() error {
+	err = s.submitAndWait(func() error {
 		st := &s.mu.accepted
 		if index <= st.compacted {
 			return raft.ErrCompacted
@@ -156,4 +156,12 @@ func (s *Storage) Compact(index uint64) error {
 		s.queue(step{after: *st})
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	// Now the meta has that term. The entry may be all that keeps a segment.
+	if err := s.log.TruncateFront(wal.LSN(index + 1)); err != nil {
+		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
+	}
+	return nil
 }

@@ -110,7 +110,7 @@ func TestHoldKeepsRecordsButNoEntries(t *testing.T) {
 	require.EqualValues(t, 1, s.Log().FirstLSN())
 	sameError(t, raft.ErrCompacted, errOf(s.Entries(2, 3, 0)))
 	require.NoError(t, s.Compact(3))
-	require.EqualValues(t, 3, s.Log().FirstLSN())
+	require.EqualValues(t, 4, s.Log().FirstLSN())
 }
 
 // Raft panics on any other error than its own, and on ErrUnavailable for a committed entry.
