@@ -50,10 +50,12 @@ func (l *Log) Chunk(from, end uint64, size int) (Chunk, error) {
 	return c, nil
 }
 
+// Fetch returns the [Log.Chunk] of another replica for a position.
+type Fetch func(ctx context.Context, from uint64) (Chunk, error)
+
 // Stage copies the runs of another replica, for a log that is too far behind to go on. It takes the
-// positions from pass.Start up to end. fetch returns the other replica's [Log.Chunk] for a position.
-// pass.Before is the LSN that follows these positions. Of the other fields, Stage uses RunSize, Share
-// and Room.
+// positions from pass.Start up to end. pass.Before is the LSN that follows these positions. Of the
+// other fields, Stage uses RunSize, Share and Room.
 //
 // Once Stage has returned nil, the copy is durable, and unused. Reset the tail to LSN pass.Before,
 // and then call [Log.Settle]. The reset is the commit point: in that moment the copy replaces all
@@ -61,7 +63,7 @@ func (l *Log) Chunk(from, end uint64, size int) (Chunk, error) {
 //
 // Stage waits for a running Compact. After an error the log is as it was. The errors are those of
 // fetch and of Compact.
-func (l *Log) Stage(ctx context.Context, pass Pass, end uint64, fetch func(from uint64) (Chunk, error)) (err error) {
+func (l *Log) Stage(ctx context.Context, pass Pass, end uint64, fetch Fetch) (err error) {
 	ctx, done, err := l.beginPass(ctx)
 	if err != nil {
 		return err
@@ -84,10 +86,13 @@ func (l *Log) Stage(ctx context.Context, pass Pass, end uint64, fetch func(from 
 }
 
 // receive writes the runs of staged.
-func (r *round) receive(staged *layout, fetch func(from uint64) (Chunk, error)) error {
+func (r *round) receive(staged *layout, fetch Fetch) error {
 	for from := r.Start; from < r.end; {
 		r.begin(from)
-		c, err := fetch(from)
+		if err := r.rest(); err != nil {
+			return err
+		}
+		c, err := fetch(r.ctx, from)
 		if err != nil {
 			return err
 		}
@@ -116,7 +121,7 @@ func (r *round) receive(staged *layout, fetch func(from uint64) (Chunk, error)) 
 		}
 	}
 	staged.Start = r.Start
-	return context.Cause(r.ctx)
+	return nil
 }
 
 // firstOf returns the first position of out, which gets record. Only the first record of a copy may

@@ -1,6 +1,7 @@
 package compact
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func replicas(t *testing.T) (behind, ahead *rig) {
 
 // stage copies the positions below 7, one record at a time. It calls between before each chunk.
 func (r *rig) stage(source *rig, between func(from uint64)) error {
-	return r.Stage(ctx, Pass{Before: 7, RunSize: 6}, 7, func(from uint64) (Chunk, error) {
+	return r.Stage(ctx, Pass{Before: 7, RunSize: 6}, 7, func(_ context.Context, from uint64) (Chunk, error) {
 		between(from)
 		return source.Chunk(from, 7, 1)
 	})
@@ -102,7 +103,7 @@ func TestABadCopyLeavesNothing(t *testing.T) {
 		"wrong order":    {Next: 7, Records: []Record{record(5), record(4)}},
 	} {
 		r, _ := replicas(t)
-		require.Error(t, r.Stage(ctx, Pass{Before: 7}, 7, func(uint64) (Chunk, error) { return c, nil }), name)
+		require.Error(t, r.Stage(ctx, Pass{Before: 7}, 7, func(context.Context, uint64) (Chunk, error) { return c, nil }), name)
 		r.requireNoSpareRun()
 		r.compactTo("1a=1 2b=1", Pass{})
 	}

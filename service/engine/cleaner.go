@@ -43,7 +43,7 @@ func millis(ms uint64) time.Duration {
 
 // CompactLog compacts all partitions of a log, and returns once that is durable. It covers the
 // records that are durable and older than min_compaction_lag_ms. The engine compacts one partition
-// at a time, so the call may have to wait.
+// at a time, so the call may have to wait. A member of a cluster compacts only its own replicas.
 //
 // The reason of an error is Invalid if the log is not set to compact, Corrupt if a record is damaged,
 // and NoSpace if the disk has no room for a run. No record is lost.
@@ -162,7 +162,7 @@ func (p *ledger) coverAll() (before wal.LSN, err error) {
 			return 0, err
 		}
 	}
-	if bounds, last, _ := p.view(); last < before { // the tail keeps its last entry: see dropBelow
+	if bounds, last, _ := p.view(); last < before && p.keepsLastEntry() {
 		err = p.appendTrim(context.Background(), bounds.Start)
 	}
 	return before, err
@@ -180,6 +180,9 @@ func (p *ledger) compact(ctx context.Context, cover func() (wal.LSN, error)) err
 	pass, err := p.preparePass(cover)
 	if err == nil {
 		err = p.runPass(ctx, pass)
+	}
+	if errors.Is(err, compact.ErrStaged) { // the leader's runs replace these
+		return nil
 	}
 	err = p.explain(err)
 	if _, _, closed := p.view(); closed != nil || ctx.Err() != nil || reason.Of(err) == reason.Invalid {

@@ -95,13 +95,14 @@ func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 	p := c.partition
 	for {
 		bounds, last, err := p.view()
-		if err == nil {
+		m := p.manifest()
+		// The runs of a leader's snapshot are in place a moment before its bounds.
+		if bounds.HighWatermark = max(bounds.HighWatermark, m.End); err == nil {
 			err = outOfRange(p.name, c.offset, bounds)
 		}
 		if err != nil || c.offset == bounds.HighWatermark {
 			return err
 		}
-		m := p.manifest()
 		if c.offset >= m.End {
 			c.lsn = max(c.lsn, m.Tail)
 			return c.scanTail(last, yield)

@@ -38,6 +38,7 @@ type member struct {
 	life    context.Context // ends when the member fails or closes
 	end     context.CancelFunc
 	down    chan struct{}
+	copies  chan struct{} // has a value for each partition that copies runs
 	working sync.WaitGroup
 
 	identity atomic.Pointer[Identity]
@@ -83,6 +84,7 @@ func (e *Engine) openMember() error {
 	}
 	m := &member{engine: e, options: *o.Cluster, disk: disk, down: make(chan struct{}), stewarding: gate.New(), open: map[uint64]*openLog{}}
 	m.life, m.end = context.WithCancel(context.Background())
+	m.copies = make(chan struct{}, maxCopies)
 	m.loop = raft.NewLoop(m.send, m.fail)
 	m.mu.contacts, m.mu.progress = map[uint64]*contact{}, make(chan struct{})
 

@@ -70,7 +70,7 @@ func (l *metaLog) load() error {
 		return err
 	}
 	index := snapshot.GetMetadata().GetIndex()
-	if _, err := l.Restore(index, snapshot.GetData()); err != nil {
+	if err := l.Restore(index, snapshot.GetData()); err != nil {
 		return err
 	}
 	return l.group.Load(l, index, entry.Header{})
@@ -122,13 +122,16 @@ func (l *metaLog) Apply(index uint64, e entry.Entry) error {
 }
 
 // Accept implements raft.Machine.
-func (l *metaLog) Accept(_, _ uint64, _ []byte) bool { return true }
+func (l *metaLog) Accept(raft.Offer) bool { return true }
+
+// Locate implements raft.Machine.
+func (l *metaLog) Locate([]byte) (entry.Header, error) { return entry.Header{}, nil }
 
 // Restore implements raft.Machine.
-func (l *metaLog) Restore(index uint64, snapshot []byte) (entry.Header, error) {
+func (l *metaLog) Restore(index uint64, snapshot []byte) error {
 	state := new(pb.MetaState)
 	if err := proto.Unmarshal(snapshot, state); err != nil {
-		return entry.Header{}, fmt.Errorf("%w: the snapshot: %w", entry.ErrMalformed, err)
+		return fmt.Errorf("%w: the snapshot: %w", entry.ErrMalformed, err)
 	}
 	l.Abandon() // the snapshot may include the commands
 	l.mu.Lock()
@@ -137,7 +140,7 @@ func (l *metaLog) Restore(index uint64, snapshot []byte) (entry.Header, error) {
 	l.applied = index
 	l.countFromSnapshot(len(snapshot))
 	l.member.noteCatalog(l.version, l.roster)
-	return entry.Header{}, nil
+	return nil
 }
 
 // Lead implements raft.Machine.

@@ -321,6 +321,9 @@ func (m *member) answer(_ context.Context, req *pb.PeerRequest) (*pb.PeerRespons
 		return nil, err
 	case req.GetReport() != nil:
 		return &pb.PeerResponse{Report: m.report()}, nil
+	case req.GetCopyRuns() != nil:
+		records, err := m.copyRuns(req.GetCopyRuns())
+		return &pb.PeerResponse{RunRecords: records}, err
 	}
 	return nil, errors.New("this version does not know the request")
 }

@@ -39,7 +39,9 @@ type replica struct {
 
 	// Guarded by mu.
 	leadership raft.Leadership
-	inFlight   int // bytes
+	inFlight   int  // bytes
+	installing bool // a snapshot of the leader
+	spared     spared
 }
 
 // openReplica opens a partition, and makes its files unless they must exist. It does not start the
@@ -335,25 +337,25 @@ func (p *replica) Apply(index uint64, e entry.Entry) error {
 	return nil
 }
 
-// Accept implements raft.Machine.
-func (p *replica) Accept(from, index uint64, snapshot []byte) bool {
+// Locate implements raft.Machine.
+func (p *replica) Locate(snapshot []byte) (entry.Header, error) {
 	s, err := decodeSnapshot(snapshot)
-	return err == nil && s.start == s.next && p.runs.Load() == nil // HOOK: copy the runs
+	return s.header(), err
 }
 
 // Restore implements raft.Machine.
-func (p *replica) Restore(_ uint64, snapshot []byte) (entry.Header, error) {
+func (p *replica) Restore(_ uint64, snapshot []byte) error {
 	s, err := decodeSnapshot(snapshot)
 	if err != nil {
-		return entry.Header{}, err
+		return err
 	}
 	p.Abandon()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s.start = max(s.start, p.mu.committed.start)
+	s.start = max(s.start, p.mu.committed.start, p.manifest().Start)
 	p.mu.committed = s
 	p.wake()
-	return s.header(), nil
+	return nil
 }
 
 // Lead implements raft.Machine.
@@ -389,7 +391,11 @@ func (p *replica) noteDamage(err error) {
 
 // truncateFront makes a snapshot at the entry before first, and drops the entries up to there.
 func (p *replica) truncateFront(first wal.LSN) error {
-	if have, err := p.group.Storage().FirstIndex(); err != nil || uint64(first) <= have {
+	have, err := p.group.Storage().FirstIndex()
+	if uint64(first) > have && p.runs.Load() != nil {
+		first = p.spare(first)
+	}
+	if err != nil || uint64(first) <= have {
 		return err
 	}
 	h, err := p.header(first-1, new([]byte))

@@ -71,8 +71,11 @@ func (p *ledger) reclaim() error {
 	return p.dropBelow(bounds.Start)
 }
 
-// dropBelow drops the entries that have only offsets below start. It keeps the last entry, since
-// without a checkpoint only an entry tells the next offset.
+// keepsLastEntry reports whether the write-ahead log must never be empty. On a single server without
+// a checkpoint, only an entry tells the next offset. A member has its snapshot for that.
+func (p *ledger) keepsLastEntry() bool { return !p.engine.Clustered() }
+
+// dropBelow drops the entries that have only offsets below start, as far as keepsLastEntry allows.
 func (p *ledger) dropBelow(start uint64) error {
 	p.upkeep.Lock()
 	defer p.upkeep.Unlock()
@@ -84,10 +87,12 @@ func (p *ledger) dropBelow(start uint64) error {
 	if start >= p.manifest().End {
 		first, err = p.find(start)
 	}
-	if err == nil && first.lsn > last {
+	if err == nil && first.lsn > last && p.keepsLastEntry() {
 		var h entry.Header
 		h, err = p.header(last, new([]byte))
 		first = hit{lsn: last, base: h.Base}
+	} else if err == nil && first.lsn > last { // no later entry may come to end the segment
+		err = translate(p.name, p.log.Rotate())
 	}
 	if err != nil {
 		return err
@@ -116,26 +121,28 @@ func (p *ledger) maintain(ctx context.Context) error {
 		return nil
 	}
 	before, err := p.expired()
-	if p.writer.Leader().Here {
-		if err == nil {
-			_, err = p.Trim(ctx, before)
-		}
-		if err = errors.Join(err, p.retire(ctx)); reason.Of(err) == reason.NotLeader { // the next leader does it
+	if err == nil && p.writer.Leader().Here {
+		if _, err = p.Trim(ctx, before); reason.Of(err) == reason.NotLeader { // the next leader does it
 			err = nil
 		}
 	}
-	return errors.Join(err, p.reclaim(), p.checkpointIfDue())
+	return errors.Join(err, p.retire(ctx), p.reclaim(), p.checkpointIfDue())
 }
 
 // retire ends the active segment of a partition that has only trimmed records, so that reclaim can
 // drop it. Otherwise an idle log would keep them, and its space, for ever.
 func (p *ledger) retire(ctx context.Context) error {
 	bounds, last, err := p.view()
-	if err != nil || bounds.Start < bounds.Next || p.log.FirstLSN() >= last {
+	first := p.log.FirstLSN()
+	if err != nil || bounds.Start < bounds.Next || first >= last {
 		return err
 	}
-	if err = translate(p.name, p.log.Rotate()); err == nil {
-		err = p.appendTrim(ctx, bounds.Start) // the entry that dropBelow keeps
+	if p.keepsLastEntry() {
+		if err = translate(p.name, p.log.Rotate()); err == nil {
+			err = p.appendTrim(ctx, bounds.Start) // the entry that dropBelow keeps
+		}
+	} else if h, unread := p.header(first, new([]byte)); unread == nil && h.Base < bounds.Start {
+		err = p.dropBelow(bounds.Start)
 	}
 	if reason.Of(err) == reason.NoSpace {
 		return nil

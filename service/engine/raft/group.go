@@ -10,7 +10,6 @@ import (
 
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/entry"
@@ -33,12 +32,15 @@ type Machine interface {
 	// Apply applies the next entry, which is durable on this member too.
 	Apply(index uint64, e entry.Entry) error
 
-	// Accept is asked before a snapshot of the leader reaches raft. If it returns false, the snapshot
-	// is dropped. The leader sends one again after snapshotTicks.
-	Accept(from, index uint64, state []byte) bool
+	// Accept is asked before a snapshot of the leader reaches raft. If it returns false, the machine
+	// may install the snapshot later. The leader sends one again after snapshotTicks.
+	Accept(Offer) bool
 
-	// Restore replaces the state by that of a snapshot. It returns the offset and the times there.
-	Restore(index uint64, state []byte) (entry.Header, error)
+	// Locate returns the offset and the times at a snapshot.
+	Locate(state []byte) (entry.Header, error)
+
+	// Restore replaces the state by that of a snapshot, which is durable on this member too.
+	Restore(index uint64, state []byte) error
 
 	// Lead announces a change of the leadership.
 	Lead(Leadership)
@@ -79,6 +81,7 @@ type Group struct {
 	ticks         int
 	seats         *pb.Seats // replaced, never changed
 	applied       place
+	shown         uint64          // the index that the machine has: that of applied, unless a snapshot is being written
 	last          uint64          // the index of the last entry that the storage has taken
 	recent        []*raftpb.Entry // up to last; none is applied
 	writes        []write         // oldest first
@@ -111,7 +114,8 @@ type proposal struct {
 // write is the messages that wait for a save.
 type write struct {
 	etcdraft.Pending
-	began     int // a tick
+	began     int              // a tick
+	snapshot  *raftpb.Snapshot // to restore afterwards; may be nil
 	responses []*raftpb.Message
 }
 
@@ -140,6 +144,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.last, err = g.storage.LastIndex()
 		g.check(err)
 		g.machine, g.seats, g.applied = m, g.State().Seats, place{index, term, at}
+		g.shown = index
 		g.node, err = etcd.NewRawNode(&etcd.Config{
 			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
 			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
@@ -244,8 +249,7 @@ func (g *Group) receive(m *raftpb.Message) {
 			return
 		}
 	case raftpb.MsgSnap:
-		index := m.GetSnapshot().GetMetadata().GetIndex()
-		if index > g.applied.index && !g.machine.Accept(m.GetFrom(), index, g.unpack(m.GetSnapshot()).State) {
+		if !g.accept(m) {
 			return
 		}
 	}
@@ -328,34 +332,16 @@ func (g *Group) save(m *raftpb.Message) {
 	u := etcdraft.Update{HardState: &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}}
 	var change func(*pb.ReplicaState)
 	if !etcd.IsEmptySnap(m.GetSnapshot()) {
-		u.Snapshot, change = g.restore(m.GetSnapshot()), g.noteSeats
+		u.Snapshot, change = g.restart(m.GetSnapshot()), g.noteSeats
 	}
 	u.Entries = g.stamp(m.GetEntries())
 	pending, err := g.submit(u, change)
 	g.check(err)
 	if n := len(g.writes); n == 0 || g.writes[n-1].Pending != pending {
-		g.writes = append(g.writes, write{Pending: pending, began: g.ticks})
+		g.writes = append(g.writes, write{Pending: pending, began: g.ticks, snapshot: u.Snapshot})
 	}
 	w := &g.writes[len(g.writes)-1]
 	w.responses = append(w.responses, m.GetResponses()...)
-}
-
-// restore loads a snapshot of the leader, and returns it as the storage keeps it. It is committed, so
-// the machine need not wait until it is durable here.
-func (g *Group) restore(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
-	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
-	at, err := g.machine.Restore(metadata.GetIndex(), content.State)
-	g.check(err)
-	g.seats, g.applied = content.Seats, place{metadata.GetIndex(), metadata.GetTerm(), at}
-	g.last, g.recent = metadata.GetIndex(), nil
-	g.Logger.Info("starting again from a snapshot of the leader", "index", g.last)
-	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}
-}
-
-func (g *Group) unpack(snapshot *raftpb.Snapshot) *pb.GroupSnapshot {
-	content := new(pb.GroupSnapshot)
-	g.check(proto.Unmarshal(snapshot.GetData(), content))
-	return content
 }
 
 func (g *Group) finishWrites() {
@@ -368,6 +354,9 @@ func (g *Group) finishWrites() {
 		}
 		g.check(w.Wait(context.Background()))
 		g.writes = slices.Delete(g.writes, 0, 1)
+		if w.snapshot != nil {
+			g.restore(w.snapshot)
+		}
 		g.deliver(w.responses)
 	}
 }
@@ -379,5 +368,5 @@ func (g *Group) apply(e *raftpb.Entry) {
 		g.changeSeats(e)
 	}
 	g.check(g.machine.Apply(e.GetIndex(), decoded))
-	g.applied = place{e.GetIndex(), e.GetTerm(), decoded.Header}
+	g.applied, g.shown = place{e.GetIndex(), e.GetTerm(), decoded.Header}, e.GetIndex()
 }

@@ -255,7 +255,7 @@ func (l *Loop) Survey() []Standing {
 	defer l.turn.Unlock()
 	all := make([]Standing, len(l.groups))
 	for i, g := range l.groups {
-		all[i] = Standing{g.ID, g.leadership, g.applied.index, g.seats}
+		all[i] = Standing{g.ID, g.leadership, g.shown, g.seats}
 	}
 	return all
 }

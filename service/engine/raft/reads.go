@@ -99,7 +99,7 @@ func (g *Group) retryReads() {
 func (g *Group) finishReads() {
 	g.reads = slices.DeleteFunc(g.reads, func(r *read) bool {
 		switch {
-		case r.answered && r.index <= g.applied.index:
+		case r.answered && r.index <= g.shown:
 		case g.ticks-r.began >= readTicks:
 			r.err = ErrNoMajority
 		default:

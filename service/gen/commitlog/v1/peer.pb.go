@@ -478,7 +478,7 @@ func (x *GroupReport) GetApplied() uint64 {
 	return 0
 }
 
-// CopyRuns asks for the compacted records of a partition, from one offset on.
+// CopyRuns asks for the compacted records of a partition, from one offset on and below end.
 type CopyRuns struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -542,6 +542,8 @@ func (x *CopyRuns) GetEnd() uint64 {
 type RunRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*RunRecord           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`   // the offset to ask for next
+	Start         uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"` // the offsets below it are trimmed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -583,13 +585,25 @@ func (x *RunRecords) GetRecords() []*RunRecord {
 	return nil
 }
 
+func (x *RunRecords) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *RunRecords) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
 type RunRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
 	End           uint64                 `protobuf:"varint,2,opt,name=end,proto3" json:"end,omitempty"`
-	Next          uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`
-	CleanedMs     int64                  `protobuf:"zigzag64,4,opt,name=cleaned_ms,json=cleanedMs,proto3" json:"cleaned_ms,omitempty"`
-	Data          []byte                 `protobuf:"bytes,5,opt,name=data,proto3" json:"data,omitempty"`
+	Data          []byte                 `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -634,20 +648,6 @@ func (x *RunRecord) GetFirst() uint64 {
 func (x *RunRecord) GetEnd() uint64 {
 	if x != nil {
 		return x.End
-	}
-	return 0
-}
-
-func (x *RunRecord) GetNext() uint64 {
-	if x != nil {
-		return x.Next
-	}
-	return 0
-}
-
-func (x *RunRecord) GetCleanedMs() int64 {
-	if x != nil {
-		return x.CleanedMs
 	}
 	return 0
 }
@@ -704,17 +704,16 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\bCopyRuns\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\x04R\x03end\"?\n" +
+	"\x03end\x18\x03 \x01(\x04R\x03end\"i\n" +
 	"\n" +
 	"RunRecords\x121\n" +
-	"\arecords\x18\x01 \x03(\v2\x17.commitlog.v1.RunRecordR\arecords\"z\n" +
+	"\arecords\x18\x01 \x03(\v2\x17.commitlog.v1.RunRecordR\arecords\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x14\n" +
+	"\x05start\x18\x03 \x01(\x04R\x05start\"G\n" +
 	"\tRunRecord\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\x12\x12\n" +
-	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x1d\n" +
-	"\n" +
-	"cleaned_ms\x18\x04 \x01(\x12R\tcleanedMs\x12\x12\n" +
-	"\x04data\x18\x05 \x01(\fR\x04dataBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
+	"\x04data\x18\x03 \x01(\fR\x04dataBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
 
 var (
 	file_commitlog_v1_peer_proto_rawDescOnce sync.Once

@@ -1,0 +1,93 @@
+package raft
+
+import (
+	"math"
+	"slices"
+
+	etcd "go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Offer is a snapshot of the leader that raft has not seen yet.
+type Offer struct {
+	From, Index uint64
+	State       []byte
+
+	group   *Group
+	message *raftpb.Message
+}
+
+// Install passes the snapshot to raft, which may ignore it. Once Install returns nil, the snapshot is
+// either durable and restored, or will never be. The loop must not call it.
+func (o Offer) Install() error {
+	g := o.group
+	if err := g.takeTurn(func() { g.node.Step(o.message) }); err != nil {
+		return err
+	}
+	if err := g.storage.Sync(); err != nil {
+		return err
+	}
+	return g.takeTurn(func() {})
+}
+
+// takeTurn calls work as the loop would, and then advances the group.
+func (g *Group) takeTurn(work func()) error {
+	err := ErrStopped
+	g.loop.run(func() {
+		if g.running {
+			work()
+			g.advance()
+			err = nil
+		}
+	})
+	return err
+}
+
+// accept reports whether raft may step a MsgSnap now. Raft only answers one that has no news.
+func (g *Group) accept(m *raftpb.Message) bool {
+	index := m.GetSnapshot().GetMetadata().GetIndex()
+	return index <= g.applied.index || g.machine.Accept(Offer{m.GetFrom(), index, g.unpack(m.GetSnapshot()).State, g, m})
+}
+
+// restart lets the log go on after a snapshot of the leader, and returns it as the storage keeps it.
+// The machine gets it once it is durable. Until then, its readers read the old log.
+func (g *Group) restart(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
+	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
+	at, err := g.machine.Locate(content.State)
+	g.check(err)
+	g.seats, g.applied = content.Seats, place{metadata.GetIndex(), metadata.GetTerm(), at}
+	g.last, g.recent = metadata.GetIndex(), nil
+	g.Logger.Info("starting again from a snapshot of the leader", "index", g.last)
+	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}
+}
+
+func (g *Group) restore(snapshot *raftpb.Snapshot) {
+	g.shown = snapshot.GetMetadata().GetIndex()
+	g.check(g.machine.Restore(g.shown, snapshot.GetData()))
+}
+
+func (g *Group) unpack(snapshot *raftpb.Snapshot) *pb.GroupSnapshot {
+	content := new(pb.GroupSnapshot)
+	g.check(proto.Unmarshal(snapshot.GetData(), content))
+	return content
+}
+
+// Needed returns the lowest index that a live follower may lack. Only a leader knows that: on any
+// other member the result is math.MaxUint64.
+func (g *Group) Needed() uint64 {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	needed := uint64(math.MaxUint64)
+	if g.running && g.node.BasicStatus().RaftState == etcd.StateLeader {
+		g.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
+			if id != g.Self && slices.Contains(g.loop.policy.Live, id) {
+				needed = min(needed, p.Match+1)
+			}
+		})
+	}
+	return needed
+}
