@@ -61,13 +61,15 @@ func (e *Engine) Resign(ctx context.Context) {
 	}
 	m.mu.Lock()
 	m.mu.resigned = true
-	live := m.live()
 	m.mu.Unlock()
 	self := m.self.Load().Id
-	successor := func(id uint64) bool { return id != self && slices.Contains(live, id) }
 	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
 	defer cancel()
 	m.await(ctx, func() bool {
+		m.mu.Lock()
+		live := m.live() // the others may be stopping too
+		m.mu.Unlock()
+		successor := func(id uint64) bool { return id != self && slices.Contains(live, id) }
 		// A successor may need this member's vote, and its first entry ends this member's appends.
 		return !slices.ContainsFunc(m.loop.Survey(), func(g raft.Standing) bool {
 			return (g.Leader == self || g.Leader == 0) && slices.ContainsFunc(g.Seats.Voters, successor)
