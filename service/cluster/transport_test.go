@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 	"github.com/tidemark/tidemark/service/engine"
@@ -240,13 +241,15 @@ func TestCallsAreLimitedAndEndWithTheirCaller(t *testing.T) {
 	})
 }
 
-func TestLargestSnapshotArrives(t *testing.T) {
-	a, b := startStation(t, "a", Config{}), startStation(t, "b", Config{})
-	m := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{Data: make([]byte, 64<<20)}}
-	a.Send(b.peer, packetOf(a.hello, engine.Message{Message: m}))
-	p := <-b.packets
-	require.Equal(t, 64<<20, len(p.Messages[0].Snapshot.Data))
-	require.Equal(t, "a", p.Hello.From.Name)
+func TestLargeSnapshotArrives(t *testing.T) {
+	size := scale.Pick(t, 4<<20, 4<<20, 64<<20, 64<<20)
+	withStations(t, func(t *testing.T, a, b *station, _ *pipes) {
+		m := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Snapshot: &raftpb.Snapshot{Data: make([]byte, size)}}
+		a.Send(b.peer, packetOf(a.hello, engine.Message{Message: m}))
+		p := <-b.packets
+		require.Equal(t, size, len(p.Messages[0].Snapshot.Data))
+		require.Equal(t, "a", p.Hello.From.Name)
+	})
 }
 
 func TestWrongPortAndVersionAreExplained(t *testing.T) {
