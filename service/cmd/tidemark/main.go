@@ -74,7 +74,7 @@ var exitCodes = []struct {
 	{exitError, "bad usage, a refused request, or any other error"},
 	{exitDamaged, "stored data is damaged or missing"},
 	{exitDoubtful, "from verify and dump: an interrupted write, or damage that costs no record"},
-	{exitConflict, "another writer came first: see --expect and --producer of append"},
+	{exitConflict, "another writer came first, or the cluster's state forbids the change"},
 	{exitUnknown, "the change may or may not have happened"},
 	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},
 	{exitInterrupted, "interrupted by Ctrl-C or SIGTERM"},

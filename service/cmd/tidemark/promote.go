@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/reason"
 )
 
 type transferCommand struct {
@@ -67,8 +66,6 @@ func (c *promoteCommand) Run(t *tool) error {
 		done := t.waitingFor(c.Name + " to lead")
 		res, err := server.Promote(t.ctx, &client.PromoteRequest{Id: c.Name, Force: c.Force, DryRun: c.DryRun})
 		switch done(); {
-		case reason.Of(err) == reason.NotLeader && !c.Force:
-			return advise(err, "Start more voters. If a majority is lost for good, see what \"tidemark promote %s --force --dry-run\" prints.", quote(c.Name))
 		case err != nil:
 			return err
 		case c.DryRun:
@@ -94,7 +91,7 @@ func losses(list []*client.Loss) string {
 		}
 		rows = append(rows, row)
 	}
-	return columns(rows...) + note + "\n\nNew records get these offsets again. Recent changes of logs and consumer groups may be lost too."
+	return columns(rows...) + note + "\n\nNew records reuse the offsets of lost ones. Recent changes of logs and consumer groups may be lost too."
 }
 
 func (c *promoteCommand) nextSteps(status *client.Status) string {

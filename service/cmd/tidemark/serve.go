@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -106,7 +105,7 @@ func (s *settings) openEngine(peers net.Listener) (closeAll func() error, err er
 	logs, err := engine.Open(s.engine)
 	if err != nil {
 		disconnect()
-		return nil, s.explain(err)
+		return nil, explainOpen(err)
 	}
 	closeAll = func() error {
 		defer disconnect()
@@ -124,11 +123,9 @@ func (s *settings) openEngine(peers net.Listener) (closeAll func() error, err er
 	return closeAll, nil
 }
 
-// explain adds the remedy to an error that keeps a member from running.
-func (s *settings) explain(err error) error {
-	if s.peers != nil && reason.Of(err) == reason.Corrupt {
-		return advise(err, "The other members have the records. Move %s away, start this server again without --bootstrap, "+
-			"and run \"tidemark members replace %s\".", s.engine.Dir, quote(s.engine.Name))
+func explainOpen(err error) error {
+	if errors.Is(err, engine.ErrMember) {
+		return advise(err, "Use the --name and the --peer-listen that it had before. Alone, it would acknowledge records that the other members never get.")
 	}
 	return err
 }
@@ -161,7 +158,7 @@ func (s *settings) serve(t *tool, listener net.Listener, closeEngine func() erro
 	case <-ended:
 	case <-time.After(failFor):
 	}
-	return s.explain(fmt.Errorf("the member %s has stopped: %w", s.engine.Name, cause))
+	return fmt.Errorf("this member has stopped: %w", cause)
 }
 
 type checkCommand struct{ serveFlags }
@@ -174,7 +171,7 @@ func (*checkCommand) Help() string {
 func (c *checkCommand) Run(t *tool) error {
 	s, err := c.load(t.stderr)
 	if err == nil && !c.Memory {
-		err = s.explain(engine.CheckDirectory(s.engine))
+		err = explainOpen(engine.CheckDirectory(s.engine))
 	}
 	if err != nil {
 		return err

@@ -1,0 +1,83 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"net"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func eventually(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	require.Eventually(t, done, 30*time.Second, 20*time.Millisecond, what)
+}
+
+// spawnLine runs a command line in a process of its own, and returns when it has printed its banner.
+func spawnLine(t *testing.T, line string) (process *exec.Cmd, banner string, stdout *bufio.Scanner) {
+	words := strings.Fields(line)
+	process = exec.CommandContext(t.Context(), words[0], words[1:]...)
+	process.Stderr = t.Output()
+	out, err := process.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, process.Start())
+	t.Cleanup(func() { process.Wait() })
+	stdout = bufio.NewScanner(out)
+	return process, until(t, stdout, "Ctrl-C"), stdout
+}
+
+// devRow matches the name, the Kafka address and the process of a server.
+var devRow = regexp.MustCompile(`(?m)^  ([a-i]) +http\S+ +(\S+) +(\d+) `)
+
+func TestDevSurvivesAKilledMemberAndItsOwnEnd(t *testing.T) {
+	install(t)
+	t.Chdir(t.TempDir())
+	t.Setenv("TIDEMARK_NAME", "not for the children")
+	dev, banner, stdout := spawnLine(t, "tidemark dev --servers 3 --free-ports")
+	t.Setenv("TIDEMARK_NAME", "a")
+	rows := devRow.FindAllStringSubmatch(banner, -1)
+	require.Len(t, rows, 3, banner)
+	t.Setenv("TIDEMARK_SERVER", regexp.MustCompile(`TIDEMARK_SERVER=(\S+)`).FindStringSubmatch(banner)[1])
+	brokers, err := exec.Command("kcat", "-L", "-b", rows[1][2]).CombinedOutput()
+	require.NoError(t, err, "%s", brokers)
+	require.Contains(t, string(brokers), " 3 brokers:")
+
+	tidemark("transfer", "a").ok(t)
+	tidemark("append", "before").ok(t)
+	pid, _ := strconv.Atoi(rows[0][3])
+	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+	tidemark("append", "after").ok(t)
+	advice := until(t, stdout, "serve --config")
+	require.Contains(t, advice, "a has ended (signal: killed)")
+	byHand, _, _ := spawnLine(t, advice[strings.Index(advice, "  "):])
+	eventually(t, "good health", func() bool { return tidemark("status").code == exitDone })
+
+	require.NoError(t, dev.Process.Kill())
+	require.NoError(t, byHand.Process.Kill())
+	for _, row := range rows {
+		eventually(t, row[1]+" ends", func() bool { return !listens(row[2]) })
+	}
+
+	dev, banner, _ = spawnLine(t, "tidemark dev")
+	require.Contains(t, banner, rows[2][2])
+	eventually(t, "the records", func() bool { return tidemark("read", "--values").stdout == "before\nafter\n" })
+	require.NoError(t, dev.Process.Signal(syscall.SIGINT))
+	require.NoError(t, dev.Wait())
+	require.False(t, listens(rows[2][2]))
+}
+
+func listens(address string) bool {
+	conn, err := net.Dial("tcp", address)
+	if err == nil {
+		conn.Close()
+	}
+	return err == nil
+}
