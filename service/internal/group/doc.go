@@ -26,9 +26,9 @@
 //
 // # In a cluster
 //
-// The leader of the meta log coordinates all groups. When a server takes the lead, it loads the saved
-// generations, as after a restart. When it loses the lead, it forgets its groups and saves nothing
-// more. Waiting requests then get NOT_COORDINATOR.
+// The leader of the meta log coordinates all groups. When a server takes the lead, it loads the
+// saved generations, as after a restart. When it loses the lead, it forgets its groups and saves
+// nothing more. Waiting requests then get NOT_COORDINATOR.
 //
 // # Differences from Kafka
 //

@@ -10,8 +10,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// Err returns nil if this server coordinates the groups, as far as it knows. Otherwise the reason is
-// NotLeader.
+// Err returns nil if this server coordinates the groups, as far as it knows. Otherwise the reason
+// is NotLeader.
 func (c *Coordinator) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -43,8 +43,9 @@ func (c *Coordinator) watch(ctx context.Context) {
 	}
 }
 
-// follow drops the groups if this server has lost the lead, and loads them if it has taken the lead.
-// It returns the result of Err. Each request, alarm and finished save calls it first, under mu.
+// follow drops the groups if this server has lost the lead, and loads them if it has taken the
+// lead. It returns the result of Err. Each request, alarm and finished save calls it first, under
+// mu.
 func (c *Coordinator) follow() error {
 	leader := c.store.Coordinator()
 	if c.leads && (!leader.Here || leader.Epoch != c.epoch) {

@@ -143,8 +143,8 @@ func (c *conn) visible(name string) (*engine.Log, error) {
 	return c.find(name, 0, denied)
 }
 
-// find returns a log, unless its name is invalid or denied is not nil. If the log or its partition n
-// is missing, this server may lag. So find catches up, and looks again.
+// find returns a log, unless its name is invalid or denied is not nil. If the log or its partition
+// n is missing, this server may lag. So find catches up, and looks again.
 func (c *conn) find(name string, n int32, denied error) (*engine.Log, error) {
 	log, missing := c.Engine.Log(name)
 	switch {

@@ -11,11 +11,11 @@
 // # In a cluster
 //
 // Each member is a broker, and has every partition. Only the leader of a partition takes Produce,
-// Fetch, ListOffsets and DeleteRecords. The leader of the meta log coordinates the groups. Any member
-// changes topics. A member may lag, so it asks a majority before it calls a topic unknown.
+// Fetch, ListOffsets and DeleteRecords. The leader of the meta log coordinates the groups. Any
+// member changes topics. A member may lag, so it asks a majority before it calls a topic unknown.
 //
-// During an election, Metadata and FindCoordinator wait up to 2 s for its result. So a client learns
-// the new leader from its first request.
+// During an election, Metadata and FindCoordinator wait up to 2 s for its result. So a client
+// learns the new leader from its first request.
 //
 // # Memory
 //

@@ -11,8 +11,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// noEpoch tells clients not to check for truncation (KIP-320). They read only committed records, and
-// no election takes those back.
+// noEpoch tells clients not to check for truncation (KIP-320). They read only committed records,
+// and no election takes those back.
 const noEpoch = -1
 
 func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {

@@ -6,8 +6,8 @@ import "sync"
 const noLeader = 0
 
 // pipeline keeps a change of the leader from reordering the batches of one connection. If a batch
-// fails, the client sends it again. So the batches that it has already sent after that one must fail
-// too, even if this server has taken the lead in between.
+// fails, the client sends it again. So the batches that it has already sent after that one must
+// fail too, even if this server has taken the lead in between.
 //
 // The reader calls enter for each batch, and the writer calls leave. The zero value is ready.
 type pipeline struct {

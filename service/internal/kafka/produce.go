@@ -118,7 +118,8 @@ func (c *conn) order(o *ordered, version int16, records []byte) error {
 	return err
 }
 
-// enter adds o to the pipeline. It returns notLeader, or an error if o must not pass an earlier batch.
+// enter adds o to the pipeline. It returns notLeader, or an error if o must not pass an earlier
+// batch.
 func (c *conn) enter(o *ordered, p engine.Partition, notLeader error) error {
 	epoch := uint64(noLeader)
 	if notLeader == nil {
