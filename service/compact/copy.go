@@ -22,8 +22,8 @@ type Chunk struct {
 }
 
 // Chunk returns the records of the runs from position from on and below end. It stops once they
-// have size bytes. The errors are those of [Log.Records], and wal.ErrNotFound if the runs end before
-// end.
+// have size bytes. The errors are those of [Log.Records], and wal.ErrNotFound if the runs end
+// before end.
 //
 // The log may be compacted between two calls. That only drops items, and a key occurs at most once
 // below end. So a copy never has an item without the tombstone that follows it below end. It may

@@ -150,3 +150,27 @@ func TestTruncateMayLeaveTheTailAsItIs(t *testing.T) {
 		require.Equal(t, []wal.LSN{3, 1}, []wal.LSN{asked, r.tail.FirstLSN()})
 	}
 }
+
+func FuzzAnyChunkIsRefusedOrOpens(f *testing.F) {
+	f.Add([]byte{0, 4, 1, 2, 3, 4, 2, 7, 4, 5, 5, 7})
+	f.Fuzz(func(t *testing.T, numbers []byte) {
+		r := start(t, wal.SyncAlways)
+		next := func() (n uint64) {
+			if len(numbers) > 0 {
+				n, numbers = uint64(numbers[0]%9), numbers[1:]
+			}
+			return n
+		}
+		record := func() Record { return Record{First: next(), End: next(), Data: []byte("k=v")} }
+		err := r.Stage(ctx, Pass{Before: 7, RunSize: 1}, 7, func(context.Context, uint64) (Chunk, error) {
+			return Chunk{Start: next(), Next: next(), Records: []Record{record(), record()}}, nil
+		})
+		if err == nil {
+			r.install()
+		}
+		r.Close()
+		r.Log, err = Open("runs", r.tail, pairs, r.options())
+		require.NoError(t, err)
+		r.read(0)
+	})
+}

@@ -38,8 +38,8 @@
 // # Replicas
 //
 // Each replica of a log compacts its committed records by itself. A replica that is below the tail
-// of the others needs their runs. [Log.Chunk] reads them, and [Log.Stage] stores them beside the old
-// ones. The reset of the tail then replaces the runs too, in the same step.
+// of the others needs their runs. [Log.Chunk] reads them, and [Log.Stage] stores them beside the
+// old ones. The reset of the tail then replaces the runs too, in the same step.
 //
 // # Files
 //

@@ -23,9 +23,10 @@ type Options struct {
 	// no manifest, Open reports the runs as lost. Set Adopt only for the first Open.
 	Adopt bool
 
-	// Truncate, if not nil, is called instead of the tail's TruncateFront, once the manifest no longer
-	// needs the records below first. It may drop fewer of them, or drop them later. It may be called
-	// again with the same LSN, and Open calls it too. It must not call Trim, Compact or Close.
+	// Truncate, if not nil, is called instead of the tail's TruncateFront, once the manifest no
+	// longer needs the records below first. It may drop fewer of them, or drop them later. It may
+	// be called again with the same LSN, and Open calls it too. It must not call Trim, Compact or
+	// Close.
 	Truncate func(first wal.LSN) error
 
 	Files files.FS // nil: the operating system's

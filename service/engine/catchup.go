@@ -12,17 +12,18 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Each replica compacts its committed entries by itself. A snapshot has only the start of the log. So
-// a member that is below that start first copies the leader's runs, and stages them beside its own.
-// Then raft gets the snapshot. That resets the write-ahead log, which puts the copy in place in the
-// same step: see compact.Log.Stage. A copy that fails starts again with the leader's next snapshot.
+// Each replica compacts its committed entries by itself. A snapshot has only the start of the log.
+// So a member that is below that start first copies the leader's runs, and stages them beside its
+// own. Then raft gets the snapshot. That resets the write-ahead log, which puts the copy in place
+// in the same step: see compact.Log.Stage. A copy that fails starts again with the leader's next
+// snapshot.
 
 const (
 	maxCopies   = 4                // of runs to one member at a time
 	copyTimeout = 30 * time.Second // for one chunk
 
-	// spareFor is how long a leader keeps compacted entries for a live follower that lacks them. For a
-	// follower that copies the runs, it counts from the last chunk.
+	// spareFor is how long a leader keeps compacted entries for a live follower that lacks them.
+	// For a follower that copies the runs, it counts from the last chunk.
 	spareFor = time.Minute
 )
 
@@ -74,8 +75,9 @@ func (p *replica) install(o raft.Offer) error {
 	return err
 }
 
-// installOrOpenRuns installs a snapshot if neither it nor this member has runs. Otherwise it returns
-// the runs of this member. It holds upkeep, so that no first compaction begins on the old log.
+// installOrOpenRuns installs a snapshot if neither it nor this member has runs. Otherwise it
+// returns the runs of this member. It holds upkeep, so that no first compaction begins on the old
+// log.
 func (p *replica) installOrOpenRuns(o raft.Offer, s state) (*compact.Log, error) {
 	p.upkeep.Lock()
 	defer p.upkeep.Unlock()

@@ -3,6 +3,8 @@ package engine
 import (
 	"bytes"
 	"context"
+	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"sync"
@@ -54,8 +56,8 @@ func (f *fleet) agree(want string) {
 	}
 }
 
-// tap is a Network that calls a function before it asks for a chunk. An error takes the place of the
-// answer.
+// tap is a Network that calls a function before it asks for a chunk. An error takes the place of
+// the answer.
 type tap struct {
 	Network
 	before func(from uint64) error
@@ -237,7 +239,8 @@ func TestASingleServerWithRunsBecomesThree(t *testing.T) {
 
 func TestEachMemberOfAnIdleLogRemovesDroppedValuesFromItsDisk(t *testing.T) {
 	withCompactingFleet(t, func(f *fleet, a, _ *node) {
-		// gone runs drop on each member, and requires that no segment in use has that value afterwards.
+		// gone runs drop on each member, and requires that no segment in use has that value
+		// afterwards.
 		gone := func(offset uint64, drop func(*node) error) {
 			f.settle()
 			for _, n := range f.nodes {
@@ -262,4 +265,46 @@ func TestEachMemberOfAnIdleLogRemovesDroppedValuesFromItsDisk(t *testing.T) {
 		f.leader().set("w")
 		f.agree("4w")
 	})
+}
+
+func TestAllMembersEndWithTheLastValueOfEachKey(t *testing.T) {
+	for seed := range scale.Pick[uint64](t, 1, 2, 20, 500) {
+		withCompactingFleet(t, func(f *fleet, _, _ *node) {
+			random, want := rand.New(rand.NewPCG(seed, 0)), map[string]uint64{}
+			for range 12 {
+				away := f.nodes[random.IntN(3)]
+				away.crash()
+				leader := f.leader()
+				for range random.IntN(6) {
+					key := string(rune('u' + random.IntN(5)))
+					if want[key] = leader.bounds().Next; random.IntN(3) == 0 {
+						delete(want, key)
+						key = "-" + key
+					}
+					leader.set(key)
+				}
+				for range random.IntN(3) {
+					time.Sleep(1100 * time.Millisecond)
+					for _, n := range f.members() {
+						require.NoError(t, errors.Join(n.CompactLog(ctx, "a"), n.Maintain(ctx)), "seed %d", seed)
+					}
+				}
+				away.disk.SetSyncTime(time.Duration(random.IntN(10)) * time.Millisecond)
+				away.start()
+				time.Sleep(time.Duration(random.IntN(600)) * time.Millisecond) // its copy may not be done
+			}
+			f.settle()
+			for _, n := range f.nodes {
+				got := map[string]uint64{}
+				c, err := n.a().Cursor(0)
+				require.NoError(t, err)
+				require.NoError(t, scan(c, func(r *pb.Record) {
+					if got[string(r.Key)] = r.Offset; r.Value == nil {
+						delete(got, string(r.Key))
+					}
+				}))
+				require.Equal(t, want, got, "seed %d, on %s", seed, n.name)
+			}
+		})
+	}
 }

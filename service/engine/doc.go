@@ -71,6 +71,7 @@
 //	cluster.go     the API of a member; member.go opens and stops one
 //	replica.go     the partition of a member, on a group of package raft
 //	metalog.go     its meta log
+//	catchup.go     snapshots and runs for a member that is behind
 //	steward.go     makes the files and the groups follow the catalog
 //	peers.go       hellos, pings, and who may campaign
 //	roster.go      changes and describes the members; leaders.go moves the leaders

@@ -34,8 +34,8 @@ type storedGroup struct {
 	snapshot *raftpb.Snapshot // nil if there is none
 }
 
-// readGroup decodes the meta of the write-ahead log in dir, and reads its snapshot. It returns nil if
-// the log is as a single server has left it, or is still being made.
+// readGroup decodes the meta of the write-ahead log in dir, and reads its snapshot. It returns nil
+// if the log is as a single server has left it, or is still being made.
 func (d *directory) readGroup(dir string, meta []byte) (*storedGroup, error) {
 	m, err := etcdraft.DecodeMeta(meta)
 	if d.identity.MemberID == 0 || errors.Is(err, etcdraft.ErrForeign) {

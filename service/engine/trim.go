@@ -71,8 +71,8 @@ func (p *ledger) reclaim() error {
 	return p.dropBelow(bounds.Start)
 }
 
-// keepsLastEntry reports whether the write-ahead log must never be empty. On a single server without
-// a checkpoint, only an entry tells the next offset. A member has its snapshot for that.
+// keepsLastEntry reports whether the write-ahead log must never be empty. On a single server
+// without a checkpoint, only an entry tells the next offset. A member has its snapshot for that.
 func (p *ledger) keepsLastEntry() bool { return !p.engine.Clustered() }
 
 // dropBelow drops the entries that have only offsets below start, as far as keepsLastEntry allows.
