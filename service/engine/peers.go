@@ -58,14 +58,20 @@ func (m *member) heardWithin(c *contact, ticks int) bool {
 }
 
 // peer returns a member, or nil. Its own word counts first, since it may have moved, and since the
-// roster here may lack it. The caller holds mu.
+// roster here may lack it. After a takeover, the id may go to another server. The caller holds mu.
 func (m *member) peer(id uint64) *pb.Peer {
 	if self := m.self.Load(); id == self.Id && id != 0 {
 		return self
-	} else if c := m.mu.contacts[id]; c != nil && c.heard != nil {
+	} else if c := m.mu.contacts[id]; c != nil && c.heard != nil && !m.isDisplaced(c.heard.From) {
 		return c.heard.From
 	}
 	return peerByID(m.mu.roster, id)
+}
+
+// isDisplaced reports whether the roster has another server under the id of p. The caller holds mu.
+func (m *member) isDisplaced(p *pb.Peer) bool {
+	listed := peerByID(m.currentRoster(), p.Id)
+	return listed != nil && listed.ServerId != p.ServerId
 }
 
 func (m *member) leader(l raft.Leadership) Leader {
@@ -223,10 +229,17 @@ func (m *member) noteDepartures(leaving []uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, id := range leaving {
-		m.contact(id).gone = complete && id != m.self.Load().Id && !slices.ContainsFunc(groups, func(g raft.Standing) bool {
-			return g.Leader == 0 || raft.Seat(g.Seats, id) != pb.Peer_REMOVED
-		})
+		m.contact(id).gone = complete && id != m.self.Load().Id && m.hasLeft(id, groups)
 	}
+}
+
+// hasLeft reports whether another member has left all groups. A new member replays the seats from the
+// founding on, so a missing seat says nothing until it has found its own.
+func (m *member) hasLeft(id uint64, groups []raft.Standing) bool {
+	self := m.self.Load().Id
+	return !slices.ContainsFunc(groups, func(g raft.Standing) bool {
+		return g.Leader == 0 || g.Leader == id || raft.Seat(g.Seats, id) != pb.Peer_REMOVED || raft.Seat(g.Seats, self) == pb.Peer_REMOVED
+	})
 }
 
 // survey returns the groups that run, and reports whether these are all that the catalog has.
@@ -274,7 +287,7 @@ func (m *member) admit(h *pb.Hello) error {
 	case compareTakeovers(h.Takeover, id.Takeover) < 0:
 		return errFenced
 	}
-	if known := peerByID(m.currentRoster(), h.From.Id); known != nil && known.ServerId != h.From.ServerId {
+	if m.isDisplaced(h.From) {
 		return fmt.Errorf("member %d is another server now", h.From.Id)
 	}
 	return nil

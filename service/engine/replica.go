@@ -376,7 +376,7 @@ func (p *replica) Abandon() {
 }
 
 func (p *replica) settle()        {}
-func (p *replica) sync() error    { return p.group.Storage().Sync() }
+func (p *replica) sync() error    { return p.group.Sync() }
 func (p *replica) failure() error { return p.member.failure() }
 
 func (p *replica) setOwner(owner string) error {

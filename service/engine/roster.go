@@ -293,6 +293,9 @@ func (m *member) describeMembers(ctx context.Context, status *pb.Status) {
 			Live:     applied[p.Id] != nil, Leads: leads[p.Id], Version: hello.GetVersion(),
 			Settled: complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return raft.Seat(g.Seats, p.Id) != listed.Role }),
 		}
+		if member.Leaving && p != m.self.Load() {
+			member.Settled = complete && m.hasLeft(p.Id, groups)
+		}
 		if p == m.self.Load() {
 			member.Version = cmp.Or(member.Version, m.options.Version)
 		} else if member.Live && hello != nil && hello.Manual != m.options.Manual {

@@ -122,8 +122,8 @@ func (m *member) follow(l *metaLog) error {
 	deleted, err := m.deletedLogs(l, live, version)
 	if err == nil && made <= version && len(opened)+len(deleted) > 0 {
 		err = l.group.Save(nil, func(s *pb.ReplicaState) { s.Made = version + 1 })
-	} else if err == nil && len(deleted) > 0 {
-		err = l.group.Storage().Sync()
+	} else if err == nil {
+		err = l.group.Sync() // a crash must not bring back a deleted log, or an older roster
 	}
 	if err != nil {
 		return translate(metaName, err)

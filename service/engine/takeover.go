@@ -111,10 +111,8 @@ func (m *member) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
 			break
 		}
 		end, err = p.group.End()
-		loss := &pb.Loss{Log: m.open[p.group.ID>>16].command.Log, Partition: uint32(uint16(p.group.ID)), FirstLost: end.Next, FirstDoubtful: end.Next}
-		if len(end.Seats.GetVoters()) > 1 { // a lone voter never replaces an entry that it has synced
-			loss.FirstDoubtful = end.Committed
-		}
+		loss := &pb.Loss{Log: m.open[p.group.ID>>16].command.Log, Partition: uint32(uint16(p.group.ID)), FirstLost: end.Next}
+		loss.FirstDoubtful = end.Committed // even a lone voter sends an entry before it has synced it
 		forks, losses = append(forks, end.Fork), append(losses, loss)
 	}
 	return forks, losses, err
@@ -122,6 +120,7 @@ func (m *member) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
 
 // force takes over, unless the members that this one reaches can elect leaders.
 func (m *member) force(ctx context.Context) ([]*pb.Loss, error) {
+	known := m.identity.Load().Takeover
 	wait, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	_, err := m.confirm(wait)
@@ -135,6 +134,8 @@ func (m *member) force(ctx context.Context) ([]*pb.Loss, error) {
 	defer m.stewarding.Unlock()
 	if m.life.Err() != nil {
 		return nil, errStopping
+	} else if m.identity.Load().Takeover != known { // it may have rejoined, with an empty meta log
+		return nil, reason.New(reason.Conflict, "%s has just learned of another forced promotion: see tidemark status", m.self.Load().Name)
 	}
 	losses, err := m.takeOver()
 	if err != nil {

@@ -239,6 +239,13 @@ func (g *Group) receive(m *raftpb.Message) {
 		if !g.mayRead() {
 			return
 		}
+	case raftpb.MsgVoteResp:
+		// The votes of the others are enough for raft. But a leader whose term is not durable could
+		// win that term again after a power loss, with another log.
+		if n := len(g.writes); n > 0 {
+			g.writes[n-1].responses = append(g.writes[n-1].responses, m)
+			return
+		}
 	case raftpb.MsgHeartbeat:
 		// A heartbeat commits only entries that this member has acknowledged.
 		if m.GetCommit() > g.last && m.GetTerm() >= g.leadership.Term {

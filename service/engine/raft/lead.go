@@ -47,7 +47,9 @@ func (g *Group) Hurry() {
 func (g *Group) tick() {
 	g.ticks++
 	g.probed = g.probed[:0]
-	g.node.Tick()
+	if len(g.writes) == 0 || g.node.BasicStatus().RaftState != etcd.StateCandidate {
+		g.node.Tick() // a candidate that gave up before its own vote is durable might never win
+	}
 	g.retryReads()
 	if g.waiting() >= stuckTicks {
 		g.check(fmt.Errorf("the disk has not finished a write for %d ticks", stuckTicks))

@@ -193,9 +193,16 @@ func (g *Group) Save(hard *raftpb.HardState, change func(*pb.ReplicaState)) erro
 		err = pending.Wait(context.Background())
 	}
 	if err == nil {
-		err = g.storage.Sync()
+		err = g.Sync()
 	}
 	return err
+}
+
+// Sync returns once no crash can take back what the machine has applied or restored.
+func (g *Group) Sync() error {
+	g.loop.turn.Lock()   // a step restores the machine before it saves the snapshot
+	g.loop.turn.Unlock() //lint:ignore SA2001 it waits for the step
+	return g.storage.Sync()
 }
 
 // submit queues an update, together with a change of the state if there is one.
@@ -230,7 +237,6 @@ func (g *Group) Truncate(index uint64, state []byte) error {
 type End struct {
 	Fork            *pb.Fork
 	Next, Committed uint64 // the offsets after the last entry, and after the last applied one
-	Seats           *pb.Seats
 }
 
 // End returns the end of the log. If the group runs, entries that are not durable yet count too, and
@@ -241,7 +247,7 @@ func (g *Group) End() (end End, err error) {
 	err = catch(func() {
 		term, _ := g.storage.Term(g.last)
 		fork := &pb.Fork{Group: g.ID, Index: g.last, Term: term, Commit: g.applied.index}
-		end = End{fork, g.end().Next(), g.applied.header.Next(), g.seats}
+		end = End{fork, g.end().Next(), g.applied.header.Next()}
 	})
 	return end, err
 }
