@@ -74,7 +74,8 @@ func (r *rig) startLoad() {
 		l.readers.Go(func() { repeat(l.reading, func(ctx context.Context) { l.probe(ctx, m) }) })
 	}
 	c, a, b := r.cluster(), l.newReader(grpc), l.newReader(kafka)
-	k := r.kafkaClient(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{logName: {0: kgo.NewOffset().At(0)}}))
+	k := r.kafkaClient(kgo.AlwaysRetryEOF(), // A server may be killed before its first answer.
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{logName: {0: kgo.NewOffset().At(0)}}))
 	l.readers.Go(func() { defer c.Close(); l.tail(c.Log(logName), a) })
 	l.readers.Go(func() { defer k.Close(); l.consume(k, b) })
 }

@@ -194,8 +194,8 @@ func powerCuts(r *rig) {
 	r.prepareDisks(3)
 	r.begin(3)
 	var one, all uint64
-	rounds := r.scaled(10)
-	for range rounds {
+	var rounds int
+	for ; rounds < r.scaled(10) || min(one, all) == 0 && rounds < 10; rounds++ {
 		one += r.powerCut(r.pick(r.members))
 		all += r.powerCut(r.members...)
 	}

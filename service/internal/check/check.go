@@ -148,10 +148,11 @@ func (c *checker) checkReaders() {
 	for _, reader := range c.Readers {
 		var next uint64
 		for _, p := range reader.Polls {
+			next = max(next, p.Start)
 			for _, r := range p.Records {
 				if r.Offset < next {
 					c.report(NonmonotonicPoll, "%s got offset %d at %v, want %d", reader.Name, r.Offset, p.End, next)
-				} else if r.Offset > max(next, p.Start) {
+				} else if r.Offset > next {
 					c.report(PollSkip, "%s got offset %d at %v, want %d", reader.Name, r.Offset, p.End, next)
 				}
 				read[r.Offset], next = true, r.Offset+1

@@ -47,7 +47,7 @@ func TestEachAnomalyIsFound(t *testing.T) {
 		"an unknown append is absent": {
 			func(h *History) { h.Appends[3].Outcome = Unknown }, nil},
 		"a reader skips trimmed records": {
-			func(h *History) { h.read(Record{2, c}); h.Readers[0].Polls[0].Start = 2 }, nil},
+			func(h *History) { h.Readers[0].Polls = []Poll{{45, 2, nil}, {50, 0, []Record{{2, c}}}} }, nil},
 		"trimmed records were read": {
 			func(h *History) { h.Replicas = replicas(2, c) }, nil},
 		"trimmed records were not read": {
