@@ -57,7 +57,7 @@ func (m *member) openReplica(c *pb.LogCommand, n int, made uint64) (*replica, er
 	options := etcdraft.Options{Log: *p.options()}
 	options.Log.MustExist, options.Log.ExpectLSN = founding.Version < made, saved.lsn
 	options.Adopt = func(log *wal.Log) (etcdraft.Adoption, error) { return p.adopt(log, saved) }
-	config := raft.Config{ID: groupID(c.LogId, n), Name: p.name, Logger: p.logger}
+	config := raft.Config{ID: groupID(c.LogId, n), Name: p.name, Logger: p.logger, Gather: !m.options.Stepped}
 	if p.group, err = m.openGroup(config, p.walDir(), options, p.owner, founding); err != nil {
 		return nil, err
 	}

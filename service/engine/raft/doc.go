@@ -25,6 +25,7 @@
 //
 //	loop.go     the Loop: ticks, messages, and the stop after a failure
 //	group.go    a Group: what comes in, what is written, and what is applied
+//	gather.go   how a leader lets more proposals share a sync
 //	storage.go  the stored form of entries, and what raft reads
 //	snapshot.go snapshots that come from the leader
 //	reads.go    barriers for linearizable reads

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -65,6 +66,7 @@ type Config struct {
 	Name     string // for people
 	Logger   *slog.Logger
 	Forward  bool // followers pass proposals on to the leader
+	Gather   bool // proposals may wait for others, by the clock: see gather
 }
 
 // Group is one raft group on this member. Its exported methods are safe for concurrent use.
@@ -88,12 +90,15 @@ type Group struct {
 	reads         []*read
 	leadership    Leadership
 	office        office
-	probed        []uint64 // members, in this tick: see repeatsProbe
+	gather        gather
+	alarm         *time.Timer // ends a wait of gather
+	probed        []uint64    // members, in this tick: see repeatsProbe
 
 	mu struct {
 		sync.Mutex
 		saved     *pb.ReplicaState
 		proposals []proposal
+		proposed  int // their bytes
 		nextRead  *read
 		readID    [16]byte // random, and then counted up
 		stopped   bool
@@ -123,6 +128,8 @@ type write struct {
 func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
 	g := &Group{Config: c, loop: l}
 	rand.Read(g.mu.readID[:])
+	g.alarm = time.AfterFunc(time.Hour, func() { l.rouse(g) })
+	g.alarm.Stop()
 	options.Format, options.Notify = format{}, func() { l.rouse(g) }
 	var err error
 	if g.storage, err = etcdraft.Open(dir, &options); err != nil {
@@ -207,12 +214,10 @@ func (g *Group) Propose(term uint64, entries ...[]byte) {
 	if g.mu.stopped {
 		return
 	}
-	if len(g.mu.proposals) == 0 {
-		g.loop.rouse(g)
-	}
 	for _, data := range entries {
-		g.mu.proposals = append(g.mu.proposals, proposal{term, data})
+		g.mu.proposals, g.mu.proposed = append(g.mu.proposals, proposal{term, data}), g.mu.proposed+len(data)
 	}
+	g.loop.rouse(g)
 }
 
 // check stops all groups if there is an error.
@@ -266,7 +271,9 @@ func (g *Group) receive(m *raftpb.Message) {
 // advance passes the finished writes and the queued requests to raft, and handles one Ready.
 func (g *Group) advance() {
 	g.finishWrites()
-	g.propose()
+	if !g.gathers() {
+		g.propose()
+	}
 	g.beginRead()
 	if g.node.HasReady() {
 		g.ready()
@@ -282,7 +289,7 @@ func (g *Group) advance() {
 func (g *Group) propose() {
 	g.mu.Lock()
 	proposals := g.mu.proposals
-	g.mu.proposals = nil
+	g.mu.proposals, g.mu.proposed = nil, 0
 	g.mu.Unlock()
 	if len(proposals) == 0 {
 		return
@@ -295,6 +302,7 @@ func (g *Group) propose() {
 		}
 	}
 	if len(entries) > 0 {
+		g.gather.begin(time.Now(), len(entries))
 		g.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &g.Self, Entries: entries})
 	}
 }
