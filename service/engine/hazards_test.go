@@ -150,3 +150,26 @@ func TestMemberThatIsCatchingUpDismissesNoOther(t *testing.T) {
 	require.False(t, m.hasLeft(2, seated(1, 1)), "these are the seats of the founding")
 	require.False(t, m.hasLeft(2, seated(2, 1, 3)), "it leads, so these seats are old")
 }
+
+func TestNewLogGetsALeaderWhileADemotionWaitsForADeadVoter(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a := f.nodes[0]
+		f.nodes[2].crash()
+		time.Sleep(2 * time.Second)
+		require.NoError(f.t, a.SetRole(ctx, "b", pb.Peer_LEARNER))
+		log, err := a.CreateLog("new", nil)
+		require.NoError(f.t, err)
+		f.await("a leader", func() bool { return log.partitions[0].Leader().Peer != nil })
+	})
+}
+
+func TestMemberRefusesPartitionsThatWouldFillItsDisk(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		a := f.nodes[0]
+		a.reserve.measure = func() (int64, error) { return 4 * newPartitionSize, nil }
+		_, err := a.CreateLog("wide", &pb.LogConfig{Partitions: 5})
+		requireReason(f.t, reason.NoSpace, err)
+		_, err = a.UpdateLog("a", &pb.LogConfig{Partitions: 5})
+		require.NoError(f.t, err)
+	})
+}

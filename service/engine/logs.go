@@ -150,7 +150,7 @@ func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
 	if err := CheckName(name); err != nil {
 		return nil, err
 	}
-	return e.changeLog(name, func(all *catalog) (*pb.Command, error) {
+	return e.changeLog(name, config, func(all *catalog) (*pb.Command, error) {
 		if all.logs[name] != nil {
 			return nil, reason.New(reason.LogExists, "log %s exists already", name)
 		}
@@ -162,7 +162,7 @@ func (e *Engine) CreateLog(name string, config *pb.LogConfig) (*Log, error) {
 // UpdateLog replaces the configuration of a log, and returns once that is durable. The number of
 // partitions can only rise, and 0 keeps it.
 func (e *Engine) UpdateLog(name string, config *pb.LogConfig) (*Log, error) {
-	return e.changeLog(name, func(all *catalog) (*pb.Command, error) {
+	return e.changeLog(name, config, func(all *catalog) (*pb.Command, error) {
 		old := all.logs[name]
 		if old == nil {
 			return nil, cmp.Or(CheckName(name), noSuchLog(name))
@@ -176,7 +176,10 @@ func (e *Engine) UpdateLog(name string, config *pb.LogConfig) (*Log, error) {
 	})
 }
 
-func (e *Engine) changeLog(name string, p plan) (log *Log, err error) {
+func (e *Engine) changeLog(name string, config *pb.LogConfig, p plan) (log *Log, err error) {
+	if err := e.roomForReplicas(name, config); err != nil {
+		return nil, err
+	}
 	err = e.decide(p, func(command *pb.Command) (err error) {
 		log, err = e.commitLog(command)
 		return err
@@ -185,6 +188,16 @@ func (e *Engine) changeLog(name string, p plan) (log *Log, err error) {
 		return log, err
 	}
 	return e.member.awaitLog(name)
+}
+
+// roomForReplicas lets a member refuse partitions that its disk has no room for. Once they are in the
+// meta log, each member that cannot make them stops.
+func (e *Engine) roomForReplicas(name string, config *pb.LogConfig) error {
+	want, have := max(config.GetPartitions(), 1), e.meta.find(name).GetConfig().GetPartitions()
+	if e.member == nil || want <= have || want > MaxPartitions {
+		return nil
+	}
+	return e.reserve.take("log "+name, int64(want-have)*newPartitionSize, config)
 }
 
 // withPartitions returns a copy of config that has n partitions if config says 0.

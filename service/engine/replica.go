@@ -439,7 +439,10 @@ func foundingOf(c *pb.LogCommand, partition int) *pb.Founding {
 func (m *member) found(all *catalog, c, old *pb.LogCommand) {
 	seated := m.metaLog.Load().group.State().Seats.Voters
 	voters := slices.DeleteFunc(slices.Clone(seated), func(id uint64) bool { return peerByID(all.roster, id).GetRole() != pb.Peer_VOTER })
-	if len(voters) == 0 {
+	m.mu.Lock()
+	live := slices.DeleteFunc(m.live(), func(id uint64) bool { return !slices.Contains(voters, id) })
+	m.mu.Unlock()
+	if 2*len(live) <= len(voters) { // the meta log still needs a voter that is leaving
 		voters = seated
 	}
 	founding := &pb.Founding{Version: all.version + 1, Voters: voters, Incarnation: all.roster.Incarnation}
