@@ -257,6 +257,7 @@ func (g *Group) receive(m *raftpb.Message) {
 			g.check(fmt.Errorf("%w: it has acknowledged entry %d, and its log ends at %d", ErrForgotten, m.GetCommit(), g.last))
 		}
 	case raftpb.MsgHeartbeatResp:
+		g.witness(m.GetFrom())
 		if g.repeatsProbe(m) {
 			return
 		}

@@ -35,6 +35,10 @@ type office struct {
 	mark     uint64 // a recent commit index
 	commit   uint64 // at the last tick
 	late     uint64 // one bit for each tick: see lateLimit
+
+	roster    uint64   // the version that it follows
+	rosterAt  int      // since this tick
+	witnesses []uint64 // the members that have answered since
 }
 
 // Hurry lets the member campaign at once. The member that has created a group does that.

@@ -40,6 +40,9 @@ func (g *Group) followRoster() {
 	if roster == nil || roster.Version < g.seats.Roster {
 		return
 	}
+	if o := &g.office; o.roster != roster.Version {
+		o.roster, o.rosterAt, o.witnesses = roster.Version, g.ticks, nil
+	}
 	for _, p := range roster.Members {
 		if change, ok := g.stepFor(p); ok {
 			g.office.changing = g.node.ProposeConfChange(&raftpb.ConfChangeV2{
@@ -70,19 +73,27 @@ func (g *Group) stepFor(p *pb.Peer) (change raftpb.ConfChangeType, ok bool) {
 	}
 }
 
-// majorityWithout reports whether most of the other voters are live.
+// majorityWithout reports whether most of the other voters are live. A voter that has failed
+// just before the operator's command still looks live, so it must have answered since.
 func (g *Group) majorityWithout(leaving uint64) bool {
 	balance := 0
 	for _, id := range g.seats.Voters {
 		switch {
 		case id == leaving:
-		case slices.Contains(g.loop.policy.Live, id):
+		case id == g.Self, slices.Contains(g.loop.policy.Live, id) && slices.Contains(g.office.witnesses, id):
 			balance++
 		default:
 			balance--
 		}
 	}
 	return balance > 0
+}
+
+// witness notes an answer of a member. One that comes at once may be older than the roster.
+func (g *Group) witness(id uint64) {
+	if o := &g.office; g.ticks > o.rosterAt && !slices.Contains(o.witnesses, id) {
+		o.witnesses = append(o.witnesses, id)
+	}
 }
 
 // changeSeats applies a committed change of members, unless the seats have it already.
