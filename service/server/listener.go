@@ -32,10 +32,12 @@ func (l *limited) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+	c := &slotConn{conn, sync.OnceFunc(func() { <-l.slots })}
 	select {
 	case l.slots <- struct{}{}:
-		return &slotConn{conn, sync.OnceFunc(func() { <-l.slots })}, nil
+		return c, nil
 	case <-l.closed:
+		c.SetLinger(0) // a reset, as for the connections that were not accepted
 		conn.Close()
 		return nil, net.ErrClosed
 	}
@@ -54,6 +56,13 @@ type slotConn struct {
 func (c *slotConn) Close() error {
 	defer c.release()
 	return c.Conn.Close()
+}
+
+func (c *slotConn) SetLinger(seconds int) error {
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		return tcp.SetLinger(seconds)
+	}
+	return errors.ErrUnsupported
 }
 
 func (c *slotConn) CloseWrite() error {

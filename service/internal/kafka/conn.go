@@ -60,6 +60,7 @@ type conn struct {
 	batches   *buffer                   // of the present answer, if it is to a Fetch
 	lastFetch int                       // bytes of the batches in the last answer that had some
 	failing   map[engine.Partition]bool // the last batch for it has failed
+	served    bool                      // it has had a request other than ApiVersions
 
 	due    atomic.Int32  // answers
 	logged atomic.Uint64 // one bit for each reason that is in the server's log
@@ -82,6 +83,11 @@ func (b *broker) serve(ctx context.Context, socket net.Conn) {
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.ctx, c.hangUp = context.WithCancelCause(ctx)
 	defer c.close(socket)
+	defer func() {
+		if ctx.Err() != nil && !c.served {
+			reset(socket)
+		}
+	}()
 
 	cutOff := time.AfterFunc(time.Hour, func() { socket.Close() })
 	cutOff.Stop()
@@ -146,6 +152,14 @@ func (c *conn) close(socket net.Conn) {
 		io.Copy(io.Discard, socket)
 	}
 	socket.Close()
+}
+
+// reset ends a new connection when the server stops. After a gentle close, franz-go would conclude
+// that it needs TLS or SASL, and fail its records. After a reset it tries again.
+func reset(socket net.Conn) {
+	if tcp, ok := socket.(interface{ SetLinger(int) error }); ok && tcp.SetLinger(0) == nil {
+		socket.Close()
+	}
 }
 
 // read takes requests until there is an error.
@@ -220,6 +234,7 @@ func (c *conn) write(queue <-chan *turn) {
 
 func (c *conn) send(t *turn) error {
 	response := t.answer()
+	c.served = c.served || response == nil || response.Key() != kmsg.ApiVersions.Int16()
 	if response == nil && !t.bare {
 		return nil
 	}

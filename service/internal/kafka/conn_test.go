@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"encoding/binary"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -314,4 +315,16 @@ func TestAnOverlongServerNameIsNotAdvertised(t *testing.T) {
 	w.Conn = tls.Client(w.Conn, &tls.Config{InsecureSkipVerify: true, ServerName: strings.Repeat("x", 10_000)})
 	require.NoError(t, w.logIn("read", f.tokens["read"]))
 	require.Equal(t, "127.0.0.1", w.ask(describing()).(*kmsg.MetadataResponse).Brokers[0].Host)
+}
+
+func TestStopResetsOnlyNewConnections(t *testing.T) {
+	r := simulate(t)
+	fresh, used := r.dial(), r.dial()
+	fresh.ask(kmsg.NewPtrApiVersionsRequest())
+	used.ask(kmsg.NewPtrMetadataRequest())
+	r.Stop()
+	used.requireClosed()
+	_, err := fresh.Read(make([]byte, 1))
+	require.Error(t, err)
+	require.NotErrorIs(t, err, io.EOF)
 }
