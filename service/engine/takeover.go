@@ -132,9 +132,12 @@ func (m *member) force(ctx context.Context) ([]*pb.Loss, error) {
 
 	m.stewarding.Lock()
 	defer m.stewarding.Unlock()
+	m.mu.Lock()
+	listed := peerByID(m.mu.roster, m.self.Load().Id) != nil
+	m.mu.Unlock()
 	if m.life.Err() != nil {
 		return nil, errStopping
-	} else if m.identity.Load().Takeover != known { // it may have rejoined, with an empty meta log
+	} else if m.identity.Load().Takeover != known || !listed { // it may have rejoined, with an empty meta log
 		return nil, reason.New(reason.Conflict, "%s has just learned of another forced promotion: see tidemark status", m.self.Load().Name)
 	}
 	losses, err := m.takeOver()

@@ -68,10 +68,20 @@ func (g *Group) tick() {
 		g.office.left = 0
 		g.machine.Abandon()
 	}
+	g.relieve(status.Lead)
 	hurry := g.office.hurry > 0 || g.loop.policy.Eager || len(g.seats.Voters) == 1
 	g.office.hurry = max(0, g.office.hurry-1)
 	if hurry && status.Lead == 0 && status.RaftState != etcd.StateCandidate && slices.Contains(g.seats.Voters, g.Self) {
 		g.node.Campaign() // a pre-vote, which disturbs no leader
+	}
+}
+
+// relieve asks a leader to hand over if the roster no longer has it as a voter. That leader may never
+// learn the roster, since the meta log may have dropped it already.
+func (g *Group) relieve(leader uint64) {
+	current := g.loop.policy.Roster.GetVersion() >= g.seats.Roster
+	if leader != 0 && g.ticks%transferTicks == 0 && current && !g.staysVoter(leader) && g.staysVoter(g.Self) {
+		g.node.TransferLeader(g.Self)
 	}
 }
 
