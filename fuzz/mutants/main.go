@@ -3,6 +3,7 @@
 //	go run ./fuzz/mutants                  run all mutants
 //	go run ./fuzz/mutants front hold       run the mutants whose names match a regexp
 //	go run ./fuzz/mutants -n 6             run six mutants, which the commit chooses
+//	go run ./fuzz/mutants -patches DIR     run the mutants in another directory
 //
 // # A mutant
 //
@@ -49,11 +50,12 @@ func main() {
 	seed := flag.String("seed", "", "any text, which chooses the mutants for -n; the default is the commit at HEAD")
 	jobs := flag.Int("jobs", 2, "how many mutants to run at the same time, each in a copy of the module")
 	limit := flag.Duration("timeout", time.Minute, "how long a test may take; a quarter of it if the mutant has a guard")
+	patches := flag.String("patches", "fuzz/mutants/patches", "the directory of the mutants, below the root of the module")
 	verbose := flag.Bool("v", false, "print the output of the tests")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	s := &session{jobs: max(1, *jobs), limit: *limit, verbose: *verbose}
+	s := &session{patches: *patches, jobs: max(1, *jobs), limit: *limit, verbose: *verbose}
 	survivors, err := s.run(ctx, *n, *seed, flag.Args())
 	switch {
 	case err != nil:
@@ -67,6 +69,7 @@ func main() {
 // session is one run of the command.
 type session struct {
 	root    string // of the module
+	patches string // a directory below root
 	jobs    int
 	limit   time.Duration
 	verbose bool
@@ -80,7 +83,7 @@ func (s *session) run(ctx context.Context, n int, seed string, patterns []string
 	if s.root, err = moduleRoot(); err != nil {
 		return 0, err
 	}
-	all, err := loadMutants(os.DirFS(filepath.Join(s.root, "fuzz", "mutants", "patches")))
+	all, err := loadMutants(os.DirFS(filepath.Join(s.root, s.patches)))
 	if err != nil {
 		return 0, err
 	}
@@ -203,10 +206,22 @@ func (s *session) one(ctx context.Context, t tree, m *mutant) {
 	fmt.Printf("%-9s %5.1fs  %-52s %s %s\n%19s%s\n", word, time.Since(start).Seconds(), m.name, m.pkg, m.test, "", m.rule)
 	if why != "" {
 		fmt.Printf("%19s%s\n", "", why)
+	} else {
+		fmt.Printf("%19s%.160s\n", "", lineWith(res.text, cmp.Or(m.says, m.guard)))
 	}
 	if err == nil && (s.verbose || why != "") {
 		fmt.Println(tail(res.text, 60))
 	}
+}
+
+// lineWith returns the first line of text that contains part.
+func lineWith(text, part string) string {
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, part) {
+			return strings.TrimSpace(line)
+		}
+	}
+	return ""
 }
 
 // tail returns the last n lines of text.

@@ -94,9 +94,9 @@ type event struct {
 // test runs tests of a package. It returns an error if go test cannot run them, but not if a test
 // fails.
 func (t tree) test(ctx context.Context, pkg, run, args string, limit time.Duration) (result, error) {
-	argv := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", limit.String(), "-run", run, pkg}
+	argv := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", limit.String(), "-run", run, "."}
 	cmd := exec.CommandContext(ctx, "go", append(argv, strings.Fields(args)...)...)
-	cmd.Dir = t.dir
+	cmd.Dir = filepath.Join(t.dir, pkg) // it may be in a nested module
 	cmd.Env = append(os.Environ(), "GOWORK=off")
 	cmd.WaitDelay = 5 * time.Second
 	var out, errs bytes.Buffer

@@ -7,13 +7,14 @@ package cluster_test
 //	go test ./cluster -run Simulation -sim.seed 17          replays one seed, with a trace
 //
 //	simloop_test.go      the clock, the events and the actors
-//	simserver_test.go    processes and their disks; simnet_test.go has the network
+//	simserver_test.go    processes and their disks; simnet_test.go has the network, and checks packets
 //	simfaults_test.go    what a seed turns on, and the faults
 //	simclients_test.go   producers and readers; simmeta_test.go has the clients of the meta log
 //	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
 //	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
 
 import (
+	"cmp"
 	"context"
 	cryptorand "crypto/rand"
 	"flag"
@@ -47,12 +48,13 @@ var (
 // simKinds are the events that 1000 seeds must have. Otherwise the simulation proves too little.
 var simKinds = []string{
 	"acks", "acks of a repetition", "unknown outcomes", "refusals", "conflicts", "linearizable reads",
-	"elections", "snapshots of a partition", "trims",
+	"elections", "snapshots of a partition", "acks of a repetition below the start", "trims", "compactions", "compacted records",
 	"logs created", "logs deleted", "offsets committed",
 	"packets dropped", "packets repeated", "splits", "one-way splits", "bridges",
 	"power losses", "power losses of all", "kills", "stops", "pauses", "failed syncs", "full disks", "slow disks",
 	"servers that became a cluster", "members added", "members demoted", "members promoted", "members removed",
-	"members replaced", "transfers", "promotions", "forced promotions", "diverged records",
+	"members replaced", "transfers", "promotions", "forced promotions", "crashes in a takeover",
+	"diverged records",
 }
 
 func TestSimulation(t *testing.T) {
@@ -88,14 +90,15 @@ func TestSimulation(t *testing.T) {
 
 func TestSeedReplays(t *testing.T) {
 	traces := map[string]bool{}
-	for seed := range uint64(5) {
+	n := cmp.Or(*simSeeds/100, 3)
+	for seed := range n {
 		var first, second strings.Builder
 		simulate(t, *simFirst+seed, &first)
 		simulate(t, *simFirst+seed, &second)
 		require.Equal(t, first.String(), second.String(), "seed %d", *simFirst+seed)
 		traces[first.String()] = true
 	}
-	require.Len(t, traces, 5)
+	require.Len(t, traces, int(n))
 }
 
 func replayOf(seed uint64) string {

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strconv"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -44,6 +42,7 @@ type history struct {
 	sequences map[uint64]uint32 // the next one of each producer
 	leaders   map[uint64]string // by epoch
 	epoch     uint64            // the highest in which a member has shown new records
+	start     uint64            // the highest that a member has shown
 	trimmed   uint64            // the highest start that a trim has returned
 }
 
@@ -111,7 +110,7 @@ func (p *process) view(id stream) *view {
 
 func (v *view) update(b engine.Bounds) {
 	s, was := v.process.sim, v.bounds
-	v.bounds = b
+	v.bounds, v.start = b, max(v.start, b.Start)
 	if b != was {
 		s.logf("%v has %+v", v, b)
 		s.check(b.Start <= b.HighWatermark && b.HighWatermark <= b.Next, "bounds out of order: %v has %+v", v, b)
@@ -283,29 +282,5 @@ func (t *attempt) acknowledge() {
 	b.acked = true
 	if s.onAck != nil {
 		s.onAck(t.process)
-	}
-}
-
-// ballot is the vote of a member in one term, or the leader of that term if voter is 0.
-type ballot struct {
-	incarnation            uint32
-	by, group, term, voter uint64
-}
-
-// checkVotes checks that a member votes once in a term, and that one member leads in it.
-func (s *sim) checkVotes(p *process, packet engine.Packet) {
-	takeover := packet.Hello.GetTakeover()
-	for _, m := range packet.Messages {
-		key, chosen := ballot{takeover.GetIncarnation(), takeover.GetBy(), m.Group, m.GetTerm(), 0}, m.GetFrom()
-		switch kind := m.GetType(); {
-		case kind == raftpb.MsgVoteResp && !m.GetReject():
-			key.voter, chosen = m.GetFrom(), m.GetTo()
-		case kind != raftpb.MsgApp:
-			continue
-		}
-		if first, ok := s.ledger.votes[key]; ok && first != chosen {
-			s.check(false, "two leaders: %v is for member %d, and before it was %d: %+v", p, chosen, first, key)
-		}
-		s.ledger.votes[key] = chosen
 	}
 }

@@ -79,7 +79,7 @@ func (s *sim) leaderOf(id stream) *view {
 	var views []*view
 	anyone := !s.calm && s.oneIn(10)
 	for _, p := range s.up() {
-		if v := p.view(id); v != nil && (v.leads || anyone) {
+		if v := p.view(id); v != nil && (v.leads || anyone) && (!p.paused() || s.oneIn(4)) {
 			views = append(views, v)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -39,7 +40,7 @@ type simPlan struct {
 }
 
 var simFaults = map[string]func(*actor){
-	"split": split, "one-way": splitOneWay, "bridge": bridge, "isolate": isolate,
+	"split": split, "one-way": splitOneWay, "bridge": bridge, "isolate": isolate, "depose": depose,
 	"power": losePower, "blackout": blackout, "kill": kill, "stop": stop, "pause": pause,
 	"sync": failSync, "full": fillDisk, "slow": slowDisk,
 }
@@ -60,6 +61,7 @@ func (s *sim) drawPlan() simPlan {
 	if s.oneIn(100) {
 		p.length *= 8
 	}
+	p.retains = p.retains && !p.inPlace // a single server commits and trims between two looks
 	if p.trims || p.compacts || p.retains {
 		p.padding = oneOf(s, 500, 1500)
 	}
@@ -70,7 +72,6 @@ func (s *sim) drawPlan() simPlan {
 		p.chores = slices.DeleteFunc(p.chores, func(chore string) bool { return chore == "transfer" })
 		p.chores = append(p.chores, oneOf(s, "promote", "force", "force"), oneOf(s, "promote", "force"))
 	}
-	p.compacts = false
 	return p
 }
 
@@ -170,6 +171,23 @@ func isolate(a *actor) {
 	a.separate("splits", []*simServer{a.victim().simServer}, a.servers, a.about(2*time.Second))
 }
 
+// depose cuts a leader off with an open append, just until another one has acknowledged something.
+func depose(a *actor) {
+	a.victim()
+	v := a.leaderOf(a.anyStream())
+	if v == nil {
+		return
+	}
+	old := []*simServer{v.process.simServer}
+	a.note("splits", old)
+	a.spawn(func(a *actor) { a.send(v, a.newBatch(v.stream, engine.Conditions{})) })
+	for end, deadline := v.end(), a.now()+2*time.Second; v.end() == end && a.now() < deadline && !a.calm; {
+		a.cut(old, a.servers, 40*time.Millisecond)
+		a.cut(a.servers, old, 40*time.Millisecond)
+		a.sleep(30 * time.Millisecond)
+	}
+}
+
 func splitOneWay(a *actor) {
 	from, to := a.sides()
 	if a.oneIn(2) {
@@ -236,14 +254,18 @@ func (a *actor) stopGently(p *process) {
 // pause stops the steps and the ticks of a process. When it goes on, it takes the calls of clients
 // before it reads the network.
 func pause(a *actor) {
-	p, d := a.victim(), a.about(2*time.Second)
+	p, d := a.victim(), time.Second+a.about(time.Second)
+	a.lull = max(a.lull, a.now()+d/2) // the others get a chance to elect a leader
 	a.note("pauses", p, d)
 	p.pausedUntil = max(p.pausedUntil, a.now()+d)
 	a.after(d, p.step)
-	a.sleep(d - time.Millisecond)
-	if !a.calm {
-		a.readFresh(p)
+	a.sleep(d - 200*time.Millisecond)
+	a.spawn(appendIf)
+	a.sleep(199 * time.Millisecond)
+	if v := p.view(a.anyStream()); v != nil {
+		a.send(v, a.newBatch(v.stream, engine.Conditions{}))
 	}
+	a.readFresh(p)
 }
 
 func failSync(a *actor) {

@@ -174,14 +174,15 @@ func (s *sim) checkLoss(e *era, loss *pb.Loss) {
 	s.counts["records lost by force"] += int(was.end() - min(was.end(), loss.FirstLost))
 }
 
-// checkDiverged looks for each record that a member had shown and the new era lacks.
+// checkDiverged looks for each record that a member had shown and the new era lacks. A trim or a
+// compaction of the old era may have reached the member at the last moment.
 func (s *sim) checkDiverged(m move) {
 	var saved map[string]bool
 	now := m.to.history(m.stream)
-	for offset := m.bounds.Start; offset < m.bounds.HighWatermark && m.log == mainLog; offset++ {
+	for offset := m.start; offset < m.bounds.HighWatermark && m.log == mainLog; offset++ {
 		f := m.records[offset]
 		replaced := func(later fact) bool { return s.plan.compacts && bytes.Equal(later.record().Key, f.record().Key) }
-		if offset < now.end() && now.records[offset] == f || slices.ContainsFunc(m.records[offset+1:m.bounds.HighWatermark], replaced) {
+		if offset < now.end() && now.records[offset] == f || slices.ContainsFunc(m.records[offset+1:], replaced) {
 			continue
 		}
 		if saved == nil {

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -22,6 +23,7 @@ func (p *process) Send(to *pb.Peer, packet engine.Packet) {
 		target := s.server(to.PeerAddress)
 		s.counts["packets"]++
 		s.checkVotes(p, packet)
+		s.checkPromises(p, packet)
 		if s.isCut(p.simServer, target) {
 			return
 		} else if !s.calm && s.oneIn(s.plan.dropEvery) {
@@ -48,8 +50,12 @@ func (s *sim) deliver(to *simServer, packet engine.Packet) {
 	p := to.process
 	if !p.running() {
 		return
-	} else if p.paused() {
-		s.after(p.pausedUntil-s.now()+s.about(20*time.Millisecond), func() { s.deliver(to, packet) })
+	} else if s.now() < p.pausedUntil+20*time.Millisecond { // see pause
+		s.after(p.pausedUntil-s.now()+s.about(50*time.Millisecond), func() {
+			if !p.ended() {
+				s.deliver(to, packet)
+			}
+		})
 		return
 	}
 	for _, m := range packet.Messages {
@@ -103,4 +109,50 @@ func (a *actor) carry(from *process, to *simServer, req *pb.PeerRequest) *pb.Pee
 	}
 	a.post(from, "step", from.step)
 	return response
+}
+
+// ballot is the vote of a member in one term, or the leader of that term if voter is 0.
+type ballot struct {
+	incarnation            uint32
+	by, group, term, voter uint64
+}
+
+// checkVotes checks that a member votes once in a term, and that one member leads in it.
+func (s *sim) checkVotes(p *process, packet engine.Packet) {
+	takeover := packet.Hello.GetTakeover()
+	for _, m := range packet.Messages {
+		key, chosen := ballot{takeover.GetIncarnation(), takeover.GetBy(), m.Group, m.GetTerm(), 0}, m.GetFrom()
+		switch kind := m.GetType(); {
+		case kind == raftpb.MsgVoteResp && !m.GetReject():
+			key.voter, chosen = m.GetFrom(), m.GetTo()
+		case kind != raftpb.MsgApp:
+			continue
+		}
+		if first, ok := s.ledger.votes[key]; ok && first != chosen {
+			s.check(false, "two leaders: %v is for member %d, and before it was %d: %+v", p, chosen, first, key)
+		}
+		s.ledger.votes[key] = chosen
+	}
+}
+
+// checkPromises checks that a member's disk has each vote and each entry of the main log that it
+// confirms. A power loss at just that moment would be rare.
+func (s *sim) checkPromises(p *process, packet engine.Packet) {
+	for _, m := range packet.Messages {
+		kind := m.GetType()
+		if m.Group>>16 != 1 || m.GetReject() || kind != raftpb.MsgVoteResp && kind != raftpb.MsgAppResp {
+			continue
+		}
+		v := p.view(stream{mainLog, uint32(uint16(m.Group))})
+		if v == nil || v.era != p.era() {
+			continue
+		}
+		stats := v.Stats()
+		stored, err := etcdraft.DecodeMeta(stats.WAL.Meta())
+		kept := kind == raftpb.MsgVoteResp && stored.Vote == m.GetTo() || kind == raftpb.MsgAppResp && stored.Last >= m.GetIndex()
+		if stats.Err == nil && err == nil && (stored.Term < m.GetTerm() || stored.Term == m.GetTerm() && !kept) {
+			s.check(false, "not durable: %v sends %v for term %d and index %d, and has stored term %d, vote %d and %d entries",
+				v, kind, m.GetTerm(), m.GetIndex(), stored.Term, stored.Vote, stored.Last)
+		}
+	}
 }

@@ -71,7 +71,7 @@ func (s *sim) wipe(server *simServer) {
 }
 
 func (s *sim) start(server *simServer) {
-	p := &process{simServer: server, sim: s, alone: server.single, disk: server.disk}
+	p := &process{simServer: server, sim: s, alone: server.single, pausedUntil: -time.Second, disk: server.disk}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	server.process = p
 	server.starts++
