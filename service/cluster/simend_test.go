@@ -12,7 +12,12 @@ import (
 
 // finish checks a cluster whose faults have ended. It must recover without any new disk.
 func (a *actor) finish() {
-	a.eventually("settle", a.reconcile)
+	a.eventually("settle", func() error {
+		if a.unsure != nil && a.coordinator() == nil { // it may be promoted, and not know that
+			a.promote(a.unsure.process)
+		}
+		return a.reconcile()
+	})
 	for n := range a.plan.partitions {
 		a.eventually("take appends", func() error { return a.appendOnce(stream{mainLog, n}) })
 	}
@@ -57,7 +62,7 @@ func (s *sim) converged() error {
 			for n, stats := range log.Stats() {
 				v := p.view(stream{log.Name, uint32(n)})
 				if v == nil || stats.Err != nil || v.bounds.HighWatermark != v.end() || v.bounds.Start < v.trimmed || v.Leader().Peer == nil {
-					return fmt.Errorf("%s-%d on %v is behind, or has no leader: %+v", log.Name, n, p, stats)
+					return fmt.Errorf("%s-%d on %v is behind, or has no leader: %+v, %v", log.Name, n, p, stats.Bounds, stats.Err)
 				}
 			}
 		}

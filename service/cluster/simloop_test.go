@@ -37,6 +37,7 @@ type sim struct {
 	cuts    map[[2]*simServer]time.Duration // until then, no packet passes from the first to the second
 	lull    time.Duration                   // no fault begins before
 	onAck   func(*process)                  // a fault that waits for the next ack; may be nil
+	unsure  *simServer                      // its promotion has had no success; may be nil
 	ledger  ledger
 
 	inbox struct {

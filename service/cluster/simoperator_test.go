@@ -53,7 +53,7 @@ func operate(a *actor) {
 func (a *actor) doChore(name string) {
 	switch name {
 	case "promote":
-		promote(a)
+		a.promote(a.candidate())
 	case "force":
 		for more := true; more; more = a.oneIn(3) {
 			force(a)
@@ -268,17 +268,17 @@ func (s *sim) candidate() *process {
 	return nil
 }
 
-func promote(a *actor) {
-	p := a.candidate()
-	if p == nil {
+func (a *actor) promote(p *process) {
+	if !p.running() {
 		return
 	}
+	a.unsure = p.simServer
 	err := a.call(p, a.about(patience), func(ctx context.Context) error {
 		_, err := p.engine.Promote(ctx, &pb.PromoteRequest{Id: p.name})
 		return err
 	})
 	if a.logf("promote %v: %v", p, err); err == nil {
 		a.counts["promotions"]++
-		p.role = pb.Peer_VOTER
+		p.role, a.unsure = pb.Peer_VOTER, nil
 	}
 }

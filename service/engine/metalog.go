@@ -301,7 +301,8 @@ func (m *member) snapshotIfDue() error {
 		return nil
 	}
 	l.mu.Lock()
-	if !l.snapshotDue() || m.metaLog.Load() != l {
+	long := int64(l.snapshot.appended) >= max(m.engine.options.CheckpointEvery, int64(l.snapshot.size))
+	if !l.snapshotDue() && !long || m.metaLog.Load() != l {
 		l.mu.Unlock()
 		return nil
 	}
