@@ -94,8 +94,11 @@ func (a *actor) send(v *view, b *batch) *attempt {
 	t := &attempt{view: v, batch: b}
 	b.attempts = append(b.attempts, t)
 	a.logf("%v gets batch %d with %d records, %+v", v, b.number, len(b.records), b.Producer)
-	err := a.call(v.process, patience, func(context.Context) (err error) {
-		t.ticket, err = v.Append(b.packed, b.Conditions)
+	err := a.call(v.process, patience, func(ctx context.Context) (err error) {
+		if t.ticket, err = v.Append(b.packed, b.Conditions); err == nil && v.process.alone {
+			t.ticket.Wait(ctx) // or a compaction might commit the batch, before anyone has read it
+			a.post(v.process, "step", v.process.step)
+		}
 		return err
 	})
 	if err != nil {

@@ -61,7 +61,6 @@ func (s *sim) drawPlan() simPlan {
 	if s.oneIn(100) {
 		p.length *= 8
 	}
-	p.retains = p.retains && !p.inPlace // a single server commits and trims between two looks
 	if p.trims || p.compacts || p.retains {
 		p.padding = oneOf(s, 500, 1500)
 	}
