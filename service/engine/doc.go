@@ -69,11 +69,11 @@
 //	inspect.go     Verify and Dump; inspectlog.go checks one partition, inspectruns.go its runs
 //
 //	cluster.go     the API of a member; member.go opens and stops one
-//	replica.go     the partition of a member, on a group of package raft
+//	replica.go     the partition of a member, on a group of package raft; replicaopen.go opens one
 //	metalog.go     its meta log
 //	catchup.go     snapshots and runs for a member that is behind
 //	steward.go     makes the files and the groups follow the catalog
 //	peers.go       hellos, pings, and who may campaign
 //	roster.go      changes and describes the members; leaders.go moves the leaders
-//	takeover.go    a forced promotion, and the return of the other members
+//	takeover.go    a forced promotion; rejoin.go brings the other members back
 package engine

@@ -30,6 +30,9 @@ const (
 
 	maxNamedProducers = 10_000
 	maxProducerName   = 1024 // bytes
+
+	// A takeover may lose epochs that producers still use. The next ones are far above those.
+	epochsPerIncarnation = 10_000_000
 )
 
 // A snapshot replaces the commands once there are snapshotEvery of them, or once they take
@@ -303,7 +306,8 @@ func (m *meta) checkEpoch(ref entry.Producer) error {
 // producer without a name costs no write.
 //
 // With a name, the id is always the same, and the epoch rises durably. From then on, appends with an
-// earlier epoch fail with Fenced. A server keeps up to 10,000 names, for ever.
+// earlier epoch fail with Fenced. In a cluster, the leader of a partition may learn the epoch a moment
+// later, at the latest with its first append. A server keeps up to 10,000 names, for ever.
 func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	p := &pb.NamedProducer{Name: name, Id: randomID()}
 	if name == "" {
@@ -319,7 +323,7 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 		case old.GetEpoch() == math.MaxUint32:
 			return nil, reason.New(reason.TooLarge, "the producer has used all its epochs: choose another name")
 		case old != nil:
-			p = &pb.NamedProducer{Name: name, Id: old.Id, Epoch: old.Epoch + 1}
+			p = &pb.NamedProducer{Name: name, Id: old.Id, Epoch: max(old.Epoch+1, c.roster.GetIncarnation()*epochsPerIncarnation)}
 		}
 		return &pb.Command{Command: &pb.Command_NamedProducer{NamedProducer: p}}, nil
 	}, e.meta.commit)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // echo is a link that repeats each answer to a heartbeat, as a burst after a partition does.
@@ -58,5 +60,27 @@ func TestBurstOfHeartbeatAnswersCausesNoBurstOfProbes(t *testing.T) {
 		behind.start()
 		f.hold(0, 50)
 		require.Less(t, entries.Load(), int64(3*50))
+	})
+}
+
+func TestMemberThatIsBehindInManyPartitionsGetsThemInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const partitions = 40
+		f := newFleet(t).grow(1, &pb.LogConfig{Partitions: partitions})
+		log, _ := f.nodes[0].Log("a")
+		for _, p := range log.partitions {
+			_, err := try(p, pack(&pb.Record{Value: make([]byte, 1<<20)}), Conditions{})
+			require.NoError(t, err)
+		}
+		b := f.spare(waltest.New(512))
+		require.NoError(t, f.nodes[0].AddMember(ctx, &pb.AddMemberRequest{Id: "b", PeerAddress: "b"}))
+		for have := 0; have < partitions; time.Sleep(TickEvery) {
+			synctest.Wait()
+			before := have
+			if log, err := b.Log("a"); err == nil {
+				have = len(slices.DeleteFunc(log.Stats(), func(s Stats) bool { return s.HighWatermark == 0 }))
+			}
+			require.LessOrEqual(t, have-before, 20)
+		}
 	})
 }

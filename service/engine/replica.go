@@ -5,14 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"slices"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -42,118 +38,6 @@ type replica struct {
 	inFlight   int  // bytes
 	installing bool // a snapshot of the leader
 	spared     spared
-}
-
-// openReplica opens a partition, and makes its files unless they must exist. It does not start the
-// group.
-func (m *member) openReplica(c *pb.LogCommand, n int, made uint64) (*replica, error) {
-	p := &replica{member: m, order: gate.New()}
-	p.init(m.engine, p, m.engine.place(c, n), c.Config)
-	saved, err := p.loadCheckpoint()
-	if err != nil {
-		return nil, err
-	}
-	founding := foundingOf(c, n)
-	options := etcdraft.Options{Log: *p.options()}
-	options.Log.MustExist, options.Log.ExpectLSN = founding.Version < made, saved.lsn
-	options.Adopt = func(log *wal.Log) (etcdraft.Adoption, error) { return p.adopt(log, saved) }
-	config := raft.Config{ID: groupID(c.LogId, n), Name: p.name, Logger: p.logger, Gather: !m.options.Stepped}
-	if p.group, err = m.openGroup(config, p.walDir(), options, p.owner, founding); err != nil {
-		return nil, err
-	}
-	p.log = p.group.Storage().Log()
-	if err = p.load(saved); err != nil {
-		p.closeRuns()
-		p.group.Close()
-		return nil, translate(p.name, err)
-	}
-	return p, nil
-}
-
-// load builds the committed state from the checkpoint or the snapshot, and the entries after it.
-func (p *replica) load(s state) error {
-	snapshot, err := p.group.Storage().Snapshot()
-	if err != nil {
-		return err
-	}
-	if index := snapshot.GetMetadata().GetIndex(); index > uint64(s.lsn) {
-		if s, err = decodeSnapshot(snapshot.GetData()); err != nil {
-			return err
-		}
-	} else if index < uint64(s.lsn) {
-		if h, err := p.header(s.lsn, new([]byte)); err != nil {
-			return err
-		} else if after(s.lsn, h) != s.position {
-			return reason.New(reason.Corrupt, "%s: the checkpoint is of another copy of the log", p.name)
-		}
-	}
-	p.mu.committed = s
-	if err := p.group.Load(p, uint64(s.lsn), s.header()); err != nil {
-		return err
-	}
-	if err := p.openRuns(p.group.State().Owner); err != nil {
-		return err
-	}
-	p.mu.committed.start = max(p.mu.committed.start, p.manifest().Start)
-	if p.member.options.SkipScan {
-		return nil
-	}
-	return p.scan()
-}
-
-// scan reads all entries, so that a damaged member takes no part.
-func (p *ledger) scan() error {
-	for _, err := range p.log.Records(p.log.FirstLSN()) {
-		if err != nil {
-			return translate(p.name, err)
-		}
-	}
-	if runs := p.runs.Load(); runs != nil {
-		for _, err := range runs.Clean(0) {
-			if err != nil {
-				return translate(p.name, err)
-			}
-		}
-	}
-	return nil
-}
-
-// adopt takes over the write-ahead log of a single server, in place.
-func (p *replica) adopt(log *wal.Log, saved state) (a etcdraft.Adoption, err error) {
-	old := p.engine.newLocal(p.place, p.config.Load())
-	old.log = log
-	if err = old.openRuns(string(log.Meta())); err == nil {
-		err = old.replay(saved)
-	}
-	if old.closeRuns(); err != nil {
-		return a, err
-	}
-	a.AppState = adoptedState(log)
-	if first := log.FirstLSN(); first > 1 {
-		h, err := old.header(first, new([]byte))
-		if err != nil {
-			return a, err
-		}
-		a.Snapshot = adoptedSnapshot(first-1, encodeSnapshot(old.mu.committed, position{first - 1, h.Base, h.Time, h.MaxTime}))
-	}
-	return a, nil
-}
-
-// adoptedState returns the state of a replica for the log of a single server. An empty log gets its
-// seats as a new one does.
-func adoptedState(log *wal.Log) []byte {
-	s := &pb.ReplicaState{Owner: string(log.Meta())}
-	if log.LastLSN() > 0 {
-		s.Seats = &pb.Seats{Voters: []uint64{founderID}}
-	}
-	data, _ := proto.Marshal(s) // the caller has checked the owner
-	return data
-}
-
-func adoptedSnapshot(lsn wal.LSN, data []byte) *raftpb.Snapshot {
-	return &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{
-		Index: new(uint64(lsn)), Term: new(uint64(localTerm)), ConfState: &raftpb.ConfState{Voters: []uint64{founderID}},
-	}}
 }
 
 // encodeSnapshot returns the snapshot for a log that starts after an earlier position of s.
@@ -196,22 +80,35 @@ func (p *replica) ReadBarrier(ctx context.Context) error {
 	return p.member.unanswered(p.name, p.Leader(), err)
 }
 
-// Append repeats a refusal after a barrier. A deposed leader may not know the latest entries, and this
-// member may not know the latest epoch of a named producer.
 func (p *replica) Append(b entry.Batch, c Conditions) (Ticket, error) {
+	epoch := p.Leader().Epoch
 	t, err := p.ledger.Append(b, c)
 	switch reason.Of(err) {
 	case reason.Conflict, reason.SequenceGap, reason.Fenced:
-		err = p.ReadBarrier(context.Background())
-	case reason.Invalid:
-		err = p.member.barrier(context.Background())
-	default:
-		return t, err
+		return nil, cmp.Or(p.confirmRefusal(epoch), err)
+	case reason.Invalid: // this member may not know the latest epoch of a named producer
+		if err := p.member.barrier(context.Background()); err != nil {
+			return nil, err
+		}
+		return p.ledger.Append(b, c)
 	}
-	if err != nil {
-		return nil, err
+	return t, err
+}
+
+// confirmRefusal returns nil once the state that has refused an append is known to be committed, and
+// to be the latest. A deposed leader may lack entries, and may have flights that will be lost.
+func (p *replica) confirmRefusal(epoch uint64) error {
+	if f := p.newestFlight(); f != nil {
+		if <-f.landed; f.err != nil {
+			return p.notLeader(raft.Leadership{})
+		}
 	}
-	return p.ledger.Append(b, c)
+	if err := p.ReadBarrier(context.Background()); err != nil {
+		return err
+	} else if l := p.Leader(); l.Epoch != epoch {
+		return cmp.Or(l.Err(p.name), p.notLeader(raft.Leadership{}))
+	}
+	return nil
 }
 
 // Cursor says BeyondEnd only after a barrier, since the caller may have read further on another member.
@@ -376,7 +273,7 @@ func (p *replica) Abandon() {
 }
 
 func (p *replica) settle()        {}
-func (p *replica) sync() error    { return p.group.Sync() }
+func (p *replica) sync() error    { return p.group.Storage().Sync() }
 func (p *replica) failure() error { return p.member.failure() }
 
 func (p *replica) setOwner(owner string) error {
@@ -424,66 +321,4 @@ func (p *replica) close(cause error) error {
 	p.shut(cause)
 	defer p.engine.readers.forget(p.log)
 	return translate(p.name, p.group.Close())
-}
-
-// foundingOf returns how a partition began. Those of a single server began with the founder.
-func foundingOf(c *pb.LogCommand, partition int) *pb.Founding {
-	if partition < len(c.GetFoundings()) {
-		return c.Foundings[partition]
-	}
-	return &pb.Founding{Voters: []uint64{founderID}}
-}
-
-// found names the first voters of the partitions that log c has and old lacks. They are the voters of
-// the meta log. A member that is still catching up joins later, so it cannot hold up the new groups.
-func (m *member) found(all *catalog, c, old *pb.LogCommand) {
-	seated := m.metaLog.Load().group.State().Seats.Voters
-	voters := slices.DeleteFunc(slices.Clone(seated), func(id uint64) bool { return peerByID(all.roster, id).GetRole() != pb.Peer_VOTER })
-	m.mu.Lock()
-	live := slices.DeleteFunc(m.live(), func(id uint64) bool { return !slices.Contains(voters, id) })
-	m.mu.Unlock()
-	if 2*len(live) <= len(voters) { // the meta log still needs a voter that is leaving
-		voters = seated
-	}
-	founding := &pb.Founding{Version: all.version + 1, Voters: voters, Incarnation: all.roster.Incarnation}
-	for n := range int(c.Config.Partitions) {
-		if n < int(old.GetConfig().GetPartitions()) {
-			c.Foundings = append(c.Foundings, foundingOf(old, n))
-		} else {
-			c.Foundings = append(c.Foundings, founding)
-		}
-	}
-}
-
-// openGroup opens the storage of a raft group, and gives a new one its owner and its seats.
-func (m *member) openGroup(c raft.Config, dir string, options etcdraft.Options, owner string, f *pb.Founding) (*raft.Group, error) {
-	c.Self, options.Files, options.Log.FS = m.self.Load().Id, nil, m.disk.Logs
-	if m.disk.Logs != nil {
-		options.Files = m.disk.Files
-	}
-	if !options.Log.MustExist {
-		if err := m.disk.mkdir(dir); err != nil {
-			return nil, translate(c.Name, err)
-		}
-	}
-	g, err := m.loop.Open(c, dir, options)
-	switch {
-	case errors.Is(err, wal.ErrLocked):
-		return nil, reason.New(reason.Failed, "another server is using %s: %w", m.engine.options.Dir, err)
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, etcdraft.ErrForeign):
-		return nil, reason.New(reason.Corrupt, "%s: its files are missing: %w", c.Name, err)
-	case err != nil:
-		return nil, translate(c.Name, err)
-	}
-	if have := g.State().Owner; have != owner+withRuns && (have != "" || options.Log.MustExist) {
-		err = checkOwner(have, dir, owner)
-	}
-	if err == nil {
-		err = m.seat(g, owner, f)
-	}
-	if err != nil {
-		g.Close()
-		return nil, translate(c.Name, err)
-	}
-	return g, nil
 }

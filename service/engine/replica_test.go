@@ -344,3 +344,15 @@ func TestP7WipedFounderDoesNotServeASecondCluster(t *testing.T) {
 		require.ErrorContains(f.t, a.Err(), "without --bootstrap")
 	})
 }
+
+func TestConflictNeverRestsOnAnAppendThatIsLost(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a := f.leader()
+		f.nodes[1].disk.SetSyncTime(time.Second) // heartbeats go on, so a barrier passes
+		f.nodes[2].disk.SetSyncTime(time.Second)
+		ticket, err := a.a().Append(batchAt(0, 1), Conditions{})
+		require.NoError(f.t, err)
+		a.refuses(reason.Conflict, batchAt(0, 1), Conditions{Expect: new(uint64(0))})
+		require.True(f.t, ticket.Done())
+	})
+}

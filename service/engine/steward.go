@@ -123,7 +123,7 @@ func (m *member) follow(l *metaLog) error {
 	if err == nil && made <= version && len(opened)+len(deleted) > 0 {
 		err = l.group.Save(nil, func(s *pb.ReplicaState) { s.Made = version + 1 })
 	} else if err == nil {
-		err = l.group.Sync() // a crash must not bring back a deleted log, or an older roster
+		err = l.group.Storage().Sync() // a crash must not bring back a deleted log, or an older roster
 	}
 	if err != nil {
 		return translate(metaName, err)

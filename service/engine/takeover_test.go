@@ -158,3 +158,18 @@ func TestOfTwoForcedLeadersOneGivesWay(t *testing.T) {
 		require.Equal(f.t, []string{"a learner", "b learner", "c"}, b.roles())
 	})
 }
+
+func TestEpochThatATakeoverHasLostStaysFenced(t *testing.T) {
+	withManualFleet(t, 1, func(f *fleet) {
+		a, b := f.nodes[0], f.standby()
+		a.InitProducer("p")
+		f.settle()
+		a.isolate()
+		lost, err := a.InitProducer("p")
+		require.NoError(f.t, err)
+		b.force()
+		_, err = b.InitProducer("p")
+		require.NoError(f.t, err)
+		b.refuses(reason.Fenced, batchAt(0, 1), Conditions{Producer: lost})
+	})
+}

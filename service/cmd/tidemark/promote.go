@@ -87,7 +87,7 @@ func losses(list []*client.Loss) string {
 		row := fmt.Sprintf("%s\t%d\toffsets from %d on", l.Log, l.Partition, l.FirstLost)
 		if l.FirstDoubtful < l.FirstLost {
 			row += fmt.Sprintf(", and %s (*)", span("offset", l.FirstDoubtful, l.FirstLost-l.FirstDoubtful))
-			note = "\n\n(*) Only if the other voters had a leader that this member has never heard of."
+			note = "\n\n(*) This member has these records, but has not seen them committed. The old leader may have acknowledged others there."
 		}
 		rows = append(rows, row)
 	}

@@ -92,7 +92,8 @@ type Group struct {
 	office        office
 	gather        gather
 	alarm         *time.Timer // ends a wait of gather
-	probed        []uint64    // members, in this tick: see repeatsProbe
+	probed        []uint64    // members, in this tick: see postpones
+	read          int         // bytes of entries that raft has read from the disk
 
 	mu struct {
 		sync.Mutex
@@ -258,7 +259,9 @@ func (g *Group) receive(m *raftpb.Message) {
 		}
 	case raftpb.MsgHeartbeatResp:
 		g.witness(m.GetFrom())
-		if g.repeatsProbe(m) {
+		fallthrough
+	case raftpb.MsgAppResp:
+		if g.postpones(m) {
 			return
 		}
 	case raftpb.MsgSnap:
@@ -266,7 +269,9 @@ func (g *Group) receive(m *raftpb.Message) {
 			return
 		}
 	}
+	before := g.read
 	g.node.Step(m) // an error means that raft has dropped the message
+	g.loop.read += g.read - before
 }
 
 // advance passes the finished writes and the queued requests to raft, and handles one Ready.

@@ -14,7 +14,7 @@ import (
 const (
 	abandonTicks  = 10  // for a former leader to learn the outcome of its proposals
 	transferTicks = 20  // between two attempts to hand over
-	snapshotTicks = 20  // until a leader sends a snapshot again
+	snapshotTicks = 20  // until a leader sends a snapshot again, for each MiB of it
 	markTicks     = 10  // a member that is at most so far behind has caught up
 	slowTicks     = 40  // a write that takes so long makes a leader hand over
 	stuckTicks    = 200 // a write that takes so long stops the server
@@ -32,6 +32,7 @@ type office struct {
 	term     uint64 // the fields below belong to this term
 	changing bool   // a change of the seats is not applied yet
 	rest     int    // no transfer begins before this tick
+	resend   int    // in this tick, the snapshots under way count as lost
 	mark     uint64 // a recent commit index
 	commit   uint64 // at the last tick
 	late     uint64 // one bit for each tick: see lateLimit
@@ -98,7 +99,7 @@ func (g *Group) waiting() int {
 func (g *Group) govern(status etcd.BasicStatus) {
 	o, policy := &g.office, &g.loop.policy
 	if o.term != status.GetTerm() {
-		*o = office{left: g.ticks, term: status.GetTerm()}
+		*o = office{left: g.ticks, resend: o.resend, term: status.GetTerm()}
 	}
 	if g.ticks%markTicks == 0 || o.mark == 0 {
 		o.mark = status.GetCommit()
@@ -108,7 +109,7 @@ func (g *Group) govern(status etcd.BasicStatus) {
 		o.late |= 1
 	}
 	o.commit = status.GetCommit()
-	if g.ticks%snapshotTicks == 0 {
+	if g.ticks == o.resend {
 		for _, id := range slices.Concat(g.seats.Voters, g.seats.Learners) {
 			g.node.ReportSnapshot(id, etcd.SnapshotFailure) // raft ignores it unless one is under way
 		}
@@ -138,13 +139,20 @@ func (g *Group) progress(member uint64) (found tracker.Progress) {
 	return found
 }
 
-// repeatsProbe reports whether the answer to a heartbeat would cause a second probe in this tick. While
-// raft looks for the end of a member's log, it reads and sends up to maxMessage for each such answer.
-// After a partition, hundreds of them arrive at once.
-func (g *Group) repeatsProbe(m *raftpb.Message) bool {
-	if m.GetTerm() != g.leadership.Term || g.progress(m.GetFrom()).State != tracker.StateProbe {
+// postpones reports whether a leader drops the answer of a member that is behind. Such an answer makes
+// raft read and send entries. After a partition, hundreds arrive at once, and would stall the loop. The
+// answer to a later heartbeat has the same effect.
+func (g *Group) postpones(m *raftpb.Message) bool {
+	heartbeat, spent := m.GetType() == raftpb.MsgHeartbeatResp, g.loop.read >= maxReadPerTick
+	if m.GetTerm() != g.leadership.Term || !heartbeat && !spent {
 		return false
-	} else if slices.Contains(g.probed, m.GetFrom()) {
+	}
+	switch p := g.progress(m.GetFrom()); {
+	case spent && p.Next <= g.applied.index:
+		return true
+	case !heartbeat || p.State != tracker.StateProbe:
+		return false
+	case slices.Contains(g.probed, m.GetFrom()): // raft sends a probe for each answer
 		return true
 	}
 	g.probed = append(g.probed, m.GetFrom())

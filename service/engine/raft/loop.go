@@ -15,6 +15,9 @@ import (
 // bytes.
 const maxInbox = 1 << 16
 
+// maxReadPerTick is about the most bytes that the leaders read in a tick for members that are behind.
+const maxReadPerTick = 16 << 20
+
 // The errors of this package.
 var (
 	// ErrStopped: the group is closed, or the loop has failed.
@@ -56,6 +59,7 @@ type Loop struct {
 	busy   []*Group // need a Ready
 	outbox []parcel
 	policy Policy
+	read   int // bytes, in this tick: see maxReadPerTick
 	failed bool
 
 	mu struct {
@@ -156,7 +160,7 @@ func (l *Loop) Step() (worked bool) {
 // Tick advances the clock of all groups by one tick.
 func (l *Loop) Tick(policy Policy) {
 	l.run(func() {
-		l.policy = policy
+		l.policy, l.read = policy, 0
 		for _, g := range l.groups {
 			g.tick()
 			l.touch(g)

@@ -137,6 +137,9 @@ func (s storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	first := s.last + 1 - uint64(len(s.recent))
 	if lo < first || hi > s.last+1 {
 		entries, err := s.storage.Entries(lo, hi, maxSize)
+		for _, e := range entries {
+			s.read += len(e.GetData())
+		}
 		return entries, s.filter(err)
 	}
 	entries, size := s.recent[lo-first:hi-first], uint64(0)
@@ -153,6 +156,7 @@ func (s storage) Snapshot() (*raftpb.Snapshot, error) {
 	if err != nil {
 		return nil, s.filter(err)
 	}
+	s.office.resend = s.ticks + snapshotTicks*(1+len(snapshot.GetData())>>20)
 	snapshot.Metadata.ConfState = confState(s.seats)
 	snapshot.Data, err = proto.Marshal(&pb.GroupSnapshot{Seats: s.seats, State: snapshot.Data})
 	return snapshot, s.filter(err)
@@ -193,16 +197,9 @@ func (g *Group) Save(hard *raftpb.HardState, change func(*pb.ReplicaState)) erro
 		err = pending.Wait(context.Background())
 	}
 	if err == nil {
-		err = g.Sync()
+		err = g.storage.Sync()
 	}
 	return err
-}
-
-// Sync returns once no crash can take back what the machine has applied or restored.
-func (g *Group) Sync() error {
-	g.loop.turn.Lock()   // a step restores the machine before it saves the snapshot
-	g.loop.turn.Unlock() //lint:ignore SA2001 it waits for the step
-	return g.storage.Sync()
 }
 
 // submit queues an update, together with a change of the state if there is one.
