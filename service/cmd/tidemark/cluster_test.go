@@ -160,6 +160,15 @@ func serveMember(t *testing.T, dir, name string, args ...string) (s summary, sto
 	return s, stop
 }
 
+func leaderSeenBy(t *testing.T, url string) string {
+	c, err := client.New(url, &client.Options{Pinned: true})
+	require.NoError(t, err)
+	defer c.Close()
+	status, err := c.Status(t.Context()) // ListLogs would wait for an election
+	require.NoError(t, err)
+	return status.LeaderId
+}
+
 func TestOneServerGrowsIntoThreeAndHandsOverWhenItStops(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir() + "/"
@@ -176,8 +185,8 @@ func TestOneServerGrowsIntoThreeAndHandsOverWhenItStops(t *testing.T) {
 	tidemark("transfer", "-s", a.URL, "a").ok(t)
 	require.Equal(t, exitDone, stopA())
 
-	// Without the handover, both would still name a.
-	require.Regexp(t, `(?m)  [bc]$`, tidemark("logs", "-s", b.URL).ok(t)+tidemark("logs", "-s", c.URL).ok(t))
+	// Without the handover, both would name a until their election timeout.
+	require.Regexp(t, "b|c", leaderSeenBy(t, b.URL)+leaderSeenBy(t, c.URL))
 	tidemark("append", "-s", c.URL, "--expect=1", "new").ok(t)
 	for _, command := range [][]string{{"serve", "--listen=127.0.0.1:0"}, {"config", "check"}} {
 		tidemark(append(command, "--data", dir+"a")...).fails(t, exitError, "--peer-listen")
