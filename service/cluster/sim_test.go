@@ -6,8 +6,14 @@ package cluster_test
 //	go test ./cluster -run Simulation -v -sim.seeds 1000
 //	go test ./cluster -run Simulation -sim.seed 17          replays one seed, with a trace
 //
+// In the root of the repository, this command shows that it notices broken rules:
+//
+//	go run ./fuzz/mutants -patches service/cluster/testdata/mutants
+//
+// The files:
+//
 //	simloop_test.go      the clock, the events and the actors
-//	simserver_test.go    processes and their disks; simnet_test.go has the network, and checks packets
+//	simserver_test.go    processes and their disks; simnet_test.go has the network
 //	simfaults_test.go    what a seed turns on, and the faults
 //	simclients_test.go   producers and readers; simmeta_test.go has the clients of the meta log
 //	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
@@ -130,8 +136,8 @@ func simulate(t *testing.T, seed uint64, trace io.Writer) (s *sim) {
 	return s
 }
 
-// dice replaces crypto/rand. Raft draws a timeout as one byte. Timeouts have their own source, so they
-// do not depend on how many ids other goroutines have drawn.
+// dice replaces crypto/rand. Raft draws a timeout as one byte. Timeouts have their own source, so
+// they do not depend on how many ids other goroutines have drawn.
 type dice struct {
 	mu            sync.Mutex
 	timeouts, ids rand.Source

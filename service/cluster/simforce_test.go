@@ -18,8 +18,8 @@ import (
 
 const termsPerIncarnation = 1_000_000_000
 
-// An era is the time from one forced promotion to the next. Eras overlap: members that have not heard
-// of a promotion go on. Two members may even take the same incarnation.
+// An era is the time from one forced promotion to the next. Eras overlap: members that have not
+// heard of a promotion go on. Two members may even take the same incarnation.
 type era struct {
 	incarnation uint32
 	by          uint64
@@ -195,7 +195,7 @@ func (s *sim) checkDiverged(m move) {
 	}
 }
 
-// readDiverged returns the offset and the value of each saved record, as they would survive a power loss.
+// readDiverged returns the offset and the value of each record that is durably saved.
 func (s *sim) readDiverged(m move) map[string]bool {
 	disk, saved := m.process.simServer.disk.State().Oldest().Disk(), map[string]bool{}
 	names, _ := disk.ReadDir(simDir)

@@ -13,7 +13,7 @@ import (
 
 const simGroup = "readers"
 
-// ask is call for the meta log. It also returns the era of the answer. If the process changes its era
+// ask is like call, and also returns the era of the answer. If the process changes its era
 // meanwhile, the answer proves nothing, and the error is errNoAnswer.
 func (a *actor) ask(p *process, f func(context.Context, *engine.Engine) error) (*era, error) {
 	before := p.era()

@@ -207,7 +207,7 @@ func (p *process) stepSoon() {
 	}
 }
 
-// step lets the engine do one round of its work, and checks it. If there was work, another round follows.
+// step lets the engine do one round of its work, and checks it. It goes on while there is work.
 func (p *process) step() {
 	if !p.running() || p.paused() {
 		return
@@ -227,8 +227,8 @@ func (p *process) step() {
 	}
 }
 
-// awaitSync blocks a goroutine of the engine for the time of a sync. The simulation ends each sync as
-// an event of its own. So the power can fail meanwhile, and the engine gets a step afterwards.
+// awaitSync blocks a goroutine of the engine for the time of a sync. The end of each sync is an
+// event of its own. So the power can fail meanwhile, and the engine gets a step afterwards.
 func (p *process) awaitSync(name string) {
 	if p.alone { // a single server may hold a mutex meanwhile, which would stop the clock
 		return
