@@ -29,6 +29,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"runtime/pprof"
@@ -96,14 +97,20 @@ func TestSimulation(t *testing.T) {
 }
 
 func TestSeedReplays(t *testing.T) {
-	traces := map[string]bool{}
-	n := cmp.Or(*simSeeds/100, 3)
-	for seed := range n {
-		var first, second strings.Builder
-		simulate(t, *simFirst+seed, &first)
-		simulate(t, *simFirst+seed, &second)
-		require.Equal(t, first.String(), second.String(), "seed %d", *simFirst+seed)
-		traces[first.String()] = true
+	if scale.Race {
+		t.Skip("the race detector runs goroutines in a random order")
+	}
+	logLines := regexp.MustCompile(`(?m)^ *\S+ \S+ says .*\n`) // goroutines write them at the same time
+	traceOf := func(seed uint64) string {
+		var trace strings.Builder
+		simulate(t, seed, &trace)
+		return logLines.ReplaceAllString(trace.String(), "")
+	}
+	n, traces := cmp.Or(*simSeeds/100, 3), map[string]bool{}
+	for seed := *simFirst; seed < *simFirst+n; seed++ {
+		trace := traceOf(seed)
+		require.Equal(t, trace, traceOf(seed), "seed %d", seed)
+		traces[trace] = true
 	}
 	require.Len(t, traces, int(n))
 }
