@@ -116,7 +116,8 @@ func (m *member) claim() (err error) {
 		if err := checkNotDamaged(e.store, e.options.Dir); err != nil {
 			return adviseReplacement(err, e.options.Name)
 		}
-		return e.identity.checkName(e.options)
+		// The last process may have replaced server.json, and died before that was durable.
+		return cmp.Or(e.identity.checkName(e.options), e.store.syncDir(e.options.Dir))
 	}
 	if err = e.openSingle(); err != nil {
 		return err
