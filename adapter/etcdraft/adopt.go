@@ -6,7 +6,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Adoption is the result of [Options.Adopt]: the state of a storage that a log does not have.
+// Adoption is the result of [Options.Adopt]. It has the state that a storage needs beside the
+// records of the log.
 type Adoption struct {
 	// AppState becomes the value of [Storage.AppState].
 	AppState []byte

@@ -11,10 +11,10 @@ import (
 // Rewind breaks the promises of raft. It is for recovery from a disaster, after a group has gone on
 // without these entries. No node may use the storage meanwhile.
 //
-// index is from the index of the snapshot to LastIndex(). So is the commit index, which must not be
-// above index. The term must not fall, and the vote must not change within its term. If hard is
-// nil, only the commit index changes, as far as it must. If appState is nil, the AppState stays.
-// The ConfState always stays.
+// index must be between the index of the snapshot and LastIndex(). The commit index must be between
+// the index of the snapshot and index. The term must not fall, and the vote must not change within
+// its term. If hard is nil, Rewind only lowers the commit index to index, if it is higher. If
+// appState is nil, the AppState stays. The ConfState always stays.
 //
 // The errors are those of [Storage.Save].
 func (s *Storage) Rewind(index uint64, hard *pb.HardState, appState []byte) error {

@@ -1,8 +1,8 @@
 // Package auth decides who a caller is, and what the caller may do.
 //
 // A [Guard] holds the server's certificate, the client CAs, the tokens and the ACL. Each comes from
-// a file, and follows that file while the server runs. A [PeerTLS] does the same for the members of a
-// cluster, which have a CA of their own.
+// a file, and follows that file while the server runs. A [PeerTLS] does the same for the members of
+// a cluster, which have a CA of their own.
 //
 // # Principals
 //

@@ -11,8 +11,8 @@ import (
 	"sync"
 )
 
-// PeerConfig names the files with which the members of a cluster identify each other. Only Logger is
-// optional.
+// PeerConfig names the files with which the members of a cluster identify each other. Only Logger
+// is optional.
 type PeerConfig struct {
 	Name     string // of this member
 	CertFile string // PEM: a certificate with Name as a DNS SAN, for both serverAuth and clientAuth

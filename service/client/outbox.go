@@ -169,8 +169,8 @@ func (o *outbox) unsend() {
 	}
 }
 
-// turnedAway takes back the flight after the server has ended a stream, and has certainly stored
-// none of the batches without an answer.
+// turnedAway takes back the batches in flight after the server has ended a stream. The server has
+// certainly stored none of the batches that it has not answered.
 func (o *outbox) turnedAway() {
 	o.void = 0
 	if len(o.flight) > 0 && !o.doubt {

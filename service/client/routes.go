@@ -23,7 +23,7 @@ type routes struct {
 	client *Client
 
 	mu      sync.Mutex
-	servers []*server             // the one that was left longest ago comes first
+	servers []*server             // the one that failed longest ago comes first
 	to      map[partition]*server // always has anyMember
 }
 
@@ -74,7 +74,7 @@ func (r *routes) pick(p partition) *server {
 }
 
 // note changes the route if err means that another server may do better than s. It reports whether
-// s has named that server.
+// err is a redirect to that server.
 func (r *routes) note(p partition, s *server, err error) (redirected bool) {
 	if r.client.options.Pinned || !elsewhere(err) {
 		return false
@@ -82,7 +82,8 @@ func (r *routes) note(p partition, s *server, err error) (redirected bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	leader := r.leaderIn(err, s)
-	// A member that is cut off may name a dead leader for ever. So it goes to the back in either case.
+	// A member that is cut off may name a dead leader for ever. So s goes to the end of the list,
+	// even after a redirect.
 	r.servers = append(slices.DeleteFunc(r.servers, func(other *server) bool { return other == s }), s)
 	if leader != nil && leader != s {
 		r.to[p] = leader

@@ -29,7 +29,7 @@ type server struct {
 	url    string
 	http   *http.Transport
 
-	reads   atomic.Uint64 // that have got bytes, on all connections
+	reads   atomic.Uint64 // socket reads that returned bytes, on all connections
 	probing sync.Mutex
 
 	mu struct {
@@ -49,9 +49,9 @@ func newServer(c *Client, url string) *server {
 	return s
 }
 
-// watch makes the calls to s fail if s is paused or cut off from the client. It looks at s once in
-// each interval in which waiting reports true, until stop is called. A client that knows no other
-// server has nowhere to go, and does not watch.
+// watch makes the calls to s fail if s is paused or cut off from the client. Until stop is called,
+// it checks s once per interval, if waiting reports true. A client that knows only one server does
+// not watch.
 func (s *server) watch(interval time.Duration, waiting func() bool) (stop func()) {
 	if s.client.routes.known() == 1 {
 		return func() {}
@@ -72,8 +72,8 @@ func (s *server) watch(interval time.Duration, waiting func() bool) (stop func()
 
 func always() bool { return true }
 
-// probe closes all connections if s has sent nothing since it had that number of reads, and does
-// not answer a request that needs no disk. So a member that is only slow keeps its calls.
+// probe checks s if s.reads still equals reads. It sends a request that needs no disk. If no answer
+// comes, it closes all connections to s. So a member that is only slow keeps its calls.
 func (s *server) probe(reads uint64) {
 	if s.reads.Load() != reads || !s.probing.TryLock() {
 		return

@@ -167,7 +167,8 @@ func (t *tail) stream(ctx context.Context, s *server) (err error) {
 		}
 		t.request.Start = &pb.TailRequest_Offset{Offset: page.NextOffset}
 		t.backoff = backoff{}
-		// The first message comes at once. If no member has a leader, the tail must not rush round.
+		// The first message comes at once, so skip it here. Otherwise the tail would switch members
+		// without a pause while none has a leader.
 		if !first && page.GetLeaderless() && len(page.Records) == 0 && t.client.routes.known() > 1 {
 			return errLeaderless
 		}

@@ -74,7 +74,8 @@ func (t *Transport) greet(conn net.Conn, name string) (net.Conn, error) {
 	return secure, secure.Handshake()
 }
 
-// welcome is the acceptor's half of the handshake. It returns io.EOF if the other side says nothing.
+// welcome is the acceptor's half of the handshake. It returns io.EOF if the other side says
+// nothing.
 func (t *Transport) welcome(conn net.Conn) (net.Conn, error) {
 	got, _ := readPreamble(conn)
 	switch {

@@ -11,7 +11,8 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 )
 
-// A queue takes a packet while it is below both limits. So a packet of any size fits in an empty one.
+// A queue takes a packet while it is below both limits. So a packet of any size fits in an empty
+// one.
 const (
 	maxQueuedBytes   = 64 << 20
 	maxQueuedPackets = 16_384
@@ -52,12 +53,12 @@ type sender struct {
 	// Under transport.mu.
 	queue  []engine.Packet // may also have messages of the other lane
 	queued int             // bytes
-	pushed bool            // since the last look of retire
+	pushed bool            // a packet has come since the last call of retire
 
 	// Owned by run.
 	spare  []engine.Packet
 	warned time.Time
-	down   bool // the last line in the log says so
+	down   bool // the last log line said "cannot reach"
 }
 
 func (s *sender) push(p engine.Packet) {
@@ -141,7 +142,8 @@ func (s *sender) wait(ctx context.Context, idle <-chan time.Time) bool {
 	}
 }
 
-// connect sends packets over one connection until it fails. It returns nil if the sender has retired.
+// connect sends packets over one connection until it fails. It returns nil if the sender has
+// retired.
 func (s *sender) connect(idle <-chan time.Time) error {
 	t := s.transport
 	raw, err := t.dial(t.ctx, s.address)

@@ -26,8 +26,8 @@ type Chunk struct {
 // before end.
 //
 // The log may be compacted between two calls. That only drops items, and a key occurs at most once
-// below end. So a copy never has an item without the tombstone that follows it below end. It may
-// lack an item that a newer one at end or later has replaced.
+// below end. So if a tombstone below end has deleted an item, the copy never has that item alone.
+// The copy may lack an item if a newer one at end or later has replaced it.
 func (l *Log) Chunk(from, end uint64, size int) (Chunk, error) {
 	if m := l.Manifest(); max(m.Start, m.End) < end {
 		return Chunk{}, fmt.Errorf("compact: %w: the runs end at position %d, want %d", wal.ErrNotFound, m.End, end)
@@ -148,8 +148,9 @@ func (l *Log) saveStaged(staged *layout) error {
 	return nil
 }
 
-// Settle ends a [Log.Stage]. If the tail has been reset, it removes the old runs, and otherwise the
-// copy. No reset may be under way. Without a staged copy, Settle does nothing. [Open] settles too.
+// Settle ends a [Log.Stage]. If the tail has been reset, it removes the old runs. Otherwise it
+// removes the copy. No reset may be running. Without a staged copy, Settle does nothing. [Open]
+// settles too.
 func (l *Log) Settle() error {
 	if l.current.Load().staged == nil {
 		return nil
@@ -166,7 +167,8 @@ func (m Manifest) For(first wal.LSN) Manifest {
 	return m
 }
 
-// Nothing but a reset takes the tail beyond m.Tail.
+// isReplaced reports whether the staged copy has replaced m. Only a reset moves the start of the
+// tail beyond m.Tail.
 func (m Manifest) isReplaced(first wal.LSN) bool {
 	return m.Staged != nil && first > m.Tail && first == m.Staged.Tail
 }

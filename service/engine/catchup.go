@@ -12,10 +12,10 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Each replica compacts its committed entries by itself. A snapshot has only the start of the log.
-// So a member that is below that start first copies the leader's runs, and stages them beside its
-// own. Then raft gets the snapshot. That resets the write-ahead log, which puts the copy in place
-// in the same step: see compact.Log.Stage. A copy that fails starts again with the leader's next
+// Each replica compacts its committed entries by itself, and a snapshot holds no records. So a
+// member that needs a snapshot first copies the leader's runs, and stages them beside its own. Then
+// raft gets the snapshot, and resets the write-ahead log. The same step puts the copy in place: see
+// compact.Log.Stage. If the copy fails, it starts again with the leader's next snapshot.
 // snapshot.
 
 const (
@@ -30,13 +30,13 @@ const (
 // chunkSize is in bytes. Tests lower it.
 var chunkSize = 1 << 20
 
-// spared is a truncation that waits for a follower.
+// spared is a truncation that is put off, because a follower still needs the entries.
 type spared struct {
 	first wal.LSN // 0: there is none
 	until time.Time
 }
 
-// Accept implements raft.Machine. It installs one snapshot at a time, and off the loop.
+// Accept implements raft.Machine. It installs one snapshot at a time, outside the raft loop.
 func (p *replica) Accept(o raft.Offer) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,8 +146,9 @@ func (p *replica) chunk(req *pb.CopyRuns) (*pb.RunRecords, error) {
 	return records, p.explain(err)
 }
 
-// spare returns the LSN at which the log may start now, if compaction has covered the entries below
-// first. A follower that is a little behind then gets entries, and need not copy all runs.
+// spare returns the LSN at which the log may start now. Compaction has covered the entries below
+// first, but spare keeps them for a follower that lags a little. That follower then need not copy
+// all runs.
 func (p *replica) spare(first wal.LSN) wal.LSN {
 	needed := wal.LSN(p.group.Needed())
 	p.mu.Lock()

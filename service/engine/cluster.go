@@ -18,8 +18,8 @@ const TickEvery = 50 * time.Millisecond
 type Cluster struct {
 	Network Network
 
-	// PeerAddress is where the other members reach this one. They send clients to ClientAddress, a
-	// URL, and to KafkaAddress, which is empty if there is no Kafka listener.
+	// PeerAddress is where the other members reach this one. They send clients to the URL
+	// ClientAddress, or to KafkaAddress. KafkaAddress is empty if there is no Kafka listener.
 	PeerAddress, ClientAddress, KafkaAddress string
 
 	Version string // of the program
@@ -31,8 +31,8 @@ type Cluster struct {
 	// Manual turns elections off: see [Engine.Promote]. Set it on all members alike.
 	Manual bool
 
-	// SkipScan saves Open from reading all entries. A damaged member may then vote and lead, until a
-	// read meets the damage.
+	// With SkipScan, Open does not read all entries. A damaged member may then vote and lead, until
+	// a read finds the damage.
 	SkipScan bool
 
 	// Stepped is for simulations. The engine then does no work by itself. The caller calls
@@ -49,7 +49,7 @@ type Network interface {
 	Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error)
 }
 
-// Packet is what one member sends to another in one step. Without messages, it is a sign of life.
+// Packet is what one member sends to another in one step. A packet without messages is a ping.
 type Packet struct {
 	Hello    *pb.Hello // the same pointer as long as nothing in it changes
 	Messages []Message

@@ -15,8 +15,8 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-// fleet is a cluster on simulated disks, and its network. It runs in a synctest bubble, where a sleep
-// costs nothing.
+// fleet is a cluster on simulated disks, and its network. It runs in a synctest bubble, where a
+// sleep costs nothing.
 type fleet struct {
 	t      *testing.T
 	manual bool

@@ -1,5 +1,5 @@
-// Package engine stores the logs of one server, alone or as a member of a cluster. It knows nothing of
-// sockets or of who calls it.
+// Package engine stores the logs of one server, alone or as a member of a cluster. It knows nothing
+// of sockets or of who calls it.
 //
 // An [Engine] has named logs. A [Log] has one or more partitions. A [Partition] is one write-ahead
 // log, in which each record is an entry of package entry. Errors have a reason of package reason,
@@ -32,24 +32,38 @@
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
 //
-// If a single server cannot open a partition, every call of it returns the cause. The other partitions
-// work.
+// If a single server cannot open a partition, every call of it returns the cause. The other
+// partitions work.
 //
 // # In a cluster
 //
-// With [Options.Cluster], the meta log and each partition are raft groups, and every member has all of
-// them. The files and the entries stay as they are, so a single server becomes a member in place.
-// These things differ:
+// With [Options.Cluster], the meta log and each partition are raft groups, and every member has all
+// of them. The files and the entries stay as they are, so a single server becomes a member in
+// place. These things differ:
 //
 //   - An entry is committed once a majority of the voters has synced it. A member shows it to readers
 //     once it has synced it too.
 //   - Only the leader of a partition appends and trims. Only the leader of the meta log changes groups.
 //   - Any member changes logs and members. Its command names the version of the catalog that it has
 //     seen, and does nothing if another came first. The files follow the command.
-//   - A member that cannot write, or finds damage, stops as a whole: see [Engine.Down]. It has promised
-//     its entries to the others, so it never cuts them off and goes on.
-//   - The roster ties each raft id to the id in server.json. So a server with an empty disk is never
-//     taken for the member that it was.
+//   - A member that cannot write, or finds damage, stops as a whole: see [Engine.Down]. The others
+//     rely on its entries, so it must not drop the damaged ones and continue.
+//   - The roster ties each raft id to the id in server.json. So a server that has lost its disk
+//     cannot act under its old raft id.
+//
+// The code for clusters uses these terms. Package raft defines seats and machines.
+//
+//   - catalog: the state of the meta log, without the consumer groups.
+//   - roster: the members and their roles, as the operator wants them. It is in the catalog.
+//   - steward: the goroutine that opens and removes partitions when the catalog changes.
+//   - flight: an entry that has its offsets, and is not committed yet. It lands when its outcome is
+//     set.
+//   - runs: the files with the compacted records of a partition. See package compact.
+//   - hello: the part of a packet or a call that names the sender and the receiver.
+//   - claim: with manual elections, a member's statement that the operator wants it to lead.
+//   - takeover: a forced promotion. It begins a new incarnation, which is a numbered period in the
+//     life of the cluster.
+//   - fork: the end of the new leader's log at a takeover. Other logs may differ after it.
 //
 // # Where things are
 //

@@ -80,8 +80,8 @@ type Engine struct {
 //
 // It refuses a directory that another engine has open, that has other files, that belongs to
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
-// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote without
-// its entries.
+// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote
+// without its entries.
 func Open(options Options) (*Engine, error) {
 	if (options.Dir == "") == (options.Memory <= 0) {
 		return nil, reason.New(reason.Invalid, "engine: set either Options.Dir or Options.Memory")
@@ -256,9 +256,9 @@ func (e *Engine) Err() error {
 	return err
 }
 
-// Close makes all appends durable, writes the checkpoints, and unlocks the directory. A member waits
-// for a majority for only a second. Close returns an error if a log has failed. Further calls do
-// nothing.
+// Close makes all appends durable, writes the checkpoints, and unlocks the directory. A member
+// waits for a majority for only a second. Close returns an error if a log has failed. Further calls
+// do nothing.
 func (e *Engine) Close() (err error) {
 	e.stop()
 	if e.member != nil {

@@ -191,8 +191,8 @@ func (e *Engine) commitSome(changes []*groupChange) []*groupChange {
 	return changes
 }
 
-// groupWriter returns the function that commits the commands of a draft. Call it before you make the
-// draft. The caller holds admin.
+// groupWriter returns the function that commits the commands of a draft. Call it before you make
+// the draft. The caller holds admin.
 func (e *Engine) groupWriter() (func(*groupDraft, [][]byte) error, error) {
 	if e.closed != nil {
 		return nil, e.closed

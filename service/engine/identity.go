@@ -38,8 +38,8 @@ type Identity struct {
 	ClusterID string       `json:"cluster_id,omitempty"`
 	MemberID  uint64       `json:"member_id,omitempty"`
 	Takeover  *pb.Takeover `json:"takeover,omitempty"`  // the last one that it knows
-	Rejoining bool         `json:"rejoining,omitempty"` // its logs may have entries that the takeover has lost
-	Unrelated bool         `json:"unrelated,omitempty"` // it has missed a takeover, so the forks say nothing about its logs
+	Rejoining bool         `json:"rejoining,omitempty"` // its logs may still have lost entries
+	Unrelated bool         `json:"unrelated,omitempty"` // it has missed a takeover: ignore the forks
 }
 
 func (e *Engine) saveIdentity(id Identity) error {

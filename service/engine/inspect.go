@@ -148,7 +148,8 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 }
 
 // CheckDirectory returns an error if [Open] would refuse options.Dir because of its server.json, its
-// meta log, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
+// meta log, foreign files or damage that a member has met. It changes nothing, and ignores the lock
+// of a running server.
 func CheckDirectory(options Options) error {
 	e := &Engine{options: options, store: osDisk()}
 	id, err := readIdentity(e.store, options.Dir)
@@ -182,7 +183,7 @@ type directory struct {
 	path     string
 	store    store
 	identity Identity
-	made     uint64 // of a member, as of the last loadMeta: see pb.ReplicaState
+	made     uint64 // see pb.ReplicaState; set by loadMeta on a member
 }
 
 // awaitsFiles reports whether a member knows a partition, and may not have made its files yet.

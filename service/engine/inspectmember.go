@@ -35,7 +35,7 @@ type storedGroup struct {
 }
 
 // readGroup decodes the meta of the write-ahead log in dir, and reads its snapshot. It returns nil
-// if the log is as a single server has left it, or is still being made.
+// if the log still has a single server's meta, or is still being created.
 func (d *directory) readGroup(dir string, meta []byte) (*storedGroup, error) {
 	m, err := etcdraft.DecodeMeta(meta)
 	if d.identity.MemberID == 0 || errors.Is(err, etcdraft.ErrForeign) {

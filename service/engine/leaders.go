@@ -22,8 +22,8 @@ func (m *member) leadsAll(id uint64) bool {
 	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return g.Leader != id })
 }
 
-// TransferLeadership moves the leaders of all groups to a voter, and returns when it leads. Later
-// elections may move them again. Appends pause for about a round trip.
+// TransferLeadership makes a voter the leader of all raft groups, and returns when it leads them.
+// Later elections may move the leaders again. Appends pause for about a round trip.
 func (e *Engine) TransferLeadership(ctx context.Context, name string) error {
 	m := e.member
 	if m == nil {
@@ -51,9 +51,9 @@ func (e *Engine) TransferLeadership(ctx context.Context, name string) error {
 	return err
 }
 
-// Resign hands the leadership of all groups to other members, before a planned stop. It returns when
-// that is done, when ctx ends, or after a few seconds. The member never campaigns again. With manual
-// elections, Resign does nothing.
+// Resign hands the leadership of all groups to other members, before a planned stop. It returns
+// when that is done, when ctx ends, or after a few seconds. The member never campaigns again. With
+// manual elections, Resign does nothing.
 func (e *Engine) Resign(ctx context.Context) {
 	m := e.member
 	if m == nil || m.options.Manual {
@@ -77,8 +77,9 @@ func (e *Engine) Resign(ctx context.Context) {
 	})
 }
 
-// Promote makes this member the leader of a cluster with manual elections, and returns when it leads.
-// For another member, the reason of the error is NotLeader, with that member's address.
+// Promote makes this member the leader of a cluster with manual elections, and returns when it
+// leads. If req names another member, the reason is NotLeader, and the error has that member's
+// address.
 //
 // It needs a majority of the voters, and then loses nothing, even if this member is behind. If this
 // member is a learner, it swaps roles with the promoted one.
@@ -132,7 +133,8 @@ func (e *Engine) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Los
 	return losses, nil
 }
 
-// beginClaim allows elections among the members that this one reaches, until end is called.
+// beginClaim makes this member claim the lead until end is called. The members that it reaches may
+// then hold elections.
 func (m *member) beginClaim() (end func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -33,14 +33,15 @@ func (at position) header() entry.Header {
 	return entry.Header{Base: at.next, Time: at.time, MaxTime: at.maxTime}
 }
 
-// state is all that the committed entries of a partition amount to. A checkpoint saves it.
+// state is the result of applying the committed entries of a partition. A checkpoint saves it.
 type state struct {
 	position
 	start     uint64
 	producers producers
 
-	// The producers include the entries up to this LSN and term. After a snapshot, that is ahead of
-	// the position: the entries at the start of a log say nothing about the producers of trimmed ones.
+	// The producers include the entries up to this LSN and term. After a snapshot, this LSN is
+	// above that of the position. A snapshot carries the latest producers, because trimmed entries
+	// cannot be replayed.
 	covered     wal.LSN
 	coveredTerm uint64
 }
@@ -58,10 +59,10 @@ func (s *state) apply(h entry.Header, start uint64) {
 	s.position, s.start = after(s.lsn+1, h), max(s.start, start)
 }
 
-// ledger is what the two kinds of partition share: the write-ahead log, its state, and all code that
-// reads, trims and compacts it. They differ in how an entry is committed.
+// ledger is what the two kinds of partition share: the write-ahead log, its state, and all code
+// that reads, trims and compacts it. They differ in how an entry is committed.
 //
-// An append passes two states. Append puts it in flight: it has its offsets. Later the writer
+// An append has two stages. Append gives it its offsets, and it is then in flight. Later the writer
 // commits it, and readers see it.
 type ledger struct {
 	// Set when it is opened.
@@ -114,7 +115,7 @@ type writer interface {
 // entry instead, or an error.
 type preparation func(at position, now int64) (entry.Entry, *ticket, error)
 
-// flight is an entry on its way to its commit.
+// flight is an entry that has its offsets, and is not committed yet.
 type flight struct {
 	header entry.Header
 	start  uint64 // of a trim

@@ -190,8 +190,8 @@ func (e *Engine) changeLog(name string, config *pb.LogConfig, p plan) (log *Log,
 	return e.member.awaitLog(name)
 }
 
-// roomForReplicas lets a member refuse partitions that its disk has no room for. Once they are in the
-// meta log, each member that cannot make them stops.
+// roomForReplicas refuses new partitions if this member's disk has no room for them. After the
+// commit it is too late: a member that cannot create their files stops.
 func (e *Engine) roomForReplicas(name string, config *pb.LogConfig) error {
 	want, have := max(config.GetPartitions(), 1), e.meta.find(name).GetConfig().GetPartitions()
 	if e.member == nil || want <= have || want > MaxPartitions {
@@ -208,8 +208,8 @@ func withPartitions(config *pb.LogConfig, n uint32) *pb.LogConfig {
 	return c
 }
 
-// planPartitions checks log c, which replaces old. In a cluster it names the founders of the new
-// partitions.
+// planPartitions checks log c, which replaces old. In a cluster it also chooses the first voters of
+// the new partitions.
 func (e *Engine) planPartitions(all *catalog, c, old *pb.LogCommand) error {
 	if err := CheckConfig(c.Config); err != nil {
 		return err
@@ -282,8 +282,8 @@ func (e *Engine) publish(c *pb.LogCommand, partitions []partition) *Log {
 
 // DeleteLog deletes a log with all its records, and returns once that is durable.
 //
-// On a full disk a single server removes the files first, to make room. If it then fails, or the server crashes,
-// the log is left without its files. Delete it again.
+// On a full disk a single server removes the files first, to make room. If it then fails, or the
+// server crashes, the log is left without its files. Delete it again.
 func (e *Engine) DeleteLog(name string) error {
 	return e.decide(func(all *catalog) (*pb.Command, error) {
 		if all.logs[name] == nil {

@@ -38,7 +38,7 @@ type member struct {
 	life    context.Context // ends when the member fails or closes
 	end     context.CancelFunc
 	down    chan struct{}
-	copies  chan struct{} // has a value for each partition that copies runs
+	copies  chan struct{} // a semaphore for the partitions that copy runs
 	working sync.WaitGroup
 
 	identity atomic.Pointer[Identity]
@@ -55,20 +55,20 @@ type member struct {
 		failure error
 		ticks   int
 
-		// Of the catalog.
+		// Copied from the catalog.
 		roster  *pb.Roster
 		version uint64
 
-		// Of the steward.
+		// The state of the steward.
 		due, stewarded bool          // it has work; its goroutine runs
 		summons        *pb.Hello     // tells this server to join, or of a newer takeover
 		published      uint64        // the version that the logs of the engine have
 		progress       chan struct{} // is closed when that changes
 
 		contacts  map[uint64]*contact
-		deaf      bool // the groups belong to an incarnation that has ended
+		deaf      bool // it drops all packets, during a takeover
 		amending  bool
-		promoting int // calls of Promote
+		promoting int // running calls of Promote
 		eager     int // until this tick, it campaigns without the election timeout
 		resigned  bool
 	}
@@ -109,7 +109,8 @@ func (e *Engine) openMember() error {
 	return nil
 }
 
-// claim reads server.json. In the directory of a single server, it founds a cluster or waits for one.
+// claim reads server.json. In the directory of a single server, it founds a cluster or waits for
+// one.
 func (m *member) claim() (err error) {
 	e := m.engine
 	if e.identity, err = readIdentity(e.store, e.options.Dir); err == nil && e.identity.MemberID != 0 {
@@ -170,8 +171,8 @@ func (m *member) saveIdentity(id Identity) error {
 	return err
 }
 
-// adviseReplacement adds the remedy to an error that says that a member is damaged. It must never cut
-// its log and go on: it has promised those entries to the others.
+// adviseReplacement adds the remedy to an error about a damaged member. The member must not cut its
+// log and continue, because the others rely on those entries.
 func adviseReplacement(err error, name string) error {
 	if reason.Of(err) != reason.Corrupt {
 		return err
@@ -223,8 +224,8 @@ func (m *member) tick() {
 	m.amendIfDue()
 }
 
-// spawn runs work on a goroutine that close waits for, and reports whether it does. The caller holds
-// mu.
+// spawn runs work on a goroutine that close waits for. It reports whether it has started one. The
+// caller holds mu.
 func (m *member) spawn(work func()) bool {
 	if m.life.Err() != nil {
 		return false
@@ -251,7 +252,7 @@ func (m *member) fail(cause error) {
 		if reason.Of(cause) != reason.Corrupt {
 			return
 		}
-		// The next Open might not see the damage, or take it for the trace of a crash.
+		// The next Open might not see the damage, or might mistake it for a torn write.
 		note := fmt.Appendln(nil, reason.InfoOf(cause).Message)
 		if err := m.disk.replace(filepath.Join(m.engine.options.Dir, damagedFile), note); err != nil {
 			m.engine.options.Logger.Error("the damage is not on record; do not start this directory again", "error", err)
@@ -270,7 +271,7 @@ func (m *member) failure() error {
 	return m.mu.failure
 }
 
-// drain gives the appends that no caller waits for a moment to be committed.
+// drain waits briefly for the commit of the appends in flight. Some may have no waiting caller.
 func (m *member) drain() {
 	ctx, cancel := context.WithTimeout(m.life, drainTimeout)
 	defer cancel()

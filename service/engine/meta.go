@@ -63,7 +63,8 @@ type meta struct {
 	epochs sync.Map // the id of a named producer to its epoch; appends read it
 }
 
-// catalog is the state of the meta log, without the groups. Its messages are replaced, never changed.
+// catalog is the state of the meta log, without the groups. Its messages are replaced, never
+// changed.
 type catalog struct {
 	logs      map[string]*pb.LogCommand
 	nextLogID uint64
@@ -72,8 +73,8 @@ type catalog struct {
 	roster    *pb.Roster // nil on a single server
 }
 
-// A plan checks a change against the catalog, and returns its command. It does no I/O. A nil command
-// means that there is nothing to do.
+// A plan checks a change against the catalog, and returns its command. It does no I/O. A nil
+// command means that there is nothing to do.
 type plan func(*catalog) (*pb.Command, error)
 
 func newMeta() *meta {
@@ -128,9 +129,9 @@ func checkLog(c *pb.LogCommand) error {
 	return nil
 }
 
-// applyReplicated applies a command of a cluster, and reports whether it has taken effect. A member
-// plans a command for one version of the catalog. So a repeated command does nothing, and neither does
-// one that another has overtaken. The commands from before the cluster have no nonce.
+// applyReplicated applies a command of a cluster, and reports whether it has taken effect. A
+// command is valid for one version of the catalog. So it does nothing if it is repeated, or if
+// another command came first. The commands from before the cluster have no nonce.
 func (m *meta) applyReplicated(c *pb.Command) (bool, error) {
 	if c.Nonce != 0 && c.Version != m.version {
 		return false, nil
@@ -306,8 +307,8 @@ func (m *meta) checkEpoch(ref entry.Producer) error {
 // producer without a name costs no write.
 //
 // With a name, the id is always the same, and the epoch rises durably. From then on, appends with an
-// earlier epoch fail with Fenced. In a cluster, the leader of a partition may learn the epoch a moment
-// later, at the latest with its first append. A server keeps up to 10,000 names, for ever.
+// earlier epoch fail with Fenced. In a cluster, the leader of a partition may learn the epoch a
+// moment later, at the latest with its first append. A server keeps up to 10,000 names, for ever.
 func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	p := &pb.NamedProducer{Name: name, Id: randomID()}
 	if name == "" {

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	proposeEvery   = 500 * time.Millisecond // raft drops a proposal without a word
+	proposeEvery   = 500 * time.Millisecond // raft may drop a proposal silently
 	proposeTimeout = 5 * time.Second
 )
 
@@ -38,8 +38,8 @@ type metaLog struct {
 	waiting map[uint64]chan error // by the nonce of a command that this member has proposed
 }
 
-// openMeta opens the meta log, and replaces the state of the engine by its own. It does not start the
-// group.
+// openMeta opens the meta log, and replaces the state of the engine by its own. It does not start
+// the group.
 func (m *member) openMeta() (*metaLog, error) {
 	e := m.engine
 	l := &metaLog{meta: e.meta, member: m, waiting: map[uint64]chan error{}}
@@ -169,8 +169,8 @@ func (l *metaLog) leadership() raft.Leadership {
 	return l.lead
 }
 
-// propose proposes encoded commands for one version of the catalog, and waits for the last one. With a
-// term, they go only to this member as the leader of that term, and only once.
+// propose proposes encoded commands for one version of the catalog, and waits for the last one. If
+// term is not 0, it proposes them only once, and only if this member leads in that term.
 func (l *metaLog) propose(ctx context.Context, term, version uint64, payloads ...[]byte) error {
 	var nonce uint64
 	var entries [][]byte
@@ -221,7 +221,7 @@ func (m *member) confirm(ctx context.Context) (*metaLog, error) {
 	return l, m.unanswered(metaName, m.leader(l.leadership()), err)
 }
 
-// unanswered gives the error of a barrier its reason.
+// unanswered adds a reason to the error of a failed barrier.
 func (m *member) unanswered(where string, leader Leader, err error) error {
 	switch {
 	case errors.Is(err, raft.ErrStopped) && m.life.Err() != nil:
@@ -273,8 +273,8 @@ func (m *member) decide(ctx context.Context, p plan) error {
 	}
 }
 
-// groupWriter is Engine.groupWriter for a member. Only the leader changes groups, so that the timers
-// of a deposed coordinator change nothing.
+// groupWriter is Engine.groupWriter for a member. Only the leader changes consumer groups. So the
+// timers of a former coordinator change nothing.
 func (m *member) groupWriter() (func(*groupDraft, [][]byte) error, error) {
 	if err := m.engine.Coordinator().Err(metaName); err != nil {
 		return nil, err

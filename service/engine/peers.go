@@ -16,8 +16,8 @@ import (
 // Times, in ticks.
 const (
 	pingTicks  = 2
-	liveTicks  = 20 // a member is live for so long after its last packet
-	claimTicks = 5  // below the election timeout, so the death of a promoted member starts no election
+	liveTicks  = 20 // a member counts as live this long after its last packet
+	claimTicks = 5  // below the election timeout: a dead promoted member starts no election
 	eagerTicks = 10
 	warnTicks  = 1200 // between two lines about one sender
 )
@@ -57,8 +57,9 @@ func (m *member) heardWithin(c *contact, ticks int) bool {
 	return c != nil && c.heard != nil && m.mu.ticks-c.heardAt <= ticks
 }
 
-// peer returns a member, or nil. Its own word counts first, since it may have moved, and since the
-// roster here may lack it. After a takeover, the id may go to another server. The caller holds mu.
+// peer returns a member, or nil. It prefers the member's own hello, because the roster here may
+// lack the member or its new address. After a takeover, another server may get the same id. The
+// caller holds mu.
 func (m *member) peer(id uint64) *pb.Peer {
 	if self := m.self.Load(); id == self.Id && id != 0 {
 		return self
@@ -115,7 +116,8 @@ func (m *member) livePeers() (all []*pb.Peer) {
 	return all
 }
 
-// currentRoster returns the roster, unless it is from before the last takeover. The caller holds mu.
+// currentRoster returns the roster, unless it is from before the last takeover. The caller holds
+// mu.
 func (m *member) currentRoster() *pb.Roster {
 	if m.mu.roster.GetIncarnation() != m.identity.Load().Takeover.GetIncarnation() {
 		return nil
@@ -130,8 +132,9 @@ func (m *member) claims() bool {
 
 // nextPolicy advances the clock, and returns what the groups may do in this tick.
 //
-// With manual elections, a member campaigns only while it is in touch with the one that is meant to
-// lead. That one may lack entries, so any member may win, and then hands over.
+// With manual elections, a member campaigns only while it is in touch with the promoted member. The
+// promoted member may lack entries. So any member may win, and the winner then transfers the
+// leadership.
 func (m *member) nextPolicy() raft.Policy {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -194,7 +197,8 @@ func (m *member) callServer(ctx context.Context, to *pb.Peer, req *pb.PeerReques
 	return response, err
 }
 
-// ping gives a sign of life to all members, and tells a removed one so while it goes on sending.
+// ping sends an empty packet to each member. A removed member that still sends learns from it that
+// it is removed.
 func (m *member) ping() {
 	m.mu.Lock()
 	due, ids := m.mu.ticks%pingTicks == 0, map[uint64]bool{}
@@ -222,8 +226,8 @@ func (m *member) ping() {
 	}
 }
 
-// noteDepartures marks the removed members that have left all groups. Only a member that hears from
-// all leaders judges that.
+// noteDepartures marks the removed members that have left all groups. It does so only while this
+// member hears from all leaders.
 func (m *member) noteDepartures(leaving []uint64) {
 	groups, complete := m.survey()
 	m.mu.Lock()
@@ -233,8 +237,8 @@ func (m *member) noteDepartures(leaving []uint64) {
 	}
 }
 
-// hasLeft reports whether another member has left all groups. A new member replays the seats from the
-// founding on, so a missing seat says nothing until it has found its own.
+// hasLeft reports whether another member has left all groups. A new member replays the changes of
+// the seats from the start. Until it has reached its own seat, a missing seat proves nothing.
 func (m *member) hasLeft(id uint64, groups []raft.Standing) bool {
 	self := m.self.Load().Id
 	return !slices.ContainsFunc(groups, func(g raft.Standing) bool {
@@ -266,8 +270,8 @@ var (
 	errSecondCluster = errors.New("this server has founded a cluster, and another one has a member of its name at its address")
 )
 
-// admit returns nil if the sender of a hello is a member of this incarnation, and means this server.
-// The caller holds mu.
+// admit returns nil if a hello is from a member of this incarnation, and is addressed to this
+// server. The caller holds mu.
 func (m *member) admit(h *pb.Hello) error {
 	id := m.identity.Load()
 	switch from := h.GetFrom(); {

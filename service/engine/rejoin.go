@@ -21,8 +21,8 @@ import (
 	"github.com/tidemark/tidemark/wal/files"
 )
 
-// rejoin drops what the last takeover has lost. No group runs. The meta log goes last, since it names
-// the partitions.
+// rejoin drops the entries that the last takeover has lost. No group may be running. It resets the
+// meta log last, since that log names the partitions.
 func (m *member) rejoin() error {
 	e := m.engine
 	l, err := m.openMeta()
@@ -39,8 +39,9 @@ func (m *member) rejoin() error {
 	return m.removeAtOnce(filepath.Join(e.options.Dir, metaDir))
 }
 
-// rewindClosed rewinds the partitions that have files and are not open, for the takeover in id. After
-// an earlier rejoin, the meta log may not know them all yet. The id of such a log stands for its name.
+// rewindClosed rewinds the partitions that have files and are not open, for the takeover in id.
+// After an earlier rejoin, the meta log may not know all logs yet. For an unknown log, it uses the
+// id as the name.
 func (m *member) rewindClosed(l *metaLog, id *Identity) error {
 	logs, _ := l.sortedLogs()
 	l.mu.Lock()
@@ -69,8 +70,8 @@ func (m *member) rewindClosed(l *metaLog, id *Identity) error {
 	return err
 }
 
-// divergedFile returns the name of the file for a partition's lost records. Two members may force the
-// same incarnation, and the second must not replace the file of the first.
+// divergedFile returns the name of the file for a partition's lost records. Two members may force
+// the same incarnation, and the second must not replace the file of the first.
 func divergedFile(log string, partition int, id *Identity) string {
 	name := fmt.Sprintf("%s-%d.%d", log, partition, id.Takeover.Incarnation)
 	if id.Unrelated {
@@ -93,8 +94,9 @@ func (m *member) removeAtOnce(dir string) error {
 	return m.disk.remove(dir + goneSuffix)
 }
 
-// rewind saves the records of a partition that the new leader lacks, and cuts them off. If a snapshot
-// or a compaction has used them, it removes the partition instead, and the leader sends all of it.
+// rewind saves the records of a partition that the new leader lacks, and cuts them off. If a
+// snapshot or a compaction has used them, it removes the partition instead, and the leader sends
+// all of it.
 func (m *member) rewind(c *pb.LogCommand, n int, id *Identity) error {
 	p, err := m.openReplica(c, n, 0)
 	if err != nil {

@@ -22,8 +22,8 @@ const maxInFlight = 4 << 20 // bytes that may wait for their commit before Appen
 // groupID returns the id of a partition's raft group. The meta log has 0.
 func groupID(logID uint64, partition int) uint64 { return logID<<16 | uint64(partition) }
 
-// replica is a partition in a cluster, and the machine of its raft group. An entry is committed once
-// raft says so.
+// replica is a partition in a cluster, and the machine of its raft group. An entry is committed
+// once raft says so.
 //
 // A leader takes appends only after it has applied all entries of earlier terms. From then on, its
 // flights are exactly the records and trims at the end of its log, in order.
@@ -31,12 +31,12 @@ type replica struct {
 	ledger
 	member *member
 	group  *raft.Group
-	order  gate.Mutex // is held while an append takes its place
+	order  gate.Mutex // held while an append gets its offsets
 
 	// Guarded by mu.
 	leadership raft.Leadership
 	inFlight   int  // bytes
-	installing bool // a snapshot of the leader
+	installing bool // a snapshot of the leader is being installed
 	spared     spared
 }
 
@@ -95,8 +95,9 @@ func (p *replica) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	return t, err
 }
 
-// confirmRefusal returns nil once the state that has refused an append is known to be committed, and
-// to be the latest. A deposed leader may lack entries, and may have flights that will be lost.
+// confirmRefusal checks the state that made this member refuse an append. It returns nil once that
+// state is known to be committed and current. A former leader may lack entries, and may have
+// flights that will be lost.
 func (p *replica) confirmRefusal(epoch uint64) error {
 	if f := p.newestFlight(); f != nil {
 		if <-f.landed; f.err != nil {
@@ -111,7 +112,8 @@ func (p *replica) confirmRefusal(epoch uint64) error {
 	return nil
 }
 
-// Cursor says BeyondEnd only after a barrier, since the caller may have read further on another member.
+// Cursor says BeyondEnd only after a barrier, since the caller may have read further on another
+// member.
 func (p *replica) Cursor(offset uint64) (Cursor, error) {
 	c, err := p.ledger.Cursor(offset)
 	if reason.Of(err) != reason.BeyondEnd {

@@ -16,8 +16,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// openReplica opens a partition, and makes its files unless they must exist. It does not start the
-// group.
+// openReplica opens a partition, and creates its files if it is newer than version made. It does
+// not start the group.
 func (m *member) openReplica(c *pb.LogCommand, n int, made uint64) (*replica, error) {
 	p := &replica{member: m, order: gate.New()}
 	p.init(m.engine, p, m.engine.place(c, n), c.Config)
@@ -73,7 +73,7 @@ func (p *replica) load(s state) error {
 	return p.scan()
 }
 
-// scan reads all entries, so that a damaged member takes no part.
+// scan reads all entries, so that a damaged member neither votes nor leads.
 func (p *ledger) scan() error {
 	for _, err := range p.log.Records(p.log.FirstLSN()) {
 		if err != nil {
@@ -136,8 +136,9 @@ func foundingOf(c *pb.LogCommand, partition int) *pb.Founding {
 	return &pb.Founding{Voters: []uint64{founderID}}
 }
 
-// found names the first voters of the partitions that log c has and old lacks. They are the voters of
-// the meta log. A member that is still catching up joins later, so it cannot hold up the new groups.
+// found names the first voters of the partitions that log c has and old lacks. They are the voters
+// of the meta log. A member that is still catching up joins later, so it cannot hold up the new
+// groups.
 func (m *member) found(all *catalog, c, old *pb.LogCommand) {
 	seated := m.metaLog.Load().group.State().Seats.Voters
 	voters := slices.DeleteFunc(slices.Clone(seated), func(id uint64) bool { return peerByID(all.roster, id).GetRole() != pb.Peer_VOTER })

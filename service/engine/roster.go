@@ -48,7 +48,7 @@ func setRoster(r *pb.Roster) *pb.Command {
 	return &pb.Command{Command: &pb.Command_SetRoster{SetRoster: r}}
 }
 
-// changeRoster commits what change makes of a copy of the roster.
+// changeRoster calls change on a copy of the roster, and commits the result.
 func (e *Engine) changeRoster(ctx context.Context, change func(*pb.Roster) error) error {
 	if e.member == nil {
 		return noCluster()
@@ -62,9 +62,9 @@ func (e *Engine) changeRoster(ctx context.Context, change func(*pb.Roster) error
 	})
 }
 
-// amendment returns the command that brings a roster up to date with what this member knows: that it
-// has founded the cluster, that there was a takeover, or that it has new addresses. The result is nil
-// if there is nothing to do.
+// amendment returns the command that brings a roster up to date, or nil if there is nothing to do.
+// A roster needs one after this member has founded the cluster, has forced a takeover, or has got
+// new addresses.
 func (m *member) amendment(old *pb.Roster) *pb.Command {
 	self, takeover := m.self.Load(), m.identity.Load().Takeover
 	listed := peerByID(old, self.Id)
@@ -107,7 +107,8 @@ func (m *member) amendIfDue() {
 // server must have the name, and wait on an empty directory. AddMember returns once the roster is
 // durable. The groups then add the server one by one: see [Engine.Status].
 //
-// With Replace, the member that has the name is removed in the same step, and the server gets its role.
+// With Replace, the member that has the name is removed in the same step, and the server gets its
+// role.
 func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 	if e.member == nil {
 		return noCluster()
@@ -196,8 +197,8 @@ func (m *member) checkRoster(r *pb.Roster) error {
 	return nil
 }
 
-// SetRole makes a member a voter or a learner, or removes it. It returns once the roster is durable. A
-// group keeps a voter until most of its other voters are live.
+// SetRole makes a member a voter or a learner, or removes it. It returns once the roster is
+// durable. A group keeps a voter until most of its other voters are live.
 func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
 	return e.changeRoster(ctx, func(r *pb.Roster) error {
 		p, err := peerByName(r, name)

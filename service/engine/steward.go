@@ -13,11 +13,14 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// The steward makes the files and the raft groups of a member follow its catalog. That takes syncs, so
-// the loop cannot do it. A crash may come between a command and its files. So the meta log notes the
-// version whose files are made, before their groups start. From then on, a missing partition is damage.
+// The steward is a goroutine that opens and removes partitions until they match the catalog. That
+// needs syncs, so the raft loop cannot do it.
+//
+// A crash may come after a command is committed, and before its files exist. So the steward first
+// creates the files. It then saves the version of the catalog as ReplicaState.made, and only then
+// starts the groups. If a partition of that version is missing later, that is damage.
 
-const leaderPatience = 2 * time.Second // that CreateLog and UpdateLog have for the first elections
+const leaderPatience = 2 * time.Second // how long CreateLog and UpdateLog wait for elections
 
 // openLog is a log whose groups run.
 type openLog struct {
@@ -32,7 +35,7 @@ func (l *openLog) partitions() (all []partition) {
 	return all
 }
 
-// noteCatalog is told of each new version of the catalog.
+// noteCatalog is called for each new version of the catalog.
 func (m *member) noteCatalog(version uint64, roster *pb.Roster) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -181,8 +184,8 @@ func (m *member) openReplicas(logs []*pb.LogCommand, made uint64) (opened []*rep
 	return opened, nil
 }
 
-// deletedLogs returns the ids of the logs that have files and are not live in that version. A member
-// that rejoins may have the files of later logs, and keeps them.
+// deletedLogs returns the ids of the logs that have files, and are deleted in that version. A
+// member that rejoins may have the files of newer logs, and keeps them.
 func (m *member) deletedLogs(l *metaLog, live map[uint64]bool, version uint64) (ids []uint64, err error) {
 	l.mu.Lock()
 	next, current := l.nextLogID, l.version == version
@@ -253,8 +256,8 @@ func (m *member) awaitSteward(ctx context.Context) error {
 	}
 }
 
-// awaitLog returns a log that was just changed. It gives new partitions a moment to elect leaders, so
-// that the first append finds one.
+// awaitLog returns a log that was just changed. It gives new partitions a moment to elect leaders,
+// so that the first append finds one.
 func (m *member) awaitLog(name string) (*Log, error) {
 	log, err := m.engine.Log(name)
 	if err != nil {

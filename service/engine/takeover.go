@@ -17,10 +17,11 @@ import (
 // committed, and goes on as the only voter. That begins a new incarnation of the cluster.
 //
 // Each hello names the incarnation, and members of different ones never step each other's messages.
-// When a member hears of a newer one, it rejoins. It saves the records that the new leader lacks, and
-// cuts its logs where they fork. Its meta log starts again from nothing.
+// When a member hears of a newer one, it rejoins. It saves the records that the new leader lacks,
+// and cuts its logs where they fork. Its meta log starts again from nothing.
 //
-// For both, server.json is the commit point. The other steps can be repeated, and Open finishes them.
+// For a takeover and for a rejoin, the write of server.json is the commit point. The other steps
+// can be repeated, and Open finishes them.
 
 const (
 	// termsPerIncarnation keeps the terms of two incarnations apart. So an index and a term still name
@@ -28,7 +29,7 @@ const (
 	termsPerIncarnation = 1_000_000_000
 
 	divergedSuffix = ".diverged"
-	goneSuffix     = ".gone" // of a directory on its way out
+	goneSuffix     = ".gone" // of a directory that is being removed
 )
 
 var errTakeover = reason.New(reason.Stopping, "the server opens its logs again, after a forced promotion")
@@ -86,8 +87,8 @@ func (m *member) afterTakeover(old *pb.Roster, t *pb.Takeover) *pb.Roster {
 	return r
 }
 
-// ends returns where the logs of this member end, and what a takeover there may lose. The caller holds
-// stewarding.
+// ends returns where the logs of this member end, and what a takeover there may lose. The caller
+// holds stewarding.
 func (m *member) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
 	l := m.metaLog.Load()
 	if l == nil || m.life.Err() != nil {
@@ -206,8 +207,8 @@ func (m *member) restart(id Identity) error {
 	return m.start()
 }
 
-// obey joins the cluster that has added this server, or rejoins it after a takeover. The caller holds
-// stewarding.
+// obey joins the cluster that has added this server, or rejoins it after a takeover. The caller
+// holds stewarding.
 func (m *member) obey(h *pb.Hello) error {
 	id, logger := *m.identity.Load(), m.engine.options.Logger
 	old, t := id.Takeover, h.Takeover

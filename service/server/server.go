@@ -164,9 +164,9 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) error {
 	return both.Wait()
 }
 
-// Resign prepares a planned stop. The server stops being ready, and a member hands its leadership to
-// the others. The server still takes calls, so it can send its clients to the new leaders. Resign
-// returns when that is done, or when ctx ends.
+// Resign prepares a planned stop. The server stops being ready, and a member hands its leadership
+// to the others. The server still takes calls, so it can send its clients to the new leaders.
+// Resign returns when that is done, or when ctx ends.
 func (s *Server) Resign(ctx context.Context) {
 	s.resigned.Store(true)
 	s.config.Engine.Resign(ctx)

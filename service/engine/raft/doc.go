@@ -1,21 +1,22 @@
 // Package raft runs the raft groups of one server, with go.etcd.io/raft. It knows entries and
 // members, but no logs, offsets, files or sockets. Package engine is its only user.
 //
-// One [Loop] steps all groups. It never waits for a write: each [Group] hands its entries to an
-// etcdraft.Storage, and holds the answers back until they are durable. So the leader and its
-// followers sync at the same time, and a commit takes one sync.
+// One [Loop] steps all groups, and never waits for a write. Each [Group] passes its entries to an
+// etcdraft.Storage, and holds the answers back until the entries are durable. So the leader and its
+// followers sync at the same time, and a commit takes one sync. A group applies its committed
+// entries to a [Machine], which is raft's state machine.
 //
 // # The raft log is the commit log
 //
 // A record of the write-ahead log is an entry of package entry, and its LSN is the raft index. The
-// leader gives a proposal its offsets, and no replica changes it. Raft's own entries, the no-op of a
-// new leader and a change of members, get the offset and the times of the entry before them.
+// leader gives a proposal its offsets, and no replica changes it. Raft's own entries, the no-op of
+// a new leader and a change of members, get the offset and the times of the entry before them.
 //
 // # Seats
 //
-// The seats are the voters and learners of one group. They follow the roster, which says what the
-// operator wants. The leader makes one change at a time. It never acts on a roster that is older
-// than the one of the last change.
+// The seats are the voters and learners of one group: raft calls them the configuration. The roster
+// lists the members that the operator wants. The leader changes the seats until they match the
+// roster, one member at a time. It ignores a roster that is older than the one of the last change.
 //
 // A snapshot may be far older than the seats, since it marks the start of the log. So a snapshot is
 // sent with the present seats, and with the index of their last change. The receiver skips the

@@ -3,23 +3,25 @@ package raft
 import "time"
 
 const (
-	gatherFrom  = time.Millisecond      // a timer is too coarse to wait for less than such a write
+	gatherFrom  = time.Millisecond      // after a shorter write, nothing waits: timers are too coarse
 	gatherMost  = 25 * time.Millisecond // the longest wait
 	gatherBytes = 256 << 10             // proposals of this size are worth a sync of their own
 	gatherPause = 1024                  // the longest pause, in rounds
 )
 
-// gather holds a leader's proposals back for a moment, so that more of them share a round. A round is
-// one write and one sync on each member.
+// gather holds a leader's proposals back for a moment, so that more of them share a round. A round
+// is one write and one sync on each member.
 //
-// No round begins while the leader writes the last one. Its proposals would wait for that write
-// anyway, and the members get fewer messages.
+// No round begins while the leader still writes the previous one. The new proposals would wait for
+// that write anyway, and this way the members get fewer messages.
 //
-// The writers that a round answers often append again at once. If the next round began without them,
-// they would wait for its end, and then for a round of their own. On a slow disk, a commit would take
-// two syncs or more instead of one. So the next round waits until as many proposals have come as the
-// last one had, but at most as long as its write took. If that is in vain, some rounds do not wait.
-// Such pauses get longer while waits fail, so writers that stay away cost the others little.
+// When a round ends, its writers often append again at once. If the next round began without them,
+// they would wait for that round, and then for their own. On a slow disk, a commit would take two
+// syncs or more instead of one. So the next round waits until it has as many proposals as the
+// previous one. It waits at most as long as the previous write took.
+//
+// If the proposals do not come, the wait has failed. A pause follows: some rounds do not wait. The
+// pauses grow while the waits fail, so writers that do not return cost the others little.
 type gather struct {
 	writing int       // proposals of the round that is being written; 0: there is none
 	began   time.Time // of that round
@@ -27,7 +29,7 @@ type gather struct {
 	expected int // proposals; 0: the next round does not wait
 	until    time.Time
 
-	pause, skip int // rounds without a wait: after the next failure, and from now on
+	pause, skip int // rounds: of the next pause, and left of this pause
 }
 
 // begin notes that a round with n proposals begins.
@@ -62,7 +64,7 @@ func (g *gather) wait(now time.Time, n int) time.Duration {
 	return 0
 }
 
-// gathers reports whether the queued proposals wait. Another step then follows in time.
+// gathers reports whether the queued proposals must wait. If so, the loop wakes when the wait ends.
 func (g *Group) gathers() bool {
 	if !g.Gather || !g.leadership.Here {
 		return false

@@ -27,14 +27,14 @@ const (
 	maxInflightBytes = 4 << 20
 )
 
-// Machine is what the committed entries of a group amount to. The loop calls it, so a method must not
-// wait for a disk, or call the loop. An error stops all groups.
+// Machine is the state machine of a group: it gets the committed entries. The loop calls it, so a
+// method must not wait for a disk, or call the loop. An error stops all groups.
 type Machine interface {
 	// Apply applies the next entry, which is durable on this member too.
 	Apply(index uint64, e entry.Entry) error
 
-	// Accept is asked before a snapshot of the leader reaches raft. If it returns false, the machine
-	// may install the snapshot later. The leader sends one again after snapshotTicks.
+	// Accept reports whether raft may get a snapshot of the leader now. After false, the machine
+	// may call [Offer.Install] later. The leader sends a snapshot again after snapshotTicks.
 	Accept(Offer) bool
 
 	// Locate returns the offset and the times at a snapshot.
@@ -53,7 +53,7 @@ type Machine interface {
 // Leadership says who leads a group, as far as this member knows.
 type Leadership struct {
 	Term   uint64
-	Leader uint64 // 0: none, or one that hands over
+	Leader uint64 // 0: there is none, or it is transferring the leadership
 
 	// Here is true if this member leads, and has applied all entries of earlier terms. While it is
 	// true, raft takes each proposal for this term, in order.
@@ -63,7 +63,7 @@ type Leadership struct {
 // Config describes a group.
 type Config struct {
 	ID, Self uint64
-	Name     string // for people
+	Name     string // for errors and log lines
 	Logger   *slog.Logger
 	Forward  bool // followers pass proposals on to the leader
 	Gather   bool // proposals may wait for others, by the clock: see gather
@@ -83,7 +83,7 @@ type Group struct {
 	ticks         int
 	seats         *pb.Seats // replaced, never changed
 	applied       place
-	shown         uint64          // the index that the machine has: that of applied, unless a snapshot is being written
+	shown         uint64          // the machine's index; lags applied while a snapshot is written
 	last          uint64          // the index of the last entry that the storage has taken
 	recent        []*raftpb.Entry // up to last; none is applied
 	writes        []write         // oldest first
@@ -117,7 +117,7 @@ type proposal struct {
 	data []byte
 }
 
-// write is the messages that wait for a save.
+// write holds the messages that wait for one save to become durable.
 type write struct {
 	etcdraft.Pending
 	began     int              // a tick
@@ -143,8 +143,8 @@ func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, err
 	return g, nil
 }
 
-// Load gives the group its machine, which has applied the entries up to index. at has the offset and
-// the times there. Load applies the other entries that this member knows to be committed.
+// Load gives the group its machine, which has applied the entries up to index. at has the offset
+// and the times there. Load applies the other entries that this member knows to be committed.
 func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 	return catch(func() {
 		term, err := g.storage.Term(index)
@@ -166,7 +166,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 	})
 }
 
-// Start lets a loaded group take part.
+// Start adds a loaded group to the loop.
 func (g *Group) Start() {
 	l := g.loop
 	l.turn.Lock()
@@ -207,8 +207,8 @@ func (g *Group) Close() error {
 	return g.storage.Close()
 }
 
-// Propose queues encoded entries, and never blocks. They are dropped unless this member leads in that
-// term. With the term 0 they go to any leader. Only [Machine.Apply] tells the outcome.
+// Propose queues encoded entries, and never blocks. They are dropped unless this member leads in
+// that term. If term is 0, they go to any leader. Only [Machine.Apply] shows the outcome.
 func (g *Group) Propose(term uint64, entries ...[]byte) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -246,8 +246,9 @@ func (g *Group) receive(m *raftpb.Message) {
 			return
 		}
 	case raftpb.MsgVoteResp:
-		// The votes of the others are enough for raft. But a leader whose term is not durable could
-		// win that term again after a power loss, with another log.
+		// Raft would let this member win with the votes of the others alone. But its own term must
+		// be durable first. Otherwise it could win the same term again after a power loss, with
+		// another log.
 		if n := len(g.writes); n > 0 {
 			g.writes[n-1].responses = append(g.writes[n-1].responses, m)
 			return

@@ -15,12 +15,12 @@ const (
 	abandonTicks  = 10  // for a former leader to learn the outcome of its proposals
 	transferTicks = 20  // between two attempts to hand over
 	snapshotTicks = 20  // until a leader sends a snapshot again, for each MiB of it
-	markTicks     = 10  // a member that is at most so far behind has caught up
-	slowTicks     = 40  // a write that takes so long makes a leader hand over
-	stuckTicks    = 200 // a write that takes so long stops the server
+	markTicks     = 10  // a member that lags by at most this has caught up
+	slowTicks     = 40  // after a write this slow, a leader hands over
+	stuckTicks    = 200 // after a write this slow, the server stops
 
-	// A leader also hands over if a majority is a tick ahead of its own disk in lateLimit of the last
-	// lateWindow ticks.
+	// A tick is late if the leader's own disk lacks entries that were committed a tick before. A
+	// leader also hands over if lateLimit of the last lateWindow ticks were late.
 	lateLimit, lateWindow = 16, 40
 )
 
@@ -77,8 +77,8 @@ func (g *Group) tick() {
 	}
 }
 
-// relieve asks a leader to hand over if the roster no longer has it as a voter. That leader may never
-// learn the roster, since the meta log may have dropped it already.
+// relieve asks a leader to hand over if the roster no longer lists it as a voter. That leader may
+// never learn the roster, since the meta log may have removed that member already.
 func (g *Group) relieve(leader uint64) {
 	current := g.loop.policy.Roster.GetVersion() >= g.seats.Roster
 	if leader != 0 && g.ticks%transferTicks == 0 && current && !g.staysVoter(leader) && g.staysVoter(g.Self) {
@@ -139,9 +139,9 @@ func (g *Group) progress(member uint64) (found tracker.Progress) {
 	return found
 }
 
-// postpones reports whether a leader drops the answer of a member that is behind. Such an answer makes
-// raft read and send entries. After a partition, hundreds arrive at once, and would stall the loop. The
-// answer to a later heartbeat has the same effect.
+// postpones reports whether a leader drops the answer of a member that lags. Such an answer makes
+// raft read and send entries. After a network partition, hundreds arrive at once, and would stall
+// the loop. Dropping is safe, because the answer to a later heartbeat has the same effect.
 func (g *Group) postpones(m *raftpb.Message) bool {
 	heartbeat, spent := m.GetType() == raftpb.MsgHeartbeatResp, g.loop.read >= maxReadPerTick
 	if m.GetTerm() != g.leadership.Term || !heartbeat && !spent {
@@ -182,8 +182,8 @@ func (g *Group) requestTransfer(to uint64) {
 	}
 }
 
-// transfer begins to hand over, and reports whether it did. Raft takes no proposals meanwhile, so the
-// member must have caught up.
+// transfer begins to transfer the leadership, and reports whether it did. Raft takes no proposals
+// during a transfer, so the new leader must have caught up first.
 func (g *Group) transfer(to uint64) bool {
 	status := g.node.BasicStatus()
 	if status.RaftState != etcd.StateLeader || status.GetTerm() != g.office.term || g.ticks < g.office.rest ||

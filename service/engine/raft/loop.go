@@ -15,7 +15,8 @@ import (
 // bytes.
 const maxInbox = 1 << 16
 
-// maxReadPerTick is about the most bytes that the leaders read in a tick for members that are behind.
+// maxReadPerTick is about the most bytes that the leaders read in a tick for members that are
+// behind.
 const maxReadPerTick = 16 << 20
 
 // The errors of this package.
@@ -46,8 +47,9 @@ type Policy struct {
 	Resign   bool       // leaders hand over to any member
 }
 
-// Loop steps the groups of one server. It has no goroutine: one caller calls Tick by the clock, and
-// Step whenever Wake says so. All methods are safe for concurrent use.
+// Loop steps the groups of one server. It has no goroutine. One caller calls Tick at a fixed
+// interval, and Step whenever the channel of Wake has a value. All methods are safe for concurrent
+// use.
 type Loop struct {
 	send func(to uint64, messages []Message)
 	fail func(error)
@@ -74,9 +76,9 @@ type parcel struct {
 	messages []Message
 }
 
-// NewLoop returns a loop without groups. It calls send once for each member that a step has messages
-// for. It calls fail once, if a group cannot go on. After that, no group sends anything. Neither
-// function may block or call the loop.
+// NewLoop returns a loop without groups. It calls send once for each member that a step has
+// messages for. It calls fail once, if a group cannot go on. After that, no group sends anything.
+// Neither function may block or call the loop.
 func NewLoop(send func(to uint64, messages []Message), fail func(error)) *Loop {
 	return &Loop{send: send, fail: fail, wake: make(chan struct{}, 1)}
 }
@@ -227,8 +229,8 @@ func (l *Loop) post(m Message) {
 	l.outbox[i].messages = append(l.outbox[i].messages, m)
 }
 
-// fatal is the panic of a group that cannot go on. An error of the storage has no other way out of
-// etcd's raft, so the other errors of a step take the same way.
+// fatal is the panic value of a group that cannot continue. A panic is the only way to get an error
+// of the storage out of etcd's raft. The other errors of a step use it too.
 type fatal struct{ err error }
 
 func catch(work func()) (err error) {

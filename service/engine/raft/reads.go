@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	readRetryTicks = 4  // raft drops a request without a word
+	readRetryTicks = 4  // raft may drop a request silently
 	readTicks      = 60 // until a barrier fails
 )
 
@@ -71,8 +71,8 @@ func (g *Group) ask(r *read) {
 	}
 }
 
-// mayRead reports whether raft may get a ReadIndex request. A lone voter answers it at once, even if
-// a crash has set its commit index back.
+// mayRead reports whether it is safe to pass a ReadIndex request to raft. With only one voter, raft
+// answers at once, even if a crash has lowered the commit index.
 func (g *Group) mayRead() bool {
 	status := g.node.BasicStatus()
 	return status.RaftState != etcd.StateLeader || g.applied.term == status.GetTerm()

@@ -73,8 +73,9 @@ func (g *Group) stepFor(p *pb.Peer) (change raftpb.ConfChangeType, ok bool) {
 	}
 }
 
-// majorityWithout reports whether most of the other voters are live. A voter that has failed
-// just before the operator's command still looks live, so it must have answered since.
+// majorityWithout reports whether a majority of the other voters is live. A voter that has failed
+// just before the operator's command still looks live. So a voter counts only if it has answered
+// since the roster changed.
 func (g *Group) majorityWithout(leaving uint64) bool {
 	balance := 0
 	for _, id := range g.seats.Voters {
@@ -89,7 +90,8 @@ func (g *Group) majorityWithout(leaving uint64) bool {
 	return balance > 0
 }
 
-// witness notes an answer of a member. One that comes at once may be older than the roster.
+// witness notes that a member has answered since the roster changed. It ignores the first answers,
+// because they may have been sent before the change.
 func (g *Group) witness(id uint64) {
 	if o := &g.office; g.ticks > o.rosterAt && !slices.Contains(o.witnesses, id) {
 		o.witnesses = append(o.witnesses, id)

@@ -21,8 +21,8 @@ type Offer struct {
 	message *raftpb.Message
 }
 
-// Install passes the snapshot to raft, which may ignore it. Once Install returns nil, the snapshot
-// is either durable and restored, or will never be. The loop must not call it.
+// Install passes the snapshot to raft. Once Install returns nil, the snapshot is durable and
+// restored, or raft has ignored it. The loop must not call Install.
 func (o Offer) Install() error {
 	g := o.group
 	if err := g.takeTurn(func() { g.node.Step(o.message) }); err != nil {
@@ -47,14 +47,16 @@ func (g *Group) takeTurn(work func()) error {
 	return err
 }
 
-// accept reports whether raft may step a MsgSnap now. Raft only answers one that has no news.
+// accept reports whether raft may step a MsgSnap now. If the snapshot has nothing new, raft only
+// answers it.
 func (g *Group) accept(m *raftpb.Message) bool {
 	index := m.GetSnapshot().GetMetadata().GetIndex()
 	return index <= g.applied.index || g.machine.Accept(Offer{m.GetFrom(), index, g.unpack(m.GetSnapshot()).State, g, m})
 }
 
-// restart lets the log go on after a snapshot of the leader, and returns it as the storage keeps
-// it. The machine gets it once it is durable. Until then, its readers read the old log.
+// restart makes the log continue after a snapshot of the leader. It returns the snapshot in its
+// stored form. The machine gets the snapshot once that is durable. Until then, readers read the old
+// log.
 func (g *Group) restart(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
 	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
 	at, err := g.machine.Locate(content.State)

@@ -57,7 +57,7 @@ func decode(e *raftpb.Entry, previous entry.Header) (entry.Entry, error) {
 	return entry.Entry{Header: h, Payload: e.GetData()}, nil
 }
 
-// stamp notes entries as the new end of the log, and returns them with their records as data.
+// stamp makes entries the new end of the log. It returns them with their stored form as data.
 func (g *Group) stamp(entries []*raftpb.Entry) []*raftpb.Entry {
 	if len(entries) == 0 {
 		return nil
@@ -109,8 +109,9 @@ func (g *Group) forget() {
 	}
 }
 
-// storage is what raft reads. It differs from the group's etcdraft.Storage in three ways. The members
-// are the present seats. Entries that wait to be applied come from memory. An error stops the loop.
+// storage is what raft reads. It differs from the group's etcdraft.Storage in three ways. The
+// members are the present seats. Entries that wait to be applied come from memory. An error stops
+// the loop.
 type storage struct{ *Group }
 
 func (s storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
@@ -189,8 +190,8 @@ func (g *Group) State() *pb.ReplicaState {
 	return g.mu.saved
 }
 
-// Save changes the state, and returns once that and the commit index are durable. Only before Load
-// may there be a hard state, and may change touch the seats.
+// Save changes the state, and returns once the state and the commit index are durable. After Load,
+// hard must be nil, and change must not touch the seats.
 func (g *Group) Save(hard *raftpb.HardState, change func(*pb.ReplicaState)) error {
 	pending, err := g.submit(etcdraft.Update{HardState: hard}, change)
 	if err == nil {
@@ -214,8 +215,8 @@ func (g *Group) submit(u etcdraft.Update, change func(*pb.ReplicaState)) (etcdra
 	return g.storage.SaveAsync(u)
 }
 
-// Truncate makes an applied entry the start of the log. state is what a member that lacks the entry
-// gets instead.
+// Truncate drops the entries up to index, which must be applied. A member that lacks them gets
+// state as a snapshot instead.
 func (g *Group) Truncate(index uint64, state []byte) error {
 	g.loop.turn.Lock() // after this, raft knows that the entry is applied
 	members := confState(g.seats)
@@ -236,8 +237,8 @@ type End struct {
 	Next, Committed uint64 // the offsets after the last entry, and after the last applied one
 }
 
-// End returns the end of the log. If the group runs, entries that are not durable yet count too, and
-// Fork lacks the term.
+// End returns the end of the log. If the group runs, entries that are not durable yet count too,
+// and Fork lacks the term.
 func (g *Group) End() (end End, err error) {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()

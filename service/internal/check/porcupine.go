@@ -23,8 +23,8 @@ type step struct {
 }
 
 // CrossCheck asks porcupine whether the appends and probes are linearizable. It cuts the history by
-// offset into overlapping windows of 2,000 operations, and returns how many have passed. If a window
-// fails, CrossCheck returns an error and writes porcupine's picture of it, an HTML page.
+// offset into overlapping windows of 2,000 operations, and returns how many have passed. If a
+// window fails, CrossCheck returns an error and writes porcupine's picture of it, an HTML page.
 func (h *History) CrossCheck(picture io.Writer) (windows int, err error) {
 	const overlap = windowSize / 10
 	for ops := h.operations(); len(ops) > 0; ops = ops[windowSize-overlap:] {

@@ -48,8 +48,8 @@ func (c *conn) catchUp() error {
 }
 
 // led is like partition, but this server must lead the partition. If there is no leader, led waits
-// briefly, since this server may be about to lead. It does not wait for a whole election: the
-// server may be cut off, and the client must then ask another.
+// briefly, since this server may be about to lead. It does not wait for a whole election. This
+// server may be cut off, and the client must then ask another one.
 func (c *conn) led(ctx context.Context, action auth.Action, name string, n int32) (*engine.Log, engine.Partition, error) {
 	log, p, err := c.partition(ctx, action, name, n)
 	if err != nil || !c.Engine.Clustered() || p.Leader().Here {

@@ -5,9 +5,9 @@ import "sync"
 // noLeader is the epoch of a batch that this server has refused because it does not lead.
 const noLeader = 0
 
-// pipeline keeps a change of the leader from reordering the batches of one connection. If a batch
-// fails, the client sends it again. So the batches that it has already sent after that one must
-// fail too, even if this server has taken the lead in between.
+// pipeline keeps the batches of one connection in order when the leader changes. If a batch fails,
+// the client sends it again. So the later batches that are already on their way must fail too, even
+// if this server has become the leader in between.
 //
 // The reader calls enter for each batch, and the writer calls leave. The zero value is ready.
 type pipeline struct {
