@@ -17,7 +17,7 @@ import (
 const (
 	firstDelay   = 2 * time.Millisecond
 	maxDelay     = 500 * time.Millisecond
-	firstContact = time.Second           // bounds retries for each address, until a server has answered
+	firstContact = time.Second           // bounds retries per address, until a first answer
 	searchDelay  = 50 * time.Millisecond // bounds the pauses while a cluster may be electing a leader
 )
 

@@ -166,7 +166,8 @@ func (s *sender) connect(idle <-chan time.Time) error {
 			fail(err)
 		}
 		clear(packets)
-		if s.down && time.Since(began) > pulseEvery && ctx.Err() == nil { // a refusal would have come by now
+		if s.down && time.Since(began) > pulseEvery && ctx.Err() == nil {
+			// A refusal would have come by now.
 			s.down = false
 			t.config.Logger.Info("reached a member again", "member", s.name, "address", s.address)
 		}

@@ -41,9 +41,10 @@
 // of them. The files and the entries stay as they are, so a single server becomes a member in
 // place. These things differ:
 //
-//   - An entry is committed once a majority of the voters has synced it. A member shows it to readers
-//     once it has synced it too.
-//   - Only the leader of a partition appends and trims. Only the leader of the meta log changes groups.
+//   - An entry is committed once a majority of the voters has synced it. A member shows it to
+//     readers once it has synced it too.
+//   - Only the leader of a partition appends and trims. Only the leader of the meta log changes
+//     consumer groups.
 //   - Any member changes logs and members. Its command names the version of the catalog that it has
 //     seen, and does nothing if another came first. The files follow the command.
 //   - A member that cannot write, or finds damage, stops as a whole: see [Engine.Down]. The others
@@ -56,8 +57,8 @@
 //   - catalog: the state of the meta log, without the consumer groups.
 //   - roster: the members and their roles, as the operator wants them. It is in the catalog.
 //   - steward: the goroutine that opens and removes partitions when the catalog changes.
-//   - flight: an entry that has its offsets, and is not committed yet. It lands when its outcome is
-//     set.
+//   - flight: an entry that has its offsets, and is not committed yet. It lands when it gets
+//     an outcome.
 //   - runs: the files with the compacted records of a partition. See package compact.
 //   - hello: the part of a packet or a call that names the sender and the receiver.
 //   - claim: with manual elections, a member's statement that the operator wants it to lead.

@@ -169,7 +169,8 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.checkpointFile()),
 		})
 	}
-	if c.report.Verdict == Damaged && c.group == nil && c.lastLost <= c.saved.lsn { // so a start does not replay the damage
+	if c.report.Verdict == Damaged && c.group == nil && c.lastLost <= c.saved.lsn {
+		// The checkpoint is after the damage, so a start does not replay it.
 		if plan, err := recovery.Examine(recovery.Config{Dir: c.walDir(), Live: true}); err == nil && plan.Refusal() == nil {
 			c.report.excuseTrimmed()
 		}

@@ -227,7 +227,7 @@ func (m *member) ping() {
 }
 
 // noteDepartures marks the removed members that have left all groups. It does so only while this
-// member hears from all leaders.
+// member knows a leader for each group.
 func (m *member) noteDepartures(leaving []uint64) {
 	groups, complete := m.survey()
 	m.mu.Lock()

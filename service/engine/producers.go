@@ -92,7 +92,8 @@ func (all producers) apply(h entry.Header, before int64) {
 // forgetFrom forgets the batches with that offset or a higher one.
 func (all producers) forgetFrom(offset uint64) {
 	for id, p := range all {
-		_ = slices.DeleteFunc(p.batches[:], func(b produced) bool { return b.base >= offset }) // it zeroes the rest
+		// DeleteFunc zeroes the rest of the array.
+		_ = slices.DeleteFunc(p.batches[:], func(b produced) bool { return b.base >= offset })
 		if all[id] = p; p.batches[0].count == 0 {
 			delete(all, id)
 		}

@@ -116,7 +116,8 @@ func (e *Engine) newLocal(at place, config *pb.LogConfig) *local {
 // loadCheckpoint returns the saved state, or the empty one if there is no usable checkpoint.
 func (p *ledger) loadCheckpoint() (state, error) {
 	saved, err := p.readCheckpoint(p.engine.store)
-	if _, transient := errors.AsType[*fs.PathError](err); transient { // the next checkpoint would replace a good one
+	if _, transient := errors.AsType[*fs.PathError](err); transient {
+		// The file may be good. If we went on, the next checkpoint would replace it.
 		return saved, reason.New(reason.Failed, "%s: %w; if that persists, remove the file", p.name, err)
 	} else if err != nil {
 		p.logger.Warn("the checkpoint is unusable; reading all entries instead", "error", err)

@@ -163,7 +163,8 @@ func (p *replica) removeCheckpoint() error {
 func (p *replica) saveTail(index uint64, path string) error {
 	entries := func(yield func(entry.Entry, error) bool) {
 		from := max(wal.LSN(index+1), p.manifest().Tail, p.log.FirstLSN())
-		if runs := p.runs.Load(); runs != nil && from > wal.LSN(index+1) { // their offsets are unknown, so save them all
+		if runs := p.runs.Load(); runs != nil && from > wal.LSN(index+1) {
+			// The offsets of the compacted entries are unknown, so save all records of the runs.
 			for r, err := range runs.Clean(0) {
 				e, malformed := decodeKept(r)
 				if !yield(e, cmp.Or(err, malformed)) {

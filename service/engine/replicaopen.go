@@ -16,8 +16,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// openReplica opens a partition, and creates its files if it is newer than version made. It does
-// not start the group.
+// openReplica opens a partition, and creates its files unless its founding version is below made.
+// It does not start the group.
 func (m *member) openReplica(c *pb.LogCommand, n int, made uint64) (*replica, error) {
 	p := &replica{member: m, order: gate.New()}
 	p.init(m.engine, p, m.engine.place(c, n), c.Config)

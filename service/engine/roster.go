@@ -96,7 +96,8 @@ func (m *member) amendIfDue() {
 		return
 	}
 	m.mu.amending = m.spawn(func() {
-		m.decide(m.life, func(*catalog) (*pb.Command, error) { return nil, nil }) // after an error, the next tick tries again
+		// After an error, the next tick tries again.
+		m.decide(m.life, func(*catalog) (*pb.Command, error) { return nil, nil })
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.mu.amending = false

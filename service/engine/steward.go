@@ -17,8 +17,9 @@ import (
 // needs syncs, so the raft loop cannot do it.
 //
 // A crash may come after a command is committed, and before its files exist. So the steward first
-// creates the files. It then saves the version of the catalog as ReplicaState.made, and only then
-// starts the groups. If a partition of that version is missing later, that is damage.
+// creates the files. It then raises ReplicaState.made above the version of the catalog, and only
+// then starts the groups. If a partition from a version below made is missing later, that is
+// damage.
 
 const leaderPatience = 2 * time.Second // how long CreateLog and UpdateLog wait for elections
 

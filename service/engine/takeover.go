@@ -127,7 +127,8 @@ func (m *member) force(ctx context.Context) ([]*pb.Loss, error) {
 	m.mu.Unlock()
 	if m.life.Err() != nil {
 		return nil, errStopping
-	} else if m.identity.Load().Takeover != known || !listed { // it may have rejoined, with an empty meta log
+	} else if m.identity.Load().Takeover != known || !listed {
+		// This member may have rejoined, with an empty meta log.
 		return nil, reason.New(reason.Conflict, "%s has just learned of another forced promotion: see tidemark status", m.self.Load().Name)
 	}
 	losses, err := m.takeOver()

@@ -32,7 +32,7 @@ const (
 	Conflict        = pb.ErrorInfo_CONFLICT           // the caller expected offset Expected, and the next is Actual
 	SequenceGap     = pb.ErrorInfo_SEQUENCE_GAP       // the log expected sequence Expected, and got Actual
 	Fenced          = pb.ErrorInfo_FENCED             // the producer has epoch Expected now, and the caller Actual
-	NotLeader       = pb.ErrorInfo_NOT_LEADER         // ask the member at LeaderAddress; if that is empty, try again
+	NotLeader       = pb.ErrorInfo_NOT_LEADER         // ask at LeaderAddress; if empty, try again
 	UnknownOutcome  = pb.ErrorInfo_UNKNOWN_OUTCOME    // the change may or may not be in the log
 	NoSpace         = pb.ErrorInfo_NO_SPACE           // the disk is full, or only its reserve is left
 	Overloaded      = pb.ErrorInfo_OVERLOADED         // try again after RetryAfterMs

@@ -17,8 +17,8 @@ const (
 //
 // When a round ends, its writers often append again at once. If the next round began without them,
 // they would wait for that round, and then for their own. On a slow disk, a commit would take two
-// syncs or more instead of one. So the next round waits until it has as many proposals as the
-// previous one. It waits at most as long as the previous write took.
+// syncs or more instead of one. So the next round waits until as many new proposals have come as
+// the previous round had. It waits at most as long as the previous write took.
 //
 // If the proposals do not come, the wait has failed. A pause follows: some rounds do not wait. The
 // pauses grow while the waits fail, so writers that do not return cost the others little.

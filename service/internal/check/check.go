@@ -13,8 +13,8 @@ type Kind string
 
 // The anomalies.
 const (
-	LostWrite           Kind = "lost-write"           // a replica lacks a record that a client knows of
-	Unseen              Kind = "unseen"               // an acknowledged record is trimmed, and nobody has read it
+	LostWrite           Kind = "lost-write"           // a replica lacks a known record
+	Unseen              Kind = "unseen"               // acknowledged, trimmed and never read
 	Duplicate           Kind = "duplicate"            // one value has two offsets
 	InconsistentOffsets Kind = "inconsistent-offsets" // one offset has two values
 	AbortedRead         Kind = "aborted-read"         // a refused append is in the log
@@ -22,8 +22,8 @@ const (
 	NonmonotonicSend    Kind = "nonmonotonic-send"    // the records of a writer are out of order
 	NonmonotonicPoll    Kind = "nonmonotonic-poll"    // a reader went back
 	PollSkip            Kind = "poll-skip"            // a reader skipped a record that was not trimmed
-	StaleRead           Kind = "stale-read"           // a probe missed a record that a client knew of before
-	Realtime            Kind = "realtime"             // an append got an offset that was taken before its call
+	StaleRead           Kind = "stale-read"           // a probe missed an earlier record
+	Realtime            Kind = "realtime"             // an append got an offset already taken
 )
 
 // Anomaly is all cases of one kind.

@@ -38,7 +38,8 @@ func (d *deadline) limit(ctx context.Context, total time.Duration) (context.Cont
 // the reason is NotLeader. It asks the other members only once for each request.
 func (c *conn) catchUp() error {
 	if w := &c.waits; !w.caughtUp && c.Engine.Clustered() {
-		ctx, cancel := w.election.limit(context.Background(), electionTime) // a consumer may commit and leave
+		// Not the request's context: a consumer may commit, and disconnect at once.
+		ctx, cancel := w.election.limit(context.Background(), electionTime)
 		defer cancel()
 		if w.caughtUp, w.barrier = true, c.Engine.Barrier(ctx); w.barrier != nil && ctx.Err() != nil {
 			w.barrier = reason.New(reason.NotLeader, "no majority of the members has answered within %v", electionTime)

@@ -24,7 +24,7 @@ type setting struct {
 	standard string // the default
 	get      func(*pb.LogConfig) string
 	set      func(*pb.LogConfig, string) error // nil: it has only its default
-	implied  []string                          // values that ask for less than the default gives; setting them changes nothing
+	implied  []string                          // weaker than the default; accepted and ignored
 }
 
 var logSettings = []setting{

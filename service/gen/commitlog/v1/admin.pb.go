@@ -2040,8 +2040,8 @@ type Loss struct {
 	Log       string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
 	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	FirstLost uint64                 `protobuf:"varint,3,opt,name=first_lost,json=firstLost,proto3" json:"first_lost,omitempty"` // the new leader has no record with this offset or a higher one
-	// The new leader keeps its records from here up to first_lost, but has not seen them committed. After
-	// a change of leader or a crash, the old cluster may have acknowledged other records there.
+	// The new leader keeps its records from here up to first_lost, but has not seen them committed.
+	// After a change of leader or a crash, the old cluster may have acknowledged other records there.
 	FirstDoubtful uint64 `protobuf:"varint,4,opt,name=first_doubtful,json=firstDoubtful,proto3" json:"first_doubtful,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -599,7 +599,7 @@ type ReadResponse struct {
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
 	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
-	Leaderless    *bool                  `protobuf:"varint,7,opt,name=leaderless,proto3,oneof" json:"leaderless,omitempty"`                      // set if this member is not in touch with a leader: another may have more
+	Leaderless    *bool                  `protobuf:"varint,7,opt,name=leaderless,proto3,oneof" json:"leaderless,omitempty"`                      // this member has lost touch with the leader, and may lag
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

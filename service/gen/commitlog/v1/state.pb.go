@@ -87,7 +87,7 @@ type Command struct {
 	Command isCommand_Command `protobuf_oneof:"command"`
 	// In a cluster, a command takes effect only if MetaState.version is still this one.
 	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
-	Nonce         uint64 `protobuf:"fixed64,14,opt,name=nonce,proto3" json:"nonce,omitempty"` // tells the member that has proposed it
+	Nonce         uint64 `protobuf:"fixed64,14,opt,name=nonce,proto3" json:"nonce,omitempty"` // lets the member that has proposed it recognize it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -570,7 +570,8 @@ func (x *MetaState) GetRoster() *Roster {
 	return nil
 }
 
-// Roster has the members that the operator wants. The leader of each raft group brings that about.
+// Roster has the members that the operator wants. The leader of each raft group changes its
+// seats to match.
 type Roster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`         // rises with each change
@@ -943,7 +944,7 @@ type ReplicaState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // the server, the log and the partition
 	Seats         *Seats                 `protobuf:"bytes,2,opt,name=seats,proto3" json:"seats,omitempty"`
-	Made          uint64                 `protobuf:"varint,3,opt,name=made,proto3" json:"made,omitempty"` // in the meta log: the partitions of this version have their files
+	Made          uint64                 `protobuf:"varint,3,opt,name=made,proto3" json:"made,omitempty"` // in the meta log: the partitions founded below this version have their files
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

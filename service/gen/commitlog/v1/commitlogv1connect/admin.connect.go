@@ -200,8 +200,8 @@ type AdminServiceClient interface {
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
 	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
-	// The three calls for members return once the change is durable. The partitions then follow one by
-	// one: see Member.settled.
+	// The three calls for members return once the change is durable. The partitions then follow one
+	// by one: see Member.settled.
 	//
 	// AddMember adds a server that runs on an empty directory. It votes once it has caught up.
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)
@@ -242,8 +242,8 @@ type AdminServiceHandler interface {
 	ListGroups(context.Context, *v1.ListGroupsRequest) (*v1.ListGroupsResponse, error)
 	DescribeGroup(context.Context, *v1.DescribeGroupRequest) (*v1.GroupInfo, error)
 	GetStatus(context.Context, *v1.GetStatusRequest) (*v1.Status, error)
-	// The three calls for members return once the change is durable. The partitions then follow one by
-	// one: see Member.settled.
+	// The three calls for members return once the change is durable. The partitions then follow one
+	// by one: see Member.settled.
 	//
 	// AddMember adds a server that runs on an empty directory. It votes once it has caught up.
 	AddMember(context.Context, *v1.AddMemberRequest) (*v1.Status, error)

@@ -104,8 +104,9 @@ type LogServiceClient interface {
 	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
 	// producer's sequence numbers prevent that.
 	//
-	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. After all but
-	// the first, no append without an answer is in the log. A stream does not outlast its leader's epoch.
+	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. Except after
+	// UNKNOWN_OUTCOME, the appends without an answer are not in the log. All appends of a stream must
+	// have the same epoch of the leader.
 	AppendStream(context.Context) (LogServiceAppendStreamClientStream, error)
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
@@ -194,8 +195,9 @@ type LogServiceHandler interface {
 	// later append may succeed after an earlier one has failed, even with expect_next_offset. A
 	// producer's sequence numbers prevent that.
 	//
-	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. After all but
-	// the first, no append without an answer is in the log. A stream does not outlast its leader's epoch.
+	// UNKNOWN_OUTCOME, NOT_LEADER, STOPPING, DENIED and UNAUTHENTICATED end the stream. Except after
+	// UNKNOWN_OUTCOME, the appends without an answer are not in the log. All appends of a stream must
+	// have the same epoch of the leader.
 	AppendStream(context.Context, LogServiceAppendStreamServerStream) error
 	// Read returns records from an offset on, at least one if there is one. It waits up to
 	// max_wait_ms for min_bytes. It exceeds max_bytes only if the first record is larger.
