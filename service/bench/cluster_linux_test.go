@@ -12,8 +12,8 @@ import (
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
-// TestClustersKeepWhatTheyAcknowledge needs strace with -scale ci. Etcd takes minutes to compile, so
-// it runs only with -scale long.
+// TestClustersKeepWhatTheyAcknowledge needs strace with -scale ci. Etcd takes minutes to compile,
+// so it runs only with -scale long.
 func TestClustersKeepWhatTheyAcknowledge(t *testing.T) {
 	bin := t.TempDir()
 	p := plan{rounds: 1, period: 10 * time.Millisecond, sync: scale.Pick(t, 0, 0, 4*time.Millisecond, 4*time.Millisecond)}

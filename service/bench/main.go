@@ -67,15 +67,17 @@
 //	go run ./bench -cluster
 //
 // Each member is a process. Their data lies in /dev/shm, and strace delays each fsync and fdatasync
-// of each program by 4 ms. That models one disk for each member. On one real disk, their syncs would
-// wait for each other. The members still share the processors with each other and with the clients.
+// of each program by 4 ms. That models one disk for each member. On one real disk, their syncs
+// would wait for each other. The members still share the processors with each other and with the
+// clients.
 //
 // All clients talk to the leader, without TLS. The stream of JetStream has three replicas. Etcd is
 // embedded in bench/etcd with its defaults, and each record is a Put with a new key of 8 bytes.
 //
 // The rows are "latency", "clients" and "disk" as above. In the row "shared", the 64 writers share
-// one client and its connection. Each row exists for gRPC, and with "kafka-" for Kafka. The CPU time
-// is the sum of the members', without that of strace. The row "disk" counts the largest member.
+// one client and its connection. Each row exists for gRPC, and with "kafka-" for Kafka. The CPU
+// time is the sum of the members', without that of strace. The row "disk" counts the largest
+// member.
 package main
 
 import (
@@ -212,7 +214,8 @@ func (p plan) selected() ([]row, error) {
 	return selected, nil
 }
 
-// measure returns the results by line and round. The programs are in bin, and the data goes to root.
+// measure returns the results by line and round. The programs are in bin, and the data goes to
+// root.
 func measure(ctx context.Context, bin, root string, r row) ([][]result, error) {
 	results := make([][]result, len(r.lines))
 	for range r.rounds {

@@ -74,7 +74,7 @@ func (s *sim) repeat(pause time.Duration, client func(*actor)) {
 
 func (s *sim) anyStream() stream { return stream{mainLog, s.Uint32N(s.plan.partitions)} }
 
-// leaderOf mostly returns a member that believes that it leads. It returns nil if it finds none.
+// leaderOf usually returns a member that believes that it leads. It returns nil if it finds none.
 func (s *sim) leaderOf(id stream) *view {
 	var views []*view
 	anyone := !s.calm && s.oneIn(10)
@@ -175,7 +175,7 @@ func (p *producer) round(a *actor) bool {
 	return !a.await(last, a.about(oneOf(a.sim, 10*time.Millisecond, time.Second))) || !a.calm
 }
 
-// appendIf appends once, without a producer. Mostly it expects an offset.
+// appendIf appends once, without a producer. Usually it expects an offset.
 func appendIf(a *actor) {
 	v := a.leaderOf(a.anyStream())
 	if v == nil {

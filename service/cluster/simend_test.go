@@ -85,8 +85,8 @@ func (s *sim) finalViews() (all []*view) {
 	return all
 }
 
-// compareEntries checks that two members have the same bytes wherever they have an entry of the same
-// term. That includes raft's own entries, which no reader sees.
+// compareEntries checks that two members have the same bytes wherever they have an entry of the
+// same term. That includes raft's own entries, which no reader sees.
 func (s *sim) compareEntries(v, other *view) {
 	const term = 8 // its place in an entry, and its size
 	x, y := v.Stats().WAL, other.Stats().WAL

@@ -92,7 +92,7 @@ func (s *sim) place(v, old *view, bounds engine.Bounds) {
 	}
 }
 
-// force promotes a member without a majority. Mostly it is cut off, while the others go on.
+// force promotes a member without a majority. Usually it is cut off, while the others go on.
 func force(a *actor) {
 	p := a.candidate()
 	if p == nil {

@@ -114,7 +114,8 @@ func (s *sim) coordinator() (found *process) {
 	return found
 }
 
-// reconcile asks for the members that the operator wants. It returns nil if all had settled already.
+// reconcile asks for the members that the operator wants. It returns nil if all had settled
+// already.
 func (a *actor) reconcile() (err error) {
 	p := a.coordinator()
 	if p == nil {

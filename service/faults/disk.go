@@ -21,7 +21,8 @@ import (
 )
 
 // inject makes strace tamper with the syncs of running servers, such as "error=EIO". The function
-// undo ends that, and returns the number of calls that were hit. It ends the row if a server had none.
+// undo ends that, and returns the number of calls that were hit. It ends the row if a server had
+// none.
 func (r *rig) inject(tamper string, members ...*member) (undo func() int) {
 	var tracers []*exec.Cmd
 	trace := func(m *member) []byte {
@@ -118,7 +119,8 @@ func (r *rig) dump(m *member, log string, visit func(wal.LSN, entry.Entry)) engi
 	return report
 }
 
-// extent returns the first and the last LSN in a write-ahead log, or zeros if it cannot be read now.
+// extent returns the first and the last LSN in a write-ahead log, or zeros if it cannot be read
+// now.
 func extent(dir string) (first, last wal.LSN) {
 	log, err := wal.Open(dir, &wal.Options{ReadOnly: true})
 	if err != nil {

@@ -1,12 +1,12 @@
-// Faults runs a cluster of "tidemark serve" processes under load, breaks it, and checks the history.
-// Run it as root on Linux, in the directory service:
+// Faults runs a cluster of "tidemark serve" processes under load, breaks it, and checks the
+// history. Run it as root on Linux, in the directory service:
 //
 //	go run ./faults -row 3
 //	go run ./faults -row all
 //	go run ./faults -smoke
 //
-// README.md describes the rows and their bars. The exit code is 1 if a row fails, and 2 if the rig
-// cannot run.
+// README.md describes the rows and their bars. A row is one scenario, and a bar is a pass mark in
+// it. The exit code is 1 if a row fails, and 2 if the rig cannot run.
 //
 // # Where things are
 //

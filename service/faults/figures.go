@@ -102,7 +102,8 @@ func latencies(appends []check.Append) (d durations) {
 
 type durations []time.Duration
 
-// quantile returns the least value that a share q of the values does not exceed, or 0 if there is none.
+// quantile returns the least value that a share q of the values does not exceed, or 0 if there is
+// none.
 func (d durations) quantile(q float64) time.Duration {
 	if len(d) == 0 {
 		return 0

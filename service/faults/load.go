@@ -107,7 +107,8 @@ func (r *rig) stopLoad() {
 	r.load = nil
 }
 
-// awaitReaders waits until the readers have all records that the leader has now. It returns their number.
+// awaitReaders waits until the readers have all records that the leader has now. It returns their
+// number.
 func (r *rig) awaitReaders(leader *member) (end uint64) {
 	r.await("the end of the log", func() (ok bool) { var err error; end, err = leader.end(); return err == nil })
 	names := []string{grpc, kafka}
@@ -162,7 +163,8 @@ func (w *writer) run(burst func()) {
 	}
 }
 
-// begin puts an append into the history, with an unknown outcome. The function finish sets the outcome.
+// begin puts an append into the history, with an unknown outcome. The function finish sets the
+// outcome.
 func (w *writer) begin() (value []byte, finish func(offset uint64, err error)) {
 	mu := &w.r.mu
 	mu.Lock()

@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	// insideVariable tells the rig that it runs in its own namespaces. It has the directory of the row.
+	// insideVariable tells the rig that it runs in its own namespaces. It has the directory of the
+	// row.
 	insideVariable = "TIDEMARK_FAULTS_INSIDE"
 
 	rowLimit = 30 * time.Minute

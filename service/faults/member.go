@@ -188,7 +188,8 @@ func (r *rig) stop(members ...*member) {
 	}
 }
 
-// awaitFailure waits until a server ends by itself, with an exit code above 0 and a text in its output.
+// awaitFailure waits until a server ends by itself, with an exit code above 0 and a text in its
+// output.
 func (r *rig) awaitFailure(m *member, text string) {
 	m.process.doomed = true
 	r.await(m.name+" to end", func() bool { return !m.running() })

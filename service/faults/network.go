@@ -42,7 +42,8 @@ func split(a, b []*member) rules { return append(mute(a, b), mute(b, a)...) }
 
 func (r *rig) isolation(m *member) rules { return split([]*member{m}, r.except(m)) }
 
-// ring lets each of five members reach only its two neighbours. All have a majority, and no two the same.
+// ring lets each of five members reach only its two neighbours. All have a majority, and no two the
+// same.
 func ring(members []*member) (drop rules) {
 	for i, m := range members {
 		drop = append(drop, split([]*member{m}, []*member{members[(i+2)%len(members)]})...)

@@ -95,7 +95,8 @@ func (r *rig) must(err error) {
 	}
 }
 
-// bar prints a figure that is judged. The row goes on after a miss.
+// bar prints a figure with a pass mark. If it misses the mark, the row goes on, and fails at its
+// end.
 func (r *rig) bar(holds bool, format string, args ...any) {
 	mark := "ok"
 	if !holds {
@@ -145,7 +146,8 @@ func (r *rig) between(least, most float64) time.Duration {
 
 func (r *rig) pick(members []*member) *member { return members[r.random.IntN(len(members))] }
 
-// within reports whether a condition comes true in time. It ends the row if a server or a reader fails.
+// within reports whether a condition comes true in time. It ends the row if a server or a reader
+// fails.
 func (r *rig) within(d time.Duration, done func() bool) bool {
 	for deadline := r.now() + d; !done(); time.Sleep(20 * time.Millisecond) {
 		for _, m := range r.members {
@@ -212,7 +214,8 @@ func (r *rig) cluster() *client.Client {
 	return c
 }
 
-// claimant returns the one of some members that claims to lead the log with the highest epoch, or nil.
+// claimant returns the member that says it leads the log, or nil. Among several, the highest epoch
+// wins.
 func claimant(members []*member) (leader *member) {
 	var epoch uint64
 	for _, m := range members {

@@ -133,8 +133,8 @@ func pauses(r *rig) {
 	r.finish()
 }
 
-// pauseLeader keeps the news from the leader when it wakes up. So it meets the waiting calls while it
-// still believes that it leads.
+// pauseLeader pauses the leader, and keeps it isolated when it wakes up. So it takes the waiting
+// calls while it still believes that it leads.
 func (r *rig) pauseLeader(d time.Duration) {
 	leader := r.leader()
 	rest := r.except(leader)

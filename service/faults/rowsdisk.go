@@ -100,7 +100,8 @@ func (r *rig) failSync(m *member) {
 	r.settle()
 }
 
-// failNeededSync fails the sync of one known append. The third member is down, so no majority has it.
+// failNeededSync fails the sync of one known append. The third member is down, so no majority has
+// it.
 func (r *rig) failNeededSync(m *member) {
 	w := r.load.newWriter("single")
 	r.stopLoad()
@@ -215,7 +216,8 @@ func (r *rig) powerCut(members ...*member) (forgotten uint64) {
 	return forgotten
 }
 
-// control makes all syncs return at once, and then cuts the power. It passes if the checker objects.
+// control is the negative control. It skips all syncs, and then cuts the power. It passes if the
+// checker reports a lost write.
 func control(r *rig) {
 	r.prepareDisks(3)
 	r.begin(3)

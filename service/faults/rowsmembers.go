@@ -53,7 +53,8 @@ func churn(r *rig) {
 	r.finish()
 }
 
-// disturb kills or isolates a member while a change is under way. Half of the time it is the leader.
+// disturb kills or isolates a member while a change is under way. Half of the time it is the
+// leader.
 func (r *rig) disturb() {
 	r.hold(r.between(0, 0.1))
 	victim := r.pick(r.up())

@@ -53,7 +53,8 @@ func (r *rig) finish() {
 	}
 }
 
-// converge waits until all members have the same end. An append without an answer may still move it.
+// converge waits until all members have the same end. An append without an answer may still move
+// it.
 func (r *rig) converge(members []*member) {
 	r.await("the members to have the same end", func() bool {
 		ends := map[uint64]bool{}

@@ -1,5 +1,5 @@
-// Etcd runs one embedded member of an etcd cluster, for "go run ./bench -cluster". It is a module of
-// its own, so that the service does not depend on etcd's server.
+// Etcd runs one embedded member of an etcd cluster, for "go run ./bench -cluster". It is a module
+// of its own, so that the service does not depend on etcd's server.
 //
 //	etcd NAME CLIENTURL NAME=PEERURL,...
 //

@@ -63,7 +63,8 @@ func (s *settings) reach(address *net.TCPAddr) string {
 	return s.certified(host, address.Port)
 }
 
-// certified returns host:port. If the server's certificate lacks that host, it takes one from there.
+// certified returns host:port. If the server's certificate lacks that host, it takes one from
+// there.
 func (s *settings) certified(host string, port int) string {
 	if c := s.server.Guard.Describe().Certificate; c != nil {
 		i := slices.IndexFunc(c.Names, func(name string) bool { return !strings.ContainsAny(name, "*/=:") })

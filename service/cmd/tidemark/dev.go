@@ -14,7 +14,7 @@ const maxDevServers = 9
 
 type devCommand struct {
 	Servers   int     `default:"3" help:"The number of servers, up to 9. If the directory has more, all of those run."`
-	Elect     *string `enum:"raft,manual" placeholder:"MODE" help:"Who chooses the leaders: raft, or with manual you. The default is raft, or the mode of the last run."`
+	Elect     *string `enum:"raft,manual" placeholder:"MODE" help:"With raft, the members elect the leaders. With manual, you choose them. The default is raft, or the mode of the last run."`
 	Data      string  `default:"./tidemark-dev" predictor:"dir" help:"The directory for the data, the configuration and the log of each server."`
 	FreePorts bool    `help:"Take any free ports for new servers, instead of those from 8080, 9092 and 7070 on."`
 }
@@ -60,7 +60,8 @@ func (c *devCommand) Run(t *tool) error {
 func (t *tool) startAll(children []*child, ended chan<- *child) error {
 	for i, s := range children {
 		var flags []string
-		if i == 0 && !slices.ContainsFunc(children[1:], (*child).hasData) { // a wiped founder must not found again
+		if i == 0 && !slices.ContainsFunc(children[1:], (*child).hasData) {
+			// If the first server has lost its data, it must not found a second cluster.
 			flags = []string{"--bootstrap"}
 		}
 		if err := s.start(t.ctx, ended, flags...); err != nil {

@@ -21,7 +21,8 @@ func eventually(t *testing.T, what string, done func() bool) {
 	require.Eventually(t, done, 30*time.Second, 20*time.Millisecond, what)
 }
 
-// spawnLine runs a command line in a process of its own, and returns when it has printed its banner.
+// spawnLine runs a command line in a process of its own, and returns when it has printed its
+// banner.
 func spawnLine(t *testing.T, line string) (process *exec.Cmd, banner string, stdout *bufio.Scanner) {
 	words := strings.Fields(line)
 	process = exec.CommandContext(t.Context(), words[0], words[1:]...)

@@ -142,7 +142,8 @@ func (s *child) start(ctx context.Context, ended chan<- *child, flags ...string)
 	}
 	defer log.Close()
 	process := exec.Command(self, append([]string{"serve", "--config", s.path(".json")}, flags...)...)
-	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "TIDEMARK_") }) // they would override the file
+	// These variables would override the configuration file.
+	inherited := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "TIDEMARK_") })
 	process.Env, process.Stderr = append(inherited, childVariable+"=1"), log
 	stdout, err := process.StdoutPipe()
 	if err == nil {

@@ -19,7 +19,7 @@ type clusterFlags struct {
 	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is that of --peer-listen."`
 	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen."`
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
-	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"Who chooses the leaders: raft, or with manual you, by \"tidemark promote\". Set it on all members alike."`
+	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
 	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Start without checking all records. A damaged member may then vote and lead, until a read meets the damage."`
 	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
 	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`

@@ -1,6 +1,6 @@
-// Bare measures the write-ahead log without a server, for "go run ./bench -cluster". It is a program
-// so that strace can delay its syncs. It prints the median time of an append in µs, and the appends
-// a second.
+// Bare measures the write-ahead log without a server, for "go run ./bench -cluster". It is a
+// program so that strace can delay its syncs. It prints the median time of an append in µs, and the
+// appends a second.
 package main
 
 import (
