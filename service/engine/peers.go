@@ -279,8 +279,11 @@ func (m *member) admit(h *pb.Hello) error {
 		return errors.New("the hello lacks an id")
 	case h.ToName == id.Name && id.MemberID == founderID && h.ClusterId != id.ClusterID && len(m.mu.roster.GetMembers()) <= 1:
 		return errSecondCluster
+	case h.ToServerId != id.ServerID && h.ToName != id.Name:
+		return fmt.Errorf("the sender looks for %.60q at this address, and this server is %q: check --name and --peer-listen", h.ToName, id.Name)
 	case h.ToServerId != id.ServerID:
-		return fmt.Errorf("it means a server with other data; if that data is lost, run: tidemark members replace %s", id.Name)
+		return fmt.Errorf("the sender knows %s with other data than this directory has: check --data; "+
+			"if that data is lost, run: tidemark members replace %[1]s", id.Name)
 	case id.MemberID != 0 && (h.ClusterId != id.ClusterID || h.ToId != id.MemberID):
 		return fmt.Errorf("it means member %d of cluster %s, and this is member %d of cluster %s", h.ToId, h.ClusterId, id.MemberID, id.ClusterID)
 	case id.MemberID == 0 || compareTakeovers(h.Takeover, id.Takeover) > 0:
@@ -319,8 +322,8 @@ func (m *member) receive(p Packet) {
 	if answer != nil {
 		m.options.Network.Send(h.From, Packet{Hello: answer})
 	} else if err == errSecondCluster {
-		m.fail(reason.New(reason.Invalid, "%w. To return there, start it on an empty directory without --bootstrap, "+
-			"and run: tidemark members replace %s", err, self.Name))
+		m.fail(reason.New(reason.Invalid, "%w. To return there, start it without --bootstrap, and check --data. "+
+			"If its data is lost, use an empty directory, and run: tidemark members replace %s", err, self.Name))
 	} else if err == nil && h.Removed {
 		m.fail(reason.New(reason.Invalid, "%s %w; to add it again, start it on an empty directory", self.Name, ErrRemoved))
 	}
