@@ -56,9 +56,10 @@ type sender struct {
 	pushed bool            // a packet has come since the last call of retire
 
 	// Owned by run.
-	spare  []engine.Packet
-	warned time.Time
-	down   bool // the last log line said "cannot reach"
+	spare   []engine.Packet
+	warned  time.Time
+	down    bool // the last log line said "cannot reach"
+	refused bool // the last warning was about more than a hang-up
 }
 
 func (s *sender) push(p engine.Packet) {
@@ -191,9 +192,11 @@ func (s *sender) watch(conn net.Conn) error {
 }
 
 // report logs for the urgent lane only. That lane is always busy, and the other one fails with it.
+// A refusal after a hang-up is logged at once: the member has come back with wrong settings.
 func (s *sender) report(err error) {
-	if s.lane == urgent && time.Since(s.warned) >= quietFor {
-		s.warned, s.down = time.Now(), true
+	refused := !isHangUp(err)
+	if s.lane == urgent && (time.Since(s.warned) >= quietFor || refused && !s.refused) {
+		s.warned, s.down, s.refused = time.Now(), true, refused
 		s.transport.config.Logger.Warn("cannot reach a member", "member", s.name, "address", s.address, "error", err)
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net"
@@ -171,6 +172,17 @@ func TestPacketsArriveSoonAfterABlackHole(t *testing.T) {
 			require.Equal(t, 1+int(length/(quietFor+2*patience)), a.logged("cannot reach a member"))
 		})
 	}
+}
+
+func TestRefusalAfterAHangUpIsLoggedAtOnce(t *testing.T) {
+	a := startStation(t, "a", Config{})
+	s := &sender{transport: a.Transport}
+	for range 2 {
+		s.report(io.EOF)
+		s.report(errors.New("bad certificate"))
+	}
+	require.Equal(t, 2, a.logged("cannot reach a member"))
+	require.Equal(t, 1, a.logged("bad certificate"))
 }
 
 func TestStalePacketsAreDropped(t *testing.T) {
