@@ -45,6 +45,7 @@ func TestMembersAreAddedChangedReplacedAndRemoved(t *testing.T) {
 	a, b, third := c.Members[0], c.StartSpare(), c.StartSpare()
 	d.run("append", "one").ok(t)
 	tidemark("status", "-s", b.URL).fails(t, exitError, `waits for "tidemark members add"`)
+	tidemark("members", "add", "b", b.PeerAddr, "-s", b.URL).fails(t, exitError, "Set --server to the address of a member.")
 	d.note("members", "add", "b", b.PeerAddr)
 	d.note("members", "add", "c", third.PeerAddr, "--learner")
 	d.note("members", "promote", "c")
@@ -97,14 +98,17 @@ func TestForcedPromotionPrintsWhatMayBeLost(t *testing.T) {
 
 func TestDoubtfulOffsetsAreMarked(t *testing.T) {
 	text := losses([]*client.Loss{{Log: "sure", FirstLost: 4, FirstDoubtful: 4}, {Log: "open", Partition: 1, FirstLost: 9, FirstDoubtful: 7}})
-	require.Contains(t, text, "sure  0          offsets from 4 on\nopen  1          offsets from 9 on, and offsets 7 to 8 (*)\n\n(*) Only if")
+	require.Contains(t, text, "sure  0          offsets from 4 on\nopen  1          offsets from 9 on, and offsets 7 to 8 (*)\n\n(*) This member")
 }
 
 func TestStatusSaysWhyAClusterStands(t *testing.T) {
+	const noMajority = "b does not answer; no majority: 1 of 2 voters up, and appends need 2; " +
+		"start the voters that are down; if they run, read their logs; " +
+		`if they are lost for good, restart a survivor with --elect manual, and see "tidemark promote NAME --force --dry-run"`
 	for want, members := range map[string][]*client.Member{
 		"":                  {{Live: true}, {Id: "b", Leaving: true}},
 		"c does not answer": {{Live: true}, {Live: true}, {Id: "c"}},
-		"b does not answer; no majority: 1 of 2 voters up, and appends need 2":                         {{Live: true}, {Id: "b"}, {Live: true, Learner: true}},
+		noMajority:          {{Live: true}, {Id: "b"}, {Live: true, Learner: true}},
 		`c does not answer; start the promoted member, or choose another with "tidemark promote NAME"`: {{Live: true}, {Live: true}, {Id: "c", Promoted: true}},
 	} {
 		require.Equal(t, want, strings.Join(clusterProblems(&client.Status{LeaderId: "a", Members: members}), "; "))

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -85,6 +86,9 @@ type memberChange struct {
 // run makes a change, and waits until the member has its role in all partitions.
 func (c *memberChange) run(t *tool, change func(*client.Client) (*client.Status, error)) error {
 	return c.call(func(server *client.Client) error {
+		if err := c.checkJoined(t, server); err != nil {
+			return err
+		}
 		status, err := change(server)
 		if err != nil {
 			return err
@@ -104,6 +108,22 @@ func (c *memberChange) run(t *tool, change func(*client.Client) (*client.Status,
 		}
 		return t.put(m, "%s is a %s. %s", m.Id, wantedRole(m), tolerance(status))
 	})
+}
+
+// checkJoined refuses a server that waits to be added, if it is the only one that the client knows.
+// The client would ask it again for all of --retry-for.
+func (c *memberChange) checkJoined(t *tool, server *client.Client) error {
+	if strings.Contains(c.Server, ",") {
+		return nil
+	}
+	status, err := server.Status(t.ctx)
+	if err == nil && status.Replication != "none" && status.ClusterId == "" {
+		return advise(fmt.Errorf("the server at %s waits to be added to a cluster", c.Server),
+			"Set --server to the address of a member.")
+	} else if errors.Is(err, client.ErrUnreachable) {
+		return err
+	}
+	return nil // the change may be allowed where the status is not
 }
 
 // A goal returns what the cluster still has to do, or "".

@@ -64,10 +64,12 @@ func (r *remote) callAs(producer string, do func(*client.Client) error) (err err
 	case untrusted:
 		return advise(err, "Name the CA of the server's certificate with --ca.")
 	case errors.Is(err, client.ErrUnreachable):
-		return advise(err, "Check that \"tidemark serve\" runs at %s, and that this is not its port for Kafka clients. "+
+		return advise(err, "Check that \"tidemark serve\" runs at %s, and that this is the address of its --listen, not a port for Kafka or for members. "+
 			"If it has TLS, use --ca or an https URL.", r.Server)
 	case reason.Of(err) == reason.Unauthenticated:
 		return advise(err, "Identify yourself with --cert and --cert-key, or with --token-file.")
+	case reason.Of(err) == reason.NotLeader:
+		return advise(err, "\"tidemark status\" shows which members are down, and what to do.")
 	case reason.Of(err) == reason.Corrupt:
 		return advise(err, adviceOnDamage)
 	}

@@ -78,13 +78,22 @@ func clusterProblems(status *client.Status) (problems []string) {
 	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
 	switch {
 	case 2*up <= voters:
-		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1))
+		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1),
+			"start the voters that are down; if they run, read their logs", adviceOnLostVoters(status))
 	case promotedIsDown:
 		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")
 	case status.LeaderId == "":
 		problems = append(problems, "no coordinator, so logs, groups and members cannot change")
 	}
 	return problems
+}
+
+func adviceOnLostVoters(status *client.Status) string {
+	const force = "\"tidemark promote NAME --force --dry-run\""
+	if status.Replication == "manual" {
+		return "if they are lost for good, see " + force
+	}
+	return "if they are lost for good, restart a survivor with --elect manual, and see " + force
 }
 
 func memberTable(status *client.Status) string {
