@@ -13,7 +13,8 @@
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
 //	damaged                           a member has met damage, and must not start again
-//	<log>-<partition>.<n>.diverged    the records that forced promotion n has lost
+//	<log>-<partition>.<n>.diverged    the records that forced promotion n has lost. After a missed
+//	                                  one, n has the leader's id too. An unknown log is @<id>
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.

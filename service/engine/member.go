@@ -88,7 +88,7 @@ func (e *Engine) openMember() error {
 	m.loop = raft.NewLoop(m.send, m.fail)
 	m.mu.contacts, m.mu.progress = map[uint64]*contact{}, make(chan struct{})
 
-	if err := m.claim(); err != nil {
+	if err := m.readDirectory(); err != nil {
 		return err
 	}
 	e.meta, e.member = newMeta(), m
@@ -109,9 +109,9 @@ func (e *Engine) openMember() error {
 	return nil
 }
 
-// claim reads server.json. In the directory of a single server, it founds a cluster or waits for
+// readDirectory reads server.json. In the directory of a single server, it founds a cluster or waits for
 // one.
-func (m *member) claim() (err error) {
+func (m *member) readDirectory() (err error) {
 	e := m.engine
 	if e.identity, err = readIdentity(e.store, e.options.Dir); err == nil && e.identity.MemberID != 0 {
 		if err := checkNotDamaged(e.store, e.options.Dir); err != nil {

@@ -143,8 +143,8 @@ func (m *member) nextPolicy() raft.Policy {
 	if m.options.Manual {
 		p.Favorite, p.Campaign = p.Roster.GetPromoted(), m.claims()
 		p.Eager = p.Campaign && m.mu.ticks <= max(m.mu.eager, eagerTicks)
-		for _, c := range m.mu.contacts {
-			p.Campaign = p.Campaign || m.heardWithin(c, claimTicks) && c.heard.Claims
+		for id, c := range m.mu.contacts { // after a crash, the favorite may not know that it is one
+			p.Campaign = p.Campaign || m.heardWithin(c, claimTicks) && (c.heard.Claims || id == p.Favorite)
 		}
 	}
 	return p

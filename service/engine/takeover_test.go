@@ -173,3 +173,18 @@ func TestEpochThatATakeoverHasLostStaysFenced(t *testing.T) {
 		b.refuses(reason.Fenced, batchAt(0, 1), Conditions{Producer: lost})
 	})
 }
+
+func TestMemberThatForgetsItsPromotionInACrashComesToLead(t *testing.T) {
+	withManualFleet(t, 3, func(f *fleet) {
+		a, b := f.nodes[0], f.nodes[1]
+		b.crash()
+		require.NoError(f.t, a.changeRoster(ctx, func(r *pb.Roster) error {
+			r.Promoted = 2 // as if b's command had been committed just before its crash
+			return nil
+		}))
+		f.settle()
+		a.crash()
+		b.start()
+		f.await("b to lead", func() bool { return b.a().Leader().Here })
+	})
+}
