@@ -126,12 +126,21 @@ func simulate(t *testing.T, seed uint64, trace io.Writer) (s *sim) {
 	defer func(was io.Reader) { cryptorand.Reader = was }(cryptorand.Reader)
 	cryptorand.Reader = &dice{timeouts: rand.NewPCG(seed, 1), ids: rand.NewPCG(seed, 2)}
 
-	// The clock of a bubble stands still while a goroutine waits for a mutex.
-	watchdog := time.AfterFunc(time.Minute, func() {
+	// The clock of a bubble stands still while a goroutine waits for a mutex. The watchdog counts
+	// seconds one by one, so a suspended process does not look like that.
+	done := make(chan struct{})
+	defer close(done)
+	go func() {
+		for range 60 {
+			select {
+			case <-done:
+				return
+			case <-time.After(time.Second):
+			}
+		}
 		debug.SetTraceback("all")
 		panic("the simulation hangs; replay: " + replayOf(seed))
-	})
-	defer watchdog.Stop()
+	}()
 
 	// If a goroutine of an engine panics, its traceback has this label.
 	pprof.Do(context.Background(), pprof.Labels("replay", replayOf(seed)), func(context.Context) {
