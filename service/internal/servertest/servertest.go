@@ -4,6 +4,8 @@ package servertest
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync/atomic"
 	"testing"
@@ -95,9 +97,16 @@ func (s *Server) Restart() {
 	}
 }
 
+// anyPort returns an address below the ports that kernels give to connections and to port 0. One of
+// those could be taken while a test restarts its server.
+func anyPort() string { return fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(22_000)) }
+
 // listen listens at *address. If that is empty, it picks a port and sets it.
 func (s *Server) listen(address *string) net.Listener {
-	listener, err := net.Listen("tcp", cmp.Or(*address, "127.0.0.1:0"))
+	listener, err := net.Listen("tcp", cmp.Or(*address, anyPort()))
+	for tries := 0; err != nil && *address == "" && tries < 100; tries++ {
+		listener, err = net.Listen("tcp", anyPort())
+	}
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { // in case the start fails
 		if s.stop == nil {
