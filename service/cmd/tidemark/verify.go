@@ -103,7 +103,7 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 // describeUncommitted is like describeFindings, for the records that a member may still lose.
 func describeUncommitted(r engine.Report) string {
 	u := r.Uncommitted
-	if u == nil || u.Offset >= r.Next {
+	if u == nil || u.Offset >= r.Next || r.Verdict == engine.Damaged {
 		return ""
 	}
 	return fmt.Sprintf("Log %s: this member's files do not show %s as committed (from LSN %d on).\n"+
