@@ -213,9 +213,10 @@ func (w *wrapFS) Lock(name string) (LockedDir, error) {
 func (w *wrapFS) follow(from, to string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	from, to = filepath.Clean(from), filepath.Clean(to)
 	for f := range w.files {
 		was := filepath.Clean(f.name)
-		if now := moved(was, filepath.Clean(from), filepath.Clean(to)); now != was {
+		if now := moved(was, from, to); now != was {
 			f.name = now
 		}
 	}
@@ -225,8 +226,9 @@ func (w *wrapFS) follow(from, to string) {
 func (w *wrapFS) forget(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	name = filepath.Clean(name)
 	for f := range w.files {
-		if filepath.Clean(f.name) == filepath.Clean(name) {
+		if filepath.Clean(f.name) == name {
 			delete(w.files, f)
 		}
 	}
