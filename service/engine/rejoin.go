@@ -72,7 +72,11 @@ func (m *member) rewindClosed(l *metaLog, id *Identity) error {
 
 // divergedFile returns the name of the file for a partition's lost records. Two members may force
 // the same incarnation, and the second must not replace the file of the first.
-func divergedFile(log string, partition int, id *Identity) string {
+func divergedFile(c *pb.LogCommand, partition int, id *Identity) string {
+	log := c.Log
+	if len(log) > 200 { // the name of a file has at most 255 bytes
+		log = fmt.Sprintf("%.180s@%d", log, c.LogId)
+	}
 	name := fmt.Sprintf("%s-%d.%d", log, partition, id.Takeover.Incarnation)
 	if id.Unrelated {
 		name += fmt.Sprint("-", id.Takeover.By)
@@ -105,7 +109,7 @@ func (m *member) rewind(c *pb.LogCommand, n int, id *Identity) error {
 	t, storage := id.Takeover, p.group.Storage()
 	common, err := p.commonPrefix(id)
 	if err == nil {
-		err = p.saveTail(common, filepath.Join(m.engine.options.Dir, divergedFile(c.Log, n, id)))
+		err = p.saveTail(common, filepath.Join(m.engine.options.Dir, divergedFile(c, n, id)))
 	}
 	cut := err == nil && p.mayCutAt(common)
 	if cut {

@@ -3,6 +3,8 @@ package engine
 import (
 	"bytes"
 	"encoding/json"
+	"math"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -187,4 +190,10 @@ func TestMemberThatForgetsItsPromotionInACrashComesToLead(t *testing.T) {
 		b.start()
 		f.await("b to lead", func() bool { return b.a().Leader().Here })
 	})
+}
+
+func TestLongestLogNameFitsInTheNameOfItsDivergedFile(t *testing.T) {
+	c := &pb.LogCommand{LogId: math.MaxUint64, Log: strings.Repeat("x", 249)}
+	id := &Identity{Unrelated: true, Takeover: &pb.Takeover{Incarnation: 1000, By: 1000}}
+	require.LessOrEqual(t, len(divergedFile(c, MaxPartitions, id)+files.TempSuffix), 255)
 }
