@@ -194,6 +194,7 @@ func (v *view) checkCompacted(from, end uint64) {
 		s.check(s.plan.compacts && offset < v.end(), "lost records: %v has none at offset %d", v, offset)
 		key := v.records[offset].record().Key
 		replaced := slices.ContainsFunc(v.records[offset+1:], func(f fact) bool { return bytes.Equal(f.record().Key, key) })
+		replaced = replaced || v.thinnedByForce(offset)
 		s.check(replaced, "lost records: compaction of %v has removed offset %d, the last of its key", v, offset)
 		s.counts["compacted records"]++
 	}

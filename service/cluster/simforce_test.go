@@ -27,6 +27,34 @@ type era struct {
 	losses      []*pb.Loss // nil if Promote has not returned
 	histories   map[stream]*history
 	committed   uint64 // the offset of the consumer group
+	thinned     []thinning
+}
+
+// A thinning is a record that compaction has removed, although a forced promotion has lost its
+// replacement. One of the eras must have said that this can happen.
+type thinning struct {
+	stream
+	offset uint64
+	eras   []*era
+}
+
+// thinnedByForce reports whether an earlier era has replaced the record at offset.
+func (v *view) thinnedByForce(offset uint64) bool {
+	t, f := thinning{stream: v.stream, offset: offset}, v.records[offset]
+	replaces := func(later fact) bool { return bytes.Equal(later.record().Key, f.record().Key) }
+	for e := v.era; e.parent != nil; e = e.parent {
+		if was := e.parent.history(v.stream); offset < was.end() && slices.ContainsFunc(was.records[offset+1:], replaces) {
+			t.eras = append(t.eras, e)
+		}
+	}
+	v.era.thinned = append(v.era.thinned, t)
+	return len(t.eras) > 0
+}
+
+func (t thinning) printedBy(e *era) bool {
+	return e.losses == nil || slices.ContainsFunc(e.losses, func(l *pb.Loss) bool {
+		return stream{l.Log, l.Partition} == t.stream && l.FirstDoubtful <= t.offset
+	})
 }
 
 func (e *era) String() string { return fmt.Sprintf("era %d by member %d", e.incarnation, e.by) }
@@ -148,6 +176,9 @@ func (s *sim) checkEras() {
 	for _, e := range s.ledger.eras {
 		for _, loss := range e.losses {
 			s.checkLoss(e, loss)
+		}
+		for _, t := range e.thinned {
+			s.check(slices.ContainsFunc(t.eras, t.printedBy), "wrong loss: %v lacks offset %d of %v, and none has printed that", e, t.offset, t.stream)
 		}
 	}
 	for _, m := range s.ledger.moves {

@@ -114,6 +114,9 @@ func (p *replica) stage(runs *compact.Log, from uint64, s state) error {
 		want := &pb.CopyRuns{Group: p.group.ID, From: offset, End: s.next}
 		response, err := m.call(ctx, from, &pb.PeerRequest{Request: &pb.PeerRequest_CopyRuns{CopyRuns: want}})
 		got := response.GetRunRecords()
+		if seen := got.GetSeen(); seen > max(uint64(s.lsn), p.group.State().Seen) {
+			err = p.group.Save(nil, func(state *pb.ReplicaState) { state.Seen = seen }) // for a takeover
+		}
 		chunk := compact.Chunk{Next: got.GetNext(), Start: got.GetStart()}
 		for _, r := range got.GetRecords() {
 			chunk.Records = append(chunk.Records, compact.Record{First: r.First, End: r.End, Data: r.Data})
@@ -139,12 +142,16 @@ func (p *replica) chunk(req *pb.CopyRuns) (*pb.RunRecords, error) {
 	p.spared.until = time.Now().Add(spareFor)
 	p.mu.Unlock()
 	chunk, err := p.runs.Load().Chunk(req.From, req.End, chunkSize)
-	records := &pb.RunRecords{Next: chunk.Next, Start: chunk.Start}
+	records := &pb.RunRecords{Next: chunk.Next, Start: chunk.Start, Seen: p.seen()}
 	for _, r := range chunk.Records {
 		records.Records = append(records.Records, &pb.RunRecord{First: r.First, End: r.End, Data: r.Data})
 	}
 	return records, p.explain(err)
 }
+
+// seen returns the index of the last entry that may have replaced a record in the runs. After a
+// copy, this member may not have that entry yet.
+func (p *replica) seen() uint64 { return max(uint64(p.manifest().Seen), p.group.State().Seen) }
 
 // spare returns the LSN at which the log may start now. Compaction has covered the entries below
 // first, but spare keeps them for a follower that lags a little. That follower then need not copy

@@ -308,3 +308,35 @@ func TestAllMembersEndWithTheLastValueOfEachKey(t *testing.T) {
 		})
 	}
 }
+
+// lastCall is a Network that isolates its node once it has the last chunk of a copy.
+type lastCall struct {
+	Network
+	node *node
+}
+
+func (l lastCall) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+	response, err := l.Network.Call(ctx, to, req)
+	if want := req.GetCopyRuns(); want != nil && response.GetRunRecords().GetNext() >= want.End {
+		l.node.isolate()
+	}
+	return response, err
+}
+
+func TestForceSaysThatACopyMayLackAKey(t *testing.T) {
+	withCompactingFleet(t, func(f *fleet, a, c *node) {
+		f.fallBehind(a, c)
+		c.options.Cluster.Manual, c.options.Cluster.Network = true, lastCall{c.options.Cluster.Network, c}
+		c.startTapped(func(from uint64) error {
+			if from == 0 {
+				a.set("y")
+				a.compactTo("5z 6w 7y")
+			}
+			return nil
+		})
+		f.await("the copy", func() bool { return c.words() == "5z 6w" })
+		losses, err := c.Promote(ctx, &pb.PromoteRequest{Id: "c", Force: true})
+		require.NoError(t, err)
+		require.Equal(t, [2]uint64{0, 7}, [2]uint64{losses[0].FirstDoubtful, losses[0].FirstLost})
+	})
+}

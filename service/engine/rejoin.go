@@ -146,7 +146,7 @@ func (p *replica) commonPrefix(id *Identity) (uint64, error) {
 
 func (p *replica) mayCutAt(index uint64) bool {
 	snapshot, err := p.group.Storage().Snapshot()
-	if err != nil || index == 0 || uint64(p.manifest().Seen) > index {
+	if err != nil || index == 0 || p.seen() > index {
 		return false
 	} else if snapshot.GetMetadata().GetIndex() == 0 {
 		return true

@@ -103,6 +103,9 @@ func (m *member) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
 		end, err = p.group.End()
 		loss := &pb.Loss{Log: m.open[p.group.ID>>16].command.Log, Partition: uint32(uint16(p.group.ID)), FirstLost: end.Next}
 		loss.FirstDoubtful = end.Committed // even a lone voter sends an entry before it has synced it
+		if bounds, _, _ := p.view(); p.seen() > end.Fork.GetIndex() {
+			loss.FirstDoubtful = min(bounds.Start, end.Committed)
+		}
 		forks, losses = append(forks, end.Fork), append(losses, loss)
 	}
 	return forks, losses, err

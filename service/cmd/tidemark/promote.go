@@ -87,7 +87,9 @@ func losses(list []*client.Loss) string {
 		row := fmt.Sprintf("%s\t%d\toffsets from %d on", l.Log, l.Partition, l.FirstLost)
 		if l.FirstDoubtful < l.FirstLost {
 			row += fmt.Sprintf(", and %s (*)", span("offset", l.FirstDoubtful, l.FirstLost-l.FirstDoubtful))
-			note = "\n\n(*) This member has these records, but has not seen them committed. The old leader may have acknowledged others there."
+			note = "\n\n(*) This member has these records, but has not seen them committed. " +
+				"The old leader may have acknowledged others there.\n" +
+				"    If it was still copying a compacted log, it may also lack the old value of a key whose new value is lost."
 		}
 		rows = append(rows, row)
 	}

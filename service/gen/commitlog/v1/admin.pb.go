@@ -2042,6 +2042,8 @@ type Loss struct {
 	FirstLost uint64                 `protobuf:"varint,3,opt,name=first_lost,json=firstLost,proto3" json:"first_lost,omitempty"` // the new leader has no record with this offset or a higher one
 	// The new leader keeps its records from here up to first_lost, but has not seen them committed.
 	// After a change of leader or a crash, the old cluster may have acknowledged other records there.
+	// If the new leader was still copying a compacted log, this is the start of the log. It may then
+	// lack the old value of a key, although the new value is lost too.
 	FirstDoubtful uint64 `protobuf:"varint,4,opt,name=first_doubtful,json=firstDoubtful,proto3" json:"first_doubtful,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

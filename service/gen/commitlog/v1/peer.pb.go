@@ -544,6 +544,7 @@ type RunRecords struct {
 	Records       []*RunRecord           `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
 	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`   // the offset to ask for next
 	Start         uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"` // the offsets below it are trimmed
+	Seen          uint64                 `protobuf:"varint,4,opt,name=seen,proto3" json:"seen,omitempty"`   // see ReplicaState
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -595,6 +596,13 @@ func (x *RunRecords) GetNext() uint64 {
 func (x *RunRecords) GetStart() uint64 {
 	if x != nil {
 		return x.Start
+	}
+	return 0
+}
+
+func (x *RunRecords) GetSeen() uint64 {
+	if x != nil {
+		return x.Seen
 	}
 	return 0
 }
@@ -704,12 +712,13 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\bCopyRuns\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\x04R\x03end\"i\n" +
+	"\x03end\x18\x03 \x01(\x04R\x03end\"}\n" +
 	"\n" +
 	"RunRecords\x121\n" +
 	"\arecords\x18\x01 \x03(\v2\x17.commitlog.v1.RunRecordR\arecords\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\x04R\x04next\x12\x14\n" +
-	"\x05start\x18\x03 \x01(\x04R\x05start\"G\n" +
+	"\x05start\x18\x03 \x01(\x04R\x05start\x12\x12\n" +
+	"\x04seen\x18\x04 \x01(\x04R\x04seen\"G\n" +
 	"\tRunRecord\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\x12\x12\n" +

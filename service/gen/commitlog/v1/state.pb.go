@@ -945,6 +945,7 @@ type ReplicaState struct {
 	Owner         string                 `protobuf:"bytes,1,opt,name=owner,proto3" json:"owner,omitempty"` // the server, the log and the partition
 	Seats         *Seats                 `protobuf:"bytes,2,opt,name=seats,proto3" json:"seats,omitempty"`
 	Made          uint64                 `protobuf:"varint,3,opt,name=made,proto3" json:"made,omitempty"` // in the meta log: the partitions founded below this version have their files
+	Seen          uint64                 `protobuf:"varint,4,opt,name=seen,proto3" json:"seen,omitempty"` // copied runs may lack records that the entries up to this index have replaced
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -996,6 +997,13 @@ func (x *ReplicaState) GetSeats() *Seats {
 func (x *ReplicaState) GetMade() uint64 {
 	if x != nil {
 		return x.Made
+	}
+	return 0
+}
+
+func (x *ReplicaState) GetSeen() uint64 {
+	if x != nil {
+		return x.Seen
 	}
 	return 0
 }
@@ -1641,11 +1649,12 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x06voters\x18\x01 \x03(\x04R\x06voters\x12\x1a\n" +
 	"\blearners\x18\x02 \x03(\x04R\blearners\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06roster\x18\x04 \x01(\x04R\x06roster\"c\n" +
+	"\x06roster\x18\x04 \x01(\x04R\x06roster\"w\n" +
 	"\fReplicaState\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12)\n" +
 	"\x05seats\x18\x02 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x12\n" +
-	"\x04made\x18\x03 \x01(\x04R\x04made\"P\n" +
+	"\x04made\x18\x03 \x01(\x04R\x04made\x12\x12\n" +
+	"\x04seen\x18\x04 \x01(\x04R\x04seen\"P\n" +
 	"\rGroupSnapshot\x12)\n" +
 	"\x05seats\x18\x01 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"\x91\x01\n" +
