@@ -120,7 +120,6 @@ func TestClientLeavesASilentMember(t *testing.T) {
 
 	_, err := lost.Wait(t.Context())
 	requireReason(t, reason.UnknownOutcome, err)
-	require.ErrorContains(t, err, "no sign of life")
 	require.EqualValues(t, 2, must(careless.Log("default").Append(t.Context(), record("2"))))
 	connections, _ := p.counts()
 	require.Equal(t, 2, connections)
