@@ -111,7 +111,8 @@ func (g *Group) changeSeats(e *raftpb.Entry) {
 	g.seats = &pb.Seats{Voters: members.GetVoters(), Learners: members.GetLearners(), Index: e.GetIndex(), Roster: roster}
 	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners)
 
-	// Nothing need wait for this write. Each later acknowledgement of this member comes after it.
+	// Each later acknowledgement of this member comes after this write. A leader's messages do not,
+	// so it may announce a commit that it then forgets. See the open defect in faults/README.md.
 	_, err := g.submit(etcdraft.Update{}, g.noteSeats)
 	g.check(err)
 }
