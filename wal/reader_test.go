@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -523,9 +524,13 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 				l.reset(l.LastLSN() - 5)
 			}
 		}
+		// On a busy processor the rounds may end before a reader has run.
+		l.fill(1)
+		for read.Load() == 0 && !t.Failed() {
+			runtime.Gosched()
+		}
 		stop.Store(true)
 		wg.Wait()
-		require.NotZero(t, read.Load())
 	})
 }
 
