@@ -25,6 +25,7 @@ type fleet struct {
 	mu       sync.Mutex
 	running  map[string]*Engine
 	isolated map[string]bool
+	tamper   func(to string, m Message) (deliver bool) // may be nil, and may change m
 }
 
 // node is a server of a fleet.
@@ -152,6 +153,11 @@ type link struct {
 }
 
 func (l link) Send(to *pb.Peer, p Packet) {
+	l.fleet.update(func(f *fleet) {
+		if f.tamper != nil {
+			p.Messages = slices.DeleteFunc(p.Messages, func(m Message) bool { return !f.tamper(to.Name, m) })
+		}
+	})
 	if e := l.fleet.reach(l.from, to.PeerAddress); e != nil {
 		e.Receive(p)
 	}

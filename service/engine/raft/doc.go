@@ -25,7 +25,8 @@
 // # Where things are
 //
 //	loop.go     the Loop: ticks, messages, and the stop after a failure
-//	group.go    a Group: what comes in, what is written, and what is applied
+//	group.go    a Group: what comes in, what goes out, and what is applied
+//	writes.go   what is written, and the answers that wait for it
 //	gather.go   how a leader lets more proposals share a sync
 //	storage.go  the stored form of entries, and what raft reads
 //	snapshot.go snapshots that come from the leader

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"context"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -82,6 +81,7 @@ type Group struct {
 	running, busy bool
 	ticks         int
 	seats         *pb.Seats // replaced, never changed
+	durableSeats  *pb.Seats
 	applied       place
 	shown         uint64          // the machine's index; lags applied while a snapshot is written
 	last          uint64          // the index of the last entry that the storage has taken
@@ -117,14 +117,6 @@ type proposal struct {
 	data []byte
 }
 
-// write holds the messages that wait for one save to become durable.
-type write struct {
-	etcdraft.Pending
-	began     int              // a tick
-	snapshot  *raftpb.Snapshot // to restore afterwards; may be nil
-	responses []*raftpb.Message
-}
-
 // Open opens the storage of a group in dir. It sets the Format and Notify of options.
 func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
 	g := &Group{Config: c, loop: l}
@@ -152,7 +144,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.last, err = g.storage.LastIndex()
 		g.check(err)
 		g.machine, g.seats, g.applied = m, g.State().Seats, place{index, term, at}
-		g.shown = index
+		g.shown, g.durableSeats = index, g.seats
 		g.node, err = etcd.NewRawNode(&etcd.Config{
 			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
 			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
@@ -273,6 +265,7 @@ func (g *Group) receive(m *raftpb.Message) {
 	before := g.read
 	g.node.Step(m) // an error means that raft has dropped the message
 	g.loop.read += g.read - before
+	g.learnSeats(m)
 }
 
 // advance passes the finished writes and the queued requests to raft, and handles one Ready.
@@ -334,9 +327,11 @@ func (g *Group) ready() {
 }
 
 func (g *Group) send(m *raftpb.Message) {
-	if m.GetType() != raftpb.MsgPreVote || g.loop.policy.Campaign {
-		g.loop.post(Message{g.ID, m})
+	if m.GetTo() == etcd.None || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign {
+		return
 	}
+	g.tellSeats(m)
+	g.loop.post(Message{g.ID, m})
 }
 
 func (g *Group) deliver(responses []*raftpb.Message) {
@@ -346,40 +341,6 @@ func (g *Group) deliver(responses []*raftpb.Message) {
 		} else {
 			g.send(m)
 		}
-	}
-}
-
-// save begins to store a MsgStorageAppend. Its responses wait in g.writes.
-func (g *Group) save(m *raftpb.Message) {
-	u := etcdraft.Update{HardState: &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}}
-	var change func(*pb.ReplicaState)
-	if !etcd.IsEmptySnap(m.GetSnapshot()) {
-		u.Snapshot, change = g.restart(m.GetSnapshot()), g.noteSeats
-	}
-	u.Entries = g.stamp(m.GetEntries())
-	pending, err := g.submit(u, change)
-	g.check(err)
-	if n := len(g.writes); n == 0 || g.writes[n-1].Pending != pending {
-		g.writes = append(g.writes, write{Pending: pending, began: g.ticks, snapshot: u.Snapshot})
-	}
-	w := &g.writes[len(g.writes)-1]
-	w.responses = append(w.responses, m.GetResponses()...)
-}
-
-func (g *Group) finishWrites() {
-	for len(g.writes) > 0 {
-		w := g.writes[0]
-		select {
-		case <-w.Done():
-		default:
-			return
-		}
-		g.check(w.Wait(context.Background()))
-		g.writes = slices.Delete(g.writes, 0, 1)
-		if w.snapshot != nil {
-			g.restore(w.snapshot)
-		}
-		g.deliver(w.responses)
 	}
 }
 

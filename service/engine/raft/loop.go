@@ -252,7 +252,7 @@ type Standing struct {
 	Group uint64
 	Leadership
 	Applied uint64
-	Seats   *pb.Seats // do not change them
+	Seats   *pb.Seats // as they are on the disk; do not change them
 }
 
 // Survey returns the standing of all groups, by id.
@@ -261,7 +261,7 @@ func (l *Loop) Survey() []Standing {
 	defer l.turn.Unlock()
 	all := make([]Standing, len(l.groups))
 	for i, g := range l.groups {
-		all[i] = Standing{g.ID, g.leadership, g.shown, g.seats}
+		all[i] = Standing{g.ID, g.leadership, g.shown, g.durableSeats}
 	}
 	return all
 }

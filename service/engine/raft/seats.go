@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
+	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
@@ -112,9 +113,47 @@ func (g *Group) changeSeats(e *raftpb.Entry) {
 	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners)
 
 	// Each later acknowledgement of this member comes after this write. A leader's messages do not,
-	// so it may announce a commit that it then forgets. See the open defect in faults/README.md.
-	_, err := g.submit(etcdraft.Update{}, g.noteSeats)
-	g.check(err)
+	// so it may announce a commit that it then forgets. See seatNews.
+	g.beginWrite(etcdraft.Update{}, g.noteSeats, nil)
 }
 
 func (g *Group) noteSeats(s *pb.ReplicaState) { s.Seats = g.seats }
+
+// seatNews is the context of a pre-vote and of its answer.
+//
+// In raft only a leader announces commits. So after a leader fails, some members may not know that
+// a change of the seats is committed. They wait for a vote that the new seats do not need. If their
+// logs are the longest among the voters, no other member can win either. So the members tell each
+// other of such a commit when they campaign. The idea is from TiKV's raft-rs.
+type seatNews struct {
+	Changed     uint64 // the index of the sender's seats
+	Index, Term uint64 // of the sender's last applied entry
+}
+
+func hasSeatNews(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgPreVoteResp
+}
+
+func (g *Group) tellSeats(m *raftpb.Message) {
+	if hasSeatNews(m) {
+		m.Context, _ = binary.Append(nil, binary.LittleEndian, seatNews{g.seats.Index, g.applied.index, g.applied.term})
+	}
+}
+
+// learnSeats commits the entries that the sender of m has applied, if the sender has newer seats.
+func (g *Group) learnSeats(m *raftpb.Message) {
+	if !hasSeatNews(m) {
+		return
+	}
+	var news seatNews
+	if _, err := binary.Decode(m.GetContext(), binary.LittleEndian, &news); err != nil || news.Changed <= g.seats.Index {
+		return
+	}
+	// Raft has no call for this. An empty append from nobody has the same effect: raft commits only
+	// if its own entry at the index has that term. The member forgets its leader, if it has one.
+	if status := g.node.BasicStatus(); status.RaftState != etcd.StateLeader && news.Index > status.GetCommit() {
+		g.node.Step(&raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), Term: new(status.GetTerm()), Index: &news.Index, LogTerm: &news.Term, Commit: &news.Index,
+		})
+	}
+}
