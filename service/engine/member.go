@@ -61,12 +61,12 @@ type member struct {
 
 		// The state of the steward.
 		due, stewarded bool          // it has work; its goroutine runs
-		summons        *pb.Hello     // tells this server to join, or of a newer takeover
+		invitation     *pb.Hello     // tells this server to join, or of a newer takeover
 		published      uint64        // the version that the logs of the engine have
 		progress       chan struct{} // is closed when that changes
 
 		contacts  map[uint64]*contact
-		deaf      bool // it drops all packets, during a takeover
+		offline   bool // it drops all packets, during a takeover
 		amending  bool
 		promoting int // running calls of Promote
 		eager     int // until this tick, it campaigns without the election timeout

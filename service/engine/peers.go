@@ -170,7 +170,7 @@ func (m *member) address(id uint64) (*pb.Peer, *pb.Hello) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	to := m.peer(id)
-	if to == nil || m.mu.deaf || m.life.Err() != nil {
+	if to == nil || m.mu.offline || m.life.Err() != nil {
 		return nil, nil
 	}
 	return to, m.helloFor(to)
@@ -252,7 +252,7 @@ func (m *member) hasLeft(id uint64, groups []raft.Standing) bool {
 // survey returns the groups that run, and reports whether these are all that the catalog has.
 func (m *member) survey() (groups []raft.Standing, complete bool) {
 	m.mu.Lock()
-	complete = m.mu.published == m.mu.version && m.currentRoster() != nil && !m.mu.deaf
+	complete = m.mu.published == m.mu.version && m.currentRoster() != nil && !m.mu.offline
 	m.mu.Unlock()
 	groups = m.loop.Survey()
 	return groups, complete && len(groups) > 0
@@ -290,9 +290,9 @@ func (m *member) admit(h *pb.Hello) error {
 	case id.MemberID != 0 && (h.ClusterId != id.ClusterID || h.ToId != id.MemberID):
 		return fmt.Errorf("it means member %d of cluster %s, and this is member %d of cluster %s", h.ToId, h.ClusterId, id.MemberID, id.ClusterID)
 	case id.MemberID == 0 || compareTakeovers(h.Takeover, id.Takeover) > 0:
-		m.mu.summons, m.mu.due = h, true
+		m.mu.invitation, m.mu.due = h, true
 		return errBusy
-	case m.mu.deaf || m.life.Err() != nil:
+	case m.mu.offline || m.life.Err() != nil:
 		return errBusy
 	case compareTakeovers(h.Takeover, id.Takeover) < 0:
 		return errFenced

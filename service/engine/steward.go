@@ -59,15 +59,15 @@ func (m *member) steward() {
 	defer m.stewarding.Unlock()
 	for {
 		m.mu.Lock()
-		due, summons := m.mu.due && m.life.Err() == nil, m.mu.summons
-		m.mu.due, m.mu.summons, m.mu.stewarded = false, nil, due
+		due, invitation := m.mu.due && m.life.Err() == nil, m.mu.invitation
+		m.mu.due, m.mu.invitation, m.mu.stewarded = false, nil, due
 		m.mu.Unlock()
 		if !due {
 			return
 		}
 		var err error
-		if summons != nil {
-			err = m.obey(summons)
+		if invitation != nil {
+			err = m.acceptInvitation(invitation)
 		}
 		if l := m.metaLog.Load(); err == nil && l != nil {
 			err = m.follow(l)
@@ -102,7 +102,7 @@ func (m *member) start() error {
 	l.group.Start()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.mu.deaf = false
+	m.mu.offline = false
 	return nil
 }
 

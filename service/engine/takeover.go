@@ -186,7 +186,7 @@ func (m *member) takeOver() ([]*pb.Loss, error) {
 // deafen stops all traffic, until start.
 func (m *member) deafen() {
 	m.mu.Lock()
-	m.mu.deaf = true
+	m.mu.offline = true
 	clear(m.mu.contacts)
 	m.mu.Unlock()
 	m.loop.Discard()
@@ -211,9 +211,9 @@ func (m *member) restart(id Identity) error {
 	return m.start()
 }
 
-// obey joins the cluster that has added this server, or rejoins it after a takeover. The caller
-// holds stewarding.
-func (m *member) obey(h *pb.Hello) error {
+// acceptInvitation joins the cluster that has added this server, or rejoins it after a takeover.
+// The caller holds stewarding.
+func (m *member) acceptInvitation(h *pb.Hello) error {
 	id, logger := *m.identity.Load(), m.engine.options.Logger
 	old, t := id.Takeover, h.Takeover
 	switch {

@@ -89,7 +89,7 @@ type Group struct {
 	writes        []write         // oldest first
 	reads         []*read
 	leadership    Leadership
-	office        office
+	asLeader      leaderState
 	gather        gather
 	alarm         *time.Timer // ends a wait of gather
 	probed        []uint64    // members, in this tick: see postpones

@@ -24,8 +24,8 @@ const (
 	lateLimit, lateWindow = 16, 40
 )
 
-// office is what a member remembers about its own leadership.
-type office struct {
+// leaderState is what a member remembers about its own leadership.
+type leaderState struct {
 	hurry int // ticks in which it campaigns without the election timeout
 	left  int // the last tick in which it led; 0 once its proposals are abandoned
 
@@ -46,7 +46,7 @@ type office struct {
 func (g *Group) Hurry() {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()
-	g.office.hurry = electionTicks
+	g.asLeader.hurry = electionTicks
 }
 
 func (g *Group) tick() {
@@ -61,25 +61,25 @@ func (g *Group) tick() {
 	}
 	status := g.node.BasicStatus()
 	if status.RaftState == etcd.StateLeader {
-		g.office.left = g.ticks
-		g.govern(status)
+		g.asLeader.left = g.ticks
+		g.tickLeader(status)
 		return
 	}
-	if g.office.left != 0 && g.ticks-g.office.left >= abandonTicks {
-		g.office.left = 0
+	if g.asLeader.left != 0 && g.ticks-g.asLeader.left >= abandonTicks {
+		g.asLeader.left = 0
 		g.machine.Abandon()
 	}
-	g.relieve(status.Lead)
-	hurry := g.office.hurry > 0 || g.loop.policy.Eager || len(g.seats.Voters) == 1
-	g.office.hurry = max(0, g.office.hurry-1)
+	g.askLeaderToHandOver(status.Lead)
+	hurry := g.asLeader.hurry > 0 || g.loop.policy.Eager || len(g.seats.Voters) == 1
+	g.asLeader.hurry = max(0, g.asLeader.hurry-1)
 	if hurry && status.Lead == 0 && status.RaftState != etcd.StateCandidate && slices.Contains(g.seats.Voters, g.Self) {
 		g.node.Campaign() // a pre-vote, which disturbs no leader
 	}
 }
 
-// relieve asks a leader to hand over if the roster no longer lists it as a voter. That leader may
+// askLeaderToHandOver does so if the roster no longer lists the leader as a voter. That leader may
 // never learn the roster, since the meta log may have removed that member already.
-func (g *Group) relieve(leader uint64) {
+func (g *Group) askLeaderToHandOver(leader uint64) {
 	current := g.loop.policy.Roster.GetVersion() >= g.seats.Roster
 	if leader != 0 && g.ticks%transferTicks == 0 && current && !g.staysVoter(leader) && g.staysVoter(g.Self) {
 		g.node.TransferLeader(g.Self)
@@ -95,27 +95,27 @@ func (g *Group) waiting() int {
 	return g.ticks - g.writes[0].began
 }
 
-// govern is the work of a leader in each tick.
-func (g *Group) govern(status etcd.BasicStatus) {
-	o, policy := &g.office, &g.loop.policy
-	if o.term != status.GetTerm() {
-		*o = office{left: g.ticks, resend: o.resend, term: status.GetTerm()}
+// tickLeader is the work of a leader in each tick.
+func (g *Group) tickLeader(status etcd.BasicStatus) {
+	l, policy := &g.asLeader, &g.loop.policy
+	if l.term != status.GetTerm() {
+		*l = leaderState{left: g.ticks, resend: l.resend, term: status.GetTerm()}
 	}
-	if g.ticks%markTicks == 0 || o.mark == 0 {
-		o.mark = status.GetCommit()
+	if g.ticks%markTicks == 0 || l.mark == 0 {
+		l.mark = status.GetCommit()
 	}
-	o.late <<= 1
-	if o.commit > g.applied.index && len(g.writes) > 0 {
-		o.late |= 1
+	l.late <<= 1
+	if l.commit > g.applied.index && len(g.writes) > 0 {
+		l.late |= 1
 	}
-	o.commit = status.GetCommit()
-	if g.ticks == o.resend {
+	l.commit = status.GetCommit()
+	if g.ticks == l.resend {
 		for _, id := range slices.Concat(g.seats.Voters, g.seats.Learners) {
 			g.node.ReportSnapshot(id, etcd.SnapshotFailure) // raft ignores it unless one is under way
 		}
 	}
 
-	slow := g.waiting() >= slowTicks || bits.OnesCount64(o.late<<(64-lateWindow)) >= lateLimit
+	slow := g.waiting() >= slowTicks || bits.OnesCount64(l.late<<(64-lateWindow)) >= lateLimit
 	switch {
 	case policy.Favorite != 0:
 		g.transfer(policy.Favorite)
@@ -124,7 +124,7 @@ func (g *Group) govern(status etcd.BasicStatus) {
 	case slow && g.transfer(g.successor()):
 		g.Logger.Warn("the disk is slow; handing the leadership over")
 	}
-	if g.leadership.Here && !o.changing {
+	if g.leadership.Here && !l.changing {
 		g.followRoster()
 	}
 }
@@ -161,7 +161,7 @@ func (g *Group) postpones(m *raftpb.Message) bool {
 
 func (g *Group) caughtUp(id uint64) bool {
 	p := g.progress(id)
-	return p.State == tracker.StateReplicate && p.Match >= g.office.mark && slices.Contains(g.loop.policy.Live, id)
+	return p.State == tracker.StateReplicate && p.Match >= g.asLeader.mark && slices.Contains(g.loop.policy.Live, id)
 }
 
 // successor returns the other voter that is best suited to lead, or 0.
@@ -186,11 +186,11 @@ func (g *Group) requestTransfer(to uint64) {
 // during a transfer, so the new leader must have caught up first.
 func (g *Group) transfer(to uint64) bool {
 	status := g.node.BasicStatus()
-	if status.RaftState != etcd.StateLeader || status.GetTerm() != g.office.term || g.ticks < g.office.rest ||
+	if status.RaftState != etcd.StateLeader || status.GetTerm() != g.asLeader.term || g.ticks < g.asLeader.rest ||
 		to == g.Self || !slices.Contains(g.seats.Voters, to) || !g.caughtUp(to) {
 		return false
 	}
-	g.office.rest = g.ticks + transferTicks
+	g.asLeader.rest = g.ticks + transferTicks
 	g.announce(Leadership{Term: status.GetTerm()})
 	g.propose() // the machine has given these their offsets
 	g.node.TransferLeader(to)
@@ -202,7 +202,7 @@ func (g *Group) observe() {
 	status := g.node.BasicStatus()
 	l := Leadership{Term: status.GetTerm(), Leader: status.Lead}
 	if status.RaftState == etcd.StateLeader {
-		g.office.left = max(g.ticks, 1)
+		g.asLeader.left = max(g.ticks, 1)
 		if l.Here = status.LeadTransferee == 0 && g.applied.term == l.Term; !l.Here {
 			l.Leader = 0
 		}

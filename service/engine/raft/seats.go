@@ -41,12 +41,12 @@ func (g *Group) followRoster() {
 	if roster == nil || roster.Version < g.seats.Roster {
 		return
 	}
-	if o := &g.office; o.roster != roster.Version {
-		o.roster, o.rosterAt, o.witnesses = roster.Version, g.ticks, nil
+	if l := &g.asLeader; l.roster != roster.Version {
+		l.roster, l.rosterAt, l.witnesses = roster.Version, g.ticks, nil
 	}
 	for _, p := range roster.Members {
 		if change, ok := g.stepFor(p); ok {
-			g.office.changing = g.node.ProposeConfChange(&raftpb.ConfChangeV2{
+			g.asLeader.changing = g.node.ProposeConfChange(&raftpb.ConfChangeV2{
 				Changes: []*raftpb.ConfChangeSingle{{Type: &change, NodeId: new(p.Id)}},
 				Context: binary.AppendUvarint(nil, roster.Version),
 			}) == nil
@@ -82,7 +82,7 @@ func (g *Group) majorityWithout(leaving uint64) bool {
 	for _, id := range g.seats.Voters {
 		switch {
 		case id == leaving:
-		case id == g.Self, slices.Contains(g.loop.policy.Live, id) && slices.Contains(g.office.witnesses, id):
+		case id == g.Self, slices.Contains(g.loop.policy.Live, id) && slices.Contains(g.asLeader.witnesses, id):
 			balance++
 		default:
 			balance--
@@ -94,14 +94,14 @@ func (g *Group) majorityWithout(leaving uint64) bool {
 // witness notes that a member has answered since the roster changed. It ignores the first answers,
 // because they may have been sent before the change.
 func (g *Group) witness(id uint64) {
-	if o := &g.office; g.ticks > o.rosterAt && !slices.Contains(o.witnesses, id) {
-		o.witnesses = append(o.witnesses, id)
+	if l := &g.asLeader; g.ticks > l.rosterAt && !slices.Contains(l.witnesses, id) {
+		l.witnesses = append(l.witnesses, id)
 	}
 }
 
 // changeSeats applies a committed change of members, unless the seats have it already.
 func (g *Group) changeSeats(e *raftpb.Entry) {
-	g.office.changing = false
+	g.asLeader.changing = false
 	if e.GetIndex() <= g.seats.Index {
 		return
 	}

@@ -157,7 +157,7 @@ func (s storage) Snapshot() (*raftpb.Snapshot, error) {
 	if err != nil {
 		return nil, s.filter(err)
 	}
-	s.office.resend = s.ticks + snapshotTicks*(1+len(snapshot.GetData())>>20)
+	s.asLeader.resend = s.ticks + snapshotTicks*(1+len(snapshot.GetData())>>20)
 	snapshot.Metadata.ConfState = confState(s.seats)
 	snapshot.Data, err = proto.Marshal(&pb.GroupSnapshot{Seats: s.seats, State: snapshot.Data})
 	return snapshot, s.filter(err)
