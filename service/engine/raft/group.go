@@ -65,7 +65,7 @@ type Config struct {
 	Name     string // for errors and log lines
 	Logger   *slog.Logger
 	Forward  bool // followers pass proposals on to the leader
-	Gather   bool // proposals may wait for others, by the clock: see gather
+	Gather   bool // proposals may wait for others, by the clock: see rounds
 }
 
 // Group is one raft group on this member. Its exported methods are safe for concurrent use.
@@ -90,8 +90,8 @@ type Group struct {
 	reads         []*read
 	leadership    Leadership
 	asLeader      leaderState
-	gather        gather
-	alarm         *time.Timer // ends a wait of gather
+	rounds        rounds
+	alarm         *time.Timer // ends a wait of rounds
 	probed        []uint64    // members, in this tick: see postpones
 	read          int         // bytes of entries that raft has read from the disk
 
@@ -302,7 +302,7 @@ func (g *Group) propose() {
 		}
 	}
 	if len(entries) > 0 {
-		g.gather.begin(time.Now(), len(entries))
+		g.rounds.begin(time.Now(), len(entries))
 		g.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &g.Self, Entries: entries})
 	}
 }
