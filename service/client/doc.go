@@ -7,6 +7,10 @@
 // once. Appends that queue up meanwhile go out as one batch, with up to five batches in flight.
 // If the server refuses one caller's record, the other appends of that batch still succeed.
 //
+// Goroutines often append again as soon as Append returns. So after a commit of 1 ms or more, the
+// next batch waits for the goroutines of the previous one. It waits for a quarter of the time of
+// that commit, and at most 2 ms. If the goroutines do not come back, the client rarely waits again.
+//
 // # Order
 //
 // Each append is atomic, and its records get consecutive offsets. If Append or AppendAsync returns

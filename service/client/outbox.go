@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -40,6 +41,7 @@ type batch struct {
 	appends  []*Pending
 	count    int // of records
 	producer entry.Producer
+	sentAt   time.Time // set by the writer
 }
 
 func randomProducer() entry.Producer { return entry.Producer{ID: 1 + rand.Uint64N(1<<63-1)} }
@@ -80,7 +82,7 @@ func (o *outbox) merge() *batch {
 		}
 		count += p.count
 	}
-	b := &batch{slices.Clone(o.queue[:n]), count, o.producer}
+	b := &batch{appends: slices.Clone(o.queue[:n]), count: count, producer: o.producer}
 	clear(o.queue[:n])
 	o.queue = o.queue[n:]
 	if !o.options.NoIdempotence {

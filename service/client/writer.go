@@ -10,11 +10,16 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/gather"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 // pendingBytes is about the memory of a Pending and its channel. It counts against the buffer.
 const pendingBytes = 256
+
+// gatherMost is the longest wait of a batch for the callers that have just got their answers. It is
+// also at most a quarter of the time that their batch took.
+const gatherMost = 2 * time.Millisecond
 
 type appendStream = commitlogv1connect.LogServiceAppendStreamClientStream
 
@@ -25,11 +30,13 @@ type writer struct {
 	partition
 	buffer *semaphore.Weighted // bytes of unfinished appends
 	wake   chan struct{}       // the outbox may have something to send
+	alarm  *time.Timer         // ends a wait of gather
 
 	mu struct {
 		sync.Mutex
 		outbox
 		backoff   backoff
+		gather    gather.Wait
 		answered  bool     // the current stream has had an answer
 		ending    bool     // an answer has ended the stream, so no batch may go out on it
 		lastAsync *Pending // async appends finish in order, so Flush waits only for this one
@@ -44,18 +51,25 @@ func (c *Client) writer(p partition) *writer {
 	if w := c.mu.writers[p]; w != nil {
 		return w
 	}
-	w := &writer{client: c, partition: p, wake: make(chan struct{}, 1)}
-	w.buffer = semaphore.NewWeighted(int64(c.options.BufferBytes))
-	w.mu.outbox = outbox{options: &c.options, finish: w.finish}
-	if !c.options.NoIdempotence && !w.mu.named() {
-		w.mu.producer = randomProducer()
-	}
+	w := c.newWriter(p)
 	if c.ctx.Err() != nil {
 		w.mu.final = ErrClosed
 		return w
 	}
 	c.mu.writers[p] = w
 	c.running.Go(w.run)
+	return w
+}
+
+func (c *Client) newWriter(p partition) *writer {
+	w := &writer{client: c, partition: p, wake: make(chan struct{}, 1)}
+	w.alarm = time.AfterFunc(time.Hour, w.signal)
+	w.alarm.Stop()
+	w.buffer = semaphore.NewWeighted(int64(c.options.BufferBytes))
+	w.mu.outbox = outbox{options: &c.options, finish: w.finish}
+	if !c.options.NoIdempotence && !w.mu.named() {
+		w.mu.producer = randomProducer()
+	}
 	return w
 }
 
@@ -265,13 +279,15 @@ func (w *writer) send(ctx context.Context, stream appendStream) error {
 func (w *writer) fill(request *pb.AppendRequest) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.mu.ending {
+	now := time.Now()
+	if w.mu.ending || w.gathers(now) {
 		return false
 	}
 	b := w.mu.next()
 	if b == nil {
 		return false
 	}
+	b.sentAt = now
 	if w.mu.doubt {
 		w.client.resent.Add(1)
 	}
@@ -286,6 +302,33 @@ func (w *writer) fill(request *pb.AppendRequest) bool {
 		p.Id, p.Epoch, p.Sequence = b.producer.ID, b.producer.Epoch, b.producer.Sequence
 	}
 	return true
+}
+
+// gathers reports whether the queued appends wait for others. If so, the writer wakes when the wait
+// ends. The caller holds w.mu.
+func (w *writer) gathers(now time.Time) bool {
+	if len(w.mu.queue) == 0 {
+		return false
+	}
+	left := w.mu.gather.Left(len(w.mu.queue), now)
+	if left > 0 {
+		w.alarm.Reset(left)
+	}
+	return left > 0
+}
+
+// expectCallers notes that the callers of Append in b may append again now. Without a wait for
+// them, the first few would fill the window with tiny batches. The caller holds w.mu.
+func (w *writer) expectCallers(b *batch) {
+	callers, now := 0, time.Now()
+	for _, p := range b.appends {
+		if !p.async {
+			callers++
+		}
+	}
+	if took := now.Sub(b.sentAt); callers > 0 && took >= gather.MinRound {
+		w.mu.gather.Expect(callers, len(w.mu.queue), now.Add(min(took/4, gatherMost)))
+	}
 }
 
 // receive applies answers until the stream ends, or must end.
@@ -310,6 +353,9 @@ func (w *writer) apply(answers []*pb.AppendStreamResponse_Answer) error {
 			w.client.batches.Add(1)
 			if stored.Duplicate {
 				w.client.duplicates.Add(1)
+			}
+			if w.mu.sent > 0 {
+				w.expectCallers(w.mu.flight[0])
 			}
 		}
 		if err := w.mu.answer(a); err != nil {
