@@ -86,8 +86,12 @@ func killAll(r *rig) {
 
 func partitions(r *rig) {
 	r.begin(5)
-	for range r.scaled(2) {
-		r.isolateLeader("leader cut off", r.between(5, 10), split)
+	for round := range r.scaled(2) {
+		d := r.between(5, 10)
+		if round == 1 {
+			d = time.Minute // by then, TCP retransmits only rarely
+		}
+		r.isolateLeader("leader cut off", d, split)
 		r.isolateLeader("leader cannot send", r.between(5, 7), mute)
 		r.isolateLeader("leader cannot hear", r.between(5, 7), func(leader, rest []*member) rules { return mute(rest, leader) })
 
