@@ -25,14 +25,18 @@ type Wait struct {
 	pause, skip int // rounds: of the next pause, and left of this pause
 }
 
-// Expect notes that a round has ended, and that its writers may send so many requests again. The
-// queue has queued requests now. The next round waits for both, at most until the given time.
-func (w *Wait) Expect(requests, queued int, until time.Time) {
+// Expect notes that a round has ended. writers is the number of its writers that may return, and
+// queued is the length of the queue. The next round waits for them, at most until the given time.
+// If it waits already, it keeps its first deadline.
+func (w *Wait) Expect(writers, queued int, until time.Time) {
 	if w.skip > 0 {
 		w.skip--
 		return
 	}
-	w.expected, w.until = max(w.expected, queued)+requests, until
+	if w.expected == 0 {
+		w.until = until
+	}
+	w.expected = max(w.expected, queued) + writers
 }
 
 // Left returns how much longer the queued requests wait. Once it has returned 0, the wait is over.

@@ -16,7 +16,7 @@ func TestRoundWaitsUntilItsWritersAreBack(t *testing.T) {
 	var w Wait
 	require.Zero(t, w.Left(1, now))
 	w.Expect(3, 2, later)
-	w.Expect(4, 3, later) // one writer of the first round is back already
+	w.Expect(4, 3, later.Add(time.Hour)) // one writer of the first round is back already
 	require.Equal(t, time.Millisecond, w.Left(8, now))
 	require.Zero(t, w.Left(9, now))
 	require.Zero(t, w.Left(1, now), "the wait is over")
