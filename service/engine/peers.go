@@ -153,13 +153,10 @@ func (m *member) nextPolicy() raft.Policy {
 // helloFor returns the hello for a member. The caller holds mu.
 func (m *member) helloFor(to *pb.Peer) *pb.Hello {
 	c, id, self := m.contact(to.Id), m.identity.Load(), m.self.Load()
-	// Only a voter dismisses a member. If only learners knew of the removal, a crash could leave the
-	// voters waiting for that member's vote.
-	removed := c.gone && peerByID(m.mu.roster, self.Id).GetRole() == pb.Peer_VOTER
-	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != m.claims() || h.Removed != removed {
+	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != m.claims() || h.Removed != c.gone {
 		c.hello = &pb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: m.options.Version,
-			Takeover: id.Takeover, Manual: m.options.Manual, Claims: m.claims(), Removed: removed,
+			Takeover: id.Takeover, Manual: m.options.Manual, Claims: m.claims(), Removed: c.gone,
 		}
 	}
 	return c.hello

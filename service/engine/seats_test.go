@@ -83,17 +83,23 @@ func TestLearnerThatMissesItsPromotionLearnsItFromACandidate(t *testing.T) {
 	})
 }
 
-// If b ended before a's write, a would need its vote after the crash.
-func TestRemovedMemberStaysUntilAVoterHasSyncedTheRemoval(t *testing.T) {
-	withFleet(t, 2, func(f *fleet) {
-		a, b := f.nodes[0], f.nodes[1]
-		f.standby() // it hears of the commit before a has synced it
-		require.NoError(f.t, a.SetRole(ctx, "b", pb.Peer_REMOVED))
-		a.disk.SetSyncTime(slowSync)
-		f.await("b to end", func() bool { return b.Err() != nil })
+func TestLastVoterLeadsAfterACrashThatFollowsTheEndOfARemovedVoter(t *testing.T) {
+	// Without a standby, b must not end before a has synced the removal. A standby may sync it first,
+	// and then tells a.
+	for standbys := range 2 {
+		withFleet(t, 2, func(f *fleet) {
+			a, b := f.nodes[0], f.nodes[1]
+			for range standbys {
+				f.standby()
+			}
+			require.NoError(f.t, a.SetRole(ctx, "b", pb.Peer_REMOVED))
+			a.disk.SetSyncTime(slowSync)
+			f.await("b to end", func() bool { return b.Err() != nil })
 
-		a.crash()
-		a.start()
-		require.Same(f.t, a, f.leader())
-	})
+			a.crash()
+			a.start()
+			require.Same(f.t, a, f.leader())
+			f.settle()
+		})
+	}
 }

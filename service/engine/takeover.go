@@ -148,7 +148,7 @@ func (m *member) allLed() bool {
 
 // takeOver begins a new incarnation. The caller holds stewarding.
 func (m *member) takeOver() ([]*pb.Loss, error) {
-	m.deafen()
+	m.goOffline()
 	groups := []*raft.Group{m.metaLog.Load().group}
 	for _, p := range m.replicas() {
 		groups = append(groups, p.group)
@@ -183,8 +183,8 @@ func (m *member) takeOver() ([]*pb.Loss, error) {
 	return losses, nil
 }
 
-// deafen stops all traffic, until start.
-func (m *member) deafen() {
+// goOffline stops all traffic, until start.
+func (m *member) goOffline() {
 	m.mu.Lock()
 	m.mu.offline = true
 	clear(m.mu.contacts)
@@ -194,7 +194,7 @@ func (m *member) deafen() {
 
 // restart closes all groups, and starts them under a new identity. The caller holds stewarding.
 func (m *member) restart(id Identity) error {
-	m.deafen()
+	m.goOffline()
 	if err := m.closeGroups(errTakeover); err != nil {
 		return err
 	}

@@ -25,8 +25,8 @@
 // # Where things are
 //
 //	loop.go     the Loop: ticks, messages, and the stop after a failure
-//	group.go    a Group: what comes in, what goes out, and what is applied
-//	writes.go   what is written, and the answers that wait for it
+//	group.go    a Group: its messages, proposals and applied entries
+//	writes.go   writes to the storage, and the answers that wait for them
 //	gather.go   how a leader lets more proposals share a sync
 //	storage.go  the stored form of entries, and what raft reads
 //	snapshot.go snapshots that come from the leader

@@ -69,6 +69,9 @@ func (g *Group) tick() {
 		g.asLeader.left = 0
 		g.machine.Abandon()
 	}
+	if status.RaftState == etcd.StatePreCandidate && g.ticks%electionTicks == 0 {
+		g.askLearners(status.GetTerm())
+	}
 	g.askLeaderToHandOver(status.Lead)
 	hurry := g.asLeader.hurry > 0 || g.loop.policy.Eager || len(g.seats.Voters) == 1
 	g.asLeader.hurry = max(0, g.asLeader.hurry-1)
@@ -77,8 +80,8 @@ func (g *Group) tick() {
 	}
 }
 
-// askLeaderToHandOver does so if the roster no longer lists the leader as a voter. That leader may
-// never learn the roster, since the meta log may have removed that member already.
+// askLeaderToHandOver asks for the leadership if the roster no longer lists the leader as a voter.
+// That leader may never learn the roster, since the meta log may have removed that member already.
 func (g *Group) askLeaderToHandOver(leader uint64) {
 	current := g.loop.policy.Roster.GetVersion() >= g.seats.Roster
 	if leader != 0 && g.ticks%transferTicks == 0 && current && !g.staysVoter(leader) && g.staysVoter(g.Self) {

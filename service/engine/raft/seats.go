@@ -126,8 +126,9 @@ func (g *Group) noteSeats(s *pb.ReplicaState) { s.Seats = g.seats }
 // logs are the longest among the voters, no other member can win either. So the members tell each
 // other of such a commit when they campaign. The idea is from TiKV's raft-rs.
 type seatNews struct {
-	Changed     uint64 // the index of the sender's seats
-	Index, Term uint64 // of the sender's last applied entry
+	Term           uint64 // the sender's term; the commit was in that term or an earlier one
+	Changed        uint64 // the index of the sender's seats
+	Index, LogTerm uint64 // of the sender's last applied entry
 }
 
 func hasSeatNews(m *raftpb.Message) bool {
@@ -136,7 +137,16 @@ func hasSeatNews(m *raftpb.Message) bool {
 
 func (g *Group) tellSeats(m *raftpb.Message) {
 	if hasSeatNews(m) {
-		m.Context, _ = binary.Append(nil, binary.LittleEndian, seatNews{g.seats.Index, g.applied.index, g.applied.term})
+		news := seatNews{g.node.BasicStatus().GetTerm(), g.seats.Index, g.applied.index, g.applied.term}
+		m.Context, _ = binary.Append(nil, binary.LittleEndian, news)
+	}
+}
+
+// askLearners sends the learners a pre-vote, only for the news in their answers. Raft asks only the
+// voters, but a learner may be the last running member that knows of a commit.
+func (g *Group) askLearners(term uint64) {
+	for _, id := range g.seats.Learners {
+		g.send(&raftpb.Message{Type: raftpb.MsgPreVote.Enum(), From: &g.Self, To: &id, Term: new(term + 1)})
 	}
 }
 
@@ -149,11 +159,13 @@ func (g *Group) learnSeats(m *raftpb.Message) {
 	if _, err := binary.Decode(m.GetContext(), binary.LittleEndian, &news); err != nil || news.Changed <= g.seats.Index {
 		return
 	}
-	// Raft has no call for this. An empty append from nobody has the same effect: raft commits only
-	// if its own entry at the index has that term. The member forgets its leader, if it has one.
+	// Raft has no call for this. An empty append from member 0 has the same effect: raft commits only
+	// if its own entry at the index has that term. The member also takes the sender's term, since a
+	// leader of an earlier term may lack the committed entries.
 	if status := g.node.BasicStatus(); status.RaftState != etcd.StateLeader && news.Index > status.GetCommit() {
 		g.node.Step(&raftpb.Message{
-			Type: raftpb.MsgApp.Enum(), Term: new(status.GetTerm()), Index: &news.Index, LogTerm: &news.Term, Commit: &news.Index,
+			Type: raftpb.MsgApp.Enum(), Term: new(max(status.GetTerm(), news.Term)),
+			Index: &news.Index, LogTerm: &news.LogTerm, Commit: &news.Index,
 		})
 	}
 }
