@@ -69,12 +69,17 @@ type view struct {
 	process *process
 	bounds  engine.Bounds // at the last look
 	leads   bool
+
+	// The first era that the member has joined without any files of the partition. It has dropped
+	// the records that this era has too, and need not save those.
+	emptiedFor *era
 }
 
 func (v *view) String() string { return fmt.Sprintf("%v on %v", v.stream, v.process) }
 
 // observe checks a process after each step.
 func (p *process) observe() {
+	p.noteRejoin()
 	for _, log := range p.engine.Logs() {
 		for n := range log.Config.Partitions {
 			partition, err := log.Partition(n)

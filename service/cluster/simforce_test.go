@@ -120,6 +120,24 @@ func (s *sim) place(v, old *view, bounds engine.Bounds) {
 	}
 }
 
+// noteRejoin notes the partitions of the main log that a finished rejoin has removed. The next
+// takeover may come before the member has copied them again.
+func (p *process) noteRejoin() {
+	id := p.engine.Identity()
+	era := p.sim.ledger.find(id.Takeover.GetIncarnation(), id.Takeover.GetBy())
+	if id.Takeover == nil || id.Rejoining || era == nil || era == p.joined {
+		return
+	}
+	p.joined = era
+	disk := p.disk.State().Oldest().Disk()
+	for _, v := range p.views {
+		_, err := disk.ReadDir(filepath.Join(simDir, "logs", "1", fmt.Sprint(v.partition)))
+		if v.log == mainLog && v.emptiedFor == nil && err != nil {
+			v.emptiedFor = era
+		}
+	}
+}
+
 // force promotes a member without a majority. Usually it is cut off, while the others go on.
 func force(a *actor) {
 	p := a.candidate()
@@ -213,7 +231,10 @@ func (s *sim) checkDiverged(m move) {
 	for offset := m.start; offset < m.bounds.HighWatermark && m.log == mainLog; offset++ {
 		f := m.records[offset]
 		replaced := func(later fact) bool { return s.plan.compacts && bytes.Equal(later.record().Key, f.record().Key) }
-		if offset < now.end() && now.records[offset] == f || slices.ContainsFunc(m.records[offset+1:], replaced) {
+		keptBy := func(e *era) bool {
+			return e != nil && offset < e.history(m.stream).end() && e.history(m.stream).records[offset] == f
+		}
+		if keptBy(m.to) || keptBy(m.emptiedFor) || slices.ContainsFunc(m.records[offset+1:], replaced) {
 			continue
 		}
 		if saved == nil {

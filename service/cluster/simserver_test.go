@@ -37,7 +37,8 @@ type simServer struct {
 	slowUntil  time.Duration
 	slowSync   time.Duration
 
-	views map[stream]*view // the newest ones, of any process on this disk
+	views  map[stream]*view // the newest ones, of any process on this disk
+	joined *era             // the last era that noteRejoin has seen
 }
 
 func (server *simServer) String() string { return server.name }
