@@ -47,7 +47,7 @@ func (s *sim) converged() error {
 	for _, server := range s.members() {
 		p := server.process
 		switch {
-		case !p.running() || p.paused():
+		case !p.running() || p.paused() || p.disk.Killed(): // the kill in a takeover may come late
 			return fmt.Errorf("%v is down", server)
 		case p.era() != s.ledger.newest():
 			return fmt.Errorf("%v is in an old era", p)
