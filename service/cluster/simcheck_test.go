@@ -80,6 +80,11 @@ func (v *view) String() string { return fmt.Sprintf("%v on %v", v.stream, v.proc
 // observe checks a process after each step.
 func (p *process) observe() {
 	p.noteRejoin()
+	p.observeViews()
+	p.tickets = slices.DeleteFunc(p.tickets, (*attempt).poll)
+}
+
+func (p *process) observeViews() {
 	for _, log := range p.engine.Logs() {
 		for n := range log.Config.Partitions {
 			partition, err := log.Partition(n)
@@ -91,7 +96,6 @@ func (p *process) observe() {
 			}
 		}
 	}
-	p.tickets = slices.DeleteFunc(p.tickets, (*attempt).poll)
 }
 
 func (p *process) viewOf(id stream, partition engine.Partition, bounds engine.Bounds) *view {

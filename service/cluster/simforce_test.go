@@ -120,6 +120,15 @@ func (s *sim) place(v, old *view, bounds engine.Bounds) {
 	}
 }
 
+// observeTakeover checks a paused process that takes over. A pause stops only the loop. So the
+// takeover may commit records, and a compaction may remove them, before the next step.
+func (p *process) observeTakeover() {
+	t := p.engine.Identity().Takeover
+	if t != nil && t.By == p.engine.Self().Id && p.sim.ledger.find(t.Incarnation, t.By) == nil {
+		p.observeViews()
+	}
+}
+
 // noteRejoin notes the partitions of the main log that a finished rejoin has removed. The next
 // takeover may come before the member has copied them again.
 func (p *process) noteRejoin() {

@@ -210,7 +210,10 @@ func (p *process) stepSoon() {
 
 // step lets the engine do one round of its work, and checks it. It goes on while there is work.
 func (p *process) step() {
-	if !p.running() || p.paused() {
+	if !p.running() {
+		return
+	} else if p.paused() {
+		p.observeTakeover()
 		return
 	}
 	if p.disk.Killed() {
