@@ -238,10 +238,13 @@ func TestAnyMemberChangesLogsAndOnlyOneCreatesEach(t *testing.T) {
 func TestDamagedMemberDoesNotStart(t *testing.T) {
 	for name, spoil := range map[string]func(*node){
 		"flipped bit": func(n *node) {
-			path := n.segments()[0]
-			data, _ := n.disk.ReadFile(path)
-			data[strings.Index(string(data), "record 3 ")] ^= 1
-			require.NoError(n.t, diskOf(n.disk).replace(path, data))
+			for _, path := range n.segments() { // a follower's first segment may hold only raft's entries
+				data, _ := n.disk.ReadFile(path)
+				if i := strings.Index(string(data), "record 3 "); i >= 0 {
+					data[i] ^= 1
+					require.NoError(n.t, diskOf(n.disk).replace(path, data))
+				}
+			}
 		},
 		"lost segment":   func(n *node) { require.NoError(n.t, n.disk.Remove(n.segments()[1])) },
 		"lost partition": func(n *node) { require.NoError(n.t, n.disk.RemoveAll(n.path())) },
