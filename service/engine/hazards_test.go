@@ -74,7 +74,7 @@ func TestPromotedMemberRemembersThatAfterACrash(t *testing.T) {
 		require.NoError(f.t, b.promote())
 		b.crash()
 		b.start()
-		require.Same(f.t, b, f.leader())
+		f.await("b to lead", func() bool { return f.leader() == b }) // c may win first, and hands over
 	})
 }
 
