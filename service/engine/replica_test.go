@@ -11,10 +11,20 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
+
+// The first use of zstd makes channels that the whole process shares. They must not belong to a
+// synctest bubble, or the next use outside of that bubble is fatal.
+func init() {
+	b, _ := entry.Pack([]*pb.Record{{Value: make([]byte, 1000)}}, entry.Zstd)
+	h := entry.Header{Kind: entry.KindRecords, Codec: b.Codec, Compression: b.Compression, Count: b.Count}
+	for range entry.Records(entry.Entry{Header: h, Payload: b.Payload}) {
+	}
+}
 
 func TestConformanceOfAReplica(t *testing.T) {
 	for name, test := range conformance {
