@@ -327,6 +327,7 @@ func TestLeaderWithASlowDiskHandsOver(t *testing.T) {
 					if ticket, err := a.a().Append(batchAt(0, 1), Conditions{}); err == nil {
 						ticket.Wait(ctx)
 					}
+					time.Sleep(TickEvery) // under load, the disk also rests while a round gathers
 				}
 				require.True(f.t, slices.ContainsFunc(f.nodes[1:], func(n *node) bool { return n == f.leader() }))
 				a.disk.SetSyncTime(0)

@@ -20,8 +20,9 @@ const (
 	stuckTicks    = 200 // after a write this slow, the server stops
 
 	// A tick is late if the leader's own disk lacks entries that were committed a tick before. A
-	// leader also hands over if lateLimit of the last lateWindow ticks were late.
-	lateLimit, lateWindow = 16, 40
+	// leader also hands over if lateLimit of the last lateWindow ticks were late. With syncs of
+	// 100 ms, only about 16 are, because the disk rests between two rounds.
+	lateLimit, lateWindow = 10, 40
 )
 
 // leaderState is what a member remembers about its own leadership.
