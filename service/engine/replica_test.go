@@ -248,7 +248,8 @@ func TestAnyMemberChangesLogsAndOnlyOneCreatesEach(t *testing.T) {
 func TestDamagedMemberDoesNotStart(t *testing.T) {
 	for name, spoil := range map[string]func(*node){
 		"flipped bit": func(n *node) {
-			for _, path := range n.segments() { // a follower's first segment may hold only raft's entries
+			// A follower's first segment may hold only raft's entries.
+			for _, path := range n.segments() {
 				data, _ := n.disk.ReadFile(path)
 				if i := strings.Index(string(data), "record 3 "); i >= 0 {
 					data[i] ^= 1
