@@ -63,8 +63,9 @@ func TestGzipShrinksRequests(t *testing.T) {
 func TestCloseEndsAllCallsAndGoroutines(t *testing.T) {
 	s := start(t, nil)
 	p := newProxy(t, s.Addr)
-	require.Empty(t, contents(t, s)) // The server has started its goroutines.
+	require.Empty(t, contents(t, s)) // The server has started its goroutines, except perhaps Kafka's.
 	before := goleak.IgnoreCurrent()
+	kafka := goleak.IgnoreAnyFunction("github.com/tidemark/tidemark/service/internal/kafka.Serve")
 	c := connect(t, p.address, &client.Options{NoIdempotence: true})
 	log := c.Log("l")
 	put(t, log, "0")
@@ -90,5 +91,5 @@ func TestCloseEndsAllCallsAndGoroutines(t *testing.T) {
 		require.Equal(t, client.ErrClosed, err)
 	}
 	p.each(func(l *link) { l.to[up].Close() }) // The proxy keeps this side of a held link open.
-	goleak.VerifyNone(t, before)
+	goleak.VerifyNone(t, before, kafka)
 }

@@ -8,8 +8,9 @@
 // If the server refuses one caller's record, the other appends of that batch still succeed.
 //
 // Goroutines often append again as soon as Append returns. So after a commit of 1 ms or more, the
-// next batch waits for the goroutines of the previous one. It waits for a quarter of the time of
-// that commit, and at most 2 ms. If the goroutines do not come back, the client rarely waits again.
+// next batch waits for the goroutines of the previous one. It waits at most a quarter of the time
+// of that commit, and never more than 2 ms. If the goroutines do not come back, the client rarely
+// waits again.
 //
 // # Order
 //
