@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,17 +48,18 @@ func (s *soak) load(ctx context.Context) error {
 		s.tails[i].next.Store(s.start)
 		group.Go(func() error { return fmt.Errorf("tail %d: %w", i, s.follow(ctx, i)) })
 	}
+	var caughtUp atomic.Bool
 	group.Go(func() error {
-		return s.withClient(func(c *client.Client) error { return s.trim(ctx, c.Log(logName)) })
+		err := s.withClient(func(c *client.Client) error { return s.trim(ctx, c.Log(logName), &caughtUp) })
+		return cmp.Or(err, finished) // The first error ends the others.
 	})
 	group.Go(func() error {
 		if err := s.writeAll(ctx); err != nil {
 			return err
 		}
-		if err := s.withClient(func(c *client.Client) error { return s.awaitTails(ctx, c.Log(logName)) }); err != nil {
-			return err
-		}
-		return finished // The first error ends the others.
+		err := s.withClient(func(c *client.Client) error { return s.awaitTails(ctx, c.Log(logName)) })
+		caughtUp.Store(err == nil)
+		return err
 	})
 	if err := group.Wait(); err != finished {
 		return err
@@ -127,9 +129,11 @@ func (s *soak) awaitTails(ctx context.Context, log *client.Log) error {
 	return nil
 }
 
-// trim drops the records that all tails have, until ctx ends. It counts the files that disappear.
-func (s *soak) trim(ctx context.Context, log *client.Log) error {
-	for sleep(ctx, s.scaled(3*time.Second)) == nil {
+// trim drops the records that all tails have, and counts the files that disappear. The last trim
+// comes after the tails have caught up, because one slow tail can hold back all earlier ones.
+func (s *soak) trim(ctx context.Context, log *client.Log, caughtUp *atomic.Bool) error {
+	for last := false; !last && sleep(ctx, s.scaled(3*time.Second)) == nil; {
+		last = caughtUp.Load()
 		segments, err := filepath.Glob(filepath.Join(s.server.Data, "logs", "*", "*", "wal", "*"+segment.Ext))
 		if err == nil {
 			_, err = log.Trim(ctx, s.slowest())
