@@ -170,10 +170,14 @@ func (l link) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.P
 	return nil, errors.New("no route")
 }
 
-// await waits for up to a minute.
+// await waits for up to a minute. Call it from the goroutine of the test.
 func (f *fleet) await(what string, done func() bool) {
 	f.t.Helper()
-	for began := time.Now(); !done(); time.Sleep(TickEvery) {
+	for began := time.Now(); ; time.Sleep(TickEvery) {
+		synctest.Wait() // The engines tick at the same instant.
+		if done() {
+			return
+		}
 		require.Less(f.t, time.Since(began), time.Minute, "waiting for %s", what)
 	}
 }
@@ -185,15 +189,16 @@ func (f *fleet) members() []*node {
 	})
 }
 
-// settle waits until everything has a leader, and all members have their roles and have caught up.
+// settle waits until everything has a leader, all members have their roles and have caught up, and
+// the removed ones have left.
 func (f *fleet) settle() {
 	f.t.Helper()
 	time.Sleep(4 * TickEvery) // for pings
 	f.await("the cluster to settle", func() bool {
 		return !slices.ContainsFunc(f.members(), func(n *node) bool {
 			s := n.Status(ctx)
-			return s.LeaderId == "" || s.Leaderless > 0 || slices.ContainsFunc(s.Members, func(m *pb.Member) bool {
-				return m.Live && (!m.Settled || m.LagEntries > 0)
+			return s.LeaderId == "" || s.Leaderless > 0 || len(s.Members) == 0 || slices.ContainsFunc(s.Members, func(m *pb.Member) bool {
+				return m.Leaving || m.Live && (!m.Settled || m.LagEntries > 0)
 			})
 		})
 	})
