@@ -8,24 +8,22 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 // TestSpaceOfATruncationIsThereAtOnce fills a small ext4 of its own, and appends right after
 // each TruncateFront.
 func TestSpaceOfATruncationIsThereAtOnce(t *testing.T) {
-	if os.Getuid() != 0 {
-		t.Skip("only root mounts a disk")
-	}
+	need.Root(t)
+	need.Programs(t, "umount")
 	dir := t.TempDir()
 	image, mount := filepath.Join(dir, "image"), filepath.Join(dir, "mount")
 	require.NoError(t, os.WriteFile(image, nil, 0o600))
 	require.NoError(t, os.Truncate(image, 12<<20))
 	require.NoError(t, os.Mkdir(mount, 0o700))
-	for _, c := range [][]string{{"mkfs.ext4", "-q", "-F", image}, {"mount", "-o", "loop", image, mount}} {
-		if out, err := exec.Command(c[0], c[1:]...).CombinedOutput(); err != nil {
-			t.Skipf("%v: %v: %s", c, err, out)
-		}
-	}
+	need.Command(t, "mkfs.ext4", "-q", "-F", image)
+	need.Command(t, "mount", "-o", "loop", image, mount)
 	defer func() { _ = exec.Command("umount", mount).Run() }()
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		l, err := Open(filepath.Join(mount, "log"), &Options{SegmentSize: 1 << 20, Sync: policy})

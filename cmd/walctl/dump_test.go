@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -101,6 +102,7 @@ func TestDecodeAsksOneProgram(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the programs need sh")
 	}
+	need.Programs(t, "sh", "sed", "cat", "head")
 	fsys := varied(t)
 	dump := func(command string, flags ...string) result {
 		return walctl(fsys, "", append([]string{"dump", "-decode", command, dir}, flags...)...)
@@ -129,6 +131,7 @@ func TestDecodeNeedsNoFlush(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the programs need sh")
 	}
+	need.Programs(t, "sh", "sort")
 	fsys := vfs.NewMem()
 	var b wal.Batch
 	for range 20_000 {
@@ -172,6 +175,7 @@ func TestBrokenPipeEndsQuietly(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("the pipe needs sh")
 	}
+	need.Programs(t, "sh", "head")
 	dir := filepath.Join(t.TempDir(), "log")
 	require.Equal(t, 0, run([]string{"append", "-batch", "1000", dir}, strings.NewReader(strings.Repeat("line\n", 100_000)), new(strings.Builder), os.Stderr))
 	for _, line := range [][]string{{"dump", dir}, {"dump", "-json", dir}, {"dump", "-groups", dir}, {"dump", "-follow", "-from", "1", dir}} {

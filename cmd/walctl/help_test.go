@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -55,14 +56,11 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 }
 
 func TestCompletionsWorkInTheShell(t *testing.T) {
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		t.Skip("no bash")
-	}
+	need.Programs(t, "bash")
 	complete := func(words string) string {
 		script := walctl(vfs.NewMem(), "", "completion", "bash").out +
 			"COMP_WORDS=(" + words + "); COMP_CWORD=$((${#COMP_WORDS[@]}-1)); _walctl; echo ${COMPREPLY[@]}"
-		out, err := exec.Command(bash, "-c", script).CombinedOutput()
+		out, err := exec.Command("bash", "-c", script).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return strings.TrimSpace(string(out))
 	}

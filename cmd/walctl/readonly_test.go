@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -148,9 +149,8 @@ func withoutWriting(t *testing.T, dir string) string {
 	if os.Getuid() == 0 && runtime.GOOS == "linux" {
 		mount := dir + ".ro"
 		require.NoError(t, os.Mkdir(mount, 0o700))
-		if out, err := exec.Command("mount", "--bind", dir, mount).CombinedOutput(); err != nil {
-			t.Skipf("root may not mount here: %s", out)
-		}
+		need.Programs(t, "umount")
+		need.Command(t, "mount", "--bind", dir, mount)
 		t.Cleanup(func() {
 			out, err := exec.Command("umount", mount).CombinedOutput()
 			require.NoError(t, err, "%s", out)

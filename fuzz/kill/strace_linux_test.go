@@ -20,6 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -78,19 +79,10 @@ func newTraced(t *testing.T, i int) *traced {
 	return s
 }
 
-// needStrace skips the test where there is no strace, or it may not trace; at the scales
-// that are for machines of our own it must.
+// needStrace ends the test if there is no strace, or if it may not trace.
 func needStrace(t *testing.T) {
 	t.Helper()
-	out, err := exec.Command("strace", "-o", os.DevNull, "true").CombinedOutput()
-	if err == nil {
-		return
-	}
-	text := fmt.Sprintf("NOT TESTED: a crash and an error at each call of the system need strace (apt-get install strace) and leave to trace: %v: %s", err, out)
-	if scale.Of(t) >= scale.CI {
-		t.Fatal(text)
-	}
-	t.Skip(text)
+	need.Command(t, "strace", "-o", os.DevNull, "true")
 }
 
 // tear makes the log that the script begins with: a process was killed in the middle of

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 // controls are broken promises that a scene must see.
@@ -52,6 +54,7 @@ func TestMain(m *testing.M) {
 // TestSituationsThatNeedNoRoot plays on the file system for temporary files. The command plays all
 // of them, on five.
 func TestSituationsThatNeedNoRoot(t *testing.T) {
+	need.Programs(t, "sh", "rm", "mv", "cp")
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {
 			if !slices.ContainsFunc(directories, func(d situation) bool { return d.name == s.name }) {

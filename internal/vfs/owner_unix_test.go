@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 // TestFilesThatRootMakesBelongToTheOwnerOfTheDirectory has a log of another user, which root repairs.
 func TestFilesThatRootMakesBelongToTheOwnerOfTheDirectory(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give files away")
-	}
+	need.Root(t) // to give files away
 	dir := t.TempDir()
 	require.NoError(t, os.Chown(dir, 12345, 23456))
 	locked, err := OS().Lock(filepath.Join(dir, "LOCK"))

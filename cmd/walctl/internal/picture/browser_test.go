@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 )
 
@@ -74,9 +75,7 @@ func needBrowser(t *testing.T) {
 	if scale.Of(t) < scale.CI {
 		t.Skip("opens a browser only with -scale ci")
 	}
-	if _, err := exec.LookPath(browser); err != nil {
-		t.Fatalf("NOT TESTED: the layout of the page needs %s (apt-get install %[1]s): %v", browser, err)
-	}
+	need.Programs(t, browser)
 }
 
 func TestBrowserShowsThePictureWithoutOverlaps(t *testing.T) {

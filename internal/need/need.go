@@ -1,0 +1,55 @@
+// Package need ends a test if the machine lacks a program or a privilege. The test skips, and gives
+// the reason. With CI=true in the environment it fails, so that a green CI has run every test.
+//
+// A test that cannot apply to the operating system or to the file system calls t.Skip instead.
+package need
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+// Programs ends the test unless all programs are in PATH.
+func Programs(t testing.TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			missing(t, fmt.Sprintf("the program %s: %v", name, err))
+		}
+	}
+}
+
+// Root ends the test unless it runs as root. CI has root only on Linux, so on other systems the
+// test never fails for that.
+func Root(t testing.TB) {
+	t.Helper()
+	switch {
+	case os.Geteuid() == 0:
+	case runtime.GOOS == "linux":
+		missing(t, "root")
+	default:
+		t.Skip("NOT TESTED: the test needs root")
+	}
+}
+
+// Command runs a command, and ends the test if that fails. It is for a privilege that only an
+// attempt can show: in a container, even root may be unable to mount or to trace.
+func Command(t testing.TB, name string, args ...string) {
+	t.Helper()
+	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
+		missing(t, fmt.Sprintf("to run %s %s: %v: %s", name, strings.Join(args, " "), err, out))
+	}
+}
+
+func missing(t testing.TB, what string) {
+	t.Helper()
+	if ci, _ := strconv.ParseBool(os.Getenv("CI")); ci {
+		t.Fatal("CI is set, and the test needs " + what)
+	}
+	t.Skip("NOT TESTED: the test needs " + what)
+}
