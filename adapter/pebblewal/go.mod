@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark v0.0.0-20261226120409-2797597e281c
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -2,10 +2,8 @@ module github.com/tidemark/tidemark/adapter/tidwall
 
 go 1.25.0
 
-replace github.com/tidemark/tidemark => ../..
-
 require (
-	github.com/tidemark/tidemark v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark v0.0.0-20261226120409-2797597e281c
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )

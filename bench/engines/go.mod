@@ -15,10 +15,10 @@ require (
 	github.com/hashicorp/raft v1.7.3
 	github.com/hashicorp/raft-boltdb/v2 v2.3.1
 	github.com/hashicorp/raft-wal v0.4.2
-	github.com/tidemark/tidemark v0.0.0-00010101000000-000000000000
-	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0-00010101000000-000000000000
-	github.com/tidemark/tidemark/adapter/pebblewal v0.0.0-00010101000000-000000000000
-	github.com/tidemark/tidemark/adapter/tidwall v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark v0.0.0
+	github.com/tidemark/tidemark/adapter/hashiraft v0.0.0
+	github.com/tidemark/tidemark/adapter/pebblewal v0.0.0
+	github.com/tidemark/tidemark/adapter/tidwall v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 	go.etcd.io/bbolt v1.5.0
@@ -89,7 +89,7 @@ require (
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/mattn/go-colorable v0.1.13 // indirect
 	github.com/mattn/go-isatty v0.0.17 // indirect
-	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/exp v0.0.0-20240325151524-a685a6edb6d8 // indirect
 	golang.org/x/sys v0.49.0 // indirect

@@ -9,7 +9,7 @@ require (
 	github.com/hashicorp/raft v1.4.0
 	github.com/hashicorp/raft-wal v0.4.0
 	github.com/prometheus/prometheus v0.313.0
-	github.com/tidemark/tidemark v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark v0.0.0
 	github.com/tidwall/wal v1.2.1
 	go.etcd.io/etcd/server/v3 v3.6.6
 	go.etcd.io/raft/v3 v3.6.0

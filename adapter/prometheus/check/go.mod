@@ -12,8 +12,8 @@ require (
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
 	github.com/prometheus/prometheus v0.313.0
-	github.com/tidemark/tidemark v0.0.0-00010101000000-000000000000
-	github.com/tidemark/tidemark/adapter/prometheus v0.0.0-00010101000000-000000000000
+	github.com/tidemark/tidemark v0.0.0
+	github.com/tidemark/tidemark/adapter/prometheus v0.0.0
 	github.com/stretchr/testify v1.12.1
 	gonum.org/v1/plot v0.17.0
 )

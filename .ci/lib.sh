@@ -1,0 +1,26 @@
+# The scripts in this directory begin with this file. It moves to the root of the checkout.
+set -euo pipefail
+shopt -s inherit_errexit # also within $(...)
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+readonly module=github.com/tidemark/tidemark
+readonly checkout=$PWD
+
+export GOWORK=auto # only the go.work files of the checkout count
+
+step() { printf '== %4ds  %s\n' "$SECONDS" "$*"; }
+fail() { printf 'ci: %s\n' "$*" >&2; exit 1; }
+
+# modules [PATHSPEC...] lists the directories of the modules.
+modules() {
+	git ls-files -- "$@" ':!*/testdata/*' | grep -E '(^|/)go\.mod$' | xargs -n1 dirname
+}
+
+# host_at DIR makes a repository in DIR that has HEAD as its branch main. From then on the go command
+# takes Tidemark from there, and not from the repository's host.
+host_at() {
+	git init --quiet --bare --initial-branch main "$1"
+	git -C "$1" fetch --quiet --no-tags "$checkout" HEAD:main
+	export GOPRIVATE=$module GONOPROXY=$module GONOSUMDB=$module GIT_ALLOW_PROTOCOL=file
+	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$1.insteadOf GIT_CONFIG_VALUE_0=https://$module
+}
