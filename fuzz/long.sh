@@ -1,6 +1,5 @@
 #!/usr/bin/env bash
-# Runs the tests of the column "long" in README.md. They are split into parts, which may run on
-# different days.
+# Runs the long tests of docs/testing.md. They are split into parts, which may run on different days.
 #
 #	fuzz/long.sh LOG                  # run every part that has not passed yet according to LOG
 #	fuzz/long.sh LOG crash-1 mutants  # run these parts

@@ -5,8 +5,8 @@
 //	go run ./faults -row all
 //	go run ./faults -smoke
 //
-// README.md describes the rows and their bars. A row is one scenario, and a bar is a pass mark in
-// it. The exit code is 1 if a row fails, and 2 if the rig cannot run.
+// A row is one scenario, and a bar is a pass mark in it. The file docs/testing/faults.md of the
+// repository describes them. The exit code is 1 if a row fails, and 2 if the rig cannot run.
 //
 // # Where things are
 //
