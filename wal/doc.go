@@ -5,7 +5,7 @@
 // default an append returns when its record is durable. Concurrent appends share one write and
 // one sync.
 //
-// The file docs/tasks.md says how to use the log for raft, for many shards, and for other tasks.
+// The file docs/library/tasks.md says how to use the log for raft, many shards and other tasks.
 //
 // # Words
 //

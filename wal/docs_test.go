@@ -31,7 +31,7 @@ func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
 		require.NoError(t, err)
 		examples += plain(string(text))
 	}
-	text, err := os.ReadFile("../docs/tasks.md")
+	text, err := os.ReadFile("../docs/library/tasks.md")
 	require.NoError(t, err)
 	document := strings.ReplaceAll(string(text), "\r\n", "\n")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(document, -1)
@@ -42,8 +42,8 @@ func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
 	links := regexp.MustCompile(`\[([^]]+)\]\(([^)#]+)\)`).FindAllStringSubmatch(document, -1)
 	require.NotEmpty(t, links)
 	for _, link := range links {
-		text, err := os.ReadFile(filepath.Join("../docs", link[2]))
-		if info, serr := os.Stat(filepath.Join("../docs", link[2])); serr == nil && info.IsDir() {
+		text, err := os.ReadFile(filepath.Join("../docs/library", link[2]))
+		if info, serr := os.Stat(filepath.Join("../docs/library", link[2])); serr == nil && info.IsDir() {
 			continue
 		}
 		require.NoError(t, err)
@@ -54,7 +54,7 @@ func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
 }
 
 func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
-	document, err := os.ReadFile("../docs/operating.md")
+	document, err := os.ReadFile("../docs/library/operating.md")
 	require.NoError(t, err)
 	errs := map[string]string{
 		"ErrCorrupt": (&wal.CorruptError{Path: "log/1.seg"}).Error() + (&wal.CorruptError{Path: "log/FRONT"}).Error(),

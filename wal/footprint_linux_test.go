@@ -17,7 +17,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// BenchmarkFootprint says what logs take of a machine. docs/tasks.md has the figures.
+// BenchmarkFootprint says what logs take of a machine. docs/performance.md has the figures.
 //
 //	go test ./wal -run - -bench Footprint -benchtime 1x
 func BenchmarkFootprint(b *testing.B) {

@@ -1,6 +1,6 @@
 # Alert rules for Tidemark logs. Name this file under rule_files in prometheus.yml.
 # They need a scrape at least once a minute. The steps for each fault are in
-# https://github.com/tidemark/tidemark/blob/main/docs/operating.md
+# https://github.com/tidemark/tidemark/blob/main/docs/library/operating.md
 groups:
   - name: tidemark
     rules:

@@ -52,10 +52,10 @@ func quarantined(l *damage.Log) {
 	l.Files = must(damage.Read(fsys, dir)).Files
 }
 
-// TestTableOfDamage writes the table in docs/damage.md. "walctl recover" must save every record that
+// TestTableOfDamage writes the table in docs/library/damage.md. "walctl recover" must save every record that
 // the second decoder finds.
 func TestTableOfDamage(t *testing.T) {
-	const path = "../../docs/damage.md"
+	const path = "../../docs/library/damage.md"
 	doc, err := os.ReadFile(path)
 	require.NoError(t, err)
 	intro, _, found := strings.Cut(string(doc), "\n|")

@@ -46,7 +46,7 @@ func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
 	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
 	module, _, _ := strings.Cut(rest, "\n")
 	path := module + "/cmd/walctl"
-	for _, name := range []string{"README.md", "docs/operating.md"} {
+	for _, name := range []string{"README.md", "docs/library/walctl.md", "docs/library/operating.md"} {
 		require.Contains(t, document(t, name), "go install "+path+"@latest")
 	}
 	bin := t.TempDir()
@@ -108,7 +108,7 @@ func TestEveryExitCodeIsInTheTable(t *testing.T) {
 	require.Len(t, exitCodes, constants)
 	for _, e := range exitCodes {
 		if e.code < exitDiffers { // the verdicts of verify
-			require.Contains(t, document(t, "docs/operating.md"), fmt.Sprintf(" | %d | ", e.code))
+			require.Contains(t, document(t, "docs/library/operating.md"), fmt.Sprintf(" | %d | ", e.code))
 		}
 	}
 }

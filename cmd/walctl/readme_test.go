@@ -31,10 +31,10 @@ func document(t *testing.T, name string) string {
 	return strings.ReplaceAll(string(b), "\r\n", "\n")
 }
 
-// fenced returns the rest of the first block of the README that begins with the given text.
-func fenced(t *testing.T, begin string) string {
-	_, rest, found := strings.Cut(readme(t), begin)
-	require.True(t, found, "README has no block %q", begin)
+// fenced returns the rest of the first block of a document that begins with the given text.
+func fenced(t *testing.T, name, begin string) string {
+	_, rest, found := strings.Cut(document(t, name), begin)
+	require.True(t, found, "%s has no block %q", name, begin)
 	block, _, found := strings.Cut(rest, "\n```\n")
 	require.True(t, found)
 	return block + "\n"
@@ -47,7 +47,7 @@ func TestProgramOfTheReadmeRuns(t *testing.T) {
 	}
 	here := t.TempDir()
 	source := filepath.Join(here, "main.go")
-	require.NoError(t, os.WriteFile(source, []byte(fenced(t, "```go\n")), 0o666))
+	require.NoError(t, os.WriteFile(source, []byte(fenced(t, "README.md", "```go\n")), 0o666))
 	binary := filepath.Join(here, "program.exe")
 	build := exec.Command(tool, "build", "-o", binary, source)
 	build.Dir = root
@@ -63,7 +63,7 @@ func TestProgramOfTheReadmeRuns(t *testing.T) {
 }
 
 func TestProgramOfTheReadmeIsFormattedAndShort(t *testing.T) {
-	source := fenced(t, "```go\n")
+	source := fenced(t, "README.md", "```go\n")
 	formatted, err := format.Source([]byte(source))
 	require.NoError(t, err)
 	require.Equal(t, string(formatted), source)
@@ -73,7 +73,7 @@ func TestProgramOfTheReadmeIsFormattedAndShort(t *testing.T) {
 
 func TestProgramOfTheReadmeIsTheExampleOfPackageWal(t *testing.T) {
 	example := body(t, filepath.Join(root, "wal", "example_test.go"), nil, "Example")
-	require.Equal(t, body(t, "README.md", []byte(fenced(t, "```go\n")), "main"), example)
+	require.Equal(t, body(t, "README.md", []byte(fenced(t, "README.md", "```go\n")), "main"), example)
 }
 
 // body returns the statements of a function as text, from the call of Open on and without
@@ -114,19 +114,15 @@ func body(t *testing.T, name string, source []byte, function string) string {
 	return ""
 }
 
-func TestReadmeShowsWhatVerifyPrints(t *testing.T) {
+func TestManualShowsWhatVerifyPrints(t *testing.T) {
 	torn, err := os.ReadFile(filepath.Join("testdata", "torn.golden"))
 	require.NoError(t, err)
-	require.Contains(t, strings.ReplaceAll(string(torn), "\r\n", "\n"), fenced(t, "```\n$ walctl verify log\n"))
+	require.Contains(t, strings.ReplaceAll(string(torn), "\r\n", "\n"), fenced(t, "docs/library/walctl.md", "```\n$ walctl verify log\n"))
 }
 
 func TestNumbersOfTheDocumentsAreThoseOfTheCode(t *testing.T) {
-	for _, want := range []string{
-		fmt.Sprintf("up to %s, or %s if", size(wal.DefaultMaxRecordSize), size(segment.MaxData)),
-		fmt.Sprintf("`SyncEvery` (%d ms)", wal.DefaultSyncEvery.Milliseconds()),
-	} {
-		require.Contains(t, document(t, "README.md"), want)
-	}
+	require.Contains(t, readme(t), fmt.Sprintf("up to %s, or %s if", size(wal.DefaultMaxRecordSize), size(segment.MaxData)))
+	require.Contains(t, document(t, "docs/library/durability.md"), fmt.Sprintf("`SyncEvery` (%d ms)", wal.DefaultSyncEvery.Milliseconds()))
 	for _, want := range []string{
 		fmt.Sprintf("| a record | 0 bytes to %s | %s: `Options.MaxRecordSize` |", size(wal.DefaultMaxRecordSize), size(segment.MaxData)),
 		fmt.Sprintf("| a batch | %s |", size(wal.DefaultSegmentSize)),
@@ -135,7 +131,7 @@ func TestNumbersOfTheDocumentsAreThoseOfTheCode(t *testing.T) {
 		fmt.Sprintf("takes %d bytes more than its data, and up to %d of padding. Each group, which is the records of one write, takes %d, and each segment %d", segment.FrameHeaderSize,
 			segment.FrameSize(1)-segment.FrameHeaderSize-1, segment.GroupHeaderSize, segment.HeaderSize),
 	} {
-		require.Contains(t, strings.Join(strings.Fields(document(t, "docs/tasks.md")), " "), want)
+		require.Contains(t, strings.Join(strings.Fields(document(t, "docs/library/limits.md")), " "), want)
 	}
 	_, err := wal.Open(dir, &wal.Options{FS: wal.NewMemFS(), MaxRecordSize: segment.MaxData + 1})
 	require.ErrorContains(t, err, fmt.Sprint(segment.MaxData))
@@ -158,11 +154,18 @@ func TestFilesAndCommandsOfTheReadmeExist(t *testing.T) {
 	for _, dir := range regexp.MustCompile(`go run \./(\S+)`).FindAllStringSubmatch(text, -1) {
 		require.DirExists(t, filepath.Join(root, dir[1]))
 	}
-	commands := regexp.MustCompile("`walctl ([a-z]+)`").FindAllStringSubmatch(text, -1)
+	require.Contains(t, text, "\ngo test ./...\n")
+}
+
+func TestCommandsOfTheManualExist(t *testing.T) {
+	text := readme(t)
+	for _, page := range []string{"damage", "durability", "operating", "tasks", "walctl"} {
+		text += document(t, "docs/library/"+page+".md")
+	}
+	commands := regexp.MustCompile("`walctl ([a-z-]+)").FindAllStringSubmatch(text, -1)
 	require.NotEmpty(t, commands)
 	for _, c := range commands {
 		_, err := find(c[1])
 		require.NoError(t, err)
 	}
-	require.Contains(t, text, "\ngo test ./...\n")
 }

@@ -129,7 +129,7 @@ func loadRules(t *testing.T) []rulefmt.Rule {
 }
 
 func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
-	document, err := os.ReadFile("../../../docs/operating.md")
+	document, err := os.ReadFile("../../../docs/library/operating.md")
 	require.NoError(t, err)
 	for _, r := range loadRules(t) {
 		require.True(t, slices.ContainsFunc(stories, func(s story) bool { return s.alert == r.Alert }), r.Alert)
