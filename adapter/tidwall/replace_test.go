@@ -23,12 +23,15 @@ import "github.com/tidwall/wal"
 func main() { wal.Open("log", nil) }
 `
 
-// The test publishes both modules in a directory, and runs the commands of the README against that.
+// The test publishes both modules in a directory, and runs the commands of the manual against that.
+// The core gets the version that go.mod requires, since the commands name no other.
 func TestThePublishedModuleReplacesTheOriginal(t *testing.T) {
 	const root = "github.com/tidemark/tidemark"
 	proxy, app := t.TempDir(), t.TempDir()
-	publish(t, proxy, root, os.DirFS("../.."))
-	publish(t, proxy, root+"/adapter/tidwall", os.DirFS("."))
+	_, required, found := strings.Cut(string(must(os.ReadFile("go.mod"))), "\t"+root+" ")
+	require.True(t, found, "go.mod does not require the core")
+	publish(t, proxy, root, strings.Fields(required)[0], os.DirFS("../.."))
+	publish(t, proxy, root+"/adapter/tidwall", "v0.1.0", os.DirFS("."))
 	t.Setenv("GOPROXY", fileURL(proxy)+","+fileURL(run(t, ".", "go", "env", "GOMODCACHE")+"/cache/download"))
 	t.Setenv("GOMODCACHE", t.TempDir())
 	t.Setenv("GOFLAGS", "-modcacherw")
@@ -38,7 +41,7 @@ func TestThePublishedModuleReplacesTheOriginal(t *testing.T) {
 	put(t, filepath.Join(app, "go.mod"), []byte("module app\ngo 1.25.0\nrequire github.com/tidwall/wal v1.2.1\n"))
 	put(t, filepath.Join(app, "main.go"), []byte(program))
 
-	_, section, _ := strings.Cut(string(must(os.ReadFile("README.md"))), "## Code that you do not own")
+	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/adapters/tidwall.md"))), "## Code that you do not own")
 	for command := range strings.Lines(strings.TrimSpace(strings.Split(section, "```")[1])) {
 		run(t, app, strings.Fields(command)...)
 	}
@@ -53,8 +56,8 @@ func fileURL(dir string) string {
 	return (&url.URL{Scheme: "file", Path: path.Join("/", filepath.ToSlash(dir))}).String()
 }
 
-// publish puts the Go files of a module into proxy, as version v0.1.0.
-func publish(t *testing.T, proxy, module string, tree fs.FS) {
+// publish puts the Go files of a module into proxy.
+func publish(t *testing.T, proxy, module, version string, tree fs.FS) {
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
 	require.NoError(t, fs.WalkDir(tree, ".", func(name string, e fs.DirEntry, err error) error {
@@ -62,15 +65,15 @@ func publish(t *testing.T, proxy, module string, tree fs.FS) {
 			return fs.SkipDir
 		}
 		if ext := path.Ext(name); ext == ".go" || ext == ".s" || name == "go.mod" {
-			file := must(w.CreateHeader(&zip.FileHeader{Name: module + "@v0.1.0/" + name}))
+			file := must(w.CreateHeader(&zip.FileHeader{Name: module + "@" + version + "/" + name}))
 			must(file.Write(must(fs.ReadFile(tree, name))))
 		}
 		return err
 	}))
 	require.NoError(t, w.Close())
 	dir := filepath.Join(proxy, module, "@v")
-	put(t, dir+"/list", []byte("v0.1.0\n"))
-	put(t, dir+"/v0.1.0.info", []byte(`{"Version":"v0.1.0"}`))
-	put(t, dir+"/v0.1.0.mod", must(fs.ReadFile(tree, "go.mod")))
-	put(t, dir+"/v0.1.0.zip", archive.Bytes())
+	put(t, dir+"/list", []byte(version+"\n"))
+	put(t, dir+"/"+version+".info", []byte(`{"Version":"`+version+`"}`))
+	put(t, dir+"/"+version+".mod", must(fs.ReadFile(tree, "go.mod")))
+	put(t, dir+"/"+version+".zip", archive.Bytes())
 }
