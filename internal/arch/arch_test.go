@@ -24,6 +24,7 @@ const core = "internal/view wal wal/waltest wal/files recovery segment index int
 // diagram lists each package with the packages of this module that it may import. Each of these has
 // its own row further down, so there is no cycle.
 var diagram = []struct{ pkg, imports string }{
+	{".", "wal"},
 	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/stream wal recovery segment internal/vfs"},
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment"},
