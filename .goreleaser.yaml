@@ -1,0 +1,54 @@
+# Archives, checksums, and deb and rpm packages of walctl and tidemark. docs/install.md has the command.
+version: 2
+project_name: tidemark
+
+builds:
+  - &program
+    id: walctl
+    binary: walctl
+    main: ./cmd/walctl
+    env: [CGO_ENABLED=0]
+    flags: [-trimpath, -buildvcs=true] # the go command derives the module's version from git
+    ldflags: [-s -w]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+    targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
+  - <<: *program
+    id: tidemark
+    binary: tidemark
+    dir: service
+    main: ./cmd/tidemark
+
+archives:
+  - files: [LICENSE, README.md, CHANGELOG.md, docs]
+    format_overrides:
+      - goos: windows
+        formats: [zip]
+
+checksum:
+  name_template: checksums.txt
+
+# Two packages, since a program that embeds the log needs only walctl.
+nfpms:
+  - &package
+    id: walctl
+    package_name: walctl
+    ids: [walctl]
+    description: Verifies, repairs and copies Tidemark write-ahead logs
+    homepage: https://github.com/tidemark/tidemark
+    maintainer: The Tidemark authors
+    license: MIT
+    section: database
+    formats: [deb, rpm]
+    contents:
+      - {src: LICENSE, dst: /usr/share/doc/walctl/copyright}
+      - {src: docs/walctl.1, dst: /usr/share/man/man1/walctl.1}
+  - <<: *package
+    id: tidemark
+    package_name: tidemark
+    ids: [tidemark]
+    description: Commit log server for gRPC, HTTP and Kafka clients
+    contents:
+      - {src: LICENSE, dst: /usr/share/doc/tidemark/copyright}
+
+changelog:
+  disable: true # CHANGELOG.md has it
