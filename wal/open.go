@@ -210,6 +210,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.scrub = &scrubber{rate: o.ScrubRate}
 	l.scrub.start(l)
 	l.logger.Info("wal: open", "dir", dir, "first", l.report.First, "last", l.report.Last, "tail", l.report.Tail.String())
+	l.warnOfDirect(dir, o)
 	return l, nil
 }
 

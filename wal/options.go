@@ -133,6 +133,13 @@ type Options struct {
 	Hooks  Hooks
 	Name   string // names the log in these lines; "": the directory
 
+	// Direct allows writes past the page cache. The log makes none, and says so in a line for Logger.
+	// Appends are as durable as without Direct.
+	//
+	// Deprecated: Leave it out. For the fastest syncs call [Log.TruncateFront] as the log grows, so
+	// that it reuses its files.
+	Direct bool
+
 	// For tests.
 	gatherOff    bool           // committers do not wait for one another
 	firstSegment int64          // bytes of the first segment; 0: 128 KiB
