@@ -6,5 +6,5 @@
 // file and no checksum. It is a hint: callers verify the record that they find, and build the index
 // again from the frames if it is wrong.
 //
-// The package is exported for tools; its API may change in a minor version.
+// The package is exported for tools.
 package index

@@ -112,7 +112,8 @@ func (c *candidate) scan(pin *segment.Pin) (*Scan, error) {
 }
 
 func (c *candidate) newScan(sc *segment.Scanner, pin *segment.Pin) *Scan {
-	s := &Scan{segmentFile: c.segmentFile, sc: sc, pin: pin, live: c.plan.cfg.Live}
+	s := scanOf(c.segmentFile)
+	s.sc, s.pin, s.live = sc, pin, c.plan.cfg.Live
 	if c.ID <= c.plan.Front.Newest { // else a reset may have begun it
 		s.frontLSN, s.passes = c.plan.Front.First, c.plan.cfg.Mode == PointInTime
 	}

@@ -80,6 +80,18 @@ func (c fact) holds(v bool) bool { return c == either || (c == yes) == v }
 
 // Row is one line of the decision table.
 type Row struct {
+	Label  string
+	Action Action
+	Why    string
+
+	// Verdict is what the segment is found to be.
+	//
+	// Deprecated: Use Action.
+	Verdict Verdict
+}
+
+// rule is a row with its conditions.
+type rule struct {
 	Label    string
 	role     Role
 	file     FileState
@@ -93,7 +105,7 @@ type Row struct {
 
 // table is the decision table of the package comment. Exactly one row matches each combination of
 // facts.
-var table = []Row{
+var table = []rule{
 	{"@A", anyRole, FileShort, either, either, either, either, Refuse, "the file was cut short"},
 	{"@B", anyRole, FileAbsent, either, either, either, either, Refuse, "the file is missing"},
 	{"@C", anyRole, FileHeaderless, either, either, either, either, Refuse, "the file has no valid header"},
@@ -112,16 +124,19 @@ var table = []Row{
 	{"@P", RoleBeyond, FileSound, no, yes, either, either, Remove, "its first write was interrupted"},
 }
 
-func (r *Row) matches(f Facts) bool {
+func (r *rule) matches(f Facts) bool {
 	return (r.role == anyRole || r.role == f.Role) && r.file == f.File &&
 		r.below.holds(f.Below) && r.torn.holds(f.Torn) && r.sealed.holds(f.Sealed) && r.unproved.holds(f.Unproved)
 }
 
 // Decide returns the row of the table that matches f.
 func Decide(f Facts) Row {
+	if f.File == FileUnreadable {
+		return unreadableRow
+	}
 	for _, r := range table {
 		if r.matches(f) {
-			return r
+			return Row{Label: r.Label, Action: r.Action, Why: r.Why, Verdict: verdicts[r.Action]}
 		}
 	}
 	panic("recovery: no row for these facts") // TestEveryCombinationMatchesOneRow

@@ -129,6 +129,5 @@
 // be lost: not on FRONT, the names of the files, their headers, or the segments around a record.
 // [FindRepairs] finds the damage that can be repaired without any loss.
 //
-// Of this package, later versions keep [Inspect] and [Report] as they are. Everything else is for
-// package wal and for tools, and may change.
+// Most programs need only [Inspect] and [Report]. The rest is for package wal and for tools.
 package recovery

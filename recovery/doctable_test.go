@@ -10,7 +10,7 @@ import (
 )
 
 // lineOf returns a row of the table as the package comment has it.
-func lineOf(r Row) string {
+func lineOf(r rule) string {
 	names := map[Role]string{RoleLast: "last", RoleEarlier: "earlier", RoleBeyond: "beyond", anyRole: "any"}
 	files := map[FileState]string{FileSound: "sound", FileHeaderless: "headerless", FileAbsent: "absent", FileShort: "short"}
 	facts := map[fact]string{either: "-", yes: "yes", no: "no"}

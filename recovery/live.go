@@ -159,9 +159,10 @@ func (t *LiveTail) Next(f segment.File) *LiveTail {
 	}
 	t.marks = append(t.marks, mark{t.EndFrame, t.EndLSN})
 	t.prove(pin.Durable)
-	next := &LiveTail{Scan{segmentFile: segmentFile{ID: f.Header.ID, File: f}, Durable: t.Durable}}
+	next := &LiveTail{*scanOf(segmentFile{ID: f.Header.ID, File: f})}
+	next.Durable = t.Durable
 	next.reset()
-	next.ending = next.at
+	next.endAt(next.at)
 	next.EndChain, next.endGroup = f.First.Chain, segment.HeaderSize
 	next.follow()
 	return next

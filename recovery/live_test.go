@@ -150,7 +150,7 @@ func TestLiveTailIsOfOneLog(t *testing.T) {
 // TestLiveTailWithoutAGroupIsKnownByItsHeader: the opening group may be damaged.
 func TestLiveTailWithoutAGroupIsKnownByItsHeader(t *testing.T) {
 	a := newDir(t).root(1, 1, 2).w
-	tail := LiveTail{Scan{segmentFile: segmentFile{ID: 1, File: *fileOf(a.File(), a.Path(), a.Header())}}}
+	tail := LiveTail{*scanOf(segmentFile{ID: 1, File: *fileOf(a.File(), a.Path(), a.Header())})}
 	require.True(t, tail.StandsIn(a.File()))
 	tail.Header.Salt++
 	require.False(t, tail.StandsIn(a.File()))

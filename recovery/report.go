@@ -60,6 +60,12 @@ type Report struct {
 	Corruptions  []*segment.CorruptError // why the log is refused; PointInTime: why it ends there
 	Verified     bool                    // every segment was read in full
 	Rows         []string                // labels of the decision table, in the order of the decisions
+
+	// Flipped lists the bytes in which the recovery has flipped a bit back. It is empty, since a
+	// recovery flips none.
+	//
+	// Deprecated: Use [FindRepairs], which finds such bits.
+	Flipped []Place
 }
 
 // String returns the report as lines of text.

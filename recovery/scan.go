@@ -11,7 +11,32 @@ import (
 // Scan is what a scan of one segment found.
 type Scan struct {
 	segmentFile
-	ending // where the segment ends
+
+	// As in segmentFile. They are fields of Scan itself so that a literal can name them.
+	ID     uint64
+	Path   string
+	Header segment.Header
+	First  segment.First
+	Size   int64 // of the file, in bytes
+
+	// Where the segment ends. endAt sets these.
+	End        int64
+	EndChain   uint64 // checksum of the last group header before End
+	EndLSN     LSN
+	EndFrame   int64  // the end of the last frame; End if a pin ends the segment, which covers the marks too
+	Meta       []byte // in force; nil: never set
+	endGroup   int64
+	frameChain uint64
+
+	// HasMeta says that a meta is in force at End.
+	//
+	// Deprecated: Compare Meta with nil.
+	HasMeta bool
+
+	// Flips lists the bits that the scan has flipped back. It is empty, since a scan flips none.
+	//
+	// Deprecated: Use [FindRepairs], which finds such bits.
+	Flips []segment.Flip
 
 	Index   *segment.Index // of the records before End
 	X       int64          // the first position that does not verify, or Size
@@ -42,13 +67,13 @@ type Scan struct {
 	groupLast LSN   // its last LSN
 }
 
-// ending is a place where a segment can end, and what is true there.
+// ending is a place where a segment can end, and what is true there. See [Scan] for the fields.
 type ending struct {
 	End      int64
-	EndChain uint64 // checksum of the last group header before End
+	EndChain uint64
 	EndLSN   LSN
-	EndFrame int64  // the end of the last frame; End if a pin ends the segment, which covers the marks too
-	Meta     []byte // in force; nil: never set
+	EndFrame int64
+	Meta     []byte
 
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
@@ -60,6 +85,17 @@ type ending struct {
 type mark struct {
 	off int64
 	lsn LSN
+}
+
+// scanOf returns a scan of f that has not begun.
+func scanOf(f segmentFile) *Scan {
+	return &Scan{segmentFile: f, ID: f.ID, Path: f.Path, Header: f.Header, First: f.First, Size: f.Size}
+}
+
+// endAt ends the segment at e.
+func (s *Scan) endAt(e ending) {
+	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
+	s.Meta, s.HasMeta, s.endGroup, s.frameChain = e.Meta, e.Meta != nil, e.endGroup, e.frameChain
 }
 
 // run scans the segment, up to the pin if there is one. Then it looks for watermarks at X and
@@ -108,14 +144,14 @@ func (s *Scan) goOn() error {
 	switch {
 	case s.pin != nil && s.X == s.pin.Length: // even within a batch
 		s.at.End, s.at.EndFrame = s.X, s.X
-		s.ending = s.at
+		s.endAt(s.at)
 	case !s.inGroup && !s.at.inBatch:
 		s.at.End = s.X
-		s.ending = s.at
+		s.endAt(s.at)
 	case s.X <= s.before.End: // the group's header does not fit its frames
-		s.ending = s.before
+		s.endAt(s.before)
 	default:
-		s.ending = s.good
+		s.endAt(s.good)
 	}
 	return nil
 }

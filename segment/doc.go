@@ -1,8 +1,7 @@
 // Package segment reads and writes the files of a log. This comment is the normative text of
 // their format. A test decodes the example in section 9 and encodes it again.
 //
-// The package has no locks and starts no goroutine. It is exported for tools. Its Go API may
-// change in a minor version; the format may not.
+// The package has no locks and starts no goroutine. It is exported for tools.
 //
 // # 1. The files of a log
 //

@@ -91,7 +91,7 @@ func TestFlippedBitIsFoundInFramesOfAllSizes(t *testing.T) {
 		s, f := frameOf(t, recordData(1, n))
 		b, end := s.bytes(), s.w.Off()
 		for off := f.Off; off < end; off += 1 + int64(n)/128*7 {
-			want := Flip{off, 1 << ((off + int64(n)) % 8)}
+			want := Flip{Off: off, Mask: 1 << ((off + int64(n)) % 8)}
 			want.toggle(b)
 			got, ok, err := stopped(t, bytes.NewReader(b), s.w.Header(), end).FindFlip(MaxData)
 			require.NoError(t, err)
@@ -107,7 +107,7 @@ func TestTwoFlippedBitsAreNotFound(t *testing.T) {
 	b, end := s.bytes(), s.w.Off()
 	for _, p := range s.pieces {
 		for off := p.off; off < p.end; off += 3 {
-			first, second := Flip{off, 1 << (off % 8)}, Flip{p.off + (off-p.off)*7%(p.end-p.off), 1 << ((off + 1) % 8)}
+			first, second := Flip{Off: off, Mask: 1 << (off % 8)}, Flip{Off: p.off + (off-p.off)*7%(p.end-p.off), Mask: 1 << ((off + 1) % 8)}
 			first.toggle(b)
 			second.toggle(b)
 			sc := stopped(t, bytes.NewReader(b), s.w.Header(), end)
@@ -160,7 +160,7 @@ func TestFlippedBitInLargeFrameIsFoundInLinearTimeAndLittleMemory(t *testing.T) 
 			data := early(n, lane)
 			s, f := frameOf(t, data)
 			b, end := s.bytes(), s.w.Off()
-			want := Flip{f.Off + FrameHeaderSize + int64(n/5&^31+8*lane+5), 1 << lane}
+			want := Flip{Off: f.Off + FrameHeaderSize + int64(n/5&^31+8*lane+5), Mask: 1 << lane}
 			want.toggle(b)
 			r := &counting{ReaderAt: bytes.NewReader(b)}
 			sc := stopped(t, r, s.w.Header(), end)
@@ -185,7 +185,7 @@ func TestFlippedBitIsFoundWhereTheScanBegan(t *testing.T) {
 	b, end := s.bytes(), s.w.Off()
 	for _, f := range s.records() {
 		for off := f.Off; off < f.End(); off++ {
-			want := Flip{off, 1 << (off % 8)}
+			want := Flip{Off: off, Mask: 1 << (off % 8)}
 			want.toggle(b)
 			var sc Scanner
 			sc.StartAt(fileOf(bytes.NewReader(b), "x", s.w.Header()), end, f.Off, f.LSN, 0)
@@ -274,7 +274,7 @@ func TestFlippedBitIsFoundInEachCopy(t *testing.T) {
 			_, ok, err := file.find(bytes.NewReader(b))
 			require.NoError(t, err)
 			require.False(t, ok)
-			want := Flip{int64(off), 1 << (off % 8)}
+			want := Flip{Off: int64(off), Mask: 1 << (off % 8)}
 			want.toggle(b)
 			got, ok, err := file.find(bytes.NewReader(b))
 			require.NoError(t, err)
