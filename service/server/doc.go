@@ -2,8 +2,8 @@
 // HTTP. A second port serves Kafka clients, with the same rights, budgets and metrics.
 //
 // The four protocols of the first port call the same methods of one type, api. So they share the
-// checks of access, the limits and the errors. The file README.md of the module describes
-// the routes.
+// checks of access, the limits and the errors. The page docs/server/http.md of the repository
+// describes the routes.
 //
 // # Memory
 //

@@ -65,7 +65,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitCodes is the table in the help and in the README.
+// exitCodes is the table in the help and in docs/server/commands.md.
 var exitCodes = []struct {
 	code int
 	text string

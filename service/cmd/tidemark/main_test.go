@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/internal/manual"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -156,18 +157,16 @@ func TestHelpListsCommandsAndExitCodes(t *testing.T) {
 	require.Equal(t, tidemark("trim", "--help").ok(t), tidemark("help", "trim").ok(t))
 }
 
-func TestTheReadmeHasAllCommandsServeFlagsAndExitCodes(t *testing.T) {
-	data, err := os.ReadFile("../../README.md")
-	require.NoError(t, err)
-	readme := string(data)
+func TestTheManualHasAllCommandsServeFlagsAndExitCodes(t *testing.T) {
+	reference, configuration := manual.Page(t, "commands.md"), manual.Page(t, "configuration.md")
 	for _, node := range newParser(new(commands)).Model.Children {
-		require.Contains(t, readme, "| `"+node.Name)
+		require.Contains(t, reference, "| `"+node.Name)
 	}
 	for _, flag := range flagsOfServe() {
-		require.Contains(t, readme, "`--"+flag.Name+"`")
+		require.Contains(t, configuration, "`--"+flag.Name+"`")
 	}
 	for _, e := range exitCodes {
-		require.Contains(t, readme, fmt.Sprintf("| %d | %s |", e.code, e.text))
+		require.Contains(t, reference, fmt.Sprintf("| %d | %s |", e.code, e.text))
 	}
 }
 

@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"maps"
 	"net"
-	"os"
 	"reflect"
 	"runtime"
 	"slices"
@@ -27,6 +26,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/manual"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -223,14 +223,13 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-func TestTheReadmeHasEachAPIWithItsVersions(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	require.NoError(t, err)
+func TestTheManualHasEachAPIWithItsVersions(t *testing.T) {
+	page := strings.ToLower(manual.Page(t, "kafka.md"))
 	for key, a := range apis {
 		versions := fmt.Sprintf(" %d-%d", a.oldest, a.newest)
 		if a.oldest == a.newest {
 			versions = fmt.Sprint(" ", a.oldest)
 		}
-		require.True(t, bytes.Contains(bytes.ToLower(readme), []byte(strings.ToLower(key.Name())+versions)), key.Name()+versions)
+		require.True(t, strings.Contains(page, strings.ToLower(key.Name())+versions), key.Name()+versions)
 	}
 }
