@@ -25,6 +25,7 @@ import (
 type work struct {
 	in      *input
 	start   int // first line in the input
+	lines   int // at most so many from start on; 0: all
 	round   int
 	writers int
 }
@@ -34,7 +35,11 @@ const linesPerKey = 4
 
 // op returns put number seq, from 0, of a writer, or false if the writer has no more.
 func (w *work) op(writer, seq int) (op, bool, error) {
-	l, ok, err := w.in.line(w.start + seq*w.writers + writer)
+	i := seq*w.writers + writer
+	if w.lines > 0 && i >= w.lines {
+		return op{}, false, nil
+	}
+	l, ok, err := w.in.line(w.start + i)
 	if !ok || err != nil {
 		return op{}, false, err
 	}
@@ -90,6 +95,7 @@ func crashChild(c *command) error {
 	l := &loader{acks: os.Stdout, due: make(chan struct{}, 1), halt: make(chan struct{})}
 	flags.IntVar(&l.round, "round", 0, "")
 	flags.IntVar(&l.writers, "writers", 1, "")
+	flags.IntVar(&l.lines, "lines", 0, "")
 	flags.IntVar(&l.every, "snapshot", 1, "")
 	from := flags.Int("from", 0, "")
 	durable := flags.Bool("durable-reads", false, "")

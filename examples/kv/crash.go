@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -18,7 +17,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-const crashUsage = `usage: kv [-dir DIR] crash [-rounds N] [-writers N] [-durable-reads] [FILE|DIR]...
+const crashUsage = `usage: kv [-dir DIR] crash [-rounds N] [-writers N] [-durable-reads] [-all] [FILE|DIR]...
 
 In each round, a process loads lines of the input into a store and is killed. It
 puts them with many writers, and several writers put the same key at once. It also
@@ -33,15 +32,16 @@ the kill, crash opens the store and checks it:
   - The map is the same after a close and another open.
 
 The last round is not killed, and loads the rest of the input. The input is the
-lines of the files, and of all .go files in the directories. The default is the
-source of the Go distribution. The exit code is 1 after a violation.
+lines of the files, and of all .go files in the directories. The default is as much
+of the source of the Go distribution as the disk takes in a few seconds. The exit
+code is 1 after a violation.
 
 A killed process loses nothing that it has written, since the operating system
 still has it. But a power loss does lose data: go test ./examples/kv tests that.
 
 `
 
-// flowing is the longest time from the last report to the kill with which a round counts.
+// A round counts if the kill came at most flowing, plus two fsyncs, after the last report.
 const flowing = 5 * time.Millisecond
 
 // stuck is the longest time without a report before the child counts as hung.
@@ -53,6 +53,8 @@ type crashTest struct {
 	rounds  int
 	writers int
 	durable bool // readers see only durable values
+	all     bool // do not cut the default input
+	fsync   time.Duration
 	in      *input
 	lines   int
 	quota   int // puts in each round
@@ -71,9 +73,10 @@ func crash(c *command) error {
 		flags.PrintDefaults()
 	}
 	flags.StringVar(&t.dir, "dir", c.dir, "an empty or new `directory` for the store, which is kept; the default is a temporary one")
-	flags.IntVar(&t.rounds, "rounds", 10, "number of kills")
+	flags.IntVar(&t.rounds, "rounds", 5, "number of kills")
 	flags.IntVar(&t.writers, "writers", 64, "number of goroutines that put")
 	flags.BoolVar(&t.durable, "durable-reads", false, "apply a put when it is durable, not when it has its place in the log")
+	flags.BoolVar(&t.all, "all", false, "load the whole source of the Go distribution, which takes a minute or more")
 	switch err := flags.Parse(c.args); {
 	case errors.Is(err, flag.ErrHelp):
 		return err
@@ -86,26 +89,7 @@ func crash(c *command) error {
 	if err := t.findInput(); err != nil {
 		return err
 	}
-	if t.lines < 4*t.writers*(t.rounds+1) {
-		return fmt.Errorf("crash: %d lines of input are too few for %d rounds of %d writers", t.lines, t.rounds+1, t.writers)
-	}
-	t.quota = t.lines / (t.rounds + 1)
 	return t.inDir(t.run)
-}
-
-func (t *crashTest) findInput() error {
-	if len(t.roots) == 0 {
-		out, err := exec.Command("go", "env", "GOROOT").Output()
-		if err != nil {
-			return fmt.Errorf("crash: looking for input with go env GOROOT: %w; name files or directories instead", err)
-		}
-		t.roots = []string{filepath.Join(strings.TrimSpace(string(out)), "src")}
-	}
-	var err error
-	if t.in, err = findInput(t.roots); err == nil {
-		t.lines, err = t.in.readAll()
-	}
-	return err
 }
 
 // inDir calls f with t.dir set to an empty or new directory. It removes a temporary one if f
@@ -133,7 +117,11 @@ func (t *crashTest) inDir(f func() error) error {
 
 func (t *crashTest) run() error {
 	start := time.Now()
-	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n", t.lines, len(t.in.files), strings.Join(t.roots, " "), t.writers, t.dir)
+	if err := t.fitInput(); err != nil {
+		return err
+	}
+	lastFile, _ := t.in.fileAt(t.lines - 1)
+	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n", t.lines, lastFile+1, strings.Join(t.roots, " "), t.writers, t.dir)
 	at := 0 // line of the input near which the next round begins
 	missed := 0
 	for done := 0; done < t.rounds; {
@@ -172,7 +160,7 @@ func (t *crashTest) say(format string, args ...any) {
 // round counts if reports were arriving when the child was killed.
 func (t *crashTest) round(n, at, target int) (acked int, counts bool, err error) {
 	file, start := t.in.fileAt(at)
-	w := work{in: t.in, start: start, round: n, writers: t.writers}
+	w := work{in: t.in, start: start, lines: t.lines - start, round: n, writers: t.writers}
 	started := time.Now()
 	c, err := t.runChild(w, file, target)
 	if err != nil {
@@ -193,11 +181,11 @@ func (t *crashTest) round(n, at, target int) (acked int, counts bool, err error)
 		if *c.done != s.state {
 			return 0, false, fmt.Errorf("violation: the map at LSN %d before the close differs from the map at LSN %d after it", c.done.last, s.state.last)
 		}
-		if left := t.lines - start - len(c.acks); left != 0 {
+		if left := w.lines - len(c.acks); left != 0 {
 			return 0, false, fmt.Errorf("violation: all lines were loaded, but %d were not acknowledged", left)
 		}
 	}
-	counts = c.done == nil && c.idle <= flowing
+	counts = c.done == nil && c.idle <= flowing+2*t.fsync
 	if target > 0 && !counts {
 		how += ": does not count"
 	}
@@ -281,7 +269,7 @@ func (t *crashTest) runChild(w work, file, target int) (*childRun, error) {
 		return nil, err
 	}
 	args := []string{"-dir", t.dir, "crash-child", "-round", strconv.Itoa(w.round), "-writers", strconv.Itoa(w.writers),
-		"-snapshot", strconv.Itoa(t.quota/3 + 1), "-from", strconv.Itoa(file),
+		"-snapshot", strconv.Itoa(t.quota/3 + 1), "-from", strconv.Itoa(file), "-lines", strconv.Itoa(w.lines),
 		"-durable-reads=" + strconv.FormatBool(t.durable), "--"}
 	cmd := exec.Command(self, append(args, t.roots...)...)
 	cmd.Stderr = t.stderr

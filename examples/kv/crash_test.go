@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -33,6 +34,23 @@ func TestCrashLosesNothing(t *testing.T) {
 		require.Regexp(t, `\n\d+ puts acknowledged, 0 lost; \d+ more were in flight and survived; \d+ keys match the log at LSN \d+`, out)
 		require.GreaterOrEqual(t, len(regexp.MustCompile(`(?m)last report(, during a snapshot)?$`).FindAllString(out, -1)), 2)
 	}
+}
+
+func TestCrashLoadsOnlyAPartOfTheDefaultInput(t *testing.T) {
+	t.Setenv(asCommand, "1")
+	code, out, errs := kv(t.TempDir(), "crash", "-rounds", "0", "-writers", "1")
+	require.Zero(t, code, errs)
+	var lines int
+	_, err := fmt.Sscanf(out, "%d lines", &lines)
+	require.NoError(t, err)
+	require.LessOrEqual(t, lines, maxLines)
+	require.Contains(t, out, fmt.Sprintf("\n%d puts acknowledged, 0 lost", lines))
+}
+
+func TestASlowerDiskGetsLessInput(t *testing.T) {
+	require.Equal(t, maxLines, linesFor(64, 0))
+	require.Equal(t, 96_000, linesFor(64, time.Millisecond))
+	require.Equal(t, 3200, linesFor(64, 30*time.Millisecond))
 }
 
 func TestProcessThatDoesNotLoadFailsTheTest(t *testing.T) {

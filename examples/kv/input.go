@@ -103,14 +103,12 @@ func (in *input) fileOf(i int) int {
 	return sort.Search(len(in.mu.starts), func(f int) bool { return in.mu.starts[f] > i }) - 1
 }
 
-// readAll reads all files and returns the number of lines.
-func (in *input) readAll() (int, error) {
-	for f := range in.files {
-		if err := in.readFile(f); err != nil {
-			return 0, err
-		}
-	}
-	return len(in.mu.lines), nil
+// readUpTo reads files until it has n lines. It returns n, or the number of lines if there are fewer.
+func (in *input) readUpTo(n int) (int, error) {
+	_, _, err := in.line(n - 1)
+	in.mu.RLock()
+	defer in.mu.RUnlock()
+	return min(n, len(in.mu.lines)), err
 }
 
 // fileAt returns the file that has line i, and the number of its first line.

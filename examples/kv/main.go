@@ -44,7 +44,7 @@ usage: kv [-dir DIR] COMMAND
   delete KEY        delete a key
   scan [FROM [N]]   print at most N keys and values, starting at the key FROM
   snapshot          write the map to a file, and drop the records it covers
-  crash [-rounds N] [-writers N] [FILE|DIR]...
+  crash [-rounds N] [-writers N] [-all] [FILE|DIR]...
                     kill a process while it loads input, and check that no
                     acknowledged put is lost; see kv crash -help
 
