@@ -35,14 +35,20 @@ type metaLog struct {
 	// Guarded by meta.mu.
 	applied uint64
 	lead    raft.Leadership
-	waiting map[uint64]chan error // by the nonce of a command that this member has proposed
+	waiting map[uint64]proposed // by the nonce of the command
+}
+
+// proposed is a command of this member that waits for its outcome.
+type proposed struct {
+	term uint64 // as in propose
+	done chan error
 }
 
 // openMeta opens the meta log, and replaces the state of the engine by its own. It does not start
 // the group.
 func (m *member) openMeta() (*metaLog, error) {
 	e := m.engine
-	l := &metaLog{meta: e.meta, member: m, waiting: map[uint64]chan error{}}
+	l := &metaLog{meta: e.meta, member: m, waiting: map[uint64]proposed{}}
 	options := etcdraft.Options{Log: e.metaOptions(), Adopt: l.adopt}
 	options.Log.MustExist = !m.identity.Load().Rejoining
 	config := raft.Config{Name: metaName, Logger: e.options.Logger.With("partition", metaName), Forward: true}
@@ -111,7 +117,7 @@ func (l *metaLog) Apply(index uint64, e entry.Entry) error {
 	if l.version != version {
 		l.member.noteCatalog(l.version, l.roster)
 	}
-	if done := l.waiting[c.Nonce]; done != nil {
+	if done := l.waiting[c.Nonce].done; done != nil {
 		delete(l.waiting, c.Nonce)
 		if !taken {
 			done <- errOvertaken
@@ -133,9 +139,11 @@ func (l *metaLog) Restore(index uint64, snapshot []byte) error {
 	if err := proto.Unmarshal(snapshot, state); err != nil {
 		return fmt.Errorf("%w: the snapshot: %w", entry.ErrMalformed, err)
 	}
-	l.Abandon() // the snapshot may include the commands
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	for nonce := range l.waiting {
+		l.giveUp(nonce) // the snapshot may include the command
+	}
 	l.restore(state)
 	l.applied = index
 	l.countFromSnapshot(len(snapshot))
@@ -150,14 +158,22 @@ func (l *metaLog) Lead(lead raft.Leadership) {
 	l.lead = lead
 }
 
-// Abandon implements raft.Machine.
+// Abandon implements raft.Machine. A command without a term keeps waiting: any leader can commit it,
+// and it may be newer than the change of the leader.
 func (l *metaLog) Abandon() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, done := range l.waiting {
-		done <- reason.New(reason.UnknownOutcome, "%s has changed its leader, which may or may not have the change", metaName)
+	for nonce, p := range l.waiting {
+		if p.term != 0 {
+			l.giveUp(nonce)
+		}
 	}
-	clear(l.waiting)
+}
+
+// giveUp ends the wait for a command. The caller holds mu.
+func (l *metaLog) giveUp(nonce uint64) {
+	l.waiting[nonce].done <- reason.New(reason.UnknownOutcome, "%s has changed its leader, which may or may not have the change", metaName)
+	delete(l.waiting, nonce)
 }
 
 func (l *metaLog) leadership() raft.Leadership {
@@ -183,7 +199,7 @@ func (l *metaLog) propose(ctx context.Context, term, version uint64, payloads ..
 	}
 	done := make(chan error, 1)
 	l.mu.Lock()
-	l.waiting[nonce] = done
+	l.waiting[nonce] = proposed{term, done}
 	l.mu.Unlock()
 	defer func() {
 		l.mu.Lock()

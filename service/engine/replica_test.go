@@ -71,6 +71,21 @@ func TestP1DeposedLeaderDropsOnlyItsOwnSuffix(t *testing.T) {
 	})
 }
 
+// A former leader soon gives up its old proposals. That must not hit the changes that it forwards.
+func TestFormerLeaderForwardsChangesWithoutDoubt(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		for _, n := range f.nodes {
+			n.disk.SetSyncTime(TickEvery / 3) // so a change is under way at each tick
+		}
+		a := f.nodes[0]
+		require.NoError(f.t, a.TransferLeadership(ctx, "b"))
+		for i, began := 0, time.Now(); time.Since(began) < 20*TickEvery; i++ {
+			_, err := a.CreateLog(fmt.Sprint("log", i), small())
+			require.NoError(f.t, err)
+		}
+	})
+}
+
 func TestDeposedLeaderNeitherReadsNorRefusesFromItsOwnState(t *testing.T) {
 	for name, call := range map[string]func(Partition) error{
 		"barrier": func(p Partition) error { return p.ReadBarrier(ctx) },
