@@ -102,6 +102,21 @@ func (s *station) pingUntil(to *station, limit time.Duration) bool {
 	return false
 }
 
+// arrived returns the indexes of the messages that arrive while the clock of the bubble stands still.
+func (s *station) arrived() (indexes []uint64) {
+	for {
+		synctest.Wait()
+		select {
+		case p := <-s.packets:
+			for _, m := range p.Messages {
+				indexes = append(indexes, m.GetIndex())
+			}
+		default:
+			return indexes
+		}
+	}
+}
+
 // pipes is a listener for a synctest bubble. While it is dark, dials hang and bytes get lost. A
 // connection that has lost bytes stays dark, like one that waits for a late retransmission.
 type pipes struct {
@@ -168,7 +183,13 @@ func TestPacketsArriveSoonAfterABlackHole(t *testing.T) {
 			between.dark.Store(true)
 			require.False(t, a.pingUntil(b, length))
 			between.dark.Store(false)
-			require.True(t, a.pingUntil(b, 200*time.Millisecond), "after %v", length)
+
+			// Until the next dial, a packet may be dropped with those of a dial that times out.
+			// From then on, the first packet arrives without any delay.
+			time.Sleep(100 * time.Millisecond)
+			synctest.Wait()
+			a.send(b, raftpb.MsgHeartbeat, 7, nil)
+			require.Contains(t, b.arrived(), uint64(7), "after %v", length)
 			require.Equal(t, 1+int(length/(quietFor+2*patience)), a.logged("cannot reach a member"))
 		})
 	}
