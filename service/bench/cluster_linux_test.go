@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
@@ -17,6 +19,9 @@ import (
 func TestClustersKeepWhatTheyAcknowledge(t *testing.T) {
 	bin := t.TempDir()
 	p := plan{rounds: 1, period: 10 * time.Millisecond, sync: scale.Pick(t, 0, 0, 4*time.Millisecond, 4*time.Millisecond)}
+	if p.sync != 0 {
+		need.Command(t, "strace", "-o", os.DevNull, "true")
+	}
 	require.NoError(t, peer.Build(t.Context(), bin, peer.Tidemark, peer.NATS, peer.Bare))
 	r := p.clusterRows()[0]
 	if scale.Of(t) == scale.Long {

@@ -9,7 +9,6 @@ import (
 	"math"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
@@ -279,9 +279,8 @@ func pageOpen(t *testing.T, url string) *pageTab {
 	if scale.Of(t) < scale.CI {
 		t.Skip("opens a browser only with -scale ci")
 	}
-	browser, err := exec.LookPath("chromium")
-	require.NoError(t, err, "NOT TESTED: the page needs chromium (apt-get install chromium)")
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(browser), chromedp.DisableGPU,
+	need.Programs(t, "chromium")
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.DisableGPU,
 		chromedp.IgnoreCertErrors, chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-lcd-text", true))
 	ctx, stop := context.WithTimeout(context.Background(), 2*time.Minute)
 	t.Cleanup(stop)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 func eventually(t *testing.T, what string, done func() bool) {
@@ -47,9 +49,12 @@ func TestDevSurvivesAKilledMemberAndItsOwnEnd(t *testing.T) {
 	rows := devRow.FindAllStringSubmatch(banner, -1)
 	require.Len(t, rows, 3, banner)
 	t.Setenv("TIDEMARK_SERVER", regexp.MustCompile(`TIDEMARK_SERVER=(\S+)`).FindStringSubmatch(banner)[1])
-	brokers, err := exec.Command("kcat", "-L", "-b", rows[1][2]).CombinedOutput()
-	require.NoError(t, err, "%s", brokers)
-	require.Contains(t, string(brokers), " 3 brokers:")
+	t.Run("kcat sees all members", func(t *testing.T) {
+		need.Programs(t, "kcat")
+		brokers, err := exec.Command("kcat", "-L", "-b", rows[1][2]).CombinedOutput()
+		require.NoError(t, err, "%s", brokers)
+		require.Contains(t, string(brokers), " 3 brokers:")
+	})
 
 	tidemark("transfer", "a").ok(t)
 	tidemark("append", "before").ok(t)

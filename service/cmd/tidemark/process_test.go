@@ -19,6 +19,7 @@ import (
 	"github.com/creack/pty"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/service/client"
 )
 
@@ -111,6 +112,7 @@ func TestSIGHUPReloadsAndASecondSIGTERMStopsAtOnce(t *testing.T) {
 }
 
 func TestTheSuggestedCommandsWorkAsPrinted(t *testing.T) {
+	need.Programs(t, "sh", "curl")
 	install(t)
 	t.Chdir(t.TempDir())
 	tidemark("certs", "dev", "my certs").ok(t)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 	"github.com/tidemark/tidemark/service/entry"
@@ -29,10 +30,9 @@ type kcatClient struct {
 }
 
 func kcatStart(t *testing.T, options servertest.Options, config *pb.LogConfig) kcatClient {
-	_, err := exec.LookPath("kcat")
-	require.NoError(t, err, `this test needs kcat: run "apt-get install kcat" or "brew install kcat"`)
+	need.Programs(t, "kcat")
 	s := servertest.Start(t, options)
-	_, err = s.Engine.CreateLog("orders", config)
+	_, err := s.Engine.CreateLog("orders", config)
 	require.NoError(t, err)
 	// A consumer sees the end of a log only when a fetch returns empty.
 	return kcatClient{t, s, []string{"fetch.wait.max.ms=10"}}
