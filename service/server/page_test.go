@@ -177,7 +177,7 @@ func TestPageAsksForATokenAndKeepsItOutOfURLs(t *testing.T) {
 	tab.requireQuiet("401")
 }
 
-// TestPageFitsOnOneScreen also makes the picture of the README:
+// TestPageFitsOnOneScreen also makes the picture in docs/server/start.md:
 //
 //	go test ./server -run PageFits -scale ci -page-picture ../page.png
 func TestPageFitsOnOneScreen(t *testing.T) {
