@@ -1,0 +1,72 @@
+# The checks of .ci/run that read the source and run no test. $work has the program staticcheck.
+
+readonly staticcheck=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+readonly platforms='linux/amd64 linux/arm64 linux/386 darwin/arm64 windows/amd64'
+readonly requirements='github.com/cespare/xxhash/v2
+github.com/stretchr/testify
+golang.org/x/sys'
+
+# Lines up to this commit are exempt from staticcheck in the modules of lint_new, and in files for
+# other systems than this one.
+readonly exempt=2797597
+
+# lint DIR runs go vet and staticcheck on a module. .ci/pin tidies the modules that have pins.
+lint() {
+	go vet -C "$1" ./...
+	(cd "$1" && "$work/staticcheck" ./...)
+	grep -q "$module\S* v0\.0\.0-" "$1/go.mod" || go mod tidy -C "$1" -diff
+	for system in darwin windows; do
+		GOOS=$system check_new_lines "$1" "$(comm -13 <(sources "$1") <(GOOS=$system sources "$1"))"
+	done
+}
+
+# lint_new DIR runs go vet on a module, and staticcheck on its lines that are not exempt.
+lint_new() {
+	go vet -C "$1" ./...
+	check_new_lines "$1" "$(sources "$1")"
+}
+
+# sources DIR lists the Go files of a module for GOOS, with its tests.
+sources() {
+	local each='{{$.Dir}}/{{.}}{{"\n"}}{{end}}'
+	go list -C "$1" -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... | sort
+}
+
+# check_new_lines DIR FILES runs staticcheck on a module if one of the files has changed. It fails for
+# a finding in a line that is not exempt.
+check_new_lines() (
+	cd "$1"
+	mapfile -t files <<<"$2"
+	if [ -z "$2" ] || git diff --quiet "$exempt" -- "${files[@]}"; then return; fi
+	findings=$("$work/staticcheck" -fail '' ./...) || fail "staticcheck cannot read $1: $findings"
+	status=0
+	while IFS=: read -r file line finding; do
+		[[ $line =~ ^[0-9]+$ && $(git blame -s -L "$line,$line" "$exempt.." -- "$file") != ^* ]] || continue
+		echo "$1/$file:$line:$finding"
+		status=1
+	done <<<"$findings"
+	return $status
+)
+
+# check_core_dependencies builds and vets the core for each platform. It fails if go.mod has other
+# direct requirements than the three, or if the core links another module than xxhash and x/sys.
+check_core_dependencies() {
+	local found platform
+	found=$(go list -m -f '{{if not (or .Main .Indirect)}}{{.Path}}{{end}}' all | sed '/^$/d' | LC_ALL=C sort)
+	[ "$found" = "$requirements" ] || fail "the direct requirements in go.mod are
+$found
+want
+$requirements"
+	go mod verify
+	for platform in $platforms; do
+		(
+			export GOOS=${platform%/*} GOARCH=${platform#*/} CGO_ENABLED=0
+			go build -o /dev/null ./...
+			go vet ./...
+			found=$(go list -deps -f '{{if not .Standard}}{{.ImportPath}} {{.Module.Path}}{{end}}' ./... |
+				awk -v ours="$module" 'NF && $2 != ours && $2 != "github.com/cespare/xxhash/v2" && $2 != "golang.org/x/sys" { print $1 }')
+			[ -z "$found" ] || fail "unexpected dependencies on $platform:
+$found"
+		)
+	done
+}
