@@ -13,7 +13,7 @@ body:
     id: verify
     attributes:
       label: Output of `walctl verify DIR`
-      description: "`go run github.com/tidemark/tidemark/cmd/walctl verify DIR` changes nothing. Please keep a copy of the directory."
+      description: "`go install github.com/tidemark/tidemark/cmd/walctl@latest` installs it. It changes nothing. Please keep a copy of the directory."
       render: text
   - type: input
     id: system
