@@ -1,0 +1,163 @@
+package service_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/cluster"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/server"
+)
+
+// rig runs the servers of one sample, each on the directory of its name.
+//
+// The samples store addresses such as a.invalid:7070. The members keep them, and the rig connects
+// them to its own listeners. Its clients follow no redirect. So nothing else is ever dialled.
+type rig struct {
+	*testing.T
+	dir     string
+	cluster *engine.Cluster // nil: a single server
+	nodes   []*node
+	peers   sync.Map // a stored address to that of a listener
+}
+
+// node is a running server, with a client that talks only to it.
+type node struct {
+	*client.Client
+	address, kafka string
+	stop           func()
+}
+
+func (r *rig) listen() net.Listener {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(r, err)
+	r.Cleanup(func() { listener.Close() })
+	return listener
+}
+
+func (r *rig) dialPeer(ctx context.Context, network, stored string) (net.Conn, error) {
+	address, ok := r.peers.Load(stored)
+	if !ok {
+		return nil, fmt.Errorf("no member runs at %s", stored)
+	}
+	return new(net.Dialer).DialContext(ctx, network, address.(string))
+}
+
+func (r *rig) start(name string) *node {
+	options := engine.Options{Dir: filepath.Join(r.dir, name), Name: name, Reserve: -1, CompactionShare: 1}
+	host := name + ".invalid"
+	var transport *cluster.Transport
+	if r.cluster != nil {
+		listener, member := r.listen(), *r.cluster
+		transport = cluster.New(cluster.Config{Listener: listener, Dial: r.dialPeer})
+		member.Network, options.Cluster = transport, &member
+		member.PeerAddress, member.ClientAddress, member.KafkaAddress = host+":7070", "http://"+host+":8080", host+":9092"
+		r.peers.Store(member.PeerAddress, listener.Addr().String())
+	}
+	e, err := engine.Open(options)
+	require.NoError(r, err)
+	if transport != nil {
+		transport.Start(e)
+	}
+
+	listener, kafka := r.listen(), r.listen()
+	n := &node{address: listener.Addr().String(), kafka: kafka.Addr().String()}
+	n.Client, err = client.New(n.address, &client.Options{Pinned: true})
+	require.NoError(r, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	served := make(chan error)
+	go func() { served <- server.New(server.Config{Engine: e, Kafka: kafka}).Serve(ctx, listener) }()
+	n.stop = sync.OnceFunc(func() {
+		r.peers.Delete(host + ":7070")
+		n.Close()
+		cancel()
+		assert.NoError(r, cmp.Or(<-served, e.Err(), e.Close()))
+		if transport != nil {
+			transport.Close()
+		}
+	})
+	r.Cleanup(n.stop)
+	r.nodes = append(r.nodes, n)
+	return n
+}
+
+// restart stops the servers that run, and starts those with these names.
+func (r *rig) restart(names ...string) {
+	for _, n := range r.nodes {
+		n.stop()
+	}
+	r.nodes = nil
+	for _, name := range names {
+		r.start(name)
+	}
+}
+
+// settle runs check. In a cluster it repeats check until that passes, since members elect leaders
+// and catch up.
+func (r *rig) settle(check func(require.TestingT)) {
+	r.Helper()
+	if r.cluster == nil {
+		check(r)
+		return
+	}
+	require.EventuallyWithT(r, func(t *assert.CollectT) { check(t) }, 30*time.Second, 20*time.Millisecond)
+}
+
+// atLeader makes the call at one server after the other, until it succeeds.
+func (r *rig) atLeader(call func(*node) error) {
+	r.Helper()
+	r.settle(func(t require.TestingT) {
+		var failures []error
+		for _, n := range r.nodes {
+			err := call(n)
+			if err == nil {
+				return
+			}
+			failures = append(failures, err)
+		}
+		require.Empty(t, failures)
+	})
+}
+
+// post returns the body of the answer. Any status from 300 on is an error.
+func (n *node) post(path string, header http.Header, body string) ([]byte, error) {
+	request, err := http.NewRequest(http.MethodPost, "http://"+n.address+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	request.Header, request.Close = header, true
+	response, err := new(http.Transport).RoundTrip(request)
+	if err != nil {
+		return nil, err
+	}
+	defer response.Body.Close()
+	answer, err := io.ReadAll(response.Body)
+	if response.StatusCode >= 300 {
+		return nil, fmt.Errorf("%s: %s: %s", path, response.Status, answer)
+	}
+	return answer, err
+}
+
+// call calls a method of LogService. Unlike package client, it lets the caller choose the producer.
+func (n *node) call(method string, request, response proto.Message) error {
+	answer, err := n.post("/commitlog.v1.LogService/"+method, http.Header{"Content-Type": {"application/json"}}, protojson.Format(request))
+	if err != nil {
+		return err
+	}
+	return protojson.Unmarshal(answer, response)
+}

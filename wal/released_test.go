@@ -1,0 +1,77 @@
+package wal_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// releasedLogs have several segments each, from two runs of the writer. The records whose LSNs end
+// in 1, 2 and 3 are a batch, which also sets the meta.
+//
+// A log that begins at 45 was truncated at both ends, and has reused files. One TruncateBack has cut
+// a batch after record 62, and another was part of a batch. A killed writer got SIGKILL right after
+// its last append. No writer has opened the checkpoint.
+var releasedLogs = []struct {
+	name        string
+	first, last wal.LSN
+	checksum    string
+}{
+	{"883a03d-closed", 1, 125, "4d1bd5a34ef01e42f326374dcb2957edf8b25872019037e2015eabd2f90e7714"},
+	{"883a03d-truncated", 45, 125, "aaa76acf7ec5f5fbac40dbfd367db378f8a52ed243e41ec7eb5ad84ce6682ff7"},
+	{"883a03d-killed", 45, 125, "df201d1f666c634cfaf26a793c403fb0c7d2e5d5f76e02645c26afa2e5bd1927"},
+	{"883a03d-direct", 1, 125, "50061987c7d9668a243fa27e30fd8677fdbb8ee005c8badabb32ea438d9527cf"}, // with Options.Direct; killed
+	{"883a03d-reset", 1001, 1025, "64627f03c9e6b75e97b46ebc6aeb518307c474348e47c3276574d15964957dc9"},
+	{"2797597-closed", 45, 125, "16d1ab1bf5c54a8d0dbff706c55ffa0886a7eb3593de718ae63131848bf77af7"},
+	{"2797597-killed", 45, 125, "2f142f35179c5f3772b8e56ce8c01745c60a008f28210d55ebf3157fc66c3ae3"},
+	{"2797597-checkpoint", 45, 125, "3f9dacd5e6fb4d411a40abd1b61636f0f44caa1eb43df6a5fc55dc1dbafb2bc5"},
+}
+
+func releasedRecord(lsn wal.LSN) string {
+	return strings.Repeat(fmt.Sprintf("record %d;", lsn), int(lsn%7*(lsn%11)))
+}
+
+func TestReleasedLogsOpenWhole(t *testing.T) {
+	for _, s := range releasedLogs {
+		t.Run(s.name, func(t *testing.T) {
+			dir := sample.Unpack(t, s.name, s.checksum)
+			openWhole := func(options wal.Options, last wal.LSN) *wal.Log {
+				l, err := wal.Open(dir, &options)
+				require.NoError(t, err, "a released log must open")
+				t.Cleanup(func() { l.Close() })
+				require.Equal(t, []wal.LSN{s.first, last}, []wal.LSN{l.FirstLSN(), l.LastLSN()})
+				require.Equal(t, fmt.Sprint("meta ", s.last-4), string(l.Meta()))
+				lsn := s.first
+				for r, err := range l.Records(lsn) {
+					require.NoError(t, err)
+					require.Equal(t, lsn, r.LSN)
+					require.Equal(t, releasedRecord(lsn), string(r.Data))
+					cut := s.first == 45 && lsn == 62
+					require.Equal(t, (lsn%10 == 1 || lsn%10 == 2) && !cut, r.More, "More of record %d", lsn)
+					lsn++
+				}
+				require.Equal(t, last+1, lsn)
+				for lsn := last; lsn >= s.first; lsn-- { // backwards, so that each read needs the index
+					data, err := l.Read(lsn, nil)
+					require.NoError(t, err)
+					require.Equal(t, releasedRecord(lsn), string(data))
+				}
+				return l
+			}
+			require.NoError(t, openWhole(wal.Options{ReadOnly: true}, s.last).Close())
+
+			l := openWhole(wal.Options{MustExist: true}, s.last)
+			lsn, err := l.Append([]byte(releasedRecord(s.last + 1)))
+			require.NoError(t, err)
+			require.Equal(t, s.last+1, lsn)
+			require.NoError(t, l.Close())
+
+			openWhole(wal.Options{MustExist: true, Recovery: wal.Paranoid}, s.last+1)
+		})
+	}
+}
