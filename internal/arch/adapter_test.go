@@ -17,7 +17,7 @@ import (
 // internal packages too.
 const (
 	adaptersImport     = "wal wal/files"
-	adapterTestsImport = adaptersImport + " wal/waltest internal/scale internal/child"
+	adapterTestsImport = adaptersImport + " wal/waltest internal/scale internal/child internal/sample"
 )
 
 func TestAdaptersUseOnlyThePublicAPI(t *testing.T) {

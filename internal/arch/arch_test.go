@@ -19,7 +19,7 @@ const (
 )
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/view wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/scale internal/need fuzz/damage fuzz/refdecoder"
+const core = "internal/view wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
 
 // diagram lists each package with the packages of this module that it may import. Each of these has
 // its own row further down, so there is no cycle.
@@ -54,8 +54,9 @@ var diagram = []struct{ pkg, imports string }{
 	{"index", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs", ""},
-	{"internal/child", ""}, // for the tests of adapters
-	{"internal/need", ""},  // for tests
+	{"internal/child", ""},  // for the tests of adapters
+	{"internal/need", ""},   // for tests
+	{"internal/sample", ""}, // for tests
 	{"internal/scale", ""},
 	{"internal/arch", ""},
 }
@@ -68,7 +69,7 @@ var diagram = []struct{ pkg, imports string }{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/child internal/need wal/files fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/child internal/need internal/sample wal/files fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,
