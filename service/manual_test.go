@@ -48,7 +48,7 @@ func masked(output string) string {
 }
 
 func TestTheTranscriptOfTheManualIsTrue(t *testing.T) {
-	need.Programs(t, "curl", "kcat")
+	need.Programs(t, "sh", "curl", "kcat")
 	// The cache of "go test" knows only the files that this process has looked at.
 	require.NoError(t, filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		os.Stat(path)

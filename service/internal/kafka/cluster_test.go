@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/servertest"
@@ -172,6 +173,7 @@ func TestALeaderThatIsCutOffSendsItsClientsAway(t *testing.T) {
 }
 
 func TestKcatInACluster(t *testing.T) {
+	need.Programs(t, "kcat")
 	c := startTrio(t, 1)
 	leader := c.gather()
 	k := kcatClient{t, c.Others(leader)[0], []string{"fetch.wait.max.ms=10", "enable.idempotence=true", "auto.offset.reset=earliest"}}
