@@ -31,9 +31,13 @@ func load(t *testing.T) []*mutant {
 func TestEveryPatchAppliesExactly(t *testing.T) {
 	all := load(t)
 	require.GreaterOrEqual(t, len(all), atLeast)
-	cluster, err := loadMutants(os.DirFS(filepath.Join(root, "service", "cluster", "testdata", "mutants")))
-	require.NoError(t, err)
-	for _, m := range append(all, cluster...) {
+	for _, pkg := range []string{"service/cluster", "internal/compat"} {
+		more, err := loadMutants(os.DirFS(filepath.Join(root, pkg, "testdata", "mutants")))
+		require.NoError(t, err)
+		require.NotEmpty(t, more, pkg)
+		all = append(all, more...)
+	}
+	for _, m := range all {
 		for _, f := range m.files {
 			require.False(t, strings.HasSuffix(f.path, "_test.go") || strings.Contains(f.path, "testdata"), "%s breaks a test and no rule", m.name)
 			was, err := os.ReadFile(filepath.Join(root, f.path))
