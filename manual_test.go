@@ -105,7 +105,7 @@ func texts(t *testing.T, tree fs.FS, extensions ...string) map[string]string {
 		switch {
 		case err != nil:
 			return err
-		case entry.IsDir() && slices.Contains([]string{".git", "dist", "testdata"}, entry.Name()):
+		case entry.IsDir() && slices.Contains([]string{".git", "dist", "testdata", "vendor"}, entry.Name()):
 			return fs.SkipDir
 		case entry.IsDir() || !slices.Contains(extensions, path.Ext(name)):
 			return nil

@@ -15,15 +15,22 @@ lint() {
 	go vet -C "$1" ./...
 	(cd "$1" && "$work/staticcheck" ./...)
 	grep -q "$module\S* v0\.0\.0-" "$1/go.mod" || go mod tidy -C "$1" -diff
-	for system in darwin windows; do
-		GOOS=$system check_new_lines "$1" "$(comm -13 <(sources "$1") <(GOOS=$system sources "$1"))"
-	done
+	check_other_systems "$1"
 }
 
 # lint_new DIR runs go vet on a module, and staticcheck on its lines that are not exempt.
 lint_new() {
 	go vet -C "$1" ./...
 	check_new_lines "$1" "$(sources "$1")"
+	check_other_systems "$1"
+}
+
+# check_other_systems DIR is check_new_lines for the files that this system does not build.
+check_other_systems() {
+	local system
+	for system in darwin windows; do
+		GOOS=$system check_new_lines "$1" "$(comm -13 <(sources "$1") <(GOOS=$system sources "$1"))"
+	done
 }
 
 # sources DIR lists the Go files of a module for GOOS, with its tests.

@@ -11,10 +11,9 @@ export GOWORK=auto # only the go.work files of the checkout count
 step() { printf '== %4ds  %s\n' "$SECONDS" "$*"; }
 fail() { printf 'ci: %s\n' "$*" >&2; exit 1; }
 
-# modules [PATHSPEC...] lists the directories of the modules.
-modules() {
-	git ls-files -- "$@" ':!*/testdata/*' | grep -E '(^|/)go\.mod$' | xargs -n1 dirname
-}
+# The directories of all modules, one a line.
+modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname) || fail 'git lists no module: use a clone'
+readonly modules
 
 # host_at DIR makes a repository in DIR that has HEAD as its branch main. From then on the go command
 # takes Tidemark from there, and not from the repository's host.

@@ -96,7 +96,7 @@ type event struct {
 func (t tree) test(ctx context.Context, pkg, run, args string, limit time.Duration) (result, error) {
 	argv := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", limit.String(), "-run", run, "."}
 	cmd := exec.CommandContext(ctx, "go", append(argv, strings.Fields(args)...)...)
-	cmd.Dir = filepath.Join(t.dir, pkg) // it may be in a nested module
+	cmd.Dir = filepath.Join(t.dir, pkg)           // it may be in a nested module
 	cmd.Env = append(os.Environ(), "GOWORK=auto") // not a workspace outside the copy
 	cmd.WaitDelay = 5 * time.Second
 	var out, errs bytes.Buffer
