@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -39,10 +40,7 @@ var exits = map[int]struct {
 // TestInstalledBinaryHasTheExitCodes installs walctl as the documents say, except that it takes the
 // source from here, and runs it once for each exit code.
 func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
-	tool, err := exec.LookPath("go")
-	if err != nil {
-		t.Skip("no go command")
-	}
+	need.Programs(t, "go")
 	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
 	module, _, _ := strings.Cut(rest, "\n")
 	path := module + "/cmd/walctl"
@@ -50,7 +48,7 @@ func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
 		require.Contains(t, document(t, name), "go install "+path+"@latest")
 	}
 	bin := t.TempDir()
-	install := exec.Command(tool, "install", path)
+	install := exec.Command("go", "install", path)
 	install.Dir, install.Env = root, append(os.Environ(), "GOBIN="+bin)
 	out, err := install.CombinedOutput()
 	require.NoError(t, err, "%s", out)

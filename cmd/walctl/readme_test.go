@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -41,15 +42,12 @@ func fenced(t *testing.T, name, begin string) string {
 }
 
 func TestProgramOfTheReadmeRuns(t *testing.T) {
-	tool, err := exec.LookPath("go")
-	if err != nil {
-		t.Skip("no go command")
-	}
+	need.Programs(t, "go")
 	here := t.TempDir()
 	source := filepath.Join(here, "main.go")
 	require.NoError(t, os.WriteFile(source, []byte(fenced(t, "README.md", "```go\n")), 0o666))
 	binary := filepath.Join(here, "program.exe")
-	build := exec.Command(tool, "build", "-o", binary, source)
+	build := exec.Command("go", "build", "-o", binary, source)
 	build.Dir = root
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
