@@ -180,14 +180,21 @@ func (m *mender) seals() {
 				return nil
 			}
 			off, b, err := f.EncodeSeal(*f.pin, segment.Pin{ID: next.id, Salt: next.Header.Salt}, next.First.Time)
-			// The writer frees the space after the seal once that is synced. So if there is more, a
-			// crash has interrupted the seal, and the segment has none.
-			if err == nil && off+int64(len(b)) >= f.size && f.scansTo(f.pin) {
+			if err == nil && !sealIsUnfinished(off+int64(len(b)), f.size) && f.scansTo(f.pin) {
 				m.add(Repair{Path: f.Path, Offset: off, Damage: bad.Reason, Action: "write the seal again", write: b})
 			}
 			return err
 		})
 	}
+}
+
+// sealIsUnfinished reports whether a file of size bytes looks as if the write of a seal that ends at
+// end is under way, or a crash has interrupted it. The segment then has no seal, which is no damage.
+// The writer frees the space after the seal once that is synced. A seal that does not fit makes the
+// file grow, one page at a time.
+func sealIsUnfinished(end, size int64) bool {
+	const page = 4096
+	return size > end || size < end && size%page == 0
 }
 
 // scansTo reports whether all of f verifies up to pin. Only then may a seal say so.

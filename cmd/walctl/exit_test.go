@@ -388,6 +388,32 @@ func TestLookingBesideALiveWriter(t *testing.T) {
 	require.Equal(t, 0, run([]string{"verify", dir}, nil, io.Discard, io.Discard))
 }
 
+// The kernel may stop a writer between two pages of a seal, for longer than verify looks.
+func TestSealThatIsStillGrowingIsNoDamage(t *testing.T) {
+	sealed := func(record int64) (dir, first string, size int64) {
+		dir = t.TempDir()
+		l, err := wal.Open(dir, nil)
+		require.NoError(t, err)
+		_, err = l.Append(make([]byte, record))
+		require.NoError(t, err)
+		require.NoError(t, l.Rotate())
+		require.NoError(t, l.Close())
+		first = filepath.Join(dir, filepath.Base(path(1)))
+		info, err := os.Stat(first)
+		require.NoError(t, err)
+		return dir, first, info.Size()
+	}
+	const page = 8192
+	_, _, empty := sealed(0)
+	dir, first, size := sealed(page + 32 - empty)
+	require.EqualValues(t, page+32, size)
+
+	require.NoError(t, os.Truncate(first, page+8))
+	require.Equal(t, exitDegraded, run([]string{"verify", dir}, nil, io.Discard, io.Discard), "no write stops there")
+	require.NoError(t, os.Truncate(first, page))
+	require.Equal(t, exitSound, run([]string{"verify", dir}, nil, io.Discard, io.Discard))
+}
+
 func TestBadUsage(t *testing.T) {
 	for line, says := range map[string]string{
 		"":                          "Look at a log:",
