@@ -2,7 +2,7 @@
 //
 //	go test ./fuzz -scale ci
 //
-// With the default, `go test ./...` takes less than 90 seconds on two cores.
+// docs/testing.md says how long `go test ./...` takes with the default.
 package scale
 
 import (
