@@ -138,7 +138,7 @@ func (f failing) Append([]byte) error        { return f.err }
 func (f failing) AppendBatch([][]byte) error { return f.err }
 func (failing) Close() error                 { return nil }
 
-// If the disk was steady in no round, all rounds count.
+// If the disk was steady in fewer than half of the rounds, all rounds count.
 func TestRoundsInWhichTheDiskDriftedDoNotCount(t *testing.T) {
 	round := func(a, b float64, records int64) Round {
 		return Round{Limit: [2]float64{a, b}, Results: map[string]Result{"x": {Records: records, Took: time.Second}}}
@@ -148,6 +148,10 @@ func TestRoundsInWhichTheDiskDriftedDoNotCount(t *testing.T) {
 	v, ok := m.Median("x", rate)
 	require.True(t, ok)
 	require.Equal(t, 20.0, v)
+	m.Rounds = append(m.Rounds, round(100, 50, 99), round(50, 100, 99))
+	require.Len(t, m.Kept(), 3)
+	m.Rounds = append(m.Rounds, round(50, 100, 99))
+	require.Len(t, m.Kept(), 7)
 	m.Rounds = m.Rounds[1:2]
 	v, _ = m.Median("x", rate)
 	require.Equal(t, 99.0, v)

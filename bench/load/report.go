@@ -76,8 +76,8 @@ func (r *Report) add(other *Report) {
 	}
 }
 
-// Kept returns the rounds that count, which are those with a steady disk. If there is none, it
-// returns all rounds.
+// Kept returns the rounds that count, which are those with a steady disk. If they are fewer than
+// half, it returns all rounds.
 func (m Measured) Kept() []Round {
 	var kept []Round
 	for _, r := range m.Rounds {
@@ -85,7 +85,7 @@ func (m Measured) Kept() []Round {
 			kept = append(kept, r)
 		}
 	}
-	if len(kept) == 0 {
+	if 2*len(kept) < len(m.Rounds) {
 		return m.Rounds
 	}
 	return kept
