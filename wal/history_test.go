@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -14,7 +15,11 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
-var histories = flag.Int("histories", 150, "random histories of a log to be compared with the model")
+var histories = flag.Int("histories", 0, "random histories of a log to be compared with the model; the default depends on -scale")
+
+func historyCount(t *testing.T) int {
+	return cmp.Or(*histories, scale.Pick(t, 15, 150, 150, 150))
+}
 
 // history drives a log through random steps, beside a model: a map of records,
 // the range, the meta and some readers.
@@ -277,11 +282,7 @@ func (h *history) seek(c *cursor) {
 
 func TestRandomHistoriesMatchTheModel(t *testing.T) {
 	t.Parallel()
-	n := *histories
-	if scale.Race {
-		n /= 10
-	}
-	for seed := range n {
+	for seed := range historyCount(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			mem := vfs.NewMem()
 			fsys := FS(mem)
@@ -311,11 +312,7 @@ func TestRandomHistoriesMatchTheModel(t *testing.T) {
 
 func TestRandomHistoriesAreSeenReadOnly(t *testing.T) {
 	t.Parallel()
-	n := *histories / 2
-	if scale.Race {
-		n /= 10
-	}
-	for seed := range n {
+	for seed := range historyCount(t) / 2 {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := newHistory(t, uint64(seed)+1000, nil)

@@ -480,7 +480,7 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 		switch {
 		case l.opts.FS == nil:
 			rounds = 100
-		case scale.Race:
+		case scale.Of(t) == scale.Quick:
 			rounds = 400
 		}
 		var stop atomic.Bool

@@ -12,7 +12,7 @@
 //	rule:  the rule of the log that the diff breaks
 //	kills: the package and the test that must fail
 //	run:   the pattern for go test -run; the default is the whole test
-//	args:  more arguments of the test, such as -scale quick
+//	args:  more arguments of the test, such as -scale quick; the default scale is test
 //	says:  a text that the failing test must print, from its own assertion
 //	guard: instead of says, if the test hangs: a text in the panic or the timeout that ends it
 //
@@ -245,11 +245,12 @@ func matching(all []*mutant, patterns []string) ([]*mutant, error) {
 
 // choose returns n mutants, sorted by name. The same seed chooses the same ones.
 func choose(all []*mutant, n int, seed string) []*mutant {
-	rank := func(m *mutant) []byte {
+	rank := make(map[*mutant][]byte, len(all))
+	for _, m := range all {
 		sum := sha256.Sum256([]byte(seed + " " + m.name))
-		return sum[:]
+		rank[m] = sum[:]
 	}
-	chosen := slices.SortedFunc(slices.Values(all), func(a, b *mutant) int { return bytes.Compare(rank(a), rank(b)) })
+	chosen := slices.SortedFunc(slices.Values(all), func(a, b *mutant) int { return bytes.Compare(rank[a], rank[b]) })
 	chosen = chosen[:min(n, len(chosen))]
 	slices.SortFunc(chosen, func(a, b *mutant) int { return cmp.Compare(a.name, b.name) })
 	return chosen

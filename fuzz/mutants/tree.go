@@ -96,8 +96,9 @@ type event struct {
 func (t tree) test(ctx context.Context, pkg, run, args string, limit time.Duration) (result, error) {
 	argv := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", limit.String(), "-run", run, "."}
 	cmd := exec.CommandContext(ctx, "go", append(argv, strings.Fields(args)...)...)
-	cmd.Dir = filepath.Join(t.dir, pkg)           // it may be in a nested module
-	cmd.Env = append(os.Environ(), "GOWORK=auto") // not a workspace outside the copy
+	cmd.Dir = filepath.Join(t.dir, pkg) // it may be in a nested module
+	// GOWORK=auto keeps out a workspace outside the copy.
+	cmd.Env = append(os.Environ(), "GOWORK=auto", "TEST_SCALE=test")
 	cmd.WaitDelay = 5 * time.Second
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs

@@ -69,7 +69,7 @@ var diagram = []struct{ pkg, imports string }{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/child internal/need internal/sample wal/files fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/child internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,

@@ -2,11 +2,14 @@
 //
 //	go test ./fuzz -scale ci
 //
-// docs/testing.md says how long `go test ./...` takes with the default.
+// The variable TEST_SCALE sets the flag's default. It serves `go test ./...`, where not every
+// package has the flag.
 package scale
 
 import (
+	"cmp"
 	"flag"
+	"os"
 	"testing"
 )
 
@@ -15,9 +18,9 @@ type Level uint8
 
 // The levels.
 const (
-	Quick Level = iota // the default with -race, which makes tests ten times slower
-	Test               // the default without -race
-	CI                 // used by .ci/run: minutes
+	Quick Level = iota // the default, and small enough for -race
+	Test               // used by .ci/run and by the mutants
+	CI                 // used by .ci/run, where the tests take turns: minutes
 	Long               // hours
 )
 
@@ -26,7 +29,7 @@ var names = [...]string{"quick", "test", "ci", "long"}
 // String returns the value of the flag.
 func (l Level) String() string { return names[l] }
 
-var asked = flag.String("scale", "", "how much the heavy tests do: quick, test, ci or long; the default is test, or quick with -race")
+var asked = flag.String("scale", cmp.Or(os.Getenv("TEST_SCALE"), Quick.String()), "how much the heavy tests do: quick, test, ci or long")
 
 // Of returns the level that the flag sets.
 func Of(t testing.TB) Level {
@@ -36,13 +39,8 @@ func Of(t testing.TB) Level {
 			return Level(l)
 		}
 	}
-	if *asked != "" {
-		t.Fatalf("-scale is %q, want quick, test, ci or long", *asked)
-	}
-	if Race {
-		return Quick
-	}
-	return Test
+	t.Fatalf("-scale or TEST_SCALE is %q, want quick, test, ci or long", *asked)
+	return Quick
 }
 
 // Pick returns the argument for the level that the flag sets.
