@@ -59,6 +59,7 @@ var changesBeside = []struct {
 
 // The program that writes the log and others may bring the same checkpoint up to date.
 func TestCheckpointBesideTheWriter(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		everywhere(t, Options{SegmentSize: small, FirstLSN: 7, Sync: policy}, func(t *testing.T, l *testLog) {
 			dir := filepath.Dir(l.dir)
@@ -83,6 +84,7 @@ func TestCheckpointBesideTheWriter(t *testing.T) {
 // TestCheckpointBesideEachChange lets the writer change the log before each call of a checkpoint.
 // The copy is the log as it was at one moment.
 func TestCheckpointBesideEachChange(t *testing.T) {
+	t.Parallel()
 	old := vfs.NewMem()
 	l := open(t, Options{FS: old, SegmentSize: small}).fill(60)
 	l.checkpointBeside("copy")

@@ -327,6 +327,7 @@ func (l *testLog) untilSpace(most int) {
 // TestFullDiskWhereBlocksAreCopied: what is written to bytes that are there takes space, if a copy
 // shares them, or always. A full disk ends no log there either, and a truncation works.
 func TestFullDiskWhereBlocksAreCopied(t *testing.T) {
+	t.Parallel()
 	for _, always := range []bool{false, true} {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 			t.Run(fmt.Sprint(always, policy), func(t *testing.T) {

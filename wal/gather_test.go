@@ -194,6 +194,7 @@ func TestSyncIsNotHeldUpByGathering(t *testing.T) {
 // TestGatheringCostsLittleWhereNobodyComesBack starts a new goroutine for each append, at
 // random times, as a server does.
 func TestGatheringCostsLittleWhereNobodyComesBack(t *testing.T) {
+	t.Parallel()
 	const n, took = 20_000, 100 * time.Microsecond
 	for _, every := range []time.Duration{took / 4, took, 4 * took} {
 		latency := func(gatherOff bool) (mean time.Duration) {
@@ -225,6 +226,7 @@ func TestGatheringCostsLittleWhereNobodyComesBack(t *testing.T) {
 // TestGatheringPaysUnlessCommittersThinkForLong: each committer pauses for a random time
 // between two appends.
 func TestGatheringPaysUnlessCommittersThinkForLong(t *testing.T) {
+	t.Parallel()
 	const took = 100 * time.Microsecond
 	for _, committers := range []int{2, 8, 64} {
 		for _, c := range []struct {
@@ -240,6 +242,7 @@ func TestGatheringPaysUnlessCommittersThinkForLong(t *testing.T) {
 
 // TestGatheringPaysBesideWhoComesNowAndThen adds a committer that appends at random times.
 func TestGatheringPaysBesideWhoComesNowAndThen(t *testing.T) {
+	t.Parallel()
 	const took = 100 * time.Microsecond
 	for _, committers := range []int{2, 8, 64} {
 		for _, every := range []time.Duration{10 * took, 50 * took, 500 * took} {

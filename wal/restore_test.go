@@ -94,6 +94,7 @@ func alone() {}
 // TestReadOnlyLogIsTheOneThatIsThere after another was put in its place. Readers that have passed
 // records that it does not have end, and the others go on.
 func TestReadOnlyLogIsTheOneThatIsThere(t *testing.T) {
+	t.Parallel()
 	for how, restore := range restores {
 		for what, c := range map[string]struct {
 			after func(l *testLog) // the restore

@@ -18,6 +18,7 @@ import (
 
 // TestRecoveryNeedsFewDescriptors in each mode, with damage and without.
 func TestRecoveryNeedsFewDescriptors(t *testing.T) {
+	t.Parallel()
 	l := open(t, Options{SegmentSize: small})
 	for range 2_000 {
 		l.fill(1)

@@ -48,6 +48,7 @@ func closedAndOpened() truncation {
 // The log that is truncated holds the records 10 to 209, in segments of about
 // sixty.
 func TestRangeIsExactAfterReopening(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		first, last LSN
 		steps       []truncation

@@ -193,6 +193,7 @@ func (c coarse) ListedAt(dir string) (time.Time, bool) {
 
 // TestLookSeesRotationsWithinOneStepOfTheClock of the file system.
 func TestLookSeesRotationsWithinOneStepOfTheClock(t *testing.T) {
+	t.Parallel()
 	l := openAt(t, filepath.Join(t.TempDir(), "log"), Options{FS: vfs.OS(), Sync: SyncNone, SegmentSize: 1 << 20, firstSegment: 1 << 20}).fill(1)
 	v := l.viewOn(coarse{vfs.OS()})
 	for n := range 100 {
@@ -373,6 +374,7 @@ func TestDamageIsExaminedSeldom(t *testing.T) {
 // TestReadOnlyLogOfADamagedDirectoryStaysAsItIs: if each look found another log, readers would
 // begin again and again.
 func TestReadOnlyLogOfADamagedDirectoryStaysAsItIs(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, Options{Recovery: PointInTime, ReuseLSNs: true, SegmentSize: small}).fill(1)
 		l.setMeta("meta")
