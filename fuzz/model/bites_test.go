@@ -101,7 +101,10 @@ func TestTheCheckerTellsLegalFromBroken(t *testing.T) {
 // of real histories.
 func TestTheCheckerTellsRealHistoriesFromBroken(t *testing.T) {
 	var dropped, swapped int
-	for seed := range uint64(scale.Pick(t, 6, 15, 40, 400)) {
+	// The order of the goroutines decides which histories can be broken, so a few may have none.
+	enough := func() bool { return dropped >= 2 && swapped >= 2 }
+	least := scale.Pick[uint64](t, 6, 15, 40, 400)
+	for seed := uint64(0); seed < least || !enough() && seed < 400; seed++ {
 		list, err := runHistory(1<<32 + seed)
 		if err != nil {
 			t.Fatal(err)
@@ -140,7 +143,7 @@ func TestTheCheckerTellsRealHistoriesFromBroken(t *testing.T) {
 		}
 	}
 	t.Logf("%d histories with the last record dropped and %d with two swapped were refused", dropped, swapped)
-	if dropped < 2 || swapped < 2 {
+	if !enough() {
 		t.Error("too few to prove anything")
 	}
 }
