@@ -23,9 +23,9 @@ run() {
 	for pkg in $packages fuzz; do
 		printf '== %4ds  %s %s\n' "$SECONDS" "$arch" "$pkg"
 		GOARCH=$arch CGO_ENABLED=0 go test -c -o "$work/$arch.test" "./$pkg"
-		local filter=. scale=''
-		[ "$pkg" = fuzz ] && scale='-scale quick' && filter='^(TestGoldenLogsAreReadForEver|TestOptionCorporaAreWhatTheySay|TestCorpusHasEveryKind|TestOpenedLogsAgreeWithTheSecondDecoder)$'
-		(cd "$pkg" && $emulator "$work/$arch.test" -test.run "$filter" -test.timeout 20m $scale) || fail "$arch: $pkg"
+		local filter=. scale=test
+		[ "$pkg" = fuzz ] && scale=quick && filter='^(TestGoldenLogsAreReadForEver|TestOptionCorporaAreWhatTheySay|TestCorpusHasEveryKind|TestOpenedLogsAgreeWithTheSecondDecoder)$'
+		(cd "$pkg" && TEST_SCALE=$scale $emulator "$work/$arch.test" -test.run "$filter" -test.timeout 20m) || fail "$arch: $pkg"
 	done
 }
 

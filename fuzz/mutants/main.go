@@ -12,7 +12,7 @@
 //	rule:  the rule of the log that the diff breaks
 //	kills: the package and the test that must fail
 //	run:   the pattern for go test -run; the default is the whole test
-//	args:  more arguments of the test, such as -scale quick; the default scale is test
+//	args:  more arguments of the test, such as -scale quick in place of -scale test
 //	says:  a text that the failing test must print, from its own assertion
 //	guard: instead of says, if the test hangs: a text in the panic or the timeout that ends it
 //
