@@ -1,0 +1,102 @@
+// Package raftfile knows the snapshot file that adapter/etcdraft keeps beside the segments of its
+// log. The meta of the log names the file, and the node does not start without it.
+//
+// The adapter defines both formats, in state.go and snapfile.go. This package reads them without
+// the adapter, so that walctl does not depend on raft.
+package raftfile
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"io"
+
+	"github.com/tidemark/tidemark/segment"
+)
+
+const (
+	metaLine     = "etcdraft/1\n"
+	snapshotLine = "etcdraft snapshot/1\n"
+
+	snapshotNumber = 9       // the index of the snapshot is the ninth number of the meta
+	maxHead        = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Named returns the name of the snapshot file that meta names. ok is false if meta is not one of
+// etcdraft, or if the node has no snapshot.
+func Named(meta []byte) (file string, ok bool) {
+	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
+	var number uint64
+	for range snapshotNumber {
+		number, rest = uvarint(rest)
+	}
+	if !ok || number == 0 {
+		return "", false
+	}
+	return nameOf(number), true
+}
+
+func nameOf(index uint64) string { return fmt.Sprintf("snapshot-%020d", index) }
+
+// Verify reads r to its end, and checks that it is the whole snapshot file with that name. name is
+// a result of [Named]. If the bytes are wrong, the error is [segment.ErrCorrupt]. Any other error
+// comes from r.
+func Verify(name string, r io.Reader) error {
+	in := bufio.NewReaderSize(r, maxHead)
+	head, err := in.Peek(maxHead)
+	if err != nil && err != io.EOF {
+		return err
+	}
+	index := indexIn(head)
+	var checksum uint32
+	for err == nil {
+		checksum = crc32.Update(checksum, castagnoli, head[:maxHead-crc32.Size])
+		_, _ = in.Discard(maxHead - crc32.Size) // these bytes are in the buffer
+		head, err = in.Peek(maxHead)
+	}
+	end := len(head) - crc32.Size
+	switch {
+	case err != io.EOF:
+		return err
+	case end < 0 || crc32.Update(checksum, castagnoli, head[:end]) != binary.LittleEndian.Uint32(head[end:]):
+		return fmt.Errorf("%w: %s: checksum mismatch", segment.ErrCorrupt, name)
+	case nameOf(index) != name:
+		return fmt.Errorf("%w: %s has other content than its name says", segment.ErrCorrupt, name)
+	}
+	return nil
+}
+
+// indexIn returns the index in the metadata at the start of a file; 0: there is none. The metadata
+// is a protocol buffer of numbers and messages, and its field 2 is the index.
+func indexIn(head []byte) (index uint64) {
+	const indexTag, wireType, sized = 2 << 3, 7, 2
+	rest, ok := bytes.CutPrefix(head, []byte(snapshotLine))
+	size, rest := uvarint(rest)
+	if !ok || size > uint64(len(rest)) {
+		return 0
+	}
+	for rest = rest[:size]; len(rest) > 0; {
+		var tag, value uint64
+		tag, rest = uvarint(rest)
+		value, rest = uvarint(rest)
+		if tag == indexTag {
+			index = value
+		} else if tag&wireType == sized {
+			rest = rest[min(value, uint64(len(rest))):]
+		}
+	}
+	return index
+}
+
+// uvarint cuts a number off b. If b has none, the results are 0 and nil.
+func uvarint(b []byte) (number uint64, rest []byte) {
+	number, size := binary.Uvarint(b)
+	if size <= 0 {
+		return 0, nil
+	}
+	return number, b[size:]
+}
