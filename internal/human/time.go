@@ -1,0 +1,123 @@
+package human
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/big"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+const day = 24 * time.Hour
+
+var timeUnits = []struct {
+	length time.Duration
+	names  string
+}{
+	{time.Nanosecond, "ns"},
+	{time.Microsecond, "us µs μs"},
+	{time.Millisecond, "ms"},
+	{time.Second, "s sec secs second seconds"},
+	{time.Minute, "m min mins minute minutes"},
+	{time.Hour, "h hr hrs hour hours"},
+	{day, "d day days"},
+	{7 * day, "w week weeks"},
+	{365 * day, "y year years"},
+}
+
+var termForm = regexp.MustCompile(`^(` + decimal + `) *(\pL*) *`)
+
+// Duration returns a duration such as 90s, 1d6h, 1.5d or 2 weeks. It accepts all that
+// [time.ParseDuration] does, also a minus sign. A day has 24 hours, and a year 365 days.
+func Duration(text string) (time.Duration, error) {
+	rest, negative := strings.CutPrefix(strings.TrimSpace(text), "-")
+	if !negative {
+		rest = strings.TrimPrefix(rest, "+")
+	}
+	if rest == "0" {
+		return 0, nil
+	} else if strings.Contains(rest, ",") {
+		return 0, fmt.Errorf("got %q, but %w", text, errComma)
+	}
+	sum := new(big.Rat)
+	for more := true; more; more = rest != "" {
+		m := termForm.FindStringSubmatch(rest)
+		if m == nil {
+			return 0, fmt.Errorf("got %q, want a duration such as 90s, 12h or 7d", text)
+		}
+		unit, err := timeUnit(m[2])
+		if err != nil {
+			return 0, fmt.Errorf("got %q, but %w", text, err)
+		}
+		sum.Add(sum, scale(m[1], int64(unit)))
+		rest = rest[len(m[0]):]
+	}
+	if negative {
+		sum.Neg(sum)
+	}
+	n, fits := floor(sum)
+	if !fits {
+		return 0, fmt.Errorf("got %q, want a duration of at most 292 years", text)
+	}
+	return time.Duration(n), nil
+}
+
+func timeUnit(name string) (time.Duration, error) {
+	const want = "want ms, s, m, h, d, w or y"
+	lower := strings.ToLower(name)
+	switch {
+	case name == "":
+		return 0, fmt.Errorf("a number has no unit: %s", want)
+	case name == "M":
+		return 0, fmt.Errorf("%s may be minutes or months: write m for minutes, or 30d", name)
+	case strings.HasPrefix(lower, "mo"):
+		return 0, errors.New("months differ in length: write days, such as 30d")
+	}
+	for _, u := range timeUnits {
+		if slices.Contains(strings.Fields(u.names), lower) {
+			return u.length, nil
+		}
+	}
+	return 0, fmt.Errorf("%q is no unit of time: %s", name, want)
+}
+
+var (
+	timeForm = regexp.MustCompile(`(?i)^(\d{4}-\d\d-\d\d)` +
+		`(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: UTC)?))?)?$`)
+	zoneNameForm = regexp.MustCompile(`:\d\d(?:\.\d+)? ?[A-Z]{3,5}$`)
+	localForm    = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d`)
+)
+
+// Time returns a date, a time such as 2026-01-31 12:00 or 2026-01-31T12:00:00+0100, or the time of
+// 13 digits of milliseconds since 1970. Without a zone, it is in UTC.
+func Time(text string) (time.Time, error) {
+	trimmed := strings.TrimSpace(text)
+	if m := timeForm.FindStringSubmatch(trimmed); m != nil {
+		t, err := time.Parse(time.RFC3339, m[1]+"T"+cmp.Or(m[2], "00:00")+cmp.Or(m[3], ":00")+cmp.Or(m[4], "+00")+":"+cmp.Or(m[5], "00"))
+		if err != nil {
+			return time.Time{}, fmt.Errorf("got %q, but the calendar has no such time", text)
+		}
+		return t, nil
+	}
+	cause := "want a time such as 2026-01-31T12:00:00Z, or a date"
+	switch n := whole(trimmed); {
+	case n != nil && n.IsInt64() && n.Int64() >= 1e12 && n.Int64() < 1e13:
+		return time.UnixMilli(n.Int64()), nil
+	case n != nil && n.IsInt64() && LikeSeconds(n.Int64()):
+		cause = "which looks like seconds since 1970: add 000 for milliseconds"
+	case n != nil:
+		cause = "but a number must be 13 digits of milliseconds since 1970; a duration needs a unit"
+	case localForm.MatchString(trimmed):
+		cause = "but the order of day and month is not certain: write the year first, as in 2026-01-31"
+	case zoneNameForm.MatchString(trimmed):
+		cause = "but the name of a zone has several meanings: write an offset such as +01:00"
+	}
+	return time.Time{}, fmt.Errorf("got %q, %s", text, cause)
+}
+
+// LikeSeconds reports whether ms, a time in milliseconds since 1970, is more likely in seconds. As
+// seconds it is from 2001 to 2286, and as milliseconds in the first four months of 1970.
+func LikeSeconds(ms int64) bool { return ms >= 1e9 && ms < 1e10 }
