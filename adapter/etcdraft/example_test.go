@@ -92,8 +92,6 @@ func ExampleAppender() {
 	route = func(messages []*raftpb.Message) {
 		for _, m := range messages {
 			switch m.GetTo() {
-			case raft.LocalAppendThread:
-				check(appender.Append(m))
 			case raft.LocalApplyThread:
 				apply(m.GetEntries())
 				route(m.GetResponses())
@@ -102,8 +100,13 @@ func ExampleAppender() {
 			}
 		}
 	}
+	ready := func() {
+		messages, err := appender.Submit(node.Ready().Messages)
+		check(err)
+		route(messages)
+	}
 	loop := func() {
-		for route(node.Ready().Messages); appender.Done() != nil; route(node.Ready().Messages) {
+		for ready(); appender.Done() != nil; ready() {
 			<-appender.Done() // a server also selects on ticks, messages and proposals
 			responses, err := appender.Responses()
 			check(err)

@@ -2,6 +2,7 @@ package etcdraft
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 
@@ -36,7 +37,14 @@ func (s *Storage) AppState() ([]byte, error) {
 }
 
 // FirstIndex returns the index of the oldest entry. If there is none, it returns LastIndex()+1.
+//
+// While [Appender.Append] waits for the disk, FirstIndex waits too, and returns the same error.
 func (s *Storage) FirstIndex() (uint64, error) {
+	if p := s.campaign.Load(); p != nil {
+		if err := p.Wait(context.Background()); err != nil {
+			return 0, err
+		}
+	}
 	st, err := s.durable()
 	return st.compacted + 1, err
 }

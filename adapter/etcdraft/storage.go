@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 
@@ -88,6 +89,7 @@ func (o *Options) check() error {
 
 // Storage is the durable state of one node in one raft group. Its methods are safe for concurrent
 // use. Reads of entries and of the snapshot show durable updates only, and never wait for a sync.
+// [Storage.FirstIndex] has one exception.
 type Storage struct {
 	// Set by Open, then read-only.
 	log       *wal.Log
@@ -101,6 +103,8 @@ type Storage struct {
 	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Take it before mu. It is no
 	// sync.Mutex, since that would stop the clock of a synctest bubble during a sync.
 	upkeep chan struct{}
+
+	campaign atomic.Pointer[Pending] // the save that Appender.Append waits for; nil: there is none
 
 	// Nobody holds mu during I/O.
 	mu struct {

@@ -117,7 +117,10 @@ func (n *node) run(ctx context.Context) (err error) {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-ticks:
-			n.raft.Tick()
+			// A candidate that gave up before its own vote is durable might never win.
+			if n.appender.Done() == nil || n.raft.BasicStatus().RaftState != raft.StateCandidate {
+				n.raft.Tick()
+			}
 			n.writing.expire()
 			n.reading.expire()
 		case m := <-n.inbox:
@@ -201,7 +204,11 @@ func (n *node) respond() error {
 }
 
 func (n *node) handle(rd raft.Ready) error {
-	if err := n.route(rd.Messages); err != nil {
+	messages, err := n.appender.Submit(rd.Messages)
+	if err != nil {
+		return err
+	}
+	if err := n.route(messages); err != nil {
 		return err
 	}
 	for _, answer := range rd.ReadStates {
@@ -233,8 +240,6 @@ func (n *node) publish() {
 func (n *node) route(messages []*pb.Message) (err error) {
 	for _, m := range messages {
 		switch to := m.GetTo(); to {
-		case raft.LocalAppendThread:
-			err = n.appender.Append(m)
 		case raft.LocalApplyThread:
 			err = n.apply(m)
 		case n.id:
