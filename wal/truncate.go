@@ -9,8 +9,12 @@ import (
 )
 
 // TruncateFront drops all records below first, and returns once that is durable. FirstLSN() is then
-// first, also after the log is opened again. To drop all records, pass LastLSN()+1. If first is at
-// or below FirstLSN(), TruncateFront does nothing.
+// first, also after the log is opened again. To drop all records, pass LastLSN()+1. If first is
+// below FirstLSN(), TruncateFront does nothing.
+//
+// TruncateFront also drops the segments before record first that have only old metas, even if first
+// is FirstLSN(). So a program that changes the meta without appending should call it now and then.
+// If there is nothing to drop, it writes nothing but what [Log.Sync] would.
 //
 // If a [Hold] needs some of these records, TruncateFront drops only the ones before them. FirstLSN
 // then says how far it got, and [Log.Holds] what keeps the rest. The log also tells other processes:

@@ -91,6 +91,21 @@ func (t *Tail) restockFront() error {
 	return t.front.Restock(t.frontFile)
 }
 
+// planFront decides what the job j writes to FRONT: the truncations of the requests, and the newest
+// segment if that is due at the time now.
+func (t *Tail) planFront(j *job, now time.Time) {
+	first, oldest := t.first(), uint64(0)
+	for _, q := range t.requests {
+		if q.first >= first {
+			first, oldest, j.truncates = q.first, max(oldest, q.oldest), true
+		}
+	}
+	due := !t.frontDue.IsZero() && (len(t.requests) > 0 || !now.Before(t.frontDue))
+	if j.writes = due || j.truncates; j.writes {
+		j.to = t.frontOf(first, oldest)
+	}
+}
+
 // noteFront notes what the job j has written to FRONT, and answers the requests of j. All that they
 // waited for is durable.
 func (t *Tail) noteFront(j *job) {
@@ -109,30 +124,33 @@ func (t *Tail) noteFront(j *job) {
 		if t.newest().ID <= t.front.Newest { // else a segment has begun since
 			t.frontDue = time.Time{}
 		}
-		if first := j.to.First; first > t.chain.First.Load() {
-			t.dropFront(first, j.to.Oldest)
+		if j.truncates {
+			t.dropFront(j.to.First, j.to.Oldest)
 		}
 	}
 	t.answer(j.requests, nil, err)
 }
 
-// TruncateFront makes q a request for a log that begins with record first. If first is not above
-// FirstLSN, q stays as it is. All earlier ops must be written. The caller then passes q to
-// [Tail.Ask]. For the error, see [Unread].
+// TruncateFront makes q a request for a log that begins with record first, in the last segment that
+// may have that record. If that drops neither a record nor a segment, q stays as it is. All earlier
+// ops must be written. The caller then passes q to [Tail.Ask]. For the error, see [Unread].
 func (t *Tail) TruncateFront(q *Request, first LSN) error {
-	list := t.next.Segments
-	if first <= t.chain.First.Load() {
+	list, was := t.next.Segments, t.first()
+	if first < was || len(list) == 0 {
 		return nil
 	}
-	keep := t.newest() // TruncateFront never removes it, since it has the meta
+	keep := len(list) - 1 // TruncateFront never removes the newest segment, since it has the meta
+	var err error
 	if first <= t.written.last && len(list) > 1 {
-		at, err := list.At(first)
-		if err != nil {
-			return Unread("TruncateFront", first, err)
-		}
-		keep = list[at]
+		keep, err = list.At(first)
 	}
-	q.first, q.oldest = first, keep.ID
+	switch {
+	case first == was && (err != nil || keep == 0):
+		return nil
+	case err != nil:
+		return Unread("TruncateFront", first, err)
+	}
+	q.first, q.oldest = first, list[keep].ID
 	return nil
 }
 
@@ -149,13 +167,15 @@ func Unread(what string, lsn LSN, err error) error {
 // dropFront makes first the first LSN, and removes the segments before the one with the id oldest.
 // FRONT must say the same, and be durable.
 func (t *Tail) dropFront(first LSN, oldest uint64) {
-	t.chain.First.Store(first)
+	if first > t.chain.First.Load() {
+		t.chain.First.Store(first)
+		defer t.Events.Truncated(first, t.written.last)
+	}
 	if keep := t.next.Segments.From(oldest); keep > 0 {
 		dead := t.next.Segments[:keep]
 		t.next.Segments = slices.Clone(t.next.Segments[keep:])
 		t.chain.SetList(t.next.Segments)
 		t.remove(dead)
 	}
-	t.Events.Truncated(first, t.written.last)
 	t.chain.News.Fire()
 }

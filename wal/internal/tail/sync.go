@@ -35,10 +35,11 @@ type job struct {
 	at    progress   // durable after the job
 	began time.Time
 
-	requests int           // the first requests of Tail.requests are done after the job
-	front    segment.Front // FRONT as it is in the file
-	to       segment.Front // with writes: what the job writes to FRONT
-	writes   bool
+	requests  int           // the first requests of Tail.requests are done after the job
+	front     segment.Front // FRONT as it is in the file
+	to        segment.Front // with writes: what the job writes to FRONT
+	writes    bool
+	truncates bool // to drops records or segments
 
 	err      error // of a sync; fatal
 	frontErr error // of the write of FRONT
@@ -61,17 +62,7 @@ func (t *Tail) prepare(front time.Time) bool {
 		j.add(r.writer, r.end)
 	}
 	j.add(t.active, t.loose)
-	first := t.first()
-	to, oldest := first, uint64(0)
-	for _, q := range t.requests {
-		if q.first > to {
-			to, oldest = q.first, q.oldest
-		}
-	}
-	due := !t.frontDue.IsZero() && (len(t.requests) > 0 || !front.Before(t.frontDue))
-	if j.writes = due || to > first; j.writes {
-		j.to = t.frontOf(to, oldest)
-	}
+	t.planFront(j, front)
 	return len(j.files) > 0 || j.writes || j.requests > 0
 }
 
@@ -114,7 +105,7 @@ func (t *Tail) note() error {
 	}
 	t.dirty = j.began // the oldest append that is not durable was written later
 	t.madeDurable(j.at, j.ended, j.drops)
-	if j.to.First > t.chain.First.Load() { // a truncation: it frees space, so it must not need any
+	if j.truncates { // it frees space, so it must not need any
 		j.frontErr = t.updateFull(&j.front, j.to, j.frontErr)
 	}
 	if j.frontErr != nil && supply.IsFatal(j.frontErr) {
