@@ -181,8 +181,8 @@ func (s *Scanner) locate(lsn LSN) (end int64, chain uint64, err error) {
 }
 
 // BuildIndex scans the segment up to end and returns a new index. It passes damage as
-// [Scanner.PassGroup] does. If it cannot, the index ends there. The error is a [VersionError], or
-// that of the file.
+// [Scanner.Resume] does, so the index leads to every record that verifies. The error is a
+// [VersionError], or that of the file.
 func (f *File) BuildIndex(end int64) (*Index, error) {
 	x := new(Index)
 	var s Scanner
@@ -200,8 +200,8 @@ func (f *File) BuildIndex(end int64) (*Index, error) {
 			if s.inGroup {
 				x.Add(uint32(s.next-f.First.Base), s.off) // the lengths may lead from the damaged record to the next
 			}
-			if !s.PassGroup() {
-				return x, nil
+			if s.AtLimit() || !s.Resume() {
+				return x, s.readError()
 			}
 			x.Gap()
 		}

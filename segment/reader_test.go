@@ -245,21 +245,21 @@ func TestBuildIndexEndsWhereItIsTold(t *testing.T) {
 
 }
 
-// TestIndexLeadsPastDamage to the groups after that of a damaged record.
+// TestIndexLeadsPastDamage to the record after a damaged one, even if its length is wrong.
 func TestIndexLeadsPastDamage(t *testing.T) {
-	s := long(t, 8, 4, 40, 250) // the third group has the records 83 to 123
-	f, after := s.records()[50], s.records()[83]
+	s := long(t, 8, 4, 40, 250)
+	f, after := s.records()[50], s.records()[51]
 	b := s.bytes()
 	b[f.Off] ^= 0x40 // of its length
 	r, first, end := bytes.NewReader(b), First{Base: 10}, s.w.Off()
 	x, err := fileOf(r, "x", s.w.Header(), first).BuildIndex(end)
 	require.NoError(t, err)
-	at, _, _ := x.Find(83)
-	require.Equal(t, index.Entry{Ordinal: 83, Off: after.Off}, at)
+	at, _, _ := x.Find(51)
+	require.Equal(t, index.Entry{Ordinal: 51, Off: after.Off}, at, "the index leads to the next record")
 	var damage *CorruptError
-	_, err = s.read(new(Reader), b, x, 10+60)
+	_, err = s.read(new(Reader), b, x, f.LSN)
 	require.ErrorAs(t, err, &damage)
-	require.Equal(t, []any{f.Off, f.LSN}, []any{damage.Offset, damage.LSN}, "the first damage on the way")
+	require.Equal(t, []any{f.Off, f.LSN}, []any{damage.Offset, damage.LSN})
 }
 
 // TestLocateFindsWhereAPinMayEnd asks for each record, and for none: a scan that

@@ -6,8 +6,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// This file continues a scan after damage, wherever the damage is, to rescue the records after it.
-// The log itself never reads on after damage that it cannot explain.
+// This file continues a scan after damage, wherever the damage is, to find the records after it.
 
 // landmark is the next header after damage. Its base limits the LSNs of the frames before it.
 type landmark struct {

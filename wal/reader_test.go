@@ -615,17 +615,20 @@ func TestReadAroundDamageWithoutAnIndex(t *testing.T) {
 	}
 }
 
-// TestReadAfterADamagedHeader: what is built of the index of a segment does not replace a better
-// one.
+// TestReadAfterADamagedHeader: a record has its own checksum, so the header of its group is not
+// needed. A reader that comes to the header reports it.
 func TestReadAfterADamagedHeader(t *testing.T) {
 	l := open(t, Options{}).fill(1000)
 	require.NoError(t, l.Rotate())
 	l.fill(1).reopen()
 	at := strings.Index(string(content(t, l.fs, segment1)), l.want[500])
 	change(t, l.fs, segment1, int64(at)-segment.FrameHeaderSize-segment.GroupHeaderSize, "rotten")
-	l.damagedAt(500)
+	l.read(500)
 	l.read(499)
 	l.read(900)
+	r := l.reader(498, 499)
+	require.False(t, r.Next())
+	require.Equal(t, LSN(500), damageOf(t, r.Err()).LSN)
 	l.reader(900, 1001)
 }
 

@@ -160,14 +160,10 @@ func (s *scrubber) stands(list, was chain.List, end int64) bool {
 // [CorruptError], or one of the file system.
 func (s *scrubber) verify(l *Log, list chain.List, at int) (end int64, err error) {
 	e, next := list[at], (*chain.Segment)(nil)
-	if at+1 < len(list) {
+	if at+1 < len(list) && list[at+1].LoadHead() == nil { // its error comes with its own turn
 		next = list[at+1]
-		err = next.LoadHead()
 	}
-	if err == nil {
-		err = list.Load(at)
-	}
-	if err != nil {
+	if err := list.Load(at); err != nil {
 		return 0, err
 	}
 	end = e.End.Load()

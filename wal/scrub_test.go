@@ -259,9 +259,9 @@ func TestScrubTellsAnErrorOfReadingFromDamage(t *testing.T) {
 		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: onFile(vfs.ReadAt, segment2)})
 		l.reopen()
 		passes(time.Minute)
-		require.Equal(t, []uint64{3, 4}, seen.sound)
+		require.Equal(t, []uint64{1, 3, 4}, seen.sound)
 		require.Zero(t, l.Stats().Damaged)
-		require.Len(t, seen.errs, 2, "where the first ends the second tells")
+		require.Len(t, seen.errs, 1)
 		for _, err := range seen.errs {
 			require.ErrorIs(t, err, syscall.EIO)
 			require.NotErrorIs(t, err, ErrCorrupt)

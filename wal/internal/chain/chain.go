@@ -28,6 +28,7 @@ type Chain struct {
 	Meta    atomic.Pointer[[]byte]
 	list    atomic.Pointer[List]
 
+	log     atomic.Pointer[segment.LogID] // of the segments; nil before Show
 	closed  atomic.Bool
 	Rewinds Rewinds
 	News    Signal        // fires after each change
@@ -90,6 +91,8 @@ func (c *Chain) Show(list List, plan *recovery.Plan) {
 	if n := len(list); n > 0 {
 		list[n-1].found(plan.Last)
 	}
+	log := plan.Front.Log
+	c.log.Store(&log)
 	c.SetList(list)
 	c.First.Store(plan.Front.First)
 	if meta := plan.Meta; meta != nil { // a copy, since a pointer into the plan would keep all of it
@@ -101,79 +104,9 @@ func (c *Chain) Show(list List, plan *recovery.Plan) {
 	c.Last.Store(plan.Next - 1)
 }
 
-// At returns the index of the last segment that begins at or below lsn, or 0 if there is none. It
-// loads that segment. If the list is empty, the error is ErrGone.
-func (l List) At(lsn LSN) (int, error) {
-	if len(l) == 0 {
-		return 0, ErrGone
-	}
-	var failed error
-	n := sort.Search(len(l), func(i int) bool {
-		if failed == nil {
-			failed = l[i].LoadHead()
-		}
-		return failed != nil || l[i].Base() > lsn
-	})
-	if failed != nil {
-		return 0, failed
-	}
-	at := max(0, n-1)
-	return at, l.Load(at)
-}
-
-// Find loads and returns the segment that has record lsn.
-func (l List) Find(lsn LSN) (*Segment, error) {
-	at, err := l.At(lsn)
-	if err != nil {
-		return nil, err
-	}
-	if lsn < l[at].Base() {
-		return nil, l[at].Lacks(lsn)
-	}
-	return l[at], nil
-}
-
-// Load sets Header, First and End of l[at], if they are not known yet. The next segment says where
-// l[at] ends.
-func (l List) Load(at int) error {
-	s := l[at]
-	if err := s.LoadHead(); err != nil {
-		return err
-	}
-	if s.End.Load() != 0 || at+1 >= len(l) {
-		return nil
-	}
-	next := l[at+1]
-	if err := next.LoadHead(); err != nil {
-		return err
-	}
-	if err := next.Follows(s); err != nil {
-		return err
-	}
-	s.End.CompareAndSwap(0, next.First.Prev.Length)
-	return nil
-}
-
 // From returns the index of the first segment with the given id or a higher one.
 func (l List) From(id uint64) int {
 	return sort.Search(len(l), func(i int) bool { return l[i].ID >= id })
-}
-
-// EndAfter returns where the log ends if last is its last record. first is its first record.
-func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
-	at, err := l.At(max(last, first))
-	if err != nil {
-		return segment.Pin{}, err
-	}
-	if at > 0 && last+1 == l[at].Base() {
-		at--
-	}
-	if err := l.Load(at); err != nil {
-		return segment.Pin{}, err
-	}
-	s := l[at]
-	end, sum, err := s.LocateBy(s.index.Load(), s.End.Load(), last)
-	return segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: end, Durable: end, Chain: sum, Last: last}, err
 }
 
 // Drop calls Drop for each segment.

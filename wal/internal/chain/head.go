@@ -1,6 +1,10 @@
 package chain
 
-import "github.com/tidemark/tidemark/segment"
+import (
+	"fmt"
+
+	"github.com/tidemark/tidemark/segment"
+)
 
 // This file reads the parts of a segment that lead to its records: the head, which is the header
 // and the opening group, and the index.
@@ -23,6 +27,9 @@ func (s *Segment) LoadHead() error {
 	f := segment.File{ReaderAt: file, Path: s.Path}
 	if f.Header, err = segment.ReadHeader(file, s.Path, s.ID); err != nil {
 		return err
+	}
+	if log := s.chain.log.Load(); log != nil && f.Header.Log != *log {
+		return &segment.CorruptError{Path: s.Path, Reason: fmt.Sprintf("the segment is of log %s, want %s", f.Header.Log, *log)}
 	}
 	if err := f.ReadFirst(info.Size); err != nil {
 		return err

@@ -46,8 +46,9 @@ type Segment struct {
 	indexed   *list.Element // its place in Indexes.list; nil: none
 	indexSize int64         // its bytes in Indexes.bytes
 
-	loaded atomic.Bool                   // Header and First are set, and will not change
-	index  atomic.Pointer[segment.Index] // nil: to be read, or built
+	loaded   atomic.Bool                   // Header and First are set, and will not change
+	index    atomic.Pointer[segment.Index] // nil: to be read, or built
+	sealedAt atomic.Pointer[LSN]           // the last LSN, if End is from the seal
 }
 
 // fileOpen is far above any number of users.

@@ -1,0 +1,122 @@
+package chain
+
+import (
+	"errors"
+	"math"
+
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file finds the segment of a record. A segment whose head cannot be read hides only its own
+// records: the search goes around it, and the segment before it takes its end from its seal.
+
+// At returns the index of the last segment that begins at or below lsn, or 0 if there is none. It
+// loads that segment. If record lsn may be in a segment that cannot be loaded, At returns the error
+// of that segment. If the list is empty, the error is ErrGone.
+func (l List) At(lsn LSN) (int, error) {
+	if len(l) == 0 {
+		return 0, ErrGone
+	}
+	for at := l.search(lsn); ; at++ {
+		if err := l.Load(at); err != nil || at+1 == len(l) {
+			return at, err
+		}
+		err := l[at+1].LoadHead()
+		if last := l[at].sealedAt.Load(); err != nil && (last == nil || lsn > *last) {
+			return at, err
+		}
+		if err != nil || l[at+1].Base() > lsn { // otherwise the search met an error that has passed
+			return at, nil
+		}
+	}
+}
+
+// search returns the index of the last segment whose head can be read and that begins at or below
+// lsn, or 0 if there is none.
+func (l List) search(lsn LSN) (at int) {
+	for from, to := 0, len(l); from < to; {
+		middle := (from + to) / 2
+		i := middle
+		for i < to && l[i].LoadHead() != nil {
+			i++
+		}
+		if i < to && l[i].Base() <= lsn {
+			at, from = i, i+1
+		} else {
+			to = middle
+		}
+	}
+	return at
+}
+
+// Find loads and returns the segment that has record lsn.
+func (l List) Find(lsn LSN) (*Segment, error) {
+	at, err := l.At(lsn)
+	if err != nil {
+		return nil, err
+	}
+	if lsn < l[at].Base() {
+		return nil, l[at].Lacks(lsn)
+	}
+	return l[at], nil
+}
+
+// Load sets Header, First and End of l[at], if they are not known yet. The next segment says where
+// l[at] ends.
+func (l List) Load(at int) error {
+	s := l[at]
+	if err := s.LoadHead(); err != nil {
+		return err
+	}
+	if s.End.Load() != 0 || at+1 >= len(l) {
+		return nil
+	}
+	next := l[at+1]
+	if err := next.LoadHead(); err != nil {
+		if errors.Is(err, ErrGone) || !s.endAtSeal(next.ID) {
+			return err
+		}
+		return nil
+	}
+	if err := next.Follows(s); err != nil {
+		return err
+	}
+	s.End.CompareAndSwap(0, next.First.Prev.Length)
+	return nil
+}
+
+// endAtSeal sets End to the end in the seal of s, if s has a seal that names the segment next.
+// Without such a seal, next may have begun with a truncation that dropped any records of s.
+func (s *Segment) endAtSeal(next uint64) bool {
+	var scan segment.Scanner
+	for scan.Start(&s.File, math.MaxInt64); scan.Next() == segment.StepGroup; scan.SkipGroup() {
+		if scan.Group().Kind != segment.KindSeal || scan.Next() != segment.StepFrame {
+			continue
+		}
+		seal, ok := segment.DecodeSeal(scan.Frame())
+		if !ok || seal.Next != next {
+			return false
+		}
+		s.sealedAt.Store(&seal.Last)
+		s.End.CompareAndSwap(0, seal.Length)
+		return true
+	}
+	return false
+}
+
+// EndAfter returns where the log ends if last is its last record. first is its first record.
+func (l List) EndAfter(last, first LSN) (segment.Pin, error) {
+	at, err := l.At(max(last, first))
+	if err != nil {
+		return segment.Pin{}, err
+	}
+	if at > 0 && last+1 == l[at].Base() {
+		at--
+	}
+	if err := l.Load(at); err != nil {
+		return segment.Pin{}, err
+	}
+	s := l[at]
+	end, sum, err := s.LocateBy(s.index.Load(), s.End.Load(), last)
+	return segment.Pin{ID: s.ID, Salt: s.Header.Salt, Length: end, Durable: end, Chain: sum, Last: last}, err
+}
