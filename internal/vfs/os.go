@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -28,8 +27,10 @@ const (
 // Allocate writes zeros.
 //
 // Lock is flock of the directory on Unix, and LockFileEx of the file on Windows. On other systems
-// it fails with errors.ErrUnsupported. SyncDir is fsync of the directory. Windows has no such call:
-// there SyncDir does nothing, and the journal of NTFS decides when a name is durable.
+// it fails with errors.ErrUnsupported. SyncDir is fsync or FlushFileBuffers of the directory.
+//
+// On Windows, renames write through to the disk, and open files can be replaced and removed. If
+// another program forbids that, Rename and Remove wait for it for up to two seconds.
 //
 // All logs of the process share one [Pool] of descriptors. Idle files keep at most a quarter of the
 // descriptors that the process may have.
@@ -68,27 +69,15 @@ func (osFS) Abs(name string) (string, error) {
 
 func (osFS) Mkdir(dir string) error { return os.Mkdir(dir, dirPerm) }
 
-func (osFS) List(dir string) ([]string, error) {
-	d, err := os.Open(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer d.Close()
-	names, err := d.Readdirnames(0)
-	if err != nil {
-		return nil, err
-	}
-	slices.Sort(names)
-	return names, nil
-}
+func (osFS) List(dir string) ([]string, error) { return osList(dir) }
 
 func (osFS) Create(name string) (File, error) {
-	f, err := osOpen(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, filePerm)
+	f, err := OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, filePerm)
 	return newOSFile(f, new(atomic.Uint64), err)
 }
 
 func (osFS) Open(name string, mode Mode) (File, error) {
-	f, err := osOpen(name, mode.flag(), 0)
+	f, err := OpenFile(name, mode.flag(), 0)
 	return newOSFile(f, new(atomic.Uint64), err)
 }
 
@@ -100,9 +89,9 @@ func (m Mode) flag() int {
 	return os.O_RDONLY
 }
 
-func (osFS) Rename(from, to string) error    { return os.Rename(from, to) }
+func (osFS) Rename(from, to string) error    { return osRename(from, to) }
 func (osFS) RenameNew(from, to string) error { return osRenameNew(from, to) }
-func (osFS) Remove(name string) error        { return os.Remove(name) }
+func (osFS) Remove(name string) error        { return osRemove(name) }
 func (osFS) Link(from, to string) error      { return os.Link(from, to) }
 func (osFS) SyncDir(dir string) error        { return osSyncDir(dir) }
 func (osFS) IsRoot(dir string) bool          { return osIsRoot(dir) }
@@ -132,13 +121,13 @@ func (o osFS) Lock(name string) (LockedDir, error) {
 		return nil, err
 	}
 	perm := o.permIn(dir)
-	file, err := osOpen(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
+	file, err := OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err == nil { // it is new: another one may be a link to any file
 		osGive(file, dir)
 		if o.perm == 0 && perm != filePerm {
 			_ = file.Chmod(perm) // despite the umask; some file systems have no modes
 		}
-	} else if file, err = osOpen(name, os.O_RDWR|os.O_CREATE, perm); err != nil {
+	} else if file, err = OpenFile(name, os.O_RDWR|os.O_CREATE, perm); err != nil {
 		dir.Close()
 		return nil, err
 	}

@@ -2,7 +2,11 @@
 
 package vfs
 
-import "errors"
+import (
+	"errors"
+	"io/fs"
+	"sync"
+)
 
 // allocate writes zeros, which reserves space on every system.
 func (f *osFile) allocate(old, size int64) error { return f.writeZeros(old, size) }
@@ -31,18 +35,38 @@ func (f *osFile) InPlace() bool { return false }
 // born is 0: APFS does not reuse inode numbers, and of the others this is not known.
 func (f *osFile) born() (at uint64, lasts bool, err error) { return 0, true, nil }
 
-// everySync is used on Linux only.
-type everySync struct{}
+// everySync has memory for the call that follows every sync, so that it allocates nothing. The
+// function is made once, and sets err.
+type everySync struct {
+	mu    sync.Mutex
+	named func(fd uintptr)
+	err   error
+	links linkCount
+}
 
 // Sync implements [File].
 func (f *osFile) Sync() error {
 	if err := f.File.Sync(); err != nil {
 		return f.named(err)
 	}
-	if info, err := f.Stat(); err != nil || info.Links > 0 {
-		return err
+	s := &f.every
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.named == nil {
+		s.named = func(fd uintptr) {
+			var n int
+			if n, s.err = s.links.of(fd); s.err == nil && n == 0 {
+				s.err = ErrRemoved
+			}
+		}
 	}
-	return pathError("sync", f.name, ErrRemoved)
+	if f.raw.Control(s.named) != nil {
+		s.err = fs.ErrClosed // the only reason why it is not called
+	}
+	if s.err != nil {
+		return pathError("sync", f.name, s.err)
+	}
+	return nil
 }
 
 // WriteAt implements [File].

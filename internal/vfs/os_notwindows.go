@@ -3,8 +3,10 @@
 package vfs
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 )
 
@@ -14,8 +16,35 @@ var full []error
 // errTooLarge is an error for which IsNoSpace is true.
 const errTooLarge = syscall.EFBIG
 
-func osOpen(name string, flag int, perm os.FileMode) (*os.File, error) {
+// OpenFile is os.OpenFile. Like the next three, it does more on Windows.
+func OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 	return os.OpenFile(name, flag, perm)
+}
+
+// ReadFile is os.ReadFile.
+func ReadFile(name string) ([]byte, error) { return os.ReadFile(name) }
+
+// ReadDir is os.ReadDir.
+func ReadDir(dir string) ([]fs.DirEntry, error) { return os.ReadDir(dir) }
+
+// StatName is os.Stat.
+func StatName(name string) (fs.FileInfo, error) { return os.Stat(name) }
+
+func osRename(from, to string) error { return os.Rename(from, to) }
+func osRemove(name string) error     { return os.Remove(name) }
+
+func osList(dir string) ([]string, error) {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer d.Close()
+	names, err := d.Readdirnames(0)
+	if err != nil {
+		return nil, err
+	}
+	slices.Sort(names)
+	return names, nil
 }
 
 func osSyncDir(dir string) error {

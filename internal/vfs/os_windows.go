@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"io"
 	"io/fs"
 	"os"
 
@@ -17,44 +18,88 @@ var full = []error{
 // errTooLarge is an error for which IsNoSpace is true, beside EFBIG.
 const errTooLarge = windows.ERROR_FILE_TOO_LARGE
 
-// osOpen is os.OpenFile, but other programs may rename and remove the open file.
-func osOpen(name string, flag int, _ fs.FileMode) (*os.File, error) {
-	access := uint32(windows.GENERIC_READ)
-	if flag&os.O_RDWR != 0 {
-		access |= windows.GENERIC_WRITE
+// OpenFile is os.OpenFile, but the open file can be renamed, replaced and removed. That does not
+// hold with os.O_APPEND or os.O_SYNC.
+func OpenFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
+	if flag&os.O_CREATE != 0 {
+		_ = inSteps.finish(name) // it fails if the file exists
 	}
-	disposition := uint32(windows.OPEN_EXISTING)
-	switch {
-	case flag&os.O_EXCL != 0:
-		disposition = windows.CREATE_NEW
-	case flag&os.O_CREATE != 0:
-		disposition = windows.OPEN_ALWAYS
-	}
-	path, err := windows.UTF16PtrFromString(name)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
-	}
-	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
-	h, err := windows.CreateFile(path, access, share, nil, disposition, windows.FILE_ATTRIBUTE_NORMAL, 0)
-	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: name, Err: err}
-	}
-	return os.NewFile(uintptr(h), name), nil
+	return find(name, func(name string) (*os.File, error) { return openFile(name, flag, perm) })
 }
 
-// osSyncDir only checks that the directory exists: see OS.
-func osSyncDir(dir string) error {
-	fi, err := os.Stat(dir)
-	if err == nil && !fi.IsDir() {
-		err = &fs.PathError{Op: "syncdir", Path: dir, Err: windows.ERROR_DIRECTORY}
+func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
+	const known = os.O_WRONLY | os.O_RDWR | os.O_CREATE | os.O_EXCL | os.O_TRUNC
+	if flag&^known != 0 {
+		return os.OpenFile(name, flag, perm)
 	}
-	return err
+	access, attributes := uint32(windows.GENERIC_READ|windows.GENERIC_WRITE), uint32(windows.FILE_ATTRIBUTE_NORMAL)
+	switch {
+	case flag == os.O_RDONLY:
+		access, attributes = windows.GENERIC_READ, windows.FILE_FLAG_BACKUP_SEMANTICS // it may be a directory
+	case flag&os.O_WRONLY != 0:
+		access = windows.GENERIC_WRITE
+	}
+	if flag&os.O_CREATE != 0 && perm&0o200 == 0 {
+		attributes = windows.FILE_ATTRIBUTE_READONLY
+	}
+	disposition := uint32(windows.OPEN_EXISTING)
+	switch flag & (os.O_CREATE | os.O_EXCL) {
+	case os.O_CREATE | os.O_EXCL:
+		disposition = windows.CREATE_NEW
+		attributes |= windows.FILE_FLAG_OPEN_REPARSE_POINT // a symbolic link takes the name too
+	case os.O_CREATE:
+		disposition = windows.OPEN_ALWAYS
+	}
+	h, err := openShared(name, access, disposition, attributes)
+	if err == windows.ERROR_ACCESS_DENIED {
+		return os.OpenFile(name, flag, perm) // it tells a directory from a lack of rights
+	}
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	f := os.NewFile(uintptr(h), name)
+	if flag&os.O_TRUNC != 0 {
+		if err := truncateRegular(f); err != nil {
+			_ = f.Close() // err is the cause
+			return nil, err
+		}
+	}
+	return f, nil
+}
+
+// truncateRegular empties f, unless it is a device or a pipe.
+func truncateRegular(f *os.File) error {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+	return f.Truncate(0)
+}
+
+// openShared is CreateFile. Other handles may read, write, rename and remove the file.
+func openShared(name string, access, disposition, attributes uint32) (windows.Handle, error) {
+	path, err := windows.UTF16PtrFromString(name)
+	if err != nil {
+		return windows.InvalidHandle, err
+	}
+	const share = windows.FILE_SHARE_READ | windows.FILE_SHARE_WRITE | windows.FILE_SHARE_DELETE
+	return windows.CreateFile(path, access, share, nil, disposition, attributes, 0)
+}
+
+// ReadFile is os.ReadFile, but the file can be replaced and removed meanwhile.
+func ReadFile(name string) ([]byte, error) {
+	f, err := OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
 }
 
 // osDescriptors returns how many handles this process may have. Windows allows far more.
 func osDescriptors() int { return 1 << 20 }
 
-// osIsRoot is false: directories are never synced.
+// osIsRoot is false: SyncDir needs no right to the directory above a volume.
 func osIsRoot(string) bool { return false }
 
 // identity returns the number of names and the id of the file.
@@ -64,6 +109,16 @@ func (f *osFile) identity(os.FileInfo) (links int, id FileID, err error) {
 		return windows.GetFileInformationByHandle(windows.Handle(fd), &info)
 	})
 	return int(info.NumberOfLinks), FileID{uint64(info.VolumeSerialNumber), uint64(info.FileIndexHigh)<<32 | uint64(info.FileIndexLow)}, err
+}
+
+// linkCount has the memory for a call that counts the names of a file.
+type linkCount struct {
+	info windows.ByHandleFileInformation
+}
+
+func (c *linkCount) of(fd uintptr) (int, error) {
+	err := windows.GetFileInformationByHandle(windows.Handle(fd), &c.info)
+	return int(c.info.NumberOfLinks), err
 }
 
 // osLock locks the open file. Closing f unlocks it.

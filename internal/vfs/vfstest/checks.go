@@ -45,6 +45,10 @@ func directories(s *suite) {
 // caseless says that file systems here mostly take "b" and "B" for one name.
 const caseless = runtime.GOOS == "windows" || runtime.GOOS == "darwin"
 
+// seesRemoval says that an open file has no links once it is removed. On Windows that depends on the
+// file system.
+const seesRemoval = runtime.GOOS != "windows"
+
 func create(s *suite) {
 	f := s.create("f", "")
 	s.holds(f, "")
@@ -237,15 +241,14 @@ func renameOpen(s *suite) {
 	g := s.open("seg", vfs.ReadOnly)
 	s.holds(g, "onetwo")
 	s.ok(f.Close())
-	if runtime.GOOS != "windows" {
-		s.ok(s.create("new", "new").Close())
-		s.ok(s.fs.Rename(s.path("new"), s.path("seg")))
-		s.holds(g, "onetwo")
+	s.ok(s.create("new", "new").Close())
+	s.ok(s.fs.Rename(s.path("new"), s.path("seg")))
+	s.holds(g, "onetwo")
+	if seesRemoval {
 		s.links(g, 0)
-		h := s.open("seg", vfs.ReadOnly)
-		s.holds(h, "new")
-		s.ok(h.Close())
 	}
+	s.has("seg", "new")
+	s.lists(s.dir, "seg")
 	s.ok(g.Close())
 }
 
@@ -284,14 +287,14 @@ func removeDir(s *suite) {
 
 // removeOpen is about files that are open when they lose their last name.
 func removeOpen(s *suite) {
-	if runtime.GOOS == "windows" {
-		return
-	}
 	f := s.create("f", "abc")
 	s.ok(s.fs.Remove(s.path("f")))
-	s.links(f, 0)
+	s.lists(s.dir)
 	s.write(f, "def", 3)
-	s.is(f.Sync(), vfs.ErrRemoved)
+	if seesRemoval {
+		s.links(f, 0)
+		s.is(f.Sync(), vfs.ErrRemoved)
+	}
 	g := s.create("f", "new")
 	s.holds(f, "abcdef")
 	s.holds(g, "new")
