@@ -3,6 +3,7 @@ package vfs_test
 import (
 	"errors"
 	"io"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -103,6 +104,9 @@ func TestConformanceFindsFaults(t *testing.T) {
 		{"closed", vfs.Sync, mute},
 		{"concurrent", vfs.WriteAt, skip},
 	} {
+		if tc.group == "lockgone" && runtime.GOOS == "windows" { // it has no such promise
+			continue
+		}
 		m := vfs.NewMem()
 		require.NoError(t, m.Mkdir("/t"))
 		err := vfstest.Run(vfs.Wrap(m, func(c vfs.Call, do func(int) (int, error)) (int, error) {

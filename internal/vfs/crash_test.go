@@ -3,6 +3,7 @@ package vfs_test
 import (
 	"errors"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -154,7 +155,7 @@ func TestRenamedDirectoryHasOneName(t *testing.T) {
 	leaves(t, c, "d/ d/e/ d/e/a=A", "x/ x/e/ x/e/a=A", "y/ y/e/ y/e/a=A")
 	play(t, c, "create y/b", "syncdir y", "syncdir .", "write y/e/a 0 B")
 	leaves(t, c, "y/ y/b= y/e/ y/e/a=A", "y/ y/b= y/e/ y/e/a=B")
-	require.Equal(t, "y/e/a", c.State().Choices()[0].Name)
+	require.Equal(t, "y/e/a", filepath.ToSlash(c.State().Choices()[0].Name))
 	require.Error(t, c.Rename("y", "y/e/y"))
 }
 
@@ -191,7 +192,7 @@ func TestRenameIntoAnotherDirectoryIsOneChange(t *testing.T) {
 		play(t, c, "mkdir d", "mkdir e", "create d/a", "write d/a 0 A", "sync d/a", "create e/a", "syncdir d", "syncdir e", "syncdir .")
 		play(t, c, "create e/b", "create d/c", "rename d/a e/a", "remove e/b")
 		s := c.State()
-		require.Contains(t, s.Describe(s.Newest()), "1/2 entry e/a rename from d/a\n")
+		require.Contains(t, filepath.ToSlash(s.Describe(s.Newest())), "1/2 entry e/a rename from d/a\n")
 		leaves(t, c, append(
 			each([]string{"d/ d/a=A", "d/ d/a=A d/c="}, []string{" e/ e/a=", " e/ e/a= e/b="}),
 			each([]string{"d/", "d/ d/c="}, []string{" e/ e/a=A", " e/ e/a=A e/b="})...)...)

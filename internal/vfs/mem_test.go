@@ -142,7 +142,7 @@ func TestMemNamesAreCleaned(t *testing.T) {
 	f, err := m.Create("/d/../d/e/f")
 	require.NoError(t, err)
 	require.NoError(t, f.Close())
-	_, err = m.Create("//d/e/f")
+	_, err = m.Create("/d//e/f")
 	require.ErrorIs(t, err, fs.ErrExist)
 	require.ErrorIs(t, m.Mkdir("/"), fs.ErrExist)
 	require.ErrorIs(t, m.Mkdir("."), fs.ErrExist)
