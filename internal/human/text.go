@@ -179,6 +179,33 @@ func ReadFile(path string) ([]byte, error) {
 	return data, nil
 }
 
+// NextLine returns the bytes that add a line to the file data, in its encoding and with its line ends.
+func NextLine(data []byte, line string) ([]byte, error) {
+	text, err := Text(data)
+	if err != nil {
+		return nil, err
+	}
+	encode := func(s string) []byte { return []byte(s) }
+	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
+		if bytes.HasPrefix(data, order.AppendUint16(nil, 0xfeff)) {
+			encode = func(s string) (out []byte) {
+				for _, unit := range utf16.Encode([]rune(s)) {
+					out = order.AppendUint16(out, unit)
+				}
+				return out
+			}
+		}
+	}
+	end := "\n"
+	if bytes.Contains(data, encode("\r\n")) {
+		end = "\r\n"
+	}
+	if len(text) > 0 && text[len(text)-1] != '\n' {
+		line = end + line
+	}
+	return encode(line + end), nil
+}
+
 // LineAt returns the number of the line that has the byte at off. The first line is 1.
 func LineAt(text []byte, off int64) int {
 	return 1 + bytes.Count(text[:max(0, min(off, int64(len(text))))], []byte{'\n'})
