@@ -1,8 +1,6 @@
 package main
 
 import (
-	"bufio"
-	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -10,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -23,6 +22,10 @@ newline. If there is no log in DIR, append creates one. It returns when all line
 are durable, and prints their LSNs and the rate. If it fails, it says how many
 lines are durable. A line has at most 16 MiB.
 
+append drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in
+CRLF, it drops the CR. It reports each of these on the standard error. In a pipe,
+the first lines decide: if they end in CRLF, a later line without CR is an error.
+
 append opens the log for writing. So it repairs what a crash has left, and fails
 if another program has the log open for writing.`,
 	examples: []example{
@@ -34,6 +37,7 @@ if another program has the log open for writing.`,
 		a := &appender{tool: t}
 		flags.IntVar(&a.batch, "batch", 1, "write `N` lines as one batch: a crash keeps all of them or none")
 		flags.Int64Var(&a.segmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
+		flags.BoolVar(&a.raw, "raw", false, "keep the exact bytes of each line, also a byte-order mark and a CR")
 		return func(args []string) (int, error) { return exitSound, a.run(args) }
 	},
 }
@@ -60,6 +64,7 @@ type appender struct {
 	*tool
 	batch       int
 	segmentSize int64
+	raw         bool
 
 	log   *wal.Log
 	lines int
@@ -70,14 +75,21 @@ func (a *appender) run(args []string) (err error) {
 	if a.batch < 1 {
 		return fmt.Errorf("append: -batch is %d, want at least 1", a.batch)
 	}
-	in, name := a.stdin, "standard input"
+	in, name := &human.Lines{In: a.stdin, Max: wal.DefaultMaxRecordSize}, "standard input"
+	if stdin, ok := a.stdin.(*input); ok {
+		in.File, _ = stdin.in.(*os.File)
+	}
 	if len(args) == 2 {
 		file, err := os.Open(args[1])
 		if err != nil {
 			return err
 		}
 		defer file.Close()
-		in, name = file, args[1]
+		in.In, in.File, name = file, file, args[1]
+	}
+	in.Note = func(text string) { fmt.Fprintf(a.stderr, "walctl: %s: %s (-raw keeps the exact bytes)\n", name, text) }
+	if a.raw {
+		in.Form = human.Raw
 	}
 	a.log, err = wal.Open(args[0], &wal.Options{FS: a.fsys, SegmentSize: a.segmentSize})
 	if err != nil {
@@ -103,25 +115,23 @@ func (a *appender) run(args []string) (err error) {
 }
 
 // appendLines appends every line of in. It does not wait until they are durable.
-func (a *appender) appendLines(in io.Reader, name string) error {
-	lines := bufio.NewScanner(in)
-	lines.Buffer(nil, wal.DefaultMaxRecordSize+1) // +1 for the newline
-	lines.Split(splitLines)
+func (a *appender) appendLines(in *human.Lines, name string) error {
 	var b wal.Batch
-	for lines.Scan() && lines.Err() == nil { // after an error the last line may not be whole
+	line, err := in.Next()
+	for ; err == nil; line, err = in.Next() {
 		a.lines++
-		a.bytes += int64(len(lines.Bytes()))
-		b.Add(lines.Bytes())
+		a.bytes += int64(len(line))
+		b.Add(line)
 		if b.Len() == a.batch {
 			if err := a.appendBatch(&b, name); err != nil {
 				return err
 			}
 		}
 	}
-	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
+	if errors.Is(err, human.ErrTooLong) {
 		return fmt.Errorf("append: %s, line %d: longer than %d bytes", name, a.lines+1, wal.DefaultMaxRecordSize)
-	} else if err != nil {
-		return fmt.Errorf("append: %s, line %d: %w", name, a.lines+1, err)
+	} else if err != io.EOF {
+		return fmt.Errorf("append: %s, line %d: %w", name, a.lines+1, human.Advise(err, "-raw"))
 	}
 	if b.Len() > 0 {
 		return a.appendBatch(&b, name)
@@ -135,16 +145,4 @@ func (a *appender) appendBatch(b *wal.Batch, name string) error {
 	}
 	b.Reset()
 	return nil
-}
-
-// splitLines works like bufio.ScanLines, but keeps a carriage return: the record has all bytes
-// of the line.
-func splitLines(data []byte, atEOF bool) (int, []byte, error) {
-	if i := bytes.IndexByte(data, '\n'); i >= 0 {
-		return i + 1, data[:i], nil
-	}
-	if atEOF && len(data) > 0 {
-		return len(data), data, nil
-	}
-	return 0, nil, nil
 }

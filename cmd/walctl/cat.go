@@ -5,8 +5,8 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"strconv"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -40,7 +40,7 @@ func (l catLine) String() string { return string(l.Data) }
 func (t *tool) cat(dir string, args []string) (int, error) {
 	lsns := make([]segment.LSN, len(args))
 	for i, arg := range args {
-		n, err := strconv.ParseUint(arg, 10, 64)
+		n, err := human.Uint(arg, math.MaxUint64)
 		if err != nil || n == 0 {
 			return exitError, fmt.Errorf("cat: %q is no LSN: want a number from 1 on", arg)
 		}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -10,6 +9,8 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+
+	"github.com/tidemark/tidemark/internal/human"
 )
 
 // decoder runs the program of -decode, which gets the data of each record as a line in hexadecimal
@@ -60,7 +61,7 @@ func (t *tool) startDecoder(command string) (*decoder, error) {
 	}
 	go func() {
 		defer close(d.ended)
-		if d.err = d.print(bufio.NewReader(out)); d.err != nil {
+		if d.err = d.print(out); d.err != nil {
 			stop() // so that no write to the program waits
 		}
 	}()
@@ -96,7 +97,11 @@ func (d *decoder) put(v fmt.Stringer) error {
 }
 
 // print prints the output in its order.
-func (d *decoder) print(answers *bufio.Reader) error {
+func (d *decoder) print(out io.Reader) error {
+	answers, _, err := human.Decode(out)
+	if err != nil {
+		return err
+	}
 	for w := range d.queue {
 		if w.record != nil {
 			text, err := answers.ReadString('\n')

@@ -97,7 +97,7 @@ func TestDamagedSegment(t *testing.T) {
 func TestAppendSaysHowMuchIsDurable(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
 		fsys := vfs.NewMem()
-		r := walctl(fsys, "a\nb\r\n\nlast, without newline", "append", dir)
+		r := walctl(fsys, "a\nb\r\n\nlast, without newline", "append", "-raw", dir)
 		require.Equal(t, result{0, "durable: records 1 to 4; 24 B in 0s, 4000000 lines a second\n", ""}, r)
 		r = walctl(fsys, "5\n6\n7\n", "append", "-batch", "2", "--", dir)
 		require.Equal(t, result{0, "durable: records 5 to 7; 3 B in 0s, 3000000 lines a second\n", ""}, r)

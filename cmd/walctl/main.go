@@ -180,6 +180,7 @@ func isHelp(arg string) bool { return arg == "-h" || arg == "-help" || arg == "-
 func (t *tool) prepare(c *command) (*flag.FlagSet, action) {
 	flags := flag.NewFlagSet(c.name, flag.ContinueOnError)
 	do := c.setup(t, flags)
+	flags.VisitAll(humanize)
 	if c.prints != nil {
 		flags.BoolVar(&t.json, "json", false, "print JSON, one object a line")
 	}

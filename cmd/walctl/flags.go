@@ -1,0 +1,57 @@
+package main
+
+import (
+	"flag"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/human"
+)
+
+// humanize makes a flag that holds a number or a duration accept the forms of package human. By
+// itself, package flag reads 010 as octal. A flag whose usage names its value `BYTES` takes a size.
+func humanize(f *flag.Flag) {
+	value, ok := f.Value.(flag.Getter)
+	if !ok {
+		return
+	}
+	switch value.Get().(type) {
+	case int, int64, uint, uint64, time.Duration:
+		name, _ := flag.UnquoteUsage(f)
+		f.Value = humanValue{value, name == "BYTES"}
+	}
+}
+
+// humanValue passes a text to a value of package flag, in the form that has one meaning there.
+type humanValue struct {
+	flag.Getter
+	isSize bool
+}
+
+// Set implements [flag.Value].
+func (v humanValue) Set(text string) error {
+	plain, err := v.plain(text)
+	if err != nil {
+		return err
+	}
+	return v.Getter.Set(plain)
+}
+
+func (v humanValue) plain(text string) (string, error) {
+	switch v.Get().(type) {
+	case time.Duration:
+		d, err := human.Duration(text)
+		return d.String(), err
+	case uint, uint64:
+		if !v.isSize {
+			n, err := human.Uint(text, math.MaxUint64)
+			return fmt.Sprint(n), err
+		}
+	}
+	n, err := human.Int(text, math.MinInt64, math.MaxInt64)
+	if err != nil && v.isSize {
+		n, err = human.Size(text)
+	}
+	return fmt.Sprint(n), err
+}
