@@ -28,7 +28,9 @@ func long(t *testing.T) (d *dir, parts []*part) {
 }
 
 // ofScan reports whether c reads more of a segment than its head.
-func ofScan(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Size > 4096 && c.Name != "log/FRONT" }
+func ofScan(c vfs.Call) bool {
+	return c.Op == vfs.ReadAt && c.Size > 4096 && filepath.ToSlash(c.Name) != "log/FRONT"
+}
 
 // slow is a file system on which each read of a scan takes some milliseconds, more in older
 // segments, and what of it is in use.

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -54,7 +55,7 @@ func TestParanoidRefusesWhateverIsOutOfOrder(t *testing.T) {
 		if test.file != "" {
 			var at *segment.CorruptError
 			require.ErrorAs(t, p.Refusal(), &at)
-			require.Equal(t, "log/"+test.file, at.Path)
+			require.Equal(t, "log/"+test.file, filepath.ToSlash(at.Path))
 			require.Equal(t, test.lsn, at.LSN)
 			require.NotZero(t, at.Offset)
 		}
@@ -89,7 +90,7 @@ func TestOnlyWhatACrashCanTouchIsRead(t *testing.T) {
 	})
 	names := func() (list []string) {
 		for name := range read {
-			list = append(list, strings.TrimPrefix(name, "log/"))
+			list = append(list, strings.TrimPrefix(filepath.ToSlash(name), "log/"))
 		}
 		slices.Sort(list)
 		clear(read)
@@ -438,7 +439,7 @@ func TestFrontThatContradictsTheSegmentsIsCorrupt(t *testing.T) {
 		d.changeFront(change)
 		var at *segment.CorruptError
 		require.ErrorAs(t, d.plan(Strict).Refusal(), &at, what)
-		require.Equal(t, "log/FRONT", at.Path, what)
+		require.Equal(t, "log/FRONT", filepath.ToSlash(at.Path), what)
 		p := d.plan(PointInTime)
 		require.Len(t, p.Report.Corruptions, 1, what)
 		require.Equal(t, []LSN{5, 6}, []LSN{p.Report.First, p.Report.Last}, what)

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -23,7 +24,7 @@ func TestAFileThatCannotBeReadFails(t *testing.T) {
 			d, faulty := newFaultyDir(t)
 			d.root(1, 1, 2).sync().next(2, 1).sync().mark()
 			d.ready(3)
-			faulty.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == op && c.Name == "log/"+name }})
+			faulty.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == op && c.Name == filepath.Join("log", name) }})
 			d.fails(syscall.EIO, name)
 		}
 	}

@@ -34,6 +34,7 @@ func TestErrorsNameThePathThatTheFileHas(t *testing.T) {
 			}
 			w, err := Create(fsys, dir, header(8), 1<<16, nil)
 			require.NoError(t, err)
+			defer w.Close()
 			spare := TempPath(w.Path())
 			require.NoError(t, fsys.Rename(w.Path(), spare))
 			h := header(8)

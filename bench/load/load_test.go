@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -18,12 +19,16 @@ import (
 
 // small returns the kinds of workloads of Standard, each as small as possible.
 func small() []Workload {
-	return []Workload{
+	all := []Workload{
 		Durable(2, 64), Zipf(2), Batches(2, 3, 64), Window(8, 64), Relaxed(64), OpenLoop(1_000, 64),
-		Rotation(2, 1<<10, 16<<10), Neighbour(2, 64), Computing(2, 64, 1), Reading(2, 64, 2, 1), Scan(1<<16, 64, false), Scan(1<<16, 64, true),
+		Rotation(2, 1<<10, 16<<10), Neighbour(2, 64), Computing(2, 64, 1), Reading(2, 64, 2, 1), Scan(1<<16, 64, false),
 		Points(1, 1<<16, 64), Points(2, 1<<16, 64), Opening(1<<16, 64), Verifying(1<<16, 64), OpeningSegments(3), FireAndForget(64), Truncating(3, 64),
 		Shards(2, 64), Burst(2, 64),
 	}
+	if runtime.GOOS == "linux" { // only there can a file be dropped from the page cache
+		all = append(all, Scan(1<<16, 64, true))
+	}
+	return all
 }
 
 func TestEveryWorkloadRuns(t *testing.T) {

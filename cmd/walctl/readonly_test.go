@@ -74,7 +74,7 @@ func TestNothingWritesUnlessAsked(t *testing.T) {
 				if c.Op == vfs.Link {
 					name = c.To
 				}
-				if (c.Op.Mutates() || c.Op == vfs.Lock) && (name == dir || strings.HasPrefix(name, dir+"/")) {
+				if (c.Op.Mutates() || c.Op == vfs.Lock) && (name == dir || strings.HasPrefix(filepath.ToSlash(name), dir+"/")) {
 					mu.Lock()
 					wrote = append(wrote, fmt.Sprint(c.Op, " ", name))
 					mu.Unlock()

@@ -6,13 +6,14 @@ import (
 	"crypto/rand"
 	"flag"
 	"io"
-	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+	mathrand "math/rand/v2"
 
 	"github.com/stretchr/testify/require"
 
@@ -32,7 +33,18 @@ type result struct {
 func walctl(fsys vfs.FS, stdin string, args ...string) result {
 	var out, errs bytes.Buffer
 	exit := runOn(context.Background(), fsys, args, strings.NewReader(stdin), &out, &errs)
-	return result{exit, out.String(), errs.String()}
+	return result{exit, withSlashes(out.String()), withSlashes(errs.String())}
+}
+
+// backslashed matches the relative path of a log's file as Windows writes it, also in JSON.
+var backslashed = regexp.MustCompile(`((?:^|[^\\\w.-])[\w.-]+)\\\\?([0-9][0-9a-f]*\.|[A-Z]{4})`)
+
+// withSlashes turns log\FRONT into log/FRONT, so that each golden file holds on Windows too.
+func withSlashes(text string) string {
+	if filepath.Separator == '/' {
+		return text
+	}
+	return backslashed.ReplaceAllString(text, "$1/$2")
 }
 
 // inFixedWorld runs f with a clock that stands still in the year 2000, and with the same random

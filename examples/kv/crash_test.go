@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 func numberedLines(n int) []string {
@@ -37,6 +39,7 @@ func TestCrashLosesNothing(t *testing.T) {
 }
 
 func TestCrashLoadsOnlyAPartOfTheDefaultInput(t *testing.T) {
+	need.Programs(t, "go")
 	t.Setenv(asCommand, "1")
 	code, out, errs := kv(t.TempDir(), "crash", "-rounds", "0", "-writers", "1")
 	require.Zero(t, code, errs)

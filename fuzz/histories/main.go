@@ -22,6 +22,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -58,7 +59,9 @@ func run(log string, d time.Duration, readers int, seed uint64) (did string, err
 	if err := os.Mkdir(w.copy(1), 0o700); err != nil {
 		return "", err
 	}
-	_ = w.link() // without symbolic links, no backup is restored
+	if runtime.GOOS != "windows" { // it cannot replace a link to a directory
+		_ = w.link() // without symbolic links, no backup is restored
+	}
 	if err := w.open(); err != nil {
 		return "", err
 	}

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -188,6 +189,8 @@ func (p *process) end() error {
 	case p.stderr.Len() > 0:
 		return fmt.Errorf("the process: %v", &p.stderr)
 	case errors.As(err, &exit) && !exit.Exited(), err == nil: // killed
+		return nil
+	case runtime.GOOS == "windows" && exit != nil && exit.ExitCode() == 1: // killed, since it has not complained
 		return nil
 	}
 	return err
