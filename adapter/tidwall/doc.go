@@ -24,6 +24,7 @@
 // # Differences from tidwall/wal
 //
 //   - Open locks the directory. A second Open fails until the first Log is closed.
+//   - Open reports damage with Tidemark's ErrCorrupt, and not with that of this package.
 //   - Open creates no log in a directory with other files or directories, except for hidden ones.
 //   - An entry or a batch has at most 1 GiB of data.
 //   - The options LogFormat, SegmentCacheSize and NoCopy do not change how the log works.

@@ -11,7 +11,7 @@ import (
 // caller may compare with ==.
 var (
 	// ErrCorrupt: durable data is damaged. The command walctl verify says where, and so does a line
-	// to Options.Log.Logger. It wraps [tidemark.ErrCorrupt].
+	// to Options.Log.Logger. It wraps [tidemark.ErrCorrupt]. [Open] never returns it.
 	ErrCorrupt error = &renamedError{"log corrupt", tidemark.ErrCorrupt}
 
 	// ErrClosed: the log is closed. It wraps [tidemark.ErrClosed].
@@ -63,10 +63,14 @@ func (o *Options) translate(err error) error {
 	case errors.Is(err, tidemark.ErrNotFound), errors.Is(err, tidemark.ErrTruncated):
 		return ErrNotFound
 	case errors.Is(err, tidemark.ErrCorrupt):
-		if o.Log.Logger != nil {
-			o.Log.Logger.Error("tidwall: log corrupt", "err", err)
-		}
+		o.logDamage(err)
 		return ErrCorrupt
 	}
 	return fmt.Errorf("tidwall: %w", err)
+}
+
+func (o *Options) logDamage(err error) {
+	if o.Log.Logger != nil {
+		o.Log.Logger.Error("tidwall: log corrupt", "err", err)
+	}
 }

@@ -188,7 +188,13 @@ func (l *Log) truncateBack(index uint64) error {
 	case index < first || index > last:
 		return ErrOutOfRange
 	}
-	return l.log.TruncateBack(tidemark.LSN(index))
+	if err := l.log.TruncateBack(tidemark.LSN(index)); err != nil {
+		return err
+	}
+	if from, to := l.log.Bounds(); from > to { // a program that empties the log this way may never call TruncateFront
+		_ = l.log.TruncateFront(from) // it only frees segments, and the next write reports a failed log
+	}
+	return nil
 }
 
 // Sync returns when all earlier writes are durable. Only a log with Options.NoSync needs it.

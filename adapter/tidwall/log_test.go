@@ -29,6 +29,7 @@ func TestBadUseOfALogIsNamed(t *testing.T) {
 	}
 	_, err := Open(dir, nil)
 	require.ErrorIs(t, err, tidemark.ErrLocked)
+	require.ErrorContains(t, err, "close it first")
 	require.NoError(t, l.Close())
 	require.Same(t, ErrClosed, l.Write(3, nil))
 	require.ErrorIs(t, l.Sync(), tidemark.ErrClosed)

@@ -20,8 +20,11 @@ const (
 // Open opens the log in the directory path. If there is none, it creates the log and the directory.
 // After a crash it cuts off the write that was interrupted. A nil opts means [DefaultOptions].
 //
-// The errors are [ErrCorrupt], [ErrEmptyLog], [ErrNotImported], [ErrForeign], one that names an
-// invalid option, and those of [tidemark.Open], such as [tidemark.ErrLocked].
+// The errors are [ErrEmptyLog], [ErrNotImported], [ErrForeign], one that names an invalid option,
+// and those of [tidemark.Open], such as [tidemark.ErrLocked].
+//
+// If durable data is damaged, the error is [tidemark.ErrCorrupt], and never [ErrCorrupt]. Programs
+// for tidwall/wal take that one for an interrupted write, and cut the newest file.
 func Open(path string, opts *Options) (*Log, error) {
 	if path == ":memory:" {
 		return nil, errors.New("tidwall: the path :memory: is not supported: set Options.Log.FS to Tidemark's NewMemFS()")
@@ -36,7 +39,7 @@ func Open(path string, opts *Options) (*Log, error) {
 	}
 	log, err := o.open(path)
 	if err != nil {
-		return nil, o.translate(err)
+		return nil, o.refusal(path, err)
 	}
 	l := &Log{log: log, opts: o}
 	if err := l.claim(path); err != nil {
@@ -55,6 +58,19 @@ func (o *Options) open(dir string) (*tidemark.Log, error) {
 		}
 	}
 	return tidemark.Open(dir, &o.Log)
+}
+
+// refusal returns the error of Open for an error of [tidemark.Open].
+func (o *Options) refusal(path string, err error) error {
+	switch {
+	case errors.Is(err, tidemark.ErrCorrupt):
+		o.logDamage(err)
+		return fmt.Errorf("tidwall: durable data is damaged, and this is no interrupted write: "+
+			"cut or remove no file, and run `walctl repair %q`: %w", path, err)
+	case errors.Is(err, tidemark.ErrLocked):
+		return fmt.Errorf("tidwall: %w: unlike tidwall/wal, this package allows one Log for a directory: use that Log, or close it first", err)
+	}
+	return o.translate(err)
 }
 
 // claim gives a new log its meta. For any other log it returns the reason not to use it, or nil.
