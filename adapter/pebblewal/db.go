@@ -38,6 +38,10 @@ type DB struct {
 	flushWanted chan struct{}
 	unflushed   atomic.Uint64 // bytes that Pebble got since a flush last ended
 
+	// Written by Pebble's listener.
+	flushIsFull atomic.Bool // the last flush found no space
+	hasManifest atomic.Bool // Pebble has created a manifest since Open
+
 	// Close waits for the calls, because Pebble panics if it is used after its Close.
 	gate     sync.RWMutex // orders calls.Add before the closing of closed
 	closed   chan struct{}

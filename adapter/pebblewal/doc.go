@@ -42,8 +42,9 @@
 // again. Options.Log.Logger gets the errors of truncations in the background.
 //
 // Pebble handles errors of its own files as it always does. It repeats a failed flush until that
-// succeeds, so writes, Open and Close may wait for space. It calls Logger.Fatalf if it cannot write
-// its manifest. A flush also fails if the Merger rejects a value: the DB does not check values.
+// succeeds. If that flush lacks space, new writes return wal.ErrNoSpace. Writes under way, Open and
+// Close may wait for space. Pebble calls Logger.Fatalf if it cannot write its manifest. A flush also
+// fails if the Merger rejects a value: the DB does not check values.
 //
 // # Replicas and backups
 //
@@ -54,9 +55,9 @@
 // AppliedKey. Its FormatMajorVersion and MaxRecordSize must be at least those of the original.
 //
 // All copies have one [ID]. Once a copy takes writes of its own, it uses the same LSNs for other
-// batches, and this package cannot tell the two apart. So when you restore a backup or promote a
-// replica, give it a new ID with [Detach] and [Attach]. Open and Replicate then refuse to mix its
-// data with that of the other copies.
+// batches. Replicate notices that only if the replica's last batch is still in both logs, and differs.
+// So when you restore a backup or promote a replica, give it a new ID with [Detach] and [Attach].
+// Open and Replicate then refuse to mix its data with that of the other copies.
 //
 // # From and to plain Pebble
 //

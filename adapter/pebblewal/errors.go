@@ -16,9 +16,10 @@ var (
 	ErrNoLog = errors.New("the database has no log")
 
 	// ErrMismatch: the log and Pebble's directory do not fit. They belong to different databases,
-	// or one is an older copy, or Pebble's is missing. Restore both from one checkpoint.
+	// or one is an older copy, or Pebble's is missing. Restore both from one checkpoint. If walctl
+	// repair has given up batches, you may call [Attach] with Options.LogIsLost instead.
 	// Open also returns it if dir/log has a log and Options.LogDir names another directory: then
-	// correct LogDir. [DB.Replicate] returns it for the batches of another database.
+	// correct LogDir. [DB.Replicate] returns it for the batches of another database or history.
 	ErrMismatch = errors.New("the log does not match the database")
 
 	// ErrInvalidBatch: Pebble cannot apply the batch, or the batch writes Options.AppliedKey. A

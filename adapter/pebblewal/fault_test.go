@@ -2,8 +2,10 @@ package pebblewal_test
 
 import (
 	"context"
+	"runtime"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -109,6 +111,28 @@ func TestFailedFlushKeepsTheLog(t *testing.T) {
 	require.NoError(t, db.Close())
 	d.Heal()
 	require.Equal(t, "a=1", dump(t, open(t, "db", o)))
+}
+
+func TestWritesFailWhileAFlushLacksSpace(t *testing.T) {
+	noSpace := syscall.ENOSPC
+	if runtime.GOOS == "windows" {
+		noSpace = 112 // ERROR_DISK_FULL
+	}
+	d, o := fresh()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	o.Pebble.EventListener = &pebble.EventListener{BackgroundError: func(error) { cancel() }}
+	db := open(t, "db", o)
+	add(t, db, "a=1")
+	d.Fail(waltest.Fault{Sticky: true, Err: noSpace, Match: func(c waltest.Call) bool {
+		return c.Op == waltest.Create && strings.HasSuffix(c.Name, ".sst")
+	}})
+	fails(t, db.Flush(ctx), context.Canceled, "flush")
+	err := db.Merge([]byte("a"), []byte("2"), nil)
+	d.Heal()
+	require.ErrorIs(t, err, wal.ErrNoSpace, "later writes would hang")
+	eventually(t, "space", func() bool { return db.Merge([]byte("a"), []byte("3"), nil) == nil })
+	require.Equal(t, "a=13", dump(t, reopen(t, db, o)))
 }
 
 // linkFS calls a function before each Link, which Pebble uses for a checkpoint.

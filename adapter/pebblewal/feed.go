@@ -62,14 +62,7 @@ func (db *DB) applyNext() (err error) {
 	var one pebble.Batch
 	for r.Next() {
 		rec := r.Record()
-		// Check again: the record may be from an Open with other options.
-		if err := db.check(rec.Data); err != nil {
-			return fmt.Errorf("record %d of the log: %w", rec.LSN, err)
-		}
-		if err := one.SetRepr(rec.Data); err != nil {
-			return err
-		}
-		if err := all.Apply(&one, nil); err != nil {
+		if err := db.addRecord(all, &one, rec.LSN, rec.Data); err != nil {
 			return err
 		}
 		last = rec.LSN
@@ -86,9 +79,24 @@ func (db *DB) applyNext() (err error) {
 	return db.applyMarked(all, last)
 }
 
+// addRecord adds a record of the log to all. It overwrites scratch.
+func (db *DB) addRecord(all, scratch *pebble.Batch, lsn wal.LSN, repr []byte) error {
+	// Check again: the record may be from an Open with other options.
+	if err := db.check(repr); err != nil {
+		return fmt.Errorf("record %d of the log: %w", lsn, err)
+	}
+	if err := scratch.SetRepr(repr); err != nil {
+		return err
+	}
+	return all.Apply(scratch, nil)
+}
+
 // applyMarked applies b, which has the records up to last, with its mark. The caller holds db.feed.
 func (db *DB) applyMarked(b *pebble.Batch, last wal.LSN) error {
-	m := mark{id: db.id, applied: last, durable: min(last, db.log.DurableLSN()), loose: db.loose}
+	m := mark{id: db.id, applied: last, loose: db.loose}
+	if db.log != nil { // salvage has none, and must not rely on what is left of it
+		m.durable = min(last, db.log.DurableLSN())
+	}
 	if err := b.Set(db.opts.AppliedKey, m.append(make([]byte, 0, markSize)), nil); err != nil {
 		return err
 	}

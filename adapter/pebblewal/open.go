@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,9 @@ const manySegments = 32
 // After [ErrForeign], [ErrNoLog] and [ErrMismatch], Open has dropped no batch and changed no key.
 // The other errors name an invalid option, or are those of [wal.Open] and [pebble.Open]. If the
 // database is open elsewhere, the error is wal.ErrLocked.
+//
+// If the log is damaged only in batches that Pebble has flushed, Open flushes the later ones, and
+// empties the log. Options.Log.Logger gets a warning. For other damage the error is wal.ErrCorrupt.
 func Open(dir string, opts *Options) (*DB, error) {
 	db, err := open(dir, opts, toUse)
 	if err != nil {
@@ -49,8 +53,11 @@ func Open(dir string, opts *Options) (*DB, error) {
 // Pebble has not flushed, set Options.LogIsLost. The database then gets a new [ID], so its replicas
 // need a new checkpoint.
 //
-// If the database has its log, Attach keeps that log. After a crash or an error, call Attach again.
-// The errors are those of Open, and fs.ErrNotExist if dir/pebble has no database.
+// LogIsLost also replaces a log from which walctl repair has removed batches that Pebble needs.
+// Attach keeps any log with batches that Pebble lacks, and any log that Open accepts.
+//
+// After a crash or an error, call Attach again. The errors are those of Open, and fs.ErrNotExist if
+// dir/pebble has no database.
 func Attach(dir string, opts *Options) error {
 	db, err := open(dir, opts, toAttach)
 	if err == nil {
@@ -142,19 +149,26 @@ func checkLogDir(o *Options, dir string) error {
 }
 
 func (db *DB) start(why purpose) error {
-	if err := db.openLog(why); err != nil {
-		return err
+	err := db.openLog(why)
+	switch {
+	case err == nil:
+		err = db.openPebble(why)
+	case errors.Is(err, wal.ErrCorrupt):
+		err = db.salvage(why, err)
 	}
-	if err := db.openPebble(); err != nil {
+	if err != nil {
 		return err
 	}
 	m, err := db.flushedMark()
+	isLost := why == toAttach && db.opts.LogIsLost
 	switch {
 	case err != nil:
 		return err
+	case isLost && db.isSpent(m):
+		return db.rebind(m)
 	case db.id != ID{}:
 		return db.replay(m)
-	case m != mark{} && !m.loose && !(why == toAttach && db.opts.LogIsLost):
+	case m != mark{} && !m.loose && !isLost:
 		return fmt.Errorf("%w in %s, and has had one: check Options.LogDir, put the log back, "+
 			"or call Attach with Options.LogIsLost", ErrNoLog, db.opts.LogDir)
 	case why != toUse:
@@ -213,7 +227,7 @@ func (db *DB) peek() (*pebble.DBDesc, error) {
 	return desc, err
 }
 
-func (db *DB) openPebble() error {
+func (db *DB) openPebble(why purpose) error {
 	desc, err := db.peek() // again, now under the lock of the log
 	if err != nil {
 		return err
@@ -222,10 +236,38 @@ func (db *DB) openPebble() error {
 		return fmt.Errorf("%w: %s has a log, and %s has no database", ErrMismatch, db.opts.LogDir, db.pebbleDir)
 	}
 	o := db.opts.Pebble
+	if err := db.leaveWALDirs(o, desc, why); err != nil {
+		return err
+	}
 	o.EventListener = db.listener(o.EventListener)
 	o.Experimental.SpanPolicyFunc = db.splitAtMark(o.Experimental.SpanPolicyFunc)
 	db.pebble, err = pebble.Open(db.pebbleDir, o)
 	return err
+}
+
+// leaveWALDirs changes o if Pebble's own WAL has no batch. Pebble would store the directories of
+// that WAL in each checkpoint. It would also replay and delete the files in them, which may belong to
+// another copy.
+func (db *DB) leaveWALDirs(o *pebble.Options, desc *pebble.DBDesc, why purpose) error {
+	if desc.OptionsFilename != "" {
+		f, err := db.opts.fs().Open(desc.OptionsFilename)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		// Pebble writes this file after it has replayed and flushed its WAL.
+		last, err := io.ReadAll(f)
+		if err != nil || !bytes.Contains(last, []byte(" disable_wal=true")) {
+			return err
+		}
+	} else if desc.Exists {
+		return nil
+	}
+	o.Unsafe.AllowMissingWALDirs = true
+	if why != toDetach { // plain Pebble wants to find the caller's directories in that file
+		o.WALDir, o.WALFailover, o.WALRecoveryDirs = "", nil, nil
+	}
+	return nil
 }
 
 // replay verifies that the log continues the tables with the mark m, and applies the rest of it.
@@ -237,12 +279,15 @@ func (db *DB) replay(m mark) error {
 			ErrMismatch, db.opts.AppliedKey)
 	case m.id != db.id:
 		return fmt.Errorf("%w: the log belongs to database %x, and Pebble's files to %x", ErrMismatch, db.id, m.id)
+	case first > m.applied+1 && first > last:
+		return fmt.Errorf("%w: the log has dropped batches %d to %d, and Pebble lacks them: walctl repair has given them up, "+
+			"or Pebble's files were replaced: %s", ErrMismatch, m.applied+1, last, orGoOn)
 	case first > m.applied+1:
 		return fmt.Errorf("%w: Pebble ends at LSN %d, and the log begins at %d: Pebble's files are an older copy",
 			ErrMismatch, m.applied, first)
 	case last < m.durable:
-		return fmt.Errorf("%w: the log ends at LSN %d, and LSN %d was durable: the log is an older copy, or damaged",
-			ErrMismatch, last, m.durable)
+		return fmt.Errorf("%w: the log ends at LSN %d, and LSN %d was durable: the log is an older copy, "+
+			"or walctl repair has cut it: %s", ErrMismatch, last, m.durable, orGoOn)
 	}
 	db.applied.Store(uint64(m.applied))
 	if last < m.applied {
@@ -257,6 +302,27 @@ func (db *DB) replay(m mark) error {
 		return db.flush(context.Background())
 	}
 	return nil
+}
+
+const orGoOn = "restore a checkpoint, or call Attach with Options.LogIsLost to go on with Pebble's data alone"
+
+// isSpent reports whether the log belongs to the tables with the mark m, cannot continue them, and
+// has no batch that they lack.
+func (db *DB) isSpent(m mark) bool {
+	if db.id == (ID{}) || db.id != m.id {
+		return false
+	}
+	first, last := db.log.Bounds()
+	return last < m.durable || first > last && last > m.applied
+}
+
+// rebind replaces a spent log. Its first step leaves an unused log, which Attach accepts too.
+func (db *DB) rebind(m mark) error {
+	db.applied.Store(uint64(m.applied))
+	if err := db.emptyLog([]byte{}); err != nil {
+		return err
+	}
+	return db.bind(m.applied + 1)
 }
 
 // bind gives Pebble and an unused log a new ID. It creates the log if there is none. The meta of
@@ -296,6 +362,10 @@ func (db *DB) restartLog(meta []byte) error {
 	if err := db.flush(context.Background()); err != nil {
 		return err
 	}
+	return db.emptyLog(meta)
+}
+
+func (db *DB) emptyLog(meta []byte) error {
 	var b wal.Batch
 	b.TruncateAll(db.Applied() + 1)
 	b.SetMeta(meta)

@@ -185,6 +185,16 @@ func TestRestartsLeaveNoFiles(t *testing.T) {
 	}
 }
 
+func TestRestartsWithoutWritesLeaveNoFiles(t *testing.T) {
+	_, o := fresh()
+	o.Log.KeepReady = true
+	db := open(t, "db", o)
+	for range 34 {
+		db = reopen(t, db, o)
+	}
+	require.Less(t, db.Log().Stats().Segments, 10, "segments without batches")
+}
+
 func TestEmptyLogDoesNotReplaceTheRealOne(t *testing.T) {
 	_, o := fresh()
 	o.LogDir = "old"

@@ -27,7 +27,8 @@ const (
 type Options struct {
 	// Pebble has the options of Pebble; nil: its defaults. Open sets DisableWAL in a copy, and
 	// refuses ReadOnly. The log does not use Pebble.FS, so an FS that encrypts does not encrypt the
-	// log. With DisableAutomaticCompactions, Open ignores L0StopWritesThreshold.
+	// log. With DisableAutomaticCompactions, Open ignores L0StopWritesThreshold. WALDir, WALFailover
+	// and WALRecoveryDirs count only for Attach of a plain database, and for Detach.
 	Pebble *pebble.Options
 
 	// Log has the options of the log. Log.Sync decides what pebble.NoSync means: see the package
@@ -40,8 +41,8 @@ type Options struct {
 	// a log, Open refuses any other LogDir. A checkpoint always has its log in dir/log.
 	LogDir string
 
-	// LogIsLost lets [Attach] give a new log to a database that has lost its log. The database then
-	// loses the batches that Pebble has not flushed, even after a clean Close.
+	// LogIsLost lets [Attach] give a new log to a database that has lost its log, or the batches
+	// in it. The database then loses the batches that Pebble has not flushed, even after a clean Close.
 	LogIsLost bool
 
 	// AppliedKey is the key under which Pebble stores how much of the log it has; empty:
@@ -51,7 +52,8 @@ type Options struct {
 
 	// Retain is how many batches the log keeps although Pebble has flushed them. A replica that
 	// lags by at most that many batches can resume after it was disconnected, or after a restart of
-	// this DB. Under SyncInterval and SyncNone, a power loss may drop all of them.
+	// this DB. Under SyncInterval and SyncNone, a power loss may drop all of them. A replica keeps
+	// at least one.
 	Retain uint64
 
 	// Replica makes the DB take batches from [DB.Replicate] alone. Other writes return [ErrRole].
@@ -81,6 +83,9 @@ func resolve(dir string, opts *Options) (Options, error) {
 	}
 	if o.LogDir == "" {
 		o.LogDir = filepath.Join(dir, logName)
+	}
+	if o.Replica { // for checkPrior
+		o.Retain = max(o.Retain, 1)
 	}
 	o.AppliedKey = bytes.Clone(o.AppliedKey)
 	if len(o.AppliedKey) == 0 && o.Pebble.Comparer.Name == pebble.DefaultComparer.Name {

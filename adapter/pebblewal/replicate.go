@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"iter"
 	"path/filepath"
@@ -21,6 +22,11 @@ type Run struct {
 	ID      ID       // of the database
 	First   wal.LSN  // of Batches[0]
 	Batches [][]byte // the Repr of each batch, as it was committed; package batchrepr decodes it
+
+	// Prior is the LSN of the batch before the run, and PriorChecksum the checksum of that batch.
+	// Prior is 0 if the log has dropped the batch.
+	Prior         wal.LSN
+	PriorChecksum uint32
 }
 
 // Follow returns an iterator over the durable batches, starting at the LSN from. At the end of the
@@ -57,11 +63,16 @@ func (db *DB) follow(ctx context.Context, next wal.LSN, yield func(Run, error) b
 		return err
 	}
 	defer r.Close()
+	var prior wal.LSN
+	var checksum uint32
+	if repr, err := db.log.Read(next-1, nil); err == nil { // no replica needs it, so damage is no error
+		prior, checksum = next-1, crc32.ChecksumIEEE(repr)
+	}
 	for ctx.Err() == nil {
 		if err := r.Wait(ctx); err != nil {
 			return err
 		}
-		run := Run{ID: db.id, First: next}
+		run := Run{ID: db.id, First: next, Prior: prior, PriorChecksum: checksum}
 		for size := 0; size < runSize && r.Next(); next++ {
 			run.Batches = append(run.Batches, bytes.Clone(r.Record().Data))
 			size += len(r.Record().Data)
@@ -72,6 +83,7 @@ func (db *DB) follow(ctx context.Context, next wal.LSN, yield func(Run, error) b
 		if err := db.log.WaitDurable(ctx, next-1); err != nil {
 			return err
 		}
+		prior, checksum = next-1, crc32.ChecksumIEEE(run.Batches[len(run.Batches)-1])
 		if !yield(run, nil) {
 			return nil
 		}
@@ -87,7 +99,8 @@ func (db *DB) follow(ctx context.Context, next wal.LSN, yield func(Run, error) b
 // After an error or a crash, the DB may have the first batches of the run. Follow again from
 // Applied()+1. The errors are those of [DB.Commit], and two more:
 //   - [wal.ConflictError]: the run leaves a gap, or repeats batches.
-//   - [ErrMismatch]: the run is from another database.
+//   - [ErrMismatch]: the run is from another database, or it follows another batch than the last
+//     one of this DB. Start the replica again from a new checkpoint.
 func (db *DB) Replicate(run Run) error { return wrap("replicate", db.replicate(run)) }
 
 func (db *DB) replicate(run Run) error {
@@ -104,10 +117,22 @@ func (db *DB) replicate(run Run) error {
 	}
 	db.replicating.Lock()
 	defer db.replicating.Unlock()
+	if err := cmp.Or(db.checkPrior(run), db.hasRoom()); err != nil {
+		return err
+	}
 	// Each step runs even after an error, so that Applied says where the next run must begin.
 	err := db.appendRun(run)
 	err = cmp.Or(db.log.Sync(), err) // a lost append is the cause of a later conflict
 	return db.refused(cmp.Or(db.finish(db.log.LastLSN(), pebble.NoSync), err))
+}
+
+// checkPrior compares the batch before the run with the DB's own, if both logs have it.
+func (db *DB) checkPrior(run Run) error {
+	if own, err := db.log.Read(run.Prior, nil); err == nil && crc32.ChecksumIEEE(own) != run.PriorChecksum {
+		return fmt.Errorf("%w: the original has another batch with LSN %d, as after a restore: start the replica from a new checkpoint",
+			ErrMismatch, run.Prior)
+	}
+	return nil
 }
 
 // appendRun does not use a wal.Batch, because a run may exceed the size of one.
@@ -148,6 +173,12 @@ func (db *DB) checkpoint(dir string) (wal.LSN, error) {
 		return 0, fs.ErrExist
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return 0, err
+	}
+	// If Pebble has found no WAL of its own at Open, it copies an empty manifest until it has flushed.
+	if !db.hasManifest.Load() {
+		if err := db.flush(context.Background()); err != nil {
+			return 0, err
+		}
 	}
 	// The copy of the log must continue the copy of the tables, even if a flush ends between them.
 	db.front.Lock()

@@ -102,6 +102,32 @@ func TestBadUseOfAReplica(t *testing.T) {
 	require.Equal(t, "a=12", dump(t, replica))
 }
 
+func TestReplicaRefusesAnotherHistory(t *testing.T) {
+	_, o := fresh()
+	db := open(t, "db", o)
+	add(t, db, "a=1")
+	require.NoError(t, errOf(db.Checkpoint("backup")))
+	replica := replicaOf(t, db, *o)
+	add(t, db, "a=2")
+	require.NoError(t, replica.Replicate(firstRun(t, db, 2)))
+	flush(t, replica)
+
+	restored := open(t, "backup", o)
+	add(t, restored, "a=x", "a=y")
+	require.ErrorIs(t, replica.Replicate(firstRun(t, restored, 3)), pebblewal.ErrMismatch, "two histories are mixed")
+	add(t, db, "a=3")
+	require.Equal(t, io.EOF, pipe(t.Context(), db, 3, func(run pebblewal.Run) error {
+		require.Equal(t, run.First-1, run.Prior)
+		require.NoError(t, replica.Replicate(run))
+		if run.First > 3 {
+			return io.EOF
+		}
+		add(t, db, "a=4")
+		return nil
+	}))
+	require.Equal(t, "a=1234", dump(t, replica))
+}
+
 func TestFollowReturnsOnlyDurableBatches(t *testing.T) {
 	d, o := fresh()
 	o.Log.Sync = wal.SyncNone

@@ -3,9 +3,11 @@ package pebblewal
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -65,7 +67,8 @@ func (db *DB) trim() (first wal.LSN, err error) {
 	first = m.applied + 1 - min(m.applied, wal.LSN(db.opts.Retain))
 	db.front.Lock()
 	defer db.front.Unlock()
-	if first <= db.log.FirstLSN() {
+	// With Log.KeepReady each Open adds a segment, even if no batch follows.
+	if was := db.log.FirstLSN(); first < was || first == was && db.log.Stats().Segments <= manySegments {
 		return first, nil // TruncateFront would sync
 	}
 	return first, db.log.TruncateFront(first)
@@ -104,6 +107,15 @@ func (db *DB) canFlush() bool {
 	return err != nil || usage.AvailBytes > 2*db.opts.Pebble.MemTableSize
 }
 
+// hasRoom returns wal.ErrNoSpace while Pebble repeats a flush on a full disk. Further writes would
+// fill its memtables, and then wait without a limit.
+func (db *DB) hasRoom() error {
+	if db.flushIsFull.Load() {
+		return fmt.Errorf("%w: Pebble cannot flush to %s: free space on that disk", wal.ErrNoSpace, db.pebbleDir)
+	}
+	return nil
+}
+
 // refused returns the error of an append. If the disk is full, it asks for a flush: without writes
 // the memtable never fills, so the log would never get shorter.
 func (db *DB) refused(err error) error {
@@ -128,6 +140,7 @@ func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
 	}
 	flushEnd, manifestCreated := l.FlushEnd, l.ManifestCreated
 	l.FlushEnd = func(info pebble.FlushInfo) {
+		db.flushIsFull.Store(vfs.IsNoSpaceError(info.Err))
 		if info.Err == nil {
 			db.unflushed.Store(0)
 			signal(db.trimWanted)
@@ -140,6 +153,7 @@ func (db *DB) listener(callers *pebble.EventListener) *pebble.EventListener {
 	// not dropped, even on a disk that is too full for a flush.
 	l.ManifestCreated = func(info pebble.ManifestCreateInfo) {
 		if info.Err == nil {
+			db.hasManifest.Store(true)
 			signal(db.trimWanted)
 		}
 		if manifestCreated != nil {

@@ -1,6 +1,7 @@
 package pebblewal
 
 import (
+	"cmp"
 	"fmt"
 	"sync"
 
@@ -42,7 +43,7 @@ func (db *DB) commit(b *pebble.Batch, o *pebble.WriteOptions) (wal.LSN, error) {
 		return 0, fmt.Errorf("%w: it is nil", ErrInvalidBatch)
 	}
 	repr := b.Repr()
-	if err := db.check(repr); err != nil {
+	if err := cmp.Or(db.check(repr), db.hasRoom()); err != nil {
 		return 0, err
 	}
 	lsn, err := db.log.Append(repr) // the commit point
