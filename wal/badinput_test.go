@@ -178,7 +178,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 			f.Set(vfs.Fault{Sticky: true, Err: errno, Match: func(c vfs.Call) bool { return c.Op.Mutates() || c.Op == vfs.Lock }})
 			_, err := Open("log", &l.opts)
 			require.ErrorIs(t, err, errno)
-			require.ErrorContains(t, err, "log/LOCK")
+			require.ErrorContains(t, err, filepath.Join("log", "LOCK"))
 			failsWith(t, second(Open("new", &l.opts)), errno, "new")
 			l.view().is(1, 3)
 			f.Clear()
@@ -286,7 +286,7 @@ func TestSecondProcessIsRefused(t *testing.T) {
 		return string(out)
 	}
 	l := openAt(t, dir, Options{}).fill(1)
-	require.Contains(t, child(), "child: true wal: the log is open elsewhere: "+dir)
+	require.Contains(t, child(), "child: true wal: the log is open elsewhere: "+filepath.Clean(dir))
 	l.close()
 	require.Contains(t, child(), "child: <nil> <nil>")
 	l.want[2] = "by the child"

@@ -247,7 +247,7 @@ func TestCheckpointVerifiesWhatItCopiesBesideTheWriter(t *testing.T) {
 		}
 		left, flipped := times, false
 		beside := l.viewOn(vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-			isCopy := strings.HasSuffix(c.Name, segment.TempPath("copy/"+active))
+			isCopy := strings.HasSuffix(c.Name, segment.TempPath(filepath.Join("copy", active)))
 			if isCopy && c.Op == vfs.Create && left > 0 || flipped && isCopy && (c.Op == vfs.Rename || c.Op == vfs.Remove) {
 				flip()
 				flipped = !flipped

@@ -330,8 +330,8 @@ func TestNewLogBelowDirectoriesThatCannotBeSynced(t *testing.T) {
 			synced := map[string]bool{}
 			l, err := Open(dir, &Options{FS: intercept(mem, func(call vfs.Call) error {
 				if call.Op == vfs.SyncDir {
-					synced[call.Name] = true
-					if call.Name == c.fails {
+					synced[filepath.ToSlash(call.Name)] = true
+					if filepath.ToSlash(call.Name) == c.fails {
 						return &fs.PathError{Op: "sync", Path: call.Name, Err: c.err}
 					}
 				}

@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -209,7 +210,7 @@ const (
 //	all others: no space, or not ready, until it succeeds; or no call reports it
 func (h hit) verdict(err syscall.Errno) verdict {
 	active := h.Name == h.active
-	front := strings.HasSuffix(h.Name, "/FRONT")
+	front := strings.HasSuffix(filepath.ToSlash(h.Name), "/FRONT")
 	switch h.Op {
 	case vfs.WriteAt:
 		switch {

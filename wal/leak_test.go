@@ -3,6 +3,7 @@ package wal
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,6 +20,9 @@ import (
 // does not tell.
 func descriptors(t testing.TB, dir string) (names []string) {
 	t.Helper()
+	if runtime.GOOS != "linux" { // under Wine, the path leads to the descriptors of its server
+		t.Skip("NOT TESTED: there is no /proc/self/fd")
+	}
 	list, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
 		t.Skip("NOT TESTED: there is no /proc/self/fd")

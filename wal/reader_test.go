@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"iter"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"sync"
@@ -420,7 +421,7 @@ func TestReadersVerifyEveryRecord(t *testing.T) {
 	require.Len(t, texts, 29)
 	at := damageOf(t, err)
 	require.Equal(t, LSN(30), at.LSN)
-	require.Equal(t, "log/0000000000000001.seg", at.Path)
+	require.Equal(t, "log/0000000000000001.seg", filepath.ToSlash(at.Path))
 	require.NotZero(t, at.Offset)
 	require.ErrorIs(t, second(l.Read(30, nil)), ErrCorrupt)
 	for lsn := range l.want {

@@ -633,7 +633,7 @@ func on(ops ...vfs.Op) func(vfs.Call) bool {
 
 // onFile matches calls of an operation on a file.
 func onFile(op vfs.Op, path string) func(vfs.Call) bool {
-	return func(c vfs.Call) bool { return c.Op == op && c.Name == path }
+	return func(c vfs.Call) bool { return c.Op == op && c.Name == filepath.FromSlash(path) }
 }
 
 // onSegments matches calls of an operation on any segment that has its name.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"flag"
 	"io"
+	mathrand "math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -13,7 +14,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-	mathrand "math/rand/v2"
 
 	"github.com/stretchr/testify/require"
 

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,7 +31,7 @@ func TestNoFileComesWithAnError(t *testing.T) {
 func TestSyncDirPutsUpWithFileSystemsThatCannot(t *testing.T) {
 	const dir = "/proc/self"
 	d, err := os.Open(dir)
-	if err != nil {
+	if err != nil || runtime.GOOS != "linux" {
 		t.Skip("NOT TESTED: there is no such file system here")
 	}
 	defer d.Close()
