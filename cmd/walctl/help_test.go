@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -56,6 +57,9 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 }
 
 func TestCompletionsWorkInTheShell(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("NOT TESTED: Windows has no bash of its own")
+	}
 	need.Programs(t, "bash")
 	complete := func(words string) string {
 		script := walctl(vfs.NewMem(), "", "completion", "bash").out +
