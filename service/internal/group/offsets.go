@@ -138,7 +138,7 @@ func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group,
 
 func (g *group) checkEmpty() error {
 	if len(g.members) > 0 {
-		return reason.New(reason.GroupInUse, "group %q has members, such as %s on %s: stop its consumers first",
+		return reason.New(reason.GroupInUse, "group %q has members, such as %q on %s: stop its consumers first",
 			g.name, g.members[0].id(), g.members[0].state.Member.GetHost())
 	}
 	return nil
