@@ -1,8 +1,10 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +45,26 @@ func (g *Guard) Describe() Description {
 		d.Rules = len(l.allow) + len(l.deny)
 	}
 	return d
+}
+
+// UsersWithoutToken returns the principals "user:NAME" in the ACL that match no token. Their rules
+// have no effect, so a misspelt name in a deny rule leaves a door open.
+func (g *Guard) UsersWithoutToken() (users []string) {
+	l, t := g.acl.Load(), cmp.Or(g.tokens.Load(), new(tokens))
+	if l == nil {
+		return nil
+	}
+	known := slices.Collect(maps.Values(t.byHash))
+	for _, r := range slices.Concat(l.deny, l.allow) {
+		for _, p := range r.principals {
+			matches := func(user Principal) bool { return p.match(string(user)) }
+			if strings.HasPrefix(p[0], sourceToken+":") && !slices.ContainsFunc(known, matches) {
+				users = append(users, strings.Join(p, "*"))
+			}
+		}
+	}
+	slices.Sort(users)
+	return slices.Compact(users)
 }
 
 // String returns the names and the end of the validity, on one line.

@@ -33,6 +33,9 @@ type Options struct {
 	// ignore_reserve. 0 means 5 % of the file system, and at most 5 GiB. A negative value means none.
 	Reserve int64
 
+	// ReservePercent, if it is above 0, replaces Reserve by that percentage of the file system.
+	ReservePercent float64
+
 	// CheckpointEvery is about the number of bytes of a partition that Open reads after a crash. 0
 	// means 64 MiB.
 	CheckpointEvery int64

@@ -139,6 +139,16 @@ func TestTrimAndDeleteWorkAfterAStartOnAFullDisk(t *testing.T) {
 	}
 }
 
+func TestReserveMayBeAPercentageOfTheDisk(t *testing.T) {
+	disk := diskOf(waltest.New(512))
+	disk.Space = func(string) (int64, int64, error) { return 99 << 30, 1000 << 30, nil }
+	for percent, want := range map[float64]bool{9.5: false, 10: true} {
+		e := &Engine{options: Options{Reserve: -1, ReservePercent: percent}}
+		e.reserveDisk(disk)
+		require.Equal(t, want, e.Full() != nil, percent)
+	}
+}
+
 func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64

@@ -54,7 +54,7 @@ func (r *reserve) take(where string, size int64, config *pb.LogConfig) error {
 }
 
 func (e *Engine) reserveDisk(d *Disk) {
-	if d.Space == nil || e.options.Reserve < 0 {
+	if d.Space == nil || e.options.Reserve < 0 && e.options.ReservePercent <= 0 {
 		return
 	}
 	e.reserve.shortage = "only the reserve is left on the disk"
@@ -66,6 +66,9 @@ func (e *Engine) reserveDisk(d *Disk) {
 
 // reserved returns the size of the reserve on a disk of total bytes.
 func (e *Engine) reserved(total int64) int64 {
+	if percent := e.options.ReservePercent; percent > 0 {
+		return int64(float64(total) * min(percent, 100) / 100)
+	}
 	return max(0, cmp.Or(e.options.Reserve, min(total/reserveShare, maxReserve)))
 }
 

@@ -167,6 +167,8 @@ func (x *exchange) timestamp() *int64 {
 	ms, err := strconv.ParseInt(x.query.Get("timestamp_ms"), 10, 64)
 	if err != nil {
 		x.invalid("timestamp_ms is %.40q, want milliseconds since 1970", x.query.Get("timestamp_ms"))
+	} else if err := plain.CheckTimestamp(ms); err != nil {
+		x.invalid("%v", err)
 	}
 	return &ms
 }
@@ -298,10 +300,11 @@ func (x *exchange) putLog() error {
 		return err
 	}
 	config := new(pb.LogConfig)
-	if len(bytes.TrimSpace(body)) > 0 {
-		if err := protojson.Unmarshal(body, config); err != nil {
-			return reason.New(reason.Invalid, "the configuration: %.300v", err)
-		}
+	if body, err = plain.UTF8(body); len(bytes.TrimSpace(body)) > 0 {
+		err = protojson.Unmarshal(body, config)
+	}
+	if err != nil {
+		return reason.New(reason.Invalid, "the configuration: %.300v", err)
 	}
 	info, err := x.api.CreateLog(x.r.Context(), &pb.CreateLogRequest{Log: x.log, Config: config})
 	if reason.Of(err) == reason.LogExists && x.r.Header.Get("If-None-Match") != "*" {

@@ -13,6 +13,7 @@ import (
 
 const (
 	asJSON   = "Content-Type: application/json; charset=utf-8"
+	asForm   = "Content-Type: application/x-www-form-urlencoded"
 	asNDJSON = "Content-Type: application/x-ndjson"
 )
 
@@ -79,6 +80,11 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 		`400 .*line 2: unexpected EOF`:       {post, "{}\n{\"value\":", asNDJSON},
 		`400 .*has no records`:               {post, "\n", asNDJSON},
 		`400 .*key belongs in each record`:   {post + "?key=k", "{}", asNDJSON},
+		`400 .*multipart form`:               {post, "--b--", "Content-Type: multipart/form-data; boundary=b"},
+		`400 .*like records.*urlencoded`:     {post, `{"records": [{"value":"a"}]}`, asForm},
+		`400 .*like records.*for lines`:      {post, `{"value":"a"}{"value":"b"}`},
+		`400 .*like seconds`:                 {"GET /v1/logs/default/offsets?timestamp_ms=1790000000", ""},
+		`400 .*configuration.*UTF-16`:        {"PUT /v1/logs/a", "\xff\xfe{\x00}\x00"},
 		`404 .*no log other`:                 {"POST /v1/logs/other/records", "x"},
 		`404 .*no partition 1`:               {post + "?partition=1", "x"},
 		`413 .*records and headers`:          {post, `{"records":[` + strings.Repeat("0,", 100_000) + "0]}", asJSON},
@@ -88,6 +94,21 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 	}
 	require.Zero(t, r.stats().Next)
 	require.Len(t, r.Engine.Logs(), 1)
+}
+
+func TestTheTypeOfABodySaysHowManyRecordsItHas(t *testing.T) {
+	r := start(t, server.Config{})
+	const post, two = "POST /v1/logs/default/records", "\uFEFF{\"value\":{}}\r\n\uFEFF{\"value\":2}\r\n"
+	for _, kind := range []string{"application/ndjson", "application/jsonl", "application/x-jsonlines", "Application/JSONLines; charset=utf-8"} {
+		require.Contains(t, r.curl(post, two, "Content-Type: "+kind), `"count":2`, kind)
+	}
+	for _, kind := range []string{"application/octet-stream", "text/plain", "multipart/mixed"} {
+		require.Contains(t, r.curl(post, two, "Content-Type: "+kind), `"count":1`, kind)
+	}
+	for _, document := range []string{`{"value":"}{\"value\":"}`, `{"key":{"key":1},"value":[{},{"value":2}]}`, `{"records":[{"id":1}]}`} {
+		require.Contains(t, r.curl(post, document, asForm), `"count":1`, document)
+	}
+	require.Regexp(t, `^201 .*"partitions":2`, r.curl("PUT /v1/logs/b", "\uFEFF{\"partitions\":2}"))
 }
 
 func TestTailOverHTTP(t *testing.T) {

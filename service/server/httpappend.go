@@ -7,6 +7,7 @@ import (
 	"math"
 	"mime"
 	"net/http"
+	"regexp"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/entry"
@@ -16,6 +17,17 @@ import (
 )
 
 const ndjson = "application/x-ndjson"
+
+const recordStart = `\{\s*"(?:(?:key|value)(?:_base64)?|headers|offset|timestamp_ms)"\s*:`
+
+var (
+	// jsonLines finds the media types in use for JSON lines. None of them is the standard.
+	jsonLines = regexp.MustCompile(`(?:application|text)/(?:x-)?(?:ndjson|ldjson|jsonl|json-?lines)\b`)
+
+	// likeRecords matches the start of a list of records, or of several in a row. curl -d removes the
+	// newlines between them.
+	likeRecords = regexp.MustCompile(`(?s)^\x{FEFF}?\s*(?:\{\s*"records"\s*:\s*\[|` + recordStart + `.*\})\s*` + recordStart)
+)
 
 var acks = map[string]pb.Ack{
 	"": pb.Ack_ACK_QUORUM, "quorum": pb.Ack_ACK_QUORUM, "leader": pb.Ack_ACK_LEADER, "none": pb.Ack_ACK_NONE,
@@ -75,7 +87,11 @@ func (x *exchange) records() ([]*pb.Record, error) {
 		return nil, err
 	}
 	kind, _, _ := mime.ParseMediaType(x.r.Header.Get("Content-Type"))
-	if kind != "application/json" && kind != ndjson {
+	lines := kind != "application/json" && jsonLines.MatchString(kind)
+	if kind != "application/json" && !lines {
+		if err := checkValue(kind, body); err != nil {
+			return nil, err
+		}
 		record := &pb.Record{Value: body}
 		if x.query.Has("key") {
 			record.Key = append([]byte{}, x.query.Get("key")...)
@@ -87,16 +103,31 @@ func (x *exchange) records() ([]*pb.Record, error) {
 	if err := x.call.bookDecoded(len(body), countJSON(body)); err != nil {
 		return nil, err
 	}
-	if kind == ndjson {
+	if lines {
 		return parseLines(body)
 	}
 	return parseList(body)
 }
 
+// checkValue refuses a body that the sender does not mean as one value.
+func checkValue(kind string, body []byte) error {
+	const asItIs = "application/octet-stream stores the body as it is"
+	switch kind {
+	case "multipart/form-data":
+		return reason.New(reason.Invalid, "the body is a multipart form: send the file itself, as curl --data-binary @FILE does; %s", asItIs)
+	case "", "application/x-www-form-urlencoded", "text/json": // the form is curl's default
+		if likeRecords.Match(body[:min(len(body), 16<<10)]) {
+			return reason.New(reason.Invalid, "the body looks like records in JSON, but its Content-Type is %q: want application/json, or %s for lines; %s",
+				kind, ndjson, asItIs)
+		}
+	}
+	return nil
+}
+
 func parseLines(body []byte) (records []*pb.Record, err error) {
 	number := 0
 	for line := range bytes.Lines(body) {
-		if number++; len(bytes.TrimSpace(line)) == 0 {
+		if number++; len(bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\uFEFF")))) == 0 {
 			continue
 		}
 		record, err := plain.ParseRecord(line)

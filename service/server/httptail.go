@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"net/http"
-	"strings"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/plain"
@@ -46,7 +45,7 @@ func (x *exchange) tail() error {
 		return x.err
 	}
 	format := events
-	if strings.Contains(x.r.Header.Get("Accept"), ndjson) {
+	if jsonLines.MatchString(x.r.Header.Get("Accept")) {
 		format = lines
 	}
 	begun := false

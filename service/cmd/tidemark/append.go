@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"github.com/schollz/progressbar/v3"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/plain"
@@ -36,6 +36,7 @@ type appendCommand struct {
 	File     string    `short:"f" placeholder:"FILE" predictor:"file" help:"Append one record for each line of this file; - is stdin."`
 	Key      *verbatim `short:"k" placeholder:"KEY" help:"The key of each record that has none."`
 	Records  bool      `help:"Each value or line is a whole record in JSON, as \"read --json\" prints it."`
+	Raw      bool      `help:"Keep the exact bytes of each line of --file, also a byte-order mark and a CR."`
 	Expect   *uint64   `placeholder:"OFFSET" help:"Append only if the first record gets this offset, and only while nobody else appends."`
 	Producer string    `placeholder:"NAME" help:"Write under this name. That ends all earlier writers with the name."`
 	remote
@@ -43,6 +44,8 @@ type appendCommand struct {
 
 func (*appendCommand) Help() string {
 	return `It returns when the records are durable. With --file it stops at the first error, and says which lines are in the log. Those are always the first lines of the file, without a gap.
+
+--file drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in CRLF, it drops the CR. It reports each of these on stderr. In a pipe, the first lines decide: if they end in CRLF, a later line without CR is an error. See docs/library/input.md.
 
 Examples:
 
@@ -158,6 +161,12 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 	}()
 	go gather(ctx, lines, batches)
 	for batch := range batches {
+		for _, l := range batch {
+			for _, note := range l.notes {
+				bar.Clear()
+				t.warn(note + " (--raw keeps the exact bytes)")
+			}
+		}
 		if err := a.appendLines(batch); err != nil {
 			return a.explain(err)
 		}
@@ -172,40 +181,54 @@ func (c *appendCommand) appendFile(t *tool, a *appender) error {
 // line is a record of the input.
 type line struct {
 	record *client.Record
-	number uint64 // from 1 on
-	end    int64  // the bytes of the input up to here
+	number uint64   // from 1 on
+	end    int64    // the bytes that were read from the input by then
+	notes  []string // for the user, on the form of the text
 }
 
-// scan sends the records of input to lines. A line ends at "\n"; a "\r" belongs to the value.
-func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- line) (err error) {
-	reader := bufio.NewReaderSize(input, 64<<10)
-	var data []byte
-	for l := (line{number: 1}); ; {
-		part, err := reader.ReadSlice('\n')
-		data, l.end = append(data, part...), l.end+int64(len(part))
+// countingReader counts the bytes that it reads.
+type countingReader struct {
+	io.Reader
+	n int64
+}
+
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// scan sends the records of input to lines.
+func (c *appendCommand) scan(ctx context.Context, input io.Reader, lines chan<- line) error {
+	var l line
+	counted := &countingReader{Reader: input}
+	text := &human.Lines{In: counted, Max: maxLine, Note: func(note string) { l.notes = append(l.notes, note) }}
+	if text.File, _ = input.(*os.File); c.Raw {
+		text.Form = human.Raw
+	} else if c.Records {
+		text.Form = human.JSON
+	}
+	for l.number = 1; ; l.number++ {
+		data, err := text.Next()
 		switch {
-		case len(data) > maxLine:
-			return reason.New(reason.TooLarge, "line %d is longer than any record can be", l.number)
-		case err == bufio.ErrBufferFull:
-			continue
-		case err == io.EOF && len(data) == 0:
+		case err == io.EOF:
 			return nil
-		case err != nil && err != io.EOF: // the line may be incomplete
+		case errors.Is(err, human.ErrTooLong):
+			return reason.New(reason.TooLarge, "line %d is longer than any record can be", l.number)
+		case err != nil:
+			return fmt.Errorf("line %d: %w", l.number, human.Advise(err, "--raw"))
+		case c.Records && len(bytes.TrimSpace(data)) == 0:
+			continue
+		}
+		if l.record, err = c.record(data); err != nil {
 			return fmt.Errorf("line %d: %w", l.number, err)
 		}
-		last := err == io.EOF
-		if !c.Records || len(bytes.TrimSpace(data)) > 0 {
-			if l.record, err = c.record(bytes.TrimSuffix(data, []byte("\n"))); err != nil {
-				return fmt.Errorf("line %d: %w", l.number, err)
-			}
-			select {
-			case lines <- l:
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		if data, l.number = data[:0], l.number+1; last {
-			return nil
+		l.end = counted.n
+		select {
+		case lines <- l:
+			l.notes = nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
 	}
 }

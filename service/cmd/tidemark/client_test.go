@@ -84,7 +84,7 @@ func TestAnyBytesSurviveAndCannotCommandATerminal(t *testing.T) {
 func TestAFileArrivesWholeAndInOrder(t *testing.T) {
 	connect(t)
 	input := numbers(70_000) + "\n\r\n" + strings.Repeat(strings.Repeat("x", 1<<20)+"\n", 5) + "no newline"
-	r := tidemark("append", "--expect=0", "-f", write(t, t.TempDir()+"/input", input))
+	r := tidemark("append", "--raw", "--expect=0", "-f", write(t, t.TempDir()+"/input", input))
 	require.Equal(t, result{stdout: "Appended 70008 records to default: offsets 0 to 70007.\n"}, r)
 	require.True(t, input+"\n" == tidemark("read", "--values").ok(t))
 }
@@ -167,7 +167,7 @@ func FuzzScan(f *testing.F) {
 	f.Add("a\n\nb\r\nc")
 	f.Fuzz(func(t *testing.T, input string) {
 		lines := make(chan line, len(input))
-		require.NoError(t, new(appendCommand).scan(t.Context(), strings.NewReader(input), lines))
+		require.NoError(t, (&appendCommand{Raw: true}).scan(t.Context(), strings.NewReader(input), lines))
 		for want := range strings.Lines(input) {
 			require.Equal(t, strings.TrimSuffix(want, "\n"), string((<-lines).record.Value))
 		}

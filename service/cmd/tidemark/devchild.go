@@ -16,6 +16,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/human"
 )
 
 // childVariable tells "serve" to stop when its stdin ends. That happens on every system when "dev"
@@ -108,7 +110,7 @@ func (c *devCommand) plan() (children []*child, err error) {
 }
 
 func readDevConfig(path string) (map[string]string, error) {
-	data, err := os.ReadFile(path)
+	data, err := human.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return map[string]string{}, nil
 	} else if err != nil {

@@ -5,10 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -234,12 +235,12 @@ func (d *destination) UnmarshalText(text []byte) error {
 	var at moment
 	if word := string(text); word == "earliest" || word == "latest" {
 		*d = destination{word: word}
-	} else if offset, err := strconv.ParseUint(word, 10, 63); err == nil {
+	} else if offset, err := human.Uint(word, math.MaxInt64); err == nil {
 		*d = destination{offset: offset}
-	} else if at.UnmarshalText(text) == nil {
+	} else if err := at.UnmarshalText(text); err == nil {
 		*d = destination{moment: &at}
 	} else {
-		return fmt.Errorf(`got %q, want "earliest", "latest", an offset, a time such as 2026-01-31T12:00:00Z, or a duration such as 15m`, text)
+		return advise(err, `--to also takes "earliest", "latest" or an offset.`)
 	}
 	return nil
 }
@@ -258,6 +259,9 @@ func (d destination) offsetIn(ctx context.Context, server *client.Client, p part
 		return o.HighWatermark, nil
 	case o.StartOffset <= d.offset && d.offset <= o.HighWatermark:
 		return d.offset, nil
+	}
+	if at, err := human.Time(fmt.Sprint(d.offset)); err == nil && o.HighWatermark < d.offset/2 { // far from any offset
+		return p.of(server).OffsetAt(ctx, at)
 	}
 	e := reason.New(reason.BeyondEnd, "log %s: got offset %d, want one from %d to %d", p, d.offset, o.StartOffset, o.HighWatermark)
 	if e.Info.StartOffset, e.Info.HighWatermark = o.StartOffset, o.HighWatermark; d.offset < o.StartOffset {

@@ -159,7 +159,7 @@ func (t *tool) dispatch(args []string) error {
 type command interface{ Run(*tool) error }
 
 func newParser(grammar *commands, options ...kong.Option) *kong.Kong {
-	return kong.Must(grammar, append(options,
+	return kong.Must(grammar, append(append(humanForms(), options...),
 		kong.Name("tidemark"),
 		kong.Description("A durable log for gRPC, HTTP and Kafka clients. To begin, run \"tidemark serve\"."),
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 110}),
@@ -171,6 +171,7 @@ func printHelp(options kong.HelpOptions, line *kong.Context) error {
 	if err := kong.DefaultHelpPrinter(options, line); err != nil || line.Selected() != nil {
 		return err
 	}
+	fmt.Fprintln(line.Stdout, "\nNumbers are decimal. docs/library/input.md lists the forms of sizes, durations, times and text.")
 	fmt.Fprintln(line.Stdout, "\nExit codes:")
 	for _, e := range exitCodes {
 		fmt.Fprintf(line.Stdout, "  %3d  %s\n", e.code, e.text)

@@ -148,6 +148,15 @@ func advise(err error, format string, args ...any) error {
 	return fmt.Errorf("%w\n%s", err, fmt.Sprintf(format, args...))
 }
 
+// warn prints a line to stderr, as {"warning": ...} with --json.
+func (t *tool) warn(text string) {
+	if t.json {
+		putJSON(t.stderr, map[string]string{"warning": text})
+	} else {
+		fmt.Fprintln(t.stderr, "tidemark:", harmless(text))
+	}
+}
+
 func (t *tool) printError(err error) {
 	if !t.json {
 		fmt.Fprintln(t.stderr, "tidemark:", harmless(err.Error()))

@@ -1,12 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"math"
-	"strconv"
-	"strings"
-	"time"
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
@@ -147,64 +143,4 @@ func (c *trimCommand) Run(t *tool) error {
 		}
 		return t.put(map[string]uint64{"start_offset": start}, "Trimmed %s: it starts at offset %d.", c.partitionFlags, start)
 	})
-}
-
-// place is an offset, or "earliest".
-type place struct{ start client.Start }
-
-func (p *place) UnmarshalText(text []byte) error {
-	if string(text) == "earliest" {
-		p.start = client.Earliest()
-	} else if offset, err := strconv.ParseUint(string(text), 10, 63); err == nil {
-		p.start = client.From(offset)
-	} else {
-		return fmt.Errorf("got %q, want an offset or \"earliest\"", text)
-	}
-	return nil
-}
-
-// moment is a time in RFC 3339, a date in UTC, or a period before now.
-type moment struct{ time time.Time }
-
-func (m *moment) UnmarshalText(text []byte) (err error) {
-	for _, layout := range []string{time.RFC3339, time.DateOnly} {
-		if m.time, err = time.Parse(layout, string(text)); err == nil {
-			return nil
-		}
-	}
-	var ago period
-	if ago.UnmarshalText(text) != nil {
-		return fmt.Errorf("got %q, want a time such as 2026-01-31T12:00:00Z, a date, or a duration such as 15m", text)
-	}
-	m.time = time.Now().Add(-time.Duration(ago))
-	return nil
-}
-
-// period is a duration that is not negative. It may also be whole days, such as 7d.
-type period time.Duration
-
-const day = 24 * time.Hour
-
-func (p *period) UnmarshalText(text []byte) error {
-	d, err := time.ParseDuration(string(text))
-	if number, ok := strings.CutSuffix(string(text), "d"); ok {
-		var days uint64
-		days, err = strconv.ParseUint(number, 10, 16)
-		d = time.Duration(days) * day
-	}
-	if err != nil || d < 0 {
-		return fmt.Errorf("got %q, want a duration such as 90s, 12h or 7d", text)
-	} else if d > 0 && d < time.Millisecond { // it would become 0, which means no limit
-		return errors.New("the shortest duration is 1ms")
-	}
-	*p = period(d)
-	return nil
-}
-
-func (p period) String() string {
-	d := time.Duration(p)
-	if d%day == 0 {
-		return fmt.Sprintf("%dd", d/day)
-	}
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }

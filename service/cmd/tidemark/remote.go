@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -84,7 +85,7 @@ func (r *remote) tlsConfig() (*tls.Config, error) {
 	}
 	config := new(tls.Config)
 	if r.CA != "" {
-		data, err := os.ReadFile(r.CA)
+		data, err := human.ReadFile(r.CA)
 		if err != nil {
 			return nil, fmt.Errorf("--ca: %w", err)
 		}
@@ -93,7 +94,7 @@ func (r *remote) tlsConfig() (*tls.Config, error) {
 		}
 	}
 	if r.Cert != "" {
-		pair, err := tls.LoadX509KeyPair(r.Cert, cmp.Or(r.CertKey, r.Cert))
+		pair, err := loadKeyPair(r.Cert, cmp.Or(r.CertKey, r.Cert))
 		if err != nil {
 			return nil, fmt.Errorf("--cert and --cert-key: %w", err)
 		}
@@ -102,12 +103,24 @@ func (r *remote) tlsConfig() (*tls.Config, error) {
 	return config, nil
 }
 
+func loadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := human.ReadFile(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := human.ReadFile(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 // token returns the bearer token. No flag takes the token itself, since ps would show it.
 func (r *remote) token() (string, error) {
 	if r.TokenFile == "" {
-		return os.Getenv("TIDEMARK_TOKEN"), nil
+		return strings.TrimSpace(os.Getenv("TIDEMARK_TOKEN")), nil
 	}
-	data, err := os.ReadFile(r.TokenFile)
+	data, err := human.ReadFile(r.TokenFile)
 	if err != nil {
 		return "", fmt.Errorf("--token-file: %w", err)
 	}

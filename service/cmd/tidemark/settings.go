@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"math"
 	"net"
 	"os"
 	"slices"
@@ -17,8 +16,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/alecthomas/kong"
-	"github.com/dustin/go-humanize"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/server"
@@ -44,7 +43,7 @@ type serveFlags struct {
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
-	Reserve     *size  `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free. The default is 5 % of the disk, and at most 5GiB."`
+	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%. The default is 5 % of the disk, and at most 5GiB."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
 	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
 
@@ -123,7 +122,8 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 		s.engine.Dir, s.engine.Memory = "", int64(f.MemoryLimit)
 	}
 	if f.Reserve != nil {
-		s.engine.Reserve = cmp.Or(int64(*f.Reserve), -1) // for the engine, 0 is the default
+		s.engine.Reserve = cmp.Or(int64(f.Reserve.bytes), -1) // for the engine, 0 is the default
+		s.engine.ReservePercent = f.Reserve.percent
 	}
 	return s, f.addCluster(s)
 }
@@ -164,6 +164,9 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	if s.server.Guard, err = auth.Load(s.auth); err != nil {
 		return nil, err
 	}
+	for _, user := range s.server.Guard.UsersWithoutToken() {
+		s.server.Logger.Warn("a rule of the ACL names a user that no token has; names are case-sensitive", "principal", user, "file", f.ACL)
+	}
 	if err = s.server.CheckAddress(s.address); err == nil && s.kafka != nil {
 		err = s.server.CheckAddress(s.kafka)
 	}
@@ -185,7 +188,7 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 	if path == "" {
 		return nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := human.ReadFile(path)
 	if err != nil {
 		return fmt.Errorf("--config: %w", err)
 	}
@@ -212,7 +215,7 @@ func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 	var object map[string]json.RawMessage
 	err := json.Unmarshal(data, &object)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("byte %d: %w", syntax.Offset, err)
+		return nil, fmt.Errorf("line %d: %w", human.LineAt(data, syntax.Offset-1), err)
 	} else if err != nil || object == nil || !utf8.Valid(data) {
 		return nil, errors.New("want one JSON object, in UTF-8")
 	}
@@ -237,17 +240,3 @@ func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 	}
 	return values, nil
 }
-
-// size is a number of bytes, written as 4096, 10MB or 1GiB.
-type size int64
-
-func (s *size) UnmarshalText(text []byte) error {
-	n, err := humanize.ParseBytes(string(text))
-	if err != nil || n > math.MaxInt64/8 { // the server multiplies budgets
-		return fmt.Errorf("got %q, want a size such as 4096, 10MB or 1GiB", text)
-	}
-	*s = size(n)
-	return nil
-}
-
-func (s size) String() string { return humanize.IBytes(uint64(s)) }

@@ -124,7 +124,8 @@ func TestABadConfigurationIsAnError(t *testing.T) {
 		`{"log-level": "loud"}`:         "--log-level",
 		`{"memory": true, "data": "d"}`: "want one of them",
 		`{"listen": "8080"}`:            "want an address",
-		`{} {}`:                         "byte 4: ",
+		`{} {}`:                         "line 1: ",
+		"{\n\"name\": \"n\",\n}":        "line 3: ",
 		``:                              "unexpected end",
 		`null`:                          "want one JSON object",
 	} {

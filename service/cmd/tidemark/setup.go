@@ -16,6 +16,7 @@ import (
 	predict "github.com/posener/complete"
 	"github.com/willabides/kongplete"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 )
@@ -141,14 +142,16 @@ func (c *tokenCommand) Run(t *tool) error {
 	old, err := os.ReadFile(c.Tokens)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
-	} else if len(old) > 0 && old[len(old)-1] != '\n' {
-		line = "\n" + line
+	}
+	more, err := human.NextLine(old, line)
+	if err != nil {
+		return fmt.Errorf("%s: %w", c.Tokens, err)
 	}
 	file, err := os.OpenFile(c.Tokens, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
 	if err != nil {
 		return err
 	}
-	_, err = file.WriteString(line + "\n")
+	_, err = file.Write(more)
 	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
 		return err
 	}

@@ -4,7 +4,7 @@
 // those of the proto files. Integers are numbers, also 64-bit ones. Fields with a zero value are
 // written too. A key or value of a record is a string if it is text: UTF-8 without control
 // characters, except for tabs and line ends. Otherwise it is in base64, under a name that ends with
-// "_base64".
+// "_base64". On input, a key or value may be any JSON, and is stored as it is written.
 package plain
 
 import (
@@ -104,23 +104,34 @@ func appendJSON(dst []byte, v any) []byte {
 }
 
 type record struct {
-	Offset      uint64   `json:"offset"`
+	Offset      *uint64  `json:"offset"`
 	TimestampMs int64    `json:"timestamp_ms"`
-	Key         *string  `json:"key,omitempty"`
+	Key         *text    `json:"key,omitempty"`
 	KeyBase64   []byte   `json:"key_base64,omitempty"`
-	Value       *string  `json:"value,omitempty"`
+	Value       *text    `json:"value,omitempty"`
 	ValueBase64 []byte   `json:"value_base64,omitempty"`
 	Headers     []header `json:"headers,omitempty"`
 }
 
 type header struct {
-	Key         string  `json:"key"`
-	Value       *string `json:"value,omitempty"`
-	ValueBase64 []byte  `json:"value_base64,omitempty"`
+	Key         string `json:"key"`
+	Value       *text  `json:"value,omitempty"`
+	ValueBase64 []byte `json:"value_base64,omitempty"`
+}
+
+// text is a key or a value: the content of a JSON string, or the source of any other JSON.
+type text string
+
+func (t *text) UnmarshalJSON(data []byte) error {
+	if data[0] == '"' {
+		return json.Unmarshal(data, (*string)(t))
+	}
+	*t = text(data)
+	return nil
 }
 
 func fromRecord(r *pb.Record) record {
-	out := record{Offset: r.GetOffset(), TimestampMs: r.GetTimestampMs()}
+	out := record{Offset: new(r.GetOffset()), TimestampMs: r.GetTimestampMs()}
 	out.Key, out.KeyBase64 = split(r.GetKey())
 	out.Value, out.ValueBase64 = split(r.GetValue())
 	for _, h := range r.GetHeaders() {
@@ -130,16 +141,17 @@ func fromRecord(r *pb.Record) record {
 	return out
 }
 
-func split(data []byte) (text *string, binary []byte) {
+func split(data []byte) (_ *text, binary []byte) {
 	isControl := func(c byte) bool { return c < ' ' && c != '\t' && c != '\n' && c != '\r' }
 	if data == nil || !utf8.Valid(data) || slices.ContainsFunc(data, isControl) {
 		return nil, data
 	}
-	return new(string(data)), nil
+	return new(text(data)), nil
 }
 
-// ParseRecord decodes one record, as Marshal writes it. It refuses unknown fields, and ignores the
-// offset. A record without a value is a tombstone.
+// ParseRecord decodes one record, as Marshal writes it. It refuses unknown fields. A record without
+// a value is a tombstone. The offset only marks a record that was read from a log, whose timestamp
+// needs no check.
 func ParseRecord(data []byte) (*pb.Record, error) {
 	var in *record
 	if err := parse(data, &in); err != nil {
@@ -169,6 +181,9 @@ func (in *record) toRecord() (*pb.Record, error) {
 	if in == nil {
 		return nil, errors.New("got null, want an object")
 	}
+	if err := CheckTimestamp(in.TimestampMs); err != nil && in.Offset == nil {
+		return nil, err
+	}
 	r := &pb.Record{TimestampMs: in.TimestampMs}
 	var err error
 	if r.Key, err = join("key", in.Key, in.KeyBase64); err != nil {
@@ -187,12 +202,30 @@ func (in *record) toRecord() (*pb.Record, error) {
 	return r, nil
 }
 
-func join(name string, text *string, binary []byte) ([]byte, error) {
+// CheckTimestamp refuses milliseconds that are more likely seconds: as such they are from 2001 to 2286.
+func CheckTimestamp(ms int64) error {
+	if ms >= 1e9 && ms < 1e10 {
+		return fmt.Errorf("timestamp_ms is %d, which looks like seconds since 1970: add 000 for milliseconds", ms)
+	}
+	return nil
+}
+
+// UTF8 returns JSON without its byte-order mark. It refuses other encodings.
+func UTF8(data []byte) ([]byte, error) {
+	if bytes.IndexByte(data[:min(len(data), 4)], 0) >= 0 { // JSON starts with ASCII
+		return nil, errors.New("the JSON is in UTF-16 or UTF-32, want UTF-8")
+	} else if !utf8.Valid(data) {
+		return nil, errors.New("the JSON is not valid UTF-8")
+	}
+	return bytes.TrimPrefix(data, []byte("\uFEFF")), nil
+}
+
+func join(name string, t *text, binary []byte) ([]byte, error) {
 	switch {
-	case text == nil:
+	case t == nil:
 		return binary, nil
 	case binary == nil:
-		return append([]byte{}, *text...), nil
+		return append([]byte{}, *t...), nil
 	}
 	return nil, fmt.Errorf("got %s and %[1]s_base64, want one of them", name)
 }
@@ -200,17 +233,20 @@ func join(name string, text *string, binary []byte) ([]byte, error) {
 // parse is a json.Unmarshal that loses nothing without a word. It refuses unknown and repeated
 // fields, invalid UTF-8, and halves of surrogate pairs.
 func parse(data []byte, v any) error {
-	if !utf8.Valid(data) {
-		return errors.New("the JSON is not valid UTF-8")
+	data, err := UTF8(data)
+	if err != nil {
+		return err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
-	err := decoder.Decode(v)
+	err = decoder.Decode(v)
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		if mismatch.Field == "" {
 			return fmt.Errorf("got a JSON %s, want an object", mismatch.Value)
 		}
 		return fmt.Errorf("field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
+	} else if syntax, ok := errors.AsType[*json.SyntaxError](err); ok && bytes.Contains(bytes.TrimSpace(data), []byte("\n")) {
+		return fmt.Errorf("line %d: %w", 1+bytes.Count(data[:max(syntax.Offset-1, 0)], []byte("\n")), err)
 	} else if err == io.EOF {
 		return errors.New("got nothing, want a JSON object")
 	} else if err != nil {

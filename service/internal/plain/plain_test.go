@@ -29,7 +29,10 @@ func TestParseRecordRefuses(t *testing.T) {
 		`null`:                            "got null",
 		`[]`:                              "want an object",
 		`{"valeu":"a"}`:                   `unknown field "valeu"`,
-		`{"value":{}}`:                    `field "value" cannot be a JSON object`,
+		`{"headers":{}}`:                  `field "headers" cannot be a JSON object`,
+		`{"timestamp_ms":1790000000}`:     "looks like seconds",
+		"\xff\xfe{\x00}\x00":              "UTF-16",
+		"{\n\"key\":\"k\",\n}":            "line 3: ",
 		`{"value":"a","value_base64":""}`: "want one of them",
 		`{"value":"a","value":"b"}`:       "duplicate",
 		`{"value":"\ud800 alone"}`:        "escape",
@@ -38,6 +41,19 @@ func TestParseRecordRefuses(t *testing.T) {
 	} {
 		_, err := ParseRecord([]byte(text))
 		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestParseRecordAccepts(t *testing.T) {
+	for text, want := range map[string]*pb.Record{
+		`{"key":17,"value":{"n": 1.50}}`:            {Key: []byte("17"), Value: []byte(`{"n": 1.50}`)},
+		`{"value":null,"headers":[{"value":true}]}`: {Headers: []*pb.Header{{Value: []byte("true")}}},
+		"\uFEFF{\"value\":\"\\u00e4\"}\r":           {Value: []byte("ä")},
+		`{"offset":0,"timestamp_ms":1790000000}`:    {TimestampMs: 1790000000},
+	} {
+		got, err := ParseRecord([]byte(text))
+		require.NoError(t, err)
+		require.True(t, proto.Equal(want, got), "%s: %v", text, got)
 	}
 }
 
