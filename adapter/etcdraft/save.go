@@ -175,6 +175,8 @@ func (s *Storage) writeNext() (more bool) {
 		s.mu.Unlock()
 		if w.snapshot != nil {
 			s.snapshots.remove(oldSnapshot)
+		} else if len(w.entries) == 0 {
+			s.dropOldMetas()
 		}
 	}
 
@@ -188,6 +190,14 @@ func (s *Storage) writeNext() (more bool) {
 		s.notify()
 	}
 	return more
+}
+
+// dropOldMetas frees the segments that terms and votes have filled in a log without records. Such a
+// node has nothing to compact. It costs one sync for each segment.
+func (s *Storage) dropOldMetas() {
+	if first, last := s.log.Bounds(); first > last && s.log.Stats().Segments > 1 {
+		_ = s.log.TruncateFront(first) // the next write tries again, or reports a failed log
+	}
 }
 
 // store makes p durable. The snapshot file comes first, since the batch names it.
