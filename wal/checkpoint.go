@@ -3,19 +3,24 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
+	"slices"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+	copier "github.com/tidemark/tidemark/wal/internal/backup"
 )
 
 // Checkpoint copies the log to dir, where it may be opened as a log. The log stays in use
 // meanwhile. The copy has every append that returned before the call, under any [SyncPolicy], those
 // of AppendAsync too. It ends with record last. It has the meta and the FirstLSN of the log. It is
-// durable when Checkpoint returns.
+// durable when Checkpoint returns, and Checkpoint has read and verified all of its records.
 //
 // If dir has an earlier checkpoint of this log, Checkpoint brings it up to date: it adds the
-// segments that are new, and removes those that the log has dropped. A crash or an error leaves
-// either the earlier checkpoint or the new one. If there was none, it leaves no log, and maybe some
-// segments. The next call uses them.
+// segments that are new, replaces damaged ones, and last removes those that the log has dropped. So
+// the disk needs room for both. An error leaves the earlier checkpoint, and a crash leaves either.
 //
 // Checkpoint ends the active segment, as [Log.Rotate] does, and gives each older segment a second
 // name in dir: a hard link. That copies no data. So damage to a file on the disk damages the log
@@ -23,35 +28,60 @@ import (
 // too. The log never changes a file that it has linked. If dir is on another file system, or if the
 // file system allows no links, Checkpoint copies the files.
 //
-// If the disk is full, Checkpoint first drops from the earlier checkpoint the records that the log
-// has dropped. Then it tries again with their space.
-//
 // Appends and truncations go on during a Checkpoint. But the log deletes the files of dropped
 // segments only when Checkpoint returns. Until then, appends on a full disk return [ErrNoSpace].
 //
 // A read-only log can make checkpoints too, also while another process writes the log. That process
 // does not notice. The copy ends with the last record that the writer has written when Checkpoint
 // looks at the log, even if no sync of the writer has covered it yet. Checkpoint then links only
-// sealed segments. It copies and verifies the others, which are most often only the active one. The
-// next checkpoint replaces that copy by a link. If a power loss has taken records from the log that
-// an earlier checkpoint has, Checkpoint may refuse dir, with fs.ErrExist.
+// sealed segments, and copies the others.
 //
 // To restore the log, put a copy of dir in its place, or open dir itself. The first Open for
 // writing needs some space, and returns ErrNoSpace if there is none. It makes an ordinary log of
-// the checkpoint, and Checkpoint then refuses dir.
+// the checkpoint, and Checkpoint then refuses dir. The file docs/library/backup.md says more.
 //
 // The errors:
 //   - [fs.ErrExist]: dir has other files, another log, or a checkpoint that was opened for writing.
-//     Or the checkpoint is newer than this log, which was restored. Checkpoint has left them alone.
+//     Or the checkpoint has records that this log lacks, and the log's files show no truncation
+//     that has dropped them. The log may have been restored. Keep dir, and use another directory.
 //   - [ErrLocked]: dir is open for writing, or it is the directory of this log.
 //   - [ErrNoSpace]: the disk of the log or that of dir is full.
 //   - [ErrClosed]: Close was called. It also ends a Checkpoint that runs.
-//   - [CorruptError]: a segment or the earlier checkpoint is damaged. Checkpoint does not verify
-//     the records of sealed segments.
+//   - [CorruptError]: the log is damaged, and dir has no sound copy of that segment. Or the earlier
+//     checkpoint is too damaged to compare it with the log. The path says which.
 //   - An error of [Log.Rotate], or of the file system.
-func (l *Log) Checkpoint(dir string) (last LSN, err error) {
+func (l *Log) Checkpoint(dir string) (last LSN, err error) { return l.checkpoint(dir, Sidecar{}) }
+
+// Sidecar describes a file of the caller in the log's directory, such as a snapshot, that the meta
+// names. The caller makes the file durable before a meta names it, and never changes it. It may
+// remove the file once a newer meta names another one.
+type Sidecar struct {
+	// Named returns the name of the file that meta names, without a directory.
+	Named func(meta []byte) (name string, ok bool)
+
+	// Is reports whether any meta could name a file with that name.
+	Is func(name string) bool
+
+	// Verify returns an error unless r has the whole and sound file with that name.
+	Verify func(name string, r io.Reader) error
+}
+
+// CheckpointWith is [Log.Checkpoint] for a log with a sidecar. The checkpoint also has the file that
+// its meta names, verified. Older sidecars in dir are removed once the checkpoint is durable. If the
+// file is missing, the error is [ErrCorrupt]. It may also be one of Verify.
+func (l *Log) CheckpointWith(dir string, s Sidecar) (last LSN, err error) {
+	if s.Named == nil || s.Is == nil || s.Verify == nil {
+		return 0, errors.New("wal: a Sidecar needs Named, Is and Verify")
+	}
+	return l.checkpoint(dir, s)
+}
+
+func (l *Log) checkpoint(dir string, s Sidecar) (last LSN, err error) {
 	if dir, err = l.fs.Abs(dir); err != nil {
 		return 0, fmt.Errorf("wal: %w", err)
+	}
+	if dir == l.dir {
+		return 0, fmt.Errorf("%w: %s is the directory of this log", ErrLocked, dir)
 	}
 	select {
 	case l.copying.begin <- struct{}{}:
@@ -59,46 +89,88 @@ func (l *Log) Checkpoint(dir string) (last LSN, err error) {
 	case <-l.copying.quit:
 		return 0, ErrClosed
 	}
-	last, err = l.checkpoint(dir)
-	if errors.Is(err, ErrNoSpace) && l.freeDropped(dir) {
-		last, err = l.checkpoint(dir)
+	last, err = l.copyTo(dir, s)
+	switch {
+	case err == nil, errors.Is(err, ErrNoSpace):
+		return last, err
+	case errors.Is(err, ErrClosed):
+		return 0, ErrClosed
+	case vfs.IsFull(err):
+		return 0, fmt.Errorf("%w: checkpoint in %s: %w", ErrNoSpace, dir, err)
 	}
-	return last, err
+	return 0, fmt.Errorf("wal: checkpoint in %s: %w", dir, err)
 }
 
-// checkpoint is Checkpoint without another try on a full disk.
-func (l *Log) checkpoint(dir string) (last LSN, err error) {
-	if l.viewer != nil {
-		return l.checkpointBeside(dir)
+// copyTo locks dir, and writes the checkpoint.
+func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
+	if err := findTarget(l.fs, dir, s); err != nil {
+		return 0, err
 	}
-	c, err := l.openCopy(dir)
+	lock, err := lockDir(l.fs, dir)
 	if err != nil {
 		return 0, err
 	}
-	defer c.lock.Close() // nothing was written to it
-	endKeep := l.tail.Supply().Keep()
-	defer endKeep()
-	if c.Image, err = l.line.Image(); err != nil {
-		return 0, err
+	defer lock.Close() // nothing was written to it
+	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: copier.Sidecar(s), Stopped: l.copying.stopped, Logger: l.logger}
+	if l.viewer == nil {
+		endKeep := l.tail.Supply().Keep()
+		defer endKeep()
+		src.Image, src.Live = l.image, false
 	}
-	select {
-	case <-l.tail.Supply().Sealed(): // the log changes none of these files from here on
-	case <-l.copying.quit:
-		return 0, ErrClosed
-	}
-	return c.finish(c.write())
+	return copier.Write(src, lock, dir)
 }
 
-// finish returns the results of a checkpoint. err is the error of write.
-func (c *logCopy) finish(err error) (last LSN, _ error) {
-	switch {
-	case vfs.IsFull(err):
-		return 0, fmt.Errorf("%w: checkpoint in %s: %w", ErrNoSpace, c.dir, err)
-	case err != nil:
-		return 0, fmt.Errorf("wal: checkpoint in %s: %w", c.dir, err)
+// findTarget returns nil if dir has a log, or may get one and has a durable name. It creates dir if
+// there is none.
+func findTarget(fsys FS, dir string, s Sidecar) error {
+	names, err := fsys.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = makeDir(fsys, dir)
 	}
-	c.log.logger.Info("wal: checkpoint", "dir", c.dir, "last", c.Last, "linked", c.linked, "copied", c.copied)
-	return c.Last, nil
+	if err != nil || slices.Contains(names, segment.FrontName) {
+		return err
+	}
+	if s.Is != nil { // an interrupted checkpoint may have left nothing else
+		names = slices.DeleteFunc(names, s.Is)
+	}
+	if err := mayHoldLog(dir, names, false); err != nil {
+		return fmt.Errorf("%w: %w", err, fs.ErrExist)
+	}
+	return syncParents(fsys, dir)
+}
+
+// image ends the active segment, and returns the log once it changes none of the older ones.
+func (l *Log) image() (front segment.Front, err error) {
+	img, err := l.line.Image()
+	if err != nil {
+		return front, err
+	}
+	select {
+	case <-l.tail.Supply().Sealed():
+		return img.Front, nil
+	case <-l.copying.quit:
+		return front, ErrClosed
+	}
+}
+
+// imageBeside returns the log as an Open would find it now. It ends with the last record that
+// verifies. That record may not be durable yet, but the copy of it will be.
+func (l *Log) imageBeside() (front segment.Front, err error) {
+	p, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: l.dir, Live: true})
+	if err == nil {
+		err = p.Refusal()
+	}
+	if err == nil && !p.Exists {
+		err = fmt.Errorf("no log in %s: %w", l.dir, fs.ErrNotExist)
+	}
+	if err != nil {
+		return front, err
+	}
+	front = segment.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin}
+	if len(p.Chain) > 0 {
+		front.Oldest, front.Newest = p.Chain[0], p.Pin.ID
+	}
+	return front, nil
 }
 
 // copying lets one Checkpoint run at a time, and lets Close end it.
@@ -109,12 +181,12 @@ type copying struct {
 
 func newCopying() copying { return copying{make(chan struct{}, 1), make(chan struct{})} }
 
-// isEnding reports whether Close was called.
-func (c copying) isEnding() bool {
+// stopped returns ErrClosed if Close was called.
+func (c copying) stopped() error {
 	select {
 	case <-c.quit:
-		return true
+		return ErrClosed
 	default:
-		return false
+		return nil
 	}
 }

@@ -303,7 +303,7 @@ func TestReadOnlyLogFollowsCheckpoints(t *testing.T) {
 		defer reader.Close()
 		for range 3 {
 			l.fill(5)
-			g.shut(t, onFile(vfs.Create, "copy/FRONT.tmp"), nil)
+			g.shut(t, onFile(vfs.Rename, "copy/FRONT.tmp"), nil)
 			done := begin(func() error { return second(l.Checkpoint("copy")) })
 			require.Empty(t, done, "the segments are there, and FRONT is not")
 			for _, d := range []time.Duration{viewer.LookEvery, viewer.ExamineEvery, time.Second} {
@@ -363,7 +363,7 @@ func refusesOtherDirectories(t *testing.T, by func(*testLog) *testLog) {
 		"log":                       {ErrLocked, "log"},
 		"with files":                {fs.ErrExist, "readme.txt"},
 		"went its own way":          {fs.ErrExist, ".seg"},
-		"of a restored log":         {fs.ErrExist, "0000000000000004.seg"},
+		"of a restored log":         {fs.ErrExist, "newer than the log"},
 	} {
 		t.Run(dir, func(t *testing.T) {
 			was := filesIn(t, mem, dir)

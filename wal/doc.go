@@ -164,60 +164,8 @@
 //
 // # How to copy a log
 //
-// The program that writes the log calls [Log.Checkpoint]. It makes an exact copy while the log is
-// in use, and brings an earlier copy up to date. Copy the directory of the checkpoint to another
-// disk, with any tool, before the next call. To bring that copy up to date with rsync, use --delete
-// and --modify-window=-1. The file FRONT says where a checkpoint ends. Without --modify-window=-1,
-// rsync skips the new one if the old one was written in the same second, and the copy lacks the
-// newest records.
-//
-// Without the program, run walctl backup. It makes the same copy from another process, also while
-// the program writes to the log. Or call Checkpoint of a read-only log. If the log is closed, you
-// can also copy its whole directory, and run walctl verify on the copy.
-//
-// To copy a log that must stay in use, take a snapshot of its file system or disk. Open recovers
-// such a copy as it does after a power loss. Other tools copy one file after the other. If the log
-// changes the files meanwhile, the copy may be damaged:
-//
-//	tool                         closed log       log in use
-//	Log.Checkpoint               right            right
-//	walctl backup                right            right
-//	snapshot: btrfs, LVM,        right            right
-//	  virtual machine
-//	cp, cp --reflink, tar,       right            may be damaged: verify the copy, and
-//	  rsync to a new directory                    copy again if it is
-//	rsync to an older copy       right with       may be damaged, and without --checksum
-//	                             --checksum and   also lack records
-//	                             --delete
-//	hard links: cp -al           right            the log still writes to the newest
-//	                                              segment: verify the copy
-//
-// To copy the log's own directory, rsync needs --checksum, because a segment has its full size from
-// the start. Without it, rsync skips a file that has the same size and the same time of change, in
-// seconds, as the older copy. walctl verify notices missing records at the end only if -expect
-// names the LSN that the copy must reach.
-//
-// A copy made of hard links shares its files with the log. So it protects records from a
-// truncation, but not from a damaged disk. After cp -al the log still appends to the newest of
-// these files. After the next Open the log begins a new segment, and changes none of these files.
-// Checkpoint links no file that the log still changes. The log reuses the files of dropped
-// segments, but never one that has a second link.
-//
-// To restore a copy, close the log, move its directory away, and put the whole copy in its
-// place. Never copy single files into a log, nor a copy over a directory with newer files. Open
-// refuses most of such mixtures with a [CorruptError]. In the others, walctl verify or the
-// first read of a wrong record finds the damage.
-//
-// The restored log gives new records the LSNs that lost records had. So restore the engine's own
-// files too. To save both, first call Checkpoint, and then copy the saved state of the engine. That
-// state may be newer than the copy of the log: see CoveredLSN. A program that has stored LSNs above
-// the last one of the restored log must forget them. A read-only log may stay open, and shows the
-// restored log afterwards. Its readers end with [ErrRewound] if they have read records that the
-// restored log lacks. If a read-only log cannot read its directory for more than a second,
-// [Log.Err] and Follow return the reason.
-//
-// A copy has the id of the original, and both can be open at once. From then on they are two
-// logs that use the same LSNs and file names for different records. Keep their files apart.
+// Call [Log.Checkpoint], or run walctl backup. Other tools may damage the copy of a log that is in
+// use. The file docs/library/backup.md says what each tool does, and how to restore a copy.
 //
 // # Where things are
 //
@@ -230,6 +178,7 @@
 //	internal/chain   all segments as readers see them
 //
 // A read-only log has none of the first three. Instead, internal/viewer follows the directory.
+// Checkpoint, in checkpoint.go, lets internal/backup write the copy.
 //
 // These are the files here:
 //
@@ -240,8 +189,6 @@
 //	batch.go     Batch
 //	truncate.go  TruncateFront, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
-//	copy.go      writes the directory of a checkpoint; copylive.go does it beside a writer,
-//	             copyfull.go frees space there, and checkpoint.go has Checkpoint
 //	open.go      Open; recovered.go logs what Open recovered
 //	read.go      Read
 //	reader.go    Reader, Records, Follow; history.go checks the readers of a read-only log

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -23,8 +24,12 @@ program may write to the log meanwhile, and does not notice. The copy is durable
 backup returns, and can be opened as a log.
 
 If OUT has an earlier backup of this log, backup brings it up to date: it adds what is
-new, and removes what the log has dropped. If it fails or is interrupted, OUT has the
-earlier backup or the new one.
+new, and then removes what the log has dropped. So OUT needs room for both. If it fails,
+OUT has the earlier backup. If it is interrupted, OUT has the earlier or the new one.
+backup refuses an OUT with records that the log has lost, for example in a restore.
+
+The backup of a node of etcdraft has its snapshot file. Other files in DIR are not
+copied, and backup names them on stderr.
 
 On the same file system, finished segments are not copied: OUT gets hard links to
 them. That protects the records from a truncation or a deleted directory, but not from
@@ -32,16 +37,15 @@ a damaged disk. So copy OUT to another disk, with any tool, or choose an OUT the
 
 To restore a backup, stop the program and put a copy of OUT in the place of DIR.
 
-backup does not check the records in finished segments. So run "walctl verify OUT"
-before you rely on the copy. If backup says that the log is damaged, use "walctl
-recover".`,
+Each run reads and verifies the whole backup, and replaces its damaged files. If backup
+says that the log is damaged, keep OUT, and use "walctl recover".`,
 	examples: []example{
 		{"walctl backup /var/lib/db/wal /backup/db-wal", "makes a backup, or brings it up to date"},
 	},
 	prints: []any{backupLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) {
-			b := &backup{tool: t, dir: args[0], out: args[1]}
+			b := &backup{tool: t, dir: args[0], out: args[1], byCopy: map[string]bool{}}
 			return exitSound, b.run()
 		}
 	},
@@ -70,7 +74,7 @@ type backup struct {
 
 	shown  *progress
 	done   backupLine
-	byCopy bool // the file that gets its name next was copied
+	byCopy map[string]bool // for each temporary file: it was copied, not linked
 }
 
 func (b *backup) run() error {
@@ -96,6 +100,7 @@ func (b *backup) run() error {
 	if err != nil {
 		return fmt.Errorf("backup: %s cannot be opened: %w", b.out, err)
 	}
+	b.nameStrays(plan.Meta)
 	b.done.Out, b.done.First, b.done.Last, b.done.Segments = b.out, plan.Report.First, last, len(plan.Chain)
 	return b.put(b.done)
 }
@@ -105,8 +110,24 @@ func (b *backup) copy() (last segment.LSN, err error) {
 	if err != nil {
 		return 0, err
 	}
-	last, err = l.Checkpoint(b.out)
+	last, err = l.CheckpointWith(b.out, wal.Sidecar{Named: raftfile.Named, Is: raftfile.IsName, Verify: raftfile.Verify})
 	return last, errors.Join(err, l.Close())
+}
+
+// nameStrays names the files in DIR that the backup, which has this meta, leaves out.
+func (b *backup) nameStrays(meta []byte) {
+	plan, err := recovery.Examine(recovery.Config{FS: b.fsys, Dir: b.dir, Live: true})
+	if err != nil {
+		fmt.Fprintf(b.stderr, "walctl: backup: cannot tell whether %s has files that are not part of the log: %v\n", b.dir, err)
+		return
+	}
+	_, isNode := raftfile.Named(meta)
+	for _, name := range plan.Report.Strays {
+		if isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt)) || name == "lost+found" {
+			continue
+		}
+		fmt.Fprintf(b.stderr, "walctl: backup: %s is not part of the log, and was not copied\n", filepath.Join(b.dir, name))
+	}
 }
 
 // watchCall counts what is copied to OUT. It fails once the user has interrupted the program.
@@ -120,15 +141,19 @@ func (b *backup) watchCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 		return n, err
 	}
 	switch c.Op {
-	case vfs.Create, vfs.Link:
-		b.byCopy = c.Op == vfs.Create
+	case vfs.Create:
+		b.byCopy[name] = true
+	case vfs.Link:
+		b.byCopy[filepath.Base(c.To)] = false
 	case vfs.WriteAt:
 		b.done.Bytes += int64(n)
 		b.shown.at(b.done.Bytes)
 	case vfs.Rename:
-		if b.byCopy {
+		switch {
+		case filepath.Ext(c.To) != segment.Ext:
+		case b.byCopy[name]:
 			b.done.Copied++
-		} else {
+		default:
 			b.done.Linked++
 		}
 	}

@@ -1,0 +1,232 @@
+// Package backup writes the directory of a checkpoint, the target, from that of a log, the source.
+//
+// It keeps one rule. After a call, the target has every record that it had and the source has not
+// dropped. If the call fails, the target has the earlier checkpoint. So a call has four steps, and
+// only the last two touch the earlier checkpoint:
+//
+//	compare  the source must have the records of the target, or prove that it has dropped them
+//	stage    each file of the new checkpoint is verified. If the target has no sound one, the
+//	         source's is linked or copied to a temporary name, and verified there
+//	commit   the staged files get their names. Once those are durable, FRONT gets its name
+//	sweep    once FRONT is durable, the files that it does not need are removed
+//
+// FRONT says where a checkpoint begins and ends. So a new segment does no harm before FRONT counts
+// it. A segment that replaces a file has all that the earlier checkpoint needs of that file.
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// Source is the log that is copied.
+type Source struct {
+	FS  vfs.FS
+	Dir string
+
+	// Image returns the FRONT of a checkpoint of the log as it is now.
+	Image func() (segment.Front, error)
+
+	// Live says that another process may write the log, and that nothing keeps its files in place.
+	// Otherwise the segments of an image are durable, and stay as they are until Write returns.
+	Live bool
+
+	Sidecar Sidecar
+	Stopped func() error // an error ends Write
+	Logger  *slog.Logger
+}
+
+// Sidecar is wal.Sidecar. If it is zero, the log has none.
+type Sidecar struct {
+	Named  func(meta []byte) (name string, ok bool)
+	Is     func(name string) bool
+	Verify func(name string, r io.Reader) error
+}
+
+// target is the directory of a checkpoint during one Write.
+type target struct {
+	src  Source
+	lock vfs.LockedDir
+	dir  string
+	had  []string      // names of the files that were there before, sorted
+	old  segment.Front // of the earlier checkpoint; zero: there is none
+
+	staged   map[string]bool        // names whose files wait under their temporary names
+	verified map[string]segment.Pin // how far a kept or staged segment was verified
+	scanner  segment.Scanner
+
+	linked, copied int // files, for the logger
+}
+
+// image is the source at one moment.
+type image struct {
+	front   segment.Front
+	ends    []segment.Pin // how much the checkpoint needs of each segment, oldest first
+	sidecar string        // "": the meta names none
+}
+
+// needs reports whether the file with that name is a segment or the sidecar of img.
+func (img *image) needs(name string) bool {
+	id, _ := segment.ParseName(name)
+	_, found := img.find(id)
+	return found || name == img.sidecar
+}
+
+// tries limits how often Write begins again because the log has changed.
+const tries = 100
+
+// Write makes dir a checkpoint of src, and returns its last LSN. lock is the lock of dir.
+func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err error) {
+	t := &target{src: src, lock: lock, dir: dir, staged: map[string]bool{}, verified: map[string]segment.Pin{}}
+	if t.had, err = lock.List(dir); err != nil {
+		return 0, err
+	}
+	if err := t.readFront(); err != nil {
+		return 0, err
+	}
+	defer t.unstage(&image{})
+	img, err := t.prepareSteadily()
+	if err != nil {
+		return 0, err
+	}
+	if err := t.commit(img.front); err != nil {
+		return 0, err
+	}
+	t.sweep(img)
+	last = max(img.front.End.Last, img.front.First-1)
+	src.Logger.Info("wal: checkpoint", "dir", dir, "last", last, "linked", t.linked, "copied", t.copied)
+	return last, nil
+}
+
+// prepareSteadily repeats prepare if the writer may have removed or reused a file meanwhile. Staged
+// files stay, so each try has less to do. An error counts if the next try returns the same one.
+func (t *target) prepareSteadily() (img *image, err error) {
+	before := ""
+	for range tries {
+		if err := t.src.Stopped(); err != nil {
+			return nil, err
+		}
+		img, err = t.prepare()
+		mayPass := t.src.Live && !vfs.IsFull(err) || errors.Is(err, errNoSidecar)
+		if err == nil || !mayPass || err.Error() == before {
+			return img, err
+		}
+		before = err.Error()
+	}
+	return nil, fmt.Errorf("%w; the writer changes the log faster than it can be copied", err)
+}
+
+// prepare takes an image of the source, compares it with the target, and stages its files.
+func (t *target) prepare() (img *image, err error) {
+	img = new(image)
+	if img.front, err = t.src.Image(); err != nil {
+		return nil, err
+	}
+	if img.ends, err = t.readEnds(img.front); err != nil {
+		return nil, err
+	}
+	if err := t.compare(img); err != nil {
+		return nil, err
+	}
+	if err := t.stageSidecar(img); err != nil { // first, since even the writer cannot keep that file
+		return nil, err
+	}
+	t.unstage(img)
+	for _, end := range img.ends {
+		if err := t.stageSegment(end, img.front); err != nil {
+			return nil, err
+		}
+	}
+	return img, nil
+}
+
+// commit makes the staged files count. FRONT is staged too, so that the renames need no space.
+func (t *target) commit(front segment.Front) error {
+	names := slices.Sorted(maps.Keys(t.staged))
+	t.staged[segment.FrontName] = true
+	if err := segment.CreateFront(t.lock, t.dir, t.temp(segment.FrontName), front); err != nil {
+		return err
+	}
+	if err := t.name(names...); err != nil {
+		for _, name := range names {
+			if !slices.Contains(t.had, name) {
+				t.remove(t.path(name))
+			}
+		}
+		return err
+	}
+	err := t.name(segment.FrontName) // the new checkpoint counts from here on
+	if err != nil && t.old.Ended {
+		// A crash may leave either FRONT, so the files of both stay.
+		err = errors.Join(err, segment.CreateFront(t.lock, t.dir, t.path(segment.FrontName), t.old))
+	}
+	return err
+}
+
+// name gives staged files their names, and makes these durable.
+func (t *target) name(names ...string) error {
+	if err := t.lock.Check(); err != nil { // a link goes to the path, even if the directory was moved
+		return err
+	}
+	for _, name := range names {
+		if err := t.lock.Rename(t.temp(name), t.path(name)); err != nil {
+			return err
+		}
+		delete(t.staged, name)
+	}
+	return t.lock.SyncDir(t.dir)
+}
+
+// unstage removes the staged files that img does not need.
+func (t *target) unstage(img *image) {
+	for _, name := range slices.Sorted(maps.Keys(t.staged)) {
+		if !img.needs(name) {
+			t.drop(name)
+		}
+	}
+}
+
+// drop removes the staged file for name.
+func (t *target) drop(name string) {
+	t.remove(t.temp(name))
+	delete(t.staged, name)
+	delete(t.verified, name)
+}
+
+// sweep removes the files of earlier checkpoints and of interrupted calls that img does not need.
+func (t *target) sweep(img *image) {
+	for _, name := range t.had {
+		base, isTemp := strings.CutSuffix(name, segment.TempExt)
+		_, isSegment := segment.ParseName(name)
+		_, isStaged := segment.ParseName(base + segment.Ext)
+		isFront := isTemp && strings.TrimSuffix(base, segment.TempExt) == segment.FrontName
+		isSidecar := img.sidecar != "" && t.src.Sidecar.Is(base)
+		if (isSegment || isTemp && isStaged || isFront || isSidecar) && !img.needs(name) {
+			t.remove(t.path(name))
+		}
+	}
+}
+
+// remove removes a file that no checkpoint needs. If that fails, the next Write or Open removes it.
+func (t *target) remove(path string) {
+	if err := t.lock.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		t.src.Logger.Warn("wal: a file that the checkpoint does not need could not be deleted", "path", path, "err", err)
+	}
+}
+
+func (t *target) path(name string) string { return filepath.Join(t.dir, name) }
+
+// temp returns the path of the staged file for name.
+func (t *target) temp(name string) string {
+	return t.path(strings.TrimSuffix(name, segment.Ext) + segment.TempExt)
+}

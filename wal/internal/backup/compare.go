@@ -1,0 +1,174 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file decides whether a new checkpoint may take the place of the earlier one.
+//
+// A restored log has the ids and the LSNs of the original, but new segments get new salts. The bytes
+// of a group never change. So two files with one id and one salt are equal as far as both go.
+//
+// If the source lacks records of the target, it has dropped them or lost them. Only a proof counts:
+//
+//	TruncateFront  the source begins after the last record of the target
+//	TruncateBack   the last segment that both have still has the target's bytes, after its end. A
+//	               recovery clears those bytes, and an older copy never had them
+//	Reset          the oldest segment of the source follows none
+//
+// In each case the next segment of the source must be newer than all of the target.
+
+// foreign returns the error for a target that the source must not replace.
+func foreign(format string, args ...any) error {
+	return fmt.Errorf("the directory has "+format+": %w", append(args, fs.ErrExist)...)
+}
+
+// newer returns the error for an earlier checkpoint that has more than the source.
+func newer(old segment.Front) error {
+	return foreign("a checkpoint that is newer than the log, up to LSN %d in %s. The log shows no truncation that explains this, "+
+		"so it may have been restored or have lost records. Keep that checkpoint, and use another directory", old.End.Last, segment.Name(old.End.ID))
+}
+
+// readFront reads the FRONT of the earlier checkpoint, if there is one.
+func (t *target) readFront() error {
+	path := t.path(segment.FrontName)
+	file, err := t.lock.Open(path, vfs.ReadOnly)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	t.old, _, err = segment.ReadFront(file, path)
+	return err
+}
+
+// find returns the index of segment id in img.ends.
+func (img *image) find(id uint64) (at int, found bool) {
+	return slices.BinarySearchFunc(img.ends, id, func(end segment.Pin, id uint64) int { return cmp.Compare(end.ID, id) })
+}
+
+// compare returns an error unless the source has, or has dropped, all that the target has.
+func (t *target) compare(img *image) (err error) {
+	old := t.old
+	switch {
+	case !slices.Contains(t.had, segment.FrontName):
+		old, err = t.guessFront(img.front.Log)
+	case old.Log != img.front.Log:
+		return foreign("the log %s, not a checkpoint of the log %s", old.Log, img.front.Log)
+	case !old.Ended:
+		return foreign("a log that was opened for writing")
+	}
+	switch {
+	case err != nil || old.End.ID == 0:
+		return err
+	case len(img.ends) == 0:
+		return newer(old)
+	case img.ends[0].ID > old.End.ID && old.End.Last < max(img.front.First, old.First):
+		return nil
+	}
+	return t.compareSegments(img, old)
+}
+
+// guessFront returns a FRONT for the segments of a target that has none. A first checkpoint was
+// interrupted there, or the file was lost.
+func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
+	for _, name := range t.had {
+		id, ok := segment.ParseName(name)
+		if !ok {
+			continue
+		}
+		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id}, 0)
+		if err != nil {
+			return old, err
+		}
+		if c.log != log {
+			return old, foreign("%s, which is no segment of this log", name)
+		}
+		old.Oldest, old.First, old.End = cmp.Or(old.Oldest, id), cmp.Or(old.First, c.first.Base), c.end
+	}
+	return old, nil
+}
+
+// surplus describes the bytes of the target that the source does not count.
+type surplus struct {
+	matters bool // they have a record or a meta
+	synced  bool // the oldest segment that the source lacks was durable there, so no recovery has removed it
+}
+
+// compareSegments goes back from the end of old to the last segment that the source has too.
+func (t *target) compareSegments(img *image, old segment.Front) error {
+	var more surplus
+	for end := old.End; end.ID >= max(old.Oldest, 1); {
+		if at, found := img.find(end.ID); found {
+			return t.compareShared(img, at, old, end, more)
+		}
+		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		if err != nil {
+			return err
+		}
+		more = surplus{matters: more.matters || c.newest > 0, synced: c.synced}
+		end = c.first.Prev
+	}
+	next, err := t.readFirst(img.ends[0])
+	if err != nil {
+		return err
+	}
+	// If a recovery finds no segment, the next one also follows none. It has the same first LSN.
+	if next.Prev.ID == 0 && mayTruncate(img.ends[0].ID, next, old) && (more.synced || next.Base != old.First) {
+		return nil
+	}
+	return newer(old)
+}
+
+// mayTruncate reports whether segment id of the source may begin with a truncation of old.
+func mayTruncate(id uint64, first segment.First, old segment.Front) bool {
+	return id > old.End.ID && first.Compat&segment.CompatGivenUp == 0
+}
+
+// compareShared compares the segment at index at, which the target has up to end. more describes
+// the later segments of the target.
+func (t *target) compareShared(img *image, at int, old segment.Front, end segment.Pin, more surplus) error {
+	ours := img.ends[at]
+	if ours.Salt != end.Salt {
+		return newer(old)
+	}
+	if ours.Length < end.Length {
+		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
+			return err
+		}
+		more.matters = more.matters || err != nil || c.newest >= ours.Length // damage may hide a record
+	}
+	if !more.matters {
+		return nil
+	}
+	img.ends[at] = end // the earlier checkpoint needs that much until the new one counts
+	if at+1 == len(img.ends) || ours.Length > end.Length {
+		return newer(old)
+	}
+	return t.provesTruncation(img, at, old, ours.Length < end.Length || more.synced)
+}
+
+// provesTruncation returns nil if a TruncateBack has ended the source in the segment at index at,
+// after the target got that segment. A truncation at the very end of a segment leaves no bytes
+// over. Then hadMore or a seal must show that the source once had the next segment of the target.
+func (t *target) provesTruncation(img *image, at int, old segment.Front, hadMore bool) error {
+	next, err := t.readFirst(img.ends[at+1])
+	if err != nil {
+		return err
+	}
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.ends[at], img.front.First)
+	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(mayTruncate(img.ends[at+1].ID, next, old) && (hadMore || c.sealed)) {
+		return newer(old)
+	}
+	return err
+}

@@ -1,0 +1,143 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file reads and verifies the files of the source and of the target.
+
+// file is a file that is open for reading. Its reads fail once the source has stopped the call.
+type file struct {
+	vfs.File
+	path    string // for errors; a staged file has that of the source
+	size    int64
+	stopped func() error
+}
+
+func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.stopped(); err != nil {
+		return 0, err
+	}
+	return f.File.ReadAt(p, off)
+}
+
+// read opens the file at path and calls do with it.
+func (t *target) read(fsys vfs.FS, path string, do func(*file) error) error {
+	f, err := fsys.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return err
+	}
+	defer f.Close() // it was only read
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	return do(&file{f, path, info.Size, t.src.Stopped})
+}
+
+// head reads the header and the opening of f, which must be the segment that end names. If end has
+// only an id, any salt is right.
+func (f *file) head(end segment.Pin) (s *segment.File, err error) {
+	s = &segment.File{ReaderAt: f, Path: f.path}
+	if s.Header, err = segment.ReadHeader(f, f.path, end.ID); err != nil {
+		return nil, err
+	}
+	if end.Length > 0 && s.Header.Salt != end.Salt {
+		return nil, &segment.CorruptError{Path: f.path, Reason: "the log names another segment with this id"}
+	}
+	return s, s.ReadFirst(f.size)
+}
+
+// readFirst returns the opening step of a segment of the source.
+func (t *target) readFirst(end segment.Pin) (first segment.First, err error) {
+	err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
+		s, err := f.head(end)
+		if err == nil {
+			first = s.First
+		}
+		return err
+	})
+	return first, err
+}
+
+// readEnds returns where each segment of the source ends, oldest first.
+func (t *target) readEnds(front segment.Front) (ends []segment.Pin, err error) {
+	for end := front.End; end.ID >= front.Oldest; {
+		first, err := t.readFirst(end)
+		if err != nil {
+			return nil, err
+		}
+		ends, end = append(ends, end), first.Prev
+	}
+	slices.Reverse(ends)
+	return ends, nil
+}
+
+// contents is what a scan has found in a segment.
+type contents struct {
+	log    segment.LogID
+	first  segment.First
+	end    segment.Pin // of the bytes that verify
+	meta   []byte      // in force at the end
+	newest int64       // offset of the last record or meta after the opening; 0: there is none
+	synced bool        // a watermark or a seal says that the opening was durable
+	sealed bool        // a seal follows the end
+}
+
+// scanFile is scan for the segment in dir.
+func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segment.LSN) (c contents, err error) {
+	err = t.read(fsys, segment.Path(dir, end.ID), func(f *file) error {
+		c, err = t.scan(f, end, first)
+		return err
+	})
+	return c, err
+}
+
+// scan verifies the segment f up to end. It passes damage to the records before first. If end has
+// only an id, the segment ends at its seal, or with the last frame that verifies.
+func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, error) {
+	s, err := f.head(end)
+	if err != nil {
+		return contents{}, err
+	}
+	sc := &t.scanner
+	sc.Start(s, cmp.Or(end.Length, f.size))
+	c := walk(sc, s, first)
+	switch stop := sc.Stop(); {
+	case end.Length == 0 && stop.Kind <= segment.StopInvalid:
+	case !sc.AtLimit() && stop.Err != nil, stop.Kind == segment.StopRead:
+		return c, stop.Err
+	case c.end.Length != end.Length || c.end.Chain != end.Chain || c.end.Last != end.Last:
+		return c, &segment.CorruptError{Path: f.path, Offset: c.end.Length, LSN: c.end.Last + 1,
+			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}
+	}
+	_, _, c.sealed, err = s.ReadSeal(c.end.Length, f.size)
+	c.synced = c.synced || c.sealed
+	return c, err
+}
+
+// walk moves sc through the segment s, until the scan ends or comes to a seal.
+func walk(sc *segment.Scanner, s *segment.File, first segment.LSN) contents {
+	c := contents{log: s.Header.Log, first: s.First, end: segment.Pin{ID: s.Header.ID, Salt: s.Header.Salt}}
+	for {
+		step := sc.Next()
+		if sc.Group().Kind == segment.KindSeal || step == segment.StepEnd && !sc.PassDead(first) {
+			return c
+		}
+		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
+		c.synced = c.synced || sc.Group().Durable > segment.HeaderSize
+		if f := sc.Frame(); step == segment.StepFrame {
+			if f.Type == segment.TypeMeta {
+				c.meta = append(c.meta[:0], f.Data...)
+			}
+			if f.Off >= s.First.End {
+				c.newest = f.Off
+			}
+		}
+	}
+}

@@ -1,0 +1,142 @@
+package backup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file gets each file of the new checkpoint into the target.
+//
+// Beside a live writer only sealed segments are linked. The writer changes them no more, reuses no
+// file that has another name, and the seal proves them durable. A link to another segment would
+// keep the writer from sealing it. If the writer has reused a file meanwhile, the staged one does
+// not verify.
+
+// errNoSidecar says that the source lacks the file that its meta names. A program removes that file
+// once a newer meta names another one.
+var errNoSidecar = fmt.Errorf("%w: the meta names a file that is missing", segment.ErrCorrupt)
+
+// stageSidecar stages the file that the meta of img names, unless the target has it.
+func (t *target) stageSidecar(img *image) error {
+	sidecar := t.src.Sidecar
+	if sidecar.Named == nil || len(img.ends) == 0 {
+		return nil
+	}
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End, img.front.First)
+	if err != nil {
+		return err
+	}
+	name, ok := sidecar.Named(c.meta)
+	if !ok {
+		return nil
+	}
+	if name != filepath.Base(name) || !sidecar.Is(name) {
+		return fmt.Errorf("the meta names %q, which is not the name of a sidecar: %w", name, fs.ErrInvalid)
+	}
+	img.sidecar = name
+	verify := func(f *file) error { return sidecar.Verify(name, io.NewSectionReader(f, 0, f.size)) }
+	if t.staged[name] || t.keeps(name, verify) {
+		return nil
+	}
+	path := filepath.Join(t.src.Dir, name)
+	err = t.read(t.src.FS, path, func(f *file) error { return t.stage(name, f, f.size, true, verify) })
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %s", errNoSidecar, path)
+	}
+	return err
+}
+
+// stageSegment stages the segment that ends at end, unless the target has it that far.
+func (t *target) stageSegment(end segment.Pin, front segment.Front) error {
+	name, first := segment.Name(end.ID), front.First
+	if had := t.verified[name]; had.Salt == end.Salt && had.Length >= end.Length {
+		return nil
+	}
+	if t.staged[name] {
+		t.drop(name)
+	}
+	verify := func(f *file) error {
+		c, err := t.scan(f, end, first)
+		if err == nil && c.log != front.Log {
+			err = &segment.CorruptError{Path: f.path, Reason: fmt.Sprintf("the segment is of the log %s, want %s", c.log, front.Log)}
+		}
+		if err == nil {
+			t.verified[name] = end
+		}
+		return err
+	}
+	if t.keeps(name, verify) {
+		return nil
+	}
+	if end.ID <= t.old.End.ID { // the earlier checkpoint may need records that the source has dropped
+		first = min(first, t.old.First)
+	}
+	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
+		s, err := f.head(end)
+		if err != nil {
+			return err
+		}
+		_, _, sealed, err := s.ReadSeal(end.Length, f.size)
+		if err != nil {
+			return err
+		}
+		if sealed {
+			return t.stage(name, f, f.size, true, verify)
+		}
+		return t.stage(name, f, end.Length, !t.src.Live, verify)
+	})
+}
+
+// keeps reports whether the target has a sound file with that name.
+func (t *target) keeps(name string, verify func(*file) error) bool {
+	_, had := slices.BinarySearch(t.had, name)
+	return had && t.read(t.lock, t.path(name), verify) == nil
+}
+
+// stage links from to the temporary name for name if it may and can. Otherwise it copies size
+// bytes. After nil, the staged file is verified, and its bytes are durable.
+func (t *target) stage(name string, from *file, size int64, mayLink bool, verify func(*file) error) (err error) {
+	temp := t.temp(name)
+	if slices.Contains(t.had, filepath.Base(temp)) { // an interrupted call has left it
+		t.remove(temp)
+	}
+	t.staged[name] = true
+	if mayLink && t.src.FS.Link(from.path, temp) == nil {
+		t.linked++
+	} else {
+		t.copied++
+		err = t.copy(from, size, temp)
+	}
+	if err == nil {
+		err = t.read(t.lock, temp, func(f *file) error {
+			f.path = from.path
+			return verify(f)
+		})
+	}
+	if err != nil {
+		t.drop(name)
+	}
+	return err
+}
+
+// copyChunk is how many bytes are copied at a time.
+const copyChunk = 1 << 20
+
+// copy writes size bytes of from, or all that it has, to a new file at path, and syncs that.
+func (t *target) copy(from *file, size int64, path string) error {
+	to, err := t.lock.Create(path)
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyBuffer(io.NewOffsetWriter(to, 0), io.NewSectionReader(from, 0, size), make([]byte, min(copyChunk, size+1)))
+	if err == nil {
+		err = to.Sync()
+	}
+	return errors.Join(err, to.Close())
+}
