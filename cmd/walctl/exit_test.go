@@ -135,7 +135,7 @@ func TestVerifyTellsByItsExitCode(t *testing.T) {
 		t.Run(strings.ReplaceAll(v.name, " ", "-"), func(t *testing.T) {
 			r := walctl(v.make(t), "", "verify", dir)
 			require.Equal(t, v.exit, r.exit, "%s%s", r.out, r.errors)
-			require.Contains(t, r.out+r.errors, v.says)
+			require.Contains(t, r.out+r.errors, withSlashes(v.says))
 			isUnknown := strings.HasPrefix(r.out, "unknown: ")
 			require.Equal(t, v.exit == exitError, r.errors != "" || isUnknown, "an error, and nothing but an error, goes to standard error: %s", r.errors)
 		})
@@ -367,7 +367,7 @@ func TestLookingBesideALiveWriter(t *testing.T) {
 			}
 		}
 	}()
-	for n := range 60 {
+	for n := range liveRounds() {
 		for _, cmd := range []string{"ls", "dump", "stats", "verify"} {
 			var out, errs strings.Builder
 			exit := run([]string{cmd, dir}, nil, &out, &errs)
@@ -487,7 +487,7 @@ func TestAppendRefusesWhatIsNotItsOwn(t *testing.T) {
 	before := fsys.Hash()
 	r := walctl(fsys, "x\n", "append", dir)
 	require.Equal(t, 2, r.exit)
-	require.Contains(t, r.errors, path(3))
+	require.Contains(t, r.errors, withSlashes(path(3)))
 	require.Equal(t, before, fsys.Hash())
 
 	fsys = threeSegments(t)

@@ -198,7 +198,7 @@ func TestMapOfALogInUse(t *testing.T) {
 		}
 		done <- err
 	}()
-	for range 60 {
+	for range liveRounds() {
 		var out, errs strings.Builder
 		require.Equal(t, exitSound, run([]string{"map", "-json", dir}, nil, &out, &errs), errs.String())
 		var log picture.Log

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -37,14 +38,24 @@ func walctl(fsys vfs.FS, stdin string, args ...string) result {
 }
 
 // backslashed matches the relative path of a log's file as Windows writes it, also in JSON.
-var backslashed = regexp.MustCompile(`((?:^|[^\\\w.-])[\w.-]+)\\\\?([0-9][0-9a-f]*\.|[A-Z]{4})`)
+var backslashed = regexp.MustCompile(`((?:^|[^\\\w.-])[\w.-]+)\\\\?([0-9][0-9a-f]*\.|[A-Z]{4}|\.[a-z]{4})`)
 
 // withSlashes turns log\FRONT into log/FRONT, so that each golden file holds on Windows too.
+// It leaves a binary stream as it is.
 func withSlashes(text string) string {
-	if filepath.Separator == '/' {
+	if filepath.Separator == '/' || strings.Contains(text, "\x00") {
 		return text
 	}
 	return backslashed.ReplaceAllString(text, "$1/$2")
+}
+
+// liveRounds returns how often a test looks at a log beside its writer. Under Wine, each look takes
+// many times longer: it opens files through one server, for which the writer competes.
+func liveRounds() int {
+	if need.Wine() {
+		return 4
+	}
+	return 60
 }
 
 // inFixedWorld runs f with a clock that stands still in the year 2000, and with the same random

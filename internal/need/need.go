@@ -46,16 +46,8 @@ func Command(t testing.TB, name string, args ...string) {
 	}
 }
 
-// NoWine skips the test under Wine. why says what Wine does otherwise than Windows.
-func NoWine(t testing.TB, why string) {
-	t.Helper()
-	if underWine() {
-		t.Skip("NOT TESTED under Wine: " + why)
-	}
-}
-
-// underWine looks for a variable that Wine gives to every process.
-func underWine() bool { return runtime.GOOS == "windows" && os.Getenv("WINECONFIGDIR") != "" }
+// Wine reports whether the test runs under Wine, which gives this variable to every process.
+func Wine() bool { return runtime.GOOS == "windows" && os.Getenv("WINECONFIGDIR") != "" }
 
 func missing(t testing.TB, what string) {
 	t.Helper()
