@@ -70,8 +70,7 @@ type FS interface {
 	Open(name string, mode Mode) (File, error)
 
 	// Rename gives the file from the name to, and replaces a file that has it, in one step. Open
-	// files stay usable, also the replaced one. Windows refuses to replace an open file. The error
-	// is fs.ErrNotExist if from does not exist.
+	// files stay usable, also the replaced one. The error is fs.ErrNotExist if from does not exist.
 	Rename(from, to string) error
 
 	// RenameNew is Rename to a name that is free. The error is fs.ErrExist if the name is
@@ -80,8 +79,8 @@ type FS interface {
 	// renames.
 	RenameNew(from, to string) error
 
-	// Remove removes the name of a file or of an empty directory. On Unix an open file stays usable
-	// without a name. The error is fs.ErrNotExist if there is no such file.
+	// Remove removes the name of a file or of an empty directory. An open file stays usable without
+	// a name. The error is fs.ErrNotExist if there is no such file.
 	Remove(name string) error
 
 	// Link gives the file from a second name, to. The error is fs.ErrExist if the name is taken,
@@ -111,6 +110,9 @@ type FS interface {
 	// locks the file instead. Lock never waits. If another caller or process holds the lock, the
 	// error is ErrLocked. Close and the end of the process release the lock. The file stays.
 	Lock(name string) (LockedDir, error)
+
+	// space implements [SpaceOf].
+	space(dir string) (Space, error)
 
 	sealed()
 }

@@ -2,7 +2,11 @@
 
 package probe
 
-import "syscall"
+import (
+	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+)
 
 // examineLimits completes f with the free space and the limits of this user.
 func (f *Facts) examineLimits() {
@@ -18,8 +22,9 @@ func (f *Facts) examineLimits() {
 
 func spaceIn(dir string) (s Space) {
 	var st syscall.Statfs_t
-	if syscall.Statfs(dir, &st) != nil {
+	space, err := vfs.SpaceOf(vfs.OS(), dir)
+	if err != nil || syscall.Statfs(dir, &st) != nil {
 		return s
 	}
-	return Space{Known: true, Bytes: uint64(st.Bavail) * uint64(st.Bsize), Inodes: uint64(st.Ffree), Fixed: st.Files > 0}
+	return Space{Known: true, Bytes: uint64(space.Free), Inodes: uint64(st.Ffree), Fixed: st.Files > 0}
 }

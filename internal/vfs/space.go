@@ -1,0 +1,50 @@
+package vfs
+
+import (
+	"errors"
+	"math"
+	"math/bits"
+)
+
+// Space is the size of a file system, in bytes.
+type Space struct {
+	Free  int64 // that a user without privileges may still take
+	Total int64
+}
+
+// SpaceOf returns the space of the file system that has dir. If the system cannot tell it, or a
+// [Mem] has no limit, the error is errors.ErrUnsupported. It is no method of [FS], since a type
+// that embeds an FS may have its own method of that name.
+func SpaceOf(fsys FS, dir string) (Space, error) { return fsys.space(dir) }
+
+func (Sealed) space(string) (Space, error) { return Space{}, errors.ErrUnsupported }
+
+func (osFS) space(dir string) (Space, error) { return osSpace(dir) }
+
+func (w *wrapFS) space(dir string) (Space, error) { return w.base.space(dir) }
+
+func (c *Crash) space(dir string) (Space, error) { return c.mem.space(dir) }
+
+func (m *Mem) space(string) (Space, error) {
+	m.disk.mu.Lock()
+	defer m.disk.mu.Unlock()
+	if m.disk.limit == 0 {
+		return Space{}, errors.ErrUnsupported
+	}
+	return Space{Free: max(0, m.disk.limit-m.disk.used), Total: m.disk.limit}, nil
+}
+
+// spaceInBlocks returns the space of a file system that counts blocks of size bytes. free is
+// negative on BSD once root has taken its share. A FUSE file system without statfs has no blocks.
+func spaceInBlocks(free int64, total, size uint64) (Space, error) {
+	if total == 0 || size == 0 {
+		return Space{}, errors.ErrUnsupported
+	}
+	bytes := func(blocks uint64) int64 {
+		if high, low := bits.Mul64(blocks, size); high == 0 && low <= math.MaxInt64 {
+			return int64(low)
+		}
+		return math.MaxInt64
+	}
+	return Space{Free: bytes(uint64(max(0, free))), Total: bytes(total)}, nil
+}

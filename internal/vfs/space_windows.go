@@ -1,0 +1,21 @@
+package vfs
+
+import (
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/windows"
+)
+
+func osSpace(dir string) (Space, error) {
+	// The name of a network share must end with a backslash.
+	name, err := windows.UTF16PtrFromString(strings.TrimSuffix(filepath.Clean(dir), `\`) + `\`)
+	var free, total uint64
+	if err == nil {
+		err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)
+	}
+	if err != nil {
+		return Space{}, pathError("get free space", dir, err)
+	}
+	return spaceInBlocks(int64(free), total, 1)
+}
