@@ -42,6 +42,9 @@ func Create(fsys vfs.FS, dir string, h Header, size int64, zeros func(written, o
 	return ready(fsys, temp, path, file, h, err)
 }
 
+// Reserved returns the size of the file, in bytes.
+func (w *Writer) Reserved() int64 { return w.size }
+
 // TempPath returns the path that a segment's file has while it is made or waits to be reused.
 func TempPath(path string) string { return path[:len(path)-len(Ext)] + TempExt }
 

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
@@ -151,6 +152,17 @@ func (h *hookRunner) failed(err error) {
 	if f := h.hooks.Failed; f != nil {
 		h.callWithin(math.MaxInt, func() { f(err) })
 	}
+}
+
+// watch makes l report the calls of disk that have run for after.
+func (l *Log) watch(disk *vfs.Watched, after time.Duration) {
+	l.disk, l.stuck = disk, newHookRunner(Hooks{})
+	disk.Notify(after, func(c vfs.Call, age time.Duration) {
+		l.logger.Error("wal: the disk does not answer", "call", c.Op.String(), "path", c.Name, "age", age)
+		if f := l.hooks.hooks.Stuck; f != nil {
+			l.stuck.call(func() { f(age) })
+		}
+	})
 }
 
 // laterHandler passes log lines to the handler of the caller's Logger through the hookRunner.

@@ -44,6 +44,8 @@ type Log struct {
 	lock  vfs.LockedDir
 	id    segment.LogID
 	scrub *scrubber
+	disk  *vfs.Watched // is lock
+	stuck *hookRunner  // calls Hooks.Stuck
 
 	viewer *viewer.Viewer // nil unless the log is read-only
 
@@ -157,6 +159,9 @@ func (l *Log) Close() error {
 		if err := errors.Join(l.tail.Close(), l.lock.Close()); l.closeErr == nil {
 			l.closeErr = err
 		}
+	}
+	if l.stuck != nil {
+		l.stuck.wait()
 	}
 	l.hooks.wait()
 	close(l.closed)

@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
 // SyncPolicy decides when an append returns, and so which appends a crash can lose.
@@ -57,6 +58,7 @@ const (
 	DefaultMaxRecordSize = 16 << 20               // bytes
 	DefaultSyncEvery     = 100 * time.Millisecond // under SyncAlways: 10 ms
 	DefaultSlowSync      = time.Second
+	DefaultStuckAfter    = 5 * time.Second
 
 	MinSegmentSize = 8 << 10         // bytes
 	MaxSegmentSize = 4 << 30         // bytes
@@ -70,8 +72,12 @@ const (
 // Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
 // append is durable when it returns.
 //
-// Segments start at 128 KiB after each Open, continue with 1 MiB, and double up to SegmentSize. On
-// a nearly full disk they are smaller. Each segment also has room for a copy of the meta.
+// Segments start at 128 KiB after each Open, and grow up to SegmentSize as the live data and the
+// free space allow. The log also keeps up to three files for the next segments. FirstSegmentSize,
+// NoZeros and KeepFree change what it reserves: see docs/library/space.md.
+//
+// With KeepFree, an append of records returns [ErrNoSpace] if it would leave fewer bytes free on the
+// disk. Open, truncations and batches without records may take that space.
 //
 // CoveredLSN is for an engine that saves its state without waiting for the log: see the package
 // comment. If the log ends before that LSN, Open drops the records that are left, which the engine
@@ -89,12 +95,6 @@ const (
 // SyncEvery is 100 ms by default, and 10 ms under SyncAlways. There it matters only for
 // AppendAsync, and only while no caller waits for an append: if one waits, its sync covers all
 // earlier writes too. Readers see such an append after its sync. SyncNone ignores SyncEvery.
-//
-// Under SyncAlways, on ext4 and XFS, the log fills each new segment with zeros in the background
-// if a sync makes less than 32 KiB durable on average. Syncs are then faster, and the
-// disk writes twice as much. If TruncateFront drops segments as the log grows, the log reuses their
-// files instead. It keeps up to two such files, each of about SegmentSize, until Close. It never
-// reuses a file that has a hard link.
 //
 // KeepReady is for raft. The first append after Open begins a segment, and so does each batch that
 // truncates. If the log must first make that segment, the append waits for three or four syncs
@@ -126,9 +126,14 @@ type Options struct {
 	CoveredLSN    LSN           // the caller has all records up to this one elsewhere: see below
 	ReuseLSNs     bool          // PointInTime may give the LSNs of lost records to new ones: see below
 
+	FirstSegmentSize int64         // bytes, from MinSegmentSize to SegmentSize; only live data makes later ones larger
+	NoZeros          bool          // do not fill segments with zeros to make small syncs faster
+	KeepFree         int64         // bytes of the disk that records must leave free: see above
+	StuckAfter       time.Duration // call Hooks.Stuck when a write or sync has run so long; 0: 5 s
+
 	// Logger gets a line for each thing that Open recovered, and for a failure, a full disk and a
-	// slow sync. If it is nil, the log writes none. Its handler may be slow, and may call the log:
-	// see Hooks.
+	// slow or stuck sync. If it is nil, the log writes none. Its handler may be slow, and may call
+	// the log: see Hooks.
 	Logger *slog.Logger
 	Hooks  Hooks
 	Name   string // names the log in these lines; "": the directory
@@ -166,6 +171,11 @@ type Hooks struct {
 	Failed    func(err error)          // the log takes no more appends: see [ErrFailed]
 	Scrubbed  func(SegmentInfo)        // the scrub has verified a segment
 	Damaged   func(err error)          // the scrub has found a [CorruptError], or could not read a file
+
+	// Stuck is called once for each write or sync that has run for Options.StuckAfter, while it
+	// still runs. A raft leader should then resign. Stats.SyncAge says whether it still hangs.
+	// Stuck has its own goroutine, since another hook may be waiting for that sync.
+	Stuck func(age time.Duration)
 }
 
 // withDefaults returns a copy of o with the defaults filled in, or the error of check.
@@ -185,16 +195,32 @@ func (o *Options) withDefaults() (Options, error) {
 	}
 	c.SyncEvery = cmp.Or(c.SyncEvery, DefaultSyncEvery)
 	c.SlowSync = cmp.Or(c.SlowSync, DefaultSlowSync)
-	return c, c.check()
+	c.StuckAfter = cmp.Or(c.StuckAfter, DefaultStuckAfter)
+	return c, cmp.Or(c.checkSizes(), c.check())
 }
 
-// check returns an error that names the first option with a value out of range.
-func (c *Options) check() error {
+func (c *Options) space() supply.Space {
+	return supply.Space{First: c.FirstSegmentSize, KeepFree: c.KeepFree, NoZeros: c.NoZeros}
+}
+
+// checkSizes returns an error that names the first size that is out of range.
+func (c *Options) checkSizes() error {
 	switch {
 	case c.SegmentSize < MinSegmentSize || c.SegmentSize > MaxSegmentSize:
 		return fmt.Errorf("wal: Options.SegmentSize is %d, want %d to %d", c.SegmentSize, MinSegmentSize, int64(MaxSegmentSize))
 	case c.MaxRecordSize < 1 || c.MaxRecordSize > maxRecordSize:
 		return fmt.Errorf("wal: Options.MaxRecordSize is %d, want 1 to %d", c.MaxRecordSize, maxRecordSize)
+	case c.FirstSegmentSize != 0 && (c.FirstSegmentSize < MinSegmentSize || c.FirstSegmentSize > c.SegmentSize):
+		return fmt.Errorf("wal: Options.FirstSegmentSize is %d, want %d to SegmentSize, %d", c.FirstSegmentSize, MinSegmentSize, c.SegmentSize)
+	case c.KeepFree < 0:
+		return fmt.Errorf("wal: Options.KeepFree is %d, want 0 or more bytes", c.KeepFree)
+	}
+	return nil
+}
+
+// check is checkSizes for the other options.
+func (c *Options) check() error {
+	switch {
 	case c.CoveredLSN >= MaxFirstLSN:
 		return fmt.Errorf("wal: Options.CoveredLSN is %d, want at most %d", c.CoveredLSN, LSN(MaxFirstLSN-1))
 	case c.FirstLSN > MaxFirstLSN:
@@ -205,6 +231,8 @@ func (c *Options) check() error {
 		return fmt.Errorf("wal: Options.SyncEvery is %v, want more than 0", c.SyncEvery)
 	case c.SlowSync < 0:
 		return fmt.Errorf("wal: Options.SlowSync is %v, want more than 0", c.SlowSync)
+	case c.StuckAfter < 0:
+		return fmt.Errorf("wal: Options.StuckAfter is %v, want more than 0", c.StuckAfter)
 	case c.ScrubRate < 0:
 		return fmt.Errorf("wal: Options.ScrubRate is %d, want 0 or more bytes a second", c.ScrubRate)
 	case c.ScrubRate > 0 && c.ReadOnly:

@@ -27,6 +27,10 @@ type Stats struct {
 	Segments    int // segments that the log has now
 	Holds       int // holds that are not released
 
+	// SyncAge is how long the oldest write or sync that runs now has run; 0: none runs. It covers
+	// all files in the log's directory, and the directory itself.
+	SyncAge time.Duration
+
 	// SyncTime has the duration of each sync in Syncs.
 	SyncTime Histogram
 
@@ -71,11 +75,15 @@ func (s *statistics) snapshot() Stats {
 	return s.stats
 }
 
-// Stats returns the counters as they are now. It does no I/O, and works after Close too.
+// Stats returns the counters as they are now. It does no I/O and waits for none. It works after
+// Close too.
 func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
 	s.Segments = len(*l.chain.List())
 	s.DroppedCalls = l.hooks.droppedCalls()
+	if l.disk != nil {
+		s.SyncAge = l.disk.Age()
+	}
 	if l.line != nil {
 		now := l.line.Status()
 		s.QueuedBytes, s.Holds, s.NoSpace = now.Queued, now.Holds, now.NoSpace

@@ -172,7 +172,7 @@ func (l *Line) flushDue() {
 		l.settle(t, want{seq: nothing})
 		return
 	}
-	idle := len(l.mu.queue.ops) == 0 && l.mu.written == l.mu.synced && !l.syncer.Finished()
+	idle := l.isIdle()
 	front := idle && l.mu.due.front
 	l.mu.gather.proxy = true
 	t := l.begin(l.take(), want{seq: nothing, durable: front && l.Relaxed})
@@ -185,6 +185,11 @@ func (l *Line) flushDue() {
 		t.MarkLater()
 	}
 	l.settle(t, want{seq: nothing})
+}
+
+// isIdle reports whether all appends are durable, and a leader has noted that. Requires mu.
+func (l *Line) isIdle() bool {
+	return len(l.mu.queue.ops) == 0 && l.mu.written == l.mu.synced && !l.syncer.Finished()
 }
 
 // beginRest frees the buffers, and begins a turn in which the tail frees its own. Requires mu, and

@@ -199,11 +199,8 @@ func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
 	if err := l.refusal(); err != nil {
 		return nil, err
 	}
-	size, b := e.size(), e.Batch
-	if b != nil && (b.Reset != 0 || l.truncates(b)) {
-		size = max(size, truncationSize)
-	}
-	if s := &l.mu.stall; s.stops(int64(size)) {
+	size, b := l.sizeOf(e), e.Batch
+	if s := &l.mu.stall; s.stops(int64(size)) && !l.mayTakeKept(b) {
 		return &obstacle{kind: obstacleSpace, size: int64(size), misses: s.misses}, nil
 	}
 	if o := l.findRoom(size, &t.ticket); o != nil {
@@ -219,6 +216,18 @@ func (l *Line) admit(e Entry, t *try) (*obstacle, error) {
 	}
 	return nil, nil
 }
+
+// sizeOf returns how many bytes of a segment e needs. Requires mu.
+func (l *Line) sizeOf(e Entry) int {
+	if b := e.Batch; b != nil && (b.Reset != 0 || l.truncates(b)) {
+		return max(e.size(), truncationSize)
+	}
+	return e.size()
+}
+
+// mayTakeKept reports whether b, which may be nil, may take the space that the log leaves free.
+// Then b passes a stall, and does not end it.
+func (l *Line) mayTakeKept(b *Batch) bool { return b != nil && b.Records == 0 && l.supply.KeepsFree() }
 
 // findRoom returns nil if the queue has room for an append of size bytes. Otherwise the append
 // joins the backlog, with the ticket t. Requires mu.

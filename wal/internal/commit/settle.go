@@ -160,13 +160,19 @@ func (l *Line) logStall(t *lead, now tail.State, c tail.Counts) {
 		l.mu.logged, news = err, true
 		l.Logger.Error("wal: appends are refused until one can be written again",
 			"dir", l.Path, "last", now.Last, "err", err)
-	case err == nil && was != nil && now.Failed == nil && c.Groups > 0:
+	case err == nil && was != nil && l.writesAgain(now, c):
 		l.mu.logged = nil
 		l.Logger.Info("wal: appends are written again", "dir", l.Path, "last", now.Last)
 	}
 	if news && errors.Is(err, tail.ErrNoSpace) {
 		l.Events.NoSpace(err)
 	}
+}
+
+// writesAgain reports whether a turn has written appends, and not only those that pass a stall.
+// Requires mu.
+func (l *Line) writesAgain(now tail.State, c tail.Counts) bool {
+	return now.Failed == nil && c.Groups > 0 && l.mu.stall.ofAll() == nil
 }
 
 // passLead gives the lead to the oldest waiter that needs it, or wakes the flusher. Requires mu,

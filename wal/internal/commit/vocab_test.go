@@ -38,7 +38,7 @@ func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	logger, plan, ch := slog.New(slog.DiscardHandler), &recovery.Plan{Front: front, Next: 1}, chain.New(dir, "log")
 	ch.Show(nil, plan)
 	s := supply.New(supply.Config{Dir: dir, Path: "log", NextID: 1, Most: 1 << 20, Always: !relaxed, Logger: logger})
-	w := tail.New(tail.Config{Dir: dir, Path: "log", Most: 1 << 20, Relaxed: relaxed, SlowSync: time.Hour, Logger: logger,
+	w := tail.New(tail.Config{Dir: dir, Path: "log", Relaxed: relaxed, SlowSync: time.Hour, Logger: logger,
 		Events: tail.Events{Rotated: func(*chain.Segment) {}, Sealed: func(*chain.Segment) {}}}, ch, s, plan, front, file)
 	l := New(Config{Relaxed: relaxed, SyncAfter: 10 * time.Millisecond, Logger: logger, Path: "log",
 		Events: Events{Turn: func(tail.Counts, time.Duration) {}}}, ch, w)

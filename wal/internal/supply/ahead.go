@@ -30,7 +30,7 @@ func (s *Supply) Synced(n int64) {
 // zerosPay reports whether to fill the next segment with zeros. Before the first sync it decides by
 // unsynced, the number of bytes that this sync will write. Only the leader may call it.
 func (s *Supply) zerosPay(unsynced int64) bool {
-	return s.always && cmp.Or(s.perSync, unsynced) < zerosBelow
+	return s.always && !s.space.NoZeros && cmp.Or(s.perSync, unsynced) < zerosBelow
 }
 
 // MakeAhead begins to make the next segment in the background once w, the active one, is half full.

@@ -83,6 +83,7 @@ func (s *Supply) countUnread(unread <-chan struct{}) {
 // file only if that has about the size of the next segment, if fewer than MaxSpares are kept, and
 // if each append waits for a sync. Otherwise a reused file would save no time.
 func (s *Supply) setAside(path string) bool {
+	s.measure()
 	s.mu.Lock()
 	wanted := s.always && len(s.mu.spares) < MaxSpares && s.mu.size > 0 && !s.mu.scarce && !s.mu.closed
 	size := s.sizeFor(0)
@@ -100,6 +101,7 @@ func (s *Supply) setAside(path string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.spares = append(s.mu.spares, spare)
+	s.mu.spareSize = size
 	return true
 }
 

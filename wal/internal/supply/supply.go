@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,7 @@ type Config struct {
 	Most   int64         // largest size of a segment, in bytes; one group may need more
 	Always bool          // the log syncs each group at once
 	Early  bool          // begin to make the next segment with the first write to the active one
+	Space  Space
 	Logger *slog.Logger
 
 	// Go runs f on a new goroutine; nil: go f(). Tests use it to see the background work.
@@ -46,6 +48,7 @@ type Supply struct {
 	most   int64
 	always bool
 	early  bool
+	space  Space
 	logger *slog.Logger
 	spawn  func(f func())
 
@@ -65,6 +68,7 @@ type Supply struct {
 		size      int64    // of the newest segment, in bytes; 0: none was made
 		before    int64    // with early: bytes in the segment before the active one
 		spares    []string // paths of the files kept for reuse
+		spareSize int64    // about how many bytes each of spares has
 		scarce    bool     // the disk was full: keep no files
 		closed    bool
 		until     time.Time // with closed: until then files are removed
@@ -75,11 +79,20 @@ type Supply struct {
 	perSync int64        // owned by the leader: average bytes that one sync makes durable; 0: there was no sync
 	filled  atomic.Int64 // bytes in the active segment; stored by the leader
 	litter  string       // owned by the goroutine with preparing: path of a file that a failed create may have left; "": none
+
+	free       atomic.Int64 // bytes that the log may take of the disk, at the last look; negative: too few are free
+	unreviewed int64        // owned by the leader: bytes written since the last Review
+
+	// An estimate of the live data, of the records since Open. Owned by the leader.
+	live struct {
+		records       uint64
+		bytes, before int64        // now, and before the last truncation
+		most          atomic.Int64 // the larger one: a log that is emptied at each snapshot fills again
+	}
 }
 
 // The first segment after each Open is small: the first append waits for it, so it gets no zeros,
-// and its syncs are slower. Each next one is larger, up to Config.Most. So a small log needs little
-// space.
+// and its syncs are slower. Each next one is larger, up to [Supply.Limit].
 const (
 	FirstSize  = 128 << 10
 	growth     = 2
@@ -93,13 +106,14 @@ const OpeningRoom = 3 * segment.GroupHeaderSize
 
 // New returns a Supply. It makes no segment until it is asked.
 func New(c Config) *Supply {
-	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
-		early: c.Early, hurry: make(chan struct{}, 1)}
+	s := &Supply{dir: c.Dir, path: c.Path, log: c.Log, first: cmp.Or(c.Space.First, c.First, FirstSize), most: c.Most, always: c.Always, logger: c.Logger,
+		early: c.Early, space: c.Space, hurry: make(chan struct{}, 1)}
 	if s.spawn = c.Go; s.spawn == nil {
 		s.spawn = func(f func()) { go f() }
 	}
 	s.idle.L = &s.mu
 	s.mu.nextID = c.NextID
+	s.free.Store(math.MaxInt64)
 	return s
 }
 
@@ -113,7 +127,7 @@ func (s *Supply) NextSize(need int64) int64 {
 	case s.mu.ready != nil:
 		return s.mu.ready.Header().Size
 	case s.mu.preparing: // its size is not known yet
-		return min(s.most, max(s.first, growth*need))
+		return min(s.Limit(need), max(s.first, growth*need))
 	}
 	return s.sizeFor(need)
 }
@@ -126,13 +140,16 @@ func (s *Supply) sizeFor(need int64) int64 {
 	if max(s.filled.Load(), s.mu.before) >= size/4 {
 		size = max(growth*size, min(fastGrowth*size, fastMost))
 	}
-	return min(s.most, max(s.first, size, growth*need))
+	return min(s.Limit(need), max(s.first, size, growth*need))
 }
 
 // Take is Prepare, and returns the segment. The caller owns it.
 func (s *Supply) Take(need int64, maxSeals int) (*segment.Writer, error) {
 	if err := s.Prepare(need, maxSeals); err != nil {
 		return nil, err
+	}
+	if s.KeepsFree() { // if the segment has taken of that space, records must not follow
+		s.measure()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,6 +259,11 @@ func (s *Supply) inPlace() error {
 func (s *Supply) make(need int64, fill fillFunc) (*segment.Writer, error) {
 	if err := s.inPlace(); err != nil {
 		return nil, err
+	}
+	if s.measure(); need == 0 { // no append waits for it
+		if err := s.afford(leastSize); err != nil {
+			return nil, err
+		}
 	}
 	s.mu.Lock()
 	size := s.sizeFor(need)

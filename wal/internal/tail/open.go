@@ -22,6 +22,11 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.Early {
 		return err
 	}
+	return t.goOn(plan)
+}
+
+// goOn is the part of Resume that opens a segment.
+func (t *Tail) goOn(plan *recovery.Plan) error {
 	err := t.renew(plan)
 	ended := t.front.Ended
 	if err == nil && ended {

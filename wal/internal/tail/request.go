@@ -18,6 +18,7 @@ func (q *Request) Await() error { return <-q.done }
 // Ask begins q. In a relaxed log the next sync serves it: see [Tail.StartSync]. Otherwise Ask
 // syncs, and q is done when Ask returns.
 func (t *Tail) Ask(q *Request) {
+	t.supply.Review()
 	t.requests = append(t.requests, q)
 	if !t.Relaxed {
 		if err := t.syncAll(); err != nil {

@@ -97,10 +97,7 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 	}
 	sealed := old != nil && pin.ID == old.Header().ID && pin.Length == old.Off()
 	if !sealed { // no seal will name w, so FRONT must
-		t.frontDue = time.Now()
-		if isFirst := len(list) == 0 || !list[len(list)-1].Written; old != nil || isFirst {
-			t.frontDue = t.frontDue.Add(nameAfter)
-		}
+		t.frontDue = time.Now().Add(t.nameDelay())
 	}
 	if sealed || old == nil && pin == t.pin {
 		t.before = pin
@@ -109,6 +106,14 @@ func (t *Tail) follow(w *segment.Writer, opening segment.Opening, at int) {
 	t.next.Segments = slices.Concat(list[:at+1], chain.List{t.chain.Writing(w)})
 	t.next.Relisted = true
 	t.active, t.pin, t.irregular = w, segment.Pin{}, opening.Irregular
+}
+
+// nameDelay returns how long FRONT may wait to name the segment that begins now: see nameAfter.
+func (t *Tail) nameDelay() time.Duration {
+	if isFirst := len(t.next.Segments) == 0 || !t.newest().Written; t.active != nil || isFirst {
+		return nameAfter
+	}
+	return 0
 }
 
 // truncated notes that the active segment begins with the truncation of o. The log before it ends
@@ -206,6 +211,9 @@ func (t *Tail) FindSpace(size int64) error {
 	}
 	if err == nil {
 		err = t.supply.WithRoom(t.restockFront)
+	}
+	if err == nil {
+		err = t.supply.Allow(nil, segment.HeaderSize+supply.OpeningRoom+segment.GroupHeaderSize+size)
 	}
 	if err == nil {
 		err = t.supply.Prepare(size, t.sealBound())

@@ -105,6 +105,9 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 		return n, nil
 	}
 	drafts := r.Buf[start-segment.GroupHeaderSize : end : end]
+	if err := t.allow(ops[:n], fresh, used+int64(len(drafts))); err != nil {
+		return 0, err
+	}
 	if fresh {
 		if err := t.openSegment(&ops[0], ops[n-1].Seq, drafts); err != nil {
 			return 0, err
@@ -122,9 +125,27 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 			return 0, err
 		}
 	}
-	t.wrote(ops[:n])
-	t.counts.Bytes += uint64(end - start)
+	t.wrote(ops[:n], int64(end-start))
 	return n, nil
+}
+
+// allow returns an error if a group with ops would take the space that the log leaves free. It
+// would end at off in the active segment or, with fresh, in the next one. A group without records
+// may take that space: an engine needs truncations and metas to free more.
+func (t *Tail) allow(ops []Op, fresh bool, off int64) error {
+	switch {
+	case recordsIn(ops) == 0:
+		return nil
+	case fresh:
+		return t.supply.Allow(nil, off)
+	}
+	return t.supply.Allow(t.active, off)
+}
+
+// recordsIn returns the number of records in the ops of one group.
+func recordsIn(ops []Op) uint64 {
+	last := &ops[len(ops)-1]
+	return uint64(last.First-ops[0].First) + uint64(last.Records)
 }
 
 // fitting returns how many of ops go into one group, if its drafts may reach up to limit in
@@ -137,8 +158,8 @@ func fitting(ops []Op, limit int64) int {
 	return n
 }
 
-// wrote notes that one group with ops was written.
-func (t *Tail) wrote(ops []Op) {
+// wrote notes that one group with ops, and size bytes of frames, was written.
+func (t *Tail) wrote(ops []Op, size int64) {
 	p := &t.written
 	if p.seq == t.synced.seq {
 		t.dirty = time.Now()
@@ -155,6 +176,8 @@ func (t *Tail) wrote(ops []Op) {
 	t.grew()
 	t.unmarked = t.active.Off()
 	t.counts.Groups++
+	t.counts.Bytes += uint64(size)
+	t.supply.Wrote(size, recordsIn(ops), uint64(p.last+1-t.first()))
 	t.supply.MakeAhead(t.active)
 }
 
@@ -171,8 +194,8 @@ func (t *Tail) newest() *chain.Segment { return t.next.Segments[len(t.next.Segme
 // size bytes of frames. If the group must begin the next segment, activeRoom returns 0. An empty
 // segment takes any group. The meta that a segment repeats at its start takes no room from records.
 //
-// A small segment of a relaxed log grows, up to Config.Most, until the next one is ready. So
-// appends do not wait for the syncs that make a segment.
+// A small segment of a relaxed log grows, up to the limit of the Supply, until the next one is
+// ready. So appends do not wait for the syncs that make a segment.
 func (t *Tail) activeRoom(size int64) int64 {
 	w := t.active
 	if w == nil {
@@ -185,9 +208,9 @@ func (t *Tail) activeRoom(size int64) int64 {
 	opening, _ := w.OpeningEnd()
 	meta, grown := max(0, opening-segment.HeaderSize-segment.GroupHeaderSize-supply.OpeningRoom), made
 	if t.Relaxed && !t.supply.IsReady() {
-		grown = min(t.Most, (end-meta+made-1)/made*made)
+		grown = min(max(made, t.supply.Limit(size)), (end-meta+made-1)/made*made)
 	}
-	if grown += meta; end > grown || w.Reserve(grown) != nil {
+	if grown += meta; end > grown || t.supply.Allow(w, grown) != nil || w.Reserve(grown) != nil {
 		return 0
 	}
 	return grown

@@ -1,0 +1,122 @@
+package supply
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file decides how much space the log reserves. The log holds at most four files with unused
+// space: the active segment, the next one, and MaxSpares for reuse. So Limit bounds them all.
+
+// Space has the options of the log that are about space. Package wal describes them.
+type Space struct {
+	First    int64 // bytes
+	KeepFree int64 // bytes
+	NoZeros  bool
+}
+
+const (
+	freeShare = 16 // a segment takes at most this part of the free space
+
+	// However little data is live, a segment may have smallSize bytes, since each one costs
+	// syncs. Many logs may share a disk, so it then takes at most this part of the free space.
+	smallSize  = 4 << 20
+	smallShare = 1024
+
+	leastSize   = 8 << 10 // bytes of a segment that takes the space of Space.KeepFree
+	reviewEvery = 1 << 20 // bytes of records
+)
+
+// Limit returns the largest size for a segment, in bytes, if the log gets need more bytes.
+func (s *Supply) Limit(need int64) int64 {
+	free := s.free.Load()
+	small := cmp.Or(s.space.First, max(s.first, min(smallSize, free/smallShare)))
+	limit := min(max(small, growth*(s.live.most.Load()+need)), max(FirstSize, free/freeShare))
+	if s.KeepsFree() {
+		limit = min(limit, max(leastSize, free/2))
+	}
+	return min(limit, s.most)
+}
+
+// Wrote notes a group of size bytes with added records, after which the log has that many records.
+// Only the leader may call it.
+func (s *Supply) Wrote(size int64, added, records uint64) {
+	l := &s.live
+	if kept := records - added; kept < l.records { // the dropped records count as of average size
+		l.before, l.bytes = l.bytes, int64(float64(l.bytes)*float64(kept)/float64(l.records))
+	}
+	if l.records = records; added > 0 {
+		l.bytes += size
+	}
+	l.most.Store(max(l.bytes, l.before))
+	if s.unreviewed += size; s.unreviewed >= reviewEvery {
+		s.Review()
+	}
+}
+
+// Review deletes the unused files if they have more than twice the size that Limit allows now. The
+// margin keeps a log from deleting a file and making it again. Only the leader may call Review.
+func (s *Supply) Review() {
+	s.unreviewed = 0
+	s.measure()
+	most := 2 * s.Limit(0)
+	s.mu.Lock()
+	ready, spares := s.mu.ready, len(s.mu.spares) > 0 && s.mu.spareSize > most
+	s.mu.Unlock()
+	if spares {
+		s.FreeSpares()
+	}
+	if ready != nil && ready.Header().Size > most {
+		s.giveUp(ready)
+	}
+}
+
+// measure looks at the free space. If that is not known, only a full disk limits the log.
+func (s *Supply) measure() {
+	space, err := vfs.SpaceOf(s.dir, s.path)
+	if err != nil {
+		s.free.Store(math.MaxInt64)
+		return
+	}
+	s.free.Store(space.Free - s.space.KeepFree)
+}
+
+// KeepsFree reports whether the log leaves space free.
+func (s *Supply) KeepsFree() bool { return s.space.KeepFree > 0 }
+
+// Allow returns the error of a full disk if Space.KeepFree forbids records that need a file of size
+// bytes. w is their segment; nil: the next one. Only the leader may call Allow.
+func (s *Supply) Allow(w *segment.Writer, size int64) error {
+	if !s.KeepsFree() || s.lacking(w, size) == 0 && s.free.Load() >= 0 {
+		return nil
+	}
+	return s.WithRoom(func() error {
+		s.Review()
+		s.measure() // without the files that Review has deleted
+		return s.afford(s.lacking(w, size))
+	})
+}
+
+// lacking returns how many bytes of the disk it takes to give w that size. w is as in Allow.
+func (s *Supply) lacking(w *segment.Writer, size int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if w = cmp.Or(w, s.mu.ready); w == nil {
+		return max(size, leastSize)
+	}
+	return max(0, size-w.Reserved())
+}
+
+// afford returns the error of a full disk if size more bytes would take from Space.KeepFree.
+func (s *Supply) afford(size int64) error {
+	if keep, free := s.space.KeepFree, s.free.Load(); keep > 0 && free < size {
+		return &NotReadyError{fmt.Errorf("%s: the disk has %d bytes free, want %d and the %d of Options.KeepFree: %w",
+			s.path, free+keep, size, keep, syscall.ENOSPC)}
+	}
+	return nil
+}
