@@ -243,17 +243,13 @@ func (m *mender) frontFile() {
 // segment that follows nothing, has all later ones, and the newest one was closed or has its full
 // size. Otherwise it returns nil.
 func (m *mender) decidedFront() *segment.Front {
-	used := slices.Clone(m.files)
-	for len(used) > 0 && used[len(used)-1].err == nil && !used[len(used)-1].opens && used[len(used)-1].first == 0 {
-		used = used[:len(used)-1] // it was made in advance
+	used := m.files
+	for len(used) > 0 && used[len(used)-1].isUnused() {
+		used = used[:len(used)-1]
 	}
-	if len(used) == 0 || !used[0].opens || used[0].First.Prev.ID != 0 {
+	isBroken := func(f *wreckFile) bool { return f.err != nil || !f.opens }
+	if len(used) == 0 || slices.ContainsFunc(used, isBroken) || used[0].First.Prev.ID != 0 {
 		return nil
-	}
-	for _, f := range used {
-		if f.err != nil || !f.opens {
-			return nil
-		}
 	}
 	first, last := used[0], used[len(used)-1]
 	front := &segment.Front{Log: first.Header.Log, First: first.First.Base, Oldest: first.id, Newest: last.id}
@@ -281,35 +277,32 @@ func (m *mender) isClosed(f *wreckFile) (closed bool) {
 // bits finds the bits of segments that, flipped back, make the checksums right.
 func (m *mender) bits() {
 	for _, f := range m.files {
-		if !f.known || f.err != nil {
+		if f.known && f.err == nil {
+			m.opened(f, func() error { return m.bitsIn(f) })
+		}
+	}
+}
+
+// bitsIn looks for a flipped bit at each place of f that does not verify.
+func (m *mender) bitsIn(f *wreckFile) error {
+	var s segment.Scanner
+	for s.Start(&f.File, f.limit(f.pin)); ; {
+		if s.Next() != segment.StepEnd {
 			continue
 		}
-		m.opened(f, func() error {
-			limit := f.size
-			if f.pin != nil {
-				limit = min(limit, f.pin.Length)
+		if stop := s.Stop(); stop.Kind == segment.StopInvalid && !s.AtLimit() && !s.Blank() {
+			flip, ok, err := s.FindFlip(m.flips)
+			if err != nil {
+				return err
 			}
-			var s segment.Scanner
-			for s.Start(&f.File, limit); ; {
-				if s.Next() != segment.StepEnd {
-					continue
-				}
-				stop := s.Stop()
-				if stop.Kind != segment.StopInvalid || s.AtLimit() || s.Blank() {
-					if !s.Resume() {
-						return nil
-					}
-					continue
-				}
-				flip, ok, err := s.FindFlip(m.flips)
-				if ok {
-					m.flip(f, flip, reasonOf(stop.Err))
-				}
-				if err != nil || !ok && !s.Resume() {
-					return err
-				}
+			if ok {
+				m.flip(f, flip, reasonOf(stop.Err))
+				continue
 			}
-		})
+		}
+		if !s.Resume() {
+			return nil
+		}
 	}
 }
 

@@ -47,7 +47,7 @@ const Unknown = LSN(math.MaxUint64)
 // opening of a segment is lost, records that a truncation had dropped may be back.
 //
 // If cfg.Live is set, a writer may be at work. Rescue then returns the log about as it was at the
-// beginning. Records that the writer drops meanwhile with TruncateBack or Reset may be in a gap.
+// beginning. Records that the writer drops meanwhile may be in a gap, or be left out without one.
 //
 // Rescue takes no lock and changes nothing. Of cfg it uses FS, Dir and Live. An error comes once,
 // last: the directory cannot be read, or a newer version has written the log. If there is no log, that
@@ -110,7 +110,7 @@ func (r *rescuer) read(f *wreckFile) {
 		return
 	}
 	if err != nil {
-		r.used = true
+		r.used, f.err = true, err
 		r.damaged(f.Path, 0, err)
 		return
 	}
@@ -152,40 +152,51 @@ func (r *rescuer) step(f *wreckFile, limit int64, holes *holeReader) bool {
 	r.used = r.used || step != segment.StepEnd
 	switch step {
 	case segment.StepGroup:
-		if r.cfg.Live && !f.opens && r.scan.GroupOff() == segment.HeaderSize && f.ReadFirst(f.size) == nil {
-			r.stopped = true // a writer has begun f since findWreck, and may have appended to the segment before
-			return false
-		}
-		r.group = r.scan.Group()
-		r.reach(r.group.Base)
-		return true
+		return r.enterGroup(f)
 	case segment.StepFrame:
 		r.take(f, r.scan.Frame(), f.pin != nil && r.scan.Off() == limit)
 		return true
 	}
-	stop := r.scan.Stop()
 	_, inGroup := r.scan.GroupEnd()
 	if inGroup {
 		r.claimed = r.scan.Group().End() - 1
 	}
-	if stop.Kind == segment.StopLimit || f.pin != nil && r.scan.AtLimit() {
+	if r.scan.Stop().Kind == segment.StopLimit || f.pin != nil && r.scan.AtLimit() {
 		return false
 	}
-	ends := !inGroup && r.scan.Blank() // unless something follows
-	before := r.scan
+	return r.resume(f, holes)
+}
+
+// enterGroup takes the header of a group. It returns false if the rest is newer than the Rescue.
+func (r *rescuer) enterGroup(f *wreckFile) bool {
+	if r.cfg.Live && !f.opens && r.scan.GroupOff() == segment.HeaderSize && f.ReadFirst(f.size) == nil {
+		r.stopped = true // a writer has begun f since findWreck, and may have appended to the segment before
+		return false
+	}
+	r.group = r.scan.Group()
+	r.reach(r.group.Base)
+	return true
+}
+
+// resume goes on after a stop before the limit of f, and notes the damage there. Zeros between groups
+// are no damage if nothing follows them. It returns false if nothing more verifies.
+func (r *rescuer) resume(f *wreckFile, holes *holeReader) bool {
+	_, inGroup := r.scan.GroupEnd()
+	stop, blank, before := r.scan.Stop(), !inGroup && r.scan.Blank(), r.scan
 	on := r.scan.Resume()
-	if r.cfg.Live && r.checked != stop.Off && (on || !ends) {
+	if blank && !on {
+		if f.pin != nil && f.pin.Durable > stop.Off {
+			r.damaged(f.Path, stop.Off, ErrUnwritten)
+		}
+		return false
+	}
+	if r.cfg.Live && r.checked != stop.Off {
 		r.scan, r.checked = before, stop.Off
 		if r.scan.Again() { // a writer may have been writing there
 			return true
 		}
 	}
-	switch {
-	case !on && ends && f.pin != nil && f.pin.Durable > stop.Off:
-		r.damaged(f.Path, stop.Off, ErrUnwritten)
-	case on || !ends:
-		r.damaged(f.Path, stop.Off, cmp.Or(holes.takeError(), stop.Err))
-	}
+	r.damaged(f.Path, stop.Off, cmp.Or(holes.takeError(), stop.Err))
 	if on && r.scan.NextLSN() != 0 {
 		r.reach(r.scan.NextLSN())
 	}
@@ -268,12 +279,10 @@ func (r *rescuer) end(w *wreck) {
 	if w.front.Ended && !r.stopped {
 		r.reach(w.front.End.Last + 1)
 	}
-	isSealed := r.group.Kind == segment.KindSeal && !w.front.Ended // so another segment followed
-	isClosed := r.group.Kind == segment.KindMark && r.group.Flags&segment.FlagClean != 0
-	isCut := w.cutShort() && !isClosed && !w.front.Ended
+	isSealed, isCut := w.endOf(r.group)
 	switch {
 	case (isSealed || isCut) && w.hasBegun(segment.Name(w.last.id+1)): // the log goes on there
-	case r.claimed >= r.next && r.claimed != 0 && !isCut:
+	case r.claimed >= max(r.next, 1) && !isCut:
 		r.gap(r.claimed)
 	case r.more, isSealed, isCut:
 		r.gap(Unknown)

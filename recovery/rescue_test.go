@@ -263,6 +263,19 @@ func TestRescueReadsEachFileAFewTimes(t *testing.T) {
 	}
 }
 
+// TestRescueReportsALastFileThatVanishes loses the file after Rescue has begun.
+func TestRescueReportsALastFileThatVanishes(t *testing.T) {
+	w := newWreckage(t)
+	var last Piece
+	for p, err := range Rescue(Config{FS: w.fs, Dir: "log"}) {
+		require.NoError(t, err)
+		if last = p; p.LSN == 1 {
+			w.three.remove()
+		}
+	}
+	require.Equal(t, [2]LSN{8, Unknown}, [2]LSN{last.LSN, last.Last})
+}
+
 // TestRescueBesideAWriterFindsNoDamage has a writer that appends two groups, or begins a segment, during
 // one of the calls. If that reads the segment, it reads only the first bytes of the groups too early.
 func TestRescueBesideAWriterFindsNoDamage(t *testing.T) {

@@ -122,23 +122,16 @@ func (w *wreck) arrange() {
 	id, pin := w.newest()
 	for id != 0 && id >= w.front.Oldest {
 		f := w.segment(id, pin)
-		if f == nil && (pin != nil || id == w.front.Newest) {
-			path := segment.Path(w.cfg.Dir, id)
-			f = &wreckFile{id: id, File: segment.File{Path: path}, err: &segment.CorruptError{Path: path, Reason: "the file is missing"}}
-		}
 		if f != nil {
 			f.pin = pin
 			w.files = append(w.files, f)
 		}
 		if f != nil && f.opens {
-			if pin = new(segment.Pin); f.First.Prev.ID == 0 {
-				break
-			}
-			*pin = f.First.Prev
-			id = pin.ID
-			continue
+			prev := f.First.Prev
+			id, pin = prev.ID, &prev
+		} else {
+			id, pin = w.before(id), nil
 		}
-		id, pin = w.before(id), nil
 	}
 	slices.Reverse(w.files)
 	if n := len(w.files); n > 0 && w.front.First == 0 && w.files[0].err != nil && !w.files[0].named {
@@ -167,19 +160,10 @@ func (w *wreck) before(id uint64) (highest uint64) {
 	return highest
 }
 
-// segment returns the file of segment id, or nil. If there are several, as a copy that somebody made,
-// it prefers the one with more records, and then the one with the right name. pin is what a later
-// segment says about it; nil: nothing.
-func (w *wreck) segment(id uint64, pin *segment.Pin) (best *wreckFile) {
-	for _, f := range w.found {
-		if !f.known || f.id != id || pin != nil && f.Header.Salt != pin.Salt {
-			continue
-		}
-		if best == nil || w.isBetter(f, best, pin) {
-			best = f
-		}
-	}
-	if best != nil {
+// segment returns the file of segment id. pin is what a later segment says about it; nil: nothing. If
+// there is no file, the result stands for a missing one, or is nil if nothing names the segment.
+func (w *wreck) segment(id uint64, pin *segment.Pin) *wreckFile {
+	if best := w.bestCopy(id, pin); best != nil {
 		return best
 	}
 	for _, f := range w.found {
@@ -193,7 +177,23 @@ func (w *wreck) segment(id uint64, pin *segment.Pin) (best *wreckFile) {
 			return &lost
 		}
 	}
-	return nil
+	if pin == nil && id != w.front.Newest {
+		return nil
+	}
+	path := segment.Path(w.cfg.Dir, id)
+	return &wreckFile{id: id, File: segment.File{Path: path}, err: &segment.CorruptError{Path: path, Reason: "the file is missing"}}
+}
+
+// bestCopy returns the file with the header of segment id, or nil. If there are several, as a copy that
+// somebody made, it prefers the one with more records, and then the one with the right name.
+func (w *wreck) bestCopy(id uint64, pin *segment.Pin) (best *wreckFile) {
+	for _, f := range w.found {
+		isCopy := f.known && f.id == id && (pin == nil || f.Header.Salt == pin.Salt)
+		if isCopy && (best == nil || w.isBetter(f, best, pin)) {
+			best = f
+		}
+	}
+	return best
 }
 
 // adopt gives f, whose header is lost, the header of segment id, if a group verifies with it.
@@ -292,17 +292,15 @@ func (w *wreck) findFirst() {
 	}
 }
 
-// cutShort reports whether the file of the newest segment is missing or too short. If the log was
-// closed, the caller knows that the mark of Close is missing.
-func (w *wreck) cutShort() bool {
+// endOf says why the log should go on after last, the last group that was found. isSealed: another
+// segment followed. isCut: the file of the newest segment is missing or too short.
+func (w *wreck) endOf(last segment.Group) (isSealed, isCut bool) {
+	isClosed := last.Kind == segment.KindMark && last.Flags&segment.FlagClean != 0
 	f := w.last
-	switch {
-	case f == nil:
-		return false
-	case f.id == w.front.Trimmed:
-		return true
+	if w.front.Ended || isClosed || f == nil {
+		return false, false
 	}
-	return f.err != nil || f.size < f.Header.Size
+	return last.Kind == segment.KindSeal, f.id == w.front.Trimmed || f.err != nil || f.size < f.Header.Size
 }
 
 // hasBegun reports whether a live writer has begun the segment in the file name. findWreck has not

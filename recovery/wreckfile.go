@@ -47,6 +47,17 @@ func (f *wreckFile) readHeader() error {
 // lostHeader reports whether f has no valid header, but may have records.
 func (f *wreckFile) lostHeader() bool { return !f.known && f.size > segment.HeaderSize }
 
+// isUnused reports whether f was made in advance, and never got a group.
+func (f *wreckFile) isUnused() bool { return f.err == nil && !f.opens && f.first == 0 }
+
+// limit returns the offset at which f ends: at pin, or at the end of the file. pin may be nil.
+func (f *wreckFile) limit(pin *segment.Pin) int64 {
+	if pin == nil {
+		return f.size
+	}
+	return min(f.size, pin.Length)
+}
+
 // reading calls do while f can be read. If the file cannot be opened, it does nothing.
 func (w *wreck) reading(f *wreckFile, do func()) {
 	file, err := w.cfg.FS.Open(f.Path, vfs.ReadOnly)
@@ -64,10 +75,7 @@ func (w *wreck) reading(f *wreckFile, do func()) {
 func (w *wreck) scan(f *wreckFile, pin *segment.Pin, take func(*segment.Scanner, segment.Step) bool) {
 	w.reading(f, func() {
 		var s segment.Scanner
-		if pin == nil {
-			s.Start(&f.File, f.size)
-		} else {
-			s.Start(&f.File, min(f.size, pin.Length))
+		if s.Start(&f.File, f.limit(pin)); pin != nil {
 			s.Between(0, pin.Last+1)
 		}
 		for {
