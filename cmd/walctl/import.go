@@ -6,10 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -33,7 +31,18 @@ If records are missing in IN, import refuses it, unless you say what to do:
   -renumber           the log has all records; those after a gap get lower LSNs.
                       LSNs that a program has stored are then wrong
 
-A batch that is not complete is left out, unless you pass -renumber.`,
+A batch that is not complete is left out, unless you pass -renumber. If IN ends before
+-from N, the log is empty, and its next record gets the LSN N.
+
+import refuses an IN that was cut off. JSON may lack both the first and the last line
+of an export, as after jq 'select(.data)', but not just one. Then import cannot notice
+a cut. JSON may be in UTF-8 or UTF-16.
+
+If the log is that of an etcdraft node, import also writes its snapshot file. It
+refuses to make a log with which the node cannot start.
+
+The files get their owner and mode from DIR, as after Open. If you are root, first
+create DIR for the user of the program.`,
 	examples: []example{
 		{"walctl import saved.wal /var/lib/db/wal.new", "makes a log of what recover has saved"},
 	},
@@ -42,6 +51,9 @@ A batch that is not complete is left out, unless you pass -renumber.`,
 		i := &importer{tool: t}
 		flags.BoolVar(&i.keep, "keep-to-gap", false, "end the log before the first gap")
 		flags.BoolVar(&i.renumber, "renumber", false, "close the gaps: later records get other LSNs")
+		flags.BoolVar(&i.partial, "partial", false, "accept an IN that was cut off, and import the records that it has")
+		flags.StringVar(&i.snapshotFrom, "snapshot", "", "take the snapshot of an etcdraft node from this `FILE`, not from IN")
+		flags.BoolVar(&i.recordsOnly, "records-only", false, "write no snapshot, and make the log even if its etcdraft node cannot start with it")
 		flags.Uint64Var((*uint64)(&i.from), "from", 0, "leave out the records before this `LSN`")
 		flags.Uint64Var((*uint64)(&i.to), "to", math.MaxUint64, "leave out the records after this `LSN`")
 		flags.Int64Var(&i.segmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
@@ -56,12 +68,16 @@ type importedLine struct {
 	Last    segment.LSN `json:"last" doc:"LSN of the last record; first less one if there is none"`
 	LeftOut int         `json:"left_out" doc:"records of IN that the log does not have"`
 	OldMeta bool        `json:"old_meta,omitempty" doc:"true: a newer meta may have been lost before the end of the log"`
+	Reuses  segment.LSN `json:"reuses,omitempty" doc:"the log ends early: the saved log or -to has LSNs up to this one, which new records get again"`
 }
 
 func (l importedLine) String() string {
 	s := fmt.Sprintf("%s: %s", l.Dir, span(l.First, l.Last))
 	if l.LeftOut > 0 {
 		s += fmt.Sprintf("; %s of the input left out", count(l.LeftOut, "record"))
+	}
+	if l.Reuses != 0 {
+		s += fmt.Sprintf("\nThe log ends before LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
 	}
 	if l.OldMeta {
 		s += "\nIts meta may be an old one, since a newer one may be lost. Do not start a raft node with it."
@@ -72,27 +88,42 @@ func (l importedLine) String() string {
 // importer is one run of import.
 type importer struct {
 	*tool
-	keep, renumber bool
-	from, to       segment.LSN
-	segmentSize    int64
+	keep, renumber       bool
+	partial, recordsOnly bool
+	from, to             segment.LSN
+	segmentSize          int64
+	snapshotFrom         string
 
-	log     *wal.Log
+	shop    *workshop
+	log     *wal.Log // nil: no record was taken yet
+	early   []byte   // the meta in force before the first record; nil: none
 	batch   wal.Batch
 	filled  bool        // the batch has something
 	open    bool        // the batch goes on
 	next    segment.LSN // of the input; 0: no record was read
 	read    int         // records
-	ended   bool        // a gap or -to has ended the log
+	end     segment.LSN // the LSN before which a gap or -to has ended the log; 0: none has
 	oldMeta bool        // there was a gap after the last meta
 	written int
 }
 
-// importDir is the directory in DIR in which the log is made. The log ignores its name.
-const importDir = ".import"
+func (i *importer) checkFlags() error {
+	switch {
+	case i.keep && i.renumber:
+		return errors.New("import: -keep-to-gap and -renumber exclude each other")
+	case i.recordsOnly && i.snapshotFrom != "":
+		return errors.New("import: -snapshot and -records-only exclude each other")
+	case i.from > wal.MaxFirstLSN:
+		return fmt.Errorf("import: -from is %d, want at most %d", i.from, segment.LSN(wal.MaxFirstLSN))
+	case max(i.from, 1)-1 > i.to:
+		return fmt.Errorf("import: -to %d is before -from %d", i.to, i.from)
+	}
+	return nil
+}
 
 func (i *importer) run(path, dir string) error {
-	if i.keep && i.renumber {
-		return errors.New("import: -keep-to-gap and -renumber exclude each other")
+	if err := i.checkFlags(); err != nil {
+		return err
 	}
 	in, size, closeIn, err := i.openIn(path)
 	if err != nil {
@@ -105,27 +136,41 @@ func (i *importer) run(path, dir string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	made, err := i.makeDir(dir)
-	if err != nil {
+	if i.shop, err = i.openWorkshop(dir); err != nil {
 		return err
 	}
-	temp := filepath.Join(dir, importDir)
-	err = i.fill(temp, r)
+	if err := i.shop.finish(i.make(r)); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	line := importedLine{Dir: dir, First: i.log.FirstLSN(), Last: i.log.LastLSN(), LeftOut: i.read - i.written, OldMeta: i.oldMeta && i.log.Meta() != nil}
+	wanted := i.to
+	if wanted == math.MaxUint64 {
+		wanted = max(r.Next(), 1) - 1
+	}
+	if wanted > line.Last {
+		line.Reuses = wanted
+	}
+	return i.put(line)
+}
+
+// make makes the log in the workshop.
+func (i *importer) make(r *stream.Reader) error {
+	if err := i.fsys.Mkdir(i.shop.temp); err != nil {
+		return err
+	}
+	snapshot := &importedSnapshot{shop: i.shop}
+	defer snapshot.close()
+	if i.snapshotFrom == "" && !i.recordsOnly {
+		r.Snapshot = snapshot
+	}
+	err := i.fill(r)
 	if i.log != nil {
 		err = errors.Join(err, i.log.Close())
 	}
-	if err == nil {
-		err = i.moveInto(dir, temp)
+	if err != nil || i.recordsOnly {
+		return err
 	}
-	if err != nil {
-		i.undoMove(dir, temp)
-		i.removeAll(temp)
-		if made {
-			_ = i.fsys.Remove(dir)
-		}
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	return i.put(importedLine{Dir: dir, First: i.log.FirstLSN(), Last: i.log.LastLSN(), LeftOut: i.read - i.written, OldMeta: i.oldMeta && i.log.Meta() != nil})
+	return snapshot.complete(i.log, i.snapshotFrom)
 }
 
 // openIn opens the input. size is 0 if it is not known.
@@ -163,173 +208,126 @@ func (c *counter) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// makeDir makes dir if there is none. The error is fs.ErrExist if there are files in it.
-func (i *importer) makeDir(dir string) (made bool, err error) {
-	i.undoMove(dir, filepath.Join(dir, importDir)) // an earlier run was killed
-	names, err := i.fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return true, i.fsys.Mkdir(dir)
-	}
-	for _, name := range names {
-		if !segment.IsHidden(name) && name != "lost+found" {
-			return false, fmt.Errorf("import: %s is not empty: it has %s: %w", dir, name, fs.ErrExist)
-		}
-	}
-	i.removeAll(filepath.Join(dir, importDir))
-	return false, err
-}
-
-// removeAll removes a directory and the files in it.
-func (t *tool) removeAll(dir string) {
-	names, _ := t.fsys.List(dir)
-	for _, name := range names {
-		_ = t.fsys.Remove(filepath.Join(dir, name))
-	}
-	_ = t.fsys.Remove(dir)
-}
-
-// moveInto makes the log in temp that of dir. FRONT comes last: without it there is no log.
-func (i *importer) moveInto(dir, temp string) error {
-	names, err := i.fsys.List(temp)
-	for _, name := range names {
-		if _, isSegment := segment.ParseName(name); isSegment && err == nil {
-			err = i.fsys.RenameNew(filepath.Join(temp, name), filepath.Join(dir, name))
-		}
-	}
-	if err == nil {
-		err = i.fsys.SyncDir(dir)
-	}
-	if err == nil {
-		err = i.fsys.RenameNew(filepath.Join(temp, segment.FrontName), filepath.Join(dir, segment.FrontName))
-	}
-	if err == nil {
-		err = i.fsys.SyncDir(dir)
-	}
-	if err == nil {
-		i.removeAll(temp)
-	}
-	return err
-}
-
-// undoMove removes what an interrupted moveInto has moved to dir: segments of the log whose FRONT is
-// still in temp.
-func (i *importer) undoMove(dir, temp string) {
-	path := filepath.Join(temp, segment.FrontName)
-	file, err := i.fsys.Open(path, vfs.ReadOnly)
-	if err != nil {
-		return
-	}
-	defer file.Close()
-	front, _, err := segment.ReadFront(file, path)
-	if err != nil {
-		return
-	}
-	moved, err := i.readFiles(dir)
-	if err != nil {
-		return
-	}
-	for _, p := range moved.segments {
-		if p.headerErr == nil && p.Header.Log == front.Log {
-			_ = i.fsys.Remove(p.Path) // if it stays, import says that dir is not empty
-		}
-	}
-}
-
-// fill makes the log in dir of the input.
-func (i *importer) fill(dir string, r *stream.Reader) error {
-	for {
-		p, err := r.Read()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err == nil {
-			err = i.ctx.Err()
-		}
-		if err == nil {
-			err = i.take(dir, p)
-		}
-		if err != nil {
+// fill makes the log of the input.
+func (i *importer) fill(r *stream.Reader) error {
+	p, err := r.Read()
+	for ; err == nil; p, err = r.Read() {
+		if err := cmp.Or(i.ctx.Err(), i.take(p)); err != nil {
 			return err
 		}
+	}
+	if isCut := errors.Is(err, stream.ErrCutOff); isCut && !i.partial {
+		return fmt.Errorf("%w; if you want the records that it has, pass -partial", err)
+	} else if !isCut && err != io.EOF {
+		return err
 	}
 	if i.open && !i.renumber { // it is not complete
 		i.dropBatch()
 	}
-	if err := i.begin(dir, cmp.Or(r.Next(), 1)); err != nil {
+	if err := i.begin(max(cmp.Or(i.end, r.Next()), i.from, 1)); err != nil {
 		return err
 	}
 	return i.flush()
 }
 
 // begin creates the log if there is none yet. next is the LSN of its first record.
-func (i *importer) begin(dir string, next segment.LSN) (err error) {
-	if i.log == nil {
-		i.log, err = wal.Open(dir, &wal.Options{FS: i.fsys, FirstLSN: next, SegmentSize: i.segmentSize, MaxRecordSize: segment.MaxData, Sync: wal.SyncNone})
+func (i *importer) begin(next segment.LSN) (err error) {
+	if i.log != nil {
+		return nil
 	}
+	o := wal.Options{FS: workshopFS{i.fsys, i.shop}, FirstLSN: next, SegmentSize: i.segmentSize, MaxRecordSize: segment.MaxData, Sync: wal.SyncNone}
+	if i.log, err = wal.Open(i.shop.temp, &o); err != nil || i.early == nil {
+		return err
+	}
+	var b wal.Batch
+	b.SetMeta(i.early)
+	_, err = i.log.AppendBatchAsync(&b)
 	return err
 }
 
-func (i *importer) take(dir string, p recovery.Piece) error {
-	if p.Kind == recovery.PieceGap {
-		return i.gap(p)
-	}
-	if p.Kind == recovery.PieceRecord {
-		i.read++
-		if i.next != 0 && p.LSN != i.next {
-			return fmt.Errorf("record %d follows record %d, and no gap is between them", p.LSN, i.next-1)
-		}
-		i.next = p.LSN + 1
-		i.ended = i.ended || p.LSN > i.to
-	}
-	if i.ended {
-		return nil
-	}
+func (i *importer) take(p recovery.Piece) error {
 	if p.Kind == recovery.PieceMeta {
-		i.oldMeta = false
+		return i.takeMeta(p)
 	}
-	if p.LSN < i.from {
-		if p.Kind == recovery.PieceMeta { // it is in force until there is another one
-			i.batch.SetMeta(p.Data)
-			i.filled = true
+	switch {
+	case p.LSN < i.next:
+		return fmt.Errorf("LSN %d follows LSN %d, want LSNs that rise", p.LSN, i.next-1)
+	case i.next == 0 && max(p.LSN, 1)-1 > i.to:
+		return fmt.Errorf("-to %d is before the first LSN, %d", i.to, p.LSN)
+	case i.next != 0 && p.LSN > i.next: // a filter has dropped these records
+		if err := i.takeGap(recovery.Piece{LSN: i.next, Last: p.LSN - 1}); err != nil {
+			return err
 		}
+	}
+	if p.Kind == recovery.PieceGap {
+		return i.takeGap(p)
+	}
+	i.read, i.next = i.read+1, p.LSN+1
+	if i.hasEnded(p.LSN) || p.LSN < i.from {
 		return nil
 	}
-	if err := i.begin(dir, cmp.Or(p.LSN, 1)); err != nil {
+	if err := i.begin(p.LSN); err != nil {
 		return err
 	}
-	if p.Kind == recovery.PieceMeta {
-		i.batch.SetMeta(p.Data)
-	} else {
-		i.batch.Add(p.Data)
+	i.batch.Add(p.Data)
+	return i.added(p)
+}
+
+// hasEnded reports whether the log ends before the record lsn.
+func (i *importer) hasEnded(lsn segment.LSN) bool {
+	if i.end == 0 && lsn > i.to {
+		i.end = i.to + 1
 	}
-	i.filled = true
-	if i.open = p.More; i.open {
+	return i.end != 0
+}
+
+// takeMeta takes a meta. It does not begin the log: a filter may have dropped the records after it.
+func (i *importer) takeMeta(p recovery.Piece) error {
+	if i.hasEnded(max(p.LSN, 1) - 1) {
+		return nil
+	}
+	i.oldMeta = false
+	if i.log == nil && (!p.More || p.LSN < i.from) {
+		i.early = append([]byte{}, p.Data...)
+		i.dropBatch()
+		return nil
+	}
+	i.batch.SetMeta(p.Data)
+	return i.added(p)
+}
+
+// added appends the batch if p has completed it.
+func (i *importer) added(p recovery.Piece) error {
+	if i.filled, i.open = true, p.More; i.open {
 		return nil
 	}
 	return i.flush()
 }
 
-// gap decides what happens at a gap.
-func (i *importer) gap(p recovery.Piece) error {
-	i.next = p.Last + 1
-	isMissing := p.Last >= p.LSN && p.LSN <= i.to && (p.Last == recovery.Unknown || p.Last >= i.from)
-	i.oldMeta = i.oldMeta || !i.ended && (!isMissing || i.renumber)
+// takeGap decides what happens at a gap.
+func (i *importer) takeGap(p recovery.Piece) error {
+	i.next = max(p.LSN, p.Last+1) // Unknown+1 is 0
+	if i.end != 0 {
+		return nil
+	}
+	isMissing := p.Last >= p.LSN && p.LSN <= i.to && p.Last >= i.from
+	i.oldMeta = i.oldMeta || !isMissing || i.renumber
 	switch {
-	case i.ended || !isMissing:
+	case !isMissing:
 		return nil
 	case i.renumber:
 		i.open = false
 		return i.flush()
 	case i.keep:
-		i.ended = true
+		i.end = max(p.LSN, 1)
 		return nil
 	}
 	return fmt.Errorf("%s; pass -keep-to-gap, -from and -to, or -renumber: see \"walctl help import\"", gapText(p))
 }
 
-// flush appends the batch.
+// flush appends the batch. Before the log begins, the batch has only a meta, and waits.
 func (i *importer) flush() error {
-	if !i.filled {
+	if !i.filled || i.log == nil {
 		return nil
 	}
 	n := i.batch.Len()

@@ -185,7 +185,7 @@ func TestInterruptedCommandLeavesNothing(t *testing.T) {
 // after it.
 func TestKilledImportCanBeRepeated(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
-		saved := walctl(batches(t), "", "export", dir, "-").out
+		saved := walctl(raftNode(t), "", "export", dir, "-").out
 		for calls, done := 0, false; !done; calls++ {
 			fsys := vfs.NewMem()
 			var left atomic.Int64
@@ -200,7 +200,7 @@ func TestKilledImportCanBeRepeated(t *testing.T) {
 			if r := walctl(fsys, saved, "import", "-", "copy"); r.exit != 0 {
 				require.Contains(t, r.errors, "is not empty", "call %d", calls)
 			}
-			require.Equal(t, "records 3 to 9: three four a1+ a2 b1+ b2 last meta meta b", contents(t, fsys, "copy"), "call %d", calls)
+			require.Equal(t, "records 1 to 3: one two three meta "+raftMeta(1), contents(t, fsys, "copy"), "call %d", calls)
 			require.Equal(t, 0, walctl(fsys, "", "verify", "copy").exit)
 		}
 	})

@@ -2,9 +2,10 @@ package main
 
 import (
 	"fmt"
-	"strconv"
+	"math"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -106,13 +107,16 @@ func (l loss) String() string {
 // parseRange returns the LSNs of FIRST-LAST, or of FIRST-, which has no end.
 func parseRange(s string) (first, last segment.LSN, err error) {
 	from, to, found := strings.Cut(s, "-")
-	a, err := strconv.ParseUint(from, 10, 64)
+	a, err := human.Uint(from, math.MaxUint64)
 	b := uint64(recovery.Unknown)
 	if err == nil && to != "" {
-		b, err = strconv.ParseUint(to, 10, 64)
+		b, err = human.Uint(to, math.MaxUint64)
 	}
-	if err != nil || !found {
+	if !found {
 		return 0, 0, fmt.Errorf("%q is no range of LSNs: want FIRST-LAST", s)
+	}
+	if err != nil {
+		return 0, 0, fmt.Errorf("%q is no range of LSNs: %w", s, err)
 	}
 	return segment.LSN(a), segment.LSN(b), nil
 }

@@ -211,6 +211,10 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 	default:
 		line.Result = "the log is whole"
 	}
+	var snapshot *snapshotError
+	if line.Whole && errors.As(checkSnapshot(cfg, plan), &snapshot) {
+		line.Whole, line.Result, line.advice = false, snapshot.reason, []string{snapshotAdvice(snapshot.path)}
+	}
 	exit := exitSound
 	if !line.Whole {
 		exit = exitCorrupt

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -31,6 +32,9 @@ The first line is the verdict. It decides the exit code:
                 files do not say which. The next Open cuts off the end
   corrupt    2  durable records are damaged or missing, or files are in disorder
   unknown    1  a file cannot be read
+
+If the log is that of an etcdraft node, verify checks its snapshot file too. If that
+is damaged or missing, the verdict is corrupt.
 
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
@@ -157,7 +161,8 @@ type verifier struct {
 	repairs  []recovery.Repair
 	gaps     []recovery.Piece
 	found    readable
-	halfCopy bool // a segment ends in zeros where it had synced records
+	halfCopy bool           // a segment ends in zeros where it had synced records
+	snapshot *snapshotError // nil: the meta names no snapshot file, or a sound one
 
 	visit func(recovery.Piece) // if it is not nil, findGaps passes it all that can be read, and the gaps
 }
@@ -200,7 +205,10 @@ func (v *verifier) examine(what string) error {
 	if v.isCorrupt() {
 		return v.findGaps()
 	}
-	return nil
+	if err = checkSnapshot(v.cfg, v.plan); err != nil && !errors.As(err, &v.snapshot) {
+		v.plan, v.readErr = nil, err
+	}
+	return v.ctx.Err()
 }
 
 // isCorrupt reports whether Open refuses the log, or a file cannot be read.
@@ -270,6 +278,9 @@ func (v *verifier) judge() (exit int, line verdictLine) {
 	case v.plan.Refusal() != nil:
 		line.Verdict, line.Why = "corrupt", "durable records are damaged or missing"
 		return exitCorrupt, line
+	case v.snapshot != nil:
+		line.Verdict, line.Why, line.keptRecords = "corrupt", v.snapshot.reason, nil
+		return exitCorrupt, line
 	case r.Tail == recovery.TailAmbiguous:
 		line.Verdict, line.Why = "ambiguous", "the log ends in an interrupted write, or in records that were durable and are damaged"
 		return exitAmbiguous, line
@@ -309,6 +320,9 @@ func (v *verifier) list() error {
 	}
 	if v.plan.Refusal() != nil {
 		return v.explain()
+	}
+	if v.snapshot != nil {
+		v.note("%s", snapshotAdvice(v.snapshot.path))
 	}
 	v.noteCut()
 	v.noteSteps("Open would", v.plan)
@@ -359,8 +373,11 @@ func (v *verifier) noteOthers() error {
 	if len(old) > 0 {
 		v.note("A point-in-time recovery gave up these files, and the log does not read them: %s", strings.Join(old, " "))
 	}
-	if v.plan != nil && len(v.plan.Report.Strays) > 0 {
-		v.note("Not part of the log: %s", strings.Join(v.plan.Report.Strays, " "))
+	if v.plan == nil {
+		return nil
+	}
+	if strays := slices.DeleteFunc(slices.Clone(v.plan.Report.Strays), raftfile.IsName); len(strays) > 0 {
+		v.note("Not part of the log: %s", strings.Join(strays, " "))
 	}
 	return nil
 }

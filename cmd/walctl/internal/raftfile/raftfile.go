@@ -12,6 +12,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"strconv"
+	"strings"
 
 	"github.com/tidemark/tidemark/segment"
 )
@@ -20,24 +22,48 @@ const (
 	metaLine     = "etcdraft/1\n"
 	snapshotLine = "etcdraft snapshot/1\n"
 
-	snapshotNumber = 9       // the index of the snapshot is the ninth number of the meta
-	maxHead        = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
+	maxHead = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// state is the part of a meta that says what the directory must have.
+type state struct{ compacted, last, snapshot uint64 }
+
+// decode returns the state in meta. ok is false if meta is not one of etcdraft.
+func decode(meta []byte) (st state, ok bool) {
+	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
+	var numbers [9]uint64 // more follow
+	for i := range numbers {
+		numbers[i], rest = uvarint(rest)
+	}
+	return state{compacted: numbers[3], last: numbers[5], snapshot: numbers[8]}, ok && rest != nil
+}
+
 // Named returns the name of the snapshot file that meta names. ok is false if meta is not one of
 // etcdraft, or if the node has no snapshot.
 func Named(meta []byte) (file string, ok bool) {
-	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
-	var number uint64
-	for range snapshotNumber {
-		number, rest = uvarint(rest)
-	}
-	if !ok || number == 0 {
+	st, ok := decode(meta)
+	if !ok || st.snapshot == 0 {
 		return "", false
 	}
-	return nameOf(number), true
+	return nameOf(st.snapshot), true
+}
+
+// CheckEntries returns an error if meta is one of etcdraft, and its node refuses a log with the
+// records from first to last.
+func CheckEntries(meta []byte, first, last segment.LSN) error {
+	st, ok := decode(meta)
+	if ok && (uint64(first) > max(st.compacted+1, st.snapshot) || uint64(last) != st.last) {
+		return fmt.Errorf("the raft node needs the records %d to %d", st.compacted+1, st.last)
+	}
+	return nil
+}
+
+// IsName reports whether name is that of a snapshot file.
+func IsName(name string) bool {
+	index, err := strconv.ParseUint(strings.TrimPrefix(name, "snapshot-"), 10, 64)
+	return err == nil && name == nameOf(index)
 }
 
 func nameOf(index uint64) string { return fmt.Sprintf("snapshot-%020d", index) }

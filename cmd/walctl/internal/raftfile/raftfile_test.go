@@ -39,6 +39,23 @@ func TestNamed(t *testing.T) {
 	}
 }
 
+func TestCheckEntries(t *testing.T) {
+	for _, first := range []segment.LSN{1, 20, 30} { // a Compact may have ended before it wrote the meta
+		require.NoError(t, CheckEntries([]byte(meta), first, 60))
+	}
+	for _, r := range [][2]segment.LSN{{31, 60}, {20, 59}, {20, 61}} {
+		require.ErrorContains(t, CheckEntries([]byte(meta), r[0], r[1]), "records 20 to 60")
+		require.NoError(t, CheckEntries([]byte("of another program"), r[0], r[1]))
+	}
+}
+
+func TestIsName(t *testing.T) {
+	require.True(t, IsName(name))
+	for _, other := range []string{"snapshot-30", name + ".tmp", name[len("snapshot-"):]} {
+		require.False(t, IsName(other), other)
+	}
+}
+
 func TestVerifyFindsEveryCutAndFlip(t *testing.T) {
 	require.NoError(t, Verify(name, strings.NewReader(file)))
 	require.ErrorIs(t, Verify(nameOf(31), strings.NewReader(file)), segment.ErrCorrupt)

@@ -8,11 +8,11 @@
 //
 //	off  name      type  meaning
 //	0    length    u32   bytes of data, at most 2^30
-//	4    kind      u8    1 record, 2 meta, 3 gap, 4 end
+//	4    kind      u8    1 record, 2 meta, 3 gap, 4 end, 5 snapshot
 //	5    flags     u8    bit 0 MORE: the next item belongs to the same batch
 //	6    -         u16   zero
 //	8    lsn       u64   of the record; of a meta and of the end: the next LSN;
-//	                     of a gap: its first LSN
+//	                     of a gap: its first LSN; of a snapshot: 0
 //	16   data            of a record or a meta: its bytes. Of a gap: its last LSN as u64,
 //	                     2^64-1 if it is not known, and then the reason as text
 //	     checksum  u64   H(all bytes of the item before this one)
@@ -21,27 +21,32 @@
 // before its first says that something is damaged, but no LSN is missing. The end is the last
 // item. A stream without it was cut off.
 //
+// If the last meta names a snapshot file of etcdraft, the items before the end have the bytes of
+// that file, in their order.
+//
 // # JSON
 //
 // Each line is an object:
 //
+//	{"next":7,"export":"begin"}                the first line, with the first LSN
 //	{"lsn":7,"data":"dGlkZQ==","more":true}    a record, in base64
 //	{"meta":"dm90ZQ==","next":8,"more":true}   a meta, in base64, and the next LSN
 //	{"lost":[8,9],"why":"..."}                 a gap; null for an LSN that is not known
-//	{"next":10}                                the next LSN, if there is no record
+//	{"snapshot":"ZXRjZA=="}                    bytes of the snapshot file, in base64
+//	{"next":10}                                the next LSN; only a Reader knows this line
+//	{"next":10,"export":"end"}                 the last line, with the next LSN
 //
-// "more" is there only if it is true.
+// "more" is there only if it is true. A stream with only one of the two "export" lines was cut
+// off. A stream may have neither: people, filters and the first release write such streams. Both
+// lines have "next", so that the first release reads them too.
 package stream
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -58,6 +63,13 @@ const (
 	kindMeta
 	kindGap
 	kindEnd
+	kindSnapshot
+)
+
+// The values of "export" in the first and the last line of JSON.
+const (
+	markBegin = "begin"
+	markEnd   = "end"
 )
 
 const (
@@ -70,7 +82,6 @@ type Writer struct {
 	out   *bufio.Writer
 	json  bool
 	began bool
-	any   bool // a record was written
 	buf   []byte
 }
 
@@ -81,9 +92,8 @@ func NewWriter(out io.Writer, json bool) *Writer {
 
 // Write writes a piece of a log.
 func (w *Writer) Write(p recovery.Piece) error {
-	w.any = w.any || p.Kind == recovery.PieceRecord
 	if w.json {
-		return w.line(lineOf(p))
+		return w.line(p.LSN, lineOf(p))
 	}
 	var flags byte
 	if p.More {
@@ -98,13 +108,21 @@ func (w *Writer) Write(p recovery.Piece) error {
 	return w.item(kindGap, 0, p.LSN, append(binary.LittleEndian.AppendUint64(nil, uint64(p.Last)), p.Why.Error()...))
 }
 
+// Snapshot writes the next bytes of the snapshot file. Call it after the last piece.
+func (w *Writer) Snapshot(b []byte) error {
+	if w.json {
+		return w.line(0, line{Snapshot: b})
+	}
+	return w.item(kindSnapshot, 0, 0, b)
+}
+
 // End ends the stream. next is the LSN after the last record.
 func (w *Writer) End(next LSN) error {
 	var err error
-	if !w.json {
+	if w.json {
+		err = w.line(next, line{Next: next, Export: markEnd})
+	} else {
 		err = w.item(kindEnd, 0, next, nil)
-	} else if !w.any {
-		err = w.line(line{Next: next})
 	}
 	return errors.Join(err, w.out.Flush())
 }
@@ -135,6 +153,9 @@ type line struct {
 	More bool    `json:"more,omitempty"`
 	Lost *[2]any `json:"lost,omitempty"`
 	Why  string  `json:"why,omitempty"`
+
+	Snapshot []byte `json:"snapshot,omitempty"`
+	Export   string `json:"export,omitempty"`
 }
 
 func lineOf(p recovery.Piece) line {
@@ -152,146 +173,15 @@ func lineOf(p recovery.Piece) line {
 	return line{Lost: &lost, Why: p.Why.Error()}
 }
 
-func (w *Writer) line(l line) error {
+// line writes l. If the stream has no line yet, it begins at the LSN first.
+func (w *Writer) line(first LSN, l line) error {
 	enc := json.NewEncoder(w.out)
 	enc.SetEscapeHTML(false)
+	if !w.began {
+		w.began = true
+		if err := enc.Encode(line{Next: max(first, 1), Export: markBegin}); err != nil {
+			return err
+		}
+	}
 	return enc.Encode(l)
-}
-
-// ErrCutOff means that the stream ends before its end.
-var ErrCutOff = errors.New("the stream is cut off")
-
-// Reader reads a stream in either form.
-type Reader struct {
-	in    *bufio.Reader
-	lines *json.Decoder // nil: it is no JSON
-	off   int64
-	next  LSN
-	buf   bytes.Buffer
-}
-
-// NewReader returns a Reader for in. The error is that of in, or says that in is no stream.
-func NewReader(in io.Reader) (*Reader, error) {
-	r := &Reader{in: bufio.NewReader(in)}
-	head, err := r.in.Peek(len(magic))
-	switch {
-	case string(head) == magic:
-		r.off = int64(len(magic))
-		_, err = r.in.Discard(len(magic))
-		return r, err
-	case len(head) == 0 && err == io.EOF:
-		return nil, ErrCutOff
-	case strings.HasPrefix(strings.TrimSpace(string(head)), "{"):
-		r.lines = json.NewDecoder(r.in)
-		return r, nil
-	case err != nil && err != io.EOF:
-		return nil, err
-	}
-	return nil, fmt.Errorf("this is no stream of a log: it begins with %q, want %q or an object of JSON", head, magic)
-}
-
-// Read returns the next piece. Its data is valid until the next call. At the end the error is
-// io.EOF, and [Reader.Next] says which LSN comes next.
-func (r *Reader) Read() (recovery.Piece, error) {
-	if r.lines != nil {
-		return r.readLine()
-	}
-	p, err := r.readItem()
-	if err != nil && err != io.EOF {
-		err = fmt.Errorf("at %d of the stream: %w", r.off, err)
-	}
-	return p, err
-}
-
-// Next returns the LSN after the last record. It is 0 if that is not known.
-func (r *Reader) Next() LSN { return r.next }
-
-func (r *Reader) readItem() (p recovery.Piece, err error) {
-	r.buf.Reset()
-	if err := r.fill(headSize); err != nil {
-		return p, err
-	}
-	n := binary.LittleEndian.Uint32(r.buf.Bytes())
-	if n > segment.MaxData {
-		return p, fmt.Errorf("an item of %d bytes, want at most %d", n, segment.MaxData)
-	}
-	if err := r.fill(headSize + int(n) + 8); err != nil {
-		return p, err
-	}
-	b := r.buf.Bytes()
-	end := len(b) - 8
-	if got, want := binary.LittleEndian.Uint64(b[end:]), segment.Hash(b[:end]); got != want {
-		return p, fmt.Errorf("checksum %016x, want %016x", got, want)
-	}
-	r.off += int64(len(b))
-	lsn, data := LSN(binary.LittleEndian.Uint64(b[8:])), b[headSize:end]
-	p = recovery.Piece{LSN: lsn, Data: data, More: b[5]&flagMore != 0}
-	r.next = lsn
-	switch kind := b[4]; {
-	case kind == kindRecord:
-		r.next++
-	case kind == kindMeta:
-		p.Kind = recovery.PieceMeta
-	case kind == kindGap && len(data) >= 8:
-		p.Kind, p.Last, p.Data = recovery.PieceGap, LSN(binary.LittleEndian.Uint64(data)), nil
-		p.Why = errors.New(string(data[8:]))
-	case kind == kindEnd:
-		return recovery.Piece{}, io.EOF
-	default:
-		return p, fmt.Errorf("an item of kind %d, which this version does not know", kind)
-	}
-	return p, nil
-}
-
-// fill reads until buf has n bytes. So a wrong length takes no more memory than the stream has
-// bytes.
-func (r *Reader) fill(n int) error {
-	_, err := io.CopyN(&r.buf, r.in, int64(n-r.buf.Len()))
-	if err == io.EOF {
-		return ErrCutOff
-	}
-	return err
-}
-
-func (r *Reader) readLine() (p recovery.Piece, err error) {
-	type object struct {
-		line
-		Lost *[2]*LSN `json:"lost"`
-	}
-	var l object
-	for l.Data == nil && l.Meta == nil && l.Lost == nil {
-		l = object{}
-		if err := r.lines.Decode(&l); err != nil {
-			if err == io.ErrUnexpectedEOF {
-				err = ErrCutOff
-			}
-			if err != io.EOF {
-				err = fmt.Errorf("at %d of the stream: %w", r.lines.InputOffset(), err)
-			}
-			return p, err
-		}
-		if l.Next == 0 {
-			break
-		}
-		r.next = l.Next
-	}
-	switch {
-	case l.Data != nil:
-		if l.LSN == 0 { // a program need not number its records
-			l.LSN = max(r.next, 1)
-		}
-		r.next = l.LSN + 1
-		return recovery.Piece{LSN: l.LSN, Data: *l.Data, More: l.More}, nil
-	case l.Meta != nil:
-		r.next = max(r.next, l.Next)
-		return recovery.Piece{Kind: recovery.PieceMeta, LSN: r.next, Data: *l.Meta, More: l.More}, nil
-	case l.Lost != nil && l.Lost[0] != nil:
-		p = recovery.Piece{Kind: recovery.PieceGap, LSN: *l.Lost[0], Last: recovery.Unknown, Why: errors.New(l.Why)}
-		if last := l.Lost[1]; last != nil {
-			p.Last = *last
-			r.next = p.Last + 1
-		}
-		return p, nil
-	}
-	return p, errors.New(`an object without "data", "meta", "lost" or "next"`)
 }

@@ -2,9 +2,11 @@ package stream
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,10 +64,12 @@ func TestStreamHasWhatWasWritten(t *testing.T) {
 		require.Empty(t, got)
 		require.Equal(t, LSN(501), next)
 	}
-	require.Equal(t, `{"lsn":5,"data":"dGlkZQ==","more":true}
+	require.Equal(t, `{"next":5,"export":"begin"}
+{"lsn":5,"data":"dGlkZQ==","more":true}
 {"meta":"dm90ZQ==","next":6,"more":true}
 {"lsn":6,"data":""}
 {"lost":[7,9],"why":"a bit"}
+{"next":10,"export":"end"}
 `, string(written(t, true, 10, pieces[:4]...)))
 }
 
@@ -96,11 +100,16 @@ func TestLongStreamNeedsLittleStack(t *testing.T) {
 
 func TestWhatIsNoStreamIsRefused(t *testing.T) {
 	for text, says := range map[string]string{
-		"hello":           "no stream of a log",
-		`{"lsn":1}`:       `without "data"`,
-		`{"lsn":1,"data"`: "cut off",
-		`{"data":5}`:      "cannot unmarshal",
-		`{"data":""}[`:    "at 11 of the stream: ",
+		"hello":                   "no stream of a log",
+		`{"lsn":1}`:               `without "data"`,
+		`{"lsn":1,"data"`:         "cut off",
+		`{"data":5}`:              "cannot unmarshal",
+		`{"data":""}[`:            "line 1: ",
+		"\n\n{\"data\":\"\"}\n{]": "line 4: invalid character",
+		`[{"data":""}]`:           "array",
+		" \r\n":                   "it is empty",
+		"\xff\xfeT\x00I\x00D\x00E\x00S\x00T\x00R\x001\x00": "PowerShell",
+		"{\x00}\x00\n\x00": "UTF-16 without",
 	} {
 		_, _, err := readAll([]byte(text))
 		require.ErrorContains(t, err, says)
@@ -108,4 +117,53 @@ func TestWhatIsNoStreamIsRefused(t *testing.T) {
 	got, _, err := readAll([]byte(strings.Repeat(`{"data":"eA=="}`+"\n", 3)))
 	require.Equal(t, io.EOF, err)
 	require.Equal(t, LSN(3), got[2].LSN)
+}
+
+func TestJSONThatIsCutIsFound(t *testing.T) {
+	b := written(t, true, 11, pieces...)
+	for at := range len(b) - 1 { // the last newline does not matter
+		_, _, err := readAll(b[:at])
+		require.ErrorIs(t, err, ErrCutOff, "cut off at %d", at)
+		if b[at] != '\n' {
+			continue
+		}
+		_, _, err = readAll(b[at:])
+		require.ErrorIs(t, err, ErrCutOff, "without the bytes before %d", at)
+		_, _, err = readAll(slices.Concat(b[:at], b))
+		require.ErrorIs(t, err, ErrCutOff, "a whole stream follows at %d", at)
+	}
+}
+
+func TestSecondStreamIsNotIgnored(t *testing.T) {
+	joined := func(json bool) []byte {
+		return slices.Concat(written(t, json, 7, pieces[:3]...), written(t, json, 11, pieces[3:]...))
+	}
+	_, _, err := readAll(joined(false))
+	require.ErrorContains(t, err, "a second stream")
+	got, _, err := readAll(joined(true))
+	require.Equal(t, io.EOF, err)
+	require.Equal(t, pieces, got)
+}
+
+func TestJSONIsReadAsEditorsSaveIt(t *testing.T) {
+	want := append(pieces[:3:3], recovery.Piece{LSN: 7, Data: make([]byte, 70<<10)}) // longer than a buffer
+	text := string(written(t, true, 8, want...))
+	inUTF16 := func(order binary.AppendByteOrder) (b []byte) {
+		for _, r := range "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n") {
+			b = order.AppendUint16(b, uint16(r))
+		}
+		return b
+	}
+	for name, saved := range map[string]string{
+		"marks":       "\ufeff" + strings.ReplaceAll(text, "\n", "\n\ufeff"),
+		"CRLF":        strings.ReplaceAll(text, "\n", "\r\n"),
+		"blank lines": strings.Repeat(" \n", 9) + strings.ReplaceAll(text, "\n", "\n\n"),
+		"indented":    strings.ReplaceAll(text, ",", ",\n  "),
+		"UTF-16LE":    string(inUTF16(binary.LittleEndian)),
+		"UTF-16BE":    string(inUTF16(binary.BigEndian)),
+	} {
+		got, _, err := readAll([]byte(saved))
+		require.Equal(t, io.EOF, err, name)
+		require.Equal(t, want, got, name)
+	}
 }
