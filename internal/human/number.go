@@ -20,7 +20,7 @@ const (
 )
 
 var (
-	wholeForm   = regexp.MustCompile(`^[+-]?` + digits + `$`)
+	wholeForm   = regexp.MustCompile(`^([+-]?` + digits + `)(?:\.00?)?$`) // 1.000 may be a thousand
 	prefixForm  = regexp.MustCompile(`^[+-]?0[xXoObB][0-9a-fA-F_]+$`)
 	decimalForm = regexp.MustCompile(`^` + decimal + `$`)
 	groupedForm = regexp.MustCompile(`^[1-9][0-9]{0,2}(?:,[0-9]{3})+(?:\.[0-9]*)?$`)
@@ -30,8 +30,9 @@ var (
 // whole returns the integer in text, or nil.
 func whole(text string) *big.Int {
 	var n *big.Int
-	if text = strings.TrimSpace(text); wholeForm.MatchString(text) {
-		n, _ = new(big.Int).SetString(strings.ReplaceAll(text, "_", ""), 10)
+	text = strings.TrimSpace(text)
+	if m := wholeForm.FindStringSubmatch(text); m != nil {
+		n, _ = new(big.Int).SetString(strings.ReplaceAll(m[1], "_", ""), 10)
 	} else if prefixForm.MatchString(text) {
 		n, _ = new(big.Int).SetString(text, 0)
 	}

@@ -30,7 +30,7 @@ func check[T any](t *testing.T, parse func(string) (T, error), good map[string]T
 
 func TestIntegersAreDecimal(t *testing.T) {
 	check(t, func(s string) (uint64, error) { return Uint(s, math.MaxUint64) },
-		map[string]uint64{"0": 0, "010": 10, "08": 8, "0_10": 10, "+7": 7, " 7\r": 7, "1_000": 1000, "0x10": 16, "0o10": 8, "0b10": 2,
+		map[string]uint64{"0": 0, "010": 10, "08": 8, "0_10": 10, "+7": 7, " 7\r": 7, "1_000": 1000, "10.0": 10, "0x10": 16, "0o10": 8, "0b10": 2,
 			"18446744073709551615": math.MaxUint64},
 		map[string]string{"": "whole", "1,000": "comma", "1.000": "point", "1e3": "whole", "1 000": "whole", "_1": "whole", "0x": "whole",
 			"0b2": "whole", "-1": "at least 0", "18446744073709551616": "at most"})

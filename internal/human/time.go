@@ -106,7 +106,7 @@ func Time(text string) (time.Time, error) {
 	switch n := whole(trimmed); {
 	case n != nil && n.IsInt64() && n.Int64() >= 1e12 && n.Int64() < 1e13:
 		return time.UnixMilli(n.Int64()), nil
-	case n != nil && n.IsInt64() && LikeSeconds(n.Int64()):
+	case n != nil && n.IsInt64() && n.Int64() >= 1e9 && n.Int64() < 1e10:
 		cause = "which looks like seconds since 1970: add 000 for milliseconds"
 	case n != nil:
 		cause = "but a number must be 13 digits of milliseconds since 1970; a duration needs a unit"
@@ -117,7 +117,3 @@ func Time(text string) (time.Time, error) {
 	}
 	return time.Time{}, fmt.Errorf("got %q, %s", text, cause)
 }
-
-// LikeSeconds reports whether ms, a time in milliseconds since 1970, is more likely in seconds. As
-// seconds it is from 2001 to 2286, and as milliseconds in the first four months of 1970.
-func LikeSeconds(ms int64) bool { return ms >= 1e9 && ms < 1e10 }

@@ -202,12 +202,20 @@ func (in *record) toRecord() (*pb.Record, error) {
 	return r, nil
 }
 
-// CheckTimestamp refuses milliseconds that are more likely seconds: as such they are from 2001 to 2286.
+// CheckTimestamp refuses milliseconds that are more likely a time from 2001 to 2096 in another unit.
 func CheckTimestamp(ms int64) error {
-	if ms >= 1e9 && ms < 1e10 {
-		return fmt.Errorf("timestamp_ms is %d, which looks like seconds since 1970: add 000 for milliseconds", ms)
+	var unit string
+	switch {
+	case ms >= 1e9 && ms < 4e9:
+		unit = "seconds since 1970: add 000"
+	case ms >= 1e15 && ms < 4e15:
+		unit = "microseconds since 1970: remove 3 digits"
+	case ms >= 1e18 && ms < 4e18:
+		unit = "nanoseconds since 1970: remove 6 digits"
+	default:
+		return nil
 	}
-	return nil
+	return fmt.Errorf("timestamp_ms is %d, which looks like %s for milliseconds", ms, unit)
 }
 
 // UTF8 returns JSON without its byte-order mark. It refuses other encodings.
@@ -247,6 +255,8 @@ func parse(data []byte, v any) error {
 		return fmt.Errorf("field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
 	} else if syntax, ok := errors.AsType[*json.SyntaxError](err); ok && bytes.Contains(bytes.TrimSpace(data), []byte("\n")) {
 		return fmt.Errorf("line %d: %w", 1+bytes.Count(data[:max(syntax.Offset-1, 0)], []byte("\n")), err)
+	} else if err == io.ErrUnexpectedEOF {
+		return fmt.Errorf("%w: the JSON is cut off, or one record takes several lines", err)
 	} else if err == io.EOF {
 		return errors.New("got nothing, want a JSON object")
 	} else if err != nil {

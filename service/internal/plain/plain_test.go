@@ -25,19 +25,22 @@ func TestMarshal(t *testing.T) {
 
 func TestParseRecordRefuses(t *testing.T) {
 	for text, want := range map[string]string{
-		``:                                "got nothing",
-		`null`:                            "got null",
-		`[]`:                              "want an object",
-		`{"valeu":"a"}`:                   `unknown field "valeu"`,
-		`{"headers":{}}`:                  `field "headers" cannot be a JSON object`,
-		`{"timestamp_ms":1790000000}`:     "looks like seconds",
-		"\xff\xfe{\x00}\x00":              "UTF-16",
-		"{\n\"key\":\"k\",\n}":            "line 3: ",
-		`{"value":"a","value_base64":""}`: "want one of them",
-		`{"value":"a","value":"b"}`:       "duplicate",
-		`{"value":"\ud800 alone"}`:        "escape",
-		`{} {}`:                           "more text",
-		"{\"value\":\"\xff\"}":            "UTF-8",
+		``:                                     "got nothing",
+		`null`:                                 "got null",
+		`[]`:                                   "want an object",
+		`{"valeu":"a"}`:                        `unknown field "valeu"`,
+		`{"headers":{}}`:                       `field "headers" cannot be a JSON object`,
+		`{"timestamp_ms":1790000000000000}`:    "looks like microseconds",
+		`{"timestamp_ms":1790000000000000000}`: "looks like nanoseconds",
+		`[`:                                    "takes several lines",
+		`{"timestamp_ms":1790000000}`:          "looks like seconds",
+		"\xff\xfe{\x00}\x00":                   "UTF-16",
+		"{\n\"key\":\"k\",\n}":                 "line 3: ",
+		`{"value":"a","value_base64":""}`:      "want one of them",
+		`{"value":"a","value":"b"}`:            "duplicate",
+		`{"value":"\ud800 alone"}`:             "escape",
+		`{} {}`:                                "more text",
+		"{\"value\":\"\xff\"}":                 "UTF-8",
 	} {
 		_, err := ParseRecord([]byte(text))
 		require.ErrorContains(t, err, want)
