@@ -32,7 +32,7 @@ const manySegments = 32
 // database is open elsewhere, the error is wal.ErrLocked.
 //
 // If the log is damaged only in batches that Pebble has flushed, Open flushes the later ones, and
-// empties the log. Options.Log.Logger gets a warning. For other damage the error is wal.ErrCorrupt.
+// goes on. Options.Log.Logger gets a warning. For other damage the error is wal.ErrCorrupt.
 func Open(dir string, opts *Options) (*DB, error) {
 	db, err := open(dir, opts, toUse)
 	if err != nil {

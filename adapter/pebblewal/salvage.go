@@ -13,7 +13,7 @@ import (
 )
 
 // salvage opens Pebble and a log that wal.Open has refused with the error damage. It succeeds only if
-// no batch is lost. Pebble gets the batches after the damage, and flushes them. Only then does the log
+// no batch is lost. Pebble gets the batches after the damage, and flushes them. Only then may the log
 // give them up. So salvage may be repeated after a crash.
 //
 // Pebble's lock guards the database until the log is open.
@@ -47,7 +47,10 @@ func (db *DB) salvage(why purpose, damage error) error {
 		return err
 	}
 	db.warn("the log was damaged in batches that Pebble has flushed; none is lost", damage)
-	return db.restartLog(db.id.meta())
+	if !bytes.Equal(db.log.Meta(), db.id.meta()) { // it was given up with the damaged segment
+		return db.emptyLog(db.id.meta())
+	}
+	return nil
 }
 
 // isFlushed reports whether the damage that stops a recovery begins in batches that the tables with

@@ -15,14 +15,15 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-// written returns a disk with a closed database that has flushed its first batches, and the segment
+// written returns a disk with a closed database that has flushed 6 batches, and the segment
 // that has all batches.
-func written(t *testing.T, flushed, all int) (*waltest.Disk, string) {
+func written(t *testing.T, all int, retain uint64) (*waltest.Disk, string) {
 	d, o := fresh()
+	o.Retain = retain
 	db := open(t, "db", o)
 	for n := range all {
 		require.NoError(t, step(db, 0, n, nil))
-		if n+1 == flushed {
+		if n+1 == 6 {
 			flush(t, db)
 		}
 	}
@@ -47,18 +48,20 @@ func spoil(t *testing.T, d *waltest.Disk, segment string, lsn, size int) {
 
 func TestDamageToFlushedBatchesLosesNothing(t *testing.T) {
 	for _, c := range []struct{ all, lsn, size int }{{9, 1, 9}, {9, 4, 1200}, {9, 6, 9}, {6, 3, 9}, {6, 6, 600}} {
-		d, segment := written(t, 6, c.all)
-		spoil(t, d, segment, c.lsn, c.size)
-		db, err := pebblewal.Open("db", on(d))
-		require.NoError(t, err, "no batch is lost: %+v", c)
-		require.Equal(t, []int{c.all}, steps(t, db, 1))
-		require.NoError(t, db.Close())
-		survives(t, d.State().Oldest(), []int{c.all})
+		for _, retain := range []uint64{0, 6} {
+			d, segment := written(t, c.all, retain)
+			spoil(t, d, segment, c.lsn, c.size)
+			db, err := pebblewal.Open("db", on(d))
+			require.NoError(t, err, "no batch is lost: %+v, Retain %d", c, retain)
+			require.Equal(t, []int{c.all}, steps(t, db, 1))
+			require.NoError(t, db.Close())
+			survives(t, d.State().Oldest(), []int{c.all})
+		}
 	}
 }
 
 func TestPowerLossInASalvage(t *testing.T) {
-	d, segment := written(t, 6, 9)
+	d, segment := written(t, 9, 6) // the log still has the damaged batch, so it gives up all later ones
 	spoil(t, d, segment, 3, 9)
 	moments := record(d, nil, func() { require.NoError(t, open(t, "db", on(d)).Close()) })
 	for i := 0; i < len(moments); i += scale.Pick(t, 6, 1, 1, 1) {
@@ -73,6 +76,7 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 		"first live batch": func(d *waltest.Disk, segment string, _ *pebblewal.Options) { spoil(t, d, segment, 7, 9) },
 		"last live batch":  func(d *waltest.Disk, segment string, _ *pebblewal.Options) { spoil(t, d, segment, 9, 9) },
 		"Paranoid":         func(_ *waltest.Disk, _ string, o *pebblewal.Options) { o.Log.Recovery = wal.Paranoid },
+		"FRONT lost":       func(d *waltest.Disk, _ string, _ *pebblewal.Options) { require.NoError(t, d.Remove("db/log/FRONT")) },
 		"newest segment lost": func(d *waltest.Disk, _ string, o *pebblewal.Options) {
 			db := open(t, "db", o)
 			require.NoError(t, step(db, 0, 9, nil))
@@ -89,7 +93,7 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 			require.NoError(t, errOf(vfs.Clone(diskFS{d}, diskFS{d}, "other/pebble", "db/pebble")))
 		},
 	} {
-		d, segment := written(t, 6, 9)
+		d, segment := written(t, 9, 0)
 		o := on(d)
 		change(d, segment, o)
 		spoil(t, d, segment, 3, 9)
@@ -106,7 +110,7 @@ func TestSalvageGivesUpNoBatch(t *testing.T) {
 
 // dropAll leaves the log as walctl repair -drop-all does after damage to the batches 7 to 9.
 func dropAll(t *testing.T) *waltest.Disk {
-	d, segment := written(t, 6, 9)
+	d, segment := written(t, 9, 0)
 	spoil(t, d, segment, 8, 9)
 	log, err := wal.Open("db/log", &wal.Options{FS: d.FS(), Recovery: wal.PointInTime, CoveredLSN: 9})
 	require.NoError(t, err)
