@@ -22,9 +22,14 @@
 // StoreLogs replaces the old entries. So the follower needs no second snapshot. But a leader that
 // got no answer to a snapshot sends it again, with any store.
 //
-// One case needs a restart. A follower may install a snapshot while it has conflicting entries at
-// or after the index of that snapshot. Raft 1.7 then remembers the old last entry, and asks for
-// snapshots again and again. That ends with a restart, or with a snapshot after the old last entry.
+// A follower may install a snapshot while it has conflicting entries after the index of that
+// snapshot. Raft 1.7 deletes them but still counts them, and would ask for snapshots again and again.
+// So until the next StoreLogs, GetLog returns stand-ins for the index of the snapshot and the next
+// one. They have no data and the type 255. Raft compares their terms, and takes the leader's entries.
+// If raft tries to apply a stand-in, it panics, and a restart cures that.
+//
+// One case needs a restart: the last conflicting entry has exactly the index of the snapshot. Raft
+// then does not ask the store. It installs that snapshot until the leader has a newer one.
 //
 // # Errors
 //
@@ -32,8 +37,8 @@
 // errors.Is:
 //
 //   - [wal.ErrNoSpace], [wal.ErrNotReady]: the change was not made, and the store goes on. A leader
-//     steps down, and a follower gets the entries again. But raft panics if it cannot store a new
-//     term.
+//     steps down, and a follower gets the entries again. Raft panics if it cannot store a new
+//     term. So entries leave room for terms and votes: see [Options].
 //   - [wal.ErrUnknownOutcome], [wal.ErrFailed]: a write or a sync has failed. Restart the node.
 //     Raft does not stop by itself after a failed StoreLogs, so set Options.Log.Hooks.Failed.
 //   - [wal.ErrCorrupt]: durable data is damaged. Stop the node and run walctl repair. If that is not

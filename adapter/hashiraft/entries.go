@@ -36,12 +36,16 @@ func (s *Store) LastIndex() (_ uint64, err error) {
 // caller. AppendedAt is the stored instant, in the local time zone.
 //
 // If the store has no such entry, the error is raft.ErrLogNotFound itself. If the entry is damaged,
-// it is a [wal.CorruptError]. After an error, *entry is unchanged.
+// it is a [wal.CorruptError]. After an error, *entry is unchanged. For an exception after a snapshot,
+// see Snapshots in the package comment.
 func (s *Store) GetLog(index uint64, entry *raft.Log) error {
 	if entry == nil {
 		return fmt.Errorf("hashiraft: get entry %d: the destination is nil", index)
 	}
 	e, _, err := s.read(index)
+	if err == raft.ErrLogNotFound {
+		e, err = s.standIn(index)
+	}
 	switch err {
 	case nil:
 		*entry = e
@@ -248,6 +252,9 @@ func (s *Store) deleteAll(shown span) error {
 		return err
 	}
 	s.show(s.stored())
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.stale = shown.last
 	return nil
 }
 

@@ -29,7 +29,17 @@ func (s *Store) Set(key, value []byte) (err error) {
 	if bytes.Equal(meta, s.log.Meta()) && !s.write.uncertain {
 		return nil // NewRaft sets the term that it has read, and would panic on a full disk
 	}
+	defer s.dropOldMetas()
 	return s.setMeta(meta)
+}
+
+// dropOldMetas frees the segments that earlier Sets and Opens have left in a store without entries.
+// Raft never calls DeleteRange on such a store. It costs one sync for each segment, and works on a
+// full disk. Requires write.
+func (s *Store) dropOldMetas() {
+	if stored := s.stored(); stored.isEmpty() && s.log.Stats().Segments > 1 {
+		_ = s.log.TruncateFront(wal.LSN(stored.first)) // the next Set tries again, or reports a failed log
+	}
 }
 
 // setMeta requires write.

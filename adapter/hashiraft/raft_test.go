@@ -83,6 +83,47 @@ func TestFollowerKilledAfterASnapshotNeedsNoSecondOne(t *testing.T) {
 	}
 }
 
+func TestFollowerWithAStaleSuffixNeedsNoSecondSnapshot(t *testing.T) {
+	for _, stale := range []span{{1, 51}, {1, 70}, {50, 52}, {51, 70}} {
+		synctest.Test(t, func(t *testing.T) {
+			s := create(t, 0).add(stale.first, stale.last, 1)
+			s.snapshots = raft.NewInmemSnapshotStore()
+			if stale.first > 1 { // raft starts only if a snapshot has the entries before
+				sink := must(s.snapshots.Create(1, stale.first-1, 1, membersOf("leader", "follower"), 1, new(raft.InmemTransport)))
+				require.NoError(t, sink.Close())
+			}
+			follow(t, s.reopen().Store, s.snapshots, func(leader *raft.InmemTransport) {
+				install(t, leader)
+				require.True(t, takesEntries(t, leader), "the follower wants another snapshot, with the entries %v", stale)
+			})
+			s.has(entries(51, 53, 2)).losePower().has(entries(51, 53, 2))
+		})
+	}
+}
+
+func TestStandInsAreNoCommandsAndFollowTheNewestSnapshot(t *testing.T) {
+	s := create(t, 70)
+	s.snapshots = raft.NewInmemSnapshotStore()
+	s.reopen()
+	for _, index := range []uint64{50, 69, 70, 80} {
+		require.NoError(t, must(s.snapshots.Create(1, index, 2, membersOf("a"), 1, new(raft.InmemTransport))).Close())
+		s.delete(1, 70).has()
+		terms, want := map[uint64]uint64{}, map[uint64]uint64{}
+		if index < 70 {
+			want[index], want[index+1] = 2, 0
+		}
+		for i := range uint64(90) {
+			var e raft.Log
+			if err := s.GetLog(i, &e); err != raft.ErrLogNotFound {
+				require.NoError(t, err)
+				require.Greater(t, e.Type, raft.LogConfiguration, "raft would apply the stand-in")
+				terms[e.Index] = e.Term
+			}
+		}
+		require.Equal(t, want, terms, "snapshot %d", index)
+	}
+}
+
 func TestSnapshotThatWasNotNeededDeletesNoEntry(t *testing.T) {
 	for term, want := range map[uint64][]*raft.Log{1: nil, 2: entries(1, 70, 2)} {
 		synctest.Test(t, func(t *testing.T) {

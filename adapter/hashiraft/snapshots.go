@@ -1,13 +1,14 @@
 package hashiraft
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/hashicorp/raft"
 )
 
-// This file repairs a node that has died after it stored a snapshot, and before it deleted its
-// entries.
+// This file helps raft to go on after it has installed a snapshot. Most of it repairs a node that
+// has died after it stored the snapshot, and before it deleted its entries.
 //
 // Open must not simply finish the deletion. If raft cannot restore the snapshot, it goes on with an
 // older one and with these entries, and it may have acknowledged them. So they stay until raft
@@ -63,6 +64,33 @@ func (s *Store) continuesSnapshot(entries span) (bool, error) {
 	}
 	e, _, err := s.readStored(index)
 	return e.Term == term, err
+}
+
+// standInType is no type of raft. So raft panics before it would apply a stand-in.
+const standInType raft.LogType = 255
+
+// standIn returns an entry for raft to compare terms with, or raft.ErrLogNotFound.
+//
+// Raft remembers its last index after it has deleted all entries. If that index is above the
+// snapshot, raft takes the leader's entries only after two reads. The entry at the snapshot must
+// have the leader's term. The next one must have another term, and then raft replaces it. No leader
+// has the term 0.
+func (s *Store) standIn(index uint64) (raft.Log, error) {
+	s.mu.Lock()
+	stale := s.mu.stale
+	s.mu.Unlock()
+	if index == 0 || index > stale {
+		return raft.Log{}, raft.ErrLogNotFound
+	}
+	snapshot, err := s.snapshotIn(span{index - 1, min(index, stale-1)})
+	if snapshot == nil {
+		return raft.Log{}, cmp.Or(err, raft.ErrLogNotFound)
+	}
+	e := raft.Log{Index: index, Type: standInType}
+	if index == snapshot.Index {
+		e.Term = snapshot.Term
+	}
+	return e, nil
 }
 
 // snapshotIn returns the newest snapshot if its index is among the entries, or else nil.

@@ -31,7 +31,8 @@ var (
 type Options struct {
 	// Log has the options of the log. MaxRecordSize is 1 GiB by default, since raft has no limit
 	// for an entry. Set MustExist if the node has run before: an empty store has forgotten its vote.
-	// KeepReady is always on.
+	// KeepReady is always on. KeepFree is 256 KiB by default: entries leave that space to terms and
+	// votes. Add the size of a snapshot if the snapshots are on the same disk.
 	//
 	// Open refuses ReadOnly, CoveredLSN, PointInTime, and any policy other than SyncAlways.
 	Log wal.Options
@@ -58,6 +59,7 @@ type Store struct {
 	mu struct {
 		sync.Mutex
 		shown  span
+		stale  uint64 // the last index that raft remembers of the deleted entries: see standIn; 0: none
 		closed bool
 	}
 }
@@ -101,6 +103,9 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	return s, nil
 }
 
+// roomForVotes is the default of KeepFree, in bytes. Raft panics if it cannot store a term.
+const roomForVotes = 256 << 10
+
 // openLog returns a store on the log in dir, whatever that log has.
 func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, error) {
 	switch {
@@ -114,6 +119,7 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 		return nil, errors.New("Options.Log.CoveredLSN is set, but only raft may drop entries")
 	}
 	o.MaxRecordSize, o.KeepReady = cmp.Or(o.MaxRecordSize, 1<<30), true
+	o.KeepFree = cmp.Or(o.KeepFree, roomForVotes)
 	log, err := wal.Open(dir, &o)
 	if err != nil {
 		if o.FS == nil {
@@ -163,6 +169,7 @@ func (s *Store) resume() (err error) {
 	if err := s.hideConflict(); err != nil {
 		return err
 	}
+	s.dropOldMetas()
 	s.write.commit, err = s.commitIndex()
 	return err
 }
@@ -217,6 +224,9 @@ func (s *Store) show(p span) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.shown = p
+	if !p.isEmpty() {
+		s.mu.stale = 0
+	}
 }
 
 func wrap(err *error, op string) {
