@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 	"unsafe"
 
@@ -26,6 +27,9 @@ const (
 )
 
 var inSteps = steps{renameNew: osRenameNew, unlink: os.Remove}
+
+// replacing is held during a replacement in steps, since two of one name would discard each other.
+var replacing sync.Mutex
 
 // whileBusy repeats try as long as another program may be the cause of its error.
 func whileBusy(try func(waited time.Duration) error) error {
@@ -53,6 +57,8 @@ func osRename(from, to string) error {
 		return err
 	})
 	if held {
+		replacing.Lock()
+		defer replacing.Unlock()
 		return inSteps.replace(from, to)
 	}
 	if err != nil {
