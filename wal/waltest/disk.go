@@ -124,7 +124,8 @@ func (d *Disk) end() {
 
 // SetLimit limits the sum of the sizes of all files, in bytes. 0 means no limit. Existing files
 // stay, even if they exceed it. A write that needs more space writes what fits and returns
-// syscall.ENOSPC. The limit survives Kill. The disk of an [Image] has none.
+// syscall.ENOSPC. The log sees the rest of the limit as free space, for the size of its segments
+// and for [wal.Options.KeepFree]. The limit survives Kill. The disk of an [Image] has none.
 func (d *Disk) SetLimit(bytes int64) { d.core.SetLimit(bytes) }
 
 // Used returns the sum of the sizes of all files, in bytes. A removed file counts until it is
