@@ -29,13 +29,16 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} cannot make or read a file.
           description: The program's error has the cause. Often too many files are open.
 
-      # A sync that never ends is in no histogram. The appends that wait for it show it.
+      # A sync that never ends is in no histogram. Its age shows it even if no append waits. The
+      # second part finds appends that wait for anything else. sgn joins both parts into one alert.
       - alert: TidemarkAppendsStuck
-        expr: tidemark_wal_queued_bytes > 0 and rate(tidemark_wal_written_bytes_total[2m30s]) == 0
+        expr: |
+          sgn(tidemark_wal_sync_age_seconds > 5)
+          or sgn(tidemark_wal_queued_bytes > 0 and rate(tidemark_wal_written_bytes_total[2m30s]) == 0)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: Log {{ $labels.log }} on {{ $labels.instance }} writes nothing while appends wait.
+          summary: Log {{ $labels.log }} on {{ $labels.instance }} waits for a disk that does not answer.
           description: A write or a sync hangs. Check the disk, and the network if the disk is remote.
 
       # Not increase(): the scrub starts at Open, and may find the damage before the first scrape.

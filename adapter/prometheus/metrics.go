@@ -44,6 +44,8 @@ var metrics = []metric{
 	number(gauge, "segments", "Segments that the log has now.",
 		func(s *snapshot) uint64 { return uint64(s.stats.Segments) }),
 
+	seconds("sync_age_seconds", "How long the oldest write or sync that runs now has run.",
+		func(s *snapshot) time.Duration { return s.stats.SyncAge }),
 	histogram("sync_duration_seconds", "Duration of each sync of a segment.",
 		func(s *snapshot) *wal.Histogram { return &s.stats.SyncTime }),
 	histogram("commit_duration_seconds", "Longest wait of a caller in each group commit.",
@@ -58,6 +60,13 @@ func number(kind prometheus.ValueType, name, help string, value func(*snapshot) 
 	desc := describe(name, help, "log")
 	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
 		ch <- prometheus.MustNewConstMetric(desc, kind, float64(value(s)), s.name)
+	}}
+}
+
+func seconds(name, help string, value func(*snapshot) time.Duration) metric {
+	desc := describe(name, help, "log")
+	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
+		ch <- prometheus.MustNewConstMetric(desc, gauge, value(s).Seconds(), s.name)
 	}}
 }
 

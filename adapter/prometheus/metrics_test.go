@@ -102,6 +102,22 @@ func TestStateFollowsTheLog(t *testing.T) {
 	}
 }
 
+func TestSyncAgeRisesWhileASyncHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := waltest.New(512)
+		l, c := watch(t, wal.Options{FS: d.FS(), Sync: wal.SyncInterval, SyncEvery: time.Second})
+		require.NoError(t, fill(l, 1))
+		time.Sleep(time.Minute)
+		d.SetSyncTime(time.Minute)
+		require.NoError(t, fill(l, 1))
+		time.Sleep(8500 * time.Millisecond)
+		requireValues(t, c, map[string]float64{"sync_age_seconds": 7.5})
+		d.SetSyncTime(0)
+		time.Sleep(time.Minute)
+		requireValues(t, c, map[string]float64{"sync_age_seconds": 0})
+	})
+}
+
 func TestReadOnlyLogShowsItsWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := waltest.New(512)

@@ -44,6 +44,17 @@ var stories = []story{
 		p.disk.SetSyncTime(0)
 		p.watch(10 * time.Minute)
 	}},
+	{"background sync hangs", "TidemarkAppendsStuck", func(p *program) {
+		p.opts.Sync = wal.SyncInterval
+		p.restart()
+		_, _ = p.log.Append(record)
+		p.watch(3 * time.Minute)
+		p.disk.SetSyncTime(4 * time.Minute)
+		_, _ = p.log.Append(record)
+		p.watch(3 * time.Minute)
+		require.Empty(p.t, p.query(`tidemark_wal_queued_bytes > 0`))
+		p.disk.SetSyncTime(0)
+	}},
 	{"held for 3 hours", "TidemarkLogGrowing", func(p *program) { holdFor(p, 3*time.Hour) }},
 	{"sync fails", "TidemarkLogFailed", func(p *program) {
 		busy(p)
