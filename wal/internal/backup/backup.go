@@ -71,8 +71,15 @@ type target struct {
 // image is the source at one moment.
 type image struct {
 	front   segment.Front
-	ends    []segment.Pin // how much the checkpoint needs of each segment, oldest first
-	sidecar string        // "": the meta names none
+	parts   []part // oldest first
+	sidecar string // "": the meta names none
+}
+
+// part is a segment of the source.
+type part struct {
+	end     segment.Pin // how much the checkpoint needs of it
+	opening segment.Opening
+	base    segment.LSN
 }
 
 // needs reports whether the file with that name is a segment or the sidecar of img.
@@ -132,18 +139,19 @@ func (t *target) prepare() (img *image, err error) {
 	if img.front, err = t.src.Image(); err != nil {
 		return nil, err
 	}
-	if img.ends, err = t.readEnds(img.front); err != nil {
+	if img.parts, err = t.readParts(img.front); err != nil {
 		return nil, err
 	}
 	if err := t.compare(img); err != nil {
 		return nil, err
 	}
+	t.had = slices.DeleteFunc(t.had, t.removeTemp)
 	if err := t.stageSidecar(img); err != nil { // first, since even the writer cannot keep that file
 		return nil, err
 	}
 	t.unstage(img)
-	for _, end := range img.ends {
-		if err := t.stageSegment(end, img.front); err != nil {
+	for _, p := range img.parts {
+		if err := t.stageSegment(p.end); err != nil {
 			return nil, err
 		}
 	}
@@ -203,15 +211,23 @@ func (t *target) drop(name string) {
 	delete(t.verified, name)
 }
 
-// sweep removes the files of earlier checkpoints and of interrupted calls that img does not need.
+// removeTemp removes the file with that name if an interrupted call has left it, and reports that.
+func (t *target) removeTemp(name string) bool {
+	base, isTemp := strings.CutSuffix(name, segment.TempExt)
+	_, isSegment := segment.ParseName(base + segment.Ext)
+	isFront := strings.TrimSuffix(base, segment.TempExt) == segment.FrontName
+	isTemp = isTemp && (isSegment || isFront || t.src.Sidecar.Is != nil && t.src.Sidecar.Is(base))
+	if isTemp {
+		t.remove(t.path(name))
+	}
+	return isTemp
+}
+
+// sweep removes the files of earlier checkpoints that img does not need.
 func (t *target) sweep(img *image) {
 	for _, name := range t.had {
-		base, isTemp := strings.CutSuffix(name, segment.TempExt)
 		_, isSegment := segment.ParseName(name)
-		_, isStaged := segment.ParseName(base + segment.Ext)
-		isFront := isTemp && strings.TrimSuffix(base, segment.TempExt) == segment.FrontName
-		isSidecar := img.sidecar != "" && t.src.Sidecar.Is(base)
-		if (isSegment || isTemp && isStaged || isFront || isSidecar) && !img.needs(name) {
+		if (isSegment || img.sidecar != "" && t.src.Sidecar.Is(name)) && !img.needs(name) {
 			t.remove(t.path(name))
 		}
 	}

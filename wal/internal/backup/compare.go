@@ -51,9 +51,9 @@ func (t *target) readFront() error {
 	return err
 }
 
-// find returns the index of segment id in img.ends.
+// find returns the index of segment id in img.parts.
 func (img *image) find(id uint64) (at int, found bool) {
-	return slices.BinarySearchFunc(img.ends, id, func(end segment.Pin, id uint64) int { return cmp.Compare(end.ID, id) })
+	return slices.BinarySearchFunc(img.parts, id, func(p part, id uint64) int { return cmp.Compare(p.end.ID, id) })
 }
 
 // compare returns an error unless the source has, or has dropped, all that the target has.
@@ -70,9 +70,9 @@ func (t *target) compare(img *image) (err error) {
 	switch {
 	case err != nil || old.End.ID == 0:
 		return err
-	case len(img.ends) == 0:
+	case len(img.parts) == 0:
 		return newer(old)
-	case img.ends[0].ID > old.End.ID && old.End.Last < max(img.front.First, old.First):
+	case img.parts[0].end.ID > old.End.ID && old.End.Last < max(img.front.First, old.First):
 		return nil
 	}
 	return t.compareSegments(img, old)
@@ -86,7 +86,7 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 		if !ok {
 			continue
 		}
-		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id}, 0)
+		c, err := t.scanFile(t.lock, t.dir, segment.Pin{ID: id})
 		if err != nil {
 			return old, err
 		}
@@ -101,7 +101,7 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 // surplus describes the bytes of the target that the source does not count.
 type surplus struct {
 	matters bool // they have a record or a meta
-	synced  bool // the oldest segment that the source lacks was durable there, so no recovery has removed it
+	synced  bool // a segment that the source lacks was durable there, so no recovery has removed it
 }
 
 // compareSegments goes back from the end of old to the last segment that the source has too.
@@ -109,65 +109,57 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 	var more surplus
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
 		if at, found := img.find(end.ID); found {
-			return t.compareShared(img, at, old, end, more)
+			return t.compareShared(img.parts[at:], old, end, more)
 		}
-		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil {
 			return err
 		}
-		more = surplus{matters: more.matters || c.newest > 0, synced: c.synced}
+		more = surplus{matters: more.matters || c.newest > 0, synced: more.synced || c.synced}
 		end = c.first.Prev
 	}
-	next, err := t.readFirst(img.ends[0])
-	if err != nil {
-		return err
-	}
 	// If a recovery finds no segment, the next one also follows none. It has the same first LSN.
-	if next.Prev.ID == 0 && mayTruncate(img.ends[0].ID, next, old) && (more.synced || next.Base != old.First) {
+	if p := img.parts[0]; p.opening.Prev.ID == 0 && p.mayTruncate(old) && (more.synced || p.base != old.First) {
 		return nil
 	}
 	return newer(old)
 }
 
-// mayTruncate reports whether segment id of the source may begin with a truncation of old.
-func mayTruncate(id uint64, first segment.First, old segment.Front) bool {
-	return id > old.End.ID && first.Compat&segment.CompatGivenUp == 0
+// mayTruncate reports whether p may begin with a truncation of old.
+func (p part) mayTruncate(old segment.Front) bool {
+	return p.end.ID > old.End.ID && p.opening.Compat&segment.CompatGivenUp == 0
 }
 
-// compareShared compares the segment at index at, which the target has up to end. more describes
-// the later segments of the target.
-func (t *target) compareShared(img *image, at int, old segment.Front, end segment.Pin, more surplus) error {
-	ours := img.ends[at]
+// compareShared compares the segment parts[0], which the target has up to end. more describes the
+// later segments of the target.
+func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more surplus) error {
+	ours := parts[0].end
 	if ours.Salt != end.Salt {
 		return newer(old)
 	}
 	if ours.Length < end.Length {
-		c, err := t.scanFile(t.lock, t.dir, end, old.First)
+		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
 		more.matters = more.matters || err != nil || c.newest >= ours.Length // damage may hide a record
 	}
-	if !more.matters {
+	switch {
+	case !more.matters:
 		return nil
-	}
-	img.ends[at] = end // the earlier checkpoint needs that much until the new one counts
-	if at+1 == len(img.ends) || ours.Length > end.Length {
+	case len(parts) == 1 || !parts[1].mayTruncate(old) || ours.Length > end.Length:
 		return newer(old)
 	}
-	return t.provesTruncation(img, at, old, ours.Length < end.Length || more.synced)
+	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
+	return t.provesTruncation(old, end, ours.Length < end.Length || more.synced)
 }
 
-// provesTruncation returns nil if a TruncateBack has ended the source in the segment at index at,
-// after the target got that segment. A truncation at the very end of a segment leaves no bytes
-// over. Then hadMore or a seal must show that the source once had the next segment of the target.
-func (t *target) provesTruncation(img *image, at int, old segment.Front, hadMore bool) error {
-	next, err := t.readFirst(img.ends[at+1])
-	if err != nil {
-		return err
-	}
-	c, err := t.scanFile(t.src.FS, t.src.Dir, img.ends[at], img.front.First)
-	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(mayTruncate(img.ends[at+1].ID, next, old) && (hadMore || c.sealed)) {
+// provesTruncation returns nil if the source still has the bytes of a segment up to end. A
+// truncation at the very end of a segment leaves no bytes over. Then hadMore or a seal must show
+// that the source once had the next segment of the target.
+func (t *target) provesTruncation(old segment.Front, end segment.Pin, hadMore bool) error {
+	c, err := t.scanFile(t.src.FS, t.src.Dir, end)
+	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(hadMore || c.sealed) {
 		return newer(old)
 	}
 	return err

@@ -53,29 +53,19 @@ func (f *file) head(end segment.Pin) (s *segment.File, err error) {
 	return s, s.ReadFirst(f.size)
 }
 
-// readFirst returns the opening step of a segment of the source.
-func (t *target) readFirst(end segment.Pin) (first segment.First, err error) {
-	err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
-		s, err := f.head(end)
-		if err == nil {
-			first = s.First
-		}
-		return err
-	})
-	return first, err
-}
-
-// readEnds returns where each segment of the source ends, oldest first.
-func (t *target) readEnds(front segment.Front) (ends []segment.Pin, err error) {
-	for end := front.End; end.ID >= front.Oldest; {
-		first, err := t.readFirst(end)
-		if err != nil {
-			return nil, err
-		}
-		ends, end = append(ends, end), first.Prev
+// readParts returns the segments of the source, oldest first.
+func (t *target) readParts(front segment.Front) (parts []part, err error) {
+	for end := front.End; end.ID >= front.Oldest && err == nil; {
+		err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
+			s, err := f.head(end)
+			if err == nil {
+				parts, end = append(parts, part{end, s.First.Opening, s.First.Base}), s.First.Prev
+			}
+			return err
+		})
 	}
-	slices.Reverse(ends)
-	return ends, nil
+	slices.Reverse(parts)
+	return parts, err
 }
 
 // contents is what a scan has found in a segment.
@@ -90,24 +80,24 @@ type contents struct {
 }
 
 // scanFile is scan for the segment in dir.
-func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin, first segment.LSN) (c contents, err error) {
+func (t *target) scanFile(fsys vfs.FS, dir string, end segment.Pin) (c contents, err error) {
 	err = t.read(fsys, segment.Path(dir, end.ID), func(f *file) error {
-		c, err = t.scan(f, end, first)
+		c, err = t.scan(f, end)
 		return err
 	})
 	return c, err
 }
 
-// scan verifies the segment f up to end. It passes damage to the records before first. If end has
-// only an id, the segment ends at its seal, or with the last frame that verifies.
-func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, error) {
+// scan verifies the segment f up to end. If end has only an id, the segment ends at its seal, or
+// with the last frame that verifies.
+func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 	s, err := f.head(end)
 	if err != nil {
 		return contents{}, err
 	}
 	sc := &t.scanner
 	sc.Start(s, cmp.Or(end.Length, f.size))
-	c := walk(sc, s, first)
+	c := walk(sc, s)
 	switch stop := sc.Stop(); {
 	case end.Length == 0 && stop.Kind <= segment.StopInvalid:
 	case !sc.AtLimit() && stop.Err != nil, stop.Kind == segment.StopRead:
@@ -122,13 +112,9 @@ func (t *target) scan(f *file, end segment.Pin, first segment.LSN) (contents, er
 }
 
 // walk moves sc through the segment s, until the scan ends or comes to a seal.
-func walk(sc *segment.Scanner, s *segment.File, first segment.LSN) contents {
+func walk(sc *segment.Scanner, s *segment.File) contents {
 	c := contents{log: s.Header.Log, first: s.First, end: segment.Pin{ID: s.Header.ID, Salt: s.Header.Salt}}
-	for {
-		step := sc.Next()
-		if sc.Group().Kind == segment.KindSeal || step == segment.StepEnd && !sc.PassDead(first) {
-			return c
-		}
+	for step := sc.Next(); step != segment.StepEnd && sc.Group().Kind != segment.KindSeal; step = sc.Next() {
 		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
 		c.synced = c.synced || sc.Group().Durable > segment.HeaderSize
 		if f := sc.Frame(); step == segment.StepFrame {
@@ -140,4 +126,5 @@ func walk(sc *segment.Scanner, s *segment.File, first segment.LSN) contents {
 			}
 		}
 	}
+	return c
 }

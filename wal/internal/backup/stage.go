@@ -25,10 +25,10 @@ var errNoSidecar = fmt.Errorf("%w: the meta names a file that is missing", segme
 // stageSidecar stages the file that the meta of img names, unless the target has it.
 func (t *target) stageSidecar(img *image) error {
 	sidecar := t.src.Sidecar
-	if sidecar.Named == nil || len(img.ends) == 0 {
+	if sidecar.Named == nil || len(img.parts) == 0 {
 		return nil
 	}
-	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End, img.front.First)
+	c, err := t.scanFile(t.src.FS, t.src.Dir, img.front.End)
 	if err != nil {
 		return err
 	}
@@ -53,8 +53,8 @@ func (t *target) stageSidecar(img *image) error {
 }
 
 // stageSegment stages the segment that ends at end, unless the target has it that far.
-func (t *target) stageSegment(end segment.Pin, front segment.Front) error {
-	name, first := segment.Name(end.ID), front.First
+func (t *target) stageSegment(end segment.Pin) error {
+	name := segment.Name(end.ID)
 	if had := t.verified[name]; had.Salt == end.Salt && had.Length >= end.Length {
 		return nil
 	}
@@ -62,10 +62,7 @@ func (t *target) stageSegment(end segment.Pin, front segment.Front) error {
 		t.drop(name)
 	}
 	verify := func(f *file) error {
-		c, err := t.scan(f, end, first)
-		if err == nil && c.log != front.Log {
-			err = &segment.CorruptError{Path: f.path, Reason: fmt.Sprintf("the segment is of the log %s, want %s", c.log, front.Log)}
-		}
+		_, err := t.scan(f, end)
 		if err == nil {
 			t.verified[name] = end
 		}
@@ -73,9 +70,6 @@ func (t *target) stageSegment(end segment.Pin, front segment.Front) error {
 	}
 	if t.keeps(name, verify) {
 		return nil
-	}
-	if end.ID <= t.old.End.ID { // the earlier checkpoint may need records that the source has dropped
-		first = min(first, t.old.First)
 	}
 	return t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
 		s, err := f.head(end)
@@ -103,9 +97,6 @@ func (t *target) keeps(name string, verify func(*file) error) bool {
 // bytes. After nil, the staged file is verified, and its bytes are durable.
 func (t *target) stage(name string, from *file, size int64, mayLink bool, verify func(*file) error) (err error) {
 	temp := t.temp(name)
-	if slices.Contains(t.had, filepath.Base(temp)) { // an interrupted call has left it
-		t.remove(temp)
-	}
 	t.staged[name] = true
 	if mayLink && t.src.FS.Link(from.path, temp) == nil {
 		t.linked++
