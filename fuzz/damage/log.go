@@ -21,6 +21,7 @@ const Front = "FRONT"
 type Log struct {
 	Files  map[string][]byte // by their names. The contents never change, only the map does
 	Denied map[string]bool   // files that nobody may open
+	Middle string            // the segment that a kind damages in place of the one in the middle
 }
 
 // Read reads the files in dir.
@@ -54,7 +55,7 @@ func read(fsys vfs.FS, name string) ([]byte, error) {
 }
 
 // Clone returns a copy.
-func (l *Log) Clone() *Log { return &Log{maps.Clone(l.Files), maps.Clone(l.Denied)} }
+func (l *Log) Clone() *Log { return &Log{maps.Clone(l.Files), maps.Clone(l.Denied), l.Middle} }
 
 // Write writes the files into a new file system in memory, into the new directory dir.
 func (l *Log) Write(dir string) (*vfs.Mem, error) {
@@ -106,6 +107,9 @@ func (l *Log) Segments() []string {
 
 // segment returns the name of a segment: 0 is the oldest, 1 the newest, and 0.5 one in the middle.
 func (l *Log) segment(at float64) string {
+	if at == .5 && l.Middle != "" {
+		return l.Middle
+	}
 	names := l.Segments()
 	return names[int(at*float64(len(names)-1))]
 }

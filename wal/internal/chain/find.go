@@ -2,7 +2,6 @@ package chain
 
 import (
 	"errors"
-	"math"
 
 	"github.com/tidemark/tidemark/segment"
 )
@@ -21,12 +20,11 @@ func (l List) At(lsn LSN) (int, error) {
 		if err := l.Load(at); err != nil || at+1 == len(l) {
 			return at, err
 		}
-		err := l[at+1].LoadHead()
-		if last := l[at].sealedAt.Load(); err != nil && (last == nil || lsn > *last) {
-			return at, err
-		}
-		if err != nil || l[at+1].Base() > lsn { // otherwise the search met an error that has passed
+		if last := l[at].sealedAt.Load(); last != nil && lsn <= *last {
 			return at, nil
+		}
+		if err := l[at+1].LoadHead(); err != nil || l[at+1].Base() > lsn { // otherwise the search met an error that has passed
+			return at, err
 		}
 	}
 }
@@ -34,7 +32,7 @@ func (l List) At(lsn LSN) (int, error) {
 // search returns the index of the last segment whose head can be read and that begins at or below
 // lsn, or 0 if there is none.
 func (l List) search(lsn LSN) (at int) {
-	for from, to := 0, len(l); from < to; {
+	for from, to := 1, len(l); from < to; {
 		middle := (from + to) / 2
 		i := middle
 		for i < to && l[i].LoadHead() != nil {
@@ -89,7 +87,7 @@ func (l List) Load(at int) error {
 // Without such a seal, next may have begun with a truncation that dropped any records of s.
 func (s *Segment) endAtSeal(next uint64) bool {
 	var scan segment.Scanner
-	for scan.Start(&s.File, math.MaxInt64); scan.Next() == segment.StepGroup; scan.SkipGroup() {
+	for scan.Start(&s.File, s.size); scan.Next() == segment.StepGroup; scan.SkipGroup() {
 		if scan.Group().Kind != segment.KindSeal || scan.Next() != segment.StepFrame {
 			continue
 		}

@@ -37,7 +37,7 @@ func (s *Segment) LoadHead() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.loaded.Load() {
-		s.Header, s.First = f.Header, f.First
+		s.Header, s.First, s.size = f.Header, f.First, info.Size
 		s.loaded.Store(true)
 		s.chain.Heads.Add(1)
 	}

@@ -13,7 +13,8 @@ import (
 // Segment is a segment as readers see it: the records of one file up to End. If it is older than
 // Open, its file is opened when a reader first needs it.
 type Segment struct {
-	segment.File // its ReaderAt is this Segment; LoadHead sets Header and First
+	segment.File       // its ReaderAt is this Segment; LoadHead sets Header and First
+	size         int64 // of the file when LoadHead read it
 
 	// Set by the constructor, then read-only.
 	ID      uint64
