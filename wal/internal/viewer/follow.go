@@ -32,9 +32,7 @@ func (v *Viewer) follow(now dirState) bool {
 	if v.tail == nil { // the log has no segment
 		return slices.Equal(now.ids, v.saw.ids) && bytes.Equal(now.front, v.saw.front) && slices.EqualFunc(now.newer, v.saw.newer, sameSegment)
 	}
-	begun := slices.DeleteFunc(slices.Clone(now.newer), func(n newerSegment) bool { // the last examination has read the others
-		return !n.begun || slices.ContainsFunc(v.saw.newer, func(was newerSegment) bool { return sameSegment(was, n) })
-	})
+	begun := slices.DeleteFunc(slices.Clone(now.newer), v.isOld)
 	if len(begun) > mostHops {
 		return false
 	}
@@ -45,6 +43,11 @@ func (v *Viewer) follow(now dirState) bool {
 		}
 	}
 	return ok && !v.mustExamine(blocked) && v.followFront(now) && v.hasAll(now)
+}
+
+// isOld reports whether n has not begun since the last look.
+func (v *Viewer) isOld(n newerSegment) bool {
+	return !n.begun || slices.ContainsFunc(v.saw.newer, func(was newerSegment) bool { return sameSegment(was, n) })
 }
 
 // followRotation makes n the last segment. It returns false if n does not follow the last one.
@@ -127,8 +130,8 @@ func (v *Viewer) showTail() {
 }
 
 // followFront drops the records before the first LSN in FRONT, and their segments. It returns false
-// if FRONT belongs to another log, if it is older than the last one, or if it does not know the
-// last reset yet.
+// if FRONT belongs to another log, if it is older than the last one, if it does not know the last
+// reset yet, or if it names a segment that the look has not found.
 func (v *Viewer) followFront(now dirState) bool {
 	if bytes.Equal(now.front, v.saw.front) {
 		return true
@@ -138,7 +141,7 @@ func (v *Viewer) followFront(now dirState) bool {
 		return false
 	}
 	list, first, last := *v.chain.List(), v.chain.First.Load(), v.chain.Last.Load()
-	if front.Newest < list[0].ID || front.First < first || front.First > last+1 || front.Oldest > v.last {
+	if front.Newest < list[0].ID || front.First < first || front.First > last+1 || front.Newest > v.last {
 		return false
 	}
 	at := list.From(front.Oldest)

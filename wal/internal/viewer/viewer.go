@@ -66,6 +66,8 @@ type Viewer struct {
 	examineAt    time.Time     // when the next examination is due
 	stuck        time.Time     // while the file has this modification time, its bytes do not verify; zero: read them
 
+	still standstill
+
 	refused error // damage that the last examination found; it counts until examineAt
 	endedBy error // in mode PointInTime: the damage at which the log ends
 
@@ -88,6 +90,7 @@ func New(cfg recovery.Config, ch *chain.Chain, logger *slog.Logger) (*Viewer, *r
 	}
 	v.cfg.ExpectLSN = 0 // later the log may be truncated below it
 	v.note(now, plan)
+	v.standAt(plan)
 	return v, plan, nil
 }
 
@@ -128,7 +131,7 @@ func (v *Viewer) look(recent time.Duration) error {
 	now, err := v.readDir()
 	if err == nil && v.follow(now) {
 		if v.remember(now); v.refused == nil && v.endedBy == nil {
-			v.report(nil)
+			v.report(v.checkEnd())
 		}
 		return nil
 	}
@@ -136,7 +139,7 @@ func (v *Viewer) look(recent time.Duration) error {
 		return v.refused
 	}
 	err = v.examine(now)
-	v.report(cmp.Or(err, v.endedBy))
+	v.report(cmp.Or(err, v.endedBy, v.checkEnd()))
 	return err
 }
 
@@ -163,6 +166,7 @@ func (v *Viewer) examine(now dirState) error {
 		v.extend(plan, end)
 	} else {
 		v.replace(plan)
+		v.standAt(plan)
 	}
 	v.chain.News.Fire()
 	return nil
