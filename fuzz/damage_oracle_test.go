@@ -211,6 +211,8 @@ func (w *damageWorker) check(d damaged, o outcome, j judged) string {
 		return ""
 	case o.class != j.class:
 		return fmt.Sprintf("%v, want %v: %+v", o.class, j.class, j)
+	case o.class == refused && o.repaired != 0:
+		return ""
 	case o.class == refused:
 		return w.checkRefusal(d, o, j)
 	case o.last != j.last:

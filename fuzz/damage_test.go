@@ -51,6 +51,10 @@ type outcome struct {
 	newer   bool     // refused as of a newer version
 
 	tail recovery.Tail
+
+	// Open has flipped bits back, and then ended with this record; 0: it has flipped none. class and
+	// last are of the files as they were before.
+	repaired wal.LSN
 }
 
 func (o outcome) String() string {
@@ -236,6 +240,9 @@ func (w *damageWorker) observe(name string, first, last wal.LSN) (o outcome) {
 		return o
 	}
 	r := log.Recovery()
+	if len(r.Flipped) > 0 {
+		return w.observeRepair(log, plan.Report, o)
+	}
 	o.changed = r.Rewritten > 0 || r.Tail != recovery.TailClean || r.FrontDamaged || len(r.Removed) > 0
 	w.read(log, first, last, &o)
 	o.last = log.LastLSN()
@@ -261,6 +268,27 @@ func (w *damageWorker) observe(name string, first, last wal.LSN) (o outcome) {
 		if !bytes.Equal(log.Meta(), w.c.meta) && o.wrong == "" {
 			o.wrong = fmt.Sprintf("Meta %q", log.Meta())
 		}
+	}
+	return o
+}
+
+// observeRepair checks a log in which Open has flipped bits back. before is the report of the files
+// as they were.
+func (w *damageWorker) observeRepair(log *wal.Log, before recovery.Report, o outcome) outcome {
+	o.changed, o.last, o.repaired = true, before.Last, log.LastLSN()
+	if o.class != refused && o.last != w.c.last {
+		o.class = short
+	}
+	for _, at := range log.Recovery().Flipped {
+		name, b := filepath.Base(at.Path), make([]byte, 1)
+		if _, err := w.files[name].ReadAt(b, at.Off); err != nil || b[0] != w.c.files[name][at.Off] {
+			o.wrong = fmt.Sprintf("Open has flipped a wrong bit: %v", at)
+		}
+	}
+	read := outcome{}
+	w.read(log, o.last+1, o.repaired, &read)
+	if err := log.Close(); err != nil || o.repaired < o.last || read.wrong != "" || read.byScan != nil {
+		o.wrong = fmt.Sprintf("after a repair: last %d, %v, Close: %v", o.repaired, read, err)
 	}
 	return o
 }
@@ -333,7 +361,7 @@ type expectation struct {
 	piece *piece // with refused: what is damaged; nil: the file as such
 
 	front     bool // what is damaged stands before the first record retained: reading may begin after it
-	ambiguous bool // the report says that what was cut may have been acknowledged
+	ambiguous bool // the report says that what would be cut may have been acknowledged, and Open repairs it
 }
 
 // expectDamage says what damage to the bytes [from, to) of the file must lead to,
@@ -389,7 +417,7 @@ func closedAt(front []byte, newest string) int64 {
 }
 
 // expectFlip says what must become of the log if one bit of the byte at off is flipped: at most the
-// last group is cut, and only if nothing proves it.
+// last group is in doubt, and only if nothing proves it. Open then flips the bit back.
 func (c *corpus) expectFlip(name string, off int64) expectation {
 	e := c.expectDamage(name, off, off+1)
 	if e.ambiguous = e.class == short; e.ambiguous && e.last+1 < c.lastGroup {
@@ -442,7 +470,9 @@ func (e expectation) check(name string, o outcome) string {
 		return fmt.Sprintf("ends at %d, want %d", o.last, e.last)
 	case e.ambiguous && o.tail != recovery.TailAmbiguous:
 		return fmt.Sprintf("the tail is %v, want ambiguous", o.tail)
-	case o.class != refused:
+	case e.ambiguous && o.repaired <= o.last:
+		return "one flipped bit costs a record"
+	case o.class != refused, o.repaired != 0:
 		return ""
 	case o.byFull == nil:
 		return "full verification finds nothing"
@@ -471,6 +501,7 @@ type tally struct {
 	byRead  int // reading said so, and Open did not
 	byFull  int // full verification alone
 	changed int // Open brought something in order
+	flipped int // Open flipped bits back; the class is that of the files before
 
 	ambiguous int // opened short, and the report says that what was cut may have been acknowledged
 	torn      int // opened short, and the report says that a write was interrupted
@@ -513,6 +544,9 @@ func (y *tally) add(o outcome, where, bad string) {
 	if o.changed {
 		y.changed++
 	}
+	if o.repaired != 0 {
+		y.flipped++
+	}
 	if bad != "" {
 		y.bads++
 		if len(y.bad) < 20 {
@@ -523,9 +557,9 @@ func (y *tally) add(o outcome, where, bad string) {
 
 func (y *tally) String() string {
 	return fmt.Sprintf("%d opened whole, %d opened short (%d reported ambiguous, %d torn, %d with nothing left to see; %d below what was proved), "+
-		"%d refused (by Open %d, else by reading %d, else by full verification %d; %d as newer); Open brought %d in order; rows %v",
+		"%d refused (by Open %d, else by reading %d, else by full verification %d; %d as newer); Open brought %d in order, %d by flipping a bit back; rows %v",
 		y.class[whole], y.class[short], y.ambiguous, y.torn, y.unseen, y.lost,
-		y.class[refused], y.byOpen, y.byRead, y.byFull, y.newer, y.changed, y.rows)
+		y.class[refused], y.byOpen, y.byRead, y.byFull, y.newer, y.changed, y.flipped, y.rows)
 }
 
 // eachChunk runs fn for [0, n) in chunks, on all processors, each with a worker of

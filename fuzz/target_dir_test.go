@@ -231,7 +231,9 @@ func (e *examined) refused(t *testing.T, err error, left *vfs.Mem) {
 	if !hasName(t, e.mem, segment.LockName) && hasName(t, left, segment.LockName) {
 		require.NoError(t, left.Remove(filepath.Join(corpusDir, segment.LockName)))
 	}
-	require.Equal(t, e.before, left.Hash(), "refused, and changed: %v", err)
+	if e.err != nil || e.plan.Report.Tail != recovery.TailAmbiguous { // a bit that was flipped back may reveal other damage
+		require.Equal(t, e.before, left.Hash(), "refused, and changed: %v", err)
+	}
 }
 
 // openDir examines and opens what is in mem, in more ways than one.
@@ -261,14 +263,15 @@ func openDir(t *testing.T, mem *vfs.Mem, how byte, odd bool) {
 	if o.Recovery == wal.PointInTime {
 		require.NoError(t, s.err, "PointInTime has verified all")
 	}
-	if viewed != nil && viewed.err == nil && s.err == nil {
+	repaired := len(l.Recovery().Flipped) > 0 // a read-only log repairs nothing, and a full disk may refuse it
+	if viewed != nil && viewed.err == nil && s.err == nil && !repaired {
 		require.Equal(t, viewed.view, s.view, "a read-only log is another")
 	}
 	if odd {
 		return
 	}
 	isReference(t, left, l, s, e.whole())
-	if how&8 != 0 {
+	if how&8 != 0 && !repaired {
 		full := mem.Clone()
 		full.SetLimit(full.Used())
 		noSpace(t, full, o, s)
@@ -446,8 +449,11 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 		want := d.judge()
 		require.Equal(t, want.Verdict != refdecoder.Valid, !e.sound(), "the second decoder: %+v; verify: %v", want, e.plan.Refusal())
 		if e.sound() {
-			require.NoError(t, err)
-			require.EqualValues(t, want.Last, l.LastLSN())
+			require.EqualValues(t, want.Last, e.plan.Report.Last)
+			if e.plan.Report.Tail != recovery.TailAmbiguous || err == nil && len(l.Recovery().Flipped) == 0 {
+				require.NoError(t, err)
+				require.EqualValues(t, want.Last, l.LastLSN())
+			}
 		}
 	}
 	if err != nil {

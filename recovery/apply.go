@@ -198,12 +198,15 @@ const settleTries = 4
 // writeback the kernel may drop a page between two reads of it. Then the recovery has rewritten
 // other bytes than it verified. The errors are those of [Examine] and [Plan.Apply], and one for a
 // log that reads differently each time.
+//
+// If a flipped bit explains an ambiguous tail, Settle first flips it back: see the package comment.
 func Settle(cfg Config) (*Plan, error) {
-	p, err := Examine(cfg)
+	p, flipped, err := examineUnflipped(cfg)
 	if err != nil {
 		return nil, err
 	}
 	for range settleTries {
+		p.Report.Flipped = flipped
 		if p.refusal != nil || len(p.all()) == 0 && !p.Renew {
 			return p, p.Apply()
 		}

@@ -1,13 +1,5 @@
 package recovery
 
-// Place is a byte of a file.
-//
-// Deprecated: Use Path and Offset of [Repair].
-type Place struct {
-	Path string
-	Off  int64
-}
-
 // FileUnreadable is the state of a file that cannot be read. [Decide] refuses it, in a row without
 // a label.
 //

@@ -60,12 +60,7 @@ type Report struct {
 	Corruptions  []*segment.CorruptError // why the log is refused; PointInTime: why it ends there
 	Verified     bool                    // every segment was read in full
 	Rows         []string                // labels of the decision table, in the order of the decisions
-
-	// Flipped lists the bytes in which the recovery has flipped a bit back. It is empty, since a
-	// recovery flips none.
-	//
-	// Deprecated: Use [FindRepairs], which finds such bits.
-	Flipped []Place
+	Flipped      []Place                 // bytes of the tail in which [Settle] has flipped a bit back
 }
 
 // String returns the report as lines of text.
@@ -87,6 +82,9 @@ func (r Report) String() string {
 	add(len(r.Removed) > 0, "remove: %s", strings.Join(r.Removed, " "))
 	add(len(r.Quarantined) > 0, "give up and rename: %s", strings.Join(r.Quarantined, " "))
 	add(len(r.Strays) > 0, "not part of the log: %s", strings.Join(r.Strays, " "))
+	for _, f := range r.Flipped {
+		add(true, "flip back: %s", fmt.Sprintf("one bit of %s at %d", f.Path, f.Off))
+	}
 	for _, c := range r.Corruptions {
 		add(true, "corrupt: %v", c)
 	}

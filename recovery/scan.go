@@ -35,7 +35,7 @@ type Scan struct {
 
 	// Flips lists the bits that the scan has flipped back. It is empty, since a scan flips none.
 	//
-	// Deprecated: Use [FindRepairs], which finds such bits.
+	// Deprecated: Use [Report.Flipped].
 	Flips []segment.Flip
 
 	Index   *segment.Index // of the records before End

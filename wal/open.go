@@ -35,8 +35,9 @@ import (
 //   - [ErrNoSpace]: a checkpoint, or a log that ends before Options.CoveredLSN, needs a new segment.
 //   - An error that names an invalid option, or an error of the file system.
 //
-// After an error Open has changed nothing, with two exceptions. It may have cut off a torn tail. If
-// the log ends before Options.CoveredLSN, it may have dropped the records that are left.
+// After an error Open has changed nothing, with two exceptions. It may have cut off a torn tail,
+// or repaired a flipped bit there. If the log ends before Options.CoveredLSN, it may have dropped the
+// records that are left.
 func Open(dir string, opts *Options) (*Log, error) {
 	o, err := opts.withDefaults()
 	if err != nil {

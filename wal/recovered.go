@@ -17,6 +17,9 @@ func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 	for _, c := range r.Corruptions { // in mode PointInTime
 		logger.Error("wal: recovery ended the log at damaged data", "path", c.Path, "offset", c.Offset, "lsn", c.LSN, "err", c)
 	}
+	for _, f := range r.Flipped {
+		logger.Warn("wal: recovery repaired a flipped bit in the newest records; check the disk and the memory", "path", f.Path, "offset", f.Off)
+	}
 	if r.CutPath != "" {
 		level := slog.LevelInfo
 		if r.Tail == recovery.TailAmbiguous {
