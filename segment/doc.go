@@ -276,7 +276,8 @@
 // # 8. FRONT
 //
 // 8192 bytes: two slots of 4096. A writer writes each change into one slot and syncs it, and then
-// writes it into the other one.
+// writes it into the other one. It may name a new segment in the first of these slots earlier, without
+// a sync.
 //
 // A slot is valid if and only if its magic, version, checksum and incompat are right, and length and
 // end length are in range. The valid slot with the higher generation counts, or the first one if

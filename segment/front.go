@@ -316,6 +316,21 @@ func (f *Front) Update(file vfs.File, to Front) error {
 	return nil
 }
 
+// Announce writes to into the slot with which the next [Front.Update] begins, and does not sync it.
+// f stays as it is. After a crash either of them counts, so both must be true. Announce writes nothing
+// if the slots differ, or if the spare space is used up. The errors are those of Update.
+func (f *Front) Announce(file vfs.File, to Front) error {
+	if !f.settled || f.bare {
+		return nil
+	}
+	to.generation = f.generation + 1
+	wrote, err := file.WriteAt(to.encode(f.off), f.off)
+	if wrote > 0 {
+		return syncError(err)
+	}
+	return err
+}
+
 // frontSpare is how many bytes FRONT reserves beside its slots. If the file system copies on write,
 // or a copy of the directory shares its blocks, an update of both slots needs that much, and
 // TruncateFront should work on a full disk.

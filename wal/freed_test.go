@@ -302,14 +302,14 @@ func TestOnlyTruncationsOfTheFrontTakeItsSpareSpace(t *testing.T) {
 			if front {
 				writes++
 			}
-			return vfs.Fault{Err: syscall.ENOSPC}, front && writes == 1
+			return vfs.Fault{Err: syscall.ENOSPC}, front && writes <= 2 // without a sync, then with one
 		})
 		l.truncateBack(2)
 		pass(time.Second)
 		l.fill(1)
-		require.Equal(t, 1, writes)
+		require.Equal(t, 2, writes)
 		l.truncateFront(2)
-		require.Equal(t, 3, writes)
+		require.Equal(t, 4, writes)
 	})
 }
 

@@ -156,6 +156,7 @@ func TestLookAtWhatACrashLeftCostsLittle(t *testing.T) {
 			crash.opts.FS, crash.opts.firstSegment, crash.opts.SegmentSize = vfs.NewMem(), 4<<20, 4<<20
 			bubble(t, crash.opts, func(t *testing.T, l *testLog) {
 				l.setMeta(strings.Repeat("m", 2000)) // the opening step is larger than a sector
+				pass(time.Second)                    // FRONT names the first segment, and not the second
 				for len(l.Segments()) < 2 {
 					require.NoError(t, second(l.Append(make([]byte, 10<<10))))
 				}

@@ -43,6 +43,11 @@ func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
 // updateFront replaces f by to, first in the file and then in memory. Readers of the file tell from
 // Chain.FrontWrites that a write is under way.
 func (t *Tail) updateFront(f *segment.Front, to segment.Front) error {
+	return t.changeFront(f, to, (*segment.Front).Update)
+}
+
+// changeFront is updateFront with another way to write.
+func (t *Tail) changeFront(f *segment.Front, to segment.Front, write func(*segment.Front, vfs.File, segment.Front) error) error {
 	t.chain.FrontWrites.Add(1)
 	defer t.chain.FrontWrites.Add(1)
 	file, err := segment.OwnFront(t.Dir, t.Path, filepath.Join(t.Path, segment.FrontName), t.frontFile, f)
@@ -53,7 +58,7 @@ func (t *Tail) updateFront(f *segment.Front, to segment.Front) error {
 		return &supply.NotReadyError{Err: err}
 	}
 	t.frontFile = file
-	return f.Update(file, to)
+	return write(f, file, to)
 }
 
 // updateFull repeats an update of FRONT that has returned err, if the disk was too full for it. The
@@ -92,7 +97,8 @@ func (t *Tail) restockFront() error {
 }
 
 // planFront decides what the job j writes to FRONT: the truncations of the requests, and the newest
-// segment if that is due at the time now.
+// segment if that is due at the time now. Before that, the first job that makes an op of that segment
+// durable announces the segment, which takes no sync. So Open notices its loss after a process crash.
 func (t *Tail) planFront(j *job, now time.Time) {
 	first, oldest := t.first(), uint64(0)
 	for _, q := range t.requests {
@@ -101,7 +107,12 @@ func (t *Tail) planFront(j *job, now time.Time) {
 		}
 	}
 	due := !t.frontDue.IsZero() && (len(t.requests) > 0 || !now.Before(t.frontDue))
-	if j.writes = due || j.truncates; j.writes {
+	j.writes = due || j.truncates
+	j.announces = !j.writes && !t.frontDue.IsZero() && t.written.seq != t.synced.seq && t.newest().ID > t.announced
+	if j.announces {
+		t.announced = t.newest().ID
+	}
+	if j.writes || j.announces {
 		j.to = t.frontOf(first, oldest)
 	}
 }
@@ -109,11 +120,12 @@ func (t *Tail) planFront(j *job, now time.Time) {
 // noteFront notes what the job j has written to FRONT, and answers the requests of j. All that they
 // waited for is durable.
 func (t *Tail) noteFront(j *job) {
-	if j.writes {
+	if j.writes || j.announces {
 		t.front = j.front
 	}
 	err := j.frontErr
 	switch {
+	case j.announces: // after an error, the update that is due reports it
 	case err != nil:
 		err = t.classify(err)
 		if !t.frontDue.IsZero() {

@@ -40,6 +40,7 @@ type job struct {
 	to        segment.Front // with writes: what the job writes to FRONT
 	writes    bool
 	truncates bool // to drops records or segments
+	announces bool // the job writes to without a sync
 
 	err      error // of a sync; fatal
 	frontErr error // of the write of FRONT
@@ -90,6 +91,8 @@ func (j *job) run(t *Tail) {
 	}
 	if j.writes {
 		j.frontErr = t.updateFront(&j.front, j.to)
+	} else if j.announces {
+		j.frontErr = t.changeFront(&j.front, j.to, (*segment.Front).Announce)
 	}
 }
 

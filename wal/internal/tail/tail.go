@@ -67,6 +67,7 @@ type Tail struct {
 
 	front     segment.Front // as it is in the file
 	frontFile vfs.File
+	announced uint64    // the newest segment that FRONT was to name without a sync
 	frontDue  time.Time // when FRONT must name the newest segment, since no seal will; zero: it need not
 	requests  []*Request
 
