@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -25,7 +26,9 @@ type simNode struct {
 	storage  *etcdraft.Storage
 	appender *etcdraft.Appender
 	raft     *raft.RawNode
-	doom     int // the tick of a planned power loss; -1: there is none
+
+	doom            int // the tick of a planned power loss; -1: there is none
+	syncTicks, thaw int // see freeze
 
 	inbox     []*pb.Message
 	todo      []*pb.Message // of a Ready or of Responses
@@ -42,7 +45,7 @@ type simNode struct {
 
 func (s *sim) boot(id uint64, d *waltest.Disk) *simNode {
 	o := on(d)
-	o.Log.SegmentSize = 8 << 10
+	o.Files, o.Log.SegmentSize = lateRename{d}, 8<<10
 	storage, err := etcdraft.Open(dir, o)
 	s.check(err)
 	n := &simNode{
@@ -68,11 +71,27 @@ func (s *sim) boot(id uint64, d *waltest.Disk) *simNode {
 
 // pickSyncTime gives the disk a new speed. In that many cases of a hundred it is slow.
 func (n *simNode) pickSyncTime(slow float64) {
-	most := tickTime
-	if n.chance(slow) {
-		most *= 2 * electionTicks
+	if n.syncTicks = 1; n.chance(slow) {
+		n.syncTicks += n.IntN(2 * electionTicks)
 	}
-	n.disk.SetSyncTime(most/4 + time.Duration(n.Int64N(int64(most))))
+}
+
+// freeze comes before each call that may write. All syncs then hang until just before the tick
+// n.thaw, when the disk does all its work at once. So the result does not depend on the order of
+// the log's goroutines.
+func (n *simNode) freeze() {
+	if n.thaw <= n.now {
+		n.thaw = n.now + n.syncTicks
+	}
+	n.disk.SetSyncTime(time.Duration(n.thaw-n.now)*tickTime - tickTime/2)
+}
+
+// lateRename lets a snapshot wait for the saves that a thaw has released with it.
+type lateRename struct{ files.FS }
+
+func (f lateRename) Rename(from, to string) error {
+	time.Sleep(time.Microsecond)
+	return f.FS.Rename(from, to)
 }
 
 // campaigns reports whether the node has voted for itself, and its disk does not have that yet.
@@ -88,10 +107,12 @@ func (n *simNode) turn() {
 	if !n.drain() {
 		return
 	}
-	responses, err := n.appender.Responses()
-	n.check(err)
-	if n.todo = responses; !n.drain() {
-		return
+	if n.chance(85) { // otherwise finished and unfinished saves meet in the Appender
+		var err error
+		n.todo, err = n.appender.Responses()
+		if n.check(err); !n.drain() {
+			return
+		}
 	}
 	n.snapshotIfDue()
 
@@ -151,6 +172,7 @@ func (n *simNode) ended(result *chan error) bool {
 
 // begin makes a call on a goroutine of its own, and returns when that ends or waits for the disk.
 func (n *simNode) begin(call func() error) chan error {
+	n.freeze()
 	result := make(chan error, 1)
 	n.background.Go(func() { result <- call() })
 	synctest.Wait()
@@ -160,6 +182,7 @@ func (n *simNode) begin(call func() error) chan error {
 func (n *simNode) ready(rd raft.Ready) {
 	n.observe(rd)
 	if n.todo = rd.Messages; !n.appends {
+		n.freeze()
 		var err error
 		n.todo, err = n.appender.Submit(rd.Messages)
 		n.check(err)

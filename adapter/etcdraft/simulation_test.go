@@ -141,7 +141,7 @@ func (s *sim) run(size int) {
 	s.storm = false
 	clear(s.side)
 	for _, n := range s.nodes {
-		n.disk.SetSyncTime(0)
+		n.syncTicks = 1
 	}
 	for goal := s.highest + 1; !s.allApplied(goal); s.tick() {
 		s.require(s.now < stormTicks+calmTicks, "no progress: not all nodes apply entry %d", goal)
@@ -186,6 +186,9 @@ func (s *sim) chance(percent float64) bool { return s.Float64()*100 < percent }
 
 func (s *sim) tick() {
 	s.now++
+	for _, n := range s.nodes {
+		n.disk.SetSyncTime(time.Duration(max(0, n.thaw-s.now)) * tickTime)
+	}
 	time.Sleep(tickTime)
 	synctest.Wait()
 	for _, m := range s.network[s.now] {
@@ -269,7 +272,7 @@ func (s *sim) losePower(n *simNode) {
 	s.kill(n)
 	image := state.Oldest()
 	if s.chance(30) {
-		image = state.Draw(s.Uint64())
+		image = state.Newest()
 	}
 	next := s.boot(n.id, image.Disk())
 	if s.nodes[n.id-1] = next; n.doom == s.now && s.chance(85) {
