@@ -103,15 +103,12 @@ func (h *hookRunner) recovered(r Report) {
 	}
 }
 
-func (h *hookRunner) rotated(s *chain.Segment) {
-	if f := h.hooks.Rotated; f != nil {
-		info := infoOf(s)
-		h.call(func() { f(info) })
-	}
-}
+func (h *hookRunner) rotated(s *chain.Segment)  { h.segment(h.hooks.Rotated, s) }
+func (h *hookRunner) sealed(s *chain.Segment)   { h.segment(h.hooks.Sealed, s) }
+func (h *hookRunner) scrubbed(s *chain.Segment) { h.segment(h.hooks.Scrubbed, s) }
 
-func (h *hookRunner) sealed(s *chain.Segment) {
-	if f := h.hooks.Sealed; f != nil {
+func (h *hookRunner) segment(f func(SegmentInfo), s *chain.Segment) {
+	if f != nil {
 		info := infoOf(s)
 		h.call(func() { f(info) })
 	}
@@ -120,13 +117,6 @@ func (h *hookRunner) sealed(s *chain.Segment) {
 func (h *hookRunner) truncated(first, last LSN) {
 	if f := h.hooks.Truncated; f != nil {
 		h.call(func() { f(first, last) })
-	}
-}
-
-func (h *hookRunner) scrubbed(s *chain.Segment) {
-	if f := h.hooks.Scrubbed; f != nil {
-		info := infoOf(s)
-		h.call(func() { f(info) })
 	}
 }
 

@@ -96,12 +96,8 @@ const (
 // AppendAsync, and only while no caller waits for an append: if one waits, its sync covers all
 // earlier writes too. Readers see such an append after its sync. SyncNone ignores SyncEvery.
 //
-// KeepReady is for raft. The first append after Open begins a segment, and so does each batch that
-// truncates. If the log must first make that segment, the append waits for three or four syncs
-// instead of one. With KeepReady, Open begins a segment and makes the next one. Together that takes
-// six syncs. Later the log makes the next segment as soon as it has begun one. The ready segment
-// takes disk space and one descriptor. Each Open adds a segment to the log, even if no append
-// follows. Open succeeds on a full disk too.
+// KeepReady is for raft. The first append after Open, and each batch that truncates, then waits for
+// one sync instead of three or four. docs/library/space.md says what that costs.
 //
 // With a ScrubRate the log verifies its files in the background, so that you learn of damage while
 // you still have a copy to restore from. This scrub verifies the file FRONT, and every record,

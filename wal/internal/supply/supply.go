@@ -3,6 +3,7 @@ package supply
 import (
 	"cmp"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -334,9 +335,5 @@ func randomWord() (uint64, error) {
 	if _, err := io.ReadFull(rand.Reader, b[:]); err != nil {
 		return 0, fmt.Errorf("wal: random number: %w", err)
 	}
-	var n uint64
-	for _, c := range b {
-		n = n<<8 | uint64(c)
-	}
-	return n, nil
+	return binary.BigEndian.Uint64(b[:]), nil
 }
