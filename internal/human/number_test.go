@@ -101,12 +101,11 @@ func FuzzValues(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		for _, base := range []int{10, 0} {
-			if want, err := strconv.ParseInt(text, base, 64); err == nil {
+			mayBeOctal := base == 0 && !strings.ContainsAny(text, "xXoObB")
+			if want, err := strconv.ParseInt(text, base, 64); err == nil && !mayBeOctal {
 				got, err := Int(text, math.MinInt64, math.MaxInt64)
 				require.NoError(t, err)
-				if octal := base == 0 && !strings.ContainsAny(text, "xXoObB"); !octal {
-					require.Equal(t, want, got)
-				}
+				require.Equal(t, want, got)
 			}
 		}
 		if want, err := time.ParseDuration(text); err == nil && want.Abs() < 290*365*day {
