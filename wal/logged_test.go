@@ -3,6 +3,7 @@ package wal
 import (
 	"bytes"
 	"log/slog"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -20,7 +21,7 @@ func TestFailureIsLogged(t *testing.T) {
 		f.Set(vfs.Fault{Err: syscall.EIO, Match: on(vfs.Sync)})
 		require.ErrorIs(t, second(l.Append([]byte("x"))), ErrUnknownOutcome)
 		require.ErrorIs(t, second(l.Append([]byte("x"))), ErrFailed)
-		require.Len(t, out.with("level=ERROR", "failed", "path=log/0000000000000001.seg", "durable=3", "written=4", "input/output error"), 1,
+		require.Len(t, out.with("level=ERROR", "failed", filepath.FromSlash("path=log/0000000000000001.seg"), "durable=3", "written=4", "input/output error"), 1,
 			"%s", out.String())
 		require.Len(t, out.with("level=ERROR"), 1)
 	})
@@ -95,7 +96,7 @@ func TestRecoveryIsLogged(t *testing.T) {
 		s := c.State()
 		var out lines
 		k := open(t, Options{FS: s.Image(s.Newest()), SegmentSize: small, Logger: out.logger()})
-		require.NotEmpty(t, out.with("recovery rewrote", "path=log/", "bytes="), "%s", out.String())
+		require.NotEmpty(t, out.with("recovery rewrote", filepath.FromSlash("path=log/"), "bytes="), "%s", out.String())
 		torn := false
 		s.Each(200, 1, func(picks []int) bool {
 			var out lines

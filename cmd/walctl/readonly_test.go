@@ -101,6 +101,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 	dir := filepath.Join(root, "log")
 	l, err := wal.Open(dir, nil)
 	require.NoError(t, err)
+	defer l.Close() // also if the test skips
 	appendAll(t, l, "one", "two", "three", "four")
 	require.NoError(t, l.Rotate())
 	appendAll(t, l, "five")

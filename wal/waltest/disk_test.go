@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -330,7 +331,7 @@ func TestFailedSyncIsOfTheFileWhereverItsDirectoryIs(t *testing.T) {
 	require.NoError(t, d.SyncDir("moved"))
 	_, err = f.Write([]byte("new"))
 	require.NoError(t, err)
-	d.Fail(waltest.Fault{Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && c.Name == "moved/a" }})
+	d.Fail(waltest.Fault{Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && c.Name == filepath.Join("moved", "a") }})
 	require.Error(t, f.Sync())
 	require.NoError(t, f.Sync())
 	text, err := d.State().Oldest().Disk().ReadFile("moved/a")
