@@ -1,6 +1,7 @@
 package etcdraft_test
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -10,6 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 func check(err error) {
@@ -120,4 +123,47 @@ func ExampleAppender() {
 	// Output:
 	// load "the first state"
 	// apply 3 "red"
+}
+
+// The way out of a full disk.
+func ExampleStorage_Compact() {
+	disk := waltest.New(512)
+	disk.SetLimit(1 << 20)
+	options := &etcdraft.Options{Files: disk, Log: wal.Options{FS: disk.FS(), KeepFree: 200 << 10}}
+	storage, err := etcdraft.Open("node", options)
+	check(err)
+	check(storage.Save(etcdraft.NewGroup(&raftpb.ConfState{Voters: []uint64{1}}, nil)))
+	commitOne := func() error {
+		last, _ := storage.LastIndex()
+		e := &raftpb.Entry{Index: new(last + 1), Term: new(uint64(1)), Data: make([]byte, 10<<10)}
+		return storage.Save(etcdraft.Update{Entries: []*raftpb.Entry{e}, HardState: &raftpb.HardState{Term: e.Term, Commit: e.Index}})
+	}
+	for err == nil {
+		err = commitOne()
+	}
+	fmt.Println("full:", errors.Is(err, wal.ErrNoSpace))
+	_ = storage.Close() // it returns the same error
+
+	// Open the storage, but do not start the node yet: its next entry would fail the storage again.
+	storage, err = etcdraft.Open("node", options)
+	check(err)
+	snap, err := storage.Snapshot()
+	check(err)
+	hard, _, err := storage.InitialState()
+	check(err)
+	applied := snap.GetMetadata().GetIndex() // load snap.Data here
+	for applied < hard.GetCommit() {
+		entries, err := storage.Entries(applied+1, hard.GetCommit()+1, 1<<20)
+		check(err)
+		applied += uint64(len(entries)) // apply them here
+	}
+	state := make([]byte, 100<<10)
+	check(storage.CreateSnapshot(applied, nil, state))
+	check(storage.Compact(applied))
+
+	fmt.Println("next save:", commitOne())
+	check(storage.Close())
+	// Output:
+	// full: true
+	// next save: <nil>
 }

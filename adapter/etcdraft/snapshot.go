@@ -118,8 +118,10 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 //
 // Raft must know that the entry at index is applied: see Snapshots in the package comment.
 //
-// If the disk is full, open the storage again and call Compact before any save. Compact then frees
-// the space of the entries before it needs space for its own write.
+// If the disk is full, open the storage again and call Compact before you start the node. Compact
+// then frees the space of the entries before it needs space for its own write. If the snapshot is
+// too old, first apply the committed entries and call CreateSnapshot. That takes the space of
+// Options.Log.KeepFree. The example shows all steps.
 //
 // The errors are those of [Storage.Save], and:
 //   - raft.ErrCompacted: the storage has dropped these entries already.

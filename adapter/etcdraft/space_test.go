@@ -7,7 +7,54 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
+
+// fill commits entries of that size until the disk is full, and closes s. It returns their number.
+func fill(t *testing.T, s *etcdraft.Storage, size int) (n int) {
+	for ; ; n++ {
+		list := entries(must(s.LastIndex())+1, 1)
+		list[0].Data = make([]byte, size)
+		if err := s.Save(update{HardState: hard(1, 0, list[0].GetIndex()), Entries: list}); err != nil {
+			require.ErrorIs(t, err, wal.ErrNoSpace)
+			require.ErrorIs(t, s.Close(), wal.ErrNoSpace)
+			return n
+		}
+	}
+}
+
+func TestFullDiskHasRoomForASnapshot(t *testing.T) {
+	const disk = 2 << 20
+	for _, c := range []struct {
+		keepFree        int64
+		entry, snapshot int
+	}{
+		{keepFree: 0, entry: 3000, snapshot: 400 << 10},
+		{keepFree: 0, entry: 70_000, snapshot: 0},
+		{keepFree: 100 << 10, entry: 9000, snapshot: 50 << 10},
+	} {
+		d := waltest.New(512)
+		d.SetLimit(disk)
+		o := &etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS(), KeepFree: c.keepFree}}
+		s := open(t, o)
+		require.NoError(t, s.Save(etcdraft.NewGroup(voters(1), nil)))
+		for range 3 {
+			require.Greater(t, fill(t, s, c.entry)*c.entry, disk/8, "%+v: the space has not come back", c)
+			s = open(t, o)
+			last := must(s.LastIndex())
+			require.NoError(t, s.CreateSnapshot(last, nil, make([]byte, c.snapshot)), "%+v: no room for the snapshot", c)
+			require.NoError(t, s.Compact(last))
+		}
+	}
+}
+
+func TestNegativeKeepFreeLetsEntriesFillTheDisk(t *testing.T) {
+	d := waltest.New(512)
+	d.SetLimit(256 << 10)
+	s := open(t, &etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS(), KeepFree: -1}})
+	require.Greater(t, fill(t, s, 10<<10), 15)
+}
 
 func TestNodeThatOnlyVotesStaysSmall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

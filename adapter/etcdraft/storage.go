@@ -39,6 +39,9 @@ type Options struct {
 	//
 	// With KeepReady, a Save that replaces entries waits for one sync. FilePerm also applies to
 	// snapshots, which by default only their owner can read.
+	//
+	// KeepFree leaves room for the snapshot that frees a full disk: see [Storage.Compact]. Set it
+	// above the size of your snapshots. 0: 1/64 of SegmentSize, by default 1 MiB; negative: nothing.
 	Log wal.Options
 
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
@@ -157,6 +160,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 	if err := refuseEtcd(o.Files, dir); err != nil {
 		return nil, err
 	}
+	o.Log.KeepFree = max(0, cmp.Or(o.Log.KeepFree, cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)/64))
 	log, err := wal.Open(dir, &o.Log)
 	if err != nil {
 		return nil, err
@@ -230,8 +234,8 @@ func (s *Storage) loadState() (state, error) {
 	return st, nil
 }
 
-// Log returns the log, for its Stats, readers, holds and checkpoints. A checkpoint does not include
-// the snapshot file. Do not append to the log, truncate it or close it.
+// Log returns the log, for its Stats, readers and holds. A checkpoint of the log lacks the snapshot
+// file: use [Storage.Checkpoint]. Do not append to the log, truncate it or close it.
 func (s *Storage) Log() *wal.Log { return s.log }
 
 // Close makes all earlier updates and the commit index durable, and unlocks the directory. If a

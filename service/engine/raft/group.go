@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -124,6 +125,7 @@ func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, err
 	g.alarm = time.AfterFunc(time.Hour, func() { l.rouse(g) })
 	g.alarm.Stop()
 	options.Format, options.Notify = format{}, func() { l.rouse(g) }
+	options.Log.KeepFree = cmp.Or(options.Log.KeepFree, -1) // the engine keeps a reserve of its own
 	var err error
 	if g.storage, err = etcdraft.Open(dir, &options); err != nil {
 		return nil, err
@@ -309,9 +311,19 @@ func (g *Group) propose() {
 
 func (g *Group) ready() {
 	rd := g.node.Ready()
+	var requests []*raftpb.Message
 	for _, m := range rd.Messages {
 		switch m.GetType() {
+		case raftpb.MsgVote:
+			// A request waits until the log that it names is durable. Otherwise a vote that arrives
+			// after a power loss could elect this member without a committed entry.
+			if len(g.writes) > 0 || len(rd.Entries) > 0 {
+				requests = append(requests, m)
+			} else {
+				g.send(m)
+			}
 		case raftpb.MsgStorageAppend:
+			m.Responses = append(requests, m.GetResponses()...)
 			g.save(m)
 		case raftpb.MsgStorageApply:
 			for _, e := range m.GetEntries() {

@@ -1,0 +1,62 @@
+package raft
+
+import (
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+// idle is the machine of a group that commits nothing.
+type idle struct{ Machine }
+
+func (idle) Lead(Leadership) {}
+func (idle) Abandon()        {}
+
+func TestRequestsForVotesNameOnlyDurableEntries(t *testing.T) {
+	one, two := new(uint64(1)), new(uint64(2))
+	write := Message{Message: &raftpb.Message{
+		Type: raftpb.MsgApp.Enum(), From: two, To: one, Term: one, Index: one, LogTerm: one,
+		Entries: []*raftpb.Entry{{Index: two, Term: one}},
+	}}
+	campaign := Message{Message: &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: two, To: one, Term: one}}
+	for _, steps := range [][][]Message{{{write, campaign}}, {{write}, {campaign}}} {
+		synctest.Test(t, func(t *testing.T) {
+			requests, d := 0, waltest.New(512)
+			l := NewLoop(func(_ uint64, messages []Message) {
+				for _, m := range messages {
+					if m.GetType() == raftpb.MsgVote {
+						requests++
+					}
+				}
+			}, func(err error) { t.Error(err) })
+			g, err := l.Open(Config{Self: 1, Logger: slog.New(slog.DiscardHandler)}, "log", etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS()}})
+			require.NoError(t, err)
+			defer g.Close()
+			seats := &pb.Seats{Voters: []uint64{1, 2, 3}}
+			require.NoError(t, g.storage.Save(etcdraft.NewGroup(confState(seats), nil)))
+			require.NoError(t, g.Save(nil, func(s *pb.ReplicaState) { s.Seats = seats }))
+			require.NoError(t, g.Load(idle{}, 1, entry.Header{}))
+			g.Start()
+
+			d.SetSyncTime(time.Second)
+			for _, messages := range steps {
+				l.Receive(messages)
+				l.Step()
+			}
+			require.Zero(t, requests, "asks before the entry is durable")
+			require.NoError(t, g.storage.Sync())
+			l.Step()
+			require.Equal(t, 2, requests)
+		})
+	}
+}
