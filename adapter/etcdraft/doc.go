@@ -20,8 +20,28 @@
 // # The pipelined loop
 //
 // With AsyncStorageWrites in raft.Config, raft goes on while the disk syncs, and the leader syncs
-// at the same time as its followers. Pass each MsgStorageAppend to an [Appender], which returns the
-// responses once they may be sent. The program in examples/kv is a whole server of this kind.
+// at the same time as its followers. Pass the Messages of each Ready to [Appender.Submit], and send
+// or apply the ones that it returns. [Appender.Responses] returns the others once they may be sent.
+// The program in examples/kv is a whole server of this kind.
+//
+// # Elections
+//
+// With AsyncStorageWrites, raft asks for votes before its new term and its entries are durable. If
+// such a request leaves the node, a power loss can make the replicas differ without any error. The
+// node could win one term twice, or win with votes for a log that it has lost.
+//
+// Submit holds the requests back, and that is all it takes. A program that calls [Appender.Append]
+// sends them itself, so Append waits for the disk instead. That is safe under two conditions:
+//
+//   - Set PreVote in raft.Config. Without it, a request may name entries that are not durable.
+//   - Call Append before you send the messages of the next Ready. If Append has a goroutine of its
+//     own, it protects the node only if the call begins before the votes arrive.
+//
+// A program that calls [Storage.SaveAsync] itself must hold each MsgVote back until the save of the
+// same Ready is done. The plain loop must send it after Save.
+//
+// Do not call Tick while the node is a candidate and [Appender.Done] is not nil. Otherwise a node
+// with a slow disk may give up each election before it has asked for a vote.
 //
 // # Snapshots
 //
@@ -33,6 +53,9 @@
 //
 // Raft may read an entry until you report it as applied. So compact an entry only after Advance, or
 // after the Step of the MsgStorageApplyResp for it. Otherwise raft may panic.
+//
+// Report each MsgSnap that you send with ReportSnapshot, also if it is lost. Until then the leader
+// may send that follower nothing more.
 //
 // # The commit index
 //
@@ -46,11 +69,25 @@
 // change before that write is done, so call Sync there before ApplyConfChange.
 //
 // In a group of one voter, raft answers ReadIndex at once, even with a commit index that a crash
-// has set back. So serve a read only after you have applied an entry of the current term.
+// has set back. So serve a read only after you have applied an entry of the current term. The id of
+// a read must be unique among all nodes and restarts, since an answer may come late.
+//
+// # Members
+//
+// Call ApplyConfChange before the next Step: a snapshot of the leader replaces the members at once,
+// and an older change must not follow it. Set StepDownOnRemoval in raft.Config, or a removed leader
+// goes on leading and drops all proposals.
+//
+// Keep a removed node running until the others have applied its removal. Only a leader announces a
+// commit, and a node that has missed it may wait for the vote of the removed one.
 //
 // # Errors
 //
 // A call that breaks a rule of raft returns [ErrInvalid] and changes nothing.
+//
+// Refuse a proposal that is too large before raft gets it: see Options.Log.MaxRecordSize, and give
+// all nodes the same limit. In the pipelined loop, such an entry stops the leader and its followers.
+// Step only messages from the network that are for this node and from another member.
 //
 // If a save fails on the disk, all later saves return the same error, even if the disk was only
 // full. So the node acknowledges nothing that follows a lost update. Reads go on. Stop the node,

@@ -18,19 +18,29 @@ import (
 type candidate struct {
 	*raft.RawNode
 	*etcdraft.Appender
-	t    *testing.T
-	disk *waltest.Disk
+	t     *testing.T
+	disk  *waltest.Disk
+	stuck chan time.Duration // from Hooks.Stuck
 }
 
 func withCandidate(t *testing.T, preVote bool, test func(candidate)) {
 	synctest.Test(t, func(t *testing.T) {
-		s, d := filled(t, etcdraft.NewGroup(voters(1, 2, 3), nil))
+		d, stuck := waltest.New(512), make(chan time.Duration, 1)
+		o := on(d)
+		o.Log.Hooks.Stuck = func(age time.Duration) {
+			select {
+			case stuck <- age:
+			default:
+			}
+		}
+		s := open(t, o)
+		require.NoError(t, s.Save(etcdraft.NewGroup(voters(1, 2, 3), nil)))
 		rest()
 		d.SetSyncTime(time.Second)
 		test(candidate{must(raft.NewRawNode(&raft.Config{
 			ID: 1, Storage: s, Applied: 1, AsyncStorageWrites: true, PreVote: preVote, Logger: quiet{},
 			HeartbeatTick: 1, ElectionTick: 10, MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256,
-		})), etcdraft.NewAppender(s), t, d})
+		})), etcdraft.NewAppender(s), t, d, stuck})
 	})
 }
 
@@ -118,5 +128,26 @@ func TestCandidateWithALostVoteDoesNotLead(t *testing.T) {
 		synctest.Wait()
 		require.Panics(c.t, c.win)
 		require.ErrorIs(c.t, <-result, syscall.EIO)
+	})
+}
+
+func TestLeaderResignsWhileItsDiskHangs(t *testing.T) {
+	withCandidate(t, false, func(c candidate) {
+		require.NoError(c.t, c.Campaign())
+		must(c.Submit(c.Ready().Messages))
+		<-c.Done()
+		must(c.Responses())
+		c.win()
+		c.disk.SetSyncTime(time.Hour)
+		must(c.Submit(c.Ready().Messages)) // with the first entry of the term
+		require.NoError(c.t, c.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(3)), Term: new(uint64(2)), Index: new(uint64(2))}))
+
+		select {
+		case <-c.Done():
+			c.t.Fatal("the sync has ended without a call of Hooks.Stuck")
+		case <-c.stuck:
+			c.TransferLeader(3)
+		}
+		require.Contains(c.t, types(must(c.Submit(c.Ready().Messages))), pb.MsgTimeoutNow)
 	})
 }
