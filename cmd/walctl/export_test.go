@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"os"
@@ -73,6 +74,7 @@ func TestSavingBesideATruncationIsWholeOrSaysSo(t *testing.T) {
 	for name, truncate := range map[string]func(l *wal.Log) error{
 		"front":      func(l *wal.Log) error { return l.TruncateFront(5) },
 		"back":       func(l *wal.Log) error { return l.TruncateBack(1) },
+		"back twice": func(l *wal.Log) error { return errors.Join(l.TruncateBack(2), l.TruncateBack(1)) },
 		"reset":      func(l *wal.Log) error { return l.Reset(500) },
 		"reset to 1": func(l *wal.Log) error { return l.Reset(1) },
 	} {

@@ -3,11 +3,13 @@ package stream
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/recovery"
@@ -162,11 +164,15 @@ type object struct {
 
 func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	var l object
+	var wrong *json.UnmarshalTypeError
 	switch err := r.objects.Decode(&l); {
 	case err == io.ErrUnexpectedEOF:
 		return p, false, ErrCutOff
 	case err == io.EOF && r.begun:
 		return p, false, fmt.Errorf("%w: the last line of the export is missing", ErrCutOff)
+	case errors.As(err, &wrong):
+		return p, false, fmt.Errorf(`%q cannot be a %s: want LSNs as integers without quotes, and bytes as a string in base64`,
+			cmp.Or(strings.TrimPrefix(wrong.Field, "line."), "the line"), wrong.Value)
 	case err != nil:
 		return p, false, err
 	}

@@ -103,7 +103,7 @@ func TestWhatIsNoStreamIsRefused(t *testing.T) {
 		"hello":                   "no stream of a log",
 		`{"lsn":1}`:               `without "data"`,
 		`{"lsn":1,"data"`:         "cut off",
-		`{"data":5}`:              "cannot unmarshal",
+		`{"data":5}`:              `"data" cannot be a number`,
 		`{"data":""}[`:            "line 1: ",
 		"\n\n{\"data\":\"\"}\n{]": "line 4: invalid character",
 		`[{"data":""}]`:           "array",
