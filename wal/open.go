@@ -163,6 +163,8 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	if err := lock.MayCreate(dir); err != nil { // fail now rather than at the first rotation
 		return nil, fmt.Errorf("wal: %w", err)
 	}
+	disk := vfs.Watch(lock, dir)
+	lock = disk
 	o.FS = lock
 	plan, err := recovery.Settle(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN})
@@ -178,13 +180,14 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	l := newLog(dir, o)
+	l.watch(disk, o.StuckAfter)
 	l.show(plan)
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
-		Always: !relaxed, Early: o.KeepReady, Logger: l.logger, Go: o.background})
+		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
 	l.lock, l.id = lock, front.Log
-	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Most: o.SegmentSize, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
+	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
 		Early:  o.KeepReady,
 		Events: tail.Events{Rotated: l.hooks.rotated, Sealed: l.hooks.sealed, Truncated: l.hooks.truncated, SlowSync: l.hooks.slowSync}},
 		l.chain, next, plan, front, file)

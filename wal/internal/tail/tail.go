@@ -18,7 +18,6 @@ type LSN = segment.LSN
 type Config struct {
 	Dir      vfs.LockedDir
 	Path     string        // of Dir
-	Most     int64         // largest size of a segment, in bytes; one group may need more
 	Relaxed  bool          // appends return before they are synced; a goroutine syncs them
 	Early    bool          // Resume begins a segment also after a clean end
 	SlowSync time.Duration // the Tail logs syncs that take longer
