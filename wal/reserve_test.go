@@ -139,7 +139,7 @@ func TestSteadyLogReusesFilesOfFullSize(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				const size, rounds = 256 * kib, 8
+				const size, rounds = 256 * kib, 9
 				var created atomic.Int64
 				l := open(t, Options{SegmentSize: size, FirstSegmentSize: small, FS: intercept(diskOf(64*mib), func(c vfs.Call) error {
 					if c.Op == vfs.Create {
@@ -152,13 +152,14 @@ func TestSteadyLogReusesFilesOfFullSize(t *testing.T) {
 					rotations = l.Stats().Rotations
 					for range rounds {
 						before := l.LastLSN() + 1
-						l.write(size - 16*kib)
+						l.write(20 * 16 * kib) // 15 records fill a segment, so truncations fall into all its parts
 						drop(l, before)
+						synctest.Wait()
 					}
 					return l.Stats().Rotations - rotations
 				}
 				run()
-				require.EqualValues(t, rounds, run(), "segments begun")
+				require.EqualValues(t, rounds*20/15, run(), "segments begun")
 				require.Zero(t, created.Load(), "new files")
 			})
 		})
@@ -233,6 +234,13 @@ func TestRecordsLeaveSpaceFree(t *testing.T) {
 		l.truncateFront(last)
 		require.True(t, l.tries(100*kib), "the truncation has made room")
 	})
+}
+
+func TestRecordsDoNotFollowAMetaIntoTheSpaceLeftFree(t *testing.T) {
+	l := open(t, Options{KeepFree: mib})
+	l.spaceLeft(mib + kib)
+	l.setMeta("vote")
+	require.False(t, l.tries(0), "a record follows it")
 }
 
 // Nothing is reserved on such a disk, and others write to it too.
