@@ -8,36 +8,15 @@ import (
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark/tidemark/internal/unhash"
 )
 
-// This file finds a single flipped bit.
-//
-// A header has few bits, so FindFlip tries each of them. The data of a frame may have 2^33. There it
-// runs the hash backwards. XXH64 deals the words of the data out to four lanes, and merges these at
-// the end. Say that the flipped bit is in word 5:
-//
-//	lane 0:  word 0 -> word 4 -> word 8  -> … -> end \
-//	lane 1:  word 1 ->   ?    <- word 9  <- … <- end  \ merge -> hash
-//	lane 2:  word 2 -> word 6 -> word 10 -> … -> end  /
-//	lane 3:  word 3 -> word 7 -> word 11 -> … -> end /
-//
-// The checksum in the file and the other three lanes say how lane 1 should have ended. FindFlip goes
-// back from there, word by word. At each word it knows how the lane should be after the word, and how
-// it is before the word. Only one word leads from the one to the other. If this word and the word in
-// the file differ in one bit, that bit was flipped.
-//
-// To find how the lane should have ended takes a search of its own, since the merge uses each lane
-// twice: see lanes.ends. That search takes long, but no longer for more data. If there is little
-// data, it is faster to try each bit.
+// This file finds a single flipped bit. A header has few bits, so FindFlip tries each of them. For the
+// data of a frame, package unhash runs the hash backwards.
 
-const (
-	// maxTrial is the size in bytes of the data up to which FindFlip tries each bit. The time for
-	// that rises with the square of the size.
-	maxTrial = 512 << 10
-
-	// flipChunk is how many bytes FindFlip reads at a time. A stripe of 32 bytes lies in one chunk.
-	flipChunk = 256 << 10
-)
+// flipChunk is how many bytes FindFlip reads at a time.
+const flipChunk = 256 << 10
 
 // Flip is one bit of a file.
 type Flip struct {
@@ -200,7 +179,10 @@ func (d *damage) inFrame() (Flip, bool, error) {
 	if n > min(d.limit, MaxData) || d.off+frameSize(n) > d.bound {
 		return Flip{}, false, nil
 	}
-	return d.inData(n, d.wantedHash(head, sum))
+	data := d.off + FrameHeaderSize
+	want := unhash.FifthWord([4]uint64{d.file.Header.Salt, uint64(d.off), uint64(d.recordLSN(head)), head}, sum)
+	bit, ok, err := unhash.FindFlip(func(off, n int64) ([]byte, error) { return d.read(data+off, n) }, n, want)
+	return flipAt(data+bit/8, int(bit%8)), ok, err
 }
 
 // recordLSN returns the LSN that the checksum of the frame covers. head is the first word of the
@@ -251,93 +233,6 @@ func (d *damage) inFrameHeader(head, sum uint64) (Flip, bool, error) {
 		case t.bit == 64 && bits.OnesCount64(wrong) == 1:
 			return flipAt(d.off+frmSum, bits.TrailingZeros64(wrong)), true, nil
 		}
-	}
-	return Flip{}, false, nil
-}
-
-// wantedHash returns the hash that the data must have for the checksum of the frame to be sum.
-func (d *damage) wantedHash(head, sum uint64) uint64 {
-	v := newLanes()
-	for i, word := range [4]uint64{d.file.Header.Salt, uint64(d.off), uint64(d.recordLSN(head)), head} {
-		v[i] = step(v[i], word)
-	}
-	stepped := undoWord(undoMix(sum)) ^ (v.merge() + 8*5) // step(0, hash)
-	return unstep(stepped, 0) * inverse2
-}
-
-// inData looks at the n bytes of data of a frame, which should have the hash want.
-func (d *damage) inData(n int64, want uint64) (Flip, bool, error) {
-	data, whole := d.off+FrameHeaderSize, n&^31
-	v := newLanes()
-	for at := int64(0); at < whole; at += flipChunk {
-		b, err := d.read(data+at, min(flipChunk, whole-at))
-		if err != nil {
-			return Flip{}, false, err
-		}
-		v.write(b)
-	}
-	merged := v.merge()
-	if whole == 0 {
-		merged = prime5
-	}
-	tail, err := d.read(data+whole, n-whole)
-	if err != nil {
-		return Flip{}, false, err
-	}
-	f, ok := flipIn(tail, data+whole, func() bool { return undoTail(want, tail) == merged+uint64(n) })
-	want = undoTail(want, tail) - uint64(n)
-	switch {
-	case ok || whole == 0:
-		return f, ok, nil
-	case n > maxTrial:
-		return d.searchLanes(v, want, data, whole)
-	}
-	b, err := d.read(data, whole)
-	if err != nil {
-		return Flip{}, false, err
-	}
-	bit, ok := v.try(b, want)
-	return flipAt(data, bit), ok, nil
-}
-
-// searchLanes looks for an end of each lane that makes the merge want, and then for the flipped bit
-// that leads to this end. v has the lanes as they are after the n bytes at data.
-func (d *damage) searchLanes(v lanes, want uint64, data, n int64) (Flip, bool, error) {
-	const part = 1 << 20
-	for at := uint64(0); at < 1<<31; at += part {
-		for lane := range v {
-			for _, end := range v.ends(lane, want, at, part) {
-				if f, ok, err := d.trace(lane, v[lane], end, data, n); ok || err != nil {
-					return f, ok, err
-				}
-			}
-		}
-		if _, err := d.read(data, 1); err != nil { // the caller may want to stop
-			return Flip{}, false, err
-		}
-	}
-	return Flip{}, false, nil
-}
-
-// trace goes backwards through the n bytes at data, after which a lane is at is and should be at
-// want. It returns the bit that makes the difference.
-func (d *damage) trace(lane int, is, want uint64, data, n int64) (Flip, bool, error) {
-	for end := n; end > 0; {
-		begin := (end - 1) / flipChunk * flipChunk
-		b, err := d.read(data+begin, end-begin)
-		if err != nil {
-			return Flip{}, false, err
-		}
-		for i := len(b) - 32 + 8*lane; i >= 0; i -= 32 {
-			word := binary.LittleEndian.Uint64(b[i:])
-			is = unstep(is, word)
-			right := (unstep(want, 0) - is) * inverse2 // step(is, right) == want
-			if bits.OnesCount64(word^right) == 1 {
-				return flipAt(data+begin+int64(i), bits.TrailingZeros64(word^right)), true, nil
-			}
-			want = unstep(want, word)
-		}
-		end = begin
 	}
 	return Flip{}, false, nil
 }

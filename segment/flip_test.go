@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/bits"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/unhash"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -140,10 +142,14 @@ func (c *counting) ReadAt(b []byte, off int64) (int, error) {
 // With most data it takes up to a minute.
 func early(n, lane int) []byte {
 	data, last := recordData(1, n), n&^31-32
-	v := newLanes()
-	v.write(data[:last])
+	const prime1, prime2 = 0x9e3779b185ebca87, 0xc2b2ae3d27d4eb4f // of XXH64
+	step := func(v, word uint64) uint64 { return bits.RotateLeft64(v+word*prime2, 31) * prime1 }
+	v := [4]uint64{(prime1 + prime2) % (1 << 64), prime2, 0, 1<<64 - prime1}[lane]
+	for at := 8 * lane; at < last; at += 32 {
+		v = step(v, binary.LittleEndian.Uint64(data[at:]))
+	}
 	for word := uint64(0); ; word++ {
-		if end := step(v[lane], word); end*prime2>>53 == 1 { // that is its second part
+		if end := step(v, word); end*prime2>>53 == 1 { // that is its second part
 			binary.LittleEndian.PutUint64(data[last+8*lane:], word)
 			return data
 		}
@@ -151,7 +157,7 @@ func early(n, lane int) []byte {
 }
 
 func TestFlippedBitInLargeFrameIsFoundInLinearTimeAndLittleMemory(t *testing.T) {
-	sizes := []int{maxTrial + 1, 1<<20 + 13}
+	sizes := []int{unhash.MaxTrial + 1, 1<<20 + 13}
 	if scale.Of(t) >= scale.CI {
 		sizes = append(sizes, 64<<20)
 	}
@@ -226,7 +232,7 @@ func (e *ending) ReadAt(b []byte, off int64) (int, error) {
 }
 
 func TestErrorOfTheFileEndsTheSearch(t *testing.T) {
-	s, f := frameOf(t, recordData(1, maxTrial+1))
+	s, f := frameOf(t, recordData(1, unhash.MaxTrial+1))
 	b := s.bytes()
 	b[f.Off+500] ^= 3 // two bits: the search would take a minute
 	for left := range 12 {
@@ -280,35 +286,6 @@ func TestFlippedBitIsFoundInEachCopy(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, ok, "%+v", want)
 			require.Equal(t, want, got)
-		}
-	}
-}
-
-func TestHashRunsBackwards(t *testing.T) {
-	for n := range 200 {
-		data := recordData(3, n)
-		v, whole := newLanes(), n&^31
-		v.write(data[:whole])
-		merged := v.merge()
-		if whole == 0 {
-			merged = prime5
-		}
-		require.Equal(t, merged+uint64(n), undoTail(Hash(data), data[whole:]), n)
-		for i := whole - 8; i >= 0; i -= 8 {
-			v[i/8%4] = unstep(v[i/8%4], binary.LittleEndian.Uint64(data[i:]))
-		}
-		require.Equal(t, newLanes(), v)
-	}
-}
-
-func TestSearchFindsTheEndOfEachLane(t *testing.T) {
-	for n := 32; n < 32*100; n += 32 {
-		var v lanes
-		v.write(recordData(1, n))
-		for i, end := range v {
-			damaged := v
-			damaged[i] = 5
-			require.Contains(t, damaged.ends(i, v.merge(), end*prime2>>33, 1), end)
 		}
 	}
 }

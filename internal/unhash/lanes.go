@@ -1,12 +1,11 @@
-package segment
+package unhash
 
 import (
 	"encoding/binary"
 	"math/bits"
 )
 
-// This file has XXH64 forwards and backwards, for [Scanner.FindFlip]. All other code uses the
-// library.
+// This file has the steps of XXH64, forwards and backwards.
 
 // The primes of XXH64, and the numbers that undo a multiplication by them.
 const (
