@@ -349,14 +349,7 @@ func (r Repair) Apply(cfg Config, save func(path string, off int64, old []byte) 
 	if r.front != nil {
 		return segment.CreateFront(cfg.FS, cfg.Dir, r.Path, *r.front)
 	}
-	file, err := cfg.FS.Open(r.Path, vfs.ReadWrite)
-	if err != nil {
-		return err
-	}
-	if _, err = file.WriteAt(r.write, r.Offset); err == nil {
-		err = file.Sync()
-	}
-	return errors.Join(err, file.Close())
+	return writeSynced(cfg.FS, r.Path, r.write, r.Offset)
 }
 
 // old returns the bytes that the repair changes.

@@ -141,13 +141,12 @@ func findTarget(fsys FS, dir string, s Sidecar) error {
 
 // image ends the active segment, and returns the log once it changes none of the older ones.
 func (l *Log) image() (front segment.Front, err error) {
-	img, err := l.line.Image()
-	if err != nil {
+	if front, err = l.line.Image(); err != nil {
 		return front, err
 	}
 	select {
 	case <-l.tail.Supply().Sealed():
-		return img.Front, nil
+		return front, nil
 	case <-l.copying.quit:
 		return front, ErrClosed
 	}

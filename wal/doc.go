@@ -144,10 +144,11 @@
 //
 // In one case Open cannot tell the two apart. The log notes a sync only in the next group that it
 // writes. If the groups of the last sync are damaged before that, they look like an interrupted
-// write. Open cuts them off and reports their records as ambiguous. If the log would then end
-// before [Options.ExpectLSN], Open returns a CorruptError instead. The next note comes soon: with
-// the next append or Sync, after 100 ms without one (except under SyncNone), or in Close. Package
-// recovery explains the rest.
+// write. If one flipped bit explains that, in a record of up to 16 KiB, Open repairs it. Otherwise
+// Open cuts them off and reports their records as ambiguous. If the log would then end before
+// [Options.ExpectLSN], Open returns a CorruptError instead. The next note comes soon: with the next
+// append or Sync, after 100 ms without one (except under SyncNone), or in Close. Package recovery
+// explains the rest.
 //
 // After an ambiguous tail, a raft node starts and votes as usual. Up to half of the tails that
 // power losses leave are ambiguous, although nothing is damaged. But the node must never open its
@@ -155,8 +156,8 @@
 // acknowledged, and its vote, and would vote twice. Let it join again as a new node.
 //
 // Open does not verify older records. Each read verifies its record and returns a [CorruptError]
-// if it is damaged. To find such damage early, use [recovery.Inspect], the command walctl verify,
-// or [Options.ScrubRate], with which the log verifies its files in the background.
+// if it is damaged. The other records still read: see docs/library/damage.md. To find such damage
+// early, use [recovery.Inspect], the command walctl verify, or [Options.ScrubRate].
 //
 // If Open returns a CorruptError, run walctl repair: it repairs what it can without any loss. walctl
 // recover saves every record that can be read. PointInTime ends the log before the damage, and gives

@@ -42,7 +42,6 @@ type Log struct {
 	line  *commit.Line
 	tail  *tail.Tail // belongs to line until Close
 	lock  vfs.LockedDir
-	id    segment.LogID
 	scrub *scrubber
 	disk  *vfs.Watched // is lock
 	stuck *hookRunner  // calls Hooks.Stuck

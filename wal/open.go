@@ -186,7 +186,7 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
 		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
-	l.lock, l.id = lock, front.Log
+	l.lock = lock
 	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
 		Early:  o.KeepReady,
 		Events: tail.Events{Rotated: l.hooks.rotated, Sealed: l.hooks.sealed, Truncated: l.hooks.truncated, SlowSync: l.hooks.slowSync}},

@@ -1,10 +1,13 @@
 package commit
 
-import "github.com/tidemark/tidemark/wal/internal/tail"
+import (
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/tail"
+)
 
-// Image returns the log with all earlier appends. It returns once they are durable. If the active
+// Image returns the FRONT of a copy with all earlier appends, once they are durable. If the active
 // segment has records, Image ends it as Rotate does, and returns the same errors.
-func (l *Line) Image() (img tail.Image, err error) {
+func (l *Line) Image() (img segment.Front, err error) {
 	needs := false
 	err = l.lead(func(t *tail.Tail) error {
 		needs = t.NeedsSegment()
