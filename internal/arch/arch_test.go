@@ -25,10 +25,11 @@ const core = "internal/view wal wal/waltest wal/files recovery segment index int
 // its own row further down, so there is no cycle.
 var diagram = []struct{ pkg, imports string }{
 	{".", "wal"},
-	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/stream wal recovery segment internal/vfs"},
+	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal recovery segment internal/human internal/vfs"},
 	{"cmd/walctl/internal/picture", ""},
-	{"cmd/walctl/internal/stream", "recovery segment"},
-	{"cmd/walctl/internal/probe", "wal"},
+	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
+	{"cmd/walctl/internal/raftfile", "segment"},
+	{"cmd/walctl/internal/probe", "wal internal/vfs"},
 	{"examples/kv", "wal wal/files"},
 	{"bench", "bench/load wal internal/vfs"},
 	{"bench/load", "wal"},
@@ -42,7 +43,8 @@ var diagram = []struct{ pkg, imports string }{
 	{"fuzz/refdecoder", ""},                         // must not share mistakes with package segment
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
+	{"wal", "wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
+	{"wal/internal/backup", "segment internal/vfs"},
 	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain segment"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
@@ -50,8 +52,10 @@ var diagram = []struct{ pkg, imports string }{
 	{"wal/internal/chain", "recovery segment internal/vfs"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/view", "segment"}, // for tests
-	{"segment", "index internal/vfs"},
+	{"segment", "index internal/unhash internal/vfs"},
 	{"index", ""},
+	{"internal/unhash", ""},
+	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs", ""},
 	{"internal/child", ""},  // for the tests of adapters
@@ -69,15 +73,15 @@ var diagram = []struct{ pkg, imports string }{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/child internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/child internal/human internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "segment index internal/vfs cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "segment index internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
-	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/view",
+	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",
 	testify:                        "",
 }
