@@ -17,8 +17,6 @@ type Space struct {
 // that embeds an FS may have its own method of that name.
 func SpaceOf(fsys FS, dir string) (Space, error) { return fsys.space(dir) }
 
-func (Sealed) space(string) (Space, error) { return Space{}, errors.ErrUnsupported }
-
 func (osFS) space(dir string) (Space, error) { return osSpace(dir) }
 
 func (w *wrapFS) space(dir string) (Space, error) { return w.base.space(dir) }
