@@ -86,9 +86,12 @@ func TestFollowerNeverStandsStillAtDamage(t *testing.T) {
 	}
 }
 
-func TestFollowerMeetsADamagedBeginningOfANewRun(t *testing.T) {
+// TestFollowerMeetsADamagedOpening of a segment that only FRONT names.
+func TestFollowerMeetsADamagedOpening(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, l *testLog) {
-		v := l.fill(10).reopen().view()
+		v := l.fill(10).view()
+		require.NoError(t, l.fs.Link(segment1, "backup")) // so the writer leaves the file as it is
+		l.truncateBack(9)
 		l.fill(10)
 		wipe(t, l.fs, segment2, segment.HeaderSize, segment.HeaderSize+512)
 		last, err := followed(v)
