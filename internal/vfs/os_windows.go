@@ -1,9 +1,11 @@
 package vfs
 
 import (
+	"errors"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/windows"
 )
@@ -121,24 +123,51 @@ func (c *linkCount) of(fd uintptr) (int, error) {
 	return int(c.info.NumberOfLinks), err
 }
 
-// osLock locks the open file. Closing f unlocks it.
+// lockBytes is the number of bytes of a lock's file that stand for directories.
+const lockBytes = 1 << 30
+
+// osLock locks the open file for its directory. Closing f unlocks it.
+//
+// A backup of hard links shares the file with its log. So each directory locks a byte of its own,
+// which its id chooses. Older releases lock byte 0, and a shared lock of that byte excludes them.
 func osLock(f *os.File) error {
-	const flags = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY
-	raw, err := f.SyscallConn()
+	h := windows.Handle(f.Fd())
+	if err := lockRange(h, 0, 0, 1); err != nil {
+		return err
+	}
+	dir, err := os.Open(filepath.Dir(f.Name()))
 	if err != nil {
 		return err
 	}
-	var lockErr error
-	err = raw.Control(func(fd uintptr) {
-		lockErr = windows.LockFileEx(windows.Handle(fd), flags, 0, 1, 0, new(windows.Overlapped))
-	})
+	defer dir.Close()
+	var file, parent windows.ByHandleFileInformation
+	err = errors.Join(windows.GetFileInformationByHandle(h, &file), windows.GetFileInformationByHandle(windows.Handle(dir.Fd()), &parent))
 	if err != nil {
 		return err
 	}
-	if lockErr == windows.ERROR_LOCK_VIOLATION || lockErr == windows.ERROR_IO_PENDING {
+	own := 2 + parent.FileIndexLow%lockBytes
+	if err := lockRange(h, windows.LOCKFILE_EXCLUSIVE_LOCK, own, own+1); err != nil || file.NumberOfLinks > 1 {
+		return err
+	}
+	// A file system without hard links may have no lasting ids. So no other byte may be locked.
+	for _, r := range [][2]uint32{{1, own}, {own + 1, lockBytes + 3}} {
+		if err := lockRange(h, windows.LOCKFILE_EXCLUSIVE_LOCK, r[0], r[1]); err != nil {
+			return err
+		}
+		if err := windows.UnlockFileEx(h, 0, r[1]-r[0], 0, &windows.Overlapped{Offset: r[0]}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// lockRange locks the bytes from off to end. It never waits.
+func lockRange(h windows.Handle, flags, off, end uint32) error {
+	err := windows.LockFileEx(h, flags|windows.LOCKFILE_FAIL_IMMEDIATELY, 0, end-off, 0, &windows.Overlapped{Offset: off})
+	if err == windows.ERROR_LOCK_VIOLATION || err == windows.ERROR_IO_PENDING {
 		return ErrLocked
 	}
-	return lockErr
+	return err
 }
 
 // osLocksNoDir returns true: Windows never locks a directory.

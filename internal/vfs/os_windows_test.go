@@ -79,6 +79,32 @@ func TestNameStaysFreeAfterACrashBetweenTwoSteps(t *testing.T) {
 	}
 }
 
+func TestDirectoriesThatShareTheFileOfALockHaveALockEach(t *testing.T) {
+	log, backup := filepath.Join(t.TempDir(), "LOCK"), filepath.Join(t.TempDir(), "LOCK")
+	for _, name := range []string{log, backup} {
+		l, err := OS().Lock(name)
+		require.NoError(t, err)
+		defer l.Close()
+		if name == log {
+			require.NoError(t, os.Link(log, backup))
+		}
+		_, err = OS().Lock(name)
+		require.ErrorIs(t, err, ErrLocked)
+	}
+}
+
+// Byte 0 is that of older releases. Byte 1 stands for this directory with another id.
+func TestLockIsRefusedWhileAnotherByteIsLocked(t *testing.T) {
+	for off := range uint32(2) {
+		f, err := OpenFile(filepath.Join(t.TempDir(), "LOCK"), os.O_RDWR|os.O_CREATE, 0o600)
+		require.NoError(t, err)
+		defer f.Close()
+		require.NoError(t, lockRange(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK, off, off+1))
+		_, err = OS().Lock(f.Name())
+		require.ErrorIs(t, err, ErrLocked, "byte %d", off)
+	}
+}
+
 // Wine 8 has only the older of the two calls that take a FILE_RENAME_INFO.
 func TestSystemUnderstandsRenameInfo(t *testing.T) {
 	name, temp := oldAndNew(t)
