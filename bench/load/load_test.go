@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -19,28 +20,27 @@ import (
 
 // small returns the kinds of workloads of Standard, each as small as possible.
 func small() []Workload {
-	all := []Workload{
+	return []Workload{
 		Durable(2, 64), Zipf(2), Batches(2, 3, 64), Window(8, 64), Relaxed(64), OpenLoop(1_000, 64),
-		Rotation(2, 1<<10, 16<<10), Neighbour(2, 64), Computing(2, 64, 1), Reading(2, 64, 2, 1), Scan(1<<16, 64, false),
+		Rotation(2, 1<<10, 16<<10), Neighbour(2, 64), Computing(2, 64, 1), Reading(2, 64, 2, 1), Scan(1<<16, 64, false), Scan(1<<16, 64, true),
 		Points(1, 1<<16, 64), Points(2, 1<<16, 64), Opening(1<<16, 64), Verifying(1<<16, 64), OpeningSegments(3), FireAndForget(64), Truncating(3, 64),
 		Shards(2, 64), Burst(2, 64),
 	}
-	if runtime.GOOS == "linux" { // only there can a file be dropped from the page cache
-		all = append(all, Scan(1<<16, 64, true))
-	}
-	return all
 }
 
 func TestEveryWorkloadRuns(t *testing.T) {
 	rawSize = 1 << 20
+	workloads := slices.DeleteFunc(small(), func(w Workload) bool { // only Linux drops a file from the page cache
+		return runtime.GOOS != "linux" && w.Name == Scan(1<<16, 64, true).Name
+	})
 	limited := map[string]bool{}
-	for _, w := range small() {
+	for _, w := range workloads {
 		limited[w.Name] = w.Limit != nil
 	}
-	rep, err := Run(Plan{Dir: t.TempDir(), Targets: []Target{Tidemark("tidemark", wal.Options{})}, Workloads: small(),
+	rep, err := Run(Plan{Dir: t.TempDir(), Targets: []Target{Tidemark("tidemark", wal.Options{})}, Workloads: workloads,
 		Rounds: 2, For: 10 * time.Millisecond, Seed: 1})
 	require.NoError(t, err)
-	require.Len(t, rep.Measured, len(small()))
+	require.Len(t, rep.Measured, len(workloads))
 	for _, m := range rep.Measured {
 		require.Empty(t, m.Left, m.Workload)
 		require.Len(t, m.Rounds, 2)

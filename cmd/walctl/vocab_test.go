@@ -38,7 +38,7 @@ func walctl(fsys vfs.FS, stdin string, args ...string) result {
 }
 
 // backslashed matches the relative path of a log's file as Windows writes it, also in JSON.
-var backslashed = regexp.MustCompile(`((?:^|[^\\\w.-])[\w.-]+)\\\\?([0-9][0-9a-f]*\.|[A-Z]{4}|\.[a-z]{4})`)
+var backslashed = regexp.MustCompile(`((?:^|[^\\\w.-])[\w.-]+)\\\\?([0-9][0-9a-f]*\.|[A-Z]{4}|\.[a-z]{4}|notes\.)`)
 
 // withSlashes turns log\FRONT into log/FRONT, so that each golden file holds on Windows too.
 // It leaves a binary stream as it is.
