@@ -58,7 +58,7 @@ func TestTableOfDamage(t *testing.T) {
 	const path = "../../docs/library/damage.md"
 	doc, err := os.ReadFile(path)
 	require.NoError(t, err)
-	intro, _, found := strings.Cut(string(doc), "\n|")
+	intro, _, found := strings.Cut(string(doc), "\n| damage |")
 	require.True(t, found)
 	var table strings.Builder
 	inFixedWorld(t, func(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 	"sync"
 )
 
-// allocate writes zeros, which reserves space on every system.
+// allocate writes zeros. That reserves space only if the file system writes in place: not on APFS
+// and ZFS.
 func (f *osFile) allocate(old, size int64) error { return f.writeZeros(old, size) }
 
 // Zero does nothing, since allocate has written zeros.
@@ -23,7 +24,8 @@ func (f *osFile) Clear(off int64) error {
 	return f.writeZeros(off, info.Size)
 }
 
-// Spare is not supported: there is no such call.
+// Spare is not supported: there is no such call. So on APFS and ZFS a truncation on a full disk may
+// fail.
 func (f *osFile) Spare(int64) error { return errors.ErrUnsupported }
 
 // Forget does nothing: there is no such call.
