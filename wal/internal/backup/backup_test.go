@@ -176,6 +176,17 @@ func TestLossIsRefused(t *testing.T) {
 			s.restore("older")
 			s.ok(s.Reset(3))
 		},
+		"restored from a snapshot that has the next segment ready": func(s *scene) {
+			s.ok(s.Close())
+			s.options.KeepReady = true
+			s.open()
+			s.fill(5)
+			put(s.t, s.disk, "older", filesIn(s.t, s.disk, "log"))
+			s.ok(s.Rotate())
+			s.fill(5)
+			s.backUp("copy")
+			s.restore("older")
+		},
 		"only a meta": func(s *scene) {
 			s.fill(5)
 			s.backUp("older")

@@ -98,15 +98,9 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 	return old, nil
 }
 
-// surplus describes the bytes of the target that the source does not count.
-type surplus struct {
-	matters bool // they have a record or a meta
-	synced  bool // a segment that the source lacks was durable there, so no recovery has removed it
-}
-
 // compareSegments goes back from the end of old to the last segment that the source has too.
 func (t *target) compareSegments(img *image, old segment.Front) error {
-	var more surplus
+	more, synced := false, false // of the segments that only the target has
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
 		if at, found := img.find(end.ID); found {
 			return t.compareShared(img.parts[at:], old, end, more)
@@ -115,11 +109,12 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 		if err != nil {
 			return err
 		}
-		more = surplus{matters: more.matters || c.newest > 0, synced: more.synced || c.synced}
+		more, synced = more || c.newest > 0, synced || c.synced
 		end = c.first.Prev
 	}
 	// If a recovery finds no segment, the next one also follows none. It has the same first LSN.
-	if p := img.parts[0]; p.opening.Prev.ID == 0 && p.mayTruncate(old) && (more.synced || p.base != old.First) {
+	// No recovery removes a segment that was synced.
+	if p := img.parts[0]; p.opening.Prev.ID == 0 && p.mayTruncate(old) && (synced || p.base != old.First) {
 		return nil
 	}
 	return newer(old)
@@ -130,36 +125,37 @@ func (p part) mayTruncate(old segment.Front) bool {
 	return p.end.ID > old.End.ID && p.opening.Compat&segment.CompatGivenUp == 0
 }
 
-// compareShared compares the segment parts[0], which the target has up to end. more describes the
-// later segments of the target.
-func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more surplus) error {
+// compareShared compares the segment parts[0], which the target has up to end. more says that
+// later segments of the target have records or metas.
+func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more bool) error {
 	ours := parts[0].end
 	if ours.Salt != end.Salt {
 		return newer(old)
 	}
+	cut := false // the source ends before a record or a meta that the target has in this segment
 	if ours.Length < end.Length {
 		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
-		more.matters = more.matters || err != nil || c.newest >= ours.Length // damage may hide a record
+		cut = err != nil || c.newest >= ours.Length // damage may hide a record
 	}
 	switch {
-	case !more.matters:
+	case !cut && !more:
 		return nil
 	case len(parts) == 1 || !parts[1].mayTruncate(old) || ours.Length > end.Length:
 		return newer(old)
 	}
 	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
-	return t.provesTruncation(old, end, ours.Length < end.Length || more.synced)
+	return t.provesTruncation(old, end, cut)
 }
 
-// provesTruncation returns nil if the source still has the bytes of a segment up to end. A
-// truncation at the very end of a segment leaves no bytes over. Then hadMore or a seal must show
-// that the source once had the next segment of the target.
-func (t *target) provesTruncation(old segment.Front, end segment.Pin, hadMore bool) error {
+// provesTruncation returns nil if the source still has the bytes of a segment up to end. Unless
+// the truncation has cut records or metas off there, a seal must show that the source once had the
+// next segment. Its id does not: a copy of a log in use has the file that was ready for it.
+func (t *target) provesTruncation(old segment.Front, end segment.Pin, cut bool) error {
 	c, err := t.scanFile(t.src.FS, t.src.Dir, end)
-	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(hadMore || c.sealed) {
+	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(cut || c.sealed) {
 		return newer(old)
 	}
 	return err

@@ -57,7 +57,7 @@ type saved struct {
 
 	// What has happened since the copy was made.
 	lost    bool // the log was restored, or may have lost records
-	dropped bool // TruncateFront has followed a rewind, and may have removed its trace
+	dropped bool // a rewind may have left no trace, or TruncateFront may have removed it
 	young   bool // its newest segment may have no watermark, which says that it was durable in the log
 }
 
@@ -72,6 +72,7 @@ type history struct {
 	disk    *vfs.Crash
 	log     *wal.Log
 	rewinds []rewind
+	ends    []wal.LSN // at which a segment may end without a seal
 	targets [2]*saved
 	copies  []*saved // by other tools
 
@@ -127,7 +128,7 @@ func (h *history) fs() wal.FS {
 func (h *history) open() error {
 	l, err := wal.Open("log", &wal.Options{FS: h.fs(), SegmentSize: wal.MinSegmentSize, Sync: h.policy})
 	if err == nil {
-		h.log = l
+		h.log, h.ends = l, append(h.ends, l.LastLSN())
 	}
 	return err
 }
@@ -159,7 +160,7 @@ func (h *history) someLSN() wal.LSN {
 func (h *history) truncateFront() {
 	require.NoError(h.t, h.log.TruncateFront(h.someLSN()+1))
 	for _, s := range h.targets {
-		s.dropped = !slices.Equal(s.rewinds, h.rewinds)
+		s.dropped = s.dropped || !slices.Equal(s.rewinds, h.rewinds)
 	}
 }
 
@@ -167,6 +168,10 @@ func (h *history) truncateBack() {
 	if last := h.someLSN(); last < h.log.LastLSN() {
 		require.NoError(h.t, h.log.TruncateBack(last))
 		h.rewinds = append(slices.Clip(h.rewinds), rewind{h.step, last})
+		for _, s := range h.targets {
+			s.dropped = s.dropped || slices.Contains(h.ends, last)
+		}
+		h.ends = append(h.ends, last)
 	}
 }
 
