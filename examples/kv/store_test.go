@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/stretchr/testify/require"
@@ -406,8 +407,11 @@ func TestReaderWorksBesideAWriter(t *testing.T) {
 		}
 		ended <- err
 	}()
-	was := wal.LSN(0)
-	for range 20 {
+	was, rounds := wal.LSN(0), 20
+	if need.Wine() { // it opens files so slowly that the writer overtakes most looks
+		rounds = 3
+	}
+	for range rounds {
 		r, err := openStore(s.dir, options{readOnly: true})
 		require.NoError(t, err)
 		now := r.state().last
