@@ -103,7 +103,7 @@ func (t *target) compareSegments(img *image, old segment.Front) error {
 	more, synced := false, false // of the segments that only the target has
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
 		if at, found := img.find(end.ID); found {
-			return t.compareShared(img.parts[at:], old, end, more)
+			return t.compareShared(img.parts[at:], old, end, more, synced)
 		}
 		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil {
@@ -126,8 +126,8 @@ func (p part) mayTruncate(old segment.Front) bool {
 }
 
 // compareShared compares the segment parts[0], which the target has up to end. more says that
-// later segments of the target have records or metas.
-func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more bool) error {
+// later segments of the target have records or metas, and synced that one of them was durable.
+func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more, synced bool) error {
 	ours := parts[0].end
 	if ours.Salt != end.Salt {
 		return newer(old)
@@ -147,15 +147,21 @@ func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin,
 		return newer(old)
 	}
 	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
-	return t.provesTruncation(old, end, cut)
+	return t.provesTruncation(old, end, cut, synced)
 }
 
 // provesTruncation returns nil if the source still has the bytes of a segment up to end. Unless
 // the truncation has cut records or metas off there, a seal must show that the source once had the
-// next segment. Its id does not: a copy of a log in use has the file that was ready for it.
-func (t *target) provesTruncation(old segment.Front, end segment.Pin, cut bool) error {
+// next segment. Its id does not: a copy of a log in use has the file that was ready for it. A
+// closed log has none. So after a Close it is enough that no recovery can have removed the next one.
+func (t *target) provesTruncation(old segment.Front, end segment.Pin, cut, synced bool) error {
 	c, err := t.scanFile(t.src.FS, t.src.Dir, end)
-	if errors.Is(err, segment.ErrCorrupt) || err == nil && !(cut || c.sealed) {
+	proved := cut || c.sealed
+	if err == nil && !proved {
+		c, err = t.scanFile(t.src.FS, t.src.Dir, segment.Pin{ID: end.ID})
+		proved = c.closed && synced
+	}
+	if errors.Is(err, segment.ErrCorrupt) || err == nil && !proved {
 		return newer(old)
 	}
 	return err

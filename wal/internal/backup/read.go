@@ -76,6 +76,7 @@ type contents struct {
 	meta   []byte      // in force at the end
 	newest int64       // offset of the last record or meta after the opening; 0: there is none
 	synced bool        // a watermark or a seal says that the opening was durable
+	closed bool        // the last group is the mark of a Close
 	sealed bool        // a seal follows the end
 }
 
@@ -117,6 +118,7 @@ func walk(sc *segment.Scanner, s *segment.File) contents {
 	for step := sc.Next(); step != segment.StepEnd && sc.Group().Kind != segment.KindSeal; step = sc.Next() {
 		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
 		c.synced = c.synced || sc.Group().Durable > segment.HeaderSize
+		c.closed = sc.Group().Flags&segment.FlagClean != 0
 		if f := sc.Frame(); step == segment.StepFrame {
 			if f.Type == segment.TypeMeta {
 				c.meta = append(c.meta[:0], f.Data...)
