@@ -210,11 +210,17 @@ func (f *serveFlags) BeforeResolve(line *kong.Context) error {
 
 func flagsOfServe() []*kong.Flag { return newParser(new(commands)).Model.Children[0].Flags }
 
+// backslashAdvice is for a path of Windows. In "C:\new", JSON reads a newline.
+const backslashAdvice = `in a path, write \\ or / for each \`
+
 // parseConfig returns the values of a configuration file as a command line would have them.
 func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 	var object map[string]json.RawMessage
 	err := json.Unmarshal(data, &object)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		if strings.Contains(err.Error(), "escape") {
+			err = fmt.Errorf("%w: %s", err, backslashAdvice)
+		}
 		return nil, fmt.Errorf("line %d: %w", human.LineAt(data, syntax.Offset-1), err)
 	} else if err != nil || object == nil || !utf8.Valid(data) {
 		return nil, errors.New("want one JSON object, in UTF-8")
@@ -233,6 +239,9 @@ func parseConfig(data []byte, flags []*kong.Flag) (map[string]string, error) {
 			return nil, fmt.Errorf("unknown key %q, want one of %s", key, strings.Join(known, ", "))
 		case text[0] == '"':
 			json.Unmarshal(object[key], &text) // it is a valid string
+			if strings.ContainsAny(text, "\b\f\n\r\t") {
+				return nil, fmt.Errorf("key %q: got %s, which has a control character: %s", key, object[key], backslashAdvice)
+			}
 		case text[0] == '{' || text[0] == '[' || text == "null":
 			return nil, fmt.Errorf("key %q: want a string, a number, true or false", key)
 		}

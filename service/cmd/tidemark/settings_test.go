@@ -124,6 +124,8 @@ func TestABadConfigurationIsAnError(t *testing.T) {
 		`{"log-level": "loud"}`:         "--log-level",
 		`{"memory": true, "data": "d"}`: "want one of them",
 		`{"listen": "8080"}`:            "want an address",
+		`{"data": "C:\new\tide"}`:       `control character: in a path, write \\`,
+		`{"data": "C:\data"}`:           `in a path, write \\`,
 		`{} {}`:                         "line 1: ",
 		"{\n\"name\": \"n\",\n}":        "line 3: ",
 		``:                              "unexpected end",
@@ -132,6 +134,12 @@ func TestABadConfigurationIsAnError(t *testing.T) {
 		file := write(t, filepath.Join(t.TempDir(), "c.json"), content)
 		tidemark("config", "check", "--config", file).fails(t, exitError, want)
 	}
+}
+
+func TestAConfigurationMayHaveAPathOfWindows(t *testing.T) {
+	values, err := parseConfig([]byte(`{"data": "C:\\new\\tide"}`), flagsOfServe())
+	require.NoError(t, err)
+	require.Equal(t, `C:\new\tide`, values["data"])
 }
 
 func FuzzConfig(f *testing.F) {
