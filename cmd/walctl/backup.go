@@ -36,6 +36,7 @@ them. That protects the records from a truncation or a deleted directory, but no
 a damaged disk. So copy OUT to another disk, with any tool, or choose an OUT there.
 
 To restore a backup, stop the program and put a copy of OUT in the place of DIR.
+If you are root, give the copy to the user of the program: chown -R USER: DIR.
 
 Each run reads and verifies the whole backup, and replaces its damaged files. If backup
 says that the log is damaged, keep OUT, and use "walctl recover".`,
@@ -123,7 +124,7 @@ func (b *backup) nameStrays(meta []byte) {
 	}
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {
-		if isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt)) || name == "lost+found" {
+		if isNode && raftfile.IsName(strings.TrimSuffix(name, segment.TempExt)) || name == "lost+found" || strings.HasPrefix(name, savedPrefix) {
 			continue
 		}
 		fmt.Fprintf(b.stderr, "walctl: backup: %s is not part of the log, and was not copied\n", filepath.Join(b.dir, name))

@@ -37,6 +37,7 @@ func TestBackupOfARaftNodeHasItsSnapshot(t *testing.T) {
 func TestBackupNamesTheFilesThatItLeavesOut(t *testing.T) {
 	fsys := threeSegments(t)
 	write(t, fsys, filepath.Join(dir, "notes.txt"), []byte("mine"))
+	write(t, fsys, filepath.Join(dir, ".repaired-20000101T000000.000000000"), []byte("of repair"))
 	r := walctl(fsys, "", "backup", dir, "copy")
 	require.Zero(t, r.exit)
 	require.Equal(t, "walctl: backup: log/notes.txt is not part of the log, and was not copied\n", withSlashes(r.errors))

@@ -37,7 +37,8 @@ zero byte if you add -0. Everything else goes to the standard error. To get the 
 bytes of a record, use "walctl cat".
 
 With -json, the lines for records, metas and gaps are those of "walctl recover -json",
-and "walctl import" reads them.
+and "walctl import" reads them. But it cannot notice if they are cut off, so use
+"walctl export" to copy a log.
 
 -decode runs CMD once, in the shell, to turn data into text. For each record, CMD
 reads a line with the data in hexadecimal, and must print one line, in the same
@@ -56,7 +57,6 @@ the error and a summary of the rest.`,
 		{"walctl dump -from 4711 -n 3 DIR", "prints records 4711 to 4713"},
 		{"walctl dump -follow DIR", "prints new records as they come"},
 		{"walctl dump -follow -from 1 -json DIR | jq .lsn", "reads all records, then new ones"},
-		{"walctl dump -json -from 4711 DIR | walctl import - NEW", "makes a log of the newest records"},
 		{"walctl dump -decode 'while read x; do echo $x | xxd -r -p | protoc --decode_raw | tr \"\\n\" \" \"; echo; done' DIR", "decodes protocol buffers"},
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},

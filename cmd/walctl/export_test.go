@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -136,6 +137,18 @@ func TestFailedExportIsNotImported(t *testing.T) {
 	})
 }
 
+func TestExportDoesNotCallAForbiddenFileMissing(t *testing.T) {
+	r := walctl(vfs.Wrap(threeSegments(t), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		if c.Op == vfs.Open && c.Name == path(1) {
+			return 0, fs.ErrPermission
+		}
+		return do(int(c.Size))
+	}), "", "export", dir, "-")
+	require.Equal(t, exitError, r.exit)
+	require.Contains(t, r.errors, "permission denied")
+	require.NotContains(t, r.errors, "recover")
+}
+
 // raftMeta is the meta of an etcdraft node with the entries 1 to 3, and a snapshot at index.
 func raftMeta(index byte) string {
 	return "etcdraft/1\n" + string([]byte{1, 0, 3, 0, 0, 3, 1, 1, index, 0, 0, 0})
@@ -254,6 +267,7 @@ func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
 			{saved, "-from 120 -renumber", "no records, the next one gets LSN 120: meta meta b"},
 			{saved, "-from 5 -to 4", "no records, the next one gets LSN 5: meta "},
 			{saved, "-from 6 -to 4", "-to 4 is before -from 6"},
+			{saved, "-snapshot file", "no meta of this log names a snapshot"},
 			{saved, "-to 1", "-to 1 is before the first LSN, 3"},
 			{saved, "-from 18446744073709551615", "want at most"},
 			{`{"lost":[4,null]}`, "-from 9 -keep-to-gap", "the next one gets LSN 9:"},
@@ -270,9 +284,13 @@ func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
 			require.Contains(t, imported(t, c.in, strings.Fields(c.flags)...)+"\n", c.want, "%s of %s", c.flags, c.in)
 		}
 		for _, c := range []struct{ in, flags, want string }{
-			{saved, "-to 5", "ends before LSN 5. New records get the LSNs from 5 on"},
-			{saved, "-to 20", "ends before LSN 20. New records get the LSNs from 10 on"},
-			{without(`"lsn":9`), "", "ends before LSN 9. New records get the LSNs from 9 on"},
+			{saved, "-to 5", "up to LSN 5. New records get the LSNs from 5 on"},
+			{saved, "-to 20", "up to LSN 20. New records get the LSNs from 10 on"},
+			{without(`"lsn":9`), "", "up to LSN 9. New records get the LSNs from 9 on"},
+			{saved, "-from 1", "the input lacks records 1 to 2"},
+			{saved, "-from 3 -partial -json", `"left_out":0}`},
+			{without(`"end"`), "-partial", "The input was cut off"},
+			{"\xff\xfe{\x00\"", "-partial -json", `"cut":true`},
 		} {
 			require.Contains(t, walctl(vfs.NewMem(), c.in, strings.Fields("import - copy "+c.flags)...).out, c.want)
 		}

@@ -74,3 +74,8 @@ func TestAppendSearchesAFileToItsEnd(t *testing.T) {
 		require.Equal(t, "a\r", walctl(fsys, "", "cat", dir, "1").out)
 	}
 }
+
+func TestABadFlagPrintsItsCauseWithoutTheWholeHelp(t *testing.T) {
+	r := walctl(vfs.NewMem(), "", "dump", "-from", "1,000", dir)
+	require.Regexp(t, `^invalid value .*comma.*\nwant: walctl dump .*\nsee: walctl help dump\n$`, r.errors)
+}

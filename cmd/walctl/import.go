@@ -35,8 +35,9 @@ A batch that is not complete is left out, unless you pass -renumber. If IN ends 
 -from N, the log is empty, and its next record gets the LSN N.
 
 import refuses an IN that was cut off. JSON may lack both the first and the last line
-of an export, as after jq 'select(.data)', but not just one. Then import cannot notice
-a cut. JSON may be in UTF-8 or UTF-16.
+of an export, but not just one. Then import cannot notice a cut. A filter must keep the
+other lines without "data": they have the metas, the gaps and the snapshot. JSON may
+be in UTF-8 or UTF-16.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
 refuses to make a log with which the node cannot start.
@@ -45,6 +46,7 @@ The files get their owner and mode from DIR, as after Open. If you are root, fir
 create DIR for the user of the program.`,
 	examples: []example{
 		{"walctl import saved.wal /var/lib/db/wal.new", "makes a log of what recover has saved"},
+		{"walctl export DIR - | walctl import -from 4711 - NEW", "makes a log of the newest records"},
 	},
 	prints: []any{importedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
@@ -69,6 +71,8 @@ type importedLine struct {
 	LeftOut int         `json:"left_out" doc:"records of IN that the log does not have"`
 	OldMeta bool        `json:"old_meta,omitempty" doc:"true: a newer meta may have been lost before the end of the log"`
 	Reuses  segment.LSN `json:"reuses,omitempty" doc:"the log ends early: the saved log or -to has LSNs up to this one, which new records get again"`
+	Lacks   segment.LSN `json:"lacks,omitempty" doc:"the log begins after -from: IN has no record from this LSN to the one before first"`
+	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
 }
 
 func (l importedLine) String() string {
@@ -76,8 +80,14 @@ func (l importedLine) String() string {
 	if l.LeftOut > 0 {
 		s += fmt.Sprintf("; %s of the input left out", count(l.LeftOut, "record"))
 	}
+	if l.Lacks != 0 {
+		s += fmt.Sprintf("\nThe log begins after -from, because the input lacks %s.", span(l.Lacks, l.First-1))
+	}
+	if l.Cut {
+		s += "\nThe input was cut off. New records may get LSNs that the saved log had."
+	}
 	if l.Reuses != 0 {
-		s += fmt.Sprintf("\nThe log ends before LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
+		s += fmt.Sprintf("\nThe saved log or -to goes up to LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
 	}
 	if l.OldMeta {
 		s += "\nIts meta may be an old one, since a newer one may be lost. Do not start a raft node with it."
@@ -104,6 +114,7 @@ type importer struct {
 	read    int         // records
 	end     segment.LSN // the LSN before which a gap or -to has ended the log; 0: none has
 	oldMeta bool        // there was a gap after the last meta
+	cut     bool        // the input was cut off
 	written int
 }
 
@@ -142,7 +153,10 @@ func (i *importer) run(path, dir string) error {
 	if err := i.shop.finish(i.make(r)); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	line := importedLine{Dir: dir, First: i.log.FirstLSN(), Last: i.log.LastLSN(), LeftOut: i.read - i.written, OldMeta: i.oldMeta && i.log.Meta() != nil}
+	line := importedLine{Dir: dir, First: i.log.FirstLSN(), Last: i.log.LastLSN(), LeftOut: i.read - i.written, OldMeta: i.oldMeta && i.log.Meta() != nil, Cut: i.cut}
+	if i.from < line.First {
+		line.Lacks = i.from
+	}
 	wanted := i.to
 	if wanted == math.MaxUint64 {
 		wanted = max(r.Next(), 1) - 1
@@ -216,9 +230,9 @@ func (i *importer) fill(r *stream.Reader) error {
 			return err
 		}
 	}
-	if isCut := errors.Is(err, stream.ErrCutOff); isCut && !i.partial {
+	if i.cut = errors.Is(err, stream.ErrCutOff); i.cut && !i.partial {
 		return fmt.Errorf("%w; if you want the records that it has, pass -partial", err)
-	} else if !isCut && err != io.EOF {
+	} else if !i.cut && err != io.EOF {
 		return err
 	}
 	if i.open && !i.renumber { // it is not complete

@@ -161,12 +161,14 @@ func (t *tool) dispatch(args []string) (int, error) {
 	}
 	flags, do := t.prepare(c)
 	flags.SetOutput(t.stderr)
-	flags.Usage = func() { c.describe(t.stderr, flags) }
+	flags.Usage = func() {} // the whole help would scroll an error away
 	rest, err := parse(flags, args[1:])
 	switch {
 	case errors.Is(err, flag.ErrHelp):
+		c.describe(t.stderr, flags)
 		return exitSound, nil
 	case err != nil:
+		fmt.Fprintf(t.stderr, "want: %s\nsee: walctl help %s\n", c.usage(flags), c.name)
 		return exitError, errUsage
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))

@@ -282,10 +282,13 @@ type savedBytes struct {
 	Old    []byte `json:"old"`
 }
 
+// savedPrefix begins the name of the file.
+const savedPrefix = ".repaired-"
+
 // save makes bytes durable in the file.
 func (s *saved) save(path string, off int64, old []byte) error {
 	if s.file == nil {
-		s.path = filepath.Join(s.dir, ".repaired-"+time.Now().UTC().Format("20060102T150405.000000000"))
+		s.path = filepath.Join(s.dir, savedPrefix+time.Now().UTC().Format("20060102T150405.000000000"))
 		file, err := s.fsys.Create(s.path)
 		if err != nil {
 			return err

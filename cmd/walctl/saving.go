@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
@@ -184,6 +185,8 @@ func (s *saving) write(p recovery.Piece) error {
 // refuseGap returns nil if the stream is to have the gap.
 func (s *saving) refuseGap(gap recovery.Piece) error {
 	switch {
+	case s.whole && errors.Is(gap.Why, fs.ErrPermission): // no record is lost
+		return gap.Why
 	case s.whole && gap.Why != errTruncated && s.isDamage(gap):
 		return adviseRecover(fmt.Errorf("%s: %w", gapText(gap), gap.Why))
 	case (s.whole || gap.Why == errTruncated) && !s.began && s.tries < savingTries:

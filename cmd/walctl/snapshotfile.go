@@ -135,7 +135,9 @@ func (s *importedSnapshot) complete(log *wal.Log, from string) error {
 		return fmt.Errorf("%w, and the log would have %s: let the node join its group again as a new node. %s", err, span(first, last), anyway)
 	}
 	name, ok := raftfile.Named(meta)
-	if !ok {
+	if !ok && from != "" {
+		return errors.New("-snapshot is for the log of an etcdraft node, but no meta of this log names a snapshot")
+	} else if !ok {
 		return nil
 	}
 	if err := s.copy(from); err != nil {

@@ -18,6 +18,9 @@ const mark = "\xef\xbb\xbf"
 // ErrForm matches the errors about the encoding or the line ends of a text.
 var ErrForm = errors.New("text in an unclear form")
 
+// ErrHalfCharacter means that a text in UTF-16 is cut off. It matches [ErrForm].
+var ErrHalfCharacter error = formError("the text is in UTF-16, and ends within a character")
+
 type formError string
 
 func (e formError) Error() string      { return string(e) }
@@ -105,8 +108,12 @@ type utf16Reader struct {
 	in    *bufio.Reader
 	order binary.ByteOrder
 	out   bytes.Buffer
+	last  rune
 	err   error // follows out
 }
+
+// narrowCRLF is a CRLF of two bytes, read as little-endian UTF-16. Unicode has no such character.
+const narrowCRLF = 0x0a0d
 
 // Read waits for in only if it has nothing to return.
 func (u *utf16Reader) Read(p []byte) (int, error) {
@@ -133,7 +140,9 @@ func (u *utf16Reader) next() (rune, error) {
 		b, err = u.in.Peek(4)
 	}
 	if err == io.EOF && len(b) > 0 {
-		return 0, formError("the text is in UTF-16, and ends within a character")
+		return 0, ErrHalfCharacter
+	} else if err == io.EOF && u.last == narrowCRLF && u.order == binary.LittleEndian {
+		return 0, formError("the text begins in UTF-16, and ends in another encoding: save it as UTF-8")
 	} else if err != nil {
 		return 0, err
 	}
@@ -143,6 +152,7 @@ func (u *utf16Reader) next() (rune, error) {
 			return 0, formError("the text is in UTF-16, and has half of a surrogate pair")
 		}
 	}
+	u.last = r
 	_, err = u.in.Discard(len(b))
 	return r, err
 }

@@ -85,6 +85,7 @@ func TestUnclearTextIsRefusedByName(t *testing.T) {
 		le("привет\r\nмир\r\n"):     "UTF-16 without",
 		be("你好世界\n再见朋友\n"):          "UTF-16 without",
 		"\xff\xfe\x00\x00a":         "UTF-32",
+		le(mark+"a\r\n") + "bc\r\n": "another encoding",
 		le(mark+"a\n") + "b":        "within a character",
 		le(mark) + "\x00\xd8a\x00":  "surrogate",
 		le(mark) + "a\x00\x00\xd8a": "within a character",

@@ -166,7 +166,7 @@ func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	var l object
 	var wrong *json.UnmarshalTypeError
 	switch err := r.objects.Decode(&l); {
-	case err == io.ErrUnexpectedEOF:
+	case err == io.ErrUnexpectedEOF, errors.Is(err, human.ErrHalfCharacter):
 		return p, false, ErrCutOff
 	case err == io.EOF && r.begun:
 		return p, false, fmt.Errorf("%w: the last line of the export is missing", ErrCutOff)
@@ -219,7 +219,7 @@ func (r *Reader) note(l line) (err error) {
 	case l.Snapshot != nil:
 		_, err = r.Snapshot.Write(l.Snapshot)
 	case l.Next == 0:
-		err = errors.New(`an object without "data", "meta", "lost" or "next": a filter can drop it with select(.data)`)
+		err = errors.New(`an object without "data", "meta", "lost" or "next": remove that line`)
 	}
 	return err
 }
