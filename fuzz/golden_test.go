@@ -32,10 +32,10 @@ var update = flag.Bool("update", false, "write the seeds of the fuzz targets aga
 
 // goldenVersion begins the names of the golden logs that this version writes: that of
 // the format, and a letter.
-const goldenVersion = "1a"
+const goldenVersion = "1b"
 
 // goldenLogs are how many were written, by version.
-var goldenLogs = map[string]int{"1a": 14}
+var goldenLogs = map[string]int{"1a": 14, "1b": 14}
 
 var goldenDir = filepath.Join("testdata", "golden")
 

@@ -195,7 +195,8 @@
 //	56   time       i64   nanoseconds since 1970
 //	64   incompat   u64   as in the header
 //	72   compat     u64   as in the header; bit 0 GIVENUP: the segments between id and
-//	                      this one were given up as damaged, not truncated
+//	                      this one were given up as damaged, not truncated; bit 1
+//	                      TRUNCATES: a truncation at the back or a reset began it
 //	80   -          48    zero
 //
 // If id is 0, salt to last are 0 too, and irregular is the segment's own id. Otherwise:

@@ -6,6 +6,9 @@ import "encoding/binary"
 // up the segments between its predecessor and it. Their files are kept, not deleted. Section 5.
 const CompatGivenUp = 1 << 0
 
+// CompatTruncates is a bit of [Opening.Compat]: a truncation at the back or a reset began the segment.
+const CompatTruncates = 1 << 1
+
 const (
 	openingSize = 128
 	sealSize    = 64

@@ -33,8 +33,9 @@ import (
 //
 // A read-only log can make checkpoints too, also while another process writes the log. That process
 // does not notice. The copy ends with the last record that the writer has written when Checkpoint
-// looks at the log, even if no sync of the writer has covered it yet. Checkpoint then links only
-// sealed segments, and copies the others.
+// looks at the log, even if no sync of the writer has covered it yet. If the log has a torn or
+// ambiguous tail, the copy ends before that: see [Log.Recovery]. Checkpoint then links only sealed
+// segments, and copies the others.
 //
 // To restore the log, put a copy of dir in its place, or open dir itself. The first Open for
 // writing needs some space, and returns ErrNoSpace if there is none. It makes an ordinary log of
@@ -47,8 +48,8 @@ import (
 //   - [ErrLocked]: dir is open for writing, or it is the directory of this log.
 //   - [ErrNoSpace]: the disk of the log or that of dir is full.
 //   - [ErrClosed]: Close was called. It also ends a Checkpoint that runs.
-//   - [CorruptError]: the log is damaged, and dir has no sound copy of that segment. Or the earlier
-//     checkpoint is too damaged to compare it with the log. The path says which.
+//   - [CorruptError]: the log is damaged, or the earlier checkpoint is too damaged to compare it
+//     with the log. The path says which.
 //   - An error of [Log.Rotate], or of the file system.
 func (l *Log) Checkpoint(dir string) (last LSN, err error) { return l.checkpoint(dir, Sidecar{}) }
 

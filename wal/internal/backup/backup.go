@@ -79,7 +79,6 @@ type image struct {
 type part struct {
 	end     segment.Pin // how much the checkpoint needs of it
 	opening segment.Opening
-	base    segment.LSN
 }
 
 // needs reports whether the file with that name is a segment or the sidecar of img.

@@ -187,6 +187,17 @@ func TestLossIsRefused(t *testing.T) {
 			s.backUp("copy")
 			s.restore("older")
 		},
+		"restored to a sealed segment, and an id is skipped": func(s *scene) {
+			s.fill(5)
+			_, err := s.Checkpoint("older")
+			s.ok(err)
+			s.fill(5)
+			s.backUp("copy")
+			empty := filesIn(s.t, s.disk, "log")[segment.Name(2)][:segment.HeaderSize]
+			create(s.t, s.disk, segment.Path("older", 2), empty) // as a crash in its first Open leaves it
+			s.restore("older")
+		},
+		"restored, and truncated": restored(false, func(s *scene) { s.fill(1); s.ok(s.TruncateBack(3)) }),
 		"only a meta": func(s *scene) {
 			s.fill(5)
 			s.backUp("older")
@@ -246,7 +257,13 @@ func TestTruncationIsFollowed(t *testing.T) {
 		"reset to the first LSN":        func(s *scene) { s.ok(s.Reset(1)) },
 		"reset to an LSN of the backup": func(s *scene) { s.ok(s.Reset(7)) },
 		"front beyond the backup":       func(s *scene) { s.ok(s.Rotate()); s.fill(2); s.ok(s.TruncateFront(12)) },
-		"restore of the backup itself":  func(s *scene) { s.restore("copy") },
+		"back to where a run has ended": func(s *scene) {
+			s.crash((*vfs.State).Newest, func() {})
+			s.fill(2)
+			s.backUp("copy")
+			s.ok(s.TruncateBack(10))
+		},
+		"restore of the backup itself": func(s *scene) { s.restore("copy") },
 	} {
 		play(t, name, func(s *scene) {
 			s.fill(5)

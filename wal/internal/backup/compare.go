@@ -21,9 +21,11 @@ import (
 //	TruncateFront  the source begins after the last record of the target
 //	TruncateBack   the last segment that both have still has the target's bytes, after its end. A
 //	               recovery clears those bytes, and an older copy never had them
-//	Reset          the oldest segment of the source follows none
+//	Reset          the oldest segment of the source began with it
 //
-// In each case the next segment of the source must be newer than all of the target.
+// In each case the next segment of the source must be newer than all of the target. After a
+// TruncateBack or a Reset it must also have [segment.CompatTruncates], since a restored log may skip
+// ids too.
 
 // foreign returns the error for a target that the source must not replace.
 func foreign(format string, args ...any) error {
@@ -100,68 +102,51 @@ func (t *target) guessFront(log segment.LogID) (old segment.Front, err error) {
 
 // compareSegments goes back from the end of old to the last segment that the source has too.
 func (t *target) compareSegments(img *image, old segment.Front) error {
-	more, synced := false, false // of the segments that only the target has
+	more := false // the segments that the source lacks have a record or a meta
 	for end := old.End; end.ID >= max(old.Oldest, 1); {
 		if at, found := img.find(end.ID); found {
-			return t.compareShared(img.parts[at:], old, end, more, synced)
+			return t.compareShared(img.parts[at:], old, end, more)
 		}
 		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil {
 			return err
 		}
-		more, synced = more || c.newest > 0, synced || c.synced
-		end = c.first.Prev
+		more, end = more || c.newest > 0, c.first.Prev
 	}
-	// If a recovery finds no segment, the next one also follows none. It has the same first LSN.
-	// No recovery removes a segment that was synced.
-	if p := img.parts[0]; p.opening.Prev.ID == 0 && p.mayTruncate(old) && (synced || p.base != old.First) {
+	if img.parts[0].truncates(old) { // a Reset, or a TruncateBack and then a TruncateFront
 		return nil
 	}
 	return newer(old)
 }
 
-// mayTruncate reports whether p may begin with a truncation of old.
-func (p part) mayTruncate(old segment.Front) bool {
-	return p.end.ID > old.End.ID && p.opening.Compat&segment.CompatGivenUp == 0
+// truncates reports whether p began with a truncation, and is newer than old.
+func (p part) truncates(old segment.Front) bool {
+	return p.end.ID > old.End.ID && p.opening.Compat&segment.CompatTruncates != 0
 }
 
-// compareShared compares the segment parts[0], which the target has up to end. more says that
-// later segments of the target have records or metas, and synced that one of them was durable.
-func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more, synced bool) error {
+// compareShared compares the segment parts[0], which the target has up to end. more says that the
+// later segments of the target have a record or a meta.
+func (t *target) compareShared(parts []part, old segment.Front, end segment.Pin, more bool) error {
 	ours := parts[0].end
 	if ours.Salt != end.Salt {
 		return newer(old)
 	}
-	cut := false // the source ends before a record or a meta that the target has in this segment
 	if ours.Length < end.Length {
 		c, err := t.scanFile(t.lock, t.dir, end)
 		if err != nil && !errors.Is(err, segment.ErrCorrupt) {
 			return err
 		}
-		cut = err != nil || c.newest >= ours.Length // damage may hide a record
+		more = more || err != nil || c.newest >= ours.Length // damage may hide a record
 	}
 	switch {
-	case !cut && !more:
+	case !more:
 		return nil
-	case len(parts) == 1 || !parts[1].mayTruncate(old) || ours.Length > end.Length:
+	case len(parts) == 1 || !parts[1].truncates(old) || ours.Length > end.Length:
 		return newer(old)
 	}
 	parts[0].end = end // the earlier checkpoint needs that much until the new one counts
-	return t.provesTruncation(old, end, cut, synced)
-}
-
-// provesTruncation returns nil if the source still has the bytes of a segment up to end. Unless
-// the truncation has cut records or metas off there, a seal must show that the source once had the
-// next segment. Its id does not: a copy of a log in use has the file that was ready for it. A
-// closed log has none. So after a Close it is enough that no recovery can have removed the next one.
-func (t *target) provesTruncation(old segment.Front, end segment.Pin, cut, synced bool) error {
-	c, err := t.scanFile(t.src.FS, t.src.Dir, end)
-	proved := cut || c.sealed
-	if err == nil && !proved {
-		c, err = t.scanFile(t.src.FS, t.src.Dir, segment.Pin{ID: end.ID})
-		proved = c.closed && synced
-	}
-	if errors.Is(err, segment.ErrCorrupt) || err == nil && !proved {
+	_, err := t.scanFile(t.src.FS, t.src.Dir, end)
+	if errors.Is(err, segment.ErrCorrupt) { // the source has lost bytes before it was truncated
 		return newer(old)
 	}
 	return err

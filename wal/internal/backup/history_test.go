@@ -57,8 +57,7 @@ type saved struct {
 
 	// What has happened since the copy was made.
 	lost    bool // the log was restored, or may have lost records
-	dropped bool // a rewind may have left no trace, or TruncateFront may have removed it
-	young   bool // its newest segment may have no watermark, which says that it was durable in the log
+	dropped bool // TruncateFront may have removed the segment that notes a rewind
 }
 
 type history struct {
@@ -72,7 +71,6 @@ type history struct {
 	disk    *vfs.Crash
 	log     *wal.Log
 	rewinds []rewind
-	ends    []wal.LSN // at which a segment may end without a seal
 	targets [2]*saved
 	copies  []*saved // by other tools
 
@@ -128,7 +126,7 @@ func (h *history) fs() wal.FS {
 func (h *history) open() error {
 	l, err := wal.Open("log", &wal.Options{FS: h.fs(), SegmentSize: wal.MinSegmentSize, Sync: h.policy})
 	if err == nil {
-		h.log, h.ends = l, append(h.ends, l.LastLSN())
+		h.log = l
 	}
 	return err
 }
@@ -168,10 +166,6 @@ func (h *history) truncateBack() {
 	if last := h.someLSN(); last < h.log.LastLSN() {
 		require.NoError(h.t, h.log.TruncateBack(last))
 		h.rewinds = append(slices.Clip(h.rewinds), rewind{h.step, last})
-		for _, s := range h.targets {
-			s.dropped = s.dropped || slices.Contains(h.ends, last)
-		}
-		h.ends = append(h.ends, last)
 	}
 }
 
@@ -305,8 +299,8 @@ func (h *history) makeTrouble(s *saved) trouble {
 // backUp backs the log up to one of the targets, and checks the outcome.
 func (h *history) backUp(target int, crashes bool) {
 	t, s := h.t, h.targets[target]
-	beside, young := h.oneIn(2), h.oneIn(2)
-	if !young {
+	beside := h.oneIn(2)
+	if h.oneIn(2) {
 		h.write()
 		require.NoError(t, h.log.Sync())
 		h.write() // its watermark notes the sync
@@ -350,7 +344,7 @@ func (h *history) backUp(target int, crashes bool) {
 	h.count("success despite damage", tr.name == "corrupt")
 	h.count("success after a rewind", s.view != nil && !slices.Equal(s.rewinds, h.rewinds))
 	h.count("success after a restore", s.view != nil && s.lost)
-	*s = saved{dir: s.dir, view: got, rewinds: h.rewinds, young: young}
+	*s = saved{dir: s.dir, view: got, rewinds: h.rewinds}
 }
 
 func (h *history) count(outcome string, happened bool) {
@@ -392,7 +386,7 @@ func (h *history) checkFailure(s *saved, tr trouble, err error, before map[strin
 	switch refused := errors.Is(err, fs.ErrExist) && s.view != nil; {
 	case refused && (s.lost || tr.name == "corrupt"):
 		h.counts["refused"]++
-	case refused && rewound && (s.dropped || s.young):
+	case refused && rewound && s.dropped:
 		h.counts["refused: a rewind without a trace"]++
 	default:
 		require.True(h.t, tr.want != nil && errors.Is(err, tr.want), "the backup fails without a reason: %v", err)

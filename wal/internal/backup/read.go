@@ -59,7 +59,7 @@ func (t *target) readParts(front segment.Front) (parts []part, err error) {
 		err = t.read(t.src.FS, segment.Path(t.src.Dir, end.ID), func(f *file) error {
 			s, err := f.head(end)
 			if err == nil {
-				parts, end = append(parts, part{end, s.First.Opening, s.First.Base}), s.First.Prev
+				parts, end = append(parts, part{end, s.First.Opening}), s.First.Prev
 			}
 			return err
 		})
@@ -75,9 +75,6 @@ type contents struct {
 	end    segment.Pin // of the bytes that verify
 	meta   []byte      // in force at the end
 	newest int64       // offset of the last record or meta after the opening; 0: there is none
-	synced bool        // a watermark or a seal says that the opening was durable
-	closed bool        // the last group is the mark of a Close
-	sealed bool        // a seal follows the end
 }
 
 // scanFile is scan for the segment in dir.
@@ -107,9 +104,7 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 		return c, &segment.CorruptError{Path: f.path, Offset: c.end.Length, LSN: c.end.Last + 1,
 			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}
 	}
-	_, _, c.sealed, err = s.ReadSeal(c.end.Length, f.size)
-	c.synced = c.synced || c.sealed
-	return c, err
+	return c, nil
 }
 
 // walk moves sc through the segment s, until the scan ends or comes to a seal.
@@ -117,8 +112,6 @@ func walk(sc *segment.Scanner, s *segment.File) contents {
 	c := contents{log: s.Header.Log, first: s.First, end: segment.Pin{ID: s.Header.ID, Salt: s.Header.Salt}}
 	for step := sc.Next(); step != segment.StepEnd && sc.Group().Kind != segment.KindSeal; step = sc.Next() {
 		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
-		c.synced = c.synced || sc.Group().Durable > segment.HeaderSize
-		c.closed = sc.Group().Flags&segment.FlagClean != 0
 		if f := sc.Frame(); step == segment.StepFrame {
 			if f.Type == segment.TypeMeta {
 				c.meta = append(c.meta[:0], f.Data...)

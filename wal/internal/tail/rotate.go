@@ -35,6 +35,9 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 	if pin.ID == 0 || pin.ID != h.ID-1 {
 		opening.Irregular = h.ID
 	}
+	if o.truncates() {
+		opening.Compat |= segment.CompatTruncates
+	}
 	base := t.written.last + 1
 	if o != nil {
 		base = o.First
