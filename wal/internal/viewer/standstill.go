@@ -69,7 +69,7 @@ func (v *Viewer) search() {
 	}
 	x := t.X
 	found, err := new(segment.Scanner).Claims(&segment.File{ReaderAt: file, Header: t.Header}, x+8, info.Size)
-	if err != nil || found.Headers == 0 || s.left != 0 && found.Last <= s.left {
+	if err != nil || found.Headers == 0 || s.left != 0 && found.Last <= s.left && found.Durable <= x {
 		return
 	}
 	if _, ok := v.readTail(); ok && t.X == x { // the writer wrote these bytes before the group that was found
