@@ -315,14 +315,14 @@ func TestReadOnlyLogMeetsAFileThatIsUsedAgainOnItsWay(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			bubble(t, reusing, func(t *testing.T, l *testLog) {
-				l.fillSegments(5)
+				l.fillSegments(6)
 				synctest.Wait()
 				list := l.Segments()
 				met := false
 				v := l.viewOn(intercept(l.opts.FS, func(c vfs.Call) error {
-					if c.Op == vfs.Stat && c.Name == list[2].Path && !met {
+					if c.Op == vfs.Stat && c.Name == list[3].Path && !met {
 						met = true
-						for _, s := range list[2:4] {
+						for _, s := range list[3:5] {
 							l.truncateFront(s.First)
 							for synctest.Wait(); len(l.spares()) > 0; synctest.Wait() {
 								l.fill(1)
@@ -331,10 +331,10 @@ func TestReadOnlyLogMeetsAFileThatIsUsedAgainOnItsWay(t *testing.T) {
 					}
 					return nil
 				}))
-				got, err := read(v, list[4].First)
+				got, err := read(v, list[5].First)
 				require.True(t, met)
 				require.NoError(t, err)
-				require.Equal(t, l.want[list[4].First], got)
+				require.Equal(t, l.want[list[5].First], got)
 			})
 		})
 	}
