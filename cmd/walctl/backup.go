@@ -75,6 +75,7 @@ type backup struct {
 
 	shown  *progress
 	done   backupLine
+	lacks  string          // a line about records at the end of DIR that are not copied
 	byCopy map[string]bool // for each temporary file: it was copied, not linked
 }
 
@@ -101,6 +102,7 @@ func (b *backup) run() error {
 	if err != nil {
 		return fmt.Errorf("backup: %s cannot be opened: %w", b.out, err)
 	}
+	fmt.Fprint(b.stderr, b.lacks)
 	b.nameStrays(plan.Meta)
 	b.done.Out, b.done.First, b.done.Last, b.done.Segments = b.out, plan.Report.First, last, len(plan.Chain)
 	return b.put(b.done)
@@ -112,6 +114,9 @@ func (b *backup) copy() (last segment.LSN, err error) {
 		return 0, err
 	}
 	last, err = l.CheckpointWith(b.out, wal.Sidecar{Named: raftfile.Named, Is: raftfile.IsName, Verify: raftfile.Verify})
+	if r := l.Recovery(); err == nil && r.Tail != recovery.TailClean && r.LostTo > last && last == r.Last {
+		b.lacks = fmt.Sprintf("walctl: backup: the end of %s does not verify, so the backup lacks %s: see \"walctl verify\"\n", b.dir, span(last+1, r.LostTo))
+	}
 	return last, errors.Join(err, l.Close())
 }
 

@@ -42,3 +42,11 @@ func TestBackupNamesTheFilesThatItLeavesOut(t *testing.T) {
 	require.Zero(t, r.exit)
 	require.Equal(t, "walctl: backup: log/notes.txt is not part of the log, and was not copied\n", withSlashes(r.errors))
 }
+
+func TestBackupNamesTheRecordsOfATailThatItLacks(t *testing.T) {
+	fsys := crashed(t, "one", "two", "three")
+	flip(t, fsys, path(1), "three")
+	r := walctl(fsys, "", "backup", dir, "copy")
+	require.Zero(t, r.exit)
+	require.Contains(t, r.errors, "the backup lacks record 3")
+}
