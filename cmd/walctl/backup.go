@@ -75,7 +75,7 @@ type backup struct {
 
 	shown  *progress
 	done   backupLine
-	lacks  string          // a line about records at the end of DIR that are not copied
+	before wal.Report      // of DIR, before the copy
 	byCopy map[string]bool // for each temporary file: it was copied, not linked
 }
 
@@ -102,8 +102,7 @@ func (b *backup) run() error {
 	if err != nil {
 		return fmt.Errorf("backup: %s cannot be opened: %w", b.out, err)
 	}
-	fmt.Fprint(b.stderr, b.lacks)
-	b.nameStrays(plan.Meta)
+	b.nameLeftOut(last, plan.Meta)
 	b.done.Out, b.done.First, b.done.Last, b.done.Segments = b.out, plan.Report.First, last, len(plan.Chain)
 	return b.put(b.done)
 }
@@ -114,18 +113,20 @@ func (b *backup) copy() (last segment.LSN, err error) {
 		return 0, err
 	}
 	last, err = l.CheckpointWith(b.out, wal.Sidecar{Named: raftfile.Named, Is: raftfile.IsName, Verify: raftfile.Verify})
-	if r := l.Recovery(); err == nil && r.Tail != recovery.TailClean && r.LostTo > last && last == r.Last {
-		b.lacks = fmt.Sprintf("walctl: backup: the end of %s does not verify, so the backup lacks %s: see \"walctl verify\"\n", b.dir, span(last+1, r.LostTo))
-	}
+	b.before = l.Recovery()
 	return last, errors.Join(err, l.Close())
 }
 
-// nameStrays names the files in DIR that the backup, which has this meta, leaves out.
-func (b *backup) nameStrays(meta []byte) {
+// nameLeftOut names the records and files in DIR that the backup leaves out. It ends with record last,
+// and has this meta.
+func (b *backup) nameLeftOut(last segment.LSN, meta []byte) {
 	plan, err := recovery.Examine(recovery.Config{FS: b.fsys, Dir: b.dir, Live: true})
 	if err != nil {
 		fmt.Fprintf(b.stderr, "walctl: backup: cannot tell whether %s has files that are not part of the log: %v\n", b.dir, err)
 		return
+	}
+	if r := plan.Report; r.Last == last && r.LostTo > last && r.LostTo == b.before.LostTo { // a write would have ended meanwhile
+		fmt.Fprintf(b.stderr, "walctl: backup: the end of %s does not verify, so the backup lacks %s: see \"walctl verify\"\n", b.dir, span(last+1, r.LostTo))
 	}
 	_, isNode := raftfile.Named(meta)
 	for _, name := range plan.Report.Strays {
