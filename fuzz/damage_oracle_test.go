@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -164,6 +165,11 @@ func (w *damageWorker) lookAt(d damaged) (o outcome, j judged, bad string) {
 				_ = file.Close()
 			}
 		}
+	}
+	if j.lost && o.byFull == nil && o.byOpen != nil && o.tail == recovery.TailAmbiguous {
+		// The second decoder flips no bit back. Open has done so in memory, and has found proof of the loss.
+		j.class, j.lost = refused, false
+		return o, j, o.wrong
 	}
 	return o, j, w.check(d, o, j)
 }

@@ -287,7 +287,10 @@ func (w *damageWorker) observeRepair(log *wal.Log, before recovery.Report, o out
 	}
 	read := outcome{}
 	w.read(log, o.last+1, o.repaired, &read)
-	if err := log.Close(); err != nil || o.repaired < o.last || read.wrong != "" || read.byScan != nil {
+	// If the files were refused, the repair may bring back a truncation, or show damage in an older segment.
+	fewer := o.repaired < o.last && o.class != refused
+	unread := read.byScan != nil && (o.class != refused || read.byScan.Path == log.Recovery().Flipped[0].Path)
+	if err := log.Close(); err != nil || fewer || unread || read.wrong != "" {
 		o.wrong = fmt.Sprintf("after a repair: last %d, %v, Close: %v", o.repaired, read, err)
 	}
 	return o

@@ -204,7 +204,9 @@ func (w *wreck) opens() bool {
 			w.Errorf("the log is whole, but not record %d: %v", r.LSN, err)
 			break
 		}
-		if !has(repaired, refdecoder.Record{LSN: uint64(r.LSN), Data: r.Data}) {
+		// Open looks for a flipped bit in larger records than repairAll does.
+		got := refdecoder.Record{LSN: uint64(r.LSN), Data: r.Data}
+		if !has(repaired, got) && (len(l.Recovery().Flipped) == 0 || !has(w.sound, got)) {
 			w.Errorf("the log is whole, but record %d is another one", r.LSN)
 		}
 	}

@@ -64,7 +64,7 @@ func (p *Plan) Steps() []string {
 		lines = append(lines, next)
 	}
 	if p.Front.Ended {
-		lines = append(lines, "write both slots of "+segment.FrontName+", which then ends the log no more")
+		lines = append(lines, "write both slots of "+segment.FrontName+", so that it no longer ends the log")
 	}
 	for _, s := range p.quarantine {
 		lines = append(lines, s.String())

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -30,61 +29,107 @@ type Place struct {
 }
 
 // examineUnflipped is [Examine], after it has flipped back the bits that explain an ambiguous tail.
+// It tries them in memory first, so a log that is refused stays as it is.
 func examineUnflipped(cfg Config) (*Plan, []Place, error) {
-	var flipped []Place
-	for {
-		p, err := Examine(cfg)
-		if err != nil || len(flipped) == flipsMost || !p.mayUnflip() {
-			return p, flipped, err
+	trial := cfg
+	if cfg.Mode == PointInTime { // in that mode, any damage begins the tail
+		trial.Mode = Strict
+	}
+	p, view, err := tryFlips(trial)
+	if err != nil {
+		return nil, nil, err
+	}
+	if p.refusal != nil {
+		view.places = nil
+	}
+	for i, at := range view.places {
+		if err := writeSynced(view.FS, at.Path, view.right[i:i+1], at.Off); err != nil {
+			return nil, nil, fmt.Errorf("recovery: flip a bit in the tail back: %w", err)
 		}
-		off, ok, err := p.unflip()
+	}
+	if p.cfg.FS = view.FS; trial.Mode != cfg.Mode {
+		p, err = Examine(cfg)
+	}
+	return p, view.places, err
+}
+
+// tryFlips returns a view in which the flipped bits of an ambiguous tail are right, and its plan.
+func tryFlips(cfg Config) (*Plan, *unflipped, error) {
+	p, err := Examine(cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	view := &unflipped{FS: p.cfg.FS}
+	cfg.FS = view
+	for p.cut.tail == TailAmbiguous && cfg.Mode != Paranoid && len(view.places) < flipsMost {
+		off, right, ok, err := p.findFlip()
 		if err != nil {
-			return nil, nil, fmt.Errorf("recovery: look for a flipped bit in the tail, and flip it back: %w", err)
+			return nil, nil, fmt.Errorf("recovery: look for a flipped bit in the tail: %w", err)
 		}
 		if !ok {
-			return p, flipped, nil
+			break
 		}
-		flipped = append(flipped, Place{p.cut.path, off})
+		view.places, view.right = append(view.places, Place{p.cut.path, off}), append(view.right, right)
+		if p, err = Examine(cfg); err != nil {
+			return nil, nil, err
+		}
 	}
+	return p, view, nil
 }
 
-// mayUnflip reports whether the tail is ambiguous, and whether that may be all that is wrong. The
-// log may be refused because it ends too early, or because FRONT names a segment whose opening group is
-// that tail.
-func (p *Plan) mayUnflip() bool {
-	elsewhere := func(e *segment.CorruptError) bool { return e.Path != p.cut.path || p.cut.off != segment.HeaderSize }
-	found := p.Report.Corruptions
-	if p.overall {
-		found = found[:len(found)-1]
-	}
-	return p.cut.tail == TailAmbiguous && p.cfg.Mode != Paranoid && !slices.ContainsFunc(found, elsewhere)
-}
-
-// unflip looks for one bit that makes the first damage in the file of the tail verify. It flips that
-// bit back, and syncs the file.
-func (p *Plan) unflip() (off int64, ok bool, err error) {
+// findFlip looks for one bit that makes the first damage in the file of the tail verify. It returns
+// the offset of that byte, and its right value.
+func (p *Plan) findFlip() (off int64, right byte, ok bool, err error) {
 	id, _ := segment.ParseName(filepath.Base(p.cut.path))
 	c, err := p.open(id)
 	if err != nil {
-		return 0, false, err
+		return 0, 0, false, err
 	}
 	defer c.close()
 	s := &p.scanner
 	for s.Start(&c.File, c.Size); s.Next() != segment.StepEnd; {
 	}
 	if stop := s.Stop(); stop.Kind == segment.StopRead {
-		return 0, false, stop.Err
+		return 0, 0, false, stop.Err
 	}
 	flip, ok, err := s.FindFlip(flipData)
 	if !ok {
-		return 0, false, err
+		return 0, 0, false, err
 	}
-	b := make([]byte, 1)
-	if _, err := c.ReadAt(b, flip.Off); err != nil {
-		return 0, false, err
+	var b [1]byte
+	_, err = c.ReadAt(b[:], flip.Off)
+	return flip.Off, b[0] ^ flip.Mask, err == nil, err
+}
+
+// unflipped is a file system whose files read as if some bytes were right.
+type unflipped struct {
+	vfs.FS
+	places []Place
+	right  []byte // for each place
+}
+
+func (u *unflipped) Open(path string, mode vfs.Mode) (vfs.File, error) {
+	file, err := u.FS.Open(path, mode)
+	if err != nil {
+		return nil, err
 	}
-	b[0] ^= flip.Mask
-	return flip.Off, true, writeSynced(p.cfg.FS, c.Path, b, flip.Off)
+	return unflippedFile{file, path, u}, nil
+}
+
+type unflippedFile struct {
+	vfs.File
+	path string
+	view *unflipped
+}
+
+func (f unflippedFile) ReadAt(b []byte, off int64) (int, error) {
+	n, err := f.File.ReadAt(b, off)
+	for i, at := range f.view.places {
+		if at.Path == f.path && off <= at.Off && at.Off < off+int64(n) {
+			b[at.Off-off] = f.view.right[i]
+		}
+	}
+	return n, err
 }
 
 // writeSynced writes b to the file at path, and syncs it.

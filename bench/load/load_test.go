@@ -54,7 +54,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 	}
 	var text, data bytes.Buffer
 	require.NoError(t, rep.Text(&text))
-	for _, w := range small() {
+	for _, w := range workloads {
 		require.Contains(t, text.String(), w.Name)
 	}
 	require.NoError(t, rep.JSON(&data))

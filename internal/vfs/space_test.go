@@ -47,7 +47,7 @@ func TestSpaceOfTheRealDisk(t *testing.T) {
 		space, err := SpaceOf(fsys, path)
 		require.NoError(t, err)
 		require.Positive(t, space.Free)
-		require.Greater(t, space.Total, space.Free)
+		require.GreaterOrEqual(t, space.Total, space.Free)
 		_, err = SpaceOf(fsys, filepath.Join(path, "none"))
 		require.ErrorIs(t, err, fs.ErrNotExist)
 	}

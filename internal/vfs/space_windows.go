@@ -8,8 +8,11 @@ import (
 )
 
 func osSpace(dir string) (Space, error) {
-	// The name of a network share must end with a backslash.
-	name, err := windows.UTF16PtrFromString(strings.TrimSuffix(filepath.Clean(dir), `\`) + `\`)
+	path := filepath.Clean(dir)
+	if strings.HasPrefix(path, `\\`) { // the name of a network share must end with a backslash
+		path = strings.TrimSuffix(path, `\`) + `\`
+	}
+	name, err := windows.UTF16PtrFromString(path)
 	var free, total uint64
 	if err == nil {
 		err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)
