@@ -320,3 +320,14 @@ func TestRescueBesideAWriterFindsNoDamage(t *testing.T) {
 		})
 	}
 }
+
+// TestRescueTakesTheFirstLSNFromTheOpening leaves nothing else that tells the LSNs of the newest segment.
+func TestRescueTakesTheFirstLSNFromTheOpening(t *testing.T) {
+	d := newDir(t)
+	one := d.root(1, 1, 8).sync()
+	two := one.next(2, 2).sync()
+	d.setFront(1, 1, 2)
+	one.remove()
+	two.rot(segment.HeaderSize + 8)
+	require.Equal(t, "lost 1-8 9-10", d.rescued())
+}

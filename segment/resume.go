@@ -2,6 +2,7 @@ package segment
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -96,6 +97,18 @@ func (s *Scanner) skipOne(off, bound int64, next LSN) bool {
 // span is a range of LSNs, both ends included.
 type span struct{ first, last LSN }
 
+// raisedBy returns the first LSN of the segment, if frame is its opening and names a higher one than
+// lsns has. That happens if the segment before is lost.
+func (lsns span) raisedBy(frame []byte) span {
+	if Type(frame[frmType]) != typeOpening || len(frame) < FrameHeaderSize+openingSize {
+		return lsns
+	}
+	if last := LSN(binary.LittleEndian.Uint64(frame[FrameHeaderSize+opnLast:])); last != 0 && lsns.last <= last && last < math.MaxUint64-1 {
+		return span{last + 1, last + 1}
+	}
+	return lsns
+}
+
 // findFrame moves to the frame at p if there is one that verifies and ends by bound. lsns are those
 // that its record can have or, if it is no record, the next one.
 func (s *Scanner) findFrame(p, bound int64, lsns span) bool {
@@ -109,7 +122,7 @@ func (s *Scanner) findFrame(p, bound int64, lsns span) bool {
 			s.search.spent += int64(len(b))
 			return false
 		}
-		s.land(p, s.after(p+int64(len(b)), bound, lsns))
+		s.land(p, s.after(p+int64(len(b)), bound, lsns.raisedBy(b)))
 		return true
 	}
 	for lsn := max(lsns.first, 1); lsn <= lsns.last; lsn++ {

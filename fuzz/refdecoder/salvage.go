@@ -82,8 +82,8 @@ func Salvage(front []byte, files map[string][]byte) []Record {
 	var found []Record
 	next := s.front.First
 	for _, p := range s.parts {
-		if len(p.places) == 0 && next != 0 { // so its LSNs follow those before
-			p.places = []place{{groupsOff, next}}
+		if first := max(next, p.toldFirst()); len(p.places) == 0 && first != 0 { // so its LSNs follow those before
+			p.places = []place{{groupsOff, first}}
 			p.read()
 		}
 		for _, at := range p.places {
@@ -307,6 +307,15 @@ func (s *salvage) endAt(id, salt uint64, at place) {
 			p.end, p.places = at.off, append(p.places, at)
 		}
 	}
+}
+
+// toldFirst returns the LSN after the segment before, if the frame of the opening verifies, or 0.
+func (p *part) toldFirst() uint64 {
+	f, _, v := decodeFrame(p.file, p.salt, groupsOff+groupHeader, math.MaxInt64, 0)
+	if v != Valid || f.Type != typeOpening || len(f.Data) != openingSize || u64(f.Data) == 0 {
+		return 0
+	}
+	return u64(f.Data[40:]) + 1
 }
 
 // read finds the records and metas of p that verify (5).
