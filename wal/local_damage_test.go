@@ -48,7 +48,50 @@ func TestReadAfterAnErrorThatHasPassed(t *testing.T) {
 	l.fill(1).moreSegments(4)
 	l.reopen()
 	faulty.Set(vfs.Fault{Err: fs.ErrPermission, Match: onFile(vfs.Open, segment.Path(l.Log.dir, 3))})
+	l.truncateBack(3) // Read would try once more
 	l.read(3)
+}
+
+// TestSegmentOfAnotherLogHidesNoOther has the right id, but a first LSN that would mislead the search.
+func TestSegmentOfAnotherLogHidesNoOther(t *testing.T) {
+	l, other := open(t, Options{}).fill(1), open(t, Options{}).fill(100)
+	l.moreSegments(7)
+	other.moreSegments(7)
+	other.close()
+	l.reopen()
+	path := segment.Path("log", 5)
+	change(t, l.fs, path, 0, string(content(t, other.fs, path)))
+	require.ErrorIs(t, second(l.Read(5, nil)), ErrCorrupt)
+	l.read(6)
+	l.read(8)
+}
+
+// TestReadOnlyLogReadsAgainAfterItHasLooked meets another segment in a file, as during a restore.
+func TestReadOnlyLogReadsAgainAfterItHasLooked(t *testing.T) {
+	for how, read := range map[string]func(r *Reader) error{
+		"Read": func(r *Reader) error { return second(r.log.Read(2, nil)) },
+		"Next": func(r *Reader) error { r.Next(); return r.Err() },
+	} {
+		t.Run(how, func(t *testing.T) {
+			bubble(t, Options{}, func(t *testing.T, l *testLog) {
+				l.fill(1).moreSegments(4)
+				l.close()
+				right, changed, met := string(content(t, l.fs, segment2)), false, false
+				v := l.viewOn(intercept(l.fs, func(c vfs.Call) error {
+					if met = met || changed && c.Op == vfs.ReadAt && c.Name == segment2; met && c.Op == vfs.List {
+						change(t, l.fs, segment2, 0, right)
+					}
+					return nil
+				}))
+				r, err := v.NewReader(2)
+				require.NoError(t, err)
+				change(t, l.fs, segment2, 0, string(content(t, l.fs, segment.Path("log", 3))))
+				changed = true
+				require.NoError(t, read(r))
+				require.True(t, met)
+			})
+		})
+	}
 }
 
 // followed returns how far a follower of v gets in a minute, and why it ends.
