@@ -198,7 +198,7 @@ func (s *saving) refuseGap(gap recovery.Piece) error {
 }
 
 // isDamage reports whether a second look finds the gap again. A file that a program cuts or reuses
-// looks damaged only to the reader who is in it.
+// looks damaged only to a reader that has it open.
 func (s *saving) isDamage(gap recovery.Piece) bool {
 	for p, err := range recovery.Rescue(s.cfg) {
 		if err != nil || p.LSN > gap.LSN {

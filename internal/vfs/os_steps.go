@@ -21,7 +21,7 @@ import (
 //	step 2            new                       a crash leaves the new file
 //	step 3                               new
 //
-// After step 2 the name is missing. So whoever misses a name, or lists a directory, takes step 3.
+// After step 2 the name is missing. So a call that misses a name, or lists a directory, takes step 3.
 type steps struct {
 	renameNew func(from, to string) error // as FS.RenameNew, and durable when it returns
 	unlink    func(name string) error     // as FS.Remove, but an open file may keep its name
