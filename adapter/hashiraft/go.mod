@@ -7,7 +7,7 @@ replace github.com/tidemark/tidemark => ../..
 require (
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
-	github.com/tidemark/tidemark v0.0.0-20261227043614-f2c276438ec4
+	github.com/tidemark/tidemark v0.0.0-20261227051108-2c6e464650fb
 	github.com/stretchr/testify v1.12.1
 )
 

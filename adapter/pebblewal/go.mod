@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20261227043614-f2c276438ec4
+	github.com/tidemark/tidemark v0.0.0-20261227051108-2c6e464650fb
 	github.com/stretchr/testify v1.12.1
 )
 
