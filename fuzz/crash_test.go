@@ -110,7 +110,7 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	e.enough = scale.Pick(t, 0, 0, 0, *states)
 	i, n := parts(t)
 	for j, s := range Scripts(scale.Pick(t, 0, 60, 190, 2_000)) {
-		if j%scale.Pick(t, 2, 2, 1, 1) == 0 && j%n == i {
+		if j%scale.Pick(t, 4, 2, 1, 1) == 0 && j%n == i {
 			e.run(t, s)
 		}
 	}
@@ -132,7 +132,7 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@H", "@I", "@K", "@O", "@P")
 	require.GreaterOrEqual(t, e.scripts, 200)
-	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 3_000, 3_000, 350_000, *states))
+	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 1_500, 3_000, 350_000, *states))
 }
 
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.

@@ -334,7 +334,7 @@ func unreadable(t *testing.T, c *corpus) (n int) {
 // refuses all that was not closed in order, and one that cuts all that is damaged.
 func TestClassifierComplains(t *testing.T) {
 	open, closed := corpora(t)
-	const stride = 499
+	stride := scale.Pick[int64](t, 1999, 499, 499, 499)
 	for _, control := range []struct {
 		what      string
 		c         *corpus

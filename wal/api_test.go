@@ -311,6 +311,7 @@ func TestSizesAtTheLimit(t *testing.T) {
 }
 
 func TestRecordAboveTheBufferIsTaken(t *testing.T) {
+	t.Parallel()
 	l := open(t, Options{})
 	l.want[1] = string(bytes.Repeat([]byte("0123456789abcdef"), DefaultMaxRecordSize/16))
 	l.append(l.want[1])

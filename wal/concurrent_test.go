@@ -146,6 +146,7 @@ var otherCalls = []func(c caller) error{
 }
 
 func TestAllMethodsAtOnce(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		t.Run([]string{"always", "interval", "none"}[policy], func(t *testing.T) {
 			everywhere(t, Options{SegmentSize: small, Sync: policy}, func(t *testing.T, l *testLog) { crowd(t, l, 1500) })

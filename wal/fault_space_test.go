@@ -46,6 +46,7 @@ func TestAppendsResumeWhenThereIsSpace(t *testing.T) {
 
 // TestRecordWithoutSpaceNeverAppears after a power loss, when the log is opened on the full disk.
 func TestRecordWithoutSpaceNeverAppears(t *testing.T) {
+	t.Parallel()
 	for _, room := range []int64{0, 1, 700, 4096, 5000, 8192, 20000} {
 		onFullDisk(t, room, func(l *testLog, disk *vfs.Crash) {
 			state := disk.State()

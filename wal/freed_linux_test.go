@@ -15,6 +15,7 @@ import (
 // TestSpaceOfATruncationIsThereAtOnce fills a small ext4 of its own, and appends right after
 // each TruncateFront.
 func TestSpaceOfATruncationIsThereAtOnce(t *testing.T) {
+	t.Parallel()
 	need.Root(t)
 	need.Programs(t, "umount")
 	dir := t.TempDir()

@@ -16,6 +16,7 @@ import (
 // A file that cannot be made is no full disk: the append has an error of its own, with the
 // cause, is not in the log, and the next one tries again.
 func TestFileThatCannotBeMadeIsNotReady(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		op  vfs.Op
 		err syscall.Errno

@@ -476,6 +476,7 @@ func (l *testLog) readOn(from LSN) (records int, err error) {
 
 // Readers beside writers and truncations: what they see is right, or an error.
 func TestReadersBesideWritersAndTruncations(t *testing.T) {
+	t.Parallel()
 	everywhere(t, Options{Sync: SyncNone, SegmentSize: small}, func(t *testing.T, l *testLog) {
 		rounds := 1500
 		switch {

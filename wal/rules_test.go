@@ -402,6 +402,7 @@ func TestSegmentsStayWithinSegmentSize(t *testing.T) {
 
 // TestSegmentHasRoomBesideItsMeta: a segment has as many records with a large meta as without.
 func TestSegmentHasRoomBesideItsMeta(t *testing.T) {
+	t.Parallel()
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		counts := map[int]int{}
 		for _, size := range []int{0, 10_000, MaxMetaSize} {

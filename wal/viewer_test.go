@@ -403,6 +403,7 @@ func TestReadOnlyLogOfADamagedDirectoryStaysAsItIs(t *testing.T) {
 // TestFollowOfADamagedLogLooksSeldom, though FRONT has changed since the last look that succeeded. It
 // takes the second of real time after which Follow gives up.
 func TestFollowOfADamagedLogLooksSeldom(t *testing.T) {
+	t.Parallel()
 	l := open(t, Options{SegmentSize: small}).fillSegments(4)
 	var looks atomic.Int64
 	v := l.viewOn(intercept(l.fs, func(c vfs.Call) error {
