@@ -109,7 +109,9 @@ func lockedDir(s *suite) {
 	s.ok(l.Remove(s.path("d/c")))
 	here.lists(s.path("d"), "LOCK")
 	s.ok(l.Close())
-	if _, err := l.Open(s.path("d/LOCK"), vfs.ReadOnly); err != nil { // in memory and where there is no such call
+	if f, err = l.Open(s.path("d/LOCK"), vfs.ReadOnly); err == nil { // in memory and where there is no such call
+		s.ok(f.Close())
+	} else {
 		s.is(err, fs.ErrClosed)
 	}
 }
