@@ -36,7 +36,7 @@ func TestDamageStaysLocal(t *testing.T) {
 			}
 			done = append(done, c.damaged.Files)
 			t.Run(kind.Name+"/"+name, func(t *testing.T) {
-				c.whileOpen(t)
+				synctest.Test(t, c.whileOpen)
 				if c.beforeOpen(t) {
 					opened++
 				}
@@ -93,6 +93,7 @@ func (c localCase) whileOpen(t *testing.T) {
 	l, err := wal.Open("log", &wal.Options{FS: denier.Deny(mem), SegmentSize: 16 << 10})
 	require.NoError(t, err)
 	defer l.Close()
+	synctest.Wait() // for the seal of the last run's segment
 	denier.Denied = c.damaged.Denied
 	for _, name := range c.changed() {
 		path := filepath.Join("log", name)
