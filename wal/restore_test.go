@@ -566,6 +566,29 @@ func (l *testLog) anotherLog() backup {
 	return other.files()
 }
 
+// TestReaderGoesOnInNoOtherHistory of its own log. FRONT is missing, so only the segments tell.
+func TestReaderGoesOnInNoOtherHistory(t *testing.T) {
+	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+		fork := l.fill(1).killed()
+		fork.want, fork.life = map[LSN]string{}, 7
+		fork.fillSegments(8).close()
+		l.moreSegments(1)
+		v := l.fill(2).view()
+		r := v.reader(1, 3)
+		l.fillSegments(5)
+		later()
+		require.Equal(t, l.LastLSN(), v.LastLSN())
+		l.close()
+		other := fork.files()
+		delete(other, segment.FrontName)
+		restores["the directory is replaced"](l, other, alone)
+		for r.Next() {
+			require.Equal(t, l.want[r.Record().LSN], string(r.Record().Data))
+		}
+		require.Error(t, r.Err())
+	})
+}
+
 // TestReaderGoesOnInNoOtherLog that has taken the place of its own, though it was in a segment whose
 // end was known. While the other log is copied there, FRONT may be missing.
 func TestReaderGoesOnInNoOtherLog(t *testing.T) {
