@@ -55,10 +55,10 @@ check_new_lines() (
 	return $status
 )
 
-# check_core_dependencies builds and vets the core for each platform. It fails if go.mod has other
+# check_core_dependencies builds the core for each platform, and vets it in turn. It fails if go.mod has other
 # direct requirements than the three, or if the core links another module than xxhash and x/sys.
 check_core_dependencies() {
-	local found platform
+	local found platform n=0
 	found=$(go list -m -f '{{if not (or .Main .Indirect)}}{{.Path}}{{end}}' all | sed '/^$/d' | LC_ALL=C sort)
 	[ "$found" = "$requirements" ] || fail "the direct requirements in go.mod are
 $found
@@ -69,11 +69,13 @@ $requirements"
 		(
 			export GOOS=${platform%/*} GOARCH=${platform#*/} CGO_ENABLED=0
 			go build -o /dev/null ./...
-			go vet ./...
+			# Vet compiles the tests too, and so takes longest. The platforms take turns.
+			[ $((n % turns)) != "$turn" ] || go vet ./...
 			found=$(go list -deps -f '{{if not .Standard}}{{.ImportPath}} {{.Module.Path}}{{end}}' ./... |
 				awk -v ours="$module" 'NF && $2 != ours && $2 != "github.com/cespare/xxhash/v2" && $2 != "golang.org/x/sys" { print $1 }')
 			[ -z "$found" ] || fail "unexpected dependencies on $platform:
 $found"
 		)
+		n=$((n + 1))
 	done
 }
