@@ -1,6 +1,7 @@
 package fuzz_test
 
 import (
+	"cmp"
 	"bytes"
 	"errors"
 	"flag"
@@ -62,6 +63,7 @@ type wreck struct {
 	sound  []refdecoder.Record // before the damage
 	before []refdecoder.Record // after it, and before the repairs
 	did    []string            // the damages and the repairs
+	flips  int64               // the largest record in which repairs look for a flipped bit; 0: 1 KiB
 }
 
 func newWreck(t *testing.T, seed uint64) *wreck {
@@ -164,7 +166,7 @@ func (w *wreck) read() *damage.Log {
 func (w *wreck) repairAll() {
 	cfg := recovery.Config{FS: w.fsys, Dir: "log"}
 	for range 16 {
-		repairs, err := recovery.FindRepairs(cfg, 1<<10)
+		repairs, err := recovery.FindRepairs(cfg, cmp.Or(w.flips, 1<<10))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, wal.ErrVersion) {
 			return
 		}

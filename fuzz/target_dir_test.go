@@ -227,12 +227,26 @@ func (e *examined) refused(t *testing.T, err error, left *vfs.Mem) {
 		return
 	}
 	understood(t, err)
-	require.False(t, e.sound() && e.plan.Exists && !errors.Is(err, wal.ErrVersion), "verify finds nothing, and Open: %v", err)
+	if e.sound() && e.plan.Exists && !errors.Is(err, wal.ErrVersion) {
+		require.Equal(t, recovery.TailAmbiguous, e.plan.Report.Tail, "verify finds nothing, and Open: %v", err)
+		e.agreesAfterRepair(t)
+	}
 	if !hasName(t, e.mem, segment.LockName) && hasName(t, left, segment.LockName) {
 		require.NoError(t, left.Remove(filepath.Join(corpusDir, segment.LockName)))
 	}
-	if e.err != nil || e.plan.Report.Tail != recovery.TailAmbiguous { // a bit that was flipped back may reveal other damage
-		require.Equal(t, e.before, left.Hash(), "refused, and changed: %v", err)
+	require.Equal(t, e.before, left.Hash(), "refused, and changed: %v", err)
+}
+
+// agreesAfterRepair fails t if Open still refuses a log that verifies after "walctl repair". Open looks
+// beyond a flipped bit in an ambiguous tail, and verification does not.
+func (e *examined) agreesAfterRepair(t *testing.T) {
+	t.Helper()
+	mem := e.mem.Clone()
+	(&wreck{TB: t, fsys: mem, flips: 16 << 10}).repairAll()
+	if examine(t, mem, e.mode, false).sound() {
+		l, _, err := openCopy(t, mem, wal.Options{ReuseLSNs: true, Recovery: e.mode}, false)
+		require.NoError(t, err, "verify finds nothing after a repair, and Open does")
+		require.NoError(t, l.Close())
 	}
 }
 

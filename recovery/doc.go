@@ -51,8 +51,9 @@
 // half of the torn tails were ambiguous, and none had lost a durable record.
 //
 // One flipped bit is decided all the same. If the first header or frame of an ambiguous tail verifies
-// with one bit flipped back, [Settle] writes that bit and examines the log again, up to four times.
-// It looks at every header, and at the data of frames of up to 16 KiB. [FindRepairs] can look at more.
+// with one bit flipped back, [Settle] examines the log again with that bit right, up to four times.
+// It writes the bits unless it then refuses the log. It looks at every header, and at the data of
+// frames of up to 16 KiB. [FindRepairs] can look at more.
 //
 // A caller that knows the last durable LSN sets [Config.ExpectLSN]. The recovery then refuses a log
 // that would end before it.

@@ -36,21 +36,20 @@ func examineUnflipped(cfg Config) (*Plan, []Place, error) {
 		trial.Mode = Strict
 	}
 	p, view, err := tryFlips(trial)
-	if err != nil {
-		return nil, nil, err
+	if err == nil && trial.Mode != cfg.Mode {
+		cfg.FS = view
+		p, err = Examine(cfg)
 	}
-	if p.refusal != nil {
-		view.places = nil
+	if err != nil || p.refusal != nil {
+		return p, nil, err
 	}
 	for i, at := range view.places {
 		if err := writeSynced(view.FS, at.Path, view.right[i:i+1], at.Off); err != nil {
 			return nil, nil, fmt.Errorf("recovery: flip a bit in the tail back: %w", err)
 		}
 	}
-	if p.cfg.FS = view.FS; trial.Mode != cfg.Mode {
-		p, err = Examine(cfg)
-	}
-	return p, view.places, err
+	p.cfg.FS = view.FS
+	return p, view.places, nil
 }
 
 // tryFlips returns a view in which the flipped bits of an ambiguous tail are right, and its plan.

@@ -122,6 +122,9 @@ type cut struct {
 // nothing, and may run beside a writer. Damage is not an error: the report lists it, and
 // [Plan.Refusal] is the error that Open would return. The error is one of the file system, or a
 // [segment.VersionError] for a log that a newer version wrote.
+//
+// Inspect flips no bit back. If the tail is ambiguous, Open may do that. It then keeps more records,
+// or refuses the log for damage that the bit has hidden.
 func Inspect(dir string) (*Plan, Report, error) {
 	p, err := Examine(Config{Dir: dir, Full: true, Live: true})
 	if err != nil {

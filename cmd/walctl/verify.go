@@ -29,7 +29,8 @@ The first line is the verdict. It decides the exit code:
   torn       3  a crash interrupted a write. The next Open cuts off that write. No
                 acknowledged record is lost
   ambiguous  4  a crash interrupted a write, or the newest records are damaged. The
-                files do not say which. The next Open cuts off the end
+                files do not say which. The next Open cuts off the end, unless a
+                flipped bit explains it
   corrupt    2  durable records are damaged or missing, or files are in disorder
   unknown    1  a file cannot be read
 
