@@ -176,7 +176,7 @@ func TestChangedCheckpointsAreUnderstood(t *testing.T) {
 					editDir(p, d, list)
 				}
 				d.explain(t)
-				openDir(t, d.mem(t), how, len(d.dirs) > 0)
+				openDir(t, d, how)
 			})
 		})
 		if !ok {

@@ -1,8 +1,8 @@
 package fuzz_test
 
 import (
-	"cmp"
 	"bytes"
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"

@@ -34,7 +34,7 @@ func FuzzOpenDir(f *testing.F) {
 				editDir(p, d, list)
 			}
 			d.explain(t)
-			openDir(t, d.mem(t), how, len(d.dirs) > 0)
+			openDir(t, d, how)
 		})
 	})
 }
@@ -250,8 +250,9 @@ func (e *examined) agreesAfterRepair(t *testing.T) {
 	}
 }
 
-// openDir examines and opens what is in mem, in more ways than one.
-func openDir(t *testing.T, mem *vfs.Mem, how byte, odd bool) {
+// openDir examines and opens d, in more ways than one.
+func openDir(t *testing.T, d *dirImage, how byte) {
+	mem, odd := d.mem(t), len(d.dirs) > 0
 	o := wal.Options{ReuseLSNs: true, Recovery: []wal.RecoveryMode{wal.Strict, wal.Strict, wal.Paranoid, wal.PointInTime}[how&3]}
 	e := examine(t, mem, o.Recovery, odd)
 	if e.err == nil {
@@ -260,6 +261,10 @@ func openDir(t *testing.T, mem *vfs.Mem, how byte, odd bool) {
 		if !e.sound() {
 			understood(t, e.plan.Refusal())
 		}
+	}
+	if d.forged && !e.sound() {
+		e.readForged(t, o, how&4 != 0)
+		return
 	}
 	viewed := viewDir(t, mem, o, odd)
 	require.Equal(t, e.before, mem.Hash(), "reading changed something")
@@ -291,6 +296,28 @@ func openDir(t *testing.T, mem *vfs.Mem, how byte, odd bool) {
 		noSpace(t, full, o, s)
 	}
 	goesOn(t, left, l, s, how>>5)
+}
+
+// readForged reads a log that has forged checksums, and in which verification finds damage. A forged
+// length may end a segment at different records for scans and for point reads, so they are not compared.
+// A read-only log may notice that, and call the record that it has read dropped.
+func (e *examined) readForged(t *testing.T, o wal.Options, measured bool) {
+	t.Helper()
+	if l, left, err := openCopy(t, e.mem, o, measured); err != nil {
+		e.refused(t, err, left)
+	} else {
+		scanAll(t, l)
+	}
+	o.ReadOnly = true
+	l, err := openLog(t, e.mem, o)
+	if err != nil {
+		return
+	}
+	for _, err := range l.Records(l.FirstLSN()) {
+		require.True(t, err == nil || cannotBeRead(err) || errors.Is(err, wal.ErrRewound), "records: %v", err)
+	}
+	require.NoError(t, l.Close())
+	require.Equal(t, e.before, e.mem.Hash(), "reading changed something")
 }
 
 // openCopy opens a copy of mem. If it is measured, what Open allocates is bounded.
@@ -474,7 +501,7 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 		e.refused(t, err, left)
 		return
 	}
-	if forged && !e.sound() { // by a forged length, say, scans and point reads may end a segment elsewhere
+	if forged && !e.sound() { // see readForged
 		scanAll(t, l)
 		return
 	}

@@ -126,6 +126,7 @@ type dirImage struct {
 	changed map[string]bool
 	links   map[string]string // a second name, and of what
 	dirs    []string
+	forged  bool // checksums were made right after a change
 }
 
 func newDirImage(b *base) *dirImage {
@@ -223,6 +224,7 @@ func (d *dirImage) explain(t *testing.T) {
 // pressed makes all checksums of the file hold.
 func (d *dirImage) pressed(name string, keep int) {
 	b := d.edit(name)
+	d.forged = true
 	if name == segment.FrontName {
 		for off := 0; off+4096 <= len(b) && off < 8192; off += 4096 {
 			sumCopy(b[off:off+4096], int64(off))
