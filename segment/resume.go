@@ -125,14 +125,23 @@ func (s *Scanner) findFrame(p, bound int64, lsns span) bool {
 		s.land(p, s.after(p+int64(len(b)), bound, lsns.raisedBy(b)))
 		return true
 	}
-	for lsn := max(lsns.first, 1); lsn <= lsns.last; lsn++ {
-		if frameSum(b, salt, p, lsn, hash) == want {
-			s.land(p, span{lsn, lsn})
-			return true
-		}
+	if lsn := s.lsnOf(b, p, hash, lsns); lsn != 0 {
+		s.land(p, span{lsn, lsn})
+		return true
 	}
 	s.search.spent += int64(len(b)) + int64(lsns.last-min(lsns.first, lsns.last))*FrameHeaderSize
 	return false
+}
+
+// lsnOf returns the one of lsns with which the record b at p verifies, or 0. hash is that of its data.
+func (s *Scanner) lsnOf(b []byte, p int64, hash uint64, lsns span) LSN {
+	want := binary.LittleEndian.Uint64(b[frmSum:])
+	for lsn := max(lsns.first, 1); lsn != 0 && lsn <= lsns.last; lsn++ { // 0 follows the highest LSN
+		if frameSum(b, s.file.Header.Salt, p, lsn, hash) == want {
+			return lsn
+		}
+	}
+	return 0
 }
 
 // likelyFrame returns the frame at p and the hash of its data, or nil if no frame that ends by
@@ -165,14 +174,13 @@ func (s *Scanner) after(p, bound int64, lsns span) span {
 			}
 			return lsns
 		}
-		record := Type(b[frmType]) == TypeRecord
-		want := binary.LittleEndian.Uint64(b[frmSum:])
-		for lsn := max(lsns.first, 1); record && lsn <= lsns.last; lsn++ {
-			if frameSum(b, s.file.Header.Salt, p, lsn, hash) == want {
+		if Type(b[frmType]) == TypeRecord {
+			if lsn := s.lsnOf(b, p, hash, lsns); lsn != 0 {
 				return span{lsn, lsn}
 			}
+			return lsns
 		}
-		if record || frameSum(b, s.file.Header.Salt, p, 0, hash) != want {
+		if frameSum(b, s.file.Header.Salt, p, 0, hash) != binary.LittleEndian.Uint64(b[frmSum:]) {
 			return lsns
 		}
 		p += int64(len(b))
