@@ -27,7 +27,7 @@ func TestAFlippedBitHidesNoLostSegmentFromSettle(t *testing.T) {
 		before := d.image()
 		_, err := Settle(Config{FS: d.fs, Dir: "log", Mode: mode, KeepLSNs: true})
 		require.ErrorIs(t, err, segment.ErrCorrupt, "the LSNs of the lost segment would be used again")
-		require.Equal(t, before, d.image())
+		require.Equal(t, before, d.image(), "a refused log stays as it is")
 	}
 
 	p, err := Settle(Config{FS: hiddenSeal(t).fs, Dir: "log", Mode: PointInTime})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"testing"
 
@@ -110,4 +111,20 @@ func TestBytesThatLookLikeFramesTakeNoLongTime(t *testing.T) {
 	require.Len(t, got, 2) // the opening is the first
 	require.Equal(t, "after", string(got[1].Data))
 	require.Less(t, sc.search.spent, (searchEffort+2)*int64(len(b)))
+}
+
+// The search for the LSN of a record must not go on at 0 after the highest LSN.
+func TestSearchEndsAtTheHighestLSN(t *testing.T) {
+	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	off := s.w.Off()
+	require.NoError(t, s.w.Write(AppendDraft(drafts(), TypeRecord, false, []byte("record"))))
+	b := s.bytes()[:s.w.Off()]
+	clear(b[HeaderSize : off+GroupHeaderSize])
+	for below := range LSN(64) {
+		var sc Scanner
+		sc.Start(fileOf(bytes.NewReader(b), "x", s.w.Header()), int64(len(b)))
+		sc.Between(math.MaxUint64-below, 0)
+		require.Equal(t, StepEnd, sc.Next())
+		require.False(t, sc.Resume(), "the record has LSN 1")
+	}
 }
