@@ -69,6 +69,10 @@ func (b *Batch) TruncateBack(last LSN) { b.batch.TruncateBack, b.batch.Back = tr
 // meta. A TruncateBack of the same batch then has no effect.
 func (b *Batch) TruncateAll(next LSN) { b.batch.Reset, b.restarts = next, true }
 
+// UseKeptSpace lets the batch take the space of Options.KeepFree, although it has records. It is
+// for records that help to free space, such as a note that other records are dead.
+func (b *Batch) UseKeptSpace() { b.batch.Kept = true }
+
 // Len returns the number of records in b.
 func (b *Batch) Len() int { return b.batch.Records }
 

@@ -78,6 +78,7 @@ const (
 //
 // With KeepFree, an append of records returns [ErrNoSpace] if it would leave fewer bytes free on the
 // disk. Open, truncations and batches without records may take that space.
+// See also [Batch.UseKeptSpace].
 //
 // CoveredLSN is for an engine that saves its state without waiting for the log: see the package
 // comment. If the log ends before that LSN, Open drops the records that are left, which the engine

@@ -224,6 +224,12 @@ func TestRecordsLeaveSpaceFree(t *testing.T) {
 		require.Less(t, freeOn(t, disk), int64(keep), "a batch without records takes the space")
 		require.Len(t, logged.with("written again"), resumed)
 		require.False(t, l.tries(0), "a record follows it")
+		var note Batch
+		note.Add([]byte("dead"))
+		note.UseKeptSpace()
+		require.NoError(t, second(l.AppendBatch(&note)))
+		require.False(t, l.tries(0), "a record follows a batch that may take the space")
+		l.truncateBack(l.LastLSN() - 1)
 		l.truncateBack(l.LastLSN() - 1)
 		l.batch(0, func(b *Batch) { b.TruncateBack(l.LastLSN() - 1); b.SetMeta([]byte("another vote")) })
 

@@ -61,6 +61,7 @@ type Batch struct {
 	Records int
 	Last    int  // offset in Drafts of the last record's frame
 	Lent    bool // the caller may have changed data in Drafts after it was hashed
+	Kept    bool // the records may take the space that the log leaves free
 
 	Meta    []byte
 	HasMeta bool
@@ -227,7 +228,9 @@ func (l *Line) sizeOf(e Entry) int {
 
 // mayTakeKept reports whether b, which may be nil, may take the space that the log leaves free.
 // Then b passes a stall, and does not end it.
-func (l *Line) mayTakeKept(b *Batch) bool { return b != nil && b.Records == 0 && l.supply.KeepsFree() }
+func (l *Line) mayTakeKept(b *Batch) bool {
+	return b != nil && (b.Records == 0 || b.Kept) && l.supply.KeepsFree()
+}
 
 // findRoom returns nil if the queue has room for an append of size bytes. Otherwise the append
 // joins the backlog, with the ticket t. Requires mu.
@@ -286,7 +289,7 @@ func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 // pushBatch is the part of push for a batch. It completes o. Requires mu.
 func (l *Line) pushBatch(o *tail.Op, b *Batch, end *backEnd) {
 	q := &l.mu.queue
-	o.First, o.Records = l.firstOf(b), b.Records
+	o.First, o.Records, o.Kept = l.firstOf(b), b.Records, b.Kept
 	switch {
 	case b.Reset != 0:
 		o.Truncate, l.mu.reset = tail.TruncateAll, reset{o.Seq, b.Reset}

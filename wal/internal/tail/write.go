@@ -25,6 +25,7 @@ type Op struct {
 	Records int
 	End     int    // where its drafts end in Round.Buf
 	Waits   bool   // a caller waits for it
+	Kept    bool   // its records may take the space that the log leaves free
 	Meta    []byte // nil: it sets none
 
 	Truncate Truncation
@@ -134,7 +135,7 @@ func (t *Tail) writeGroup(r *Round, start int, ops []Op) (int, error) {
 // may take that space: an engine needs truncations and metas to free more.
 func (t *Tail) allow(ops []Op, fresh bool, off int64) error {
 	switch {
-	case recordsIn(ops) == 0:
+	case !slices.ContainsFunc(ops, func(o Op) bool { return o.Records > 0 && !o.Kept }):
 		return nil
 	case fresh:
 		return t.supply.Allow(nil, off)
