@@ -81,6 +81,16 @@ func TestNothingIsAllocated(t *testing.T) {
 				t.Error(err)
 			}
 		})
+		requireNoAllocs(t, func() {
+			var head [8]byte
+			p, err := l.AppendParts(0, head[:], data)
+			if err == nil {
+				err = p.Wait(ctx)
+			}
+			if err != nil {
+				t.Error(err)
+			}
+		})
 		var b Batch
 		requireNoAllocs(t, func() {
 			b.Reset()

@@ -72,6 +72,17 @@ func (l *Log) AppendAt(lsn LSN, data []byte) (Pending, error) {
 	return l.pending(l.line.AppendAsync(commit.Entry{Data: data, First: lsn}))
 }
 
+// AppendParts is [Log.AppendAt] for one record that is the concatenation of parts. It saves the
+// caller a copy, for example to put a header before the data. If lsn is 0, the record may get any
+// LSN.
+func (l *Log) AppendParts(lsn LSN, parts ...[]byte) (Pending, error) {
+	e := commit.Entry{Parts: parts, First: lsn}
+	if err := l.mayAppend(e.Len()); err != nil {
+		return Pending{}, err
+	}
+	return l.pending(l.line.AppendAsync(e))
+}
+
 // AppendBatch appends the batch in one step and returns the LSN of its first record. For a
 // batch without records that is the LSN of the next record. Readers see all of the batch or
 // nothing, also after a crash. AppendBatch returns when [Log.Append] would.
@@ -138,6 +149,19 @@ func (p Pending) Wait(ctx context.Context) error {
 		return err
 	}
 	return p.line.Wait(ctx, p.seq)
+}
+
+// Done returns a channel that is closed once the append is durable or has failed. [Pending.Wait]
+// then returns at once, and says which. Done asks for a sync as Wait does, under any policy, and
+// starts no goroutine. Appends that are written together may share a channel, which is closed when
+// all of them are done. For the zero Pending the channel is closed.
+//
+// Done reports no error. After a loss, the log refuses appends until Wait or Sync has reported it.
+func (p Pending) Done() <-chan struct{} {
+	if p.line == nil {
+		return commit.Over
+	}
+	return p.line.Done(p.seq)
 }
 
 // WaitDurable returns once the record that has that LSN now is durable, under any policy. Appends

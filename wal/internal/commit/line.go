@@ -70,6 +70,7 @@ type Line struct {
 		sync.Mutex
 		lead    *lead // nil: a goroutine has it
 		waiters waiters
+		notice  *waiter // the newest one that Done has made
 		gather  gather
 
 		// The stream of appends. synced <= written <= taken <= seq.

@@ -2,6 +2,7 @@ package commit
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/tidemark/tidemark/segment"
@@ -48,7 +49,8 @@ func (q *queue) clear() {
 
 // Entry is one append: one record, or a batch.
 type Entry struct {
-	Data  []byte // of the record, if Batch is nil
+	Data  []byte   // of the record, if Batch and Parts are nil
+	Parts [][]byte // of the record, which is their concatenation
 	Batch *Batch
 	First LSN // not 0: the append fails with a ConflictError unless its first record gets this LSN
 }
@@ -74,11 +76,20 @@ type Batch struct {
 // truncationSize is how many bytes a truncation without records needs, since it begins a segment.
 const truncationSize = segment.GroupHeaderSize
 
+// Len returns how many bytes of data the record e has, or math.MaxInt if that is less.
+func (e Entry) Len() int {
+	n := len(e.Data)
+	for _, p := range e.Parts {
+		n += min(len(p), math.MaxInt-n)
+	}
+	return n
+}
+
 // size returns how many bytes e takes in the queue.
 func (e Entry) size() int {
 	switch b := e.Batch; {
 	case b == nil:
-		return segment.FrameSize(len(e.Data))
+		return segment.FrameSize(e.Len())
 	case b.HasMeta:
 		return len(b.Drafts) + segment.FrameSize(len(b.Meta))
 	default:
@@ -274,9 +285,17 @@ func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 	q := &l.mu.queue
 	l.mu.seq++
 	o := tail.Op{Seq: l.mu.seq, First: l.mu.next, Records: 1, Waits: waits}
-	if e.Batch != nil {
+	switch off := len(q.buf); {
+	case e.Batch != nil:
 		l.pushBatch(&o, e.Batch, end)
-	} else {
+	case e.Parts != nil:
+		q.buf = segment.AppendRoom(q.buf, segment.TypeRecord, false, e.Len())
+		data := segment.DraftData(q.buf[off:])
+		for _, p := range e.Parts {
+			data = data[copy(data, p):]
+		}
+		segment.HashDraft(q.buf[off:])
+	default:
 		q.buf = segment.AppendDraft(q.buf, segment.TypeRecord, false, e.Data)
 	}
 	o.End = len(q.buf)

@@ -18,7 +18,11 @@ func (l *Line) settle(t *lead, w want) step {
 	l.mu.Unlock() // first, since the woken callers soon need the lock to append again
 	for woken != nil {
 		next := woken.next // once it is woken, the waiter may be reused
-		woken.wake <- struct{}{}
+		if woken.from != 0 {
+			close(woken.wake)
+		} else {
+			woken.wake <- struct{}{}
+		}
 		woken = next
 	}
 	return s
@@ -130,6 +134,11 @@ func (l *Line) dropCut(t *lead, now tail.State) {
 				l.mu.lost = t.cut.Err
 				l.mu.unreported.add(o.Seq, t.cut.Outcome)
 			}
+		}
+	}
+	for w := l.mu.waiters.head; w != nil; w = w.next {
+		if w.from != 0 && w.from < t.cut.From { // its appends before the cut may not be durable yet
+			w.seq = min(w.seq, t.cut.From-1)
 		}
 	}
 	if len(l.mu.cuts) == KeptCuts {

@@ -35,6 +35,37 @@ func (l *Line) Wait(ctx context.Context, seq uint64) error {
 	return err
 }
 
+// Over is a channel that is closed.
+var Over = func() <-chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
+// Done returns a channel that is closed once Wait would return at once for position seq. Appends of
+// one turn may share the channel, which then waits for all of them.
+func (l *Line) Done(seq uint64) <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isDecided(seq) {
+		return Over
+	}
+	from := seq
+	if seq > l.mu.taken {
+		from = l.mu.taken + 1
+		l.noteWaited()
+	} else if len(l.mu.turn) > 0 {
+		from = min(seq, l.mu.turn[0].Seq)
+	}
+	w := l.mu.notice
+	if w == nil || w.link == nil || w.from != from {
+		w = l.nextStep(want{seq: seq, durable: true, passive: true}).waiter
+		w.from, l.mu.notice = from, w
+	}
+	w.seq = max(w.seq, seq)
+	return w.wake
+}
+
 // wait returns the outcome that w needs.
 func (l *Line) wait(ctx context.Context, w want) error {
 	l.mu.Lock()

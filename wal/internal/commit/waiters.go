@@ -25,6 +25,10 @@ type waiter struct {
 	lead *lead // nil: the waiter does not get it
 	err  error // with lead nil: the outcome
 
+	// from is not 0 if the waiter is no caller, but a channel that Done has returned for appends from
+	// here to seq. The channel is closed to wake it, so the waiter is never reused.
+	from uint64
+
 	wake chan struct{}
 	next *waiter
 	link **waiter // the pointer to this waiter in the list; nil: it is not in the list
