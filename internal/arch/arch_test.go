@@ -19,7 +19,7 @@ const (
 )
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/view wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
+const core = "internal/view wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
 
 // diagram lists each package with the packages of this module that it may import. Each of these has
 // its own row further down, so there is no cycle.
@@ -41,6 +41,8 @@ var diagram = []struct{ pkg, imports string }{
 	{"fuzz/mutants", ""},                            // runs tests of this module, but uses none of its code
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                         // must not share mistakes with package segment
+	{"wal/streams", "wal internal/streamop"},
+	{"internal/streamop", "segment"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
 	{"wal", "wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
@@ -79,7 +81,7 @@ var restricted = map[string]string{
 	"reflect":         "fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "segment index internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "segment index internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",

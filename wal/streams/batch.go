@@ -1,0 +1,295 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Batch has changes of any number of streams. [Set.AppendBatch] makes them in one step: readers see
+// all of them or none, also after a crash. If one change is refused, the batch changes nothing.
+//
+// The zero value is an empty batch. A Batch is for one goroutine at a time. The set copies it, so
+// the caller may change and append it again.
+type Batch struct {
+	parts    []*Part // those beyond its length are for reuse
+	byStream map[*Stream]*Part
+	byName   map[string]*Part // the parts that create
+}
+
+// Stream returns the part of the batch for st, and adds one if there is none. The part is valid
+// until [Batch.Reset].
+func (b *Batch) Stream(st *Stream) *Part {
+	p := b.byStream[st]
+	if p == nil {
+		if b.byStream == nil {
+			b.byStream = map[*Stream]*Part{}
+		}
+		p = b.add()
+		p.stream, b.byStream[st] = st, p
+	}
+	return p
+}
+
+// Create makes the batch create a stream, as [Set.Create] does, and returns the part for it. A
+// second call with that name returns the same part, and replaces first. Once the batch is visible,
+// [Set.Stream] returns the stream. One batch cannot delete a stream and use its name again.
+func (b *Batch) Create(name string, first LSN) *Part {
+	p := b.byName[name]
+	if p == nil {
+		if b.byName == nil {
+			b.byName = map[string]*Part{}
+		}
+		p = b.add()
+		p.name, p.creates, b.byName[name] = name, true, p
+	}
+	p.start = first
+	return p
+}
+
+func (b *Batch) add() *Part {
+	n := len(b.parts)
+	if b.parts = slices.Grow(b.parts, 1)[:n+1]; b.parts[n] == nil {
+		b.parts[n] = new(Part)
+	}
+	return b.parts[n]
+}
+
+// Size returns the number of bytes in the records and in the metas of b. A set accepts the larger
+// of its SegmentSize and its MaxRecordSize.
+func (b *Batch) Size() (size int) {
+	for _, p := range b.parts {
+		size += len(p.data) + len(p.meta)
+	}
+	return size
+}
+
+// Reset empties the batch and keeps its memory.
+func (b *Batch) Reset() {
+	for _, p := range b.parts {
+		*p = Part{data: p.data[:0], ends: p.ends[:0], meta: p.meta[:0]}
+	}
+	b.parts = b.parts[:0]
+	clear(b.byStream)
+	clear(b.byName)
+}
+
+// Part has the changes of one stream in a [Batch]. Its methods work like those of [wal.Batch].
+//
+// The order of the calls does not matter. The set first truncates at the back, then compares the
+// LSN of SetFirst, then sets the meta and appends the records. Last it truncates at the front, or
+// deletes the stream.
+type Part struct {
+	stream *Stream // nil if it creates one
+	name   string
+	start  LSN
+
+	data []byte // of all records
+	ends []int  // where each ends in data
+	meta []byte
+
+	first, front, back, restart LSN
+
+	creates, hasMeta, truncates, restarts, deletes bool
+
+	// Set by an append.
+	id  uint64
+	got LSN
+}
+
+// Add adds a record. It copies data.
+func (p *Part) Add(data []byte) {
+	p.data = append(p.data, data...)
+	p.ends = append(p.ends, len(p.data))
+}
+
+// Extend adds a record of n zero bytes and returns them. The caller must fill them before it calls
+// another method of p, and before it appends the batch.
+func (p *Part) Extend(n int) []byte {
+	p.data = append(p.data, make([]byte, n)...)
+	end := len(p.data)
+	p.ends = append(p.ends, end)
+	return p.data[end-n : end : end]
+}
+
+// SetMeta replaces the meta of the stream with a copy of meta.
+func (p *Part) SetMeta(meta []byte) { p.meta, p.hasMeta = append(p.meta[:0], meta...), true }
+
+// SetFirst sets the LSN that the first record must get. If it would get another, the batch fails
+// with a [wal.ConflictError]. 0 removes the condition.
+func (p *Part) SetFirst(lsn LSN) { p.first = lsn }
+
+// TruncateBack drops the records above last, as [Stream.TruncateBack] does.
+func (p *Part) TruncateBack(last LSN) { p.truncates, p.back = true, last }
+
+// TruncateAll drops all records, as [Stream.Reset] does. A TruncateBack then has no effect.
+func (p *Part) TruncateAll(next LSN) { p.restarts, p.restart = true, next }
+
+// TruncateFront drops the records below first, as [Stream.TruncateFront] does.
+func (p *Part) TruncateFront(first LSN) { p.front = first }
+
+// Delete deletes the stream, as [Stream.Delete] does.
+func (p *Part) Delete() { p.deletes = true }
+
+// Len returns the number of records in p.
+func (p *Part) Len() int { return len(p.ends) }
+
+// First returns the LSN that the first record of p got, after an append of the batch has returned
+// nil. If p has no records, that is the LSN of the next one.
+func (p *Part) First() LSN { return p.got }
+
+// AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
+// are those of the methods of Stream that make these changes. They name the stream that refused.
+func (s *Set) AppendBatch(b *Batch) error {
+	p, err := s.submitParts(b.parts, waiting)
+	if err != nil {
+		return err
+	}
+	return s.applyAfter(p.waitVisible())
+}
+
+// AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
+// done when all earlier appends are done. If the log loses the batch, all its streams refuse
+// changes until a Wait or Sync has returned the error.
+func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) { return s.submitParts(b.parts, async) }
+
+// change makes the changes of p, and returns once they are durable.
+func (s *Set) change(p *Part) error {
+	pending, err := s.submitParts([]*Part{p}, waiting)
+	if err != nil {
+		return err
+	}
+	return s.applyAfter(pending.Wait(context.Background()))
+}
+
+// applyAfter applies the visible ops, so that the keeper learns of truncations. It returns err.
+func (s *Set) applyAfter(err error) error {
+	s.lock()
+	defer s.mu.Unlock()
+	return err
+}
+
+func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
+	var size int64
+	for _, p := range parts {
+		if !p.creates && (p.stream == nil || p.stream.set != s) {
+			return Pending{}, errors.New("streams: the batch has a stream that is nil, or of another set")
+		}
+		if err := p.check(s.sizes); err != nil {
+			return Pending{}, p.fail(err)
+		}
+		size += int64(len(p.data) + len(p.meta))
+	}
+	if err := tooLarge("a batch", size, s.sizes.batch); err != nil {
+		return Pending{}, err
+	}
+	return s.submit(by, func(d *draft) error {
+		grows := false
+		for _, p := range parts {
+			if err := p.stage(s, d); err != nil {
+				return p.fail(err)
+			}
+			grows = grows || p.creates || len(p.ends) > 0
+		}
+		if !grows && !d.drops { // metas must leave room for the truncations that free the disk
+			d.metas = size + metaBytes*int64(len(d.ops))
+		}
+		d.kept = !grows && (d.drops || s.order.keptMetas+d.metas <= s.sizes.keepFree/4)
+		return nil
+	})
+}
+
+// metaBytes is about how many bytes of a full disk a meta takes, in addition to its data.
+const metaBytes = 256
+
+func (p *Part) fail(err error) error {
+	if p.creates {
+		return named(p.name, err)
+	}
+	return p.stream.fail(err)
+}
+
+// check returns an error if no stream could take p.
+func (p *Part) check(most sizes) error {
+	largest, start := 0, 0
+	for _, end := range p.ends {
+		largest, start = max(largest, end-start), end
+	}
+	switch {
+	case p.creates && (p.name == "" || len(p.name) > streamop.MaxName):
+		return fmt.Errorf("a name of %d bytes, want 1 to %d", len(p.name), streamop.MaxName)
+	case p.creates && (p.start == 0 || p.start > wal.MaxFirstLSN):
+		return fmt.Errorf("first LSN %d, want 1 to %d", p.start, LSN(wal.MaxFirstLSN))
+	case p.restarts && (p.restart == 0 || p.restart > wal.MaxFirstLSN):
+		return fmt.Errorf("reset to LSN %d, want 1 to %d", p.restart, LSN(wal.MaxFirstLSN))
+	}
+	return cmp.Or(tooLarge("a record", int64(largest), most.record), tooLarge("a meta", int64(len(p.meta)), wal.MaxMetaSize))
+}
+
+// stage adds the ops of p to d, if they fit the stream. Requires order and mu.
+func (p *Part) stage(s *Set, d *draft) error {
+	b, err := p.begin(s, d)
+	if err != nil {
+		return err
+	}
+	add := func(kind streamop.Kind, lsn LSN, body []byte) {
+		d.ops = append(d.ops, op{Kind: kind, Stream: p.id, LSN: lsn, Body: body})
+		d.drops = d.drops || kind == streamop.Front || kind == streamop.Back || kind == streamop.Reset || kind == streamop.Delete
+	}
+	switch {
+	case p.restarts:
+		b.first, b.next, b.rewinds = p.restart, p.restart, b.rewinds+1
+		add(streamop.Reset, b.next, nil)
+	case p.truncates && p.back < b.first-1:
+		return below(p.back, b.first-1)
+	case p.truncates && p.back < b.next-1:
+		b.next, b.rewinds = p.back+1, b.rewinds+1
+		add(streamop.Back, b.next, nil)
+	}
+	if p.got = b.next; p.first != 0 && p.first != b.next {
+		return &wal.ConflictError{Want: p.first, Next: b.next}
+	}
+	if p.hasMeta {
+		add(streamop.Meta, 0, p.meta)
+	}
+	start := 0
+	for i, end := range p.ends {
+		d.ops = append(d.ops, op{Kind: streamop.Append, Joined: i > 0, Stream: p.id, LSN: b.next, Body: p.data[start:end]})
+		b.next, start = b.next+1, end
+	}
+	switch {
+	case p.front > b.next:
+		return above(p.front, b.next)
+	case p.deletes:
+		b.deleted = true
+		add(streamop.Delete, 0, nil)
+	case p.front > b.first:
+		b.first = p.front
+		add(streamop.Front, b.first, nil)
+	}
+	if !p.creates {
+		d.changes = append(d.changes, change{p.stream, b})
+	}
+	return nil
+}
+
+// begin sets p.id, and returns the bounds of the stream before the changes of p.
+func (p *Part) begin(s *Set, d *draft) (bounds, error) {
+	if !p.creates {
+		p.id = p.stream.id
+		return p.stream.admit()
+	}
+	if st := s.mu.byName[p.name]; st != nil && !st.accepted().deleted || s.order.creating[p.name] != 0 {
+		return bounds{}, fs.ErrExist
+	}
+	p.id = s.order.nextID + uint64(len(d.names))
+	d.names = append(d.names, p.name)
+	d.ops = append(d.ops, op{Kind: streamop.Describe, Stream: p.id, LSN: p.start, Arg: p.start, Body: streamop.Description{Name: p.name}.Append(nil)})
+	return bounds{first: p.start, next: p.start}, nil
+}

@@ -1,0 +1,101 @@
+package streams
+
+import (
+	"slices"
+	"sort"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// census says how much of each segment is live. Its methods choose how many of the oldest segments
+// to drop.
+type census struct {
+	segments []segmentUse
+	live     int64 // bytes: table.liveBytes
+	index    int64 // bytes: table.indexBytes
+	start    LSN   // of the set: to drop this position takes a new index
+}
+
+type segmentUse struct {
+	first      LSN
+	size, live int64 // bytes
+}
+
+func newCensus(list []wal.SegmentInfo) census {
+	var c census
+	for i := len(list) - 1; i >= 0; i-- {
+		if n := len(c.segments); list[i].First != 0 && (n == 0 || list[i].First <= c.segments[n-1].first) { // otherwise its head is damaged
+			c.segments = append(c.segments, segmentUse{first: list[i].First, size: list[i].Size})
+		}
+	}
+	slices.Reverse(c.segments)
+	return c
+}
+
+// find returns the index of the segment with position pos. It tries hint first.
+func (c *census) find(pos LSN, hint int) int {
+	if c.segments[hint].first <= pos && (hint+1 == len(c.segments) || pos < c.segments[hint+1].first) {
+		return hint
+	}
+	return max(0, sort.Search(len(c.segments), func(i int) bool { return c.segments[i].first > pos })-1)
+}
+
+// sum returns the bytes of the segments in [from, to), and the live ones among them.
+func (c *census) sum(from, to int) (size, live int64) {
+	for _, s := range c.segments[from:to] {
+		size, live = size+s.size, live+s.live
+	}
+	return size, live
+}
+
+// old returns the number of segments that the log can drop: all except for the newest one.
+func (c *census) old() int { return max(0, len(c.segments)-1) }
+
+// dead returns how many segments have no live record. It leaves out those that are not worth the
+// index that they would take.
+func (c *census) dead() (n int) {
+	var freed int64
+	for i := 0; i < c.old() && c.segments[i].live == 0; i++ {
+		if freed += c.segments[i].size; c.segments[i+1].first <= c.start || freed >= 8*c.index {
+			n = i + 1
+		}
+	}
+	return n
+}
+
+// toLeave returns how many segments must go, so that the others have at most that many dead bytes.
+// It adds the ones that cost nothing more.
+func (c *census) toLeave(most int64) (n int) {
+	size, live := c.sum(0, c.old())
+	for dead := size - live; n < c.old() && (dead > most || n > 0 && c.segments[n].live == 0); n++ {
+		dead -= c.segments[n].size - c.segments[n].live
+	}
+	return n
+}
+
+// stage returns where a stage ends that begins with segment from, if all segments before to must
+// go. A stage has about a quarter of the live data, since the disk has that twice for a while.
+func (c *census) stage(from, to int) int {
+	n, moved := from+1, c.segments[from].live
+	for ; n < to && moved+c.segments[n].live <= max(moved, c.live/4); n++ {
+		moved += c.segments[n].live
+	}
+	return n
+}
+
+// affordable returns the number of segments, up to most, that gains the most space if the set may
+// write budget bytes for it. It returns 0 if none gains any.
+func (c *census) affordable(budget int64, most int) (n int) {
+	var freed, moved, best int64
+	for i := range most {
+		freed, moved = freed+c.segments[i].size, moved+c.segments[i].live
+		cost := moved + moved/4 // with their recaps
+		if i == c.old() || c.segments[i+1].first > c.start {
+			cost += c.index + wal.MinSegmentSize
+		}
+		if gain := freed - 2*cost; cost <= budget && gain > best {
+			n, best = i+1, gain
+		}
+	}
+	return n
+}

@@ -1,0 +1,53 @@
+package streams
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// The errors of this package. Test them, and those of package wal, with errors.Is.
+var (
+	// ErrDeleted: the stream was deleted. Another stream may have its name now. The error is also
+	// [wal.ErrClosed].
+	ErrDeleted = fmt.Errorf("%w: the stream was deleted", wal.ErrClosed)
+
+	// ErrForeign: the directory has a log that is not a set of streams.
+	ErrForeign = errors.New("the log is not a set of streams")
+)
+
+// fail adds the name of st to err.
+func (st *Stream) fail(err error) error { return named(st.name, err) }
+
+func (st *Stream) failAt(lsn LSN, err error) error {
+	return st.fail(fmt.Errorf("LSN %d: %w", lsn, err))
+}
+
+func named(name string, err error) error { return fmt.Errorf("stream %q: %w", name, err) }
+
+func below(lsn, first LSN) error {
+	return fmt.Errorf("%w: LSN %d, want at least %d", wal.ErrTruncated, lsn, first)
+}
+
+func above(lsn, last LSN) error {
+	return fmt.Errorf("%w: LSN %d, want at most %d", wal.ErrNotFound, lsn, last)
+}
+
+func tooLarge(what string, size, most int64) error {
+	if size <= most {
+		return nil
+	}
+	return fmt.Errorf("%w: %s of %d bytes, want at most %d", wal.ErrTooLarge, what, size, most)
+}
+
+// corrupt returns the error for a record of the log that has the right checksum and the wrong
+// content, or that the log lacks.
+func (s *Set) corrupt(pos LSN, reason string) error {
+	return &wal.CorruptError{Path: s.dir, LSN: pos, Reason: reason}
+}
+
+// passes reports whether err has failed an append, and the log goes on.
+func passes(err error) bool {
+	return err != nil && !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed)
+}

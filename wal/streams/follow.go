@@ -1,0 +1,128 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Follow is like [Stream.Records], and waits for new records at the end of the stream. Appends to
+// other streams do not wake it. The loop ends with an error: that of ctx, one of Records, or
+// [wal.ErrFailed] once it has read all visible records of a set that has failed.
+func (st *Stream) Follow(ctx context.Context, from LSN) iter.Seq2[wal.Record, error] {
+	return func(yield func(wal.Record, error) bool) {
+		r, _, err := st.newReader(from)
+		if err != nil {
+			yield(wal.Record{}, err)
+			return
+		}
+		defer r.close()
+		w := st.set.watch(r)
+		defer w.leave()
+		for lsn := from; err == nil; {
+			if err = r.wait(ctx, lsn, w); err != nil {
+				break
+			}
+			var record wal.Record
+			if record, err = r.record(lsn); errors.Is(err, wal.ErrNotFound) { // a truncation came between
+				err = nil
+			} else if err == nil {
+				if !yield(record, nil) {
+					return
+				}
+				lsn, err = lsn+1, ctx.Err()
+			}
+		}
+		yield(wal.Record{}, err)
+	}
+}
+
+// wait returns nil once the stream has record lsn.
+func (r *reader) wait(ctx context.Context, lsn LSN, w *watcher) error {
+	st := r.stream
+	for {
+		ended := context.Cause(w.ctx)
+		st.set.lock()
+		err, has := st.reaches(lsn, r), lsn < st.next()
+		st.set.mu.Unlock()
+		if err == nil && has {
+			return nil
+		}
+		if err = cmp.Or(err, ended); err != nil {
+			return st.fail(err)
+		}
+		select {
+		case <-r.news:
+		case <-w.ctx.Done():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// wake wakes the loops that follow st. Requires mu.
+func (st *Stream) wake() {
+	for _, r := range st.readers {
+		select {
+		case r.news <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// watcher is the goroutine that applies new ops as long as a loop over Follow runs. Only it waits
+// for the log, so a sync wakes no loop of another stream.
+type watcher struct {
+	set   *Set
+	ctx   context.Context // its cause says why no more records come
+	end   context.CancelCauseFunc
+	loops int // under Set.mu
+}
+
+// watch lets r wait for news. The caller must call leave.
+func (s *Set) watch(r *reader) *watcher {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.news = make(chan struct{}, 1)
+	w := s.mu.watcher
+	if w == nil || w.ctx.Err() != nil {
+		w = &watcher{set: s}
+		w.ctx, w.end = context.WithCancelCause(context.Background())
+		if s.mu.watcher = w; !s.closed.Load() { // otherwise the loop ends before it waits
+			s.watchers.Go(func() { w.end(w.run()) })
+		}
+	}
+	w.loops++
+	return w
+}
+
+func (w *watcher) leave() {
+	w.set.mu.Lock()
+	defer w.set.mu.Unlock()
+	if w.loops--; w.loops == 0 {
+		w.end(nil)
+	}
+}
+
+func (w *watcher) run() error {
+	s := w.set
+	for w.ctx.Err() == nil && !s.closed.Load() {
+		s.look()
+		next, err := s.mu.applied+1, s.mu.viewErr
+		s.mu.Unlock()
+		if err != nil {
+			return err
+		}
+		r, err := s.log.NewReader(next)
+		if err == nil {
+			err = r.Wait(w.ctx)
+		}
+		if err != nil && !errors.Is(err, wal.ErrTruncated) && !errors.Is(err, wal.ErrNotFound) && !errors.Is(err, wal.ErrRewound) {
+			return err
+		}
+	}
+	return wal.ErrClosed
+}

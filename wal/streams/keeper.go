@@ -1,0 +1,224 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// keeper is the goroutine that writes recaps and indexes, and reclaims space. Its work consists of
+// steps. Each is an ordinary append to the log, so other appends wait for one step at most.
+type keeper struct {
+	ctx    context.Context // ends in Close
+	cancel context.CancelFunc
+	kicks  chan struct{} // holds one: there may be work
+	done   chan struct{} // closed when the goroutine has ended
+
+	// Set by hooks of the log.
+	rotated atomic.Bool // a segment has begun since the last recap
+	full    atomic.Bool // the disk was full, and no append may have succeeded since
+
+	moved, movedBytes, damaged atomic.Uint64 // for Stats
+
+	// The goroutine that has put a value into turn may do this work, and owns the fields below.
+	turn    chan struct{}
+	root    streamop.Root // the newest visible one
+	fragile bool          // some ops have one copy only, until the next index
+	census  int64         // table.dropped at the last census
+}
+
+// due says at which values of the table's counters the keeper has work.
+type due struct{ written, dropped int64 }
+
+func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped >= d.dropped }
+
+func (k *keeper) init() {
+	k.ctx, k.cancel = context.WithCancel(context.Background())
+	k.kicks, k.done, k.turn = make(chan struct{}, 1), make(chan struct{}), make(chan struct{}, 1)
+}
+
+// hooks returns the caller's hooks, with the keeper's added.
+func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
+	both := caller
+	both.Rotated = func(info wal.SegmentInfo) {
+		k.rotated.Store(true)
+		if k.kick(); caller.Rotated != nil {
+			caller.Rotated(info)
+		}
+	}
+	both.NoSpace = func(err error) {
+		k.full.Store(true)
+		if k.kick(); caller.NoSpace != nil {
+			caller.NoSpace(err)
+		}
+	}
+	return both
+}
+
+func (k *keeper) kick() {
+	select {
+	case k.kicks <- struct{}{}:
+	default:
+	}
+}
+
+func (k *keeper) start(s *Set) {
+	s.mu.due.written = s.mu.written + recapEvery
+	k.census = -1
+	go k.run(s)
+}
+
+// stop ends the goroutine and any Reclaim, and takes the turn for good.
+func (k *keeper) stop() {
+	k.cancel()
+	<-k.done
+	k.turn <- struct{}{}
+}
+
+// After an error the keeper pauses, each time twice as long.
+const (
+	leastPause = 10 * time.Millisecond
+	mostPause  = time.Second
+)
+
+func (k *keeper) run(s *Set) {
+	defer close(k.done)
+	for pause := leastPause; ; {
+		err := s.withTurn(k.ctx, s.work)
+		if k.ctx.Err() != nil {
+			return
+		}
+		s.noteWork(err)
+		kicks, retry := k.kicks, (<-chan time.Time)(nil)
+		switch {
+		case err == nil:
+			pause = leastPause
+		case !passes(err):
+			return
+		default:
+			retry, pause = time.After(pause), min(2*pause, mostPause)
+			if !errors.Is(err, wal.ErrNoSpace) { // there a truncation helps, and its kick counts
+				kicks = nil
+			}
+		}
+		select {
+		case <-kicks:
+		case <-retry:
+		case <-k.ctx.Done():
+			return
+		}
+	}
+}
+
+func (s *Set) withTurn(ctx context.Context, work func(context.Context) error) error {
+	select {
+	case s.keeper.turn <- struct{}{}:
+		defer func() { <-s.keeper.turn }()
+		return work(ctx)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// noteWork notes the outcome of the background work, and logs when that begins to fail.
+func (s *Set) noteWork(err error) {
+	s.mu.Lock()
+	was := s.mu.keepErr
+	s.mu.keepErr = err
+	s.mu.Unlock()
+	if was == nil && passes(err) {
+		s.logger.Warn("streams: the background work has failed, and space may not come back; the set tries again", "err", err)
+	}
+}
+
+// work does all that is due.
+func (s *Set) work(ctx context.Context) error {
+	if p := s.newest(); s.relaxed { // a truncation that nobody waits for may be on its way
+		_, _ = s.log.AppendBatch(&s.barrier)
+	} else {
+		s.settle(p)
+	}
+	if err := s.reclaimIfDue(ctx); err != nil {
+		return errors.Join(err, s.recapIfDue(ctx, false, false))
+	}
+	if s.keeper.fragile || s.indexIsOlder(2, 16<<10) {
+		return s.saveIndex(ctx, false)
+	}
+	return s.recapIfDue(ctx, false, false)
+}
+
+// finish is the work of Close. It ends the segment, since Open of the log reads all of the newest
+// one, and refuses it if a record there is damaged.
+func (s *Set) finish(ctx context.Context) error {
+	s.settle(s.newest())
+	if !s.indexIsOlder(8, 1<<10) || s.saveIndex(ctx, false) != nil {
+		if err := s.recapIfDue(ctx, true, false); err != nil {
+			return err
+		}
+	}
+	return s.log.Rotate()
+}
+
+// indexIsOlder reports whether replay takes more ops than a new index would need, plus spare, plus
+// that part of the live records.
+func (s *Set) indexIsOlder(part, spare int64) bool {
+	s.lock()
+	defer s.mu.Unlock()
+	index := 2*int64(len(s.mu.byID)) + s.mu.records/runLen
+	ops := int64(min(s.mu.applied+1-s.keeper.root.Start, math.MaxInt64))
+	return ops > index+spare+(s.mu.records+s.mu.described/opBytes)/part
+}
+
+// step appends the ops that stage adds, and returns once they are visible. With kept they may take
+// the space of KeepFree.
+func (s *Set) step(kept bool, stage func(*draft)) error {
+	p, err := s.submit(upkeep, func(d *draft) error {
+		d.kept = kept
+		stage(d)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return p.waitVisible()
+}
+
+// pause comes between two steps of a long work.
+func (s *Set) pause(ctx context.Context, kept bool) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return s.recapIfDue(ctx, false, kept)
+}
+
+// opList collects the ops of a step.
+type opList struct {
+	ops    []op
+	bodies []byte
+}
+
+// add adds o. bodies is l.bodies with the body of o appended.
+func (l *opList) add(o op, bodies []byte) {
+	o.Body, l.bodies = bodies[len(l.bodies):], bodies
+	l.ops = append(l.ops, o)
+}
+
+// size returns about how many bytes the ops take in the log.
+func (l *opList) size() int { return len(l.bodies) + opBytes*len(l.ops) }
+
+// flush makes a step of the ops in l, if there are any, and empties l.
+func (s *Set) flush(ctx context.Context, l *opList, kept bool) error {
+	if len(l.ops) == 0 {
+		return nil
+	}
+	if err := s.step(kept, func(d *draft) { d.ops = append(d.ops, l.ops...) }); err != nil {
+		return err
+	}
+	l.ops, l.bodies = l.ops[:0], l.bodies[:0]
+	return s.pause(ctx, kept)
+}

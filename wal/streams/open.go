@@ -1,0 +1,128 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
+// append is durable when it returns.
+type Options struct {
+	// Log has the options of the log. They hold for all streams. LSNs in its hooks are positions.
+	// Open refuses FirstLSN, ExpectLSN and CoveredLSN, since each stream has its own LSNs.
+	//
+	// KeepFree is the space that lets the set recover from a full disk. It copies at most half as
+	// many bytes there to drop a segment. 0: 1/16 of SegmentSize, and at least 64 KiB; negative: none.
+	Log wal.Options
+
+	// AcceptLoss lets Open go on if it can read no copy of a change. Any stream may then lack
+	// records or its newest meta, or have records that were truncated. A deleted stream may be
+	// back. A batch may be there in part. A stream without a name is called lost+found/NUMBER.
+	// Stats.LostChanges counts such changes. Set it for one Open: later ones do not need it.
+	//
+	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged.
+	//
+	// A raft node must not go on under its old identity after that.
+	AcceptLoss bool
+}
+
+// sizes has the limits of a set, in bytes.
+type sizes struct{ record, batch, segment, keepFree int64 }
+
+const logRecordSize = 1 << 30 // the most that a log accepts
+
+// Open opens the set in dir. If there is none, it creates the set, and dir too. After a crash it
+// recovers the set. It reads the index and the recaps, and about 1 MiB of records. A nil opts means
+// the zero Options.
+//
+// The errors are those of [wal.Open], and:
+//   - [ErrForeign]: dir has another log.
+//   - [wal.CorruptError]: Open can read no copy of a change. Run walctl repair, restore a copy, or
+//     set Options.AcceptLoss.
+//   - [wal.ErrVersion]: a newer version of this package has written the set.
+//   - [wal.ErrNoSpace]: a new set, or one with AcceptLoss, needs space.
+func Open(dir string, opts *Options) (*Set, error) {
+	s, err := open(dir, *cmp.Or(opts, &Options{}))
+	if err != nil {
+		return nil, fmt.Errorf("streams: open %s: %w", dir, err)
+	}
+	return s, nil
+}
+
+func open(dir string, o Options) (s *Set, err error) {
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, acceptLoss: o.AcceptLoss,
+		logger: cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)).With("set", cmp.Or(o.Log.Name, dir))}
+	s.close = sync.OnceValue(s.shutDown)
+	s.keeper.init()
+
+	// The set checks the sizes itself. It must be able to move a record that an earlier run accepted.
+	o.Log.MaxRecordSize, o.Log.KeepFree = logRecordSize, s.sizes.keepFree
+	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
+	if s.log, err = wal.Open(dir, &o.Log); err != nil {
+		return nil, err
+	}
+	if s.readOnly {
+		err = s.reload(nil)
+	} else {
+		err = s.begin()
+	}
+	if err != nil {
+		_ = s.log.Close() // err is the one to report
+		return nil, err
+	}
+	return s, nil
+}
+
+func (o *Options) check() error {
+	switch l := &o.Log; {
+	case l.FirstLSN > 1 || l.ExpectLSN != 0 || l.CoveredLSN != 0:
+		return errors.New("leave FirstLSN, ExpectLSN and CoveredLSN of Options.Log unset: each stream has its own LSNs")
+	case l.MaxRecordSize < 0 || l.MaxRecordSize > logRecordSize:
+		return fmt.Errorf("the option MaxRecordSize is %d, want 1 to %d", l.MaxRecordSize, logRecordSize)
+	}
+	return nil
+}
+
+func (o *Options) sizes() sizes {
+	record := int64(min(cmp.Or(o.Log.MaxRecordSize, wal.DefaultMaxRecordSize), logRecordSize-streamop.MaxHeader))
+	segment := cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)
+	return sizes{record: record, batch: max(record, segment), segment: segment,
+		keepFree: max(0, cmp.Or(o.Log.KeepFree, max(segment/16, 64<<10)))}
+}
+
+// begin loads a set that is open for writing, and starts its background work.
+func (s *Set) begin() error {
+	l, err := s.load()
+	if err != nil {
+		return err
+	}
+	s.mu.table, s.mu.journal, s.keeper.root, s.keeper.fragile = l.table, l.journal, l.root, l.fragile
+	s.order.next, s.order.nextID = l.applied+1, l.nextID
+	if s.log.Meta() == nil {
+		var b wal.Batch
+		b.SetMeta(l.root.Append(nil))
+		if _, err := s.log.AppendBatch(&b); err != nil {
+			return err
+		}
+	}
+	if s.acceptLoss {
+		if err := s.saveIndex(context.Background(), false); err != nil {
+			return err
+		}
+	}
+	if l.lost > 0 {
+		s.logger.Error("streams: changes are lost: any stream may lack records, or have truncated ones", "changes", l.lost)
+	}
+	s.keeper.start(s)
+	return nil
+}

@@ -1,0 +1,111 @@
+package streams
+
+import (
+	"context"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+)
+
+// journal has the ops that no recap repeats yet, in the form of a recap. The table has applied the
+// first ones. The others are on their way to the disk.
+type journal struct {
+	ops     []byte
+	from    LSN // the position of the first op
+	applied int // bytes. Only discard changes these
+}
+
+func (j *journal) add(o *op) { j.ops = o.AppendBrief(j.ops) }
+
+// apply applies the ops up to position last to t.
+func (j *journal) apply(t *table, last LSN) error {
+	rest, err := t.replay(j.ops[j.applied:], last)
+	j.applied = len(j.ops) - len(rest)
+	return err
+}
+
+// discard removes n applied ops with size bytes.
+func (j *journal) discard(size int, n LSN) {
+	if rest := j.ops[size:]; cap(j.ops) > 2*recapSize && len(rest) < cap(j.ops)/4 {
+		j.ops = slices.Concat(rest)
+	} else {
+		j.ops = j.ops[:copy(j.ops, rest)]
+	}
+	j.from, j.applied = j.from+n, j.applied-size
+}
+
+const (
+	recapEvery = 1 << 20   // bytes of the log between two recaps
+	recapSize  = 128 << 10 // bytes after which a recap takes no more ops
+)
+
+// pad has the size of a page.
+var pad [4 << 10]byte
+
+// recap writes recaps of all applied ops. The last one makes start the start of the set. The caller
+// has the keeper's turn.
+func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
+	s.lock()
+	left, written := s.mu.journal.applied, s.mu.written
+	s.mu.Unlock()
+	for first := true; first || left > 0; first = false {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		size, err := s.recapSome(left, start, kept)
+		if err != nil {
+			return err
+		}
+		left -= size
+	}
+	s.mu.Lock()
+	s.mu.due.written = written + recapEvery
+	s.mu.Unlock()
+	return nil
+}
+
+// recapSome writes one recap, of at most left bytes, and returns its size.
+func (s *Set) recapSome(left int, start LSN, kept bool) (size int, err error) {
+	s.mu.Lock()
+	ops, from := s.mu.journal.ops[:left], s.mu.journal.from
+	s.mu.Unlock()
+	var o op
+	var n LSN
+	for rest := ops; len(rest) > 0 && size < recapSize; n++ {
+		rest, _ = o.DecodeBrief(rest) // the table has applied it
+		size = left - len(rest)
+	}
+	root := s.keeper.root
+	if root.Covered = from + n; size == left {
+		root.Start = start
+	}
+	err = s.step(kept, func(d *draft) {
+		root.Recap, root.Next = s.order.next+1, s.order.nextID
+		d.root = root.Append(nil)
+		d.ops = append(d.ops, op{Kind: streamop.Pad, Body: pad[:min(int64(len(pad)), s.sizes.segment/16)]},
+			op{Kind: streamop.Recap, LSN: from, Arg: s.keeper.root.Recap, Body: ops[:size]})
+	})
+	if err != nil {
+		return 0, err
+	}
+	s.keeper.root = root
+	s.order.Lock() // try may be about to cut the journal back
+	defer s.order.Unlock()
+	s.lock()
+	defer s.mu.Unlock()
+	s.mu.journal.discard(size, n)
+	return size, nil
+}
+
+// recapIfDue writes a recap if the log has grown enough or has begun a segment. With now, it writes
+// one if anything has changed.
+func (s *Set) recapIfDue(ctx context.Context, now, kept bool) error {
+	now = s.keeper.rotated.Swap(false) || now
+	s.lock()
+	due := s.mu.changed >= s.mu.journal.from && now || s.mu.written >= s.mu.due.written
+	s.mu.Unlock()
+	if !due {
+		return nil
+	}
+	return s.recap(ctx, s.keeper.root.Start, kept)
+}

@@ -1,0 +1,162 @@
+package streams
+
+import (
+	"context"
+	"errors"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// This file drops the oldest segments. Three things must be durable before the log drops a position:
+// the moves of all live records below it, an index that begins after it, and the truncations that
+// have made the other records dead.
+
+// Reclaim gives back space now, and returns when it has. It moves records until the dead bytes in
+// the log are about an eighth of the live ones. A program need not call it: the set reclaims space
+// by itself, once the dead bytes exceed the live ones.
+//
+// If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
+// of the file system. No error loses a record.
+func (s *Set) Reclaim(ctx context.Context) error {
+	if s.readOnly {
+		return wal.ErrReadOnly
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.keeper.ctx, cancel)()
+	err := s.withTurn(ctx, func(ctx context.Context) error {
+		s.settle(s.newest())
+		if err := errors.Join(s.log.Rotate(), s.relieve(ctx)); err != nil {
+			return err
+		}
+		c := s.takeCensus()
+		return s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false)
+	})
+	if err != nil && s.closed.Load() {
+		return wal.ErrClosed
+	}
+	return err
+}
+
+// reclaimIfDue takes a census if callers have made enough bytes dead, and drops what is worth it.
+func (s *Set) reclaimIfDue(ctx context.Context) error {
+	k := &s.keeper
+	full := k.full.Swap(false) || errors.Is(s.log.Err(), wal.ErrNoSpace)
+	s.lock()
+	dropped, enough := s.mu.dropped, max(s.mu.liveBytes()/8, min(s.sizes.segment/4, recapEvery))
+	if full {
+		enough = 1
+	}
+	due := k.census < 0 || dropped-k.census >= enough
+	if s.mu.due.dropped = k.census + enough; due {
+		s.mu.due.dropped = dropped + enough
+	}
+	s.mu.Unlock()
+	if !due {
+		return nil
+	}
+	if full {
+		if err := s.relieve(ctx); err != nil {
+			return err
+		}
+	}
+	c := s.takeCensus()
+	n := c.dead()
+	switch {
+	case full:
+		n = max(n, c.toLeave(c.live/4))
+	case c.toLeave(c.live+s.sizes.segment/2) > n:
+		n = max(n, c.toLeave(c.live/2))
+	}
+	if err := s.dropSegments(ctx, &c, n, false); err != nil {
+		return err
+	}
+	k.census = dropped
+	return nil
+}
+
+// relieve drops the segments that the space of KeepFree can pay for. Each round gains more than it
+// takes, so that space is there again for the next truncation.
+func (s *Set) relieve(ctx context.Context) error {
+	for rotated, end := false, s.log.LastLSN(); s.log.FirstLSN() <= end; {
+		c := s.takeCensus()
+		budget := s.sizes.keepFree / 2
+		n := c.affordable(budget, c.old())
+		if n == 0 && !rotated && c.affordable(budget, len(c.segments)) > 0 {
+			if rotated = true; s.log.Rotate() == nil {
+				continue
+			}
+		}
+		if n == 0 {
+			return nil
+		}
+		first := s.log.FirstLSN()
+		if err := s.dropSegments(ctx, &c, n, true); err != nil || s.log.FirstLSN() == first { // a hold keeps them
+			return err
+		}
+	}
+	return nil
+}
+
+// takeCensus counts the live bytes of each segment. Records can only die in the old segments, so no
+// count is too low later.
+func (s *Set) takeCensus() census {
+	c, first := newCensus(s.log.Segments()), s.log.FirstLSN()
+	s.lock()
+	all := s.mu.all
+	c.live, c.index, c.start = s.mu.liveBytes(), s.mu.indexBytes(), s.keeper.root.Start
+	for c.old() > 0 && c.segments[c.old()].first > s.mu.applied+1 { // the table does not know all records before it
+		c.segments = c.segments[:c.old()]
+	}
+	s.mu.Unlock()
+	if len(c.segments) == 0 {
+		return c
+	}
+	at := 0
+	for r := range s.runs(all) {
+		for _, p := range r.places {
+			if p.Pos >= first {
+				at = c.find(p.Pos, at)
+				c.segments[at].live += int64(p.Size) + opBytes
+			}
+		}
+	}
+	return c
+}
+
+// dropSegments drops the n oldest segments of c.
+func (s *Set) dropSegments(ctx context.Context, c *census, n int, kept bool) error {
+	for from, to := 0, 0; from < n; from = to {
+		to = c.stage(from, n)
+		if dead := min(c.dead(), n); from < dead { // first, since the moves may need their space
+			to = dead
+		}
+		cut := c.segments[to].first
+		if _, live := c.sum(from, to); live > 0 {
+			if err := s.moveBelow(ctx, cut, kept); err != nil {
+				return err
+			}
+		}
+		if err := s.dropBelow(ctx, cut, kept); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// dropBelow truncates the log at cut. No live record that can be read is below cut. If there is no
+// space for the index that this takes, dropBelow drops what it can without.
+func (s *Set) dropBelow(ctx context.Context, cut LSN, kept bool) (err error) {
+	if cut > s.keeper.root.Start {
+		err = s.saveIndex(ctx, kept)
+	} else if err = s.recapIfDue(ctx, true, kept); errors.Is(err, wal.ErrNoSpace) { // a second copy is no condition
+		err = nil
+	}
+	if failed := s.log.WaitDurable(context.Background(), s.log.LastLSN()); failed != nil {
+		return failed
+	}
+	if failed := s.log.TruncateFront(min(cut, s.keeper.root.Start)); failed != nil {
+		return failed
+	}
+	return err
+}

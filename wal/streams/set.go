@@ -1,0 +1,168 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"io/fs"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// LSN is the number of a record in its stream.
+type LSN = wal.LSN
+
+// Set is an open directory of streams. Its methods are safe for concurrent use.
+type Set struct {
+	// Set by Open, then read-only.
+	log        *wal.Log
+	dir        string
+	sizes      sizes
+	relaxed    bool // an append returns before it is durable
+	readOnly   bool
+	acceptLoss bool
+	logger     *slog.Logger
+	barrier    wal.Batch // empty
+	close      func() error
+
+	// A goroutine holds order while it hands ops to the log, or reads them in a read-only set. The
+	// log may make it wait. It takes order before mu.
+	order struct {
+		sync.Mutex
+		queue
+		reader *wal.Reader // of a read-only set: it reads position applied+1 next; nil: load again
+	}
+
+	// No goroutine calls the file system while it holds mu.
+	mu struct {
+		sync.Mutex
+		table
+		journal journal
+		due     due
+		watcher *watcher // nil: no loop over Follow runs
+		viewErr error    // why a read-only set cannot follow the writer
+		keepErr error    // why the last background work has failed
+	}
+
+	closed   atomic.Bool   // set under order and mu
+	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
+	keeper   keeper
+	watchers sync.WaitGroup
+}
+
+// lock locks mu, and brings the table up to the last visible record of the log. So no goroutine
+// has to apply an op when it becomes durable.
+func (s *Set) lock() {
+	s.mu.Lock()
+	if s.readOnly {
+		return
+	}
+	if last := s.log.LastLSN(); last > s.mu.applied {
+		if err := s.mu.journal.apply(&s.mu.table, last); err != nil {
+			panic("streams: the set cannot apply its own change: " + err.Error())
+		}
+		if s.mu.due.reached(&s.mu.table) {
+			s.keeper.kick()
+		}
+	}
+}
+
+// look is lock for a caller that must see the newest state, also in a read-only set.
+func (s *Set) look() {
+	if s.readOnly {
+		s.refresh()
+	}
+	s.lock()
+}
+
+// Create creates an empty stream, and returns once that is durable. Its first record gets the LSN
+// first, from 1 to [wal.MaxFirstLSN]. The name is any string of 1 to 255 bytes. To create many
+// streams with one sync, use [Batch.Create].
+//
+// If a stream has that name, the error is fs.ErrExist. The other errors are those of
+// [Stream.Append].
+func (s *Set) Create(name string, first LSN) (*Stream, error) {
+	p := Part{name: name, creates: true, start: first}
+	if err := s.change(&p); err != nil {
+		return nil, err
+	}
+	s.lock()
+	defer s.mu.Unlock()
+	if st := s.mu.byID[p.id]; st != nil {
+		return st, nil
+	}
+	return nil, named(name, ErrDeleted)
+}
+
+// Stream returns the stream with that name. All calls return the same pointer, until the stream is
+// deleted. If there is none, the error is fs.ErrNotExist. The other errors are [wal.ErrClosed] and,
+// in a read-only set, that of [Set.Err].
+func (s *Set) Stream(name string) (*Stream, error) {
+	s.look()
+	defer s.mu.Unlock()
+	switch st := s.mu.byName[name]; {
+	case s.closed.Load():
+		return nil, wal.ErrClosed
+	case st == nil:
+		return nil, named(name, cmp.Or(s.mu.viewErr, fs.ErrNotExist))
+	default:
+		return st, nil
+	}
+}
+
+// Streams returns all streams, sorted by name.
+func (s *Set) Streams() []*Stream {
+	s.look()
+	list := slices.DeleteFunc(slices.Clone(s.mu.all), func(st *Stream) bool { return st.deleted })
+	s.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Stream) int { return cmp.Compare(a.name, b.name) })
+	return list
+}
+
+// Sync returns once all earlier appends to all streams are durable. If the log has lost an append
+// that nobody has waited for, Sync returns its error, once: see [Stream.Sync].
+func (s *Set) Sync() error { return s.sync(nil) }
+
+// Err returns nil while the set takes appends, and otherwise why not, as [wal.Log.Err] does. In a
+// read-only set it returns why the set cannot follow the writer.
+func (s *Set) Err() error {
+	s.look()
+	err := s.mu.viewErr
+	s.mu.Unlock()
+	return cmp.Or(s.log.Err(), err)
+}
+
+// Log returns the log of the set, for its Stats, Segments, Recovery and holds. Do not append to the
+// log, truncate it or close it.
+func (s *Set) Log() *wal.Log { return s.log }
+
+// Checkpoint copies the set to dir, where it may be opened as a set. It is [wal.Log.Checkpoint],
+// with the same promises and errors. The copy has all streams as they were at one moment.
+func (s *Set) Checkpoint(dir string) error {
+	_, err := s.log.Checkpoint(dir)
+	return err
+}
+
+// Close makes all earlier appends durable, and unlocks the directory. It works like
+// [wal.Log.Close]. If much has changed, it first writes an index, so that the next Open is quick.
+func (s *Set) Close() error { return s.close() }
+
+func (s *Set) shutDown() error {
+	s.order.Lock()
+	s.mu.Lock()
+	s.closed.Store(true)
+	s.mu.Unlock()
+	s.order.Unlock()
+	var lost error
+	if !s.readOnly {
+		s.keeper.stop()
+		_ = s.finish(context.Background()) // Open can do without, and the log reports its own failure
+		lost = s.takeLoss(nil)
+	}
+	err := s.log.Close()
+	s.watchers.Wait()
+	return cmp.Or(err, lost)
+}

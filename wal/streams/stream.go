@@ -1,0 +1,178 @@
+package streams
+
+import (
+	"errors"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Stream is one log in a [Set]. Its methods work like those of [wal.Log] with the same names, and
+// are safe for concurrent use. It needs no Close. Once it is deleted, it is empty, and its methods
+// return [ErrDeleted].
+type Stream struct {
+	// Set when the stream is created, then read-only.
+	set  *Set
+	id   uint64
+	name string
+
+	// Under set.mu.
+	state
+	readers []*reader // the loops over Records and Follow that run
+
+	// Under set.order.
+	queued LSN    // the position of its newest op
+	ahead  bounds // after that op; void once the table has applied it
+}
+
+// bounds is what the rules for the next change of a stream need to know.
+type bounds struct {
+	first, next LSN
+	rewinds     uint64
+	deleted     bool
+}
+
+// accepted returns the bounds of st after all ops that the log has accepted. Requires order and mu.
+func (st *Stream) accepted() bounds {
+	if st.queued > st.set.mu.applied {
+		return st.ahead
+	}
+	return bounds{st.first, st.next(), st.rewinds, st.deleted}
+}
+
+// Name returns the name of the stream.
+func (st *Stream) Name() string { return st.name }
+
+// Bounds returns FirstLSN and LastLSN at one moment.
+func (st *Stream) Bounds() (first, last LSN) {
+	st.set.look()
+	defer st.set.mu.Unlock()
+	return st.first, st.next() - 1
+}
+
+// FirstLSN returns the LSN of the oldest record. If the stream is empty, it returns LastLSN()+1.
+func (st *Stream) FirstLSN() LSN {
+	first, _ := st.Bounds()
+	return first
+}
+
+// LastLSN returns the LSN of the newest visible record. Under SyncAlways that record is durable,
+// except in a read-only set. If the stream is empty, LastLSN returns FirstLSN()-1.
+func (st *Stream) LastLSN() LSN {
+	_, last := st.Bounds()
+	return last
+}
+
+// Meta returns the newest visible meta, or nil if it is empty. No truncation changes it. The caller
+// must not change the result.
+func (st *Stream) Meta() []byte {
+	st.set.look()
+	defer st.set.mu.Unlock()
+	return st.meta
+}
+
+// Append appends a record and returns its LSN. Under SyncAlways it returns once the record is
+// durable, and otherwise once the operating system has it. Concurrent appends to all streams of the
+// set share one write and one sync.
+//
+// The errors are those of [wal.Log.Append], and [ErrDeleted]. After [wal.ErrUnknownOutcome] the
+// record may be in the stream. After any other error it is certainly not.
+func (st *Stream) Append(data []byte) (LSN, error) {
+	p, err := st.append(0, data, waiting)
+	if err == nil {
+		err = p.waitVisible()
+	}
+	if err != nil {
+		return 0, err
+	}
+	return p.First, nil
+}
+
+// AppendAsync gives the record its place after all earlier appends, and returns before it is
+// written. It copies data. [Pending.Wait] waits until the record is durable.
+//
+// If a full disk loses the record, further changes of this stream fail until a Wait on it or a Sync
+// has returned the error. Other streams go on.
+func (st *Stream) AppendAsync(data []byte) (Pending, error) { return st.append(0, data, async) }
+
+// AppendAt is [Stream.AppendAsync] for a record that must get that LSN. If it would get another
+// one, the error is a [wal.ConflictError], and the stream is as it was.
+func (st *Stream) AppendAt(lsn LSN, data []byte) (Pending, error) {
+	if lsn == 0 {
+		return Pending{}, st.fail(errors.New("AppendAt LSN 0, want 1 or higher"))
+	}
+	return st.append(lsn, data, async)
+}
+
+func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
+	if err := tooLarge("a record", int64(len(data)), st.set.sizes.record); err != nil {
+		return Pending{}, st.fail(err)
+	}
+	var lsn LSN
+	p, err := st.set.submit(by, func(d *draft) error {
+		b, err := st.admit()
+		if err != nil {
+			return st.fail(err)
+		}
+		if lsn = b.next; want != 0 && want != lsn {
+			return st.fail(&wal.ConflictError{Want: want, Next: lsn})
+		}
+		b.next++
+		d.ops = append(d.ops, op{Kind: streamop.Append, Stream: st.id, LSN: lsn, Body: data})
+		d.changes = append(d.changes, change{st, b})
+		return nil
+	})
+	if err == nil {
+		p.First, p.Last, p.stream = lsn, lsn, st
+	}
+	return p, err
+}
+
+// admit returns the accepted bounds of st, or why it takes no change. Requires order and mu.
+func (st *Stream) admit() (bounds, error) {
+	b := st.accepted()
+	if b.deleted {
+		return b, ErrDeleted
+	}
+	return b, st.set.order.refusal(st)
+}
+
+// SetMeta replaces the meta with a copy of meta, and returns once that is durable. The meta has at
+// most [wal.MaxMetaSize] bytes. The errors are those of [Stream.Append].
+func (st *Stream) SetMeta(meta []byte) error {
+	return st.set.change(&Part{stream: st, meta: meta, hasMeta: true})
+}
+
+// TruncateFront drops all records below first, and returns once that is durable. To drop all
+// records, pass LastLSN()+1. If first is below FirstLSN(), it does nothing. Their space comes back
+// in the background.
+//
+// If first is above the LSN that the next append gets, the error is [wal.ErrNotFound]. The other
+// errors are those of [Stream.Append].
+func (st *Stream) TruncateFront(first LSN) error {
+	return st.set.change(&Part{stream: st, front: first})
+}
+
+// TruncateBack drops all records above last, and returns once that is durable. The next append gets
+// the LSN last+1. If last is at or above LastLSN(), it does nothing. It costs as much as an append.
+//
+// If last is below FirstLSN()-1, the error is [wal.ErrTruncated]. The other errors are those of
+// [Stream.Append].
+func (st *Stream) TruncateBack(last LSN) error {
+	return st.set.change(&Part{stream: st, truncates: true, back: last})
+}
+
+// Reset drops all records, and returns once that is durable. The next append gets the LSN next,
+// from 1 to [wal.MaxFirstLSN]. The meta stays. The errors are those of [Stream.Append].
+func (st *Stream) Reset(next LSN) error {
+	return st.set.change(&Part{stream: st, restarts: true, restart: next})
+}
+
+// Delete deletes the stream with its records and its meta, and returns once that is durable. A
+// later stream with the same name has nothing of this one. The errors are those of [Stream.Append].
+func (st *Stream) Delete() error { return st.set.change(&Part{stream: st, deletes: true}) }
+
+// Sync returns once all earlier appends are durable, also those of AppendAsync. If the log has lost
+// an append to this stream, and no Wait has returned that error, Sync returns it once. The other
+// errors are those of [wal.Log.Sync].
+func (st *Stream) Sync() error { return st.set.sync(st) }
