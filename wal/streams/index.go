@@ -27,8 +27,7 @@ func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	}
 	var ops opList
 	for r := range s.runs(all) { // after the describes are visible, so no place is older than they are
-		ops.add(op{Kind: streamop.Places, Stream: r.stream.id, LSN: r.first}, streamop.AppendPlaces(ops.bodies, r.places))
-		if ops.size() >= indexStep {
+		if ops.addPlaces(r); ops.size() >= indexStep {
 			if err := s.flush(ctx, &ops, kept); err != nil {
 				return err
 			}
@@ -42,6 +41,10 @@ func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	}
 	s.keeper.fragile = false
 	return nil
+}
+
+func (l *opList) addPlaces(r run) {
+	l.add(op{Kind: streamop.Places, Stream: r.stream.id, LSN: r.first}, streamop.AppendPlaces(l.bodies, r.places))
 }
 
 // describeAll describes the streams as they are after all accepted ops. If the log loses one of

@@ -119,6 +119,9 @@ func (s *Set) withTurn(ctx context.Context, work func(context.Context) error) er
 	select {
 	case s.keeper.turn <- struct{}{}:
 		defer func() { <-s.keeper.turn }()
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		return work(ctx)
 	case <-ctx.Done():
 		return ctx.Err()

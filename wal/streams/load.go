@@ -30,7 +30,7 @@ func (s *Set) load() (*loader, error) {
 	}
 	l := &loader{table: newTable(s, root), root: root, last: last}
 	if first > root.Start {
-		if !s.acceptLoss {
+		if !s.options.AcceptLoss {
 			return nil, noCopy(s.corrupt(root.Start, fmt.Sprintf("the log begins at %d, after the start of the set", first)))
 		}
 		l.applied, l.lost = first-1, uint64(first-root.Start)

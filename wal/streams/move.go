@@ -71,7 +71,7 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 		if m.damaged++; m.damage == nil {
 			m.damage = st.failAt(lsn, err)
 		}
-		if m.damaged <= mostDamaged || m.set.acceptLoss {
+		if m.damaged <= mostDamaged || m.set.options.AcceptLoss {
 			return nil
 		}
 		return fmt.Errorf("more than %d records to move are damaged: run walctl repair, drop them, or set Options.AcceptLoss: %w",

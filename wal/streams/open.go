@@ -60,8 +60,9 @@ func open(dir string, o Options) (s *Set, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, acceptLoss: o.AcceptLoss,
+	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, options: o,
 		logger: cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)).With("set", cmp.Or(o.Log.Name, dir))}
+	s.options.Log.SegmentSize, s.options.Log.MaxRecordSize, s.options.Log.KeepFree = s.sizes.segment, int(s.sizes.record), s.sizes.keepFree
 	s.close = sync.OnceValue(s.shutDown)
 	s.keeper.init()
 
@@ -115,7 +116,7 @@ func (s *Set) begin() error {
 			return err
 		}
 	}
-	if s.acceptLoss {
+	if s.options.AcceptLoss {
 		if err := s.saveIndex(context.Background(), false); err != nil {
 			return err
 		}

@@ -43,7 +43,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
 	full := k.full.Swap(false) || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	s.lock()
-	dropped, enough := s.mu.dropped, max(s.mu.liveBytes()/8, min(s.sizes.segment/4, recapEvery))
+	dropped, enough := s.mu.dropped, max(s.mu.liveBytes()/16, min(s.sizes.segment/4, recapEvery))
 	if full {
 		enough = 1
 	}
@@ -65,7 +65,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	switch {
 	case full:
 		n = max(n, c.toLeave(c.live/4))
-	case c.toLeave(c.live+s.sizes.segment/2) > n:
+	case c.toLeave(max(c.live, s.sizes.segment/2)) > n:
 		n = max(n, c.toLeave(c.live/2))
 	}
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {

@@ -18,15 +18,15 @@ type LSN = wal.LSN
 // Set is an open directory of streams. Its methods are safe for concurrent use.
 type Set struct {
 	// Set by Open, then read-only.
-	log        *wal.Log
-	dir        string
-	sizes      sizes
-	relaxed    bool // an append returns before it is durable
-	readOnly   bool
-	acceptLoss bool
-	logger     *slog.Logger
-	barrier    wal.Batch // empty
-	close      func() error
+	log      *wal.Log
+	dir      string
+	options  Options
+	sizes    sizes
+	relaxed  bool // an append returns before it is durable
+	readOnly bool
+	logger   *slog.Logger
+	barrier  wal.Batch // empty
+	close    func() error
 
 	// A goroutine holds order while it hands ops to the log, or reads them in a read-only set. The
 	// log may make it wait. It takes order before mu.
@@ -134,6 +134,10 @@ func (s *Set) Err() error {
 	s.mu.Unlock()
 	return cmp.Or(s.log.Err(), err)
 }
+
+// Options returns the options that Open got. SegmentSize, MaxRecordSize and KeepFree have the values
+// that the set uses.
+func (s *Set) Options() Options { return s.options }
 
 // Log returns the log of the set, for its Stats, Segments, Recovery and holds. Do not append to the
 // log, truncate it or close it.

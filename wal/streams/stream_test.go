@@ -221,6 +221,7 @@ func TestBadInputIsRefused(t *testing.T) {
 	} {
 		require.ErrorContains(t, err, words)
 	}
+	require.Equal(t, 6*kib, w.Options().Log.MaxRecordSize)
 	w.ok(a.TruncateBack(math.MaxUint64))
 	w.add("../\x00\xff\n", "text")
 	w.keeps("../\x00\xff\n 1: text; a 1: a1; b 1:")

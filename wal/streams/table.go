@@ -51,7 +51,7 @@ func (s *state) next() LSN { return s.first + LSN(s.places.len) }
 const opBytes = 32
 
 func newTable(s *Set, root streamop.Root) table {
-	return table{set: s, applied: root.Start - 1, nextID: root.Next, lenient: s.acceptLoss,
+	return table{set: s, applied: root.Start - 1, nextID: root.Next, lenient: s.options.AcceptLoss,
 		byID: map[uint64]*Stream{}, byName: map[string]*Stream{}}
 }
 
@@ -168,12 +168,12 @@ func (t *table) fit(st *Stream, o *op) error {
 
 func (t *table) describe(known *Stream, pos LSN, o *op) error {
 	if known != nil && (t.lost == 0 || known.name != lostName(known.id)) {
-		return nil
+		return nil // only a stream without its name needs another describe
 	}
 	d, err := streamop.DecodeDescription(o.Body)
 	namesake := t.byName[d.Name]
 	switch {
-	case err != nil:
+	case err != nil || known != nil && known == namesake:
 		return err
 	case o.LSN == 0 || o.Arg < o.LSN || o.Arg-o.LSN > pos-LSN(t.records): // each record has had a position
 		return fmt.Errorf("stream %q cannot have the LSNs from %d to below %d", d.Name, o.LSN, o.Arg)

@@ -69,13 +69,14 @@ func (w *world) reopen() *world {
 	return w.on(w.disk)
 }
 
-// copyOfDisk returns what a power loss leaves if it takes nothing. w goes on.
+// copyOfDisk copies the files of a set that is closed or at rest.
 func (w *world) copyOfDisk() *waltest.Disk { return copyOf(w.t, w.disk) }
 
 func copyOf(t *testing.T, disk *waltest.Disk) *waltest.Disk {
 	other := waltest.New(512)
 	require.NoError(t, other.Mkdir("set", 0o777))
 	eachFile(t, disk, func(path string, data []byte) { overwrite(t, other, path, 0, data) })
+	require.NoError(t, errors.Join(other.SyncDir("set"), other.SyncDir(".")))
 	return other
 }
 

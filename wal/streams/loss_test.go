@@ -1,0 +1,124 @@
+package streams
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+// lose makes the log lose the changes of b, which nobody waits for.
+func (w *world) lose(b *Batch) Pending {
+	w.disk.SetLimit(w.disk.Used())
+	b.Stream(w.add("large")).Extend(19 * kib)
+	p, err := w.AppendBatchAsync(b)
+	w.ok(err)
+	<-p.Done()
+	w.disk.SetLimit(0)
+	return p
+}
+
+func lossyWorld(t *testing.T, policy wal.SyncPolicy) (w *world, resume func()) {
+	w = newWorld(t, wal.Options{Sync: policy, MaxRecordSize: 20 * kib})
+	resume = w.byHand()
+	w.add("a", "a1")
+	w.add("b")
+	w.add("large")
+	synctest.Wait()
+	return w, resume
+}
+
+func TestLostAppendStopsOnlyItsStreamUntilItIsReported(t *testing.T) {
+	for name, report := range map[string]func(*world, Pending) error{
+		"Wait":        func(_ *world, p Pending) error { return p.Wait(never) },
+		"Stream.Sync": func(w *world, _ Pending) error { return w.add("a").Sync() },
+		"Set.Sync":    func(w *world, _ Pending) error { return w.Sync() },
+	} {
+		for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+			synctest.Test(t, func(t *testing.T) {
+				w, _ := lossyWorld(t, policy)
+				a := w.add("a")
+				var b Batch
+				b.Stream(a).TruncateAll(7)
+				b.Stream(a).Add([]byte("lost"))
+				b.Create("c", 1)
+				p := w.lose(&b)
+
+				require.ErrorIs(t, second(a.Append(nil)), wal.ErrNoSpace, "an append after the lost one")
+				w.ok(w.add("b", "b1").Sync())
+				require.ErrorIs(t, report(w, p), wal.ErrNoSpace, name)
+				require.ErrorIs(t, second(a.AppendAt(8, nil)), wal.ErrConflict)
+				w.add("c", "c1")
+				w.ok(w.add("a", "a2").Sync())
+				require.ErrorIs(t, p.Wait(never), wal.ErrNoSpace, "other ops have its positions")
+				require.ErrorIs(t, p.waitVisible(), wal.ErrNoSpace, "other ops have its positions")
+				w.keeps("a 1: a1 a2; b 1: b1; c 1: c1; large 1:")
+			})
+		}
+	}
+}
+
+func TestCloseReportsALostAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, resume := lossyWorld(t, wal.SyncAlways)
+		w.lose(&Batch{})
+		resume()
+		require.ErrorIs(t, w.Close(), wal.ErrNoSpace)
+	})
+}
+
+func TestFailedSyncStopsAllStreams(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	a, b := w.add("a", "a1"), w.add("b")
+	w.byHand()
+	w.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync }})
+	require.ErrorIs(t, second(a.Append([]byte("a2"))), wal.ErrUnknownOutcome)
+	for _, err := range []error{second(a.AppendAt(2, nil)), b.TruncateBack(5), w.Sync(), w.Err()} {
+		require.ErrorIs(t, err, wal.ErrFailed)
+	}
+	require.NotErrorIs(t, second(b.Append(nil)), wal.ErrUnknownOutcome)
+	w.has("a 1: a1; b 1:")
+}
+
+func TestFullDiskEndsWithATruncation(t *testing.T) {
+	for name, free := range map[string]func(*Stream) error{
+		"delete": (*Stream).Delete,
+		"front":  func(st *Stream) error { return st.TruncateFront(st.LastLSN() / 3) },
+		"back":   func(st *Stream) error { return st.TruncateBack(1) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, wal.Options{SegmentSize: 1 << 20})
+			w.disk.SetLimit(2 << 20)
+			idle := w.add("idle", "old")
+			for round := range 3 {
+				big := w.add(fmt.Sprint("big", round))
+				var err error
+				for err == nil {
+					_, err = big.Append(make([]byte, 2*kib))
+					synctest.Wait()
+				}
+				require.ErrorIs(t, err, wal.ErrNoSpace, name)
+				w.ok(idle.SetMeta([]byte("vote")))
+				for range 1000 {
+					if err := idle.SetMeta([]byte("vote")); !errors.Is(err, wal.ErrNoSpace) {
+						w.ok(err)
+					}
+				}
+				require.NoError(t, free(big), "%s after many votes", name)
+				time.Sleep(mostPause)
+				require.NoError(t, second(idle.Append(nil)), "an append after %s", name)
+				w.ok(idle.TruncateBack(1))
+				if name == "front" {
+					w.ok(big.Delete())
+				}
+			}
+			require.Contains(t, w.reopen().text(), "idle[vote] 1: old")
+		})
+	}
+}
