@@ -31,8 +31,13 @@ func examineLive(cfg Config) (*Plan, error) {
 }
 
 type liveExaminer struct {
-	cfg     Config
-	refused *Plan // what the last look found, if that was damage
+	cfg      Config
+	refused  *Plan // what the last look found, if that was damage
+	verified bool  // an earlier look has found no damage, so a quick one will do
+}
+
+func (l *liveExaminer) tooSlow() error {
+	return fmt.Errorf("recovery: %s: a writer changes the log faster than it can be read", l.cfg.Dir)
 }
 
 // look examines the log. again says that the writer was at work, and that the result may be wrong.
@@ -42,10 +47,17 @@ func (l *liveExaminer) look() (p *Plan, again bool, err error) {
 	if err != nil {
 		return nil, false, err
 	}
-	p, err = examine(l.cfg, d)
+	cfg := l.cfg
+	cfg.Full = cfg.Full && !l.verified
+	p, err = examine(cfg, d)
 	if err == nil && p.refusal != nil && !p.refusedLike(l.refused) {
 		l.refused = p
-		return nil, true, fmt.Errorf("recovery: %s: a writer changes the log faster than it can be read", l.cfg.Dir)
+		return nil, true, l.tooSlow()
+	}
+	inspects := cfg.Full && cfg.Mode == Strict // the plan says what was verified, and nobody reads the log by it
+	if err == nil && p.refusal == nil && !inspects && p.endIsStale() {
+		l.verified = true
+		return nil, true, l.tooSlow()
 	}
 	if err == nil {
 		p, err = p.salvaged(l.cfg)
@@ -126,6 +138,27 @@ func (p *Plan) adoptTruncation(id uint64, n int) bool {
 		p.refusal = nil
 	}
 	return true
+}
+
+// endIsStale reports whether p may have a newer FRONT than its end and its meta. The writer may
+// have truncated the front because of records that p lacks, so the log never was like p.
+func (p *Plan) endIsStale() bool {
+	if !p.dropped { // FRONT was read before the last segment
+		return false
+	}
+	if p.Front.Newest > p.Last.ID {
+		return true
+	}
+	c, err := p.open(p.Last.ID)
+	if err != nil {
+		return true
+	}
+	defer c.close()
+	if !c.valid() {
+		return true
+	}
+	now, err := c.scan(nil)
+	return err != nil || now.EndFrame != p.Last.EndFrame
 }
 
 // A read-only log follows a writer in another process. LiveTail continues the scan of the last

@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -288,4 +289,38 @@ func TestCloseEndsACheckpointBesideAWriterThatChangesTheLog(t *testing.T) {
 	require.ErrorIs(t, err, ErrClosed)
 	require.Equal(t, 2, tries)
 	require.NoError(t, <-closed)
+}
+
+// The writer notes in the meta that it needs no old record, and then drops them. It does so before
+// each call of a read-only Open, and of a checkpoint.
+func TestFrontBesideAWriterIsNeverNewerThanTheEnd(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []RecoveryMode{Strict, PointInTime} {
+		for _, rotates := range []bool{false, true} {
+			for at, calls := 1, 1; at <= calls; at++ {
+				l := open(t, Options{SegmentSize: small, Sync: SyncNone}).fillSegments(2)
+				cut := l.Segments()[1].First
+				calls = 0
+				beside, err := Open(l.dir, &Options{ReadOnly: true, Recovery: mode, FS: intercept(l.fs, func(vfs.Call) error {
+					if calls++; calls == at {
+						if rotates {
+							require.NoError(t, l.Rotate())
+						}
+						l.setMeta("dropped")
+						l.truncateFront(cut)
+						l.settle()
+					}
+					return nil
+				})})
+				require.NoError(t, err)
+				opened := beside.chain.First.Load() < cut || beside.chain.Meta.Load() != nil
+				require.NoError(t, errors.Join(second(beside.Checkpoint("copy")), beside.Close()))
+				copied, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: "copy"})
+				require.NoError(t, err)
+				require.True(t, opened && (copied.Front.First < cut || copied.Meta != nil),
+					"the front is newer than the meta: mode %d, rotates %v, call %d, in Open %v", mode, rotates, at, !opened)
+				l.close()
+			}
+		}
+	}
 }

@@ -70,8 +70,7 @@ func (c *Chain) Bounds() (first, last LSN) {
 		epoch := c.Rewinds.Now()
 		first, last = c.First.Load(), c.Last.Load()
 		// Without a rewind, First only rises. If it has not, it was the same when Last was loaded.
-		// In a read-only log it may rise above Last+1 just before Last does.
-		if c.First.Load() == first && first <= last+1 && c.Rewinds.Is(epoch) {
+		if c.First.Load() == first && c.Rewinds.Is(epoch) {
 			return first, last
 		}
 	}
@@ -94,7 +93,6 @@ func (c *Chain) Show(list List, plan *recovery.Plan) {
 	log := plan.Front.Log
 	c.log.Store(&log)
 	c.SetList(list)
-	c.First.Store(plan.Front.First)
 	if meta := plan.Meta; meta != nil { // a copy, since a pointer into the plan would keep all of it
 		c.Meta.Store(&meta)
 	} else {
@@ -102,6 +100,7 @@ func (c *Chain) Show(list List, plan *recovery.Plan) {
 	}
 	c.Durable.Store(plan.Report.Durable)
 	c.Last.Store(plan.Next - 1)
+	c.First.Store(plan.Front.First) // last: the records and the meta may be the reason for a truncation
 }
 
 // From returns the index of the first segment with the given id or a higher one.

@@ -44,21 +44,21 @@ func TestBoundsAreOfOneMoment(t *testing.T) {
 	require.LessOrEqual(t, most, LSN(10))
 }
 
-// TestBoundsFitTogetherWhileAReadOnlyLogGoesOn: since its last look, the writer has dropped all that
-// it showed.
+// TestBoundsFitTogetherWhileAReadOnlyLogGoesOn: the first LSN is never newer than the last one.
+// Between two looks, the writer appends ten records and drops ten.
 func TestBoundsFitTogetherWhileAReadOnlyLogGoesOn(t *testing.T) {
 	c := New(nil, "log")
 	c.Show(nil, &recovery.Plan{Front: segment.Front{First: 1}, Next: 10})
 	var stop atomic.Bool
 	var all sync.WaitGroup
 	all.Go(func() {
-		for n := LSN(100); !stop.Load(); n += 100 {
+		for n := LSN(11); !stop.Load(); n += 10 {
 			c.Show(nil, &recovery.Plan{Front: segment.Front{First: n}, Next: n + 10})
 		}
 	})
 	wrong := 0
 	for range 2_000_000 {
-		if first, last := c.Bounds(); first > last+1 {
+		if first, last := c.Bounds(); first > last {
 			wrong++
 		}
 	}
