@@ -5,7 +5,8 @@
 // default an append returns when its record is durable. Concurrent appends share one write and
 // one sync.
 //
-// The file docs/library/tasks.md says how to use the log for raft, many shards and other tasks.
+// The file docs/library/tasks.md says how to use the log for raft and other tasks. For many logs in
+// one process, use package streams: its logs share the syncs.
 //
 // # Words
 //

@@ -23,15 +23,20 @@ func plain(text string) string {
 }
 
 func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
+	requireCodeOfExamples(t, "tasks.md", ".")
+	requireCodeOfExamples(t, "streams.md", "streams")
+}
+
+func requireCodeOfExamples(t *testing.T, page, dir string) {
 	var examples string
-	paths, err := filepath.Glob("example*_test.go")
+	paths, err := filepath.Glob(dir + "/example*_test.go")
 	require.NoError(t, err)
 	for _, path := range paths {
 		text, err := os.ReadFile(path)
 		require.NoError(t, err)
 		examples += plain(string(text))
 	}
-	text, err := os.ReadFile("../docs/library/tasks.md")
+	text, err := os.ReadFile("../docs/library/" + page)
 	require.NoError(t, err)
 	document := strings.ReplaceAll(string(text), "\r\n", "\n")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(document, -1)
@@ -39,7 +44,7 @@ func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
 	for _, block := range blocks {
 		require.Contains(t, examples, plain(block[1]))
 	}
-	links := regexp.MustCompile(`\[([^]]+)\]\(([^)#]+)\)`).FindAllStringSubmatch(document, -1)
+	links := regexp.MustCompile(`\[([^]]+)\]\(([^)#:]+)\)`).FindAllStringSubmatch(document, -1)
 	require.NotEmpty(t, links)
 	for _, link := range links {
 		text, err := os.ReadFile(filepath.Join("../docs/library", link[2]))

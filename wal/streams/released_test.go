@@ -1,0 +1,65 @@
+package streams_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// releasedSets have every kind of op except for a lost one, and have dropped their first segments.
+// The writer of the second one got SIGKILL, so no recap has its last ops.
+var releasedSets = map[string]string{
+	"8646b81-closed": "81b7f4badf6c9a37f523ebf1936512a2d252abb32422659d26f6ed670c6ec0bf",
+	"8646b81-killed": "3794351d0eff2bb2544cb74877987756333f5e0339d458590cd0332de1b6a472",
+}
+
+// releasedStreams are in both sets. The records whose LSNs end in 1, 2 and 3 are a batch.
+var releasedStreams = []struct {
+	name, meta  string
+	first, last wal.LSN
+}{
+	{"again", "", 11, 20}, // was deleted and created again
+	{"busy", "meta of busy", 271, 300},
+	{"empty", "", 1 << 63, 1<<63 - 1},
+	{"idle", "meta of idle", 1, 30}, // was moved
+	{"reset \xff/", "", 1001, 1010},
+}
+
+func releasedRecord(name string, lsn wal.LSN) string {
+	return strings.Repeat(fmt.Sprintf("%s %d;", name, lsn), int(lsn%7*(lsn%5)))
+}
+
+func TestReleasedSetsOpenWhole(t *testing.T) {
+	for name, checksum := range releasedSets {
+		dir := sample.Unpack(t, name, checksum)
+		for added, o := range []wal.Options{{ReadOnly: true}, {MustExist: true}, {Recovery: wal.Paranoid}} {
+			added = max(0, added-1)
+			set, err := streams.Open(dir, &streams.Options{Log: o})
+			require.NoError(t, err, "a released set must open")
+			require.Len(t, set.Streams(), len(releasedStreams))
+			for i, st := range set.Streams() {
+				want := releasedStreams[i]
+				require.Equal(t, []string{want.name, want.meta}, []string{st.Name(), string(st.Meta())})
+				lsn := want.first
+				require.Equal(t, lsn, st.FirstLSN())
+				for r, err := range st.Records(lsn) {
+					require.NoError(t, err)
+					require.Equal(t, wal.Record{LSN: lsn, Data: []byte(releasedRecord(want.name, lsn)), More: lsn < want.last && (lsn%10 == 1 || lsn%10 == 2)}, r)
+					lsn++
+				}
+				require.Equal(t, want.last+1+wal.LSN(added), lsn)
+				if !o.ReadOnly {
+					_, err := st.Append([]byte(releasedRecord(want.name, lsn)))
+					require.NoError(t, err)
+				}
+			}
+			require.NoError(t, set.Close())
+		}
+	}
+}
