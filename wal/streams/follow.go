@@ -120,7 +120,7 @@ func (w *watcher) run() error {
 		if err == nil {
 			err = r.Wait(w.ctx)
 		}
-		if err != nil && !errors.Is(err, wal.ErrTruncated) && !errors.Is(err, wal.ErrNotFound) && !errors.Is(err, wal.ErrRewound) {
+		if err != nil && !isOvertaken(err) {
 			return err
 		}
 	}

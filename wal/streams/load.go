@@ -22,8 +22,13 @@ type loader struct {
 }
 
 func (s *Set) load() (*loader, error) {
-	meta := s.log.Meta() // first, since the writer of a read-only log goes on
+	// The writer of a read-only log goes on. So the front must not be newer than the root, and the
+	// end must not be older.
 	first, last := s.log.Bounds()
+	meta := s.log.Meta()
+	if meta != nil {
+		last = s.log.LastLSN()
+	}
 	root, err := s.rootOf(meta, last)
 	if err != nil {
 		return nil, err

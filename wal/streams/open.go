@@ -73,7 +73,7 @@ func open(dir string, o Options) (s *Set, err error) {
 		return nil, err
 	}
 	if s.readOnly {
-		err = s.reload(nil)
+		err = s.reload(false)
 	} else {
 		err = s.begin()
 	}

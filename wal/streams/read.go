@@ -43,6 +43,7 @@ func (st *Stream) read(lsn LSN, r *reader, o *op, fetch func(place) error) error
 	for {
 		s.lock()
 		p, err := st.locate(lsn, r)
+		losses, stale := s.losses.Load(), s.mu.viewErr
 		s.mu.Unlock()
 		switch {
 		case err != nil:
@@ -50,6 +51,8 @@ func (st *Stream) read(lsn LSN, r *reader, o *op, fetch func(place) error) error
 		case p.Pos == 0:
 			return st.failAt(lsn, s.corrupt(0, "the record is lost"))
 		case p != tried:
+		case stale != nil:
+			return st.failAt(lsn, stale)
 		case errors.Is(failed, wal.ErrTruncated):
 			return st.failAt(lsn, s.corrupt(p.Pos, "the record was damaged, and its segment is gone"))
 		default:
@@ -58,11 +61,14 @@ func (st *Stream) read(lsn LSN, r *reader, o *op, fetch func(place) error) error
 		if tried, failed = p, fetch(p); failed == nil {
 			failed = st.verify(lsn, p, o)
 		}
+		if s.readOnly {
+			if s.refresh(); s.losses.Load() != losses { // another log may have had a record at p
+				tried = place{}
+				continue
+			}
+		}
 		if failed == nil {
 			return nil
-		}
-		if s.readOnly {
-			s.refresh()
 		}
 	}
 }

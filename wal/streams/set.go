@@ -33,7 +33,7 @@ type Set struct {
 	order struct {
 		sync.Mutex
 		queue
-		reader *wal.Reader // of a read-only set: it reads position applied+1 next; nil: load again
+		view
 	}
 
 	// No goroutine calls the file system while it holds mu.
