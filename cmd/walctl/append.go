@@ -27,7 +27,7 @@ CRLF, it drops the CR. It reports each of these on the standard error. In a pipe
 the first lines decide: if they end in CRLF, a later line without CR is an error.
 
 append opens the log for writing. So it repairs what a crash has left, and fails
-if another program has the log open for writing.`,
+if another program has the log open for writing. It refuses a set of streams.`,
 	examples: []example{
 		{"walctl append DIR < lines.txt", "appends each line as a record"},
 		{"seq 1000 | walctl append -batch 10 DIR", "appends 100 batches of 10 records"},
@@ -74,6 +74,9 @@ type appender struct {
 func (a *appender) run(args []string) (err error) {
 	if a.batch < 1 {
 		return fmt.Errorf("append: -batch is %d, want at least 1", a.batch)
+	}
+	if err := a.refuseSet("append", args[0], "a line is no op, and the set would no longer open"); err != nil {
+		return err
 	}
 	in, name := &human.Lines{In: a.stdin, Max: wal.DefaultMaxRecordSize}, "standard input"
 	if stdin, ok := a.stdin.(*input); ok {

@@ -29,7 +29,8 @@ OUT has the earlier backup. If it is interrupted, OUT has the earlier or the new
 backup refuses an OUT with records that the log has lost, for example in a restore.
 
 The backup of a node of etcdraft has its snapshot file. Other files in DIR are not
-copied, and backup names them on stderr.
+copied, and backup names them on stderr. It refuses a set of etcdraft groups that has
+snapshot files.
 
 On the same file system, finished segments are not copied: OUT gets hard links to
 them. That protects the records from a truncation or a deleted directory, but not from
@@ -86,6 +87,9 @@ func (b *backup) run() error {
 	}
 	if out, err := b.fsys.Abs(b.out); err != nil || out == dir {
 		return cmp.Or(err, fmt.Errorf("backup: want two directories, got %s twice", b.out))
+	}
+	if err := b.refuseGroups("backup", b.dir); err != nil {
+		return err
 	}
 	if b.shown = b.progress("backup", 0); b.shown != nil {
 		b.shown.total = max(0, b.sizeOf(b.dir)-b.sizeOf(b.out))

@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -18,14 +19,20 @@ var catCommand = command{
 Writes the data of the records with these LSNs to the standard output, and nothing
 else: no newline either. If a record is damaged or not there, cat prints the error,
 and goes on with the next one. The exit code is 2 if one is damaged, and 1 if one is
-not there. To look at binary data on a terminal, use "walctl dump -x -from LSN -n 1".`,
+not there. To look at binary data on a terminal, use "walctl dump -x -from LSN -n 1".
+
+In a set of streams, pass -stream and the LSNs of that stream. Without -stream, cat
+writes records of the log, which are the ops of the set.`,
 	examples: []example{
 		{"walctl cat DIR 4711 > record", "saves one record"},
 		{"walctl cat -json DIR 4711 4712", "prints two records as JSON"},
+		{"walctl cat -stream orders DIR 12", "prints record 12 of the stream \"orders\""},
 	},
 	prints: []any{catLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) { return t.cat(args[0], args[1:]) }
+		var stream string
+		streamFlag(flags, &stream, "read the stream with this `NAME`")
+		return func(args []string) (int, error) { return t.cat(args[0], stream, args[1:]) }
 	},
 }
 
@@ -37,7 +44,7 @@ type catLine struct {
 
 func (l catLine) String() string { return string(l.Data) }
 
-func (t *tool) cat(dir string, args []string) (int, error) {
+func (t *tool) cat(dir, stream string, args []string) (int, error) {
 	lsns := make([]segment.LSN, len(args))
 	for i, arg := range args {
 		n, err := human.Uint(arg, math.MaxUint64)
@@ -46,10 +53,21 @@ func (t *tool) cat(dir string, args []string) (int, error) {
 		}
 		lsns[i] = segment.LSN(n)
 	}
+	if stream != "" {
+		set, st, err := t.openStream(dir, stream)
+		if err != nil {
+			return exitError, err
+		}
+		defer set.Close()
+		return t.catRecords(lsns, func(lsn segment.LSN) ([]byte, error) { return st.Read(lsn, []byte{}) })
+	}
 	read := func(lsn segment.LSN) ([]byte, error) { return t.readDamaged(dir, lsn) }
 	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true})
 	if err == nil {
 		defer l.Close()
+		if streamop.IsRoot(l.Meta()) {
+			fmt.Fprintf(t.stderr, "walctl: %s is a set of streams: without -stream, cat writes the ops in its log\n", dir)
+		}
 		read = func(lsn segment.LSN) ([]byte, error) {
 			data, err := l.Read(lsn, []byte{})
 			if errors.Is(err, segment.ErrCorrupt) { // the damage may be on the way to the record
@@ -64,6 +82,10 @@ func (t *tool) cat(dir string, args []string) (int, error) {
 	} else if _, err := t.readFiles(dir); err != nil {
 		return exitError, err
 	}
+	return t.catRecords(lsns, read)
+}
+
+func (t *tool) catRecords(lsns []segment.LSN, read func(segment.LSN) ([]byte, error)) (int, error) {
 	exit := exitSound
 	for _, lsn := range lsns {
 		data, err := read(lsn)

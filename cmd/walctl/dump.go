@@ -5,8 +5,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"iter"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -46,6 +48,14 @@ order. It may print up to 65536 lines late, but with -follow it should flush eac
 one. Its standard error is that of walctl. If it prints too few lines or fails, so
 does dump.
 
+If the log is a set of streams, each record is an op, and dump decodes it:
+
+  record 4711: append "orders", LSN 12, 5 bytes: "alpha"
+
+If the log no longer says the name of a stream, dump prints its number. With -stream,
+dump prints the meta and the records of that stream as if it were a log, and all LSNs
+are those of the stream. In a set, -raw and -decode need -stream.
+
 -groups shows how the records lie in the files, also those that are no longer part of
 the log. Each line then begins with an offset in bytes. A group is what the log has
 written at once. Its watermark says how many bytes of the file were durable before
@@ -58,9 +68,10 @@ the error and a summary of the rest.`,
 		{"walctl dump -follow DIR", "prints new records as they come"},
 		{"walctl dump -follow -from 1 -json DIR | jq .lsn", "reads all records, then new ones"},
 		{"walctl dump -decode 'while read x; do echo $x | xxd -r -p | protoc --decode_raw | tr \"\\n\" \" \"; echo; done' DIR", "decodes protocol buffers"},
+		{"walctl dump -stream orders -follow DIR", "follows one stream of a set"},
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},
-	prints: []any{recordLine{}, metaLine{}, lostLine{}, droppedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
+	prints: []any{recordLine{}, opLine{}, metaLine{}, lostLine{}, droppedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		d := &dumper{tool: t}
 		flags.Uint64Var((*uint64)(&d.from), "from", 0, "start at the record with this `LSN`")
@@ -73,6 +84,7 @@ the error and a summary of the rest.`,
 		flags.BoolVar(&d.zero, "0", false, "with -raw: a zero byte instead of the newline")
 		flags.StringVar(&d.decode, "decode", "", "let `CMD` turn the data of the records into text")
 		flags.BoolVar(&d.groups, "groups", false, "show how the records lie in the files")
+		streamFlag(flags, &d.stream, "print the stream with this `NAME`")
 		return func(args []string) (int, error) { return d.run(args[0]) }
 	},
 }
@@ -89,8 +101,10 @@ type dumper struct {
 	zero     bool
 	decode   string
 	groups   bool
+	stream   string
 
-	decoder *decoder // nil: no -decode
+	decoder *decoder    // nil: no -decode
+	names   streamNames // nil: the records are no ops
 	exit    int
 }
 
@@ -108,6 +122,7 @@ func (d *dumper) check() error {
 		{d.groups && d.raw, "-groups and -raw"},
 		{d.groups && d.decode != "", "-groups and -decode"},
 		{d.groups && d.follow, "-groups and -follow"},
+		{d.groups && d.stream != "", "-groups and -stream"},
 		{d.from != 0 && d.last != 0, "-from and -last"},
 	} {
 		if c.both {
@@ -123,6 +138,12 @@ func (d *dumper) check() error {
 func (d *dumper) run(path string) (int, error) {
 	if err := d.check(); err != nil {
 		return exitError, err
+	}
+	if d.follow && d.from == 0 && d.last == 0 {
+		d.last = tailRecords
+	}
+	if d.stream != "" {
+		return d.dumpStream(path)
 	}
 	var s *survey
 	var err error
@@ -140,9 +161,6 @@ func (d *dumper) run(path string) (int, error) {
 	if err != nil {
 		return exitError, err
 	}
-	if d.follow && d.from == 0 && d.last == 0 {
-		d.last = tailRecords
-	}
 	if d.last != 0 {
 		if d.from, err = d.newest(s); err != nil {
 			return exitError, err
@@ -151,7 +169,14 @@ func (d *dumper) run(path string) (int, error) {
 	if d.groups {
 		return exitSound, d.layout(s)
 	}
-	return d.records(path, s)
+	if !s.single && d.isSet(path, s.plan) {
+		if d.raw || d.decode != "" {
+			return exitError, errors.New("dump: the records of a set of streams are its ops, so -raw and -decode need -stream")
+		}
+		d.names = d.namesIn(path)
+	}
+	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
+	return d.records(r.pieces())
 }
 
 // newest returns the first of the last d.last records.
@@ -165,11 +190,16 @@ func (d *dumper) newest(s *survey) (segment.LSN, error) {
 	if err != nil {
 		return 0, err
 	}
-	return max(last+1, segment.LSN(d.last)+1) - segment.LSN(d.last), nil
+	return d.firstOfLast(last), nil
+}
+
+// firstOfLast returns the first of the d.last records that end with record last.
+func (d *dumper) firstOfLast(last segment.LSN) segment.LSN {
+	return max(last+1, segment.LSN(d.last)+1) - segment.LSN(d.last)
 }
 
 // records prints the records and metas.
-func (d *dumper) records(path string, s *survey) (exit int, err error) {
+func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 	if d.decode != "" {
 		if d.decoder, err = d.startDecoder(d.decode); err != nil {
 			return exitError, err
@@ -183,8 +213,7 @@ func (d *dumper) records(path string, s *survey) (exit int, err error) {
 	if d.left == 0 {
 		return exitSound, nil
 	}
-	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
-	for p, err := range r.pieces() {
+	for p, err := range pieces {
 		if err != nil {
 			return d.exit, err
 		}
@@ -211,6 +240,9 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 		}
 		return d.left == 0 || p.lsn == d.to, d.record(p)
 	case pieceMeta:
+		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(p.data) { // a single file of a set
+			d.names = streamNames{}
+		}
 		if p.lsn < d.from || p.old && d.from != 0 || d.raw {
 			return false, nil
 		}
@@ -231,7 +263,11 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 // record prints a record in the form that the flags ask for.
 func (d *dumper) record(p piece) error {
 	if !d.raw {
-		return d.put(recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex})
+		line := recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex}
+		if d.names != nil {
+			line.Op = d.names.opOf(p.data)
+		}
+		return d.put(line)
 	}
 	end := byte('\n')
 	if d.zero {
@@ -269,6 +305,7 @@ type recordLine struct {
 	More    bool        `json:"more,omitempty" doc:"true: the next record or meta belongs to the same batch"`
 	Offset  int64       `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
 	Dead    bool        `json:"dead,omitempty" doc:"with -groups, true: it is not part of the log any more"`
+	Op      *opLine     `json:"op,omitempty" doc:"in a set of streams: the data, decoded"`
 
 	hex bool
 	why string // it is dead
@@ -278,6 +315,9 @@ func (l recordLine) String() string {
 	label := at(l.Offset) + fmt.Sprintf("record %d%s%s", l.LSN, moreText(l.More), l.why)
 	if l.Decoded != nil {
 		return label + ": " + *l.Decoded + "\n"
+	}
+	if l.Op != nil {
+		return label + ": " + l.Op.line(l.hex)
 	}
 	return label + dataText(l.Data, l.hex)
 }
@@ -294,7 +334,11 @@ type metaLine struct {
 }
 
 func (l metaLine) String() string {
-	return at(l.Offset) + "meta" + moreText(l.More) + l.why + dataText(l.Meta, l.hex)
+	label := at(l.Offset) + "meta" + moreText(l.More) + l.why
+	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && !l.hex {
+		return fmt.Sprintf("%s: the set starts at record %d; recaps repeat the records before %d\n", label, root.Start, root.Covered)
+	}
+	return label + dataText(l.Meta, l.hex)
 }
 
 type lostLine struct {

@@ -10,6 +10,7 @@ import (
 	"os"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -38,6 +39,10 @@ import refuses an IN that was cut off. JSON may lack both the first and the last
 of an export, but not just one. Then import cannot notice a cut. A filter must keep the
 other lines without "data": they have the metas, the gaps and the snapshot. JSON may
 be in UTF-8 or UTF-16.
+
+A set of streams needs all its LSNs. So import refuses the flags above, and fills each
+gap with empty records. The set takes them for damaged ones. Run "walctl verify" on the
+new set: it says what the streams have lost.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
 refuses to make a log with which the node cannot start.
@@ -73,6 +78,7 @@ type importedLine struct {
 	Reuses  segment.LSN `json:"reuses,omitempty" doc:"the log ends early: the saved log or -to has LSNs up to this one, which new records get again"`
 	Lacks   segment.LSN `json:"lacks,omitempty" doc:"the log begins after -from: IN has no record from this LSN to the one before first"`
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
+	Empty   int         `json:"empty,omitempty" doc:"in a set of streams: empty records that stand for missing ones"`
 }
 
 func (l importedLine) String() string {
@@ -88,6 +94,9 @@ func (l importedLine) String() string {
 	}
 	if l.Reuses != 0 {
 		s += fmt.Sprintf("\nThe saved log or -to goes up to LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
+	}
+	if l.Empty > 0 {
+		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: walctl verify %s", count(l.Empty, "empty record"), quoted(l.Dir))
 	}
 	if l.OldMeta {
 		s += "\nIts meta may be an old one, since a newer one may be lost. Do not start a raft node with it."
@@ -116,6 +125,9 @@ type importer struct {
 	oldMeta bool        // there was a gap after the last meta
 	cut     bool        // the input was cut off
 	written int
+
+	root  *streamop.Root // the last one; nil: the log is no set of streams
+	empty int            // records that fill its gaps
 }
 
 func (i *importer) checkFlags() error {
@@ -157,6 +169,7 @@ func (i *importer) run(path, dir string) error {
 	if i.from < line.First {
 		line.Lacks = i.from
 	}
+	line.Empty = i.empty
 	wanted := i.to
 	if wanted == math.MaxUint64 {
 		wanted = max(r.Next(), 1) - 1
@@ -235,6 +248,11 @@ func (i *importer) fill(r *stream.Reader) error {
 	} else if !i.cut && err != io.EOF {
 		return err
 	}
+	if i.root != nil {
+		if err := i.endSet(r.Next()); err != nil {
+			return err
+		}
+	}
 	if i.open && !i.renumber { // it is not complete
 		i.dropBatch()
 	}
@@ -297,6 +315,11 @@ func (i *importer) hasEnded(lsn segment.LSN) bool {
 
 // takeMeta takes a meta. It does not begin the log: a filter may have dropped the records after it.
 func (i *importer) takeMeta(p recovery.Piece) error {
+	if streamop.IsRoot(p.Data) {
+		if err := i.takeRoot(p.Data); err != nil {
+			return err
+		}
+	}
 	if i.hasEnded(max(p.LSN, 1) - 1) {
 		return nil
 	}
@@ -320,6 +343,9 @@ func (i *importer) added(p recovery.Piece) error {
 
 // takeGap decides what happens at a gap.
 func (i *importer) takeGap(p recovery.Piece) error {
+	if i.root != nil {
+		return i.fillGap(p)
+	}
 	i.next = max(p.LSN, p.Last+1) // Unknown+1 is 0
 	if i.end != 0 {
 		return nil

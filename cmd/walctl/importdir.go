@@ -55,6 +55,9 @@ func (w *workshop) checkEmpty() error {
 	names, err := w.fsys.List(w.dir)
 	for _, name := range names {
 		if !segment.IsHidden(name) && name != "lost+found" && name != segment.LockName {
+			if err := w.refuseSet("import", w.dir, "import makes a new log, and needs an empty directory"); err != nil {
+				return err
+			}
 			return fmt.Errorf("import: %s is not empty: it has %s: %w", w.dir, name, fs.ErrExist)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 var lsCommand = command{
 	name: "ls", args: "DIR", min: 1, max: 1,
-	short: "list the segments: LSNs, sizes, states",
+	short: "list the segments, and the streams of a set: LSNs, sizes, states",
 	long: `
 Prints a summary of the log, FRONT, and the segments in DIR from the oldest to the
 newest. The columns "used" and "size" are in bytes. The log makes each file in its
@@ -30,19 +30,38 @@ full size, and cuts off the unused rest later. The states:
   newer version  written by a newer version of Tidemark
   unreadable     the file system returns an error
 
-ls reads only the records of the active segment, and does not look for damage. It
+If the log is a set of streams, ls then lists the streams. Those that hold the most of
+the log come first. "oldest" is the oldest record of the log that a stream needs, and
+"holds" is the bytes from that segment on. The set cannot drop them until it has moved
+that record, or the stream has dropped it. Names are in quotes, with the escapes of Go.
+-stream takes a name with or without them.
+
+ls reads only the active segment and the recaps of a set, and does not look for damage. It
 writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 	examples: []example{
 		{"walctl ls DIR", "lists the segments"},
 		{"walctl ls -json DIR | jq 'select(.state == \"damaged\").path'", "prints the files that are damaged at their beginning"},
+		{"walctl ls -json DIR | jq -r 'select(.stream and .records == 0).stream'", "prints the empty streams of a set"},
 	},
-	prints: []any{logLine{}, segmentLine{}},
+	prints: []any{logLine{}, segmentLine{}, setLine{}, streamLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) { return exitSound, t.ls(args[0]) }
+		var stream string
+		streamFlag(flags, &stream, "list only the stream with this `NAME`")
+		n := flags.Int("n", mostListed, "list at most `N` streams; -1 means all. The default is 20, and all with -json")
+		return func(args []string) (int, error) {
+			if stream != "" {
+				return exitSound, t.lsStream(args[0], stream)
+			}
+			given := false
+			if flags.Visit(func(f *flag.Flag) { given = given || f.Name == "n" }); t.json && !given {
+				*n = -1
+			}
+			return exitSound, t.ls(args[0], *n)
+		}
 	},
 }
 
-func (t *tool) ls(dir string) error {
+func (t *tool) ls(dir string, streams int) error {
 	s, err := t.look(dir)
 	if err != nil {
 		return err
@@ -77,6 +96,9 @@ func (t *tool) ls(dir string) error {
 	}
 	if err := table.Flush(); err != nil {
 		return err
+	}
+	if s.err == nil && t.isSet(dir, s.plan) {
+		return t.listSet(dir, holders(streams), "which hold no more of the log")
 	}
 	return s.err
 }

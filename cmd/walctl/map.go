@@ -13,7 +13,7 @@ var mapCommand = command{
 Reads the whole log in DIR, and draws it: the segments to scale with their LSNs, the
 groups, how much is known to be durable, damage, missing files, an interrupted write,
 what a truncation has dropped, and the sizes of records and groups. The verdict is at
-the top.
+the top. For a set of streams, it shows the 20 streams that hold the most of the log.
 
 The page is one file of at most about 1 MB, whatever the size of the log. It has no
 script, loads nothing, and can be printed. It has no data of the records.
@@ -27,7 +27,7 @@ map changes nothing in DIR. The exit code is 0 even if the log is damaged: see
 		{"walctl map -o map.html /var/lib/app/log", "draw the log into a new file"},
 		{"walctl map -json /var/lib/app/log | jq .findings", "list what is wrong"},
 	},
-	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{}},
+	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{}, picture.Set{}, picture.Stream{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		out := flags.String("o", "", "write the page to a new `FILE`")
 		return func(args []string) (int, error) { return exitSound, t.drawMap(args[0], *out) }

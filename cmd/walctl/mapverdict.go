@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/recovery"
@@ -22,6 +23,12 @@ func (m *mapper) conclude() {
 	l.RecordSizes, l.GroupRecords = m.sizes.Bars(), m.records.Bars()
 	_, line := m.judge()
 	l.Judge(picture.State(line.Verdict))
+	if m.set != nil {
+		set, list := m.describeSet(l.Dir, holders(mostListed))
+		if l.Set, l.Streams = &set, list; l.State == picture.Corrupt {
+			l.Verdict = strings.ToUpper(line.Why[:1]) + line.Why[1:] + "."
+		}
+	}
 }
 
 // concludeDamage adds what the segments that are there do not show.

@@ -40,6 +40,12 @@ would give up. That recovery ends the log before the first damage. It needs
 
 Run "walctl recover" before that. It saves the records after the damage too.
 
+repair refuses -accept-loss for a set of streams, because that would undo the later
+truncations of all streams. "walctl recover" and "walctl import" keep all that can be
+read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
+it open again. After that, any stream may lack records or have truncated ones again, and
+a raft node must not go on under its old identity. The exit code is then 0.
+
 The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if not.`,
 	examples: []example{
 		{"walctl repair -n /var/lib/db/wal", "shows what it would do"},
@@ -53,6 +59,7 @@ The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if no
 		flags.StringVar(&r.accept, "accept-loss", "", "give up the records `FIRST-LAST`; \"FIRST-\" means all from FIRST on")
 		flags.BoolVar(&r.reuse, "reuse-lsns", false, "with -accept-loss: give the lost LSNs to new records")
 		flags.BoolVar(&r.dropAll, "drop-all", false, "with -accept-loss: drop all records, and go on after the last lost LSN")
+		flags.BoolVar(&r.acceptChanges, "accept-lost-changes", false, "in a set of streams: go on without the changes of which no copy can be read")
 		return func(args []string) (int, error) { return r.run(args[0]) }
 	},
 }
@@ -93,11 +100,13 @@ func (l repairedLine) String() string {
 type repairer struct {
 	*tool
 	dry, reuse, dropAll bool
+	acceptChanges       bool
 	accept              string
 	search              int64
 
 	dir   string
-	found int // repairs
+	set   bool // the log is a set of streams
+	found int  // repairs
 	saved *saved
 }
 
@@ -109,7 +118,12 @@ func (r *repairer) run(dir string) (int, error) {
 	if err := r.checkFlags(); err != nil {
 		return exitError, err
 	}
-	if _, err := r.look(dir); err != nil {
+	s, err := r.look(dir)
+	if err != nil {
+		return exitError, err
+	}
+	r.set = r.isSet(dir, s.plan)
+	if err := r.checkSetFlags(); err != nil {
 		return exitError, err
 	}
 	cfg := recovery.Config{FS: r.fsys, Dir: dir, Full: true, Live: r.dry}
@@ -144,6 +158,8 @@ func (r *repairer) checkFlags() error {
 		return errors.New("repair: -accept-loss needs either -reuse-lsns or -drop-all: see \"walctl help repair\"")
 	case r.accept != "" && r.dry:
 		return errors.New("repair: -n and -accept-loss exclude each other")
+	case r.acceptChanges && r.dry:
+		return errors.New("repair: -n and -accept-lost-changes exclude each other")
 	}
 	return nil
 }
@@ -190,7 +206,8 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 	switch {
 	case !line.Whole && r.dry && r.found > 0:
 		line.Result = "the log is damaged; run repair without -n, which then says whether records stay lost"
-	case !line.Whole:
+		return exitCorrupt, r.put(line)
+	case !line.Whole && !r.set:
 		found, err := rescue(cfg)
 		if err != nil {
 			return exitError, err
@@ -210,6 +227,9 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 		line.Result = "nothing is left to repair here; the next Open will cut off an interrupted write"
 	default:
 		line.Result = "the log is whole"
+	}
+	if r.set {
+		return r.reportSet(cfg, line)
 	}
 	var snapshot *snapshotError
 	if line.Whole && errors.As(checkSnapshot(cfg, plan), &snapshot) {

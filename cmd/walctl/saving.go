@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -94,6 +95,8 @@ func (s *saving) examine() (err error) {
 		return adviseRecover(s.refusal)
 	case s.snapshot != nil && s.snapshot.err != nil:
 		return adviseRecover(s.snapshot.err)
+	case streamop.IsRoot(s.plan.Meta):
+		return s.refuseGroups("export", dir)
 	}
 	return nil
 }
@@ -172,6 +175,9 @@ func (s *saving) write(p recovery.Piece) error {
 		if err := s.refuseGap(p); err != nil {
 			return err
 		}
+		if err := s.announceSet(p.LSN); err != nil {
+			return err
+		}
 		s.gaps = append(s.gaps, damageOf(p))
 		if p.Last != recovery.Unknown {
 			s.next = p.Last + 1
@@ -180,6 +186,18 @@ func (s *saving) write(p recovery.Piece) error {
 	}
 	s.began = true
 	return s.stream.Write(p)
+}
+
+// announceSet writes the meta of a set of streams if the stream would begin with a gap. The meta
+// tells import to fill that gap.
+func (s *saving) announceSet(next segment.LSN) error {
+	if s.began {
+		return nil
+	}
+	if meta := s.oldestMeta(s.cfg.Dir); streamop.IsRoot(meta) {
+		return s.write(recovery.Piece{Kind: recovery.PieceMeta, LSN: next, Data: meta})
+	}
+	return nil
 }
 
 // refuseGap returns nil if the stream is to have the gap.
@@ -251,6 +269,9 @@ func (s *saving) summary() (exit int) {
 	for _, g := range s.gaps {
 		fmt.Fprint(s.messages, g)
 		exit = exitCorrupt
+	}
+	if streamop.IsRoot(s.meta) && s.hasGroupSnapshots(s.cfg.Dir) {
+		fmt.Fprintf(s.messages, "The snapshot files of the raft groups are not saved. After import, copy snapshot-* from %s to the new set.\n", s.cfg.Dir)
 	}
 	if s.lacks != nil {
 		fmt.Fprintf(s.messages, "missing: %s\n", plain(s.lacks))

@@ -33,14 +33,23 @@ how fast records came. The kinds of bytes:
 Each row of the last table is the time of one segment or of several ones. A rate is
 an average over that time, with its pauses.
 
+If the log is a set of streams, these tables describe its log. stats then lists the 20
+streams with the most bytes, as "walctl help ls" describes. With -stream it reads only
+that stream, and counts the sizes of its records.
+
 If records are damaged or missing, stats counts the others. The exit code is then 2.`,
 	examples: []example{
 		{"walctl stats DIR", "prints all tables"},
 		{"walctl stats -json DIR | jq 'select(.seconds) | .records / .seconds'", "prints the records a second over time"},
 	},
-	prints: []any{statsLine{}, periodLine{}},
+	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
+		var stream string
+		streamFlag(flags, &stream, "count only the stream with this `NAME`")
 		return func(args []string) (int, error) {
+			if stream != "" {
+				return t.streamStats(args[0], stream)
+			}
 			s := &statistics{tool: t}
 			return s.run(args[0])
 		}
@@ -143,7 +152,10 @@ func (s *statistics) run(dir string) (int, error) {
 	if s.Damaged != "" {
 		exit = exitCorrupt
 	}
-	return exit, s.print()
+	if err := s.print(); err != nil || !s.isSet(dir, log.plan) {
+		return exit, err
+	}
+	return exit, s.listSet(dir, largest, "which have no more bytes")
 }
 
 // add counts p.

@@ -26,7 +26,8 @@ It asks no question, and the records are gone for good: run it with -n first, an
 The space comes back in whole segments, so -before may free less than you expect.
 
 truncate opens the log for writing. So it repairs what a crash has left, and fails if
-a program has the log open. That program can truncate its log itself.`,
+a program has the log open. That program can truncate its log itself. truncate
+refuses a set of streams.`,
 	examples: []example{
 		{"walctl truncate -n -before 4711 /var/lib/db/wal", "shows what -before 4711 would drop"},
 		{"walctl truncate -after 4710 /var/lib/db/wal", "makes record 4710 the last one"},
@@ -84,6 +85,9 @@ type truncation struct {
 func (c *truncation) run() error {
 	s, err := c.readFiles(c.dir)
 	if err != nil {
+		return err
+	}
+	if err := c.refuseSet("truncate", c.dir, "that would lose records of any stream, or undo truncations. The program truncates the streams, and the set frees the space"); err != nil {
 		return err
 	}
 	c.sizes = map[uint64]int64{}

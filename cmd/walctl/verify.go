@@ -37,6 +37,10 @@ The first line is the verdict. It decides the exit code:
 If the log is that of an etcdraft node, verify checks its snapshot file too. If that
 is damaged or missing, the verdict is corrupt.
 
+If the log is a set of streams, verify also opens the set and reads every record of
+every stream. It lists the records that the streams have lost. The verdict is corrupt
+if there are any, or if Open refuses the set.
+
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
 An ambiguous log is common after a power loss, and most often nothing is lost. Run
@@ -47,7 +51,7 @@ corrupt.`,
 		{"walctl verify /var/lib/db/wal", "checks a log"},
 		{"walctl verify -json DIR | jq -r 'select(.verdict) | .verdict'", "prints the verdict for a script"},
 	},
-	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, noteLine{}},
+	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		expect := flags.Uint64("expect", 0, "an `LSN` that was durable; a log that ends before it is corrupt")
 		return func(args []string) (int, error) {
@@ -164,6 +168,7 @@ type verifier struct {
 	found    readable
 	halfCopy bool           // a segment ends in zeros where it had synced records
 	snapshot *snapshotError // nil: the meta names no snapshot file, or a sound one
+	set      *setCheck      // nil: the log is no set of streams, or a file cannot be read
 
 	visit func(recovery.Piece) // if it is not nil, findGaps passes it all that can be read, and the gaps
 }
@@ -202,6 +207,11 @@ func (v *verifier) examine(what string) error {
 	}
 	if v.repairs, err = repairsBeside(v.cfg, 0); err != nil {
 		return err
+	}
+	if v.plan != nil && v.isSet(v.cfg.Dir, v.plan) {
+		if v.set, err = v.checkSet(v.cfg); err != nil {
+			return err
+		}
 	}
 	if v.isCorrupt() {
 		return v.findGaps()
@@ -270,6 +280,9 @@ func (v *verifier) judge() (exit int, line verdictLine) {
 	case v.plan.Refusal() != nil && !v.found.any:
 		line.Verdict, line.Why = "corrupt", "there are no segments, and FRONT is damaged or belongs to another program"
 		return exitCorrupt, line
+	case v.isDamagedSet():
+		line.Verdict, line.Why, line.keptRecords = "corrupt", v.set.verdict(), nil
+		return exitCorrupt, line
 	case v.plan.Refusal() != nil && v.found.lost == 0 && len(v.repairs) > 0 && v.cfg.ExpectLSN <= r.Last:
 		line.Verdict, line.Why = "corrupt", "files of the log are damaged or in disorder, but no record is lost: see \"walctl repair\""
 		return exitCorrupt, line
@@ -319,11 +332,17 @@ func (v *verifier) list() error {
 		v.note("To save every record that can be read: walctl recover %s OUT", quoted(v.cfg.Dir))
 		return nil
 	}
+	if v.isDamagedSet() {
+		return v.explainSet()
+	}
 	if v.plan.Refusal() != nil {
 		return v.explain()
 	}
 	if v.snapshot != nil {
 		v.note("%s", snapshotAdvice(v.snapshot.path))
+	}
+	if v.set != nil {
+		v.note("The set has %s with %s, and all can be read.", count(v.set.stats.Streams, "stream"), count(v.set.stats.Records, "record"))
 	}
 	v.noteCut()
 	v.noteSteps("Open would", v.plan)
@@ -377,7 +396,8 @@ func (v *verifier) noteOthers() error {
 	if v.plan == nil {
 		return nil
 	}
-	if strays := slices.DeleteFunc(slices.Clone(v.plan.Report.Strays), raftfile.IsName); len(strays) > 0 {
+	isSnapshot := func(name string) bool { return raftfile.IsName(name) || v.set != nil && raftfile.IsGroupName(name) }
+	if strays := slices.DeleteFunc(slices.Clone(v.plan.Report.Strays), isSnapshot); len(strays) > 0 {
 		v.note("Not part of the log: %s", strings.Join(strays, " "))
 	}
 	return nil

@@ -25,7 +25,7 @@ const core = "internal/view wal/streams internal/streamop wal wal/waltest wal/fi
 // its own row further down, so there is no cycle.
 var diagram = []struct{ pkg, imports string }{
 	{".", "wal"},
-	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal recovery segment internal/human internal/vfs"},
+	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/streams recovery segment internal/streamop internal/human internal/vfs"},
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
 	{"cmd/walctl/internal/raftfile", "segment"},

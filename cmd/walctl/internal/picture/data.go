@@ -24,6 +24,8 @@ type Log struct {
 	Holds        []Hold    `json:"holds,omitempty" doc:"published holds, which keep records from being dropped"`
 	RecordSizes  []Bar     `json:"record_sizes" doc:"histogram of the bytes of a record"`
 	GroupRecords []Bar     `json:"group_records" doc:"histogram of the records in a group"`
+	Set          *Set      `json:"set,omitempty" doc:"only for a set of streams"`
+	Streams      []Stream  `json:"holders,omitempty" doc:"the streams that hold the most of the log; at most 20"`
 }
 
 // String returns the verdict as a line.

@@ -66,6 +66,13 @@ func IsName(name string) bool {
 	return err == nil && name == nameOf(index)
 }
 
+// IsGroupName reports whether name is that of a snapshot file beside a set of raft groups.
+func IsGroupName(name string) bool {
+	at := strings.LastIndexByte(name, '-')
+	_, err := strconv.ParseUint(name[at+1:], 10, 64)
+	return at > 0 && err == nil && IsName(name[:at])
+}
+
 func nameOf(index uint64) string { return fmt.Sprintf("snapshot-%020d", index) }
 
 // Verify reads r to its end, and checks that it is the whole snapshot file with that name. name is
