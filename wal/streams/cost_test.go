@@ -107,3 +107,17 @@ func TestMemoryIsAsStated(t *testing.T) {
 	require.Less(t, heap()-before, most, "bytes after a truncation")
 	runtime.KeepAlive(&tb)
 }
+
+// Each recap waits for a sync, and callers append meanwhile. The journal would grow without end if
+// the number of recaps grew with it.
+func TestLargeJournalTakesFewRecaps(t *testing.T) {
+	w := newWorld(t, wal.Options{SegmentSize: 1 << 20})
+	w.byHand()
+	st := w.add("a")
+	for range 32 {
+		w.ok(st.SetMeta(make([]byte, 60*kib)))
+	}
+	before := w.log.LastLSN()
+	w.ok(w.recapIfDue(never, true, false))
+	require.LessOrEqual(t, w.log.LastLSN()-before, LSN(2*4), "pads and recaps")
+}

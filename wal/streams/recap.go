@@ -36,7 +36,7 @@ func (j *journal) discard(size int, n LSN) {
 
 const (
 	recapEvery = 1 << 20   // bytes of the log between two recaps
-	recapSize  = 128 << 10 // bytes after which a recap takes no more ops
+	recapSize  = 128 << 10 // bytes after which a recap takes no more ops, under a light load
 )
 
 // pad has the size of a page.
@@ -48,11 +48,12 @@ func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	s.lock()
 	left, written := s.mu.journal.applied, s.mu.written
 	s.mu.Unlock()
+	most := min(max(recapSize, left/4), mostStep) // the recaps must keep up with the callers
 	for first := true; first || left > 0; first = false {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		size, err := s.recapSome(left, start, kept)
+		size, err := s.recapSome(left, most, start, kept)
 		if err != nil {
 			return err
 		}
@@ -64,14 +65,15 @@ func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	return nil
 }
 
-// recapSome writes one recap, of at most left bytes, and returns its size.
-func (s *Set) recapSome(left int, start LSN, kept bool) (size int, err error) {
+// recapSome writes one recap, of at most left bytes, and returns its size. The recap takes no more
+// ops once it has most bytes.
+func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err error) {
 	s.mu.Lock()
 	ops, from := s.mu.journal.ops[:left], s.mu.journal.from
 	s.mu.Unlock()
 	var o op
 	var n LSN
-	for rest := ops; len(rest) > 0 && size < recapSize; n++ {
+	for rest := ops; len(rest) > 0 && size < most; n++ {
 		rest, _ = o.DecodeBrief(rest) // the table has applied it
 		size = left - len(rest)
 	}
