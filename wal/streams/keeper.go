@@ -30,6 +30,7 @@ type keeper struct {
 	root    streamop.Root // the newest visible one
 	fragile bool          // some ops have one copy only, until the next index
 	census  int64         // table.dropped at the last census
+	wasFull bool          // the disk was full then, so the set has dropped all that it could
 }
 
 // due says at which values of the table's counters the keeper has work.

@@ -122,3 +122,21 @@ func TestFullDiskEndsWithATruncation(t *testing.T) {
 		})
 	}
 }
+
+// The dead bytes are too few to move records for them, until the disk is full.
+func TestFullDiskGetsTheSpaceOfAnEarlierTruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 64 * kib})
+		w.disk.SetLimit(1 << 20)
+		w.add("idle", "old")
+		dead, live := w.fill("dead", 100, 2*kib), w.fill("live", 200, 2*kib)
+		synctest.Wait()
+		w.ok(dead.Delete())
+		synctest.Wait()
+		require.Zero(t, w.Stats().MovedRecords)
+		for second(live.Append(make([]byte, 2*kib))) == nil {
+		}
+		time.Sleep(mostPause)
+		w.fill("live", 50, 2*kib)
+	})
+}

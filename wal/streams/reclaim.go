@@ -47,7 +47,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	if full {
 		enough = 1
 	}
-	due := k.census < 0 || dropped-k.census >= enough
+	due := k.census < 0 || dropped-k.census >= enough || full && !k.wasFull
 	if s.mu.due.dropped = k.census + enough; due {
 		s.mu.due.dropped = dropped + enough
 	}
@@ -71,7 +71,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {
 		return err
 	}
-	k.census = dropped
+	k.census, k.wasFull = dropped, full
 	return nil
 }
 
