@@ -104,7 +104,10 @@ func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, aga
 	s.lock()
 	s.order.prune(s.mu.applied)
 	size := len(s.mu.journal.ops)
-	if err = stage(d); err == nil {
+	if err = s.mu.viewErr; err == nil {
+		err = stage(d)
+	}
+	if err == nil {
 		for i := range d.ops { // before the log has them, since it may show them at once
 			s.mu.journal.add(&d.ops[i])
 		}

@@ -58,12 +58,12 @@ func TestRaftEngine142RecreatedStreamDoesNotVanish(t *testing.T) {
 	move := w.copied(old)
 	w.ok(old.Delete())
 	w.add("a", "new")
-	move()
 	require.ErrorIs(t, old.Delete(), ErrDeleted)
 	w.crashes(func(after *world) { // no recap has the number of the stream yet
-		after.add("b", "b1")
+		require.Greater(t, after.add("b", "b1").id, after.add("a").id, "the number of a new stream")
 		after.reopen().has("a 1: new; b 1: b1")
 	})
+	move()
 	w.survivesCompaction("a 1: new")
 
 	newest := w.add("a")

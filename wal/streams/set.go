@@ -3,6 +3,8 @@ package streams
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"slices"
@@ -43,7 +45,7 @@ type Set struct {
 		journal journal
 		due     due
 		watcher *watcher // nil: no loop over Follow runs
-		viewErr error    // why a read-only set cannot follow the writer
+		viewErr error    // why the table cannot follow the log. In a writer it stays
 		keepErr error    // why the last background work has failed
 	}
 
@@ -57,12 +59,16 @@ type Set struct {
 // has to apply an op when it becomes durable.
 func (s *Set) lock() {
 	s.mu.Lock()
-	if s.readOnly {
+	if s.readOnly || s.mu.viewErr != nil {
 		return
 	}
 	if last := s.log.LastLSN(); last > s.mu.applied {
-		if err := s.mu.journal.apply(&s.mu.table, last); err != nil {
-			panic("streams: the set cannot apply its own change: " + err.Error())
+		err := s.mu.journal.apply(&s.mu.table, last)
+		if err == nil && s.mu.applied < last {
+			err = errors.New("the log has a record that the set did not append")
+		}
+		if err != nil {
+			s.mu.viewErr = fmt.Errorf("%w: %w", wal.ErrFailed, err)
 		}
 		if s.mu.due.reached(&s.mu.table) {
 			s.keeper.kick()

@@ -227,6 +227,16 @@ func TestBadInputIsRefused(t *testing.T) {
 	w.keeps("../\x00\xff\n 1: text; a 1: a1; b 1:")
 }
 
+func TestAppendPastTheSetFailsIt(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	w.byHand()
+	a := w.add("a", "a1")
+	w.ok(second(w.Log().Append([]byte("text"))))
+	require.ErrorIs(t, second(a.Append(nil)), wal.ErrFailed)
+	require.ErrorContains(t, w.Err(), "the set did not append")
+	w.has("a 1: a1")
+}
+
 func TestOpenRefusesOtherLogs(t *testing.T) {
 	root := streamop.Root{Start: 1, Covered: 1, Next: 1}.Append(nil)
 	for meta, want := range map[string]error{"": ErrForeign, "vote": ErrForeign, "tmstream\x02": wal.ErrVersion,
