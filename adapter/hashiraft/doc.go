@@ -4,6 +4,9 @@
 // [Open] returns a [Store]. Pass it to raft.NewRaft as the LogStore and as the StableStore. Shut
 // raft down before you close the store. To move an existing node here, see [Import].
 //
+// For many raft groups in one process, [OpenStream] returns such a store in a stream of a
+// streams.Set. The groups then share their syncs. There Options.Log means the options of the set.
+//
 // # What is durable
 //
 // StoreLogs, Set, SetUint64 and DeleteRange return once their change survives a power loss. If a

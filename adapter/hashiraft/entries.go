@@ -103,7 +103,7 @@ func (s *Store) StoreLogs(entries []*raft.Log) (err error) {
 		return err
 	}
 
-	b, first := &s.write.batch, entries[0].Index
+	b, first := s.log.nextBatch(), entries[0].Index
 	if first != shown.last+1 {
 		b.TruncateAll(wal.LSN(first))
 	} else if shown.last < s.stored().last {
@@ -113,8 +113,8 @@ func (s *Store) StoreLogs(entries []*raft.Log) (err error) {
 	s.write.undelete = 0
 	for rest := entries; len(rest) > 0; {
 		isFirst := len(rest) == len(entries)
-		rest = s.fill(b, rest)
-		if err := s.appendBatch(); err != nil {
+		rest = s.fill(s.log.nextBatch(), rest)
+		if err := s.log.appendBatch(); err != nil {
 			if !isFirst {
 				s.show(span{s.stored().first, first - 1})
 			}
@@ -164,33 +164,19 @@ func (s *Store) checkIndexes(shown span, entries []*raft.Log) error {
 }
 
 // fill adds at least one entry to b, and more while they fit. It returns the rest.
-func (s *Store) fill(b *wal.Batch, entries []*raft.Log) []*raft.Log {
+func (s *Store) fill(b batch, entries []*raft.Log) []*raft.Log {
 	b.SetFirst(wal.LSN(entries[0].Index))
-	head := make([]byte, 0, 128)
+	head, room := make([]byte, 0, 128), s.maxBatch
 	for i, e := range entries {
 		head = appendHead(head[:0], e, s.write.commit)
 		size := len(head) + len(e.Data)
-		if i > 0 && size > s.maxBatch-b.Size() {
+		if room -= size; i > 0 && room < 0 {
 			return entries[i:]
 		}
 		record := b.Extend(size)
 		copy(record[copy(record, head):], e.Data)
 	}
 	return nil
-}
-
-// keptBatch is the size in bytes up to which the store keeps the memory of a batch.
-const keptBatch = 1 << 20
-
-// appendBatch appends write.batch, and empties it. Requires write.
-func (s *Store) appendBatch() error {
-	b := &s.write.batch
-	_, err := s.log.AppendBatch(b)
-	if b.Size() > keptBatch {
-		*b = wal.Batch{}
-	}
-	b.Reset()
-	return err
 }
 
 // DeleteRange deletes the entries from index first to index last, both included. It ignores indexes
@@ -235,20 +221,13 @@ func (s *Store) keep(rest span) error {
 	return err
 }
 
-// deleteAll prefers TruncateFront to Reset, which needs space for a segment. Requires write.
+// deleteAll requires write.
 func (s *Store) deleteAll(shown span) error {
 	needed, err := s.continuesSnapshot(shown)
 	if err != nil || needed {
 		return err
 	}
-	next := s.log.LastLSN() + 1
-	if len(s.log.Holds()) == 0 {
-		err = s.log.TruncateFront(next)
-	}
-	if err == nil && s.log.FirstLSN() < next { // a hold must not keep entries that conflict with a snapshot
-		err = s.log.Reset(next)
-	}
-	if err != nil {
+	if err := s.log.dropAll(); err != nil {
 		return err
 	}
 	s.show(s.stored())

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // A cluster of one node commits a command, restarts, and commits another one.
@@ -46,6 +47,32 @@ func Example() {
 	// Output:
 	// [first]
 	// [first second]
+}
+
+// Two raft groups share one set. Each needs its own snapshot store and its own raft.NewRaft.
+func ExampleOpenStream() {
+	dir, err := os.MkdirTemp("", "node")
+	check(err)
+	defer os.RemoveAll(dir)
+	set, err := streams.Open(filepath.Join(dir, "log"), nil)
+	check(err)
+	defer set.Close()
+
+	for _, group := range []string{"orders", "users"} {
+		snapshots, err := raft.NewFileSnapshotStore(filepath.Join(dir, "groups", group), 2, io.Discard)
+		check(err)
+		store, err := hashiraft.OpenStream(set, group, snapshots, nil)
+		check(err)
+		check(store.Close()) // after raft has used it, and is shut down
+	}
+
+	users, err := set.Stream("users")
+	check(err)
+	check(users.Delete())
+	for _, stream := range set.Streams() {
+		fmt.Println(stream.Name())
+	}
+	// Output: orders
 }
 
 func ExampleImport() {

@@ -103,7 +103,7 @@ func TestPowerLossDuringAnImport(t *testing.T) {
 	var moments []*waltest.State
 	disk.OnChange(func(waltest.Call) { moments = append(moments, disk.State()) })
 	importTo(disk)
-	recovers(t, disk.State().Oldest(), []state{stateOf(t, src)})
+	recovers(t, inLog, disk.State().Oldest(), []state{stateOf(t, src)})
 	for _, m := range moments {
 		for img := range m.Images(4, 1) {
 			left := img.Disk()

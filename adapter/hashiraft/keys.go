@@ -29,23 +29,14 @@ func (s *Store) Set(key, value []byte) (err error) {
 	if bytes.Equal(meta, s.log.Meta()) && !s.write.uncertain {
 		return nil // NewRaft sets the term that it has read, and would panic on a full disk
 	}
-	defer s.dropOldMetas()
+	defer s.log.dropOldMetas()
 	return s.setMeta(meta)
-}
-
-// dropOldMetas frees the segments that earlier Sets and Opens have left in a store without entries.
-// Raft never calls DeleteRange on such a store. It costs one sync for each segment, and works on a
-// full disk. Requires write.
-func (s *Store) dropOldMetas() {
-	if stored := s.stored(); stored.isEmpty() && s.log.Stats().Segments > 1 {
-		_ = s.log.TruncateFront(wal.LSN(stored.first)) // the next Set tries again, or reports a failed log
-	}
 }
 
 // setMeta requires write.
 func (s *Store) setMeta(meta []byte) error {
-	s.write.batch.SetMeta(meta)
-	err := s.appendBatch()
+	s.log.nextBatch().SetMeta(meta)
+	err := s.log.appendBatch()
 	if err == nil || errors.Is(err, wal.ErrUnknownOutcome) {
 		s.write.uncertain = err != nil
 	}
@@ -54,10 +45,15 @@ func (s *Store) setMeta(meta []byte) error {
 
 // Get returns a copy of the value of key. If the key is absent, it returns nil and no error.
 func (s *Store) Get(key []byte) ([]byte, error) {
-	_, value, _ := cutKey(s.log.Meta(), key)
-	if _, err := s.shown(); err != nil {
+	meta := s.log.Meta()
+	_, err := s.shown()
+	if err == nil && meta == nil { // a deleted stream must not look like a node that has never voted
+		err = s.log.Err()
+	}
+	if err != nil {
 		return nil, fmt.Errorf("hashiraft: get %.64q: %w", key, err)
 	}
+	_, value, _ := cutKey(meta, key)
 	return bytes.Clone(value), nil
 }
 

@@ -71,13 +71,16 @@ func (dir addresses) ServerAddr(id raft.ServerID) (raft.ServerAddress, error) {
 	return raft.ServerAddress(b), err
 }
 
-var nodes = []string{"a", "b", "c"}
+var (
+	nodes = []string{"a", "b", "c"}
+	kinds = map[string]kind{"a": inLog, "b": inStream, "c": inStream}
+)
 
 // runNode prints "acked WORD" for each command that it has committed as the leader. If run is
 // "end", it prints "history WORDS" instead, once it has applied the commands of all earlier runs.
 func runNode(dir, id, run string) error {
 	snapshots := must(raft.NewFileSnapshotStore(filepath.Join(dir, id), 2, io.Discard))
-	s := must(Open(filepath.Join(dir, id, "log"), snapshots, &Options{Log: wal.Options{SegmentSize: 32 << 10, MustExist: true}}))
+	s := must(kinds[id].open(filepath.Join(dir, id, "log"), snapshots, Options{Log: wal.Options{SegmentSize: 32 << 10, MustExist: true}}))
 	transport := must(raft.NewTCPTransportWithConfig("127.0.0.1:0", nil, &raft.NetworkTransportConfig{
 		ServerAddressProvider: addresses(dir), Logger: hclog.NewNullLogger(), MaxPool: 2, Timeout: 5 * time.Second}))
 	c, h := configOf(id), new(history)
@@ -169,7 +172,7 @@ func (c *cluster) work(n int) (leader string) {
 func TestKilledNodesLoseNothing(t *testing.T) {
 	c := &cluster{t: t, dir: t.TempDir(), running: map[string]*child.Process{}, histories: map[string]string{}}
 	for _, id := range nodes {
-		s := must(Open(filepath.Join(c.dir, id, "log"), nil, nil))
+		s := must(kinds[id].open(filepath.Join(c.dir, id, "log"), nil, Options{}))
 		require.NoError(t, raft.BootstrapCluster(configOf(id), s, s, raft.NewInmemSnapshotStore(), nil, membersOf(nodes...)))
 		require.NoError(t, s.Close())
 	}

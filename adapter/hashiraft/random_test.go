@@ -96,28 +96,29 @@ func draw(rng *rand.Rand, first, last, term uint64) step {
 }
 
 func TestRandomStepsMatchTheStoreInMemory(t *testing.T) {
-	const n = 400
-	seeds := scale.Pick[uint64](t, 3, 20, 100, 2000)
-	for seed := range seeds {
-		steps, states := script(t, seed, n)
-		s := create(t, 0)
-		for i, do := range steps {
-			require.NoError(t, do(s))
-			if i%37 == 0 {
-				s.reopen()
+	onBoth(t, func(t *testing.T, k kind) {
+		const n = 400
+		seeds := scale.Pick[uint64](t, 2, 10, 50, 1000)
+		for seed := range seeds {
+			steps, states := script(t, seed, n)
+			s := k.create(t, 0)
+			for i, do := range steps {
+				require.NoError(t, do(s))
+				if i%37 == 0 {
+					s.reopen()
+				}
+				require.Equal(t, states[i+1], stateOf(t, s), "seed %d, step %d", seed, i)
 			}
-			require.Equal(t, states[i+1], stateOf(t, s), "seed %d, step %d", seed, i)
+			require.NoError(t, s.Close())
 		}
-		require.NoError(t, s.Close())
-	}
-	t.Logf("%d steps x %d seeds", n, seeds)
+		t.Logf("%d steps x %d seeds", n, seeds)
+	})
 }
 
 // recovers opens the store after a power loss, and requires one of the states. Then it requires
 // that a new entry survives the next power loss.
-func recovers(t *testing.T, img waltest.Image, allowed []state) {
-	s := &testStore{t: t, disk: img.Disk()}
-	s.opts = on(s.disk)
+func recovers(t *testing.T, k kind, img waltest.Image, allowed []state) {
+	s := k.store(t, img.Disk())
 	got := stateOf(t, s.open())
 	if !slices.ContainsFunc(allowed, func(want state) bool { return reflect.DeepEqual(want, got) }) {
 		require.Equal(t, allowed[0], got, "the image:\n%v", img)
@@ -129,61 +130,64 @@ func recovers(t *testing.T, img waltest.Image, allowed []state) {
 }
 
 func TestPowerLossAtEveryCall(t *testing.T) {
-	type moment struct {
-		disk  *waltest.State
-		acked int
-	}
-	images, calls := 0, 0
-	for seed := uint64(0); images < scale.Pick(t, 100, 2000, 25_000, 500_000); seed++ {
-		steps, states := script(t, seed, scale.Pick(t, 20, 60, 60, 60))
-		s := &testStore{t: t, disk: waltest.New(512)}
-		s.opts = on(s.disk)
-		var moments []moment
-		var acked atomic.Int64
-		note := func(waltest.Call) { moments = append(moments, moment{s.disk.State(), int(acked.Load())}) }
-		s.disk.OnChange(note)
-		s.open()
-		for i, do := range steps {
-			require.NoError(t, do(s))
-			if acked.Add(1); i%25 == 10 {
-				s.reopen()
-			}
+	onBoth(t, func(t *testing.T, k kind) {
+		type moment struct {
+			disk  *waltest.State
+			acked int
 		}
-		require.NoError(t, s.Close())
-		note(waltest.Call{})
-		for i, m := range moments {
-			for img := range m.disk.Images(8, uint64(i)) {
-				recovers(t, img, states[m.acked:min(m.acked+2, len(states))])
-				images++
+		images, calls := 0, 0
+		for seed := uint64(0); images < scale.Pick(t, 50, 1000, 12_500, 250_000); seed++ {
+			steps, states := script(t, seed, scale.Pick(t, 12, 60, 60, 60))
+			s := k.store(t, waltest.New(512))
+			var moments []moment
+			var acked atomic.Int64
+			note := func(waltest.Call) { moments = append(moments, moment{s.disk.State(), int(acked.Load())}) }
+			s.disk.OnChange(note)
+			s.open()
+			for i, do := range steps {
+				require.NoError(t, do(s))
+				if acked.Add(1); i%25 == 10 {
+					s.reopen()
+				}
 			}
+			require.NoError(t, s.Close())
+			note(waltest.Call{})
+			for i, m := range moments {
+				for img := range m.disk.Images(8, uint64(i)) {
+					recovers(t, k, img, states[m.acked:min(m.acked+2, len(states))])
+					images++
+				}
+			}
+			calls += len(moments)
 		}
-		calls += len(moments)
-	}
-	t.Logf("%d images at %d calls: entries, term, vote and commit index are as acknowledged", images, calls)
+		t.Logf("%d images at %d calls: entries, term, vote and commit index are as acknowledged", images, calls)
+	})
 }
 
 func TestErrorAtEveryCall(t *testing.T) {
-	steps, states := script(t, 1, scale.Pick(t, 15, 40, 100, 400))
-	for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
-		for at, hit := 0, true; hit; at++ {
-			s := create(t, 0)
-			s.disk.Fail(waltest.Fault{Match: waltest.Call.Changes, At: at, Err: cause})
-			allowed := states[len(steps):]
-			for i, do := range steps {
-				err := do(s)
-				if errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrUnknownOutcome) {
-					allowed = states[i : i+2]
-					break
+	onBoth(t, func(t *testing.T, k kind) {
+		steps, states := script(t, 1, scale.Pick(t, 10, 30, 70, 300))
+		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
+			for at, hit := 0, true; hit; at++ {
+				s := k.create(t, 0)
+				s.disk.Fail(waltest.Fault{Match: waltest.Call.Changes, At: at, Err: cause})
+				allowed := states[len(steps):]
+				for i, do := range steps {
+					err := do(s)
+					if errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrUnknownOutcome) {
+						allowed = states[i : i+2]
+						break
+					}
+					if err != nil {
+						require.Equal(t, states[i], stateOf(t, s), "after %v", err)
+						require.NoError(t, do(s), "after %v", err)
+					}
 				}
-				if err != nil {
-					require.Equal(t, states[i], stateOf(t, s), "after %v", err)
-					require.NoError(t, do(s), "after %v", err)
-				}
+				hit = s.disk.Failed() > 0
+				require.True(t, hit || at > len(steps))
+				recovers(t, k, s.disk.Kill().State().Draw(uint64(at)), allowed)
+				_ = s.Close()
 			}
-			hit = s.disk.Failed() > 0
-			require.True(t, hit || at > len(steps))
-			recovers(t, s.disk.Kill().State().Draw(uint64(at)), allowed)
-			_ = s.Close()
 		}
-	}
+	})
 }

@@ -12,7 +12,7 @@ import (
 
 func TestStoreWithoutEntriesStaysSmall(t *testing.T) {
 	for _, last := range []uint64{0, 9} {
-		s := create(t, last).delete(1, last)
+		s := inLog.create(t, last).delete(1, last)
 		var vote []byte
 		for n := range byte(100) {
 			vote = bytes.Repeat([]byte{n}, 1000)
@@ -28,34 +28,42 @@ func TestStoreWithoutEntriesStaysSmall(t *testing.T) {
 }
 
 func TestVoteInAStoreWithoutEntriesTakesOneSync(t *testing.T) {
-	s := create(t, 0)
-	syncs := s.Log().Stats().Syncs
-	for term := range uint64(5) {
-		require.NoError(t, s.SetUint64(keyTerm, term))
-	}
-	require.Equal(t, syncs+5, s.Log().Stats().Syncs)
+	onBoth(t, func(t *testing.T, k kind) {
+		s := k.create(t, 0)
+		syncs := s.Log().Stats().Syncs
+		for term := range uint64(5) {
+			require.NoError(t, s.SetUint64(keyTerm, term))
+		}
+		require.Equal(t, syncs+5, s.Log().Stats().Syncs)
+	})
 }
 
 func TestEntriesLeaveRoomForTerms(t *testing.T) {
-	for _, segmentSize := range []int64{wal.MinSegmentSize, wal.DefaultSegmentSize} {
-		s := create(t, 0, func(o *Options) { o.Log.SegmentSize = segmentSize })
-		s.disk.SetLimit(1 << 20)
-		term := uint64(0)
-		for range 4 {
-			for _, size := range []int{20_000, 500, 0} {
-				var err error
-				for err == nil {
-					err = s.StoreLog(&raft.Log{Index: must(s.LastIndex()) + 1, Term: 1, Data: make([]byte, size)})
+	onBoth(t, func(t *testing.T, k kind) {
+		for _, segmentSize := range []int64{wal.MinSegmentSize, wal.DefaultSegmentSize} {
+			s := k.create(t, 0, func(o *Options) {
+				if o.Log.SegmentSize = segmentSize; k == inStream {
+					o.Log.KeepFree = roomForVotes // the default of a set may be larger than this disk
 				}
-				require.ErrorIs(t, err, wal.ErrNoSpace)
+			})
+			s.disk.SetLimit(1 << 20)
+			term := uint64(0)
+			for range 4 {
+				for _, size := range []int{20_000, 500, 0} {
+					var err error
+					for err == nil {
+						err = s.StoreLog(&raft.Log{Index: must(s.LastIndex()) + 1, Term: 1, Data: make([]byte, size)})
+					}
+					require.ErrorIs(t, err, wal.ErrNoSpace)
+				}
+				for range 20 {
+					term++
+					require.NoError(t, s.SetUint64(keyTerm, term), "raft would panic")
+				}
+				s.reopen()
 			}
-			for range 20 {
-				term++
-				require.NoError(t, s.SetUint64(keyTerm, term), "raft would panic")
-			}
-			s.reopen()
+			require.Greater(t, must(s.LastIndex()), uint64(20))
+			require.Equal(t, term, must(s.losePower().GetUint64(keyTerm)))
 		}
-		require.Greater(t, must(s.LastIndex()), uint64(20))
-		require.Equal(t, term, must(s.losePower().GetUint64(keyTerm)))
-	}
+	})
 }

@@ -20,7 +20,7 @@ var (
 	// nothing.
 	ErrIndex = errors.New("indexes must be consecutive")
 
-	// ErrForeign: the directory has the files of another store, or the log of another program.
+	// ErrForeign: the directory or the stream has the data of another store or program.
 	ErrForeign = errors.New("not a hashiraft store")
 
 	// ErrIncomplete: an [Import] into the directory has failed or was interrupted.
@@ -41,15 +41,14 @@ type Options struct {
 // Store is the raft.LogStore and the raft.StableStore of one node. Its methods are safe for
 // concurrent use. Reads do not wait for a sync, so the store needs no raft.LogCache.
 type Store struct {
-	// Set by Open, then read-only.
-	log       *wal.Log
+	// Set by Open or OpenStream, then read-only.
+	log       storage
 	snapshots raft.SnapshotStore // may be nil
 	maxBatch  int                // bytes
 
 	// write is held during each change, its sync included.
 	write struct {
 		sync.Mutex
-		batch     wal.Batch
 		commit    uint64 // the staged commit index
 		undelete  uint64 // the last index before DeleteRange has hidden a suffix; 0: it has hidden none
 		uncertain bool   // the last change of the meta has failed, and may appear after a crash
@@ -88,15 +87,7 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case !s.isBlank():
-		err = s.resume()
-	case opts.Log.MustExist:
-		err = fmt.Errorf("the log is empty, and Options.Log.MustExist is set: %w", fs.ErrNotExist)
-	default:
-		err = s.create()
-	}
-	if err != nil {
+	if err := s.start(opts.Log.MustExist); err != nil {
 		_ = s.log.Close()
 		return nil, err
 	}
@@ -106,17 +97,25 @@ func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, er
 // roomForVotes is the default of KeepFree, in bytes. Raft panics if it cannot store a term.
 const roomForVotes = 256 << 10
 
-// openLog returns a store on the log in dir, whatever that log has.
-func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, error) {
+// checkOptions returns an error if a log with these options could lose an entry or a vote.
+func checkOptions(o wal.Options) error {
 	switch {
 	case o.ReadOnly:
-		return nil, errors.New("Options.Log.ReadOnly is set, but raft writes to its store")
+		return errors.New("Options.Log.ReadOnly is set, but raft writes to its store")
 	case o.Sync != wal.SyncAlways:
-		return nil, errors.New("Options.Log.Sync must be SyncAlways: raft relies on every entry and vote")
+		return errors.New("Options.Log.Sync must be SyncAlways: raft relies on every entry and vote")
 	case o.Recovery == wal.PointInTime:
-		return nil, errors.New("Options.Log.Recovery is PointInTime, which gives up entries and votes that other nodes rely on")
+		return errors.New("Options.Log.Recovery is PointInTime, which gives up entries and votes that other nodes rely on")
 	case o.CoveredLSN != 0:
-		return nil, errors.New("Options.Log.CoveredLSN is set, but only raft may drop entries")
+		return errors.New("Options.Log.CoveredLSN is set, but only raft may drop entries")
+	}
+	return nil
+}
+
+// openLog returns a store on the log in dir, whatever that log has.
+func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, error) {
+	if err := checkOptions(o); err != nil {
+		return nil, err
 	}
 	o.MaxRecordSize, o.KeepReady = cmp.Or(o.MaxRecordSize, 1<<30), true
 	o.KeepFree = cmp.Or(o.KeepFree, roomForVotes)
@@ -127,7 +126,7 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 		}
 		return nil, err
 	}
-	s := &Store{log: log, snapshots: snapshots, maxBatch: o.MaxRecordSize}
+	s := &Store{log: &ownLog{Log: log}, snapshots: snapshots, maxBatch: o.MaxRecordSize}
 	s.show(s.stored())
 	return s, nil
 }
@@ -148,17 +147,28 @@ func otherStore(dir string) error {
 
 func (s *Store) isBlank() bool { return s.log.Meta() == nil && s.stored().isEmpty() }
 
-// create makes a store of a blank log.
-func (s *Store) create() error {
-	snapshots, err := s.listSnapshots()
-	if err != nil {
+// start resumes the store in the log, or makes one of a blank log.
+func (s *Store) start(mustExist bool) error {
+	switch {
+	case !s.isBlank():
+		return s.resume()
+	case mustExist:
+		return fmt.Errorf("the log is empty, and MustExist is set: %w", fs.ErrNotExist)
+	}
+	if err := s.checkNew(); err != nil {
 		return err
 	}
+	return s.setMeta([]byte(metaHead))
+}
+
+// checkNew returns an error if the node has run before.
+func (s *Store) checkNew() error {
+	snapshots, err := s.listSnapshots()
 	if len(snapshots) > 0 {
 		return fmt.Errorf("the node has a snapshot and no store: copy its old store here with hashiraft-migrate, "+
 			"or add an empty node with a new ID: %w", fs.ErrNotExist)
 	}
-	return s.setMeta([]byte(metaHead))
+	return err
 }
 
 // resume prepares a store of an earlier run.
@@ -169,17 +179,18 @@ func (s *Store) resume() (err error) {
 	if err := s.hideConflict(); err != nil {
 		return err
 	}
-	s.dropOldMetas()
+	s.log.dropOldMetas()
 	s.write.commit, err = s.commitIndex()
 	return err
 }
 
 // Log returns the log of the store, for metrics and checkpoints. Do not append to it, truncate it
-// or close it.
-func (s *Store) Log() *wal.Log { return s.log }
+// or close it. After [OpenStream] it is the log of the whole set.
+func (s *Store) Log() *wal.Log { return s.log.walLog() }
 
 // Close makes the deletion of a suffix durable, if one is pending, and closes the log. Afterwards
-// the other methods return [wal.ErrClosed]. Further calls of Close do nothing.
+// the other methods return [wal.ErrClosed]. Further calls of Close do nothing. After [OpenStream],
+// Close leaves the set and its other stores open.
 func (s *Store) Close() (err error) {
 	defer wrap(&err, "close")
 	s.write.Lock()

@@ -2,6 +2,7 @@ package hashiraft
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -24,19 +26,59 @@ func on(disk *waltest.Disk) Options {
 	return Options{Log: wal.Options{FS: disk.FS(), SegmentSize: wal.MinSegmentSize}}
 }
 
-type testStore struct {
+// kind is a kind of storage.
+type kind string
+
+const inLog, inStream kind = "log", "stream"
+
+func onBoth(t *testing.T, test func(*testing.T, kind)) {
+	for _, k := range []kind{inLog, inStream} {
+		t.Run(string(k), func(t *testing.T) { test(t, k) })
+	}
+}
+
+// closing is a store that closes its set too.
+type closing struct {
 	*Store
+	set *streams.Set // nil for inLog
+}
+
+func (c closing) Close() error {
+	if c.set == nil {
+		return c.Store.Close()
+	}
+	return cmp.Or(c.Store.Close(), c.set.Close())
+}
+
+func (k kind) open(dir string, snapshots raft.SnapshotStore, o Options) (c closing, err error) {
+	if k == inLog {
+		c.Store, err = Open(dir, snapshots, &o)
+	} else if c.set, err = streams.Open(dir, &streams.Options{Log: o.Log}); err == nil {
+		if c.Store, err = OpenStream(c.set, "group", snapshots, &StreamOptions{MustExist: o.Log.MustExist}); err != nil {
+			_ = c.set.Close()
+		}
+	}
+	return c, err
+}
+
+type testStore struct {
+	closing
 	t    testing.TB
+	kind kind
 	disk *waltest.Disk
 	opts Options
 
 	snapshots raft.SnapshotStore // for the next open
 }
 
+// store returns a store on disk that is not open yet.
+func (k kind) store(t testing.TB, disk *waltest.Disk) *testStore {
+	return &testStore{t: t, kind: k, disk: disk, opts: on(disk)}
+}
+
 // create returns a store on a disk of its own, with the entries 1 to last of term 1.
-func create(t testing.TB, last uint64, change ...func(*Options)) *testStore {
-	s := &testStore{t: t, disk: waltest.New(512)}
-	s.opts = on(s.disk)
+func (k kind) create(t testing.TB, last uint64, change ...func(*Options)) *testStore {
+	s := k.store(t, waltest.New(512))
 	for _, f := range change {
 		f(&s.opts)
 	}
@@ -48,9 +90,9 @@ func create(t testing.TB, last uint64, change ...func(*Options)) *testStore {
 func (s *testStore) open() *testStore {
 	s.t.Helper()
 	s.opts.Log.FS = s.disk.FS()
-	opened, err := Open("raft", s.snapshots, &s.opts)
+	opened, err := s.kind.open("raft", s.snapshots, s.opts)
 	require.NoError(s.t, err)
-	s.Store = opened
+	s.closing = opened
 	return s
 }
 

@@ -17,11 +17,12 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
 	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 var median = flag.Bool("median", false, "report the median time of an operation instead of the mean")
 
-func main() { rounds.Main(table) }
+func main() { rounds.Main(table, streamTable) }
 
 var table = rounds.Table{
 	Unit:    "µs",
@@ -44,6 +45,17 @@ var table = rounds.Table{
 		row("delete all 64, store 64, back to back", nil, (*node).replaceAll),
 		row("first append after open", func(n *node) { n.close(); n.open() }, func(n *node) { n.append(1, 256) }),
 		row("open and first append", (*node).close, func(n *node) { n.open(); n.append(1, 256) }),
+	},
+}
+
+const onStream = "Tidemark, on a stream"
+
+var streamTable = rounds.Table{
+	Unit:    "µs",
+	Targets: []string{onStream, "raft-wal", "raft-boltdb"},
+	Rows: []rounds.Row{
+		row("stream: StoreLogs, 1 x 256 B", nil, func(n *node) { n.append(1, 256) }),
+		row("stream: replace a suffix, back to back", (*node).fill, (*node).replaceSuffix),
 	},
 }
 
@@ -84,6 +96,8 @@ type store interface {
 
 func open(target, dir string) (store, error) {
 	switch target {
+	case onStream:
+		return openStream(dir)
 	case "raft-wal":
 		return raftwal.Open(dir)
 	case "raft-boltdb":
@@ -92,6 +106,26 @@ func open(target, dir string) (store, error) {
 	}
 	return hashiraft.Open(dir, nil, nil)
 }
+
+// inSet is a store that closes its set too.
+type inSet struct {
+	store
+	set *streams.Set
+}
+
+func openStream(dir string) (store, error) {
+	set, err := streams.Open(dir, nil)
+	if err != nil {
+		return nil, err
+	}
+	s, err := hashiraft.OpenStream(set, "group", nil, nil)
+	if err != nil {
+		return nil, errors.Join(err, set.Close())
+	}
+	return inSet{s, set}, nil
+}
+
+func (s inSet) Close() error { return errors.Join(s.store.Close(), s.set.Close()) }
 
 // A node uses a store as raft does.
 type node struct {

@@ -10,5 +10,5 @@ import (
 )
 
 func TestEachRowRuns(t *testing.T) {
-	require.NoError(t, rounds.Plan{Dir: t.TempDir(), Rounds: 1}.Run(io.Discard, table))
+	require.NoError(t, rounds.Plan{Dir: t.TempDir(), Rounds: 1}.Run(io.Discard, table, streamTable))
 }

@@ -1,0 +1,132 @@
+package hashiraft
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// StreamOptions are the options of [OpenStream]. The zero value and a nil pointer are safe defaults.
+type StreamOptions struct {
+	// MustExist makes OpenStream return fs.ErrNotExist instead of creating a store. Set it if the
+	// group has run on this node before: an empty store has forgotten its vote.
+	MustExist bool
+}
+
+// OpenStream opens the store of one raft group in the named stream of set, or creates it. The stores
+// of a set share its writes and syncs. snapshots is the snapshot store of that group, as in [Open].
+//
+// Close the store before the set. To delete the group, close the store and call
+// [streams.Stream.Delete]. The node must not join that group again under its old ID.
+//
+// The options of the set apply. MaxRecordSize limits an entry, by default to 16 MiB. OpenStream
+// refuses a set with AcceptLoss, ReadOnly, PointInTime, or any policy other than SyncAlways.
+//
+// If another store has the stream open, the error is [wal.ErrLocked]. If the stream has the data of
+// another program, it is [ErrForeign]. The other errors are fs.ErrNotExist, as in Open, and those of
+// [streams.Set.Create].
+func OpenStream(set *streams.Set, name string, snapshots raft.SnapshotStore, opts *StreamOptions) (_ *Store, err error) {
+	defer wrap(&err, fmt.Sprintf("open stream %.255q", name))
+	if set == nil {
+		return nil, errors.New("the set is nil")
+	}
+	o, mustExist := set.Options(), opts != nil && opts.MustExist
+	if o.AcceptLoss {
+		return nil, errors.New("Options.AcceptLoss of the set gives up entries and votes that other nodes rely on")
+	}
+	if err := checkOptions(o.Log); err != nil {
+		return nil, fmt.Errorf("the set: %w", err)
+	}
+
+	st := &stream{address: address{set, name}}
+	if _, taken := inUse.LoadOrStore(st.address, nil); taken {
+		return nil, fmt.Errorf("another store has it open: %w", wal.ErrLocked)
+	}
+	s := &Store{log: st, snapshots: snapshots, maxBatch: o.Log.MaxRecordSize}
+	st.Stream, err = set.Stream(name)
+	if errors.Is(err, fs.ErrNotExist) && !mustExist {
+		if err = s.checkNew(); err == nil {
+			st.Stream, err = st.create()
+		}
+	}
+	if err == nil {
+		s.show(s.stored())
+		err = s.start(mustExist)
+	}
+	if err != nil {
+		_ = st.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+// address names a stream, which may not exist yet.
+type address struct {
+	set  *streams.Set
+	name string
+}
+
+// inUse has the address of each open store as a key. The lock of a set keeps out other processes.
+var inUse sync.Map
+
+// create creates the stream with the meta of an empty store, in one sync.
+func (a address) create() (*streams.Stream, error) {
+	var b streams.Batch
+	b.Create(a.name, 1).SetMeta([]byte(metaHead))
+	if err := a.set.AppendBatch(&b); err != nil {
+		return nil, err
+	}
+	return a.set.Stream(a.name)
+}
+
+// stream is a storage in a set.
+type stream struct {
+	*streams.Stream
+	address
+	batch *streams.Batch // nil, or from batches
+}
+
+// batches lets idle groups hold no memory for their next append.
+var batches = sync.Pool{New: func() any { return new(streams.Batch) }}
+
+func (st *stream) Err() error {
+	if st.Meta() == nil {
+		return streams.ErrDeleted
+	}
+	return st.set.Err()
+}
+
+func (st *stream) Close() error {
+	inUse.Delete(st.address)
+	return nil
+}
+
+func (st *stream) walLog() *wal.Log { return st.set.Log() }
+
+func (st *stream) nextBatch() batch {
+	if st.batch == nil {
+		st.batch = batches.Get().(*streams.Batch)
+	}
+	return st.batch.Stream(st.Stream)
+}
+
+func (st *stream) appendBatch() error {
+	b := st.batch
+	err := st.set.AppendBatch(b)
+	if st.batch = nil; b.Size() <= keptBatch {
+		b.Reset()
+		batches.Put(b)
+	}
+	return err
+}
+
+func (st *stream) dropAll() error { return st.TruncateFront(st.LastLSN() + 1) }
+
+// dropOldMetas does nothing, since the set reclaims their space.
+func (st *stream) dropOldMetas() {}
