@@ -49,6 +49,25 @@ groups:
           summary: Log {{ $labels.log }} on {{ $labels.instance }} has a damaged or missing file.
           description: Keep your backups, and run walctl verify. The alert lasts until the log is opened again.
 
+      # Not increase(): both may happen before the first scrape.
+      - alert: TidemarkSetLostData
+        expr: tidemark_wal_set_damaged_records_total + tidemark_wal_set_lost_changes > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Set {{ $labels.log }} on {{ $labels.instance }} has lost {{ $value }} records or changes.
+          description: Keep your backups, and run walctl verify. The alert lasts until the set is opened again.
+
+      # A failed or closed log has its own alert.
+      - alert: TidemarkReclaimFailing
+        expr: |
+          tidemark_wal_set_reclaim_failing == 1
+          unless ignoring (state) tidemark_wal_state{state=~"failed|closed"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Set {{ $labels.log }} on {{ $labels.instance }} cannot give back space.
+          description: The disk will fill up. The set's Logger and Stats.ReclaimErr have the cause.
+
       - alert: TidemarkLogClosed
         expr: tidemark_wal_state{state="closed"} == 1
         for: 5m

@@ -4,27 +4,35 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // ErrDuplicate says that a [Collector] already has the log, or an open log with the same name.
 var ErrDuplicate = errors.New("walprom: duplicate")
 
-// Collector is a [prometheus.Collector] for any number of logs. The zero value has no logs and is
-// ready to use. Its methods are safe for concurrent use, even while a log is being closed.
+// Collector is a [prometheus.Collector] for any number of logs and sets. The zero value has none and
+// is ready to use. Its methods are safe for concurrent use, even while a log is being closed.
 //
 // A registry takes one Collector. For more than one, give each a different label value with
 // [prometheus.WrapRegistererWith].
 type Collector struct {
 	mu struct {
 		sync.Mutex
-		logs map[string]*wal.Log // by name
+		logs map[string]source // by name
 	}
+}
+
+// source is a log, or the log of a set.
+type source struct {
+	log *wal.Log
+	set *streams.Set // may be nil
 }
 
 // NewCollector returns a Collector without logs. The caller registers it.
@@ -38,7 +46,21 @@ func NewCollector() *Collector { return new(Collector) }
 //
 // Add returns [ErrDuplicate], [wal.ErrClosed] if l is closed, or an error that names an invalid
 // argument. After an error nothing has changed.
-func (c *Collector) Add(name string, l *wal.Log) error {
+func (c *Collector) Add(name string, l *wal.Log) error { return c.add(name, source{log: l}) }
+
+// AddSet is [Collector.Add] for a set of streams. It reports the log of the set, and totals over all
+// streams. No series belongs to one stream. Logs and sets share their names, and
+// [Collector.Remove] removes both.
+func (c *Collector) AddSet(name string, set *streams.Set) error {
+	if set == nil {
+		return fmt.Errorf("walprom: set %q is nil, want a set from streams.Open", name)
+	}
+	set.Stats() // the first call may open files, and a scrape must not wait for the disk
+	return c.add(name, source{set.Log(), set})
+}
+
+func (c *Collector) add(name string, from source) error {
+	l := from.log
 	switch {
 	case name == "" || !utf8.ValidString(name):
 		return fmt.Errorf("walprom: the name of the log is %q, want UTF-8 that is not empty", name)
@@ -50,17 +72,17 @@ func (c *Collector) Add(name string, l *wal.Log) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for other, added := range c.mu.logs {
-		if added == l { // a total over all logs would count it twice
+		if added.log == l { // a total over all logs would count it twice
 			return fmt.Errorf("%w: log %q is already added as %q", ErrDuplicate, name, other)
 		}
 	}
-	if old := c.mu.logs[name]; old != nil && !isClosed(old) {
+	if old := c.mu.logs[name].log; old != nil && !isClosed(old) {
 		return fmt.Errorf("%w: another open log has the name %q", ErrDuplicate, name)
 	}
 	if c.mu.logs == nil {
-		c.mu.logs = map[string]*wal.Log{}
+		c.mu.logs = map[string]source{}
 	}
-	c.mu.logs[name] = l
+	c.mu.logs[name] = from
 	return nil
 }
 
@@ -79,7 +101,7 @@ func (c *Collector) Remove(name string) bool {
 
 // Describe sends the descriptions of all metrics, even if there is no log. The registry calls it.
 func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, m := range metrics {
+	for _, m := range slices.Concat(metrics, setMetrics) {
 		ch <- m.desc
 	}
 }
@@ -90,10 +112,15 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 	c.mu.Lock()
 	logs := maps.Clone(c.mu.logs)
 	c.mu.Unlock()
-	for name, l := range logs {
-		s := snapshotOf(name, l)
+	for name, from := range logs {
+		s := snapshotOf(name, from)
 		for _, m := range metrics {
 			m.send(ch, s)
+		}
+		if from.set != nil {
+			for _, m := range setMetrics {
+				m.send(ch, s)
+			}
 		}
 	}
 }

@@ -20,6 +20,8 @@ func TestBadUseIsNamedAndChangesNothing(t *testing.T) {
 	other, closed := open(t, wal.Options{}), open(t, wal.Options{})
 	require.NoError(t, fill(other, 1))
 	require.NoError(t, closed.Close())
+	set, _ := watchSet(t, wal.NewMemFS(), 0)
+	require.NoError(t, c.AddSet("s", set))
 	before := scrape(t, c)
 	for _, bad := range []struct {
 		got, is error
@@ -30,6 +32,8 @@ func TestBadUseIsNamedAndChangesNothing(t *testing.T) {
 		{c.Add("b", nil), nil, `log "b" is nil, want a log from wal.Open`},
 		{c.Add("b", closed), wal.ErrClosed, `log "b": ` + wal.ErrClosed.Error()},
 		{c.Add("b", l), walprom.ErrDuplicate, `duplicate: log "b" is already added as "a"`},
+		{c.AddSet("b", nil), nil, `set "b" is nil, want a set from streams.Open`},
+		{c.Add("b", set.Log()), walprom.ErrDuplicate, `duplicate: log "b" is already added as "s"`},
 		{c.Add("a", other), walprom.ErrDuplicate, `duplicate: another open log has the name "a"`},
 	} {
 		require.EqualError(t, bad.got, "walprom: "+bad.text)
@@ -88,6 +92,24 @@ func TestScrapeCallsNoFileSystem(t *testing.T) {
 	})
 }
 
+func TestScrapeOfASetCallsNoFileSystem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := waltest.New(512)
+		set, _ := watchSet(t, d.FS(), 10)
+		require.NoError(t, set.Close())
+		set, c := watchSet(t, d.FS(), 0)
+		for range 300 {
+			synctest.Wait()
+			before := d.Matched()
+			c.Collect(make(chan prometheus.Metric, 100))
+			require.Equal(t, before, d.Matched())
+			_, err := set.Streams()[0].Append(make([]byte, 500))
+			require.NoError(t, err)
+		}
+		require.Greater(t, scrape(t, c)["segments"], 3.0)
+	})
+}
+
 func TestRemoveDoesNotWaitForAScrape(t *testing.T) {
 	_, c := watch(t, wal.Options{})
 	ch := make(chan prometheus.Metric)
@@ -123,6 +145,15 @@ func TestScrapesBesideChanges(t *testing.T) {
 			assert.LessOrEqual(t, s["unsynced_records"], s["records"])
 		}
 		wg.Wait()
+	}
+}
+
+func BenchmarkScrapeOf10000Streams(b *testing.B) {
+	_, c := watchSet(b, wal.NewMemFS(), 10_000)
+	r := prometheus.NewRegistry()
+	r.MustRegister(c)
+	for b.Loop() {
+		get(b, r)
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package walprom reports Tidemark logs to Prometheus.
+// Package walprom reports Tidemark logs and sets of streams to Prometheus.
 //
 // A program makes one [Collector], registers it, and adds each log under a name. It may add and
 // remove logs at any time. The package registers nothing by itself, starts no goroutine, and needs
@@ -38,6 +38,21 @@
 // On a nearly full disk, small appends may succeed while large ones fail. The state is then "ok",
 // and no_space_total rises.
 //
+// # Sets
+//
+// A set from [Collector.AddSet] has the series of its log, and 9 more, however many streams it has.
+// The records of that log are the changes of all streams.
+//
+//	tidemark_wal_set_streams                streams that the set has now
+//	tidemark_wal_set_live_records           records that all streams have now
+//	tidemark_wal_set_live_bytes             bytes of data in these records
+//	tidemark_wal_set_log_bytes              bytes in the segments, live or not
+//	tidemark_wal_set_moved_records_total    live records copied to reclaim space
+//	tidemark_wal_set_moved_bytes_total      bytes of data in these records
+//	tidemark_wal_set_reclaim_failing        1 if the last background work has failed, otherwise 0
+//	tidemark_wal_set_damaged_records_total  live records that could not be moved, and are lost
+//	tidemark_wal_set_lost_changes           changes that Open gave up under AcceptLoss
+//
 // # Histograms
 //
 // The histograms have ten bounds, from 66 µs to 17 s. Each is four times the one before. They are
@@ -51,5 +66,6 @@
 // # Cost
 //
 // A scrape reads memory only, and returns even while the disk hangs. Read-only logs are the
-// exception: they look at their directory for new records, and the scrape waits for that.
+// exception: they look at their directory for new records, and the scrape waits for that. So does
+// a set with a segment that it cannot open: each scrape tries again.
 package walprom

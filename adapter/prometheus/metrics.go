@@ -52,6 +52,29 @@ var metrics = []metric{
 		func(s *snapshot) *wal.Histogram { return &s.stats.CommitTime }),
 }
 
+// setMetrics are the further metrics of a set.
+var setMetrics = []metric{
+	number(gauge, "set_streams", "Streams that the set has now.",
+		func(s *snapshot) uint64 { return uint64(s.set.Streams) }),
+	number(gauge, "set_live_records", "Records that all streams have now.",
+		func(s *snapshot) uint64 { return uint64(s.set.Records) }),
+	number(gauge, "set_live_bytes", "Bytes of data in the live records.",
+		func(s *snapshot) uint64 { return uint64(s.set.Bytes) }),
+	number(gauge, "set_log_bytes", "Bytes in the segments of the set, live or not.",
+		func(s *snapshot) uint64 { return uint64(s.set.LogBytes) }),
+	number(counter, "set_moved_records_total", "Live records that the set has copied to reclaim space.",
+		func(s *snapshot) uint64 { return s.set.MovedRecords }),
+	number(counter, "set_moved_bytes_total", "Bytes of data in the moved records.",
+		func(s *snapshot) uint64 { return s.set.MovedBytes }),
+
+	number(gauge, "set_reclaim_failing", "1 if the last background work of the set has failed, otherwise 0.",
+		func(s *snapshot) uint64 { return s.reclaimFailing }),
+	number(counter, "set_damaged_records_total", "Live records that could not be moved, and are lost.",
+		func(s *snapshot) uint64 { return s.set.DamagedRecords }),
+	number(gauge, "set_lost_changes", "Changes that Open could not read, and gave up under AcceptLoss.",
+		func(s *snapshot) uint64 { return s.set.LostChanges }),
+}
+
 func describe(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("tidemark_wal_"+name, help, labels, nil)
 }

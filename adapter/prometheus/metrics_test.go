@@ -18,14 +18,15 @@ import (
 )
 
 func TestNamesPassPromlint(t *testing.T) {
-	_, c := watch(t, wal.Options{})
+	_, c := watchSet(t, wal.NewMemFS(), 0)
 	problems, err := testutil.CollectAndLint(c)
 	require.NoError(t, err)
 	require.Empty(t, problems)
 }
 
 func TestPackageCommentListsTheMetrics(t *testing.T) {
-	_, c := watch(t, wal.Options{})
+	_, c := watchSet(t, wal.NewMemFS(), 20)
+	_, plain := watch(t, wal.Options{})
 	r := prometheus.NewRegistry()
 	r.MustRegister(c)
 	families, err := r.Gather()
@@ -37,7 +38,8 @@ func TestPackageCommentListsTheMetrics(t *testing.T) {
 	doc, err := os.ReadFile("doc.go")
 	require.NoError(t, err)
 	require.ElementsMatch(t, names, regexp.MustCompile(`tidemark_wal_\w+`).FindAllString(string(doc), -1))
-	require.Contains(t, string(doc), fmt.Sprintf("A log has %d series.", len(scrape(t, c))))
+	require.Contains(t, string(doc), fmt.Sprintf("A log has %d series.", len(scrape(t, plain))))
+	require.Contains(t, string(doc), fmt.Sprintf("its log, and %d more", len(scrape(t, c))-len(scrape(t, plain))))
 }
 
 func TestRecordsAreCounted(t *testing.T) {
@@ -67,6 +69,29 @@ func TestRecordsAreCounted(t *testing.T) {
 
 	require.NoError(t, l.Reset(1000))
 	requireValues(t, c, none)
+}
+
+func TestSetIsCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		set, c := watchSet(t, wal.NewMemFS(), 100)
+		for _, st := range set.Streams()[3:] {
+			require.NoError(t, st.Delete())
+		}
+		require.NoError(t, set.Reclaim(t.Context()))
+		_, err := set.Streams()[0].Append([]byte("x"))
+		require.NoError(t, err)
+		synctest.Wait()
+		s := set.Stats()
+		require.NotZero(t, s.MovedRecords)
+		requireValues(t, c, map[string]float64{
+			"set_streams": 3, "set_live_records": 4, "set_live_bytes": 301, "set_log_bytes": float64(s.LogBytes),
+			"set_moved_records_total": float64(s.MovedRecords), "set_moved_bytes_total": float64(100 * s.MovedRecords),
+			"set_reclaim_failing": 0, "set_damaged_records_total": 0, "set_lost_changes": 0,
+			"written_records_total": float64(set.Log().Stats().Records),
+		})
+		require.NoError(t, set.Close())
+		requireState(t, c, "closed")
+	})
 }
 
 func TestHoldAfterTheEndHoldsNoRecord(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // snapshot has the values that one scrape reads from one log.
@@ -15,13 +16,24 @@ type snapshot struct {
 
 	// Numbers of records: unsynced <= retained, and held <= retained.
 	retained, unsynced, held uint64
+
+	// Zero unless the log is that of a set.
+	set            streams.Stats
+	reclaimFailing uint64 // 0 or 1
 }
 
-func snapshotOf(name string, l *wal.Log) *snapshot {
+func snapshotOf(name string, from source) *snapshot {
+	l := from.log
 	// Err comes first: it makes a read-only log look for new segments, and Stats does not.
 	s := &snapshot{name: name, state: stateOf(l.Err()), stats: l.Stats()}
 	if l.Recovery().Tail.String() == "ambiguous" {
 		s.ambiguous = 1
+	}
+	if from.set != nil {
+		s.state = stateOf(from.set.Err()) // a read-only set may fail to follow a sound log
+		if s.set = from.set.Stats(); s.set.ReclaimErr != nil {
+			s.reclaimFailing = 1
+		}
 	}
 
 	// The log changes between these calls, so an LSN may be outside the bounds on either side.

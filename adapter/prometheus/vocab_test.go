@@ -13,6 +13,7 @@ import (
 
 	walprom "github.com/tidemark/tidemark/adapter/prometheus"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -35,6 +36,23 @@ func watch(t testing.TB, o wal.Options) (*wal.Log, *walprom.Collector) {
 	l, c := open(t, o), walprom.NewCollector()
 	require.NoError(t, c.Add("a", l))
 	return l, c
+}
+
+// watchSet opens a set and adds it to a new collector as "a". It creates n streams, each with a
+// record of 100 bytes.
+func watchSet(t testing.TB, fs wal.FS, n int) (*streams.Set, *walprom.Collector) {
+	t.Helper()
+	set, err := streams.Open("set", &streams.Options{Log: wal.Options{FS: fs, SegmentSize: wal.MinSegmentSize}})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = set.Close() })
+	var b streams.Batch
+	for i := range n {
+		b.Create(strconv.Itoa(i), 1).Add(make([]byte, 100))
+	}
+	require.NoError(t, set.AppendBatch(&b))
+	c := walprom.NewCollector()
+	require.NoError(t, c.AddSet("a", set))
+	return set, c
 }
 
 // fill appends n records, and stops at the first error.

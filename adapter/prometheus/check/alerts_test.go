@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -91,6 +92,42 @@ var stories = []story{
 	}},
 }
 
+// setStories happen to a new set.
+var setStories = []story{
+	{"set moves records", "", func(p *program) { p.churn(); p.watch(time.Hour) }},
+	{"set cannot read for a moment", "", func(p *program) { unreadableFor(p, 4*time.Minute) }},
+	{"set cannot read", "TidemarkReclaimFailing", func(p *program) { unreadableFor(p, 15*time.Minute) }},
+	{"sync fails in a set that cannot read", "TidemarkLogFailed", func(p *program) {
+		p.churn()
+		p.fail(waltest.Read, syscall.EIO)
+		p.watch(4 * time.Minute)
+		p.fail(waltest.Sync, syscall.EIO)
+		p.watch(10 * time.Minute)
+		require.NotEmpty(p.t, p.query(`tidemark_wal_set_reclaim_failing offset 1m == 1`))
+		p.openSet(streams.Options{})
+	}},
+	{"set loses a record", "TidemarkSetLostData", func(p *program) {
+		p.damageIdleRecord()
+		p.churn()
+		p.watch(10 * time.Minute)
+		p.openSet(streams.Options{})
+	}},
+	{"set loses a change", "TidemarkSetLostData", func(p *program) {
+		require.NoError(p.t, p.log.TruncateFront(2)) // as a faulty program would
+		p.openSet(streams.Options{AcceptLoss: true})
+		p.watch(10 * time.Minute)
+		p.openSet(streams.Options{})
+	}},
+}
+
+func unreadableFor(p *program, d time.Duration) {
+	p.churn()
+	p.fail(waltest.Read, syscall.EIO)
+	p.watch(d)
+	require.NotEmpty(p.t, p.query(`tidemark_wal_set_reclaim_failing == 1`))
+	p.disk.Heal()
+}
+
 func busy(p *program) {
 	p.load(10, 35*time.Second)
 	p.watch(3 * time.Minute)
@@ -143,7 +180,7 @@ func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
 	document, err := os.ReadFile("../../../docs/library/operating.md")
 	require.NoError(t, err)
 	for _, r := range loadRules(t) {
-		require.True(t, slices.ContainsFunc(stories, func(s story) bool { return s.alert == r.Alert }), r.Alert)
+		require.True(t, slices.ContainsFunc(slices.Concat(stories, setStories), func(s story) bool { return s.alert == r.Alert }), r.Alert)
 		require.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"], r.Alert)
 		require.NotEmpty(t, r.Annotations["description"], r.Alert)
 		require.Contains(t, string(document), "`"+r.Alert+"`")
@@ -152,12 +189,16 @@ func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
 
 func TestAlertsFireOnTheirFaultAlone(t *testing.T) {
 	rules := loadRules(t)
-	for _, s := range stories {
+	for i, s := range slices.Concat(stories, setStories) {
 		t.Run(s.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMonitor(t, time.Minute)
-				m.start("bystander", wal.Options{})
-				s.run(m.start("orders", wal.Options{SegmentSize: wal.MinSegmentSize}))
+				m.startSet("bystander")
+				if i < len(stories) {
+					s.run(m.start("orders", wal.Options{SegmentSize: wal.MinSegmentSize}))
+				} else {
+					s.run(m.startSet("orders"))
+				}
 				m.watch(10 * time.Minute)
 				require.Equal(t, s.alert, m.fired(rules))
 			})

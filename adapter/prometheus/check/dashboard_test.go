@@ -97,7 +97,7 @@ func TestDashboardIsGenerated(t *testing.T) {
 }
 
 // badHour has a slow disk under "orders", a hold that fills the disk of "events", and damage and
-// then a failed sync in "audit".
+// then a failed sync in "audit". The set "shards" is sound.
 func badHour(m *monitor) {
 	const size = 64 << 10
 	audit := m.start("audit", wal.Options{SegmentSize: size})
@@ -107,6 +107,7 @@ func badHour(m *monitor) {
 	time.Sleep(25 * time.Minute) // the next pass of the scrub is at minute 35 of the hour
 	m.began = time.Now()
 
+	m.startSet("shards").churn()
 	orders := m.start("orders", wal.Options{SegmentSize: size})
 	orders.disk.SetSyncTime(600 * time.Microsecond)
 	orders.load(20, 3*time.Second)
@@ -147,7 +148,7 @@ func TestDashboardShowsABadHour(t *testing.T) {
 			}
 			require.True(t, moves, "%s is always 0", p.Title)
 		}
-		require.Equal(t, map[string]float64{"Logs": 3, "Failed": 1, "Disk full": 0, "Not ready": 0, "Damaged": 1, "Closed": 0}, counts)
+		require.Equal(t, map[string]float64{"Logs": 4, "Failed": 1, "Disk full": 0, "Not ready": 0, "Damaged": 1, "Closed": 0}, counts)
 		if *update {
 			require.NoError(t, writePicture("../dashboard.png", b, m.began))
 		}
@@ -157,6 +158,7 @@ func TestDashboardShowsABadHour(t *testing.T) {
 func TestDashboardShowsADiskThatWasFullBetweenScrapes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMonitor(t, time.Minute)
+		m.startSet("bystander")
 		fullBetweenScrapes(m.start("orders", wal.Options{}))
 		var legends []string
 		for _, p := range m.show().Panels {
@@ -171,6 +173,7 @@ func TestDashboardShowsADiskThatWasFullBetweenScrapes(t *testing.T) {
 func TestDashboardFindsTheSlowLogAmongMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMonitor(t, time.Minute)
+		m.startSet("bystander")
 		for i := range 30 {
 			p := m.start(fmt.Sprint("shard", i), wal.Options{SegmentSize: wal.MinSegmentSize})
 			if i%2 == 1 { // the others are idle, and their times are NaN

@@ -20,7 +20,7 @@ const mostLines = 8
 
 var source = common.DataSourceRef{Type: new("prometheus"), Uid: new("${datasource}")}
 
-// panels has the state now, and then a row each for faults, waits, load and size.
+// panels has the state now, and then a row each for faults, waits, load, size and sets.
 func panels() []cog.Builder[dashboard.Panel] {
 	return []cog.Builder[dashboard.Panel]{
 		count("Logs", "text", "count("+series("segments")+")", "Logs that the filters select."),
@@ -50,6 +50,10 @@ func panels() []cog.Builder[dashboard.Panel] {
 		graph("Segments", "short", series("segments"), "Each takes up to about Options.SegmentSize: 64 MiB by default."),
 		graph("Records in the log", "short", series("records"), "It falls when the program drops old records."),
 		graph("Records that holds keep", "short", series("held_records"), "If it only rises, run walctl holds."),
+
+		graph("Sets: live bytes", "decbytes", series("set_live_bytes"), "The data of all streams. It falls when the program truncates them."),
+		graph("Sets: bytes in the log", "decbytes", series("set_log_bytes"), "If it rises and the live bytes do not, a hold keeps the log or reclaim fails."),
+		graph("Sets: bytes moved per second", "Bps", rate("set_moved_bytes_total"), "The cost of slow or idle streams. Compare it with the bytes written."),
 	}
 }
 

@@ -26,7 +26,7 @@ const column, row, header, margin vg.Length = 62, 34, 44, 4
 var colors = map[string]color.RGBA{
 	"page": {240, 242, 245, 255}, "panel": {255, 255, 255, 255}, "text": {36, 41, 46, 255},
 	"green": {40, 135, 60, 255}, "red": {210, 35, 50, 255}, "orange": {235, 120, 10, 255},
-	"orders": {0, 114, 178, 255}, "events": {230, 159, 0, 255}, "audit": {170, 80, 160, 255},
+	"orders": {0, 114, 178, 255}, "events": {230, 159, 0, 255}, "audit": {170, 80, 160, 255}, "shards": {0, 158, 115, 255},
 }
 
 func writePicture(path string, b board, began time.Time) error {
@@ -36,7 +36,7 @@ func writePicture(path string, b board, began time.Time) error {
 	page := draw.New(img)
 	write(page, 14, 12, style(20, "text"), b.Title)
 	write(page, 3*column, 18, style(13, "text"),
-		"Drawn by a test from dashboard.json, not by Grafana. Three real logs in a bad hour, on simulated disks.")
+		"Drawn by a test from dashboard.json, not by Grafana. Three real logs and a set in a bad hour, on simulated disks.")
 	for _, p := range b.Panels {
 		at, c := p.GridPos, page
 		c.Min = vg.Point{X: column*vg.Length(at.X) + margin, Y: top - row*vg.Length(at.Y+at.H) + margin}

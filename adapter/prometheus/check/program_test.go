@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -22,6 +23,8 @@ type program struct {
 	opts wal.Options
 	disk *waltest.Disk
 	log  *wal.Log
+
+	set *streams.Set // nil: the log is a plain one
 }
 
 func (m *monitor) start(name string, o wal.Options) *program {
@@ -38,6 +41,55 @@ func (p *program) open() {
 	require.NoError(p.t, p.logs.Add(p.name, l))
 	p.t.Cleanup(func() { _ = l.Close() }) // it may have failed
 	p.log = l
+}
+
+// startSet starts a program with a set, and without a scrub. Its stream "idle" has one record.
+func (m *monitor) startSet(name string) *program {
+	p := &program{monitor: m, name: name, opts: wal.Options{SegmentSize: 64 << 10}, disk: waltest.New(4096)}
+	p.disk.SetSyncTime(2 * time.Millisecond)
+	p.openSet(streams.Options{})
+	var b streams.Batch
+	b.Create("idle", 1).Add(idleRecord)
+	b.Create("busy", 1)
+	require.NoError(m.t, p.set.AppendBatch(&b))
+	return p
+}
+
+var idleRecord = []byte("the record of the idle stream")
+
+// openSet kills the program if it runs, and opens the set.
+func (p *program) openSet(o streams.Options) {
+	if p.set != nil {
+		p.disk = p.disk.Kill()
+		_ = p.set.Close() // its files are gone
+	}
+	o.Log = p.opts
+	o.Log.FS = p.disk.FS()
+	set, err := streams.Open("log", &o)
+	require.NoError(p.t, err)
+	require.NoError(p.t, p.logs.AddSet(p.name, set))
+	p.t.Cleanup(func() { _ = set.Close() }) // it may have failed
+	p.set, p.log = set, set.Log()
+}
+
+// churn appends to the stream "busy" and truncates it, so that the set has to move the idle record.
+func (p *program) churn() {
+	set := p.set
+	p.repeat(20*time.Second, func() {
+		if st, err := set.Stream("busy"); err == nil {
+			lsn, _ := st.Append(make([]byte, 10<<10))
+			_ = st.TruncateFront(lsn)
+		}
+	})
+}
+
+// damageIdleRecord ends the segment first, since the log itself judges damage in the newest one.
+func (p *program) damageIdleRecord() {
+	path := p.log.Segments()[0].Path
+	require.NoError(p.t, p.log.Rotate())
+	data, err := p.disk.ReadFile(path)
+	require.NoError(p.t, err)
+	p.damage(path, int64(bytes.Index(data, idleRecord)))
 }
 
 // load starts two writers. On average, each appends a batch of n records after each pause. The log
@@ -90,9 +142,13 @@ func (p *program) appendDamaged() {
 	require.NoError(p.t, err)
 	segments := p.log.Segments()
 	last := segments[len(segments)-1]
-	f, err := p.disk.OpenFile(last.Path, os.O_RDWR, 0)
+	p.damage(last.Path, last.Size-int64(len(record)/2))
+}
+
+func (p *program) damage(path string, off int64) {
+	f, err := p.disk.OpenFile(path, os.O_RDWR, 0)
 	require.NoError(p.t, err)
-	_, err = f.WriteAt([]byte("damage"), last.Size-int64(len(record)/2))
+	_, err = f.WriteAt([]byte("damage"), off)
 	require.NoError(p.t, err)
 	require.NoError(p.t, f.Close())
 }
