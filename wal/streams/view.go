@@ -34,8 +34,8 @@ func (s *Set) refresh() {
 	err := s.readOn()
 	if err != nil {
 		replaced := errors.Is(err, wal.ErrRewound)
-		if !replaced { // the error may pass. Otherwise the reader repeats it until a load succeeds
-			_ = v.reader.Seek(s.mu.applied + 1)
+		if !replaced { // ErrRewound must stay until a load succeeds
+			_ = v.reader.Seek(s.mu.applied + 1) // if the load fails, the next refresh reads here again
 		}
 		if err = s.reload(replaced); err != nil {
 			v.retryAt = time.Now().Add(failedFor * time.Since(began))
