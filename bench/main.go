@@ -1,6 +1,7 @@
 // Command bench measures Tidemark on this machine:
 //
 //	go run ./bench -dir DIR -run 'durable, (1|64) goroutine' -rounds 7 -for 5s
+//	go run ./bench -dir DIR -run '^streams'
 //
 // DIR is a directory on the file system to measure. The command in bench/peers also measures
 // other write-ahead logs, in the same rounds.
@@ -17,9 +18,9 @@ import (
 
 func main() {
 	c := load.Flags(flag.CommandLine)
+	c.More = load.Streams()
 	flag.Parse()
-	_, err := c.Run(os.Stdout, load.Tidemark("tidemark", wal.Options{}),
-		load.Truncated("tidemark, truncated", wal.Options{}), load.LogEach("tidemark, a log each", wal.Options{}))
+	_, err := c.Run(os.Stdout, load.Tidemark("tidemark", wal.Options{}), load.Truncated("tidemark, truncated", wal.Options{}))
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)

@@ -17,6 +17,16 @@ type Workload struct {
 	Name    string
 	Options Options
 
+	// Targets replaces the targets of the plan, if it is not nil.
+	Targets []Target
+
+	// Rounds and For hold if the plan sets none. 0: 7 rounds, and 5 s.
+	Rounds int
+	For    time.Duration
+
+	// StaysOpen is set if each target goes on with the same log in the next round.
+	StaysOpen bool
+
 	// Goroutines and Size are set if the work is only this: so many goroutines append records
 	// of Size bytes, each durable before the next.
 	Goroutines, Size int
@@ -43,6 +53,9 @@ type Running struct {
 	Options Options
 	For     time.Duration
 	Seed    uint64
+
+	least int64  // bytes. closedLoop goes on after For until it has appended as many
+	warm  func() // called after the warm-up; nil: nothing
 }
 
 // reopen closes the log and opens it again. It returns how long the opening took.
@@ -103,6 +116,9 @@ func (r *Running) measured(run func(time.Duration) (records, bytes int64, all []
 	if err != nil {
 		return Result{}, err
 	}
+	if r.warm != nil {
+		r.warm()
+	}
 	res, err := measured(r.Dir, func() (int64, int64, []*samples, error) { return run(r.For) })
 	res.Before = warm
 	return res, err
@@ -121,8 +137,8 @@ func closedLoop(r *Running, n, largest int, size func(*rand.Rand) int) (Result, 
 			p := pools[c]
 			var mine, sum int64
 			defer func() { count.Add(mine); total.Add(sum) }()
-			end := time.Now().Add(d)
-			for at := time.Now(); at.Before(end); {
+			end, least := time.Now().Add(d), float64(r.least)/float64(n)*d.Seconds()/r.For.Seconds()
+			for at := time.Now(); at.Before(end) || float64(sum) < least; {
 				data := p.next(size(p.rng))
 				if err := r.Log.Append(data); err != nil {
 					return err

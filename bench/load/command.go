@@ -7,13 +7,14 @@ import (
 	"os"
 	"regexp"
 	"runtime/pprof"
-	"slices"
 	"strings"
 	"time"
 )
 
 // Command has the flags that the commands bench and peers share.
 type Command struct {
+	More []Workload // to run after those of [Standard]
+
 	dir    *string
 	run    *string
 	only   *string
@@ -31,8 +32,8 @@ func Flags(set *flag.FlagSet) *Command {
 		dir:    set.String("dir", ".", "a directory on the file system to measure"),
 		run:    set.String("run", ".", "run the workloads that match this `REGEXP`"),
 		only:   set.String("target", ".", "measure the logs that match this `REGEXP`, and the first one"),
-		rounds: set.Int("rounds", 7, "how many rounds"),
-		length: set.Duration("for", 5*time.Second, "how long each log works in a round, after a warm-up of a fifth of that"),
+		rounds: set.Int("rounds", 0, "how many rounds; 0: 7, but streams have their own numbers"),
+		length: set.Duration("for", 0, "how long each log works in a round, after a warm-up of a fifth of that; 0: 5s, but less for streams"),
 		json:   set.String("json", "", "write all rounds to this `FILE`"),
 		from:   set.String("from", "", "measure nothing; report the rounds in these `FILES` of -json together, separated by commas"),
 		cpu:    set.String("cpuprofile", "", "write a CPU profile to this `FILE`"),
@@ -54,11 +55,7 @@ func (c *Command) Run(w io.Writer, first Target, others ...Target) (*Report, err
 	if err != nil {
 		return nil, err
 	}
-	all := Standard()
-	if slices.ContainsFunc(others, func(t Target) bool { return t.OnlyShards }) {
-		all = append(all, Sharded()...)
-	}
-	workloads, err := matching(*c.run, all, func(w Workload) string { return w.Name })
+	workloads, err := matching(*c.run, append(Standard(), c.More...), func(w Workload) string { return w.Name })
 	if err != nil {
 		return nil, err
 	}

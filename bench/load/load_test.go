@@ -24,7 +24,6 @@ func small() []Workload {
 		Durable(2, 64), Zipf(2), Batches(2, 3, 64), Window(8, 64), Relaxed(64), OpenLoop(1_000, 64),
 		Rotation(2, 1<<10, 16<<10), Neighbour(2, 64), Computing(2, 64, 1), Reading(2, 64, 2, 1), Scan(1<<16, 64, false), Scan(1<<16, 64, true),
 		Points(1, 1<<16, 64), Points(2, 1<<16, 64), Opening(1<<16, 64), Verifying(1<<16, 64), OpeningSegments(3), FireAndForget(64), Truncating(3, 64),
-		Shards(2, 64), Burst(2, 64),
 	}
 }
 
@@ -73,7 +72,7 @@ func TestEveryStandardWorkloadIsOfAKindThatIsTested(t *testing.T) {
 		tested[kind(w)] = true
 	}
 	names := map[string]bool{}
-	for _, w := range append(Standard(), Sharded()...) {
+	for _, w := range Standard() {
 		require.True(t, tested[kind(w)], w.Name)
 		require.False(t, names[w.Name], w.Name)
 		names[w.Name] = true

@@ -2,6 +2,7 @@ package load
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -16,8 +17,7 @@ import (
 type Report struct {
 	Machine  string
 	When     time.Time
-	For      time.Duration // that each target worked in a round
-	Targets  []string      // all are compared with the first one
+	Targets  []string // all are compared with the first one
 	Gaps     map[string][]string
 	Measured []Measured
 }
@@ -120,13 +120,13 @@ func (m Measured) VersusDisk(target string) (float64, bool) {
 // Text writes a table for each workload, and the goals. The figures are medians over the
 // rounds. A ratio is computed within each round first.
 func (r *Report) Text(w io.Writer) error {
-	fmt.Fprintf(w, "%s\n%s, %v for each log and round\n", r.Machine, r.When.Format(time.DateTime), r.For)
+	fmt.Fprintf(w, "%s\n%s\n", r.Machine, r.When.Format(time.DateTime))
 	for _, m := range r.Measured {
 		if err := r.table(w, m); err != nil {
 			return err
 		}
 	}
-	if err := r.Goals(w); err != nil {
+	if err := errors.Join(r.Goals(w), r.streamGoals(w)); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)
@@ -139,11 +139,14 @@ func (r *Report) Text(w io.Writer) error {
 }
 
 func (r *Report) table(w io.Writer, m Measured) error {
-	fmt.Fprintf(w, "\n%s (%d of %d rounds count)\n", m.Workload, len(m.Kept()), len(m.Rounds))
+	fmt.Fprintf(w, "\n%s (%d of %d rounds count; %v for each log)\n", m.Workload, len(m.Kept()), len(m.Rounds), m.For)
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "\trecords/s\tvs disk\tvs first\tp50\tp99\tp99.9\tmax\trecords a sync\tCPU µs a record\tallocs a record\tRSS MiB\tstored B/B\twritten B/B\t")
-	limited := false
-	for _, name := range r.Targets {
+	limited, targets := false, m.Targets
+	if targets == nil {
+		targets = r.Targets
+	}
+	for _, name := range targets {
 		med := func(f func(Result) float64) float64 {
 			v, _ := m.Median(name, func(_ Round, res Result) float64 { return f(res) })
 			return v
@@ -156,7 +159,7 @@ func (r *Report) table(w io.Writer, m Measured) error {
 		versusDisk, hasLimit := m.VersusDisk(name)
 		limited = limited || hasLimit
 		toFirst, _ := m.Median(name, func(round Round, res Result) float64 {
-			return res.Rate() / round.Results[r.Targets[0]].Rate()
+			return res.Rate() / round.Results[targets[0]].Rate()
 		})
 		us := func(f func(Latency) time.Duration) string {
 			return micros(med(func(res Result) float64 { return float64(f(res.Latency)) }))
@@ -174,7 +177,7 @@ func (r *Report) table(w io.Writer, m Measured) error {
 		return err
 	}
 	if limited {
-		disk, _ := m.Median(r.Targets[0], func(round Round, _ Result) float64 { return round.limit() })
+		disk, _ := m.Median(targets[0], func(round Round, _ Result) float64 { return round.limit() })
 		fmt.Fprintf(w, "the disk, without a log: %.0f records/s\n", disk)
 	}
 	return nil

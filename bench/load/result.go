@@ -21,6 +21,8 @@ type Result struct {
 	Resident int64         // memory of the process at the end, in bytes
 	Disk     Disk          // what the device did meanwhile, for all programs
 	OnDisk   int64         // size of the log after Close, in bytes; 0: not measured
+
+	Set SetResult `json:",omitzero"`
 }
 
 // Rate returns the number of records a second.

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -16,8 +17,8 @@ type Plan struct {
 	Dir       string // on the file system to measure; Run removes what it creates there
 	Targets   []Target
 	Workloads []Workload
-	Rounds    int
-	For       time.Duration // how long each target works in a round
+	Rounds    int           // 0: see Workload
+	For       time.Duration // how long each target works in a round; 0: see Workload
 	Seed      uint64
 
 	// Pages is how many bytes of memory are taken and freed again before each target works. A
@@ -48,6 +49,8 @@ func (r Round) limit() float64 { return (r.Limit[0] + r.Limit[1]) / 2 }
 // Measured has the rounds of a workload.
 type Measured struct {
 	Workload string
+	Targets  []string      `json:",omitempty"` // nil: those of the report
+	For      time.Duration // that each target worked in a round
 	Rounds   []Round
 	Left     map[string]string // the targets that were left out, and why
 }
@@ -55,25 +58,49 @@ type Measured struct {
 // Run measures all targets with all workloads. In each round the targets take turns in a new
 // random order, each in an empty directory. The disk is measured before and after them.
 func Run(p Plan) (*Report, error) {
-	rep := &Report{Machine: Machine(p.Dir), When: time.Now(), For: p.For, Gaps: map[string][]string{}}
+	rep := &Report{Machine: Machine(p.Dir), When: time.Now(), Gaps: map[string][]string{}}
 	for _, t := range p.Targets {
 		rep.Targets = append(rep.Targets, t.Name)
 		rep.Gaps[t.Name] = t.Gaps
 	}
 	rng := rand.New(rand.NewPCG(p.Seed, 3))
 	for _, w := range p.Workloads {
-		m := Measured{Workload: w.Name, Left: map[string]string{}}
-		for n := range p.Rounds {
-			round, err := p.round(w, &m, rng)
-			if err != nil {
-				return rep, fmt.Errorf("%s: %w", w.Name, err)
-			}
-			m.Rounds = append(m.Rounds, round)
-			p.say("%s, round %d of %d, the disk %.0f/s before and %.0f/s after\n", w.Name, n+1, p.Rounds, round.Limit[0], round.Limit[1])
+		m, err := p.measure(w, rng)
+		if err != nil {
+			return rep, fmt.Errorf("%s: %w", w.Name, err)
 		}
 		rep.Measured = append(rep.Measured, m)
 	}
 	return rep, nil
+}
+
+// measure runs the rounds of a workload.
+func (p Plan) measure(w Workload, rng *rand.Rand) (m Measured, err error) {
+	const usual = 5 * time.Second
+	p.Rounds, p.For = cmp.Or(p.Rounds, w.Rounds, 7), cmp.Or(p.For, w.For, usual)
+	m = Measured{Workload: w.Name, For: p.For, Left: map[string]string{}}
+	if w.Targets != nil {
+		p.Targets, p.Pages = w.Targets, int64(float64(p.Pages)*min(1, p.For.Seconds()/usual.Seconds()))
+	}
+	for _, t := range w.Targets {
+		m.Targets = append(m.Targets, t.Name)
+	}
+	runs := make([]Running, len(p.Targets))
+	defer func() {
+		for i := range runs {
+			_, failed := runs[i].end()
+			err = errors.Join(err, failed)
+		}
+	}()
+	for n := range p.Rounds {
+		round, err := p.round(w, &m, runs, rng)
+		if err != nil {
+			return m, err
+		}
+		m.Rounds = append(m.Rounds, round)
+		p.say("%s, round %d of %d, the disk %.0f/s before and %.0f/s after\n", w.Name, n+1, p.Rounds, round.Limit[0], round.Limit[1])
+	}
+	return m, nil
 }
 
 func (p Plan) say(format string, args ...any) {
@@ -82,17 +109,21 @@ func (p Plan) say(format string, args ...any) {
 	}
 }
 
-func (p Plan) round(w Workload, m *Measured, rng *rand.Rand) (r Round, err error) {
+func (p Plan) round(w Workload, m *Measured, runs []Running, rng *rand.Rand) (r Round, err error) {
 	r.Results = map[string]Result{}
 	if r.Limit[0], err = p.limit(w); err != nil {
 		return r, err
 	}
 	for _, i := range rng.Perm(len(p.Targets)) {
-		t := p.Targets[i]
+		t, run := p.Targets[i], &runs[i]
 		if m.Left[t.Name] != "" {
 			continue
 		}
-		res, left, err := p.one(w, t, rng.Uint64())
+		run.Target, run.Options, run.For, run.Seed = t, w.Options, p.For, rng.Uint64()
+		res, left, err := p.one(w, run)
+		if err == nil && !w.StaysOpen {
+			res.OnDisk, err = run.end()
+		}
 		if err != nil {
 			return r, fmt.Errorf("%s: %w", t.Name, err)
 		}
@@ -125,49 +156,59 @@ func (t Target) unfit(w Workload) string {
 		return "is a program of its own that cannot do this"
 	case t.OnlyAppends && (w.Limit == nil || w.Options.Relaxed):
 		return "is measured in durable appends only"
-	case t.OnlyShards && w.Options.Shards == 0:
-		return "is measured in work with shards only"
 	}
 	return ""
 }
 
-// one measures one target with one workload. left says why it was left out, or is "".
-func (p Plan) one(w Workload, t Target, seed uint64) (res Result, left string, err error) {
+// one measures the target of r with one workload. left says why it was left out, or is "".
+func (p Plan) one(w Workload, r *Running) (res Result, left string, err error) {
+	t := r.Target
 	if left = t.unfit(w); left != "" {
 		return res, left, nil
 	}
-	dir, err := os.MkdirTemp(p.Dir, "bench-")
-	if err != nil {
-		return res, "", err
+	if r.Dir == "" {
+		dir, err := os.MkdirTemp(p.Dir, "bench-")
+		if err != nil {
+			return res, "", err
+		}
+		r.Dir = filepath.Join(dir, "log")
 	}
-	defer os.RemoveAll(dir)
-	if err := errors.Join(takePages(dir, p.Pages), settle(dir)); err != nil {
-		return res, "", err
-	}
-	r := &Running{Target: t, Dir: filepath.Join(dir, "log"), Options: w.Options, For: p.For, Seed: seed}
-	if err := os.Mkdir(r.Dir, 0o755); err != nil {
+	if err := errors.Join(takePages(filepath.Dir(r.Dir), p.Pages), settle(filepath.Dir(r.Dir)), os.MkdirAll(r.Dir, 0o755)); err != nil {
 		return res, "", err
 	}
 	if t.Durable != nil {
 		before := diskOf(r.Dir)
 		res, err = t.Durable(r.Dir, w.Goroutines, w.Size, p.For)
-		res.Disk, res.OnDisk = diskOf(r.Dir).less(before), sizeOf(r.Dir)
+		res.Disk = diskOf(r.Dir).less(before)
 		return res, "", err
 	}
-	if r.Log, err = t.Open(r.Dir, w.Options); err != nil {
-		return res, "", err
+	if r.Log == nil {
+		r.Log, err = t.Open(r.Dir, w.Options)
 	}
-	if w.Lacks != nil {
+	switch {
+	case errors.Is(err, errDescriptors):
+		return res, err.Error(), nil
+	case err != nil:
+		r.Log = nil
+	case w.Lacks != nil && w.Lacks(r.Log) != "":
 		left = w.Lacks(r.Log)
-	}
-	if left == "" {
+	default:
 		res, err = w.Run(r)
 	}
-	if r.Log != nil {
-		err = errors.Join(err, r.Log.Close())
-	}
-	res.OnDisk = sizeOf(r.Dir)
 	return res, left, err
+}
+
+// end closes the log, if it is open, and removes its files. It returns their size in bytes.
+func (r *Running) end() (size int64, err error) {
+	if r.Log != nil {
+		err = r.Log.Close()
+	}
+	if r.Dir != "" {
+		size = sizeOf(r.Dir)
+		err = errors.Join(err, os.RemoveAll(filepath.Dir(r.Dir)))
+	}
+	*r = Running{}
+	return size, err
 }
 
 // takePages makes the system take so many bytes of memory for a file, and frees them.

@@ -62,11 +62,3 @@ func Standard() (list []Workload) {
 		Truncating(1_000, 256),
 	)
 }
-
-// Sharded returns the workloads that compare one log for all shards with a log for each shard.
-func Sharded() (list []Workload) {
-	for _, n := range []int{1, 16, 200} {
-		list = append(list, Shards(n, CommonSize))
-	}
-	return append(list, Burst(16, CommonSize))
-}

@@ -19,7 +19,6 @@ type Target struct {
 	NotDurable  bool // it does not sync appends, and does only work that need not be durable
 	AlwaysSyncs bool // it syncs every append, and does no work with appends that are not synced
 	OnlyAppends bool // it is measured in durable appends only
-	OnlyShards  bool // it is measured in work with shards only
 
 	// Open opens a new log in dir, which is empty.
 	Open func(dir string, o Options) (Log, error)
@@ -37,7 +36,6 @@ type Options struct {
 	SegmentSize int64 // bytes; 0: 64 MiB
 	Relaxed     bool  // an append need not be durable when it returns
 	Whole       bool  // opening the log verifies all of it, if it is a [Verifier]
-	Shards      int   // goroutines that append for a shard each; 0: the work has no shards
 }
 
 // Log is an open log. Many goroutines call Append at once. A log may also have the interfaces

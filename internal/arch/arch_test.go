@@ -32,7 +32,7 @@ var diagram = []struct{ pkg, imports string }{
 	{"cmd/walctl/internal/probe", "wal internal/vfs"},
 	{"examples/kv", "wal wal/files"},
 	{"bench", "bench/load wal internal/vfs"},
-	{"bench/load", "wal"},
+	{"bench/load", "wal wal/streams"},
 	{"fuzz/soak", "wal segment internal/vfs"},
 	{"fuzz/histories", "wal recovery"},
 	{"fuzz/world", "wal"},
