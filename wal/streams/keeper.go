@@ -148,12 +148,12 @@ func (s *Set) work(ctx context.Context) error {
 		s.settle(p)
 	}
 	if err := s.reclaimIfDue(ctx); err != nil {
-		return errors.Join(err, s.recapIfDue(ctx, false, false))
+		return errors.Join(err, s.recapIfDue(ctx, false))
 	}
 	if s.keeper.fragile || s.indexIsOlder(2, 16<<10) {
 		return s.saveIndex(ctx, false)
 	}
-	return s.recapIfDue(ctx, false, false)
+	return s.recapIfDue(ctx, false)
 }
 
 // finish is the work of Close. It ends the segment, since Open of the log reads all of the newest
@@ -161,7 +161,7 @@ func (s *Set) work(ctx context.Context) error {
 func (s *Set) finish(ctx context.Context) error {
 	s.settle(s.newest())
 	if !s.indexIsOlder(8, 1<<10) || s.saveIndex(ctx, false) != nil {
-		if err := s.recapIfDue(ctx, true, false); err != nil {
+		if err := s.recapIfDue(ctx, true); err != nil {
 			return err
 		}
 	}
@@ -192,12 +192,12 @@ func (s *Set) step(kept bool, stage func(*draft)) error {
 	return p.waitVisible()
 }
 
-// pause comes between two steps of a long work.
+// pause comes between two steps of a long work. The space of KeepFree is too scarce for recaps here.
 func (s *Set) pause(ctx context.Context, kept bool) error {
-	if err := ctx.Err(); err != nil {
+	if err := ctx.Err(); err != nil || kept {
 		return err
 	}
-	return s.recapIfDue(ctx, false, kept)
+	return s.recapIfDue(ctx, false)
 }
 
 // opList collects the ops of a step.

@@ -101,7 +101,7 @@ func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err err
 
 // recapIfDue writes a recap if the log has grown enough or has begun a segment. With now, it writes
 // one if anything has changed.
-func (s *Set) recapIfDue(ctx context.Context, now, kept bool) error {
+func (s *Set) recapIfDue(ctx context.Context, now bool) error {
 	now = s.keeper.rotated.Swap(false) || now
 	s.lock()
 	due := s.mu.changed >= s.mu.journal.from && now || s.mu.written >= s.mu.due.written
@@ -109,5 +109,5 @@ func (s *Set) recapIfDue(ctx context.Context, now, kept bool) error {
 	if !due {
 		return nil
 	}
-	return s.recap(ctx, s.keeper.root.Start, kept)
+	return s.recap(ctx, s.keeper.root.Start, false)
 }

@@ -149,7 +149,7 @@ func (s *Set) dropSegments(ctx context.Context, c *census, n int, kept bool) err
 func (s *Set) dropBelow(ctx context.Context, cut LSN, kept bool) (err error) {
 	if cut > s.keeper.root.Start {
 		err = s.saveIndex(ctx, kept)
-	} else if err = s.recapIfDue(ctx, true, kept); errors.Is(err, wal.ErrNoSpace) { // a second copy is no condition
+	} else if err = s.recapIfDue(ctx, true); errors.Is(err, wal.ErrNoSpace) { // a second copy is no condition
 		err = nil
 	}
 	if failed := s.log.WaitDurable(context.Background(), s.log.LastLSN()); failed != nil {
