@@ -98,7 +98,7 @@ func (t *tool) ls(dir string, streams int) error {
 		return err
 	}
 	if s.err == nil && t.isSet(dir, s.plan) {
-		return t.listSet(dir, holders(streams), "which hold no more of the log")
+		return t.listSet(dir, holders(streams), "none holds more of the log")
 	}
 	return s.err
 }

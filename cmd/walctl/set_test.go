@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -219,4 +220,50 @@ func TestImportedSetNeverHidesALoss(t *testing.T) {
 		huge := strings.Join(lines[:3], "") + `{"lsn":99999999999,"data":""}`
 		require.Contains(t, walctl(vfs.NewMem(), huge, "import", "-", dir).errors, "want at most")
 	})
+}
+
+// TestAdviceOfVerifyHoldsForEachDamagedSector zeroes one sector of a set. Open must do what verify
+// says, and the advice must lead to a set that opens.
+func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
+	const sector = 512
+	inStillTime(t, func(t *testing.T) {
+		closed, died := smallSet(t)
+		for _, origin := range []*vfs.Mem{closed, died} {
+			for _, name := range []string{path(1), path(2), path(3)} {
+				end := len(bytes.TrimRight(read(t, origin, name), "\x00"))
+				for at := 0; at+sector < end; at += sector * scale.Pick(t, 4, 1, 1, 1) { // zeros at the very end look like no write
+					fsys := origin.Clone()
+					zero(t, fsys, name, at, at+sector)
+					followAdvice(t, fsys, dir, fmt.Sprint(name, " at ", at))
+				}
+			}
+		}
+	})
+}
+
+func followAdvice(t *testing.T, fsys *vfs.Mem, dir, damage string) {
+	walctl(fsys, "", "repair", "-search", "1", dir)
+	r := walctl(fsys, "", "verify", dir)
+	damage += "\n" + r.out + r.errors
+	if !strings.Contains(r.out, "Open refuses") {
+		require.NotEqual(t, exitError, r.exit, damage)
+		got := streamsIn(t, fsys, dir)
+		if strings.Contains(r.out, "lost in stream") {
+			require.Contains(t, got, "?", damage)
+		} else if r.exit != exitAmbiguous && r.exit != exitTorn {
+			require.Equal(t, wholeSet, got, damage)
+		}
+		return
+	}
+	_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys.Clone()}})
+	require.ErrorIs(t, err, wal.ErrCorrupt, damage)
+	if strings.Contains(r.out, "-accept-lost-changes") {
+		require.Equal(t, exitSound, walctl(fsys, "", "repair", "-accept-lost-changes", dir).exit, damage)
+		streamsIn(t, fsys, dir)
+		return
+	}
+	require.NotEqual(t, "new", dir, damage)
+	r = walctl(fsys, walctl(fsys, "", "recover", dir, "-").out, "import", "-", "new")
+	require.Equal(t, exitSound, r.exit, damage+r.errors)
+	followAdvice(t, fsys, "new", damage)
 }

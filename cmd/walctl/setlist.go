@@ -102,7 +102,7 @@ func (t *tool) listSet(dir string, choose choice, order string) error {
 		return err
 	}
 	if len(list) < set.Streams {
-		t.say("and %d more, %s; \"walctl ls -n -1\" lists all", set.Streams-len(list), order)
+		t.say("and %d more; %s. \"walctl ls -n -1\" lists all", set.Streams-len(list), order)
 	}
 	return nil
 }

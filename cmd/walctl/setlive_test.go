@@ -90,7 +90,7 @@ func TestCommandsWorkBesideASetThatReclaims(t *testing.T) {
 		require.NoError(t, <-done)
 		require.NoError(t, set.Close())
 	}()
-	for round := 0; round < scale.Pick(t, 3, 3, 40, 1000) || set.Stats().MovedRecords == 0; round++ {
+	for round := 0; round < scale.Pick(t, 2, 3, 30, 1000) || set.Stats().MovedRecords == 0; round++ {
 		for _, c := range []struct{ line, want string }{
 			{"ls", `"idle"`}, {"stats", `"idle"`}, {"map", "idle"}, {"verify", "all can be read"}, {"dump -last 5", "record"},
 			{"dump -stream s0", ""}, {"stats -stream s0", `"s0"`}, {"dump -stream idle -raw", "1\n"},

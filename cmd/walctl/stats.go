@@ -155,7 +155,7 @@ func (s *statistics) run(dir string) (int, error) {
 	if err := s.print(); err != nil || !s.isSet(dir, log.plan) {
 		return exit, err
 	}
-	return exit, s.listSet(dir, largest, "which have no more bytes")
+	return exit, s.listSet(dir, largest, "none has more bytes")
 }
 
 // add counts p.
