@@ -118,6 +118,6 @@ func TestLargeJournalTakesFewRecaps(t *testing.T) {
 		w.ok(st.SetMeta(make([]byte, 60*kib)))
 	}
 	before := w.log.LastLSN()
-	w.ok(w.recapIfDue(never, true, false))
+	w.ok(w.recapIfDue(never, true))
 	require.LessOrEqual(t, w.log.LastLSN()-before, LSN(2*4), "pads and recaps")
 }

@@ -170,7 +170,7 @@ func TestReadOnlySetIsOfOneLogAfterARestoreAtEachCall(t *testing.T) {
 				resume := set.byHand()
 				for i := range 3 {
 					set.add(fmt.Sprint(name, i), name)
-					set.ok(errors.Join(set.recapIfDue(never, true, false), set.log.Rotate()))
+					set.ok(errors.Join(set.recapIfDue(never, true), set.log.Rotate()))
 				}
 				resume()
 				w.ok(set.Close())
@@ -207,7 +207,7 @@ func TestDamageEndsNoLoopOfAReadOnlySet(t *testing.T) {
 		// The record may have been a truncation, until a recap says otherwise.
 		require.ErrorIs(t, v.Err(), wal.ErrCorrupt)
 		require.ErrorIs(t, second(v.Stream("c")), wal.ErrCorrupt)
-		w.ok(w.recapIfDue(never, true, false))
+		w.ok(w.recapIfDue(never, true))
 		later()
 		w.ok(v.Err())
 		v.has("a 1: 1 2; b 1: ! sound")
