@@ -16,7 +16,7 @@ import (
 // Adapters show that the public API is enough for an engine. The go command would let them import
 // internal packages too.
 const (
-	adaptersImport     = "wal wal/files recovery"
+	adaptersImport     = "wal wal/files wal/streams recovery"
 	adapterTestsImport = adaptersImport + " wal/waltest internal/scale internal/child internal/sample"
 )
 
