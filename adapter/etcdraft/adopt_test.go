@@ -142,17 +142,19 @@ func TestPowerLossLeavesALogAdoptedOrAsItWas(t *testing.T) {
 }
 
 func TestPowerLossLeavesAllOfARewindOrNothing(t *testing.T) {
-	s, d := filled(t, update{HardState: hard(3, 1, 5), Entries: entries(1, 1, 1, 2, 3, 3), AppState: []byte("old")})
-	want, _ := filled(t, update{HardState: hard(9, 0, 2), Entries: entries(1, 1, 1, 2), AppState: []byte("new")})
-	before := stateOf(s)
-	during, after := imagesOf(d, func() { require.NoError(t, s.Rewind(3, hard(9, 0, 2), []byte("new"))) })
-	require.Equal(t, stateOf(want), stateOf(s))
-	for _, d := range during {
-		recovers(t, d, []string{before, stateOf(want)}, "during")
-	}
-	for _, d := range after {
-		recovers(t, d, []string{stateOf(want)}, "after")
-	}
+	onBoth(t, func(t *testing.T, k kind) {
+		s, d := k.filled(t, update{HardState: hard(3, 1, 5), Entries: entries(1, 1, 1, 2, 3, 3), AppState: []byte("old")})
+		want, _ := k.filled(t, update{HardState: hard(9, 0, 2), Entries: entries(1, 1, 1, 2), AppState: []byte("new")})
+		before := stateOf(s.Storage)
+		during, after := imagesOf(d, func() { require.NoError(t, s.Rewind(3, hard(9, 0, 2), []byte("new"))) })
+		require.Equal(t, stateOf(want.Storage), stateOf(s.Storage))
+		for _, d := range during {
+			recovers(t, k, d, []string{before, stateOf(want.Storage)}, "during")
+		}
+		for _, d := range after {
+			recovers(t, k, d, []string{stateOf(want.Storage)}, "after")
+		}
+	})
 }
 
 func TestBadRewindChangesNothing(t *testing.T) {

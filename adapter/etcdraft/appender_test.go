@@ -40,67 +40,73 @@ func responses(a *etcdraft.Appender) (names string) {
 func rest() { time.Sleep(time.Minute) }
 
 func TestMessagesDuringASyncShareTheNextOne(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var notified atomic.Int32
-		d := waltest.New(512)
-		o := on(d)
-		o.Notify = func() { notified.Add(1) }
-		s := open(t, o)
-		require.NoError(t, s.Save(update{Entries: entries(1, 1)}))
-		rest()
-		a, syncs, resume := etcdraft.NewAppender(s), s.Log().Stats().Syncs, stall(t, d)
-		for _, m := range []*pb.Message{
-			message("a", update{Entries: entries(2, 1), HardState: hard(1, 0, 1)}),
-			message("b", update{}),
-			message("c", update{Entries: entries(3, 1)}),
-			message("d", update{HardState: hard(2, 7, 3)}),
-			message("e", update{Entries: entries(4, 2)}),
-		} {
-			require.NoError(t, a.Append(m))
-			require.Empty(t, responses(a))
-		}
-		resume()
-		<-a.Done()
-		require.Equal(t, "abcde", responses(a))
-		require.Nil(t, a.Done())
-		require.Equal(t, syncs+2, s.Log().Stats().Syncs)
-		require.EqualValues(t, 3, notified.Load())
-		require.Contains(t, dump(s), "term 2, vote 7, commit 3")
-		require.Equal(t, dump(s), dump(open(t, on(d.State().Oldest().Disk()))))
+	onBoth(t, func(t *testing.T, k kind) {
+		synctest.Test(t, func(t *testing.T) {
+			var notified atomic.Int32
+			d := waltest.New(512)
+			o := on(d)
+			o.Notify = func() { notified.Add(1) }
+			s := k.open(t, o)
+			require.NoError(t, s.Save(update{Entries: entries(1, 1)}))
+			rest()
+			a, syncs, resume := etcdraft.NewAppender(s.Storage), s.Log().Stats().Syncs, stall(t, d)
+			for _, m := range []*pb.Message{
+				message("a", update{Entries: entries(2, 1), HardState: hard(1, 0, 1)}),
+				message("b", update{}),
+				message("c", update{Entries: entries(3, 1)}),
+				message("d", update{HardState: hard(2, 7, 3)}),
+				message("e", update{Entries: entries(4, 2)}),
+			} {
+				require.NoError(t, a.Append(m))
+				require.Empty(t, responses(a))
+			}
+			resume()
+			<-a.Done()
+			require.Equal(t, "abcde", responses(a))
+			require.Nil(t, a.Done())
+			require.Equal(t, syncs+2, s.Log().Stats().Syncs)
+			require.EqualValues(t, 3, notified.Load())
+			require.Contains(t, dump(s), "term 2, vote 7, commit 3")
+			require.Equal(t, dump(s), dump(k.open(t, on(d.State().Oldest().Disk()))))
+		})
 	})
 }
 
 func TestCommitIndexAloneTouchesNoFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, d := filled(t, update{HardState: hard(1, 1, 0), Entries: entries(1, 1, 1)})
-		rest()
-		d.Trace()
-		a := etcdraft.NewAppender(s)
-		require.NoError(t, s.Save(update{HardState: hard(1, 1, 1)}))
-		require.NoError(t, a.Append(message("a", update{HardState: hard(1, 1, 2)})))
-		require.Equal(t, "a", responses(a))
-		rest()
-		require.Empty(t, d.Trace())
-		require.NoError(t, s.Sync())
-		require.Regexp(t, `^write .*\nsync .*\n?$`, d.Trace())
-		require.Contains(t, dump(open(t, on(d.State().Oldest().Disk()))), "commit 2")
+	onBoth(t, func(t *testing.T, k kind) {
+		synctest.Test(t, func(t *testing.T) {
+			s, d := k.filled(t, update{HardState: hard(1, 1, 0), Entries: entries(1, 1, 1)})
+			rest()
+			d.Trace()
+			a := etcdraft.NewAppender(s.Storage)
+			require.NoError(t, s.Save(update{HardState: hard(1, 1, 1)}))
+			require.NoError(t, a.Append(message("a", update{HardState: hard(1, 1, 2)})))
+			require.Equal(t, "a", responses(a))
+			rest()
+			require.Empty(t, d.Trace())
+			require.NoError(t, s.Sync())
+			require.Regexp(t, `^write .*\nsync .*\n?$`, d.Trace())
+			require.Contains(t, dump(k.open(t, on(d.State().Oldest().Disk()))), "commit 2")
+		})
 	})
 }
 
 func TestNothingWaitsForAHangingDisk(t *testing.T) {
-	s, d := filled(t, update{Entries: entries(1, 1, 1, 2)})
-	before, resume := dumpLog(s), stall(t, d)
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	var p etcdraft.Pending
-	for _, u := range []update{{Entries: entries(2, 3, 3)}, {Entries: entries(3, 4)}, {Snapshot: snapshot(9, 4)}} {
-		p = must(s.SaveAsync(u))
-		require.ErrorIs(t, p.Wait(ended), context.Canceled)
-		require.Equal(t, before, dumpLog(s))
-	}
-	resume()
-	require.NoError(t, p.Wait(t.Context()))
-	require.Equal(t, "9/4 ", dumpLog(s))
+	onBoth(t, func(t *testing.T, k kind) {
+		s, d := k.filled(t, update{Entries: entries(1, 1, 1, 2)})
+		before, resume := dumpLog(s), stall(t, d)
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		var p etcdraft.Pending
+		for _, u := range []update{{Entries: entries(2, 3, 3)}, {Entries: entries(3, 4)}, {Snapshot: snapshot(9, 4)}} {
+			p = must(s.SaveAsync(u))
+			require.ErrorIs(t, p.Wait(ended), context.Canceled)
+			require.Equal(t, before, dumpLog(s))
+		}
+		resume()
+		require.NoError(t, p.Wait(t.Context()))
+		require.Equal(t, "9/4 ", dumpLog(s))
+	})
 }
 
 // gated is a file system on which each Rename, and so each snapshot, waits for its result.
@@ -117,25 +123,27 @@ func (g gated) Rename(from, to string) error {
 }
 
 func TestNothingFollowsALostUpdate(t *testing.T) {
-	d := waltest.New(512)
-	o, results := on(d), make(chan error, 1)
-	o.Files = gated{d, results}
-	s := open(t, o)
-	require.NoError(t, s.Save(update{Entries: entries(1, 1, 1, 1)}))
-	a, before := etcdraft.NewAppender(s), dump(s)
-	require.NoError(t, a.Append(message("lost", update{Snapshot: snapshot(2, 2), Entries: entries(3, 2)})))
-	later := must(s.SaveAsync(update{Entries: entries(3, 3)})) // the log itself would take it
-	results <- syscall.ENOSPC
-	for _, err := range []error{
-		later.Wait(t.Context()), errOf(a.Responses()), errOf(a.Responses()),
-		a.Append(message("empty", update{})), s.Save(update{}), s.Sync(),
-	} {
-		require.ErrorIs(t, err, syscall.ENOSPC)
-	}
-	require.Contains(t, before, dumpLog(s))
-	require.ErrorIs(t, s.Close(), syscall.ENOSPC)
-	require.ErrorIs(t, errOf(s.LastIndex()), wal.ErrClosed)
-	require.Equal(t, before, dump(open(t, on(d))))
+	onBoth(t, func(t *testing.T, k kind) {
+		d := waltest.New(512)
+		o, results := on(d), make(chan error, 1)
+		o.Files = gated{d, results}
+		s := k.open(t, o)
+		require.NoError(t, s.Save(update{Entries: entries(1, 1, 1, 1)}))
+		a, before := etcdraft.NewAppender(s.Storage), dump(s)
+		require.NoError(t, a.Append(message("lost", update{Snapshot: snapshot(2, 2), Entries: entries(3, 2)})))
+		later := must(s.SaveAsync(update{Entries: entries(3, 3)})) // the log itself would take it
+		results <- syscall.ENOSPC
+		for _, err := range []error{
+			later.Wait(t.Context()), errOf(a.Responses()), errOf(a.Responses()),
+			a.Append(message("empty", update{})), s.Save(update{}), s.Sync(),
+		} {
+			require.ErrorIs(t, err, syscall.ENOSPC)
+		}
+		require.Contains(t, before, dumpLog(s))
+		require.ErrorIs(t, s.Close(), syscall.ENOSPC)
+		require.ErrorIs(t, errOf(s.LastIndex()), wal.ErrClosed)
+		require.Equal(t, before, dump(k.open(t, on(d))))
+	})
 }
 
 func TestNothingFollowsARefusedMessage(t *testing.T) {

@@ -19,7 +19,12 @@ import (
 // damaged or missing, the error is [wal.ErrCorrupt].
 //
 // A node must not go on from a copy under its old id: it would forget votes and entries.
+//
+// A storage of [Groups] returns [ErrInvalid]: call [Groups.Checkpoint].
 func (s *Storage) Checkpoint(dir string) (last uint64, err error) {
+	if s.snapshots.group != 0 {
+		return 0, invalid("Checkpoint of one group among others: call Groups.Checkpoint")
+	}
 	lsn, err := s.log.CheckpointWith(dir, wal.Sidecar{Named: namedSnapshot, Is: snapshotName.MatchString, Verify: verifySnapshot})
 	if err != nil {
 		return 0, fmt.Errorf("etcdraft: %w", err)

@@ -101,6 +101,13 @@
 // forgotten entries and votes that other nodes rely on. Remove it from the group, and add it under
 // a new id. Options.Log.MustExist makes a missing directory an error.
 //
+// # Many groups
+//
+// [OpenGroups] keeps the storages of any number of groups in one directory, where they share each
+// sync. Each is a [Storage], and all of the above holds for it. A loop that serves many groups
+// passes the updates of one step to [Groups.Save] or [Groups.SaveAsync]. The example of Groups does
+// that.
+//
 // # A log of your own
 //
 // With [Options.Format], the records of the log have the application's format, and its readers can
@@ -112,4 +119,8 @@
 // raftpb.Entry, by default as a protocol buffer, and its LSN is the index. The log's meta has the
 // rest of the state, and names the snapshot. The snapshot is the file snapshot-INDEX in the same
 // directory. Tools read these with [DecodeMeta] and [ReadSnapshot].
+//
+// The directory of [Groups] is a set of package streams, with a stream for each group. The meta of
+// a group has a random NUMBER, and its snapshot is the file snapshot-INDEX-NUMBER. A snapshot
+// without data normally has no file: the meta keeps it.
 package etcdraft

@@ -21,10 +21,14 @@ func check(err error) {
 	}
 }
 
-// start opens the only node of a group, and lets it campaign.
 func start(dir string, c raft.Config) (*etcdraft.Storage, *raft.RawNode) {
 	storage, err := etcdraft.Open(dir, nil)
 	check(err)
+	return storage, startNode(storage, c)
+}
+
+// startNode starts the only node of a group, and lets it campaign.
+func startNode(storage *etcdraft.Storage, c raft.Config) *raft.RawNode {
 	if last, _ := storage.LastIndex(); last == 0 { // it fails only after Close
 		check(storage.Save(etcdraft.NewGroup(&raftpb.ConfState{Voters: []uint64{1}}, []byte("the first state"))))
 	}
@@ -37,7 +41,7 @@ func start(dir string, c raft.Config) (*etcdraft.Storage, *raft.RawNode) {
 	node, err := raft.NewRawNode(&c)
 	check(err)
 	check(node.Campaign())
-	return storage, node
+	return node
 }
 
 func apply(entries []*raftpb.Entry) {
@@ -123,6 +127,57 @@ func ExampleAppender() {
 	// Output:
 	// load "the first state"
 	// apply 3 "red"
+}
+
+// One loop for many groups. Each step takes one sync, whatever their number.
+func ExampleGroups() {
+	dir, err := os.MkdirTemp("", "groups")
+	check(err)
+	defer os.RemoveAll(dir)
+	groups, err := etcdraft.OpenGroups(dir, nil)
+	check(err)
+	check(groups.Create("east", "west")) // at the first start only
+
+	type shard struct {
+		storage *etcdraft.Storage
+		node    *raft.RawNode
+	}
+	var shards []shard
+	for _, name := range groups.Names() {
+		storage, err := groups.Storage(name)
+		check(err)
+		shards = append(shards, shard{storage, startNode(storage, raft.Config{})})
+	}
+	step := func() (busy bool) {
+		readies, updates := map[shard]raft.Ready{}, map[*etcdraft.Storage]etcdraft.Update{}
+		for _, s := range shards {
+			if s.node.HasReady() {
+				rd := s.node.Ready()
+				readies[s], updates[s.storage] = rd, etcdraft.Update{HardState: rd.HardState, Entries: rd.Entries, Snapshot: rd.Snapshot}
+			}
+		}
+		check(groups.Save(updates))
+		for _, s := range shards {
+			if rd, ok := readies[s]; ok {
+				// In a larger group, send rd.Messages and load rd.Snapshot here.
+				apply(rd.CommittedEntries)
+				s.node.Advance(rd)
+			}
+		}
+		return len(readies) > 0
+	}
+	for step() {
+	}
+	check(shards[0].node.Propose([]byte("red")))
+	check(shards[1].node.Propose([]byte("blue")))
+	for step() {
+	}
+	check(groups.Close())
+	// Output:
+	// load "the first state"
+	// load "the first state"
+	// apply 3 "red"
+	// apply 3 "blue"
 }
 
 // The way out of a full disk.

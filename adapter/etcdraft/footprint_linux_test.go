@@ -66,6 +66,30 @@ func TestFootprintOfIdleGroups(t *testing.T) {
 	runtime.KeepAlive(appenders)
 }
 
+func TestFootprintOfIdleGroupsInASet(t *testing.T) {
+	const groups = 2000
+	before := used()
+	g := openMany(t, t.TempDir(), nil)
+	for i := range groups / 100 {
+		names, b := make([]string, 100), batch{}
+		for j := range names {
+			names[j] = fmt.Sprint(i, "/", j)
+		}
+		require.NoError(t, g.Create(names...))
+		for _, name := range names {
+			u := etcdraft.NewGroup(voters(1, 2, 3), nil)
+			u.Entries = sized(2, 256).Entries
+			b[g.of(name)] = u
+		}
+		require.NoError(t, g.Save(b))
+	}
+	u := used().minus(before)
+	t.Logf("%d groups: %d KiB of heap, %d descriptors, %d goroutines", groups, u.heap>>10, u.descriptors, u.goroutines)
+	require.LessOrEqual(t, u.heap, groups*(3<<10))
+	require.LessOrEqual(t, u.descriptors, 12)
+	require.LessOrEqual(t, u.goroutines, 12)
+}
+
 func TestFootprintOfALongLog(t *testing.T) {
 	const each = 10_000 // entries of a term
 	terms, path := scale.Pick[uint64](t, 10, 50, 1000, 1000), t.TempDir()

@@ -13,38 +13,39 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/rafttest"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // TestInteractions runs raft's own scripts, from its module, with each node on a Storage. After
 // each command the storages are opened again.
 func TestInteractions(t *testing.T) {
-	module := must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "go.etcd.io/raft/v3").Output())
-	scripts := 0
-	testdata := filepath.Join(strings.TrimSpace(string(module)), "testdata")
-	datadriven.Walk(t, testdata, func(t *testing.T, path string) {
-		scripts++
-		var nodes []*scripted
-		env := rafttest.NewInteractionEnv(&rafttest.InteractionOpts{
-			SetRandomizedElectionTimeout: setElectionTimeout,
-			OnConfig: func(c *raft.Config) {
-				nodes = append(nodes, replace(t, c.Storage))
-				c.Storage = nodes[len(nodes)-1]
-			},
+	onBoth(t, func(t *testing.T, k kind) {
+		module := must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "go.etcd.io/raft/v3").Output())
+		scripts := 0
+		testdata := filepath.Join(strings.TrimSpace(string(module)), "testdata")
+		datadriven.Walk(t, testdata, func(t *testing.T, path string) {
+			scripts++
+			var nodes []*scripted
+			env := rafttest.NewInteractionEnv(&rafttest.InteractionOpts{
+				SetRandomizedElectionTimeout: setElectionTimeout,
+				OnConfig: func(c *raft.Config) {
+					nodes = append(nodes, replace(t, k, c.Storage))
+					c.Storage = nodes[len(nodes)-1]
+				},
+			})
+			datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
+				output := env.Handle(t, *d)
+				for i, n := range nodes {
+					require.NoError(t, n.Close())
+					n.opened, env.Nodes[i].Storage = k.open(t, on(n.disk)), n
+				}
+				return output
+			})
+			require.NotEmpty(t, nodes)
 		})
-		datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
-			output := env.Handle(t, *d)
-			for i, n := range nodes {
-				require.NoError(t, n.Close())
-				n.Storage, env.Nodes[i].Storage = open(t, on(n.disk)), n
-			}
-			return output
-		})
-		require.NotEmpty(t, nodes)
+		require.NotZero(t, scripts)
+		t.Logf("%d scripts", scripts)
 	})
-	require.NotZero(t, scripts)
-	t.Logf("%d scripts", scripts)
 }
 
 // setElectionTimeout sets a field that raft exports only to its own tests.
@@ -55,20 +56,20 @@ func setElectionTimeout(node *raft.RawNode, ticks int) {
 
 // scripted is a Storage with the methods that the scripts call.
 type scripted struct {
-	*etcdraft.Storage
+	opened
 	disk     *waltest.Disk
 	original raft.Storage  // makes snapshots on demand, as the scripts expect
 	hard     *pb.HardState // for the Append or ApplySnapshot that always follows
 }
 
-func replace(t *testing.T, original raft.Storage) *scripted {
+func replace(t *testing.T, k kind, original raft.Storage) *scripted {
 	_, members, err := original.InitialState()
 	require.NoError(t, err)
 	last := must(original.LastIndex())
 	first := snapshot(last, must(original.Term(last)))
 	first.Metadata.ConfState = members
-	s, d := filled(t, update{Snapshot: first})
-	return &scripted{Storage: s, disk: d, original: original}
+	s, d := k.filled(t, update{Snapshot: first})
+	return &scripted{opened: s, disk: d, original: original}
 }
 
 func (s *scripted) Snapshot() (*pb.Snapshot, error)       { return s.original.Snapshot() }

@@ -14,14 +14,16 @@ import (
 )
 
 func TestCommitOfAChangeOfMembersIsDurable(t *testing.T) {
-	list := entries(1, 1, 1, 1)
-	list[1].Type = pb.EntryConfChangeV2.Enum()
-	s, d := filled(t, update{HardState: hard(1, 0, 1), Entries: list})
-	require.NoError(t, s.Close())
-	s = open(t, on(d))
-	require.NoError(t, s.Save(update{HardState: hard(1, 0, 2)}))
-	require.NoError(t, s.Save(update{HardState: hard(1, 0, 3)}))
-	require.Contains(t, dump(open(t, on(d.State().Oldest().Disk()))), "commit 2\n")
+	onBoth(t, func(t *testing.T, k kind) {
+		list := entries(1, 1, 1, 1)
+		list[1].Type = pb.EntryConfChangeV2.Enum()
+		s, d := k.filled(t, update{HardState: hard(1, 0, 1), Entries: list})
+		require.NoError(t, s.Close())
+		s = k.open(t, on(d))
+		require.NoError(t, s.Save(update{HardState: hard(1, 0, 2)}))
+		require.NoError(t, s.Save(update{HardState: hard(1, 0, 3)}))
+		require.Contains(t, dump(k.open(t, on(d.State().Oldest().Disk()))), "commit 2\n")
+	})
 }
 
 func TestBadSnapshotWithoutVoters(t *testing.T) {
@@ -30,26 +32,30 @@ func TestBadSnapshotWithoutVoters(t *testing.T) {
 }
 
 func TestOlderSnapshotLeavesNewerMembers(t *testing.T) {
-	s, _ := filled(t, etcdraft.NewGroup(voters(1), nil), update{HardState: hard(1, 0, 3), Entries: entries(2, 1, 1), ConfState: voters(1, 2, 3)})
-	require.NoError(t, s.CreateSnapshot(2, voters(1), nil))
-	_, members, err := s.InitialState()
-	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 2, 3}, members.GetVoters())
+	onBoth(t, func(t *testing.T, k kind) {
+		s, _ := k.filled(t, etcdraft.NewGroup(voters(1), nil), update{HardState: hard(1, 0, 3), Entries: entries(2, 1, 1), ConfState: voters(1, 2, 3)})
+		require.NoError(t, s.CreateSnapshot(2, voters(1), nil))
+		_, members, err := s.InitialState()
+		require.NoError(t, err)
+		require.Equal(t, []uint64{1, 2, 3}, members.GetVoters())
+	})
 }
 
 func TestBadWaysToCreateAGroup(t *testing.T) {
-	s, d := filled(t)
-	for _, u := range []update{{Snapshot: snapshot(0, 0)}, {ConfState: voters(1, 2)}, {ConfState: voters(1, 2), Entries: entries(1, 1)}} {
-		require.ErrorContains(t, s.Save(u), "create the group with NewGroup")
-	}
-	require.ErrorContains(t, s.Save(etcdraft.NewGroup(nil, nil)), "no voters")
-	require.NoError(t, s.Save(etcdraft.NewGroup(voters(1, 2), nil)))
+	onBoth(t, func(t *testing.T, k kind) {
+		s, d := k.filled(t)
+		for _, u := range []update{{Snapshot: snapshot(0, 0)}, {ConfState: voters(1, 2)}, {ConfState: voters(1, 2), Entries: entries(1, 1)}} {
+			require.ErrorContains(t, s.Save(u), "create the group with NewGroup")
+		}
+		require.ErrorContains(t, s.Save(etcdraft.NewGroup(nil, nil)), "no voters")
+		require.NoError(t, s.Save(etcdraft.NewGroup(voters(1, 2), nil)))
 
-	s = open(t, on(d.State().Oldest().Disk()))
-	sameError(t, raft.ErrSnapOutOfDate, s.Save(etcdraft.NewGroup(voters(3), nil)))
-	_, members, err := s.InitialState()
-	require.NoError(t, err)
-	require.Equal(t, []uint64{1, 2}, members.GetVoters())
+		s = k.open(t, on(d.State().Oldest().Disk()))
+		sameError(t, raft.ErrSnapOutOfDate, s.Save(etcdraft.NewGroup(voters(3), nil)))
+		_, members, err := s.InitialState()
+		require.NoError(t, err)
+		require.Equal(t, []uint64{1, 2}, members.GetVoters())
+	})
 }
 
 // A node that takes itself for the only member would commit entries of its own.

@@ -16,56 +16,60 @@ import (
 )
 
 func TestBadCallsAreNamedAndChangeNothing(t *testing.T) {
-	s, _ := filled(t, update{HardState: hard(2, 1, 2), Entries: entries(1, 1, 2, 2)})
-	before := stateOf(s)
-	huge := entries(4, 2, 2)
-	huge[1].Data = make([]byte, wal.DefaultMaxRecordSize)
-	for kind, cases := range map[error]map[string]error{
-		etcdraft.ErrInvalid: {
-			"gap: entry 5 follows":                 s.Save(update{Entries: entries(5, 2)}),
-			"gap: entry 11 follows":                s.Save(update{Snapshot: snapshot(9, 2), Entries: entries(11, 2)}),
-			"wrong order: entry 3 follows entry 4": s.Save(update{Entries: append(entries(4, 2), entries(3, 2)...)}),
-			"Entries[0] is nil":                    s.Save(update{Entries: []*pb.Entry{nil}}),
-			"entry 2 replaces a committed one":     s.Save(update{Entries: entries(2, 3)}),
-			"wrong order: term 1 follows term 2":   s.Save(update{HardState: hard(1, 1, 2)}),
-			"commit index 1 follows 2":             s.Save(update{HardState: hard(2, 1, 1)}),
-			"vote in term 2 changes from 1 to 3":   s.Save(update{HardState: hard(2, 3, 2)}),
-			"5 is above the last entry, 4":         s.Save(update{HardState: hard(3, 0, 5), Entries: entries(4, 3)}),
-			"less than 2^63":                       s.Save(update{Snapshot: snapshot(1<<63, 2)}),
-			"save the HardState first":             s.CreateSnapshot(3, nil, nil),
-			"call CreateSnapshot first":            s.Compact(1),
-			"wrong order: Entries from 3 to 2":     errOf(s.Entries(3, 2, 0)),
-			"want a MsgStorageAppend":              etcdraft.NewAppender(s).Append(nil),
-		},
-		wal.ErrTooLarge: {
-			"MaxRecordSize": s.Save(update{Entries: huge}),
-			"AppState":      s.Save(update{AppState: make([]byte, etcdraft.MaxAppState+1)}),
-			"ConfState":     s.Save(update{ConfState: voters(make([]uint64, 2000)...)}),
-		},
-	} {
-		for text, err := range cases {
-			require.ErrorIs(t, err, kind, text)
-			require.ErrorContains(t, err, text)
-			require.Regexp(t, "^etcdraft: ", err.Error())
+	onBoth(t, func(t *testing.T, k kind) {
+		s, _ := k.filled(t, update{HardState: hard(2, 1, 2), Entries: entries(1, 1, 2, 2)})
+		before := stateOf(s.Storage)
+		huge := entries(4, 2, 2)
+		huge[1].Data = make([]byte, wal.DefaultMaxRecordSize)
+		for kind, cases := range map[error]map[string]error{
+			etcdraft.ErrInvalid: {
+				"gap: entry 5 follows":                 s.Save(update{Entries: entries(5, 2)}),
+				"gap: entry 11 follows":                s.Save(update{Snapshot: snapshot(9, 2), Entries: entries(11, 2)}),
+				"wrong order: entry 3 follows entry 4": s.Save(update{Entries: append(entries(4, 2), entries(3, 2)...)}),
+				"Entries[0] is nil":                    s.Save(update{Entries: []*pb.Entry{nil}}),
+				"entry 2 replaces a committed one":     s.Save(update{Entries: entries(2, 3)}),
+				"wrong order: term 1 follows term 2":   s.Save(update{HardState: hard(1, 1, 2)}),
+				"commit index 1 follows 2":             s.Save(update{HardState: hard(2, 1, 1)}),
+				"vote in term 2 changes from 1 to 3":   s.Save(update{HardState: hard(2, 3, 2)}),
+				"5 is above the last entry, 4":         s.Save(update{HardState: hard(3, 0, 5), Entries: entries(4, 3)}),
+				"less than 2^63":                       s.Save(update{Snapshot: snapshot(1<<63, 2)}),
+				"save the HardState first":             s.CreateSnapshot(3, nil, nil),
+				"call CreateSnapshot first":            s.Compact(1),
+				"wrong order: Entries from 3 to 2":     errOf(s.Entries(3, 2, 0)),
+				"want a MsgStorageAppend":              etcdraft.NewAppender(s.Storage).Append(nil),
+			},
+			wal.ErrTooLarge: {
+				"MaxRecordSize": s.Save(update{Entries: huge}),
+				"AppState":      s.Save(update{AppState: make([]byte, etcdraft.MaxAppState+1)}),
+				"ConfState":     s.Save(update{ConfState: voters(make([]uint64, 2000)...)}),
+			},
+		} {
+			for text, err := range cases {
+				require.ErrorIs(t, err, kind, text)
+				require.ErrorContains(t, err, text)
+				require.Regexp(t, "^etcdraft: ", err.Error())
+			}
 		}
-	}
-	sameError(t, raft.ErrSnapOutOfDate, s.Save(update{Snapshot: snapshot(2, 2)}))
-	require.Equal(t, before, stateOf(s))
-	require.NoError(t, s.Save(update{Entries: entries(4, 2)}))
+		sameError(t, raft.ErrSnapOutOfDate, s.Save(update{Snapshot: snapshot(2, 2)}))
+		require.Equal(t, before, stateOf(s.Storage))
+		require.NoError(t, s.Save(update{Entries: entries(4, 2)}))
+	})
 }
 
 func TestBadCallsAfterClose(t *testing.T) {
-	s, _ := filled(t, update{Entries: entries(1, 1)})
-	require.NoError(t, s.Close())
-	require.NoError(t, s.Close())
-	_, _, initial := s.InitialState()
-	for i, err := range []error{
-		initial, s.Save(update{}), errOf(s.SaveAsync(update{})), s.Sync(), s.Compact(1),
-		s.CreateSnapshot(1, nil, nil), errOf(s.FirstIndex()), errOf(s.LastIndex()), errOf(s.Term(1)),
-		errOf(s.Entries(1, 2, 0)), errOf(s.Snapshot()), errOf(s.AppState()),
-	} {
-		require.ErrorIs(t, err, wal.ErrClosed, "call %d", i)
-	}
+	onBoth(t, func(t *testing.T, k kind) {
+		s, _ := k.filled(t, update{Entries: entries(1, 1)})
+		require.NoError(t, s.Close())
+		require.NoError(t, s.Close())
+		_, _, initial := s.InitialState()
+		for i, err := range []error{
+			initial, s.Save(update{}), errOf(s.SaveAsync(update{})), s.Sync(), s.Compact(1),
+			s.CreateSnapshot(1, nil, nil), errOf(s.FirstIndex()), errOf(s.LastIndex()), errOf(s.Term(1)),
+			errOf(s.Entries(1, 2, 0)), errOf(s.Snapshot()), errOf(s.AppState()),
+		} {
+			require.ErrorIs(t, err, wal.ErrClosed, "call %d", i)
+		}
+	})
 }
 
 func TestBadOptionsAreNamed(t *testing.T) {

@@ -76,8 +76,12 @@ func (s *Storage) Term(index uint64) (uint64, error) {
 	if err == nil {
 		return entries[0].GetTerm(), nil
 	}
-	if st, _ := s.durable(); index == st.compacted { // a Compact was faster than the read
-		return st.compactedTerm, nil
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, st := range []*state{&s.mu.durable, &s.mu.accepted} {
+		if err == raft.ErrCompacted && index == st.compacted { // a Compact was faster than the read
+			return st.compactedTerm, nil
+		}
 	}
 	return 0, err
 }
@@ -109,7 +113,7 @@ func (s *Storage) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 func (s *Storage) read(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	entries := make([]*pb.Entry, 0, min(hi-lo, 256))
 	var size uint64
-	for r, err := range s.log.Records(wal.LSN(lo)) {
+	for r, err := range s.home.Records(wal.LSN(lo)) {
 		index := lo + uint64(len(entries))
 		switch {
 		case err == nil:

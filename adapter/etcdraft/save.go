@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // Every change passes through one queue, and one writer appends one batch at a time. The updates
@@ -25,8 +26,8 @@ import (
 //   - raft.ErrSnapOutOfDate: the snapshot is not above the commit index.
 //   - [wal.ErrTooLarge]: an entry, the ConfState or the AppState is too large.
 //
-// After any other error, such as [wal.ErrNoSpace], all saves fail until the next [Open]. See also
-// Options.Retry.
+// After any other error, such as [wal.ErrNoSpace], all saves fail until the storage is opened again.
+// See also Options.Retry.
 func (s *Storage) Save(u Update) error {
 	return s.submitAndWait(func() error { return s.accept(u) })
 }
@@ -40,8 +41,7 @@ func (s *Storage) Save(u Update) error {
 func (s *Storage) SaveAsync(u Update) (Pending, error) {
 	w, writer, err := s.submit(func() error { return s.accept(u) })
 	if err != nil {
-		w = &write{done: make(chan struct{}), err: err}
-		close(w.done)
+		w = ended(err)
 	}
 	if writer {
 		go s.writeAll()
@@ -85,8 +85,17 @@ func (p Pending) isDone() bool {
 // write is one or more joined steps on their way to the disk.
 type write struct {
 	step
-	done chan struct{}
-	err  error // set before done is closed
+	storage *Storage
+	joint   *joint // nil: it has a batch of its own, or is done
+	done    chan struct{}
+	err     error // set before done is closed
+}
+
+// ended returns a write that is done.
+func ended(err error) *write {
+	w := &write{done: make(chan struct{}), err: err}
+	close(w.done)
+	return w
 }
 
 // submit calls change under mu, and returns the newest write. If writer is true, the caller has
@@ -94,11 +103,8 @@ type write struct {
 func (s *Storage) submit(change func() error) (w *write, writer bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case s.mu.closed:
-		return nil, false, errClosed
-	case s.mu.failed != nil:
-		return nil, false, s.mu.failed
+	if err := s.refusal(); err != nil {
+		return nil, false, err
 	}
 	if err := change(); err != nil {
 		return nil, false, err
@@ -107,6 +113,14 @@ func (s *Storage) submit(change func() error) (w *write, writer bool, err error)
 		s.mu.writing, writer = true, true
 	}
 	return s.mu.newest, writer, nil
+}
+
+// refusal returns why s takes no update, or nil. Requires mu.
+func (s *Storage) refusal() error {
+	if s.mu.closed {
+		return errClosed
+	}
+	return s.mu.failed
 }
 
 // submitAndWait returns once the writes of change, and all earlier ones, are done. If there is no
@@ -146,12 +160,11 @@ func (s *Storage) queueCommit() error {
 // queue joins p to the last write of the queue if it can, and else adds a write. Requires mu.
 func (s *Storage) queue(p step) {
 	w := s.mu.newest
-	continues := p.snapshot == nil && p.from() == w.after.last+1
-	if len(s.mu.queue) > 0 && continues && w.size+p.size <= s.limits.step {
-		w.entries, w.size, w.after = append(w.entries, p.entries...), w.size+p.size, p.after
+	if len(s.mu.queue) > 0 && w.joint == nil && p.follows(&w.step) && w.size+p.size <= s.limits.step {
+		w.extend(&p)
 		return
 	}
-	s.mu.newest = &write{step: p, done: make(chan struct{})}
+	s.mu.newest = &write{step: p, storage: s, done: make(chan struct{})}
 	s.mu.queue = append(s.mu.queue, s.mu.newest)
 }
 
@@ -160,62 +173,74 @@ func (s *Storage) writeAll() {
 	}
 }
 
-// writeNext completes the oldest write of the queue. Only the writer calls it. It reports whether
-// there are more: the caller is then still the writer.
+// writeNext completes the oldest write of the queue, or leaves it to its joint. Only the writer
+// calls it. It reports whether the caller is still the writer, and must call it again.
 func (s *Storage) writeNext() (more bool) {
 	s.mu.Lock()
-	w, oldSnapshot, err := s.mu.queue[0], s.mu.durable.snapshot, s.mu.failed
+	w, err := s.mu.queue[0], s.mu.failed
 	s.mu.queue = slices.Delete(s.mu.queue, 0, 1)
 	s.mu.Unlock()
-
-	if err == nil {
-		err = s.store(&w.step)
+	if w.joint != nil {
+		w.joint.arrive(err)
+		return false
 	}
 	if err == nil {
-		s.mu.Lock()
-		s.mu.durable = w.after
-		s.mu.Unlock()
-		if w.snapshot != nil {
-			s.snapshots.remove(oldSnapshot)
-		} else if len(w.entries) == 0 {
-			s.dropOldMetas()
-		}
+		err = store(w)
 	}
-
-	s.mu.Lock()
-	more = len(s.mu.queue) > 0
-	s.mu.writing, s.mu.failed = more, err
-	w.snapshot, w.entries, w.err = nil, nil, err // a Pending may keep w for long
+	s.conclude(w, err)
 	close(w.done)
-	s.mu.Unlock()
+	more = s.release() != nil
 	if s.notify != nil {
 		s.notify()
 	}
 	return more
 }
 
-// dropOldMetas frees the segments that terms and votes have filled in a log without records. Such a
-// node has nothing to compact. It costs one sync for each segment.
-func (s *Storage) dropOldMetas() {
-	if first, last := s.log.Bounds(); first > last && s.log.Stats().Segments > 1 {
-		_ = s.log.TruncateFront(first) // the next write tries again, or reports a failed log
+// conclude takes the outcome of w. The caller then closes w.done, and calls release.
+func (s *Storage) conclude(w *write, err error) {
+	s.mu.Lock()
+	old, installs, onlyMeta := s.mu.durable.file(), w.snapshot != nil, len(w.entries) == 0
+	if s.mu.failed = err; err == nil {
+		s.mu.durable = w.after
+	}
+	if s.mu.joint == w.joint {
+		s.mu.joint = nil
+	}
+	w.snapshot, w.entries, w.joint, w.err = nil, nil, nil, err // a Pending may keep w for long
+	s.mu.Unlock()
+	switch {
+	case err != nil:
+	case installs:
+		s.home.retire(s.snapshots, old)
+	case onlyMeta:
+		s.home.dropOldMetas()
 	}
 }
 
-// store makes p durable. The snapshot file comes first, since the batch names it.
-func (s *Storage) store(p *step) error {
-	enc := encoders.Get().(*encoder)
-	defer encoders.Put(enc)
-	enc.encode(p, s.format)
-	var err error
-	if p.snapshot != nil {
-		err = s.persist(func() error { return s.snapshots.write(p.snapshot) })
+// release returns the next write of the queue. If there is none, the caller is the writer no more.
+func (s *Storage) release() (next *write) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.mu.writing = len(s.mu.queue) > 0; s.mu.writing {
+		return s.mu.queue[0]
 	}
-	if err == nil {
-		err = s.persist(func() error {
-			_, err := s.log.AppendBatch(&enc.batch) // the commit point
-			return err
-		})
+	return nil
+}
+
+// store makes the writes durable, in one batch. Snapshot files come first, since the batch names
+// them. Several writes must be of different storages in one set.
+func store(writes ...*write) (err error) {
+	enc := encoders.Get().(*encoder)
+	defer enc.free()
+	for _, w := range writes {
+		s := w.storage
+		enc.encode(s.home.part(enc, &w.after), &w.step, s.format)
+		if err == nil && w.snapshot != nil && w.after.file() != 0 {
+			err = s.persist(func() error { return s.snapshots.write(w.snapshot) })
+		}
+	}
+	if s := writes[0].storage; err == nil {
+		err = s.persist(func() error { return s.home.appendBatch(enc) }) // the commit point
 	}
 	if err != nil {
 		return fmt.Errorf("etcdraft: a save has failed, open the storage again: %w", err)
@@ -233,17 +258,25 @@ func (s *Storage) persist(write func() error) error {
 	}
 }
 
-// encoder makes a batch of a step. All storages share the encoders, so an idle one has no buffer.
+// encoder makes a batch of steps. All storages share the encoders, so an idle one has no buffer.
 type encoder struct {
-	batch wal.Batch
-	buf   []byte
+	ofLog   wal.Batch
+	ofSet   streams.Batch
+	entries int // in either batch
+	buf     []byte
 }
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
-func (enc *encoder) encode(p *step, format Format) {
-	b, from := &enc.batch, wal.LSN(p.from())
-	b.Reset()
+func (enc *encoder) free() {
+	enc.ofLog.Reset()
+	enc.ofSet.Reset()
+	enc.entries = 0
+	encoders.Put(enc)
+}
+
+func (enc *encoder) encode(b part, p *step, format Format) {
+	from := wal.LSN(p.from())
 	if p.snapshot != nil {
 		b.TruncateAll(from)
 	} else {
@@ -252,6 +285,7 @@ func (enc *encoder) encode(p *step, format Format) {
 	b.SetFirst(from)
 	enc.buf = p.after.encode(enc.buf[:0])
 	b.SetMeta(enc.buf)
+	enc.entries += len(p.entries)
 	for _, e := range p.entries {
 		enc.buf = format.Append(enc.buf[:0], e)
 		b.Add(enc.buf)

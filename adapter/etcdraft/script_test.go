@@ -56,6 +56,9 @@ func (a *author) next() call {
 	case kind <= 1 && snap < a.commit:
 		at := a.above(snap, a.commit)
 		members, data := voters(at), fmt.Append(nil, "own ", at)
+		if at%3 == 0 {
+			data = nil
+		}
 		must(a.model.CreateSnapshot(at, members, data))
 		return call{func(s *etcdraft.Storage) error { return s.CreateSnapshot(at, members, data) }, true}
 	case kind <= 2 && compacted < snap:
@@ -74,6 +77,9 @@ func (a *author) next() call {
 	case kind == 6:
 		a.commit = a.above(a.commit, last+3)
 		u = update{Snapshot: snapshot(a.commit, a.term), Entries: a.entries(a.commit+1, a.IntN(3))}
+		if a.commit%3 == 0 {
+			u.Snapshot.Data = nil
+		}
 	case kind == 7:
 		a.term, a.vote = a.term+1, 0
 		u.Entries = a.entries(a.above(a.commit, last+1), 1+a.IntN(3))
@@ -116,15 +122,15 @@ func (a *author) save(u update) call {
 type progress struct{ durable, begun atomic.Int64 }
 
 // run opens a storage, makes the calls up to the first error, and closes the storage.
-func (sc script) run(o *etcdraft.Options, p *progress) error {
-	s, err := etcdraft.Open(dir, o)
+func (sc script) run(k kind, o *etcdraft.Options, p *progress) error {
+	s, err := k.try(o)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 	for _, c := range sc.calls {
 		n := p.begun.Add(1)
-		if err := c.do(s); err != nil {
+		if err := c.do(s.Storage); err != nil {
 			return err
 		}
 		if c.durable {

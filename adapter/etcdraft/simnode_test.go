@@ -23,7 +23,7 @@ type simNode struct {
 	*sim
 	id       uint64
 	disk     *waltest.Disk
-	storage  *etcdraft.Storage
+	storage  opened
 	appender *etcdraft.Appender
 	raft     *raft.RawNode
 
@@ -46,10 +46,10 @@ type simNode struct {
 func (s *sim) boot(id uint64, d *waltest.Disk) *simNode {
 	o := on(d)
 	o.Files, o.Log.SegmentSize = lateRename{d}, 8<<10
-	storage, err := etcdraft.Open(dir, o)
+	storage, err := s.kind.try(o)
 	s.check(err)
 	n := &simNode{
-		sim: s, id: id, disk: d, storage: storage, appender: etcdraft.NewAppender(storage),
+		sim: s, id: id, disk: d, storage: storage, appender: etcdraft.NewAppender(storage.Storage),
 		doom: -1, written: map[uint64]*pb.Entry{},
 	}
 	if s.now == 0 && !s.storm {
@@ -99,7 +99,7 @@ func (n *simNode) campaigns() bool {
 	if n.vote != n.id {
 		return false
 	}
-	return must(etcdraft.DecodeMeta(n.storage.Log().Meta())).Term < n.term
+	return n.storage.meta().Term < n.term
 }
 
 // turn is the work of one tick. While Append waits, the loop stands still.

@@ -61,6 +61,7 @@ func TestSimulation(t *testing.T) {
 
 func TestSimulationRepeatsItself(t *testing.T) {
 	for seed := range scale.Pick[uint64](t, 2, 6, 20, 400) {
+		seed *= 5 // so both kinds have their turn
 		first, second := simulate(t, seed), simulate(t, seed)
 		require.Equal(t, first.tally, second.tally, "seed %d", seed)
 		require.Equal(t, first.states, second.states, "seed %d", seed)
@@ -78,6 +79,7 @@ type sim struct {
 	seed uint64
 
 	// The loop and the options of all nodes.
+	kind                 kind
 	appends              bool // with Append in place of Submit
 	preVote, checkQuorum bool
 
@@ -114,7 +116,7 @@ func simulate(t *testing.T, seed uint64) *sim {
 		Rand: rand.New(rand.NewPCG(seed, 0)), seed: seed, network: map[int][]*pb.Message{},
 		entries: map[uint64]string{}, states: map[uint64]uint64{1: 0}, wins: map[uint64]int{}, tally: tally{},
 	}
-	s.appends = seed&2 != 0
+	s.kind, s.appends = []kind{inLog, inSet}[seed/4%2], seed&2 != 0
 	s.preVote, s.checkQuorum = s.appends || s.chance(50), s.chance(50)
 
 	original := cryptorand.Reader

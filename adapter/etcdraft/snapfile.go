@@ -28,9 +28,10 @@ import (
 //	the data
 //	the CRC-32C of all that, in 4 bytes, little-endian
 type snapshots struct {
-	fs   files.FS
-	dir  string
-	perm fs.FileMode
+	fs    files.FS
+	dir   string
+	perm  fs.FileMode
+	group uint64 // see state.group
 }
 
 const snapshotLine = "etcdraft snapshot/1\n"
@@ -41,7 +42,31 @@ var (
 )
 
 func (s snapshots) path(index uint64) string {
-	return filepath.Join(s.dir, fmt.Sprintf("snapshot-%020d", index))
+	name := fmt.Sprintf("snapshot-%020d", index)
+	if s.group != 0 {
+		name += fmt.Sprint("-", s.group)
+	}
+	return filepath.Join(s.dir, name)
+}
+
+// bare returns the metadata of snap if the meta keeps it, and nil if snap needs a file. Many groups
+// that make their snapshots on demand would otherwise spend more syncs on files than on entries.
+func bare(group uint64, snap *pb.Snapshot) []byte {
+	if group == 0 || len(snap.GetData()) > 0 {
+		return nil
+	}
+	if metadata, err := proto.Marshal(snap.GetMetadata()); err == nil && len(metadata) <= maxBare {
+		return metadata
+	}
+	return nil
+}
+
+func decodeBare(metadata []byte) (*pb.Snapshot, error) {
+	m := new(pb.SnapshotMetadata)
+	if err := proto.Unmarshal(metadata, m); err != nil {
+		return nil, fmt.Errorf("etcdraft: %w: the snapshot in the meta: %w", wal.ErrCorrupt, err)
+	}
+	return pb.EnsureSnapshot(&pb.Snapshot{Metadata: m}), nil
 }
 
 // write returns once the file of snap is durable. The meta must not name that file yet.
@@ -71,6 +96,7 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 // ReadSnapshot reads and verifies a snapshot of the storage in dir, and changes nothing. It is for
 // tools that open the log read-only: [DecodeMeta] has the index. If the file is damaged or missing,
 // the error is [wal.ErrCorrupt]. A running node removes the file when it has a newer snapshot.
+// ReadSnapshot does not read the snapshots of [Groups].
 func ReadSnapshot(on files.FS, dir string, index uint64) (*pb.Snapshot, error) {
 	return snapshots{fs: on, dir: dir}.read(index)
 }
@@ -105,13 +131,31 @@ func (s snapshots) remove(index uint64) {
 	}
 }
 
+// find returns an error if index is not 0, and has no file.
+func (s snapshots) find(index uint64) (err error) {
+	if index != 0 {
+		_, err = s.fs.Stat(s.path(index))
+	}
+	return corruptIfMissing(err)
+}
+
+// copyTo verifies and copies the file of index, unless that is 0.
+func (s snapshots) copyTo(to snapshots, index uint64) error {
+	if index == 0 {
+		return nil
+	}
+	snap, err := s.read(index)
+	if err != nil {
+		return err
+	}
+	return to.write(snap)
+}
+
 // keepOnly removes the files that a crash has left. If the file of index is missing, it removes
 // nothing, and returns an error.
 func (s snapshots) keepOnly(index uint64) error {
-	if index != 0 {
-		if _, err := s.fs.Stat(s.path(index)); err != nil {
-			return corruptIfMissing(err)
-		}
+	if err := s.find(index); err != nil {
+		return err
 	}
 	list, err := s.fs.ReadDir(s.dir)
 	for _, file := range list {

@@ -24,6 +24,9 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 	if st.snapshot == 0 {
 		return pb.EnsureSnapshot(nil), nil
 	}
+	if st.file() == 0 {
+		return decodeBare(st.bare)
+	}
 	snap, err := s.snapshots.read(st.snapshot)
 	switch now, _ := s.durable(); {
 	case err == nil:
@@ -54,7 +57,7 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 //     would have no voters.
 //   - An error of the file system, such as syscall.ENOSPC, from the snapshot file.
 func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byte) error {
-	defer s.beginUpkeep()()
+	defer s.upkeep.take()()
 	conf, err := encodeConf(members)
 	if err != nil {
 		return err
@@ -65,24 +68,30 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 	}
 	// The writer may install a snapshot meanwhile. That one is above the commit index, so its file
 	// has another name.
-	if err := s.snapshots.write(&pb.Snapshot{Metadata: metadata, Data: data}); err != nil {
-		return fmt.Errorf("etcdraft: create snapshot %d: %w", index, err)
+	snap, unnamed := &pb.Snapshot{Metadata: metadata, Data: data}, uint64(0)
+	inMeta := bare(s.snapshots.group, snap)
+	if inMeta == nil {
+		if err := s.snapshots.write(snap); err != nil {
+			return fmt.Errorf("etcdraft: create snapshot %d: %w", index, err)
+		}
+		unnamed = index
 	}
-	needless := index
+	var old uint64
 	err = s.submitAndWait(func() error {
 		st := &s.mu.accepted
 		if index <= st.snapshot {
 			return raft.ErrSnapOutOfDate
 		}
-		needless, st.snapshot = st.snapshot, index
+		old, unnamed = st.file(), 0 // after a failed write, the meta may name either file
+		st.snapshot, st.bare = index, inMeta
 		if members != nil && index >= st.confSaved {
 			st.conf = conf
 		}
 		s.queue(step{after: *st})
 		return nil
 	})
-	if err == nil || needless == index { // after a failed write, the meta may name either file
-		s.snapshots.remove(needless)
+	if s.snapshots.remove(unnamed); err == nil {
+		s.home.retire(s.snapshots, old)
 	}
 	return err
 }
@@ -129,7 +138,7 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 //     demand, call CreateSnapshot without data first.
 //   - An error of [wal.Log.TruncateFront].
 func (s *Storage) Compact(index uint64) error {
-	defer s.beginUpkeep()()
+	defer s.upkeep.take()()
 	if err := s.Sync(); err != nil {
 		return err
 	}
@@ -146,7 +155,7 @@ func (s *Storage) Compact(index uint64) error {
 		return err
 	}
 	// At first the log keeps the entry at index. After a crash, Open reads its term from there.
-	if err := s.log.TruncateFront(wal.LSN(index)); err != nil {
+	if err := s.home.dropBelow(wal.LSN(index)); err != nil {
 		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
 	}
 	err = s.submitAndWait(func() error {
@@ -162,7 +171,7 @@ func (s *Storage) Compact(index uint64) error {
 		return err
 	}
 	// Now the meta has that term. The entry may be all that keeps a segment.
-	if err := s.log.TruncateFront(wal.LSN(index + 1)); err != nil {
+	if err := s.home.dropBelow(wal.LSN(index + 1)); err != nil {
 		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
 	}
 	return nil

@@ -16,7 +16,6 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
@@ -35,67 +34,73 @@ func TestFormatStaysTheSame(t *testing.T) {
 }
 
 func TestDamagedSnapshotIsCorrupt(t *testing.T) {
-	s, d := filled(t, update{Snapshot: snapshot(3, 1)})
-	damaged := [][]byte{must(d.ReadFile(snapshotFiles(d)[0]))} // sound, but of another index
-	require.NoError(t, s.Save(update{Snapshot: snapshot(5, 1)}))
-	path := snapshotFiles(d)[0]
-	good := must(d.ReadFile(path))
-	for i := range good {
-		flipped := bytes.Clone(good)
-		flipped[i] ^= 1
-		damaged = append(damaged, flipped, good[:i])
-	}
-	for _, content := range damaged {
-		must(0, files.Replace(d, path, 0o600, func(w io.Writer) error { return errOf(w.Write(content)) }))
-		require.ErrorIs(t, errOf(s.Snapshot()), wal.ErrCorrupt)
-	}
+	onBoth(t, func(t *testing.T, k kind) {
+		s, d := k.filled(t, update{Snapshot: snapshot(3, 1)})
+		damaged := [][]byte{must(d.ReadFile(snapshotFiles(d)[0]))} // sound, but of another index
+		require.NoError(t, s.Save(update{Snapshot: snapshot(5, 1)}))
+		path := snapshotFiles(d)[0]
+		good := must(d.ReadFile(path))
+		for i := range good {
+			flipped := bytes.Clone(good)
+			flipped[i] ^= 1
+			damaged = append(damaged, flipped, good[:i])
+		}
+		for _, content := range damaged {
+			must(0, files.Replace(d, path, 0o600, func(w io.Writer) error { return errOf(w.Write(content)) }))
+			require.ErrorIs(t, errOf(s.Snapshot()), wal.ErrCorrupt)
+		}
 
-	require.NoError(t, d.Rename(path, path+files.TempSuffix))
-	require.ErrorIs(t, errOf(s.Snapshot()), wal.ErrCorrupt)
-	require.NoError(t, s.Close())
-	_, err := etcdraft.Open(dir, on(d))
-	require.ErrorIs(t, err, wal.ErrCorrupt)
-	require.NotErrorIs(t, err, fs.ErrNotExist)
-	require.Len(t, snapshotFiles(d), 1)
+		require.NoError(t, d.Rename(path, path+files.TempSuffix))
+		require.ErrorIs(t, errOf(s.Snapshot()), wal.ErrCorrupt)
+		require.NoError(t, s.Close())
+		_, err := k.try(on(d))
+		require.ErrorIs(t, err, wal.ErrCorrupt)
+		require.NotErrorIs(t, err, fs.ErrNotExist)
+		require.Len(t, snapshotFiles(d), 1)
+	})
 }
 
 func TestUnreadableSnapshotIsTemporarilyUnavailable(t *testing.T) {
-	var lines bytes.Buffer
-	d := waltest.New(512)
-	o := on(d)
-	o.Log.Logger = slog.New(slog.NewTextHandler(&lines, nil))
-	s := open(t, o)
-	require.NoError(t, s.Save(update{Snapshot: snapshot(3, 1)}))
-	path := snapshotFiles(d)[0]
-	d.Fail(waltest.Fault{Err: syscall.EMFILE, Match: func(c waltest.Call) bool { return c.Name == path }})
-	sameError(t, raft.ErrSnapshotTemporarilyUnavailable, errOf(s.Snapshot()))
-	require.NoError(t, errOf(s.Snapshot()))
-	require.NoError(t, s.Close())
-	require.Contains(t, lines.String(), syscall.EMFILE.Error())
+	onBoth(t, func(t *testing.T, k kind) {
+		var lines bytes.Buffer
+		d := waltest.New(512)
+		o := on(d)
+		o.Log.Logger = slog.New(slog.NewTextHandler(&lines, nil))
+		s := k.open(t, o)
+		require.NoError(t, s.Save(update{Snapshot: snapshot(3, 1)}))
+		path := snapshotFiles(d)[0]
+		d.Fail(waltest.Fault{Err: syscall.EMFILE, Match: func(c waltest.Call) bool { return c.Name == path }})
+		sameError(t, raft.ErrSnapshotTemporarilyUnavailable, errOf(s.Snapshot()))
+		require.NoError(t, errOf(s.Snapshot()))
+		require.NoError(t, s.Close())
+		require.Contains(t, lines.String(), syscall.EMFILE.Error())
+	})
 }
 
 func TestOwnSnapshotFailsOrLosesToThatOfTheLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		d := waltest.New(512)
-		o, results, created := on(d), make(chan error), make(chan error)
-		o.Files = gated{d, results}
-		s := open(t, o)
-		require.NoError(t, s.Save(update{Entries: entries(1, 1), HardState: hard(1, 0, 1)}))
-		create := func() { created <- s.CreateSnapshot(1, voters(7), nil) }
-		go create()
-		results <- syscall.ENOSPC
-		require.ErrorIs(t, <-created, syscall.ENOSPC)
-		require.Empty(t, snapshotFiles(d))
+	onBoth(t, func(t *testing.T, k kind) {
+		synctest.Test(t, func(t *testing.T) {
+			d := waltest.New(512)
+			o, results, created := on(d), make(chan error), make(chan error)
+			o.Files = gated{d, results}
+			s := k.open(t, o)
+			require.NoError(t, s.Save(update{Entries: entries(1, 1), HardState: hard(1, 0, 1)}))
+			create := func() { created <- s.CreateSnapshot(1, voters(7), []byte("own")) }
+			go create()
+			results <- syscall.ENOSPC
+			require.ErrorIs(t, <-created, syscall.ENOSPC)
+			require.Empty(t, snapshotFiles(d))
 
-		go create()
-		synctest.Wait()
-		require.NoError(t, s.Save(update{Entries: entries(2, 1)}))
-		must(s.SaveAsync(update{Snapshot: snapshot(5, 1)}))
-		close(results)
-		sameError(t, raft.ErrSnapOutOfDate, <-created)
-		want, _ := filled(t, update{Snapshot: snapshot(5, 1), HardState: hard(1, 0, 5)})
-		require.Equal(t, dump(want), dump(s))
-		require.Len(t, snapshotFiles(d), 1)
+			go create()
+			synctest.Wait()
+			require.NoError(t, s.Save(update{Entries: entries(2, 1)}))
+			must(s.SaveAsync(update{Snapshot: snapshot(5, 1)}))
+			close(results)
+			sameError(t, raft.ErrSnapOutOfDate, <-created)
+			want, _ := k.filled(t, update{Snapshot: snapshot(5, 1), HardState: hard(1, 0, 5)})
+			require.Equal(t, dump(want), dump(s))
+			require.Len(t, snapshotFiles(d), 1)
+		})
 	})
 }
 
@@ -115,42 +120,44 @@ func TestHoldKeepsRecordsButNoEntries(t *testing.T) {
 
 // Raft panics on any other error than its own, and on ErrUnavailable for a committed entry.
 func TestReadsAndUpkeepBesideSavesAndClose(t *testing.T) {
-	for range scale.Pick(t, 3, 10, 50, 1000) {
-		s, d := filled(t, update{Snapshot: snapshot(1, 1)})
-		var group sync.WaitGroup
-		for _, call := range []func(commit uint64) error{
-			func(i uint64) error { return errOf(s.Entries(i-min(i, 3), i+1, noLimit)) },
-			func(i uint64) error { return errOf(s.Term(i)) },
-			func(uint64) error { return errOf(s.Snapshot()) },
-			func(i uint64) error {
-				if err := s.CreateSnapshot(i, voters(1), nil); err != nil {
-					return err
-				}
-				return s.Compact(i - min(i, i%5))
-			},
-		} {
-			group.Go(func() {
-				var err error
-				for err == nil || err == raft.ErrCompacted || err == raft.ErrSnapOutOfDate {
-					last, _ := s.LastIndex()
-					err = call(max(last, 3) - 2)
-					runtime.Gosched()
-				}
-				if !errors.Is(err, wal.ErrClosed) {
-					t.Error(err)
-				}
-			})
-		}
-		for i := uint64(2); i < 100; i++ {
-			u := update{Entries: entries(i, i, i, i), HardState: hard(i, 0, i)}
-			if i%10 == 0 {
-				u.Snapshot = snapshot(i, i)
+	onBoth(t, func(t *testing.T, k kind) {
+		for range scale.Pick(t, 3, 10, 50, 1000) {
+			s, d := k.filled(t, update{Snapshot: snapshot(1, 1)})
+			var group sync.WaitGroup
+			for _, call := range []func(commit uint64) error{
+				func(i uint64) error { return errOf(s.Entries(i-min(i, 3), i+1, noLimit)) },
+				func(i uint64) error { return errOf(s.Term(i)) },
+				func(uint64) error { return errOf(s.Snapshot()) },
+				func(i uint64) error {
+					if err := s.CreateSnapshot(i, voters(1), []byte("own")); err != nil {
+						return err
+					}
+					return s.Compact(i - min(i, i%5))
+				},
+			} {
+				group.Go(func() {
+					var err error
+					for err == nil || err == raft.ErrCompacted || err == raft.ErrSnapOutOfDate {
+						last, _ := s.LastIndex()
+						err = call(max(last, 3) - 2)
+						runtime.Gosched()
+					}
+					if !errors.Is(err, wal.ErrClosed) {
+						t.Error(err)
+					}
+				})
 			}
-			require.NoError(t, s.Save(u))
+			for i := uint64(2); i < 100; i++ {
+				u := update{Entries: entries(i, i, i, i), HardState: hard(i, 0, i)}
+				if i%10 == 0 {
+					u.Snapshot = snapshot(i, i)
+				}
+				require.NoError(t, s.Save(u))
+			}
+			require.NoError(t, s.Close())
+			group.Wait()
+			require.Len(t, snapshotFiles(d), 1)
+			require.Contains(t, dump(k.open(t, on(d))), "commit 99")
 		}
-		require.NoError(t, s.Close())
-		group.Wait()
-		require.Len(t, snapshotFiles(d), 1)
-		require.Contains(t, dump(open(t, on(d))), "commit 99")
-	}
+	})
 }

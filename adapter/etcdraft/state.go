@@ -14,11 +14,15 @@ import (
 const MaxAppState = 4 << 10
 
 const (
-	metaName = "etcdraft/"
-	metaLine = metaName + "1\n"
+	metaName  = "etcdraft/"
+	metaLine  = metaName + "1\n"
+	groupLine = metaName + "g1\n" // in the place of metaLine, for one of Groups
 
-	maxConfState = 2 << 10                          // bytes: at least 180 members
-	maxMeta      = MaxAppState + maxConfState + 160 // bytes, with metaLine and the numbers
+	// In bytes.
+	maxConfState = 2 << 10                               // at least 180 members
+	maxFixed     = 160                                   // either line, and all numbers and sizes
+	maxMeta      = maxFixed + maxConfState + MaxAppState // without bare
+	maxBare      = 255
 )
 
 // state is all that a storage knows, except for the entries and the content of the snapshot. Each
@@ -36,9 +40,25 @@ type state struct {
 	confChange uint64 // no later entry changes the members
 	confSaved  uint64 // the commit index at the last Update.ConfState
 
+	group uint64 // in the names of its snapshot files; 0: the storage has its own log
+
 	// Copies of a state share these bytes, which never change.
 	conf []byte // a raftpb.ConfState
 	app  []byte
+	bare []byte // a raftpb.SnapshotMetadata, if the snapshot has no file: see [bare]
+}
+
+// file returns the index of the snapshot file; 0: there is none.
+func (st *state) file() uint64 {
+	if len(st.bare) > 0 {
+		return 0
+	}
+	return st.snapshot
+}
+
+// metaSize returns at least the number of bytes that encode appends.
+func (st *state) metaSize() int64 {
+	return int64(maxFixed + len(st.conf) + len(st.app) + len(st.bare))
 }
 
 func (st *state) numbers() [11]*uint64 {
@@ -49,9 +69,15 @@ func (st *state) numbers() [11]*uint64 {
 }
 
 // encode appends the meta to b: metaLine, the numbers and the size of conf as unsigned varints,
-// conf, and app.
+// conf, and app. In the place of metaLine, a group has groupLine, its number in 8 bytes,
+// little-endian, the size of bare in one byte, and bare.
 func (st *state) encode(b []byte) []byte {
-	b = append(b, metaLine...)
+	if st.group == 0 {
+		b = append(b, metaLine...)
+	} else {
+		b = binary.LittleEndian.AppendUint64(append(b, groupLine...), st.group)
+		b = append(append(b, byte(len(st.bare))), st.bare...)
+	}
 	for _, number := range st.numbers() {
 		b = binary.AppendUvarint(b, *number)
 	}
@@ -61,7 +87,11 @@ func (st *state) encode(b []byte) []byte {
 
 // decodeState is the reverse of encode. The result shares the bytes of meta.
 func decodeState(meta []byte) (state, error) {
+	var st state
 	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
+	if head, isGroup := bytes.CutPrefix(meta, []byte(groupLine)); isGroup {
+		rest, ok = st.decodeGroup(head), true
+	}
 	if !ok {
 		kind := ErrForeign
 		if bytes.HasPrefix(meta, []byte(metaName)) {
@@ -74,7 +104,6 @@ func decodeState(meta []byte) (state, error) {
 		rest, ok = rest[max(size, 0):], ok && size > 0
 		return number
 	}
-	var st state
 	for _, number := range st.numbers() {
 		*number = next()
 	}
@@ -87,6 +116,17 @@ func decodeState(meta []byte) (state, error) {
 	return st, nil
 }
 
+// decodeGroup sets group and bare from the start of b, and returns the rest; nil: b is too short.
+func (st *state) decodeGroup(b []byte) (rest []byte) {
+	const start = 8 + 1 // of bare
+	if len(b) < start || len(b) < start+int(b[start-1]) {
+		return nil
+	}
+	end := start + int(b[start-1])
+	st.group, st.bare = binary.LittleEndian.Uint64(b), b[start:end]
+	return b[end:]
+}
+
 // Meta is the state of a storage, as the meta of its log has it.
 type Meta struct {
 	Term, Vote uint64
@@ -97,9 +137,10 @@ type Meta struct {
 	AppState   []byte
 }
 
-// DecodeMeta decodes the result of [wal.Log.Meta]. It is for tools that open the log read-only. The
-// result shares the memory of meta. The errors are [ErrForeign], [wal.ErrVersion] and
-// [wal.ErrCorrupt]. A storage that has saved nothing has an empty meta, which counts as foreign.
+// DecodeMeta decodes the result of [wal.Log.Meta], or the meta of a group's stream. It is for tools
+// that open the log read-only. The result shares the memory of meta. The errors are [ErrForeign],
+// [wal.ErrVersion] and [wal.ErrCorrupt]. A single storage that has saved nothing has an empty meta,
+// which counts as foreign.
 func DecodeMeta(meta []byte) (Meta, error) {
 	st, err := decodeState(meta)
 	return Meta{st.term, st.vote, st.commit, st.compacted, st.snapshot, st.last, st.app}, err

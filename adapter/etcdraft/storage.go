@@ -32,7 +32,7 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrInvalid, fmt.Sprintf(format, args...))
 }
 
-// Options are the options of [Open]. The zero value and a nil pointer are safe defaults.
+// Options are the options of [Open] and [OpenGroups]. The zero value and a nil pointer are safe defaults.
 type Options struct {
 	// Log has the options of the log. Open refuses the options that could lose an entry or a vote:
 	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
@@ -102,7 +102,8 @@ func (o *Options) check() error {
 // [Storage.FirstIndex] has one exception.
 type Storage struct {
 	// Set by Open, then read-only.
-	log       *wal.Log
+	log       *wal.Log // its own, or that of its set
+	home      home
 	snapshots snapshots
 	format    Format
 	limits    limits
@@ -111,9 +112,8 @@ type Storage struct {
 	retry     func(error, int) bool
 	close     func() error
 
-	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Take it before mu. It is no
-	// sync.Mutex, since that would stop the clock of a synctest bubble during a sync.
-	upkeep chan struct{}
+	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Take it before mu.
+	upkeep turn
 
 	campaign atomic.Pointer[Pending] // the save that Appender.Append waits for; nil: there is none
 
@@ -124,7 +124,8 @@ type Storage struct {
 		durable  state    // after the last write that has succeeded: readers see it
 		queue    []*write // the writes that have not begun, oldest first
 		newest   *write   // in the queue, under way or done; never nil
-		writing  bool     // a goroutine is the writer, and sees to it that the queue gets empty
+		joint    *joint   // of the newest write that has one, until that is done
+		writing  bool     // a goroutine or a joint is the writer, and sees to it that the queue gets empty
 		failed   error    // of the first write that has failed
 		closed   bool
 	}
@@ -150,22 +151,7 @@ func Open(dir string, opts *Options) (*Storage, error) {
 }
 
 func open(dir string, o Options) (s *Storage, err error) {
-	if err := o.check(); err != nil {
-		return nil, err
-	}
-	if dir == "" {
-		return nil, errors.New("the name of the directory is empty")
-	}
-	if o.Format == nil {
-		o.Format = protobuf{}
-	}
-	if o.Files == nil {
-		o.Files = files.OS()
-		if dir, err = filepath.Abs(dir); err != nil {
-			return nil, err
-		}
-	}
-	if err := refuseEtcd(o.Files, dir); err != nil {
+	if dir, err = o.prepare(dir); err != nil {
 		return nil, err
 	}
 	o.Log.KeepFree = max(0, cmp.Or(o.Log.KeepFree, cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)/64))
@@ -173,16 +159,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s = &Storage{
-		upkeep:    make(chan struct{}, 1),
-		log:       log,
-		snapshots: snapshots{o.Files, dir, o.Log.FilePerm | 0o600},
-		format:    o.Format,
-		limits:    limitsOf(&o.Log),
-		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
-		notify:    o.Notify,
-		retry:     o.Retry,
-	}
+	s = newStorage(log, ownLog{log}, dir, &o)
 	st, err := s.loadState()
 	if errors.Is(err, ErrForeign) && o.Adopt != nil {
 		st, err = s.adopt(o.Adopt)
@@ -194,11 +171,53 @@ func open(dir string, o Options) (s *Storage, err error) {
 		_ = log.Close() // err is the one to report
 		return nil, err
 	}
-	s.close = sync.OnceValue(s.shutDown)
-	s.mu.accepted, s.mu.durable = st, st
-	s.mu.newest = &write{step: step{after: st}, done: make(chan struct{})}
-	close(s.mu.newest.done)
+	s.begin(st)
 	return s, nil
+}
+
+// prepare checks o and dir, and fills in the defaults. It returns the name to use for dir.
+func (o *Options) prepare(dir string) (_ string, err error) {
+	if err := o.check(); err != nil {
+		return "", err
+	}
+	if dir == "" {
+		return "", errors.New("the name of the directory is empty")
+	}
+	if o.Format == nil {
+		o.Format = protobuf{}
+	}
+	if o.Files == nil {
+		o.Files = files.OS()
+		if dir, err = filepath.Abs(dir); err != nil {
+			return "", err
+		}
+	}
+	return dir, refuseEtcd(o.Files, dir)
+}
+
+func (o *Options) snapshots(dir string) snapshots {
+	return snapshots{fs: o.Files, dir: dir, perm: o.Log.FilePerm | 0o600}
+}
+
+// newStorage returns a storage that can read its home. It takes updates after begin.
+func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
+	return &Storage{
+		upkeep:    make(turn, 1),
+		log:       log,
+		home:      in,
+		snapshots: o.snapshots(dir),
+		format:    o.Format,
+		limits:    limitsOf(&o.Log),
+		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
+		notify:    o.Notify,
+		retry:     o.Retry,
+	}
+}
+
+func (s *Storage) begin(st state) {
+	s.close = sync.OnceValue(s.shutDown)
+	s.mu.accepted, s.mu.durable, s.mu.newest = st, st, ended(nil)
+	s.mu.newest.after = st
 }
 
 // refuseEtcd returns an error if dir has the files of etcd's packages wal and snap, or is the data
@@ -221,12 +240,12 @@ func refuseEtcd(on files.FS, dir string) error {
 // loadState returns the state in the meta of the log. The log may still have compacted entries,
 // because of a hold. The next Compact drops them.
 func (s *Storage) loadState() (state, error) {
-	firstLSN, lastLSN := s.log.Bounds()
+	firstLSN, lastLSN := s.home.Bounds()
 	first, last := uint64(firstLSN), uint64(lastLSN)
-	if len(s.log.Meta()) == 0 && last == 0 {
+	if len(s.home.Meta()) == 0 && last == 0 {
 		return state{}, nil
 	}
-	st, err := decodeState(s.log.Meta())
+	st, err := decodeState(s.home.Meta())
 	switch {
 	case err != nil:
 		return st, err
@@ -245,15 +264,19 @@ func (s *Storage) loadState() (state, error) {
 
 // Log returns the log, for its Stats, readers and holds. A checkpoint of the log lacks the snapshot
 // file: use [Storage.Checkpoint]. Do not append to the log, truncate it or close it.
+//
+// A storage of [Groups] returns the log that all groups share. Its LSNs are not indexes.
 func (s *Storage) Log() *wal.Log { return s.log }
 
 // Close makes all earlier updates and the commit index durable, and unlocks the directory. If a
 // save has failed, Close returns that error. Further calls return the same result. After Close the
 // other methods return [wal.ErrClosed].
+//
+// A storage of [Groups] leaves the directory locked, and the other groups open.
 func (s *Storage) Close() error { return s.close() }
 
 func (s *Storage) shutDown() error {
-	defer s.beginUpkeep()()
+	defer s.upkeep.take()()
 	saveErr := s.submitAndWait(func() error {
 		s.mu.closed = true
 		return s.queueCommit()
@@ -261,13 +284,17 @@ func (s *Storage) shutDown() error {
 	s.mu.Lock()
 	s.mu.closed = true // a failed storage has not called the function above
 	s.mu.Unlock()
-	if err := s.log.Close(); err != nil && saveErr == nil {
+	if err := s.home.Close(); err != nil && saveErr == nil {
 		return fmt.Errorf("etcdraft: close: %w", err)
 	}
 	return saveErr
 }
 
-func (s *Storage) beginUpkeep() (end func()) {
-	s.upkeep <- struct{}{}
-	return func() { <-s.upkeep }
+// turn is a lock with a capacity of 1. It is no sync.Mutex, since that would stop the clock of a
+// synctest bubble during a sync.
+type turn chan struct{}
+
+func (t turn) take() (end func()) {
+	t <- struct{}{}
+	return func() { <-t }
 }

@@ -74,6 +74,16 @@ type step struct {
 // from returns the index of the first entry, or the index that it would have.
 func (p *step) from() uint64 { return p.after.last + 1 - uint64(len(p.entries)) }
 
+// follows reports whether one batch can have p after earlier.
+func (p *step) follows(earlier *step) bool {
+	return p.snapshot == nil && p.from() == earlier.after.last+1
+}
+
+// extend adds next, which follows p.
+func (p *step) extend(next *step) {
+	p.entries, p.size, p.after = append(p.entries, next.entries...), p.size+next.size, next.after
+}
+
 // limits has the most bytes that one entry, and all entries of a step, may have.
 type limits struct{ entry, step int64 }
 
@@ -101,7 +111,7 @@ func plan(st state, u Update, most limits) ([]step, error) {
 			return nil, invalid("snapshot %d has no voters", m.GetIndex())
 		}
 		st.install(m.GetIndex(), m.GetTerm())
-		p.snapshot, st.conf, st.app = u.Snapshot, conf, app
+		p.snapshot, st.bare, st.conf, st.app = u.Snapshot, bare(st.group, u.Snapshot), conf, app
 	}
 	entries, err := newEntries(&st, u.Entries)
 	if err != nil {

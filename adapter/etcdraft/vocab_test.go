@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -30,17 +31,88 @@ func on(d *waltest.Disk) *etcdraft.Options {
 
 func open(t testing.TB, o *etcdraft.Options) *etcdraft.Storage {
 	t.Helper()
-	s, err := etcdraft.Open(dir, o)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = s.Close() })
-	return s
+	return inLog.open(t, o).Storage
 }
 
 // filled returns a new storage after the updates, and its disk.
 func filled(t testing.TB, updates ...update) (*etcdraft.Storage, *waltest.Disk) {
 	t.Helper()
+	s, d := inLog.filled(t, updates...)
+	return s.Storage, d
+}
+
+// kind is a kind of storage.
+type kind string
+
+const inLog, inSet kind = "log", "set"
+
+func onBoth(t *testing.T, test func(*testing.T, kind)) {
+	for _, k := range []kind{inLog, inSet} {
+		t.Run(string(k), func(t *testing.T) { test(t, k) })
+	}
+}
+
+// opened is a storage of either kind. Its Close unlocks the directory.
+type opened struct {
+	*etcdraft.Storage
+	groups *etcdraft.Groups // nil for inLog
+}
+
+func (s opened) Close() error {
+	if s.groups == nil {
+		return s.Storage.Close()
+	}
+	return s.groups.Close()
+}
+
+func (s opened) meta() etcdraft.Meta {
+	if s.groups == nil {
+		return must(etcdraft.DecodeMeta(s.Log().Meta()))
+	}
+	return must(etcdraft.DecodeMeta(s.stream().Meta()))
+}
+
+func (s opened) firstRecord() uint64 {
+	if s.groups == nil {
+		return uint64(s.Log().FirstLSN())
+	}
+	return uint64(s.stream().FirstLSN())
+}
+
+func (s opened) stream() *streams.Stream { return s.groups.Set().Streams()[0] }
+
+func (k kind) try(o *etcdraft.Options) (s opened, err error) {
+	if k == inLog {
+		s.Storage, err = etcdraft.Open(dir, o)
+		return s, err
+	}
+	if s.groups, err = etcdraft.OpenGroups(dir, o); err != nil {
+		return s, err
+	}
+	if len(s.groups.Names()) == 0 {
+		err = s.groups.Create("group")
+	}
+	if err == nil {
+		s.Storage, err = s.groups.Storage("group")
+	}
+	if err != nil {
+		_ = s.Close()
+	}
+	return s, err
+}
+
+func (k kind) open(t testing.TB, o *etcdraft.Options) opened {
+	t.Helper()
+	s, err := k.try(o)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+func (k kind) filled(t testing.TB, updates ...update) (opened, *waltest.Disk) {
+	t.Helper()
 	d := waltest.New(512)
-	s := open(t, on(d))
+	s := k.open(t, on(d))
 	for _, u := range updates {
 		require.NoError(t, s.Save(u))
 	}

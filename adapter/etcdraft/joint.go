@@ -1,0 +1,218 @@
+package etcdraft
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Save stores an update for each of several groups, in one batch with one sync. It returns once
+// these and all earlier updates of those groups are durable. After a crash the groups have all of
+// the updates or none. As in [Storage.Save], a commit index alone may not be durable yet.
+//
+// A snapshot with data takes two more syncs for its file, and all groups of the batch wait for it.
+// So pass a large one to [Storage.SaveAsync] instead.
+//
+// After these errors no group has changed, and all go on:
+//   - An error of one update, as in Storage.Save, or of its storage. The text names the group.
+//   - [ErrInvalid]: a storage is not one of g.
+//   - [wal.ErrTooLarge]: the updates together exceed the limit of a batch, 64 MiB by default.
+//
+// If the batch fails on the disk, all its storages fail, as in Storage.Save. The other groups go
+// on. On a full disk, a batch without entries and snapshot data still succeeds.
+func (g *Groups) Save(updates map[*Storage]Update) error {
+	w, ready, err := g.submit(updates)
+	if err != nil {
+		return err
+	}
+	if ready != nil {
+		ready.run()
+	}
+	<-w.done
+	return w.err
+}
+
+// SaveAsync is [Groups.Save] without the wait, as [Storage.SaveAsync] is for one group. The batches
+// that wait for an earlier one share the next sync, and succeed or fail together. Two batches
+// without a common group may be done in any order.
+//
+// The caller may reuse the map at once. It must not change the entries or the snapshots until the
+// Pending is done. With AsyncStorageWrites, it must hold back the Responses of each
+// MsgStorageAppend until then, and each MsgVote of the same Ready.
+func (g *Groups) SaveAsync(updates map[*Storage]Update) (Pending, error) {
+	w, ready, err := g.submit(updates)
+	if err != nil {
+		w = ended(err)
+	}
+	if ready != nil {
+		go ready.run()
+	}
+	return Pending{w}, err
+}
+
+// joint is the writes of several storages that share one batch. Each has its place in the queue of
+// its storage. The joint begins once all earlier writes of these storages are done, and is then the
+// writer of all of them. Joints enter all queues in one order, so no two wait for each other.
+type joint struct {
+	groups *Groups
+	done   chan struct{} // of all its writes
+
+	// Under groups.mu until it begins.
+	writes  []*write
+	size    int64 // at least the bytes of its entries and metas
+	waiting int   // the writes that are still in a queue
+	err     error // of an earlier write of one of its storages
+}
+
+// submit queues the updates, and returns a write that has their outcome. If ready is not nil, the
+// caller must run it.
+func (g *Groups) submit(updates map[*Storage]Update) (w *write, ready *joint, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.mu.closed {
+		return nil, nil, errClosed
+	}
+	writes, size := make([]*write, 0, len(updates)), int64(0)
+	defer func() {
+		for _, w := range writes {
+			w.storage.mu.Unlock()
+		}
+	}()
+	for s, u := range updates {
+		if !g.has(s) {
+			return nil, nil, invalid("Save of a storage that is nil, or not one of these groups")
+		}
+		w := &write{storage: s}
+		s.mu.Lock()
+		writes = append(writes, w)
+		if w.step, err = s.planWhole(u); err != nil {
+			return nil, nil, fmt.Errorf("group %q: %w", s.home.(*stream).Name(), err)
+		}
+		size += w.size + w.after.metaSize()
+	}
+	most := limitsOf(&g.options.Log).step + maxMeta
+	if size > most {
+		return nil, nil, errLargeBatch(size, most)
+	}
+
+	j := g.mu.newest
+	if j == nil || j.size+size > most || !j.takes(writes) {
+		j = &joint{groups: g, done: make(chan struct{}), writes: make([]*write, 0, len(writes))}
+	}
+	j.size += size
+	for _, w := range writes {
+		j.add(w)
+	}
+	switch {
+	case len(j.writes) == 0:
+		return ended(nil), nil, nil
+	case j.waiting == 0:
+		return j.writes[0], j, nil
+	}
+	g.mu.newest = j
+	return j.writes[0], nil, nil
+}
+
+func (g *Groups) has(s *Storage) bool {
+	if s == nil {
+		return false
+	}
+	st, ok := s.home.(*stream)
+	return ok && st.groups == g
+}
+
+func errLargeBatch(size, most int64) error {
+	return fmt.Errorf("etcdraft: %w: updates of %d bytes in one batch, want at most %d: "+
+		"save fewer groups at a time, or call Storage.Save", wal.ErrTooLarge, size, most)
+}
+
+// planWhole returns the one step that stores u. Requires mu.
+func (s *Storage) planWhole(u Update) (step, error) {
+	if err := s.refusal(); err != nil {
+		return step{}, err
+	}
+	steps, err := plan(s.mu.accepted, u, s.limits)
+	if err != nil {
+		return step{}, err
+	}
+	if len(steps) > 1 {
+		var size int64
+		for _, p := range steps {
+			size += p.size
+		}
+		return step{}, errLargeBatch(size, s.limits.step)
+	}
+	return steps[0], nil
+}
+
+// takes reports whether j can take the writes too. It has at most one write of a storage. Requires
+// mu of the groups and of the storages.
+func (j *joint) takes(writes []*write) bool {
+	for _, w := range writes {
+		s := w.storage
+		if s.mu.joint == j && (s.mu.newest.joint != j || !w.follows(&s.mu.newest.step)) {
+			return false
+		}
+	}
+	return j.err == nil
+}
+
+// add makes w a part of j. It leaves out a commit index that has nothing to wait for. Requires mu of
+// the groups and of the storage.
+func (j *joint) add(w *write) {
+	s := w.storage
+	needed := w.mustSync(&s.mu.accepted) || !(Pending{s.mu.newest}).isDone()
+	s.mu.accepted = w.after
+	switch {
+	case !needed:
+		return
+	case s.mu.joint == j:
+		s.mu.newest.extend(&w.step)
+		return
+	case s.mu.writing:
+		s.mu.queue = append(s.mu.queue, w)
+		j.waiting++
+	}
+	w.joint, w.done, j.writes = j, j.done, append(j.writes, w)
+	s.mu.newest, s.mu.joint, s.mu.writing = w, j, true
+}
+
+// arrive notes that a write of j has left its queue. failed is the error of its storage.
+func (j *joint) arrive(failed error) {
+	g := j.groups
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	j.err = cmp.Or(j.err, failed)
+	if j.waiting--; j.waiting > 0 {
+		return
+	}
+	if g.mu.newest == j {
+		g.mu.newest = nil
+	}
+	go j.run()
+}
+
+// run completes the writes of j, and gives each storage with further writes its next writer.
+func (j *joint) run() {
+	err := j.err
+	if err == nil {
+		err = store(j.writes...)
+	}
+	for _, w := range j.writes {
+		w.storage.conclude(w, err)
+	}
+	close(j.done)
+	for _, w := range j.writes {
+		switch next := w.storage.release(); {
+		case next == nil:
+		case next.joint != nil:
+			w.storage.writeNext() // it only arrives, and needs no goroutine for that
+		default:
+			go w.storage.writeAll()
+		}
+	}
+	if notify := j.groups.options.Notify; notify != nil {
+		notify()
+	}
+}
