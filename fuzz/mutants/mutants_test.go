@@ -204,7 +204,7 @@ func TestSeedChooses(t *testing.T) {
 	require.NotEqual(t, names("a"), names("b"))
 	require.True(t, slices.IsSorted(names("a")))
 	chosen := map[string]bool{}
-	for seed := range 800 {
+	for seed := 0; len(chosen) < len(all) && seed < 10*len(all); seed++ {
 		for _, name := range names(fmt.Sprint(seed)) {
 			chosen[name] = true
 		}
