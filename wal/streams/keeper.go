@@ -17,6 +17,7 @@ type keeper struct {
 	ctx    context.Context // ends in Close
 	cancel context.CancelFunc
 	kicks  chan struct{} // holds one: there may be work
+	alarms chan struct{} // holds one: the disk is full
 	done   chan struct{} // closed when the goroutine has ended
 
 	// Set by hooks of the log.
@@ -40,7 +41,8 @@ func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped
 
 func (k *keeper) init() {
 	k.ctx, k.cancel = context.WithCancel(context.Background())
-	k.kicks, k.done, k.turn = make(chan struct{}, 1), make(chan struct{}), make(chan struct{}, 1)
+	k.kicks, k.alarms = make(chan struct{}, 1), make(chan struct{}, 1)
+	k.done, k.turn = make(chan struct{}), make(chan struct{}, 1)
 }
 
 // hooks returns the caller's hooks, with the keeper's added.
@@ -54,16 +56,18 @@ func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
 	}
 	both.NoSpace = func(err error) {
 		k.full.Store(true)
-		if k.kick(); caller.NoSpace != nil {
+		if ring(k.alarms); caller.NoSpace != nil {
 			caller.NoSpace(err)
 		}
 	}
 	return both
 }
 
-func (k *keeper) kick() {
+func (k *keeper) kick() { ring(k.kicks) }
+
+func ring(bell chan<- struct{}) {
 	select {
-	case k.kicks <- struct{}{}:
+	case bell <- struct{}{}:
 	default:
 	}
 }
@@ -95,13 +99,14 @@ func (k *keeper) run(s *Set) {
 			return
 		}
 		s.noteWork(err)
-		kicks, retry := k.kicks, (<-chan time.Time)(nil)
+		kicks, alarms, retry := k.kicks, k.alarms, (<-chan time.Time)(nil)
 		switch {
 		case err == nil:
 			pause = leastPause
 		case !passes(err):
 			return
 		default:
+			alarms = nil // the failed work itself may have raised one
 			retry, pause = time.After(pause), min(2*pause, mostPause)
 			if !errors.Is(err, wal.ErrNoSpace) { // there a truncation helps, and its kick counts
 				kicks = nil
@@ -109,6 +114,7 @@ func (k *keeper) run(s *Set) {
 		}
 		select {
 		case <-kicks:
+		case <-alarms:
 		case <-retry:
 		case <-k.ctx.Done():
 			return

@@ -3,6 +3,7 @@ package streams
 import (
 	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,5 +139,27 @@ func TestFullDiskGetsTheSpaceOfAnEarlierTruncation(t *testing.T) {
 		}
 		time.Sleep(mostPause)
 		w.fill("live", 50, 2*kib)
+	})
+}
+
+// The disk has room for a file, and none for its content, as with a quota or copy on write.
+func TestBackgroundWorkPausesOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		resume := w.byHand()
+		w.add("idle", "old")
+		w.ok(w.fill("dead", 100, 256).Delete())
+		const most = 1000 // failed writes; the fault ends then, since the time of the test would stand still
+		writes := 0
+		w.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c waltest.Call) bool {
+			if c.Op == waltest.Write {
+				writes++
+			}
+			return c.Op == waltest.Write && writes <= most
+		}})
+		resume()
+		time.Sleep(3 * mostPause)
+		require.Less(t, w.disk.Failed(), most, "failed writes")
+		require.ErrorIs(t, w.Stats().ReclaimErr, wal.ErrNoSpace)
 	})
 }
