@@ -269,6 +269,9 @@ func (p *Part) stage(s *Set, d *draft) error {
 	case p.deletes:
 		b.deleted = true
 		add(streamop.Delete, 0, nil)
+		if p.creates { // it takes a number, and leaves its name free
+			d.names[len(d.names)-1] = ""
+		}
 	case p.front > b.first:
 		b.first = p.front
 		add(streamop.Front, b.first, nil)

@@ -191,6 +191,18 @@ func TestChangesAreCheckedAgainstThoseOnTheirWay(t *testing.T) {
 	})
 }
 
+func TestStreamThatItsOwnBatchDeletesLeavesItsNameFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		w.byHand()
+		var b Batch
+		b.Create("a", 1).Delete()
+		w.ok(second(w.AppendBatchAsync(&b)))
+		w.ok(second(w.Create("a", 5)))
+		w.keeps("a 5:")
+	})
+}
+
 func TestBadInputIsRefused(t *testing.T) {
 	w := newWorld(t, wal.Options{MaxRecordSize: 6 * kib})
 	a, b := w.add("a", "a1"), w.add("b")
