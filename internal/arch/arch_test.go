@@ -19,7 +19,7 @@ const (
 )
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/view wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
+const core = "internal/view wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
 
 // diagram lists each package with the packages of this module that it may import. Each of these has
 // its own row further down, so there is no cycle.
@@ -60,7 +60,7 @@ var diagram = []struct{ pkg, imports string }{
 	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs", ""},
-	{"internal/child", ""},  // for the tests of adapters
+	{"internal/child", ""},  // for tests
 	{"internal/need", ""},   // for tests
 	{"internal/sample", ""}, // for tests
 	{"internal/scale", ""},
