@@ -7,7 +7,7 @@ replace github.com/tidemark/tidemark => ../..
 require (
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
-	github.com/tidemark/tidemark v0.0.0-20261227121146-9fc340458a63
+	github.com/tidemark/tidemark v0.0.0-20261228030109-5a72c9eb43a9
 	github.com/stretchr/testify v1.12.1
 )
 
