@@ -41,6 +41,7 @@ func (s *Set) rollBack() bool {
 	if q.newest == (wal.Pending{}) {
 		return false
 	}
+	_ = s.log.Sync() // Wait alone would let the log wait for other committers, which need order
 	err := q.newest.Wait(context.Background())
 	if q.newest = (wal.Pending{}); err == nil {
 		return false
