@@ -30,6 +30,7 @@ type gather struct {
 	// fsync.
 	expected int
 	came     int // complete waits since expected rose or a committer was missing
+	above    int // how many of the last rounds had left above expected
 
 	since time.Time     // when the current wait began; zero: there is none
 	half  time.Duration // how long it took until half of the expected committers waited
@@ -39,6 +40,7 @@ type gather struct {
 	credit time.Duration // how much time waits may still lose
 	pause  time.Duration // the length of the last pause; 0 once the credit was full again
 	resume time.Time     // when the last pause ends
+	crowd  int           // the most committers that have caused a pause
 
 	// One timer serves many waits. A timer for each wait would wake a thread each time.
 	ticking bool
@@ -50,14 +52,17 @@ type gather struct {
 // stopped, may do something else, or may get no processor. A fraction of each gain is credit
 // for later losses. When the credit is used up, expected drops, and cannot rise during a
 // pause. Pauses get longer up to gatherMost, until the credit is full again. So waits lose
-// only a small share of all time.
+// only a small share of all time. Gains beyond a full credit are saved: a busy machine stops
+// committers for milliseconds, and a pause for that would halve the records of each fsync.
 const (
 	gatherTime   = 400 * time.Microsecond // the timer ends a wait that is older than this,
 	gatherEach   = 4 * time.Microsecond   // plus this for each waiting committer
 	gatherTick   = time.Millisecond       // the period of the timer
 	gatherProof  = 2                      // complete waits after which one miss is ignored
+	gatherSteady = 32                     // rounds after which a few more committers are expected
 	gatherEarns  = 8                      // a gain, divided by this, is added to the credit,
-	gatherCredit = 4 * time.Millisecond   // up to this limit
+	gatherCredit = 4 * time.Millisecond   // which is full at this,
+	gatherSaves  = 32 * time.Millisecond  // and never more than this
 	gatherPause  = 64                     // a pause is at least this many times the last loss
 	gatherGrows  = 8                      // and this many times the last pause,
 	gatherMost   = 10 * time.Second       // up to this length
@@ -143,7 +148,7 @@ func (g *gather) account(n int, took time.Duration) {
 	}
 	if won >= 0 {
 		if g.credit += min(won, gatherTime) / gatherEarns; g.credit >= gatherCredit {
-			g.credit, g.pause = gatherCredit, 0
+			g.credit, g.pause = min(g.credit, gatherSaves), 0
 		}
 		return
 	}
@@ -151,6 +156,7 @@ func (g *gather) account(n int, took time.Duration) {
 		g.credit, g.expected = 0, fallback
 		g.pause = max(gatherPause*min(-won, gatherStop), min(gatherGrows*g.pause, gatherMost))
 		g.resume = time.Now().Add(g.pause)
+		g.crowd = max(g.crowd, g.left)
 	}
 }
 
@@ -161,8 +167,10 @@ func (g *gather) settle(released, n int, syncs []time.Duration) {
 		g.left++
 	}
 	g.proxy = false
-	if g.left > g.expected && !time.Now().Before(g.resume) {
-		g.expected, g.came = g.left, 0
+	if g.above++; g.left <= g.expected {
+		g.above = 0
+	} else if g.mayRise() {
+		g.expected, g.came, g.above = g.left, 0, 0
 	}
 	for _, took := range syncs {
 		if g.sync == 0 {
@@ -170,4 +178,15 @@ func (g *gather) settle(released, n int, syncs []time.Duration) {
 		}
 		g.sync += (took - g.sync) / 8
 	}
+}
+
+// mayRise reports whether expected rises to left, which is higher. Up to an eighth more committers
+// must first prove steady. They may be background work that appends now and then: to wait for them
+// would gain little, and to miss them stalls all others. A pause does not hold for a load with more
+// than twice the committers.
+func (g *gather) mayRise() bool {
+	if g.left <= g.expected+g.expected/8 && g.above < gatherSteady {
+		return false
+	}
+	return g.left > 2*max(g.crowd, 2) || !time.Now().Before(g.resume)
 }

@@ -82,3 +82,51 @@ func TestCommitterThatMissesOneWaitIsStillExpected(t *testing.T) {
 		require.Equal(t, 1, g.expected, "two misses in a row")
 	})
 }
+
+func TestFewMoreCommittersAreExpectedOnceTheyAreSteady(t *testing.T) {
+	g := gather{expected: 64}
+	for range 2 * gatherSteady {
+		g.settle(64, 0, nil)
+		require.Equal(t, 64, g.expected, "one more in every other round")
+		g.settle(63, 0, nil)
+	}
+	for range gatherSteady {
+		g.settle(64, 0, nil)
+	}
+	require.Equal(t, 65, g.expected, "one more in each round")
+	g.settle(79, 0, nil)
+	require.Equal(t, 80, g.expected, "many more")
+}
+
+// slowWait lets all expected committers come, the last one late.
+func slowWait(g *gather, late time.Duration) {
+	others := g.expected - 1
+	g.begin()
+	pass(late)
+	g.end(others)
+	g.settle(others, 0, nil)
+}
+
+func TestLongGatheringSurvivesAShortStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{expected: 64, sync: gatherTime, credit: gatherCredit}
+		for range 10_000 {
+			slowWait(&g, 0)
+		}
+		slowWait(&g, 20*time.Millisecond)
+		require.Equal(t, 64, g.expected, "one stall")
+		slowWait(&g, 20*time.Millisecond)
+		require.Equal(t, 1, g.expected, "savings have a limit")
+	})
+}
+
+func TestPauseOfGatheringEndsForALargerLoad(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{expected: 8, left: 8}
+		slowWait(&g, time.Second)
+		g.settle(15, 0, nil)
+		require.Equal(t, 1, g.expected, "twice the committers")
+		g.settle(16, 0, nil)
+		require.Equal(t, 17, g.expected, "more than twice")
+	})
+}
