@@ -41,13 +41,13 @@ var diagram = []struct{ pkg, imports string }{
 	{"fuzz/mutants", ""},                            // runs tests of this module, but uses none of its code
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                         // must not share mistakes with package segment
-	{"wal/streams", "wal internal/streamop"},
+	{"wal/streams", "wal internal/streamop internal/spin"},
 	{"internal/streamop", "segment"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
 	{"wal", "wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
 	{"wal/internal/backup", "segment internal/vfs"},
-	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain segment"},
+	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
 	{"wal/internal/viewer", "wal/internal/chain recovery segment internal/vfs"},
@@ -56,6 +56,7 @@ var diagram = []struct{ pkg, imports string }{
 	{"internal/view", "segment"}, // for tests
 	{"segment", "index internal/unhash internal/vfs"},
 	{"index", ""},
+	{"internal/spin", ""},
 	{"internal/unhash", ""},
 	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
@@ -76,7 +77,7 @@ var diagram = []struct{ pkg, imports string }{
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
 	"os":              "internal/vfs/... internal/child internal/human internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
-	"sync":            "wal/... internal/vfs/... fuzz/... " + programs,
+	"sync":            "wal/... internal/spin internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -33,14 +34,14 @@ type Set struct {
 	// A goroutine holds order while it hands ops to the log, or reads them in a read-only set. The
 	// log may make it wait. It takes order before mu.
 	order struct {
-		sync.Mutex
+		spin.Mutex
 		queue
 		view
 	}
 
 	// No goroutine calls the file system while it holds mu.
 	mu struct {
-		sync.Mutex
+		spin.Mutex
 		table
 		journal journal
 		due     due

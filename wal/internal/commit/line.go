@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -67,7 +68,7 @@ type Line struct {
 
 	// No goroutine calls the file system while it holds the lock.
 	mu struct {
-		sync.Mutex
+		spin.Mutex
 		lead    *lead // nil: a goroutine has it
 		waiters waiters
 		notice  *waiter // the newest one that Done has made

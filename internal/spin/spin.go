@@ -1,0 +1,24 @@
+// Package spin has a mutex for short critical sections that many goroutines reach at once.
+package spin
+
+import "sync"
+
+// Mutex is a [sync.Mutex] that tries for a moment before it parks the goroutine.
+//
+// A sync.Mutex spins only while its processor has no other goroutine to run. After a group commit
+// each processor has many, and they all need the same lock. So they would park one after the
+// other, and a lock that is held for 0.2 µs would cost each of them two more switches.
+type Mutex struct{ sync.Mutex }
+
+// tries take a few microseconds.
+const tries = 2000
+
+// Lock locks m.
+func (m *Mutex) Lock() {
+	for range tries {
+		if m.TryLock() {
+			return
+		}
+	}
+	m.Mutex.Lock()
+}
