@@ -13,7 +13,7 @@ import (
 
 // Reclaim gives back space now, and returns when it has. It moves records until the dead bytes in
 // the log are about an eighth of the live ones. A program need not call it: the set reclaims space
-// by itself, once the dead bytes exceed the live ones.
+// by itself, once the dead bytes exceed the live ones by half a segment.
 //
 // If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
 // of the file system. No error loses a record.
@@ -61,12 +61,12 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		}
 	}
 	c := s.takeCensus()
-	n := c.dead()
+	n, slack := c.dead(), s.sizes.segment/2 // with it, most records of a young segment die unmoved
 	switch {
 	case full:
 		n = max(n, c.toLeave(c.live/4))
-	case c.toLeave(max(c.live, s.sizes.segment/2)) > n:
-		n = max(n, c.toLeave(c.live/2))
+	case c.toLeave(c.live+slack) > n:
+		n = max(n, c.toLeave(c.live/2+slack))
 	}
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {
 		return err
