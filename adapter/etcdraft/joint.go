@@ -132,7 +132,7 @@ func (s *Storage) planWhole(u Update) (step, error) {
 	if err := s.refusal(); err != nil {
 		return step{}, err
 	}
-	steps, err := plan(s.mu.accepted, u, s.limits)
+	steps, err := plan(make([]step, 0, 1), s.mu.accepted, u, s.limits)
 	if err != nil {
 		return step{}, err
 	}

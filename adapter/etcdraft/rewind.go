@@ -36,7 +36,7 @@ func (s *Storage) Rewind(index uint64, hard *pb.HardState, appState []byte) erro
 		hard = &pb.HardState{Term: new(st.term), Vote: new(st.vote), Commit: &commit}
 	}
 	st.commit, st.confSaved = st.snapshot, min(st.confSaved, index)
-	steps, err := plan(st, Update{HardState: hard, AppState: appState}, s.limits)
+	steps, err := plan(nil, st, Update{HardState: hard, AppState: appState}, s.limits)
 	if err != nil {
 		return err
 	}

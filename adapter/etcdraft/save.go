@@ -139,7 +139,7 @@ func (s *Storage) submitAndWait(change func() error) error {
 
 // accept queues u. After an error it has changed nothing. Requires mu.
 func (s *Storage) accept(u Update) error {
-	steps, err := plan(s.mu.accepted, u, s.limits)
+	steps, err := plan(make([]step, 0, 1), s.mu.accepted, u, s.limits)
 	for _, p := range steps {
 		if p.mustSync(&s.mu.accepted) {
 			s.queue(p)

@@ -93,8 +93,8 @@ func limitsOf(o *wal.Options) limits {
 	return limits{entry: min(record, step), step: step}
 }
 
-// plan checks u against the state st, and returns the steps that store it: at least one.
-func plan(st state, u Update, most limits) ([]step, error) {
+// plan checks u against the state st, and appends the steps that store it: at least one.
+func plan(steps []step, st state, u Update, most limits) ([]step, error) {
 	conf, app, err := u.values(&st)
 	if err != nil {
 		return nil, err
@@ -125,7 +125,6 @@ func plan(st state, u Update, most limits) ([]step, error) {
 		st.term, st.vote, commit = hard.GetTerm(), hard.GetVote(), hard.GetCommit()
 	}
 
-	var steps []step
 	for i, e := range entries {
 		size := int64(proto.Size(e))
 		if size > most.entry {
