@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"math/rand/v2"
 	"os"
 	"regexp"
@@ -25,6 +26,7 @@ type Table struct {
 	Unit    string   // of the results, such as "µs" or "commits/s". If it ends with "/s", more is better
 	Targets []string // the columns. The first one is compared with each of the others
 	Rows    []Row
+	Goal    float64 // how many times as fast as the best rival the first target should be; 0: there is no goal
 }
 
 // Row is one workload.
@@ -71,6 +73,7 @@ func (p Plan) Run(w io.Writer, tables ...Table) error {
 	err = fmt.Errorf("-run: no row matches %q", p.Rows)
 	for _, t := range tables {
 		head := fmt.Sprintf("\n| %s | %s |\n|---|%s\n", t.Unit, strings.Join(t.Targets, " | "), strings.Repeat("---|", len(t.Targets)))
+		goals := ""
 		for _, row := range t.Rows {
 			if !selected.MatchString(row.Name) {
 				continue
@@ -80,7 +83,10 @@ func (p Plan) Run(w io.Writer, tables ...Table) error {
 				return err
 			}
 			fmt.Fprintf(w, "%s| %s | %s |\n", head, row.Name, strings.Join(t.cells(results), " | "))
-			head = ""
+			head, goals = "", goals+t.goal(row, results)
+		}
+		if goals != "" {
+			fmt.Fprint(w, "\n", goals)
 		}
 	}
 	return err
@@ -116,15 +122,39 @@ func (t Table) cells(results [][]float64) []string {
 	for _, rival := range results[1:] {
 		ratios := make([]float64, len(rival))
 		for round, ours := range results[0] {
-			ratios[round] = rival[round] / ours
-			if strings.HasSuffix(t.Unit, "/s") {
-				ratios[round] = ours / rival[round]
-			}
+			ratios[round] = t.ratio(ours, rival[round])
 		}
 		cells = append(cells, fmt.Sprintf("%s (%.2f, %.2f to %.2f)",
 			number(Quantile(rival, 0.5)), Quantile(ratios, 0.5), Quantile(ratios, 0.25), Quantile(ratios, 0.75)))
 	}
 	return cells
+}
+
+// ratio returns how many times as fast as the rival we are.
+func (t Table) ratio(ours, rival float64) float64 {
+	if strings.HasSuffix(t.Unit, "/s") {
+		return ours / rival
+	}
+	return rival / ours
+}
+
+// goal returns a line that compares the first target with the best rival of each round.
+func (t Table) goal(row Row, results [][]float64) string {
+	if t.Goal == 0 {
+		return ""
+	}
+	ratios := make([]float64, len(results[0]))
+	for round, ours := range results[0] {
+		ratios[round] = math.Inf(1)
+		for _, rival := range results[1:] {
+			ratios[round] = min(ratios[round], t.ratio(ours, rival[round]))
+		}
+	}
+	median, verdict := Quantile(ratios, 0.5), "met"
+	if median < t.Goal {
+		verdict = "missed"
+	}
+	return fmt.Sprintf("%s: %.2f times the best rival, goal at least %g: %s\n", row.Name, median, t.Goal, verdict)
 }
 
 func number(x float64) string {
