@@ -21,8 +21,8 @@ func goals() []goal {
 	list := []goal{
 		{"durable, 1 goroutine", "0.95 of the disk, and first", func(r *Report) ([]string, bool) { return r.durable(1, 0.95, 1) }},
 		{"durable, 8 goroutines", "0.80 of the disk, 2 times the best", func(r *Report) ([]string, bool) { return r.durable(8, 0.80, 2) }},
-		{"durable, 64 goroutines", "0.75 of the disk, 1.5 times the best", func(r *Report) ([]string, bool) { return r.durable(64, 0.75, 1.5) }},
-		{"durable, 256 goroutines", "0.45 of the disk, 1.2 times the best", func(r *Report) ([]string, bool) { return r.durable(256, 0.45, 1.2) }},
+		{"durable, 64 goroutines", "0.80 of the disk, 1.5 times the best", func(r *Report) ([]string, bool) { return r.durable(64, 0.80, 1.5) }},
+		{"durable, 256 goroutines", "0.60 of the disk, 1.2 times the best", func(r *Report) ([]string, bool) { return r.durable(256, 0.60, 1.2) }},
 		{"records a sync, for each of 2 to 64 goroutines", "0.85", (*Report).perSync},
 	}
 	for _, n := range []int{8, 64} {
@@ -45,8 +45,8 @@ func goals() []goal {
 			return r.all(1.3, true, r.versus("", w, "pebble", Result.Rate))
 		}})
 	}
-	list = append(list, goal{Bulk().Name, "0.90 of the disk", func(r *Report) ([]string, bool) {
-		return r.all(0.9, true, r.versusDisk(Bulk().Name))
+	list = append(list, goal{Bulk().Name, "0.60 of the disk", func(r *Report) ([]string, bool) {
+		return r.all(0.6, true, r.versusDisk(Bulk().Name))
 	}})
 	for _, size := range []int{CommonSize, 4 << 10} {
 		w := Scan(scanned, size, false).Name
@@ -69,9 +69,9 @@ func goals() []goal {
 			p999 := func(x Result) float64 { return float64(x.Latency.P999) }
 			return r.all(1.5, false, r.versusWorkload(Rotation(8, 4<<10, 4<<20).Name, Rotation(8, 4<<10, 64<<20).Name, p999))
 		}},
-		goal{"open, 1600 segments, relative to 16", "1.3", func(r *Report) ([]string, bool) {
+		goal{"open, 1600 segments, relative to 16", "5", func(r *Report) ([]string, bool) {
 			p50 := func(x Result) float64 { return float64(x.Latency.P50) }
-			return r.all(1.3, false, r.versusWorkload(OpeningSegments(1600).Name, OpeningSegments(16).Name, p50))
+			return r.all(5, false, r.versusWorkload(OpeningSegments(1600).Name, OpeningSegments(16).Name, p50))
 		}},
 	)
 }

@@ -85,8 +85,8 @@ func TestGoalsAreToldForEachWayOfUse(t *testing.T) {
 	}
 	var b bytes.Buffer
 	require.NoError(t, r.Goals(&b))
-	require.Regexp(t, `durable, 64 goroutines +0\.75 of the disk, 1\.5 times the best +1\.00 of the disk, 1\.00 times the best +missed`, b.String())
-	require.Regexp(t, `durable, 64 goroutines \(truncated\) +0\.75 of the disk, 1\.5 times the best +3\.00 of the disk, 3\.00 times the best +met`, b.String())
+	require.Regexp(t, `durable, 64 goroutines +0\.80 of the disk, 1\.5 times the best +1\.00 of the disk, 1\.00 times the best +missed`, b.String())
+	require.Regexp(t, `durable, 64 goroutines \(truncated\) +0\.80 of the disk, 1\.5 times the best +3\.00 of the disk, 3\.00 times the best +met`, b.String())
 	require.NotRegexp(t, `scan.*truncated`, b.String())
 }
 

@@ -22,7 +22,8 @@ func judge(what, goal string, met bool, format string, figures ...any) verdict {
 // does.
 func (r *Report) streamGoals(w io.Writer) error {
 	judges := map[string]func(Measured) []verdict{
-		streamAppends: appendGoals, streamReclaim: reclaimGoals, streamFootprint: footprintGoals, streamOpen: openGoals}
+		streamAppends: appendGoals, streamSeparate: separateGoals, streamReclaim: reclaimGoals,
+		streamFootprint: footprintGoals, streamOpen: openGoals}
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	for _, m := range r.Measured {
 		if goals := judges[m.Workload]; goals != nil && len(m.Rounds) > 0 {
@@ -65,13 +66,18 @@ func appendGoals(m Measured) (list []verdict) {
 		v := m.relative(name, oneLog, Result.Rate)
 		list = append(list, judge(name+", to one log", "0.80", v >= 0.8, "%.2f", v))
 	}
+	v := m.of(thousand, allocs)
+	return append(list, judge("allocations of an append", "0", v < 1, "%d, rounded down from %.2f; one log has %.2f", int(v), v, m.of(oneLog, allocs)))
+}
+
+// separateGoals also gives the ratio of one plain log, which streams cannot exceed.
+func separateGoals(m Measured) []verdict {
 	v := m.relative(thousand, aLogEach, Result.Rate)
-	each := judge(thousand+", to a log each", "15", v >= 15, "%.1f", v)
+	each := judge(thousand+", to a log each", "15", v >= 15, "%.1f; one log has %.1f", v, m.relative(oneLog, aLogEach, Result.Rate))
 	if why := m.Left[aLogEach]; why != "" {
 		each.measured, each.mark = why, "not measured"
 	}
-	v = m.of(thousand, allocs)
-	return append(list, each, judge("allocations of an append", "0", v < 1, "%d, rounded down from %.2f; one log has %.2f", int(v), v, m.of(oneLog, allocs)))
+	return []verdict{each}
 }
 
 func mib(bytes int64) float64 { return float64(bytes) / (1 << 20) }

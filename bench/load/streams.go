@@ -19,6 +19,7 @@ const writers = 64
 // The names of the workloads of [Streams], and of their targets.
 const (
 	streamAppends   = "streams, appends"
+	streamSeparate  = "streams, and a log each"
 	streamReclaim   = "streams, reclaiming"
 	streamFootprint = "streams, footprint"
 	streamOpen      = "streams, open"
@@ -60,11 +61,15 @@ func streamsBy(part int) []Workload {
 	dropping := func(name string, history int) Target {
 		return shape{streams: n, idle: true, keep: 32, history: history}.target(name)
 	}
+	// A log fills its next segment with zeros. With small segments, each turn has its share of that.
+	small, appends := Options{SegmentSize: 4 << 20 / int64(part)}, Durable(writers, CommonSize).Run
 	return []Workload{
-		{Name: streamAppends, Run: Durable(writers, CommonSize).Run, Rounds: 15, For: 150 * time.Millisecond,
-			Targets: append(targets, logEach(aLogEach, n)), StaysOpen: true}, // to create and remove 1,000 logs takes seconds
-		{Name: streamReclaim, Run: reclaiming, Rounds: 5, For: 500 * time.Millisecond,
-			Targets: []Target{truncated, plain, dropping(thousand, 1)}, Options: Options{SegmentSize: 4 << 20 / int64(part)}},
+		{Name: streamAppends, Run: appends, Rounds: 25, For: 200 * time.Millisecond, Targets: targets, Options: small, StaysOpen: true},
+		// These are apart, since 1,000 logs go on writing after their turn. To create and remove them takes seconds.
+		{Name: streamSeparate, Run: appends, Rounds: 7, For: 500 * time.Millisecond, Options: small, StaysOpen: true,
+			Targets: []Target{plain, shape{streams: n}.target(thousand), logEach(aLogEach, n)}},
+		{Name: streamReclaim, Run: reclaiming, Rounds: 9, For: 500 * time.Millisecond,
+			Targets: []Target{truncated, plain, dropping(thousand, 1)}, Options: small},
 		{Name: streamFootprint, Run: footprint, Rounds: 1, For: time.Second,
 			Targets: []Target{shape{streams: 10 * n}.target(tenThousand)}},
 		{Name: streamOpen, Run: openingSet, Rounds: 3, For: 100 * time.Millisecond,

@@ -36,9 +36,9 @@ func TestARunOfStreamsPrintsEveryGoal(t *testing.T) {
 	for _, m := range rep.Measured {
 		require.Empty(t, m.Left, m.Workload)
 	}
-	reclaimed := rep.Measured[1].Rounds[0].Results[thousand].Set
+	reclaimed := rep.Measured[2].Rounds[0].Results[thousand].Set
 	require.Greater(t, reclaimed.Peak, reclaimed.Live)
-	opened := rep.Measured[3].Rounds[0].Results
+	opened := rep.Measured[4].Rounds[0].Results
 	require.Equal(t, opened[writtenOnce].Set.Live, opened[writtenOften].Set.Live)
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestARunOfStreamsPrintsEveryGoal(t *testing.T) {
 
 func TestReclaimingFailsIfTheSetMovesNothing(t *testing.T) {
 	t.Parallel()
-	w := streamsBy(100)[1]
+	w := streamsBy(100)[2]
 	w.Targets = []Target{shape{streams: 2}.target(thousand)}
 	_, err := Run(Plan{Dir: t.TempDir(), Workloads: []Workload{w}, Rounds: 1, For: time.Millisecond})
 	require.ErrorContains(t, err, "has moved 0 records")
@@ -55,7 +55,7 @@ func TestReclaimingFailsIfTheSetMovesNothing(t *testing.T) {
 
 func TestALogEachIsLeftOutWithoutDescriptors(t *testing.T) {
 	t.Parallel()
-	w, opened := streamsBy(100)[0], 0
+	w, opened := streamsBy(100)[1], 0
 	open := w.Targets[0].Open
 	w.Targets[0].Open = func(dir string, o Options) (Log, error) { opened++; return open(dir, o) }
 	w.Targets[len(w.Targets)-1].Open = func(string, Options) (Log, error) { return nil, fmt.Errorf("%w: raise it", errDescriptors) }
@@ -89,6 +89,7 @@ func atTheGoals(worse float64) *Report {
 	}
 	return &Report{Measured: []Measured{
 		{Workload: streamAppends, Rounds: rounds(appends)},
+		{Workload: streamSeparate, Rounds: rounds(appends)},
 		{Workload: streamReclaim, Rounds: rounds(reclaim(1000), reclaim(3400*worse), reclaim(1000))},
 		{Workload: streamFootprint, Rounds: rounds(map[string]Result{
 			tenThousand: {Set: SetResult{Descriptors: int(8.99 * worse), PerStream: 1024 * worse, PerRecord: 24 * worse}}})},
