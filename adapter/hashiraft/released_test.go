@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
 	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 func releasedEntry(index uint64) *raft.Log {
@@ -36,34 +37,54 @@ func TestReleasedStoresOpenWhole(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := sample.Unpack(t, name, checksum)
-			number := func(n uint64, err error) uint64 {
-				require.NoError(t, err)
-				return n
-			}
 			for round := range uint64(2) { // the second round finds the writes of the first
-				last, commit, term := 60+round, 57+round, 4+round
 				s, err := hashiraft.Open(dir, nil, nil)
 				require.NoError(t, err)
 				defer s.Close()
-				require.Equal(t, []uint64{15, last, commit}, []uint64{number(s.FirstIndex()), number(s.LastIndex()), number(s.GetCommitIndex())})
-				for i := uint64(15); i <= last; i++ {
-					got := new(raft.Log)
-					require.NoError(t, s.GetLog(i, got))
-					require.Equal(t, releasedEntry(i), got)
-				}
-				require.Equal(t, term, number(s.GetUint64([]byte("CurrentTerm"))))
-				require.Equal(t, uint64(3), number(s.GetUint64([]byte("LastVoteTerm"))))
-				for key, want := range map[string][]byte{"LastVoteCand": []byte("node-b"), "empty": {}, "removed": nil} {
-					got, err := s.Get([]byte(key))
-					require.NoError(t, err)
-					require.Equal(t, want, got, key)
-				}
-
-				require.NoError(t, s.SetUint64([]byte("CurrentTerm"), term+1))
-				require.NoError(t, s.StageCommitIndex(commit+1))
-				require.NoError(t, s.StoreLog(releasedEntry(last+1)))
+				checkReleased(t, s, round)
 				require.NoError(t, s.Close())
 			}
 		})
 	}
+}
+
+// The sample has such a store in a set. Its writer got SIGKILL.
+func TestReleasedStreamOpensWhole(t *testing.T) {
+	dir := sample.Unpack(t, "eea053c-stream", "ab3e8d3eccfac2014d6afd154351f55a1eb88112ced30fe8de0f4615ee592b74")
+	for round := range uint64(2) {
+		set, err := streams.Open(dir, nil)
+		require.NoError(t, err)
+		defer set.Close()
+		s, err := hashiraft.OpenStream(set, "group", nil, &hashiraft.StreamOptions{MustExist: true})
+		require.NoError(t, err)
+		checkReleased(t, s, round)
+		require.NoError(t, s.Close())
+		require.NoError(t, set.Close())
+	}
+}
+
+// checkReleased compares s with a sample after that many rounds of writes, and makes the next one.
+func checkReleased(t *testing.T, s *hashiraft.Store, round uint64) {
+	number := func(n uint64, err error) uint64 {
+		require.NoError(t, err)
+		return n
+	}
+	last, commit, term := 60+round, 57+round, 4+round
+	require.Equal(t, []uint64{15, last, commit}, []uint64{number(s.FirstIndex()), number(s.LastIndex()), number(s.GetCommitIndex())})
+	for i := uint64(15); i <= last; i++ {
+		got := new(raft.Log)
+		require.NoError(t, s.GetLog(i, got))
+		require.Equal(t, releasedEntry(i), got)
+	}
+	require.Equal(t, term, number(s.GetUint64([]byte("CurrentTerm"))))
+	require.Equal(t, uint64(3), number(s.GetUint64([]byte("LastVoteTerm"))))
+	for key, want := range map[string][]byte{"LastVoteCand": []byte("node-b"), "empty": {}, "removed": nil} {
+		got, err := s.Get([]byte(key))
+		require.NoError(t, err)
+		require.Equal(t, want, got, key)
+	}
+
+	require.NoError(t, s.SetUint64([]byte("CurrentTerm"), term+1))
+	require.NoError(t, s.StageCommitIndex(commit+1))
+	require.NoError(t, s.StoreLog(releasedEntry(last+1)))
 }
