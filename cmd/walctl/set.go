@@ -56,7 +56,21 @@ func (t *tool) refuseSet(command, dir, harm string) error {
 // adapter knows which of them belong to one state of the set.
 func (t *tool) hasGroupSnapshots(dir string) bool {
 	names, _ := t.fsys.List(dir) // the command reports that error when it reads the log
-	return slices.ContainsFunc(names, raftfile.IsGroupName) && t.isSet(dir, nil)
+	if slices.ContainsFunc(names, raftfile.IsGroupName) {
+		return t.isSet(dir, nil)
+	}
+	if !t.isSet(dir, nil) {
+		return false
+	}
+	set, err := t.openSet(dir, readOnly) // the files may be missing
+	if err != nil {
+		return false
+	}
+	defer set.Close()
+	return slices.ContainsFunc(set.Streams(), func(st *streams.Stream) bool {
+		_, named := raftfile.NamedByGroup(st.Meta())
+		return named
+	})
 }
 
 // refuseGroups returns an error if a copy of the set in dir would lack snapshot files.
@@ -96,11 +110,10 @@ func (t *tool) openStream(dir, name string) (*streams.Set, *streams.Stream, erro
 	} else if err != nil {
 		return nil, nil, t.notOpen(dir, err)
 	}
-	st, err := set.Stream(name)
-	if unquoted, qerr := strconv.Unquote(name); qerr == nil && errors.Is(err, fs.ErrNotExist) {
+	if unquoted, err := strconv.Unquote(name); err == nil && name[0] == '"' {
 		name = unquoted
-		st, err = set.Stream(name)
 	}
+	st, err := set.Stream(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s has no stream %q: \"walctl ls\" lists the streams", dir, name)
 	}

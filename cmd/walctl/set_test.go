@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -191,6 +192,60 @@ func TestSetComesBackAfterDamageInItsNewestSegment(t *testing.T) {
 	})
 }
 
+// TestNoLossIsAcceptedThatRecoverAvoids damages the opening of a segment, which hides all its records.
+func TestNoLossIsAcceptedThatRecoverAvoids(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys, _ := smallSet(t)
+		b := read(t, fsys, path(1))
+		b[segment.HeaderSize+45] ^= 0xff
+		write(t, fsys, path(1), b)
+		for _, args := range [][]string{{"verify", dir}, {"repair", "-search", "1", "-accept-lost-changes", dir}} {
+			r := walctl(fsys, "", args...)
+			require.Equal(t, exitCorrupt, r.exit, r.out)
+			require.Contains(t, r.out, "walctl recover")
+			require.NotContains(t, r.out, "-accept-lost-changes")
+		}
+		walctl(fsys, walctl(fsys, "", "recover", dir, "-").out, "import", "-", "new")
+		require.Equal(t, wholeSet, streamsIn(t, fsys, "new"))
+	})
+}
+
+func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
+	const ( // as in a released sample of adapter/etcdraft
+		meta = "etcdraft/g1\n\x07\x00\x00\x00\x00\x00\x00\x00\x00\x05\x029\x13\x01<\x04<\x1e\x00\x00\x00"
+		name = dir + "/snapshot-00000000000000000030-7"
+		file = "etcdraft snapshot/1\n\x0e\x0a\x08\x08\x01\x08\x02\x08\x03\x10\x04\x10\x1e\x18\x02state 30\xc8\x9f\x94\xfb"
+	)
+	fsys := vfs.NewMem()
+	set := openSetIn(t, fsys, dir)
+	require.NoError(t, must(set.Create("east", 1)).SetMeta([]byte(meta)))
+	require.NoError(t, set.Close())
+	refused := func(why string) {
+		for _, command := range []string{"verify", "repair"} {
+			r := walctl(fsys, "", command, dir)
+			require.Equal(t, exitCorrupt, r.exit, r.out)
+			require.Regexp(t, `Group "east": .*30-7: .* is `+why, r.out)
+		}
+		require.Contains(t, walctl(fsys, "", "backup", dir, "copy").errors, "Groups.Checkpoint")
+	}
+	refused("missing")
+	write(t, fsys, name, []byte(strings.Replace(file, "state", "stale", 1)))
+	refused("damaged")
+	write(t, fsys, name, []byte(file))
+	require.Equal(t, exitSound, walctl(fsys, "", "verify", dir).exit)
+}
+
+func TestQuotedNameMeansTheStreamThatIsPrintedSo(t *testing.T) {
+	fsys := vfs.NewMem()
+	set := openSetIn(t, fsys, dir)
+	appendTo(must(set.Create(`east`, 1)), "plain")
+	appendTo(must(set.Create(`"east"`, 1)), "quoted")
+	require.NoError(t, set.Close())
+	for name, want := range map[string]string{`east`: "plain", `"east"`: "plain", `"\"east\""`: "quoted"} {
+		require.Equal(t, want, walctl(fsys, "", "cat", "-stream", name, dir, "1").out, name)
+	}
+}
+
 // TestImportedSetNeverHidesALoss loses each segment, and cuts an export after each line. The new set
 // must be whole or be called corrupt, and must open after repair.
 func TestImportedSetNeverHidesALoss(t *testing.T) {
@@ -245,7 +300,7 @@ func followAdvice(t *testing.T, fsys *vfs.Mem, dir, damage string) {
 	walctl(fsys, "", "repair", "-search", "1", dir)
 	r := walctl(fsys, "", "verify", dir)
 	damage += "\n" + r.out + r.errors
-	if !strings.Contains(r.out, "Open refuses") {
+	if !strings.Contains(r.out, "Open refuses") && !strings.Contains(r.out, "hides records") {
 		require.NotEqual(t, exitError, r.exit, damage)
 		got := streamsIn(t, fsys, dir)
 		if strings.Contains(r.out, "lost in stream") {
@@ -255,8 +310,10 @@ func followAdvice(t *testing.T, fsys *vfs.Mem, dir, damage string) {
 		}
 		return
 	}
-	_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys.Clone()}})
-	require.ErrorIs(t, err, wal.ErrCorrupt, damage)
+	if strings.Contains(r.out, "Open refuses") {
+		_, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: fsys.Clone()}})
+		require.ErrorIs(t, err, wal.ErrCorrupt, damage)
+	}
 	if strings.Contains(r.out, "-accept-lost-changes") {
 		require.Equal(t, exitSound, walctl(fsys, "", "repair", "-accept-lost-changes", dir).exit, damage)
 		streamsIn(t, fsys, dir)

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -19,6 +20,9 @@ type setCheck struct {
 	accepts bool  // Open succeeds with AcceptLoss; the other fields then describe that result
 	costs   []costLine
 	lost    segment.LSN // records in costs
+	hidden  bool        // something is lost, and recover reads records that the log cannot
+
+	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
 }
 
 type costLine struct {
@@ -60,22 +64,52 @@ func (t *tool) checkSet(cfg recovery.Config) (*setCheck, error) {
 				c.lost += p.last - p.lsn + 1
 			}
 		}
+		var damage *snapshotError
+		if err := checkGroupSnapshot(cfg, st); errors.As(err, &damage) {
+			c.snapshots = append(c.snapshots, fmt.Sprintf("Group %q: %v. Restore the file from a backup, "+
+				"or let the node join that group again as a new node.", st.Name(), damage))
+		} else if err != nil {
+			return nil, err
+		}
 	}
-	return c, nil
+	if c.refusal != nil || c.lost > 0 {
+		c.hidden = t.hidesRecords(cfg, set.Log())
+	}
+	return c, t.ctx.Err()
 }
 
-// isWhole reports whether the set opens and every record can be read.
-func (c *setCheck) isWhole() bool { return c.refusal == nil && c.lost == 0 }
+// hidesRecords reports whether log cannot read a record that is whole, as after damage to the head of
+// its segment.
+func (t *tool) hidesRecords(cfg recovery.Config, log *wal.Log) bool {
+	var buf []byte
+	for p, err := range recovery.Rescue(cfg) {
+		if err != nil || t.ctx.Err() != nil {
+			break
+		}
+		if p.Kind != recovery.PieceRecord {
+			continue
+		}
+		if buf, err = log.Read(p.LSN, buf[:0]); errors.Is(err, segment.ErrCorrupt) {
+			return true
+		}
+	}
+	return false
+}
+
+// isWhole reports whether the set opens and every record and snapshot can be read.
+func (c *setCheck) isWhole() bool { return c.refusal == nil && c.lost == 0 && c.snapshots == nil }
 
 // verdict says in a sentence what damage has cost.
 func (c *setCheck) verdict() string {
 	switch {
-	case c.accepts:
+	case c.accepts && !c.hidden:
 		return "a change of the set of streams is lost, and Open refuses the set"
 	case c.refusal != nil:
 		return "the set of streams is damaged, and Open refuses it"
 	case c.lost > 0:
 		return fmt.Sprintf("%s of the streams cannot be read", count(c.lost, "record"))
+	case c.snapshots != nil:
+		return fmt.Sprintf("%s of raft groups cannot be read", count(len(c.snapshots), "snapshot"))
 	}
 	return "the log is damaged, but no stream has lost anything"
 }
@@ -88,14 +122,22 @@ const (
 
 // advice says what Open does with the damaged set in dir, and what the operator can do.
 func (c *setCheck) advice(dir string) []string {
-	dir = quoted(dir)
+	if c.refusal == nil && c.lost == 0 && c.snapshots != nil {
+		return c.snapshots
+	}
+	return append(c.adviceForRecords(quoted(dir)), c.snapshots...)
+}
+
+func (c *setCheck) adviceForRecords(dir string) []string {
 	switch {
-	case c.accepts:
+	case c.accepts && !c.hidden:
 		return []string{
 			fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. If you have a backup or a replica, restore the set from that.", count(c.stats.LostChanges, "change")),
 			"To go on without: walctl repair -accept-lost-changes " + dir, lostMeans}
 	case c.refusal != nil:
 		return []string{"Open refuses this set and changes nothing: " + plain(c.refusal), "To keep all that can be read: " + fmt.Sprintf(betterWay, dir) + "."}
+	case c.hidden:
+		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + fmt.Sprintf(betterWay, dir) + "."}
 	case c.lost > 0:
 		return []string{"Open succeeds, and all other records of the streams can be read. Restore the lost ones from a backup or a replica, or let the program truncate them."}
 	}
@@ -147,7 +189,7 @@ func (r *repairer) reportSet(cfg recovery.Config, line repairedLine) (int, error
 	if line.Whole = line.Whole && c.isWhole(); line.Whole {
 		return exitSound, r.put(line)
 	}
-	if !c.accepts || !r.acceptChanges {
+	if !c.accepts || c.hidden || !r.acceptChanges {
 		line.Result, line.advice = c.verdict(), c.advice(r.dir)
 		return exitCorrupt, r.put(line)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 )
 
 // snapshotFile is the snapshot that the meta of an etcdraft node names. It stays readable until
@@ -96,6 +97,24 @@ func checkSnapshot(cfg recovery.Config, plan *recovery.Plan) error {
 	}
 	defer f.close()
 	return f.verify(io.Discard)
+}
+
+// checkGroupSnapshot is checkSnapshot for a stream. A running node may replace the file meanwhile.
+func checkGroupSnapshot(cfg recovery.Config, st *streams.Stream) (err error) {
+	for tried := ""; ; {
+		name, ok := raftfile.NamedByGroup(st.Meta())
+		if !ok {
+			return nil
+		}
+		if name == tried {
+			return err
+		}
+		f := openNamed(cfg, name)
+		tried, err = name, f.verify(io.Discard)
+		if f.close(); err == nil {
+			return nil
+		}
+	}
 }
 
 // snapshotAdvice says what to do about the snapshot file at path.

@@ -68,13 +68,13 @@ func (s *Set) rootOf(meta []byte, last LSN) (streamop.Root, error) {
 	case errors.Is(err, streamop.ErrMalformed):
 		err = s.corrupt(0, "the meta: "+err.Error())
 	case err == nil && max(root.Recap, root.Covered-1) > last:
-		err = s.corrupt(last+1, fmt.Sprintf("the log ends before the records that its meta names: %+v", root))
+		err = s.corrupt(last+1, fmt.Sprintf("the log ends before position %d, which its meta names", max(root.Recap, root.Covered-1)))
 	}
 	return root, err
 }
 
 func noCopy(damage error) error {
-	return fmt.Errorf("no copy of a change can be read, and it may be a truncation: run walctl repair, "+
+	return fmt.Errorf("no copy of a change can be read, and it may be a truncation: run walctl verify, "+
 		"restore a copy, or set Options.AcceptLoss: %w", damage)
 }
 

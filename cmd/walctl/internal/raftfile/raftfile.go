@@ -20,6 +20,7 @@ import (
 
 const (
 	metaLine     = "etcdraft/1\n"
+	groupLine    = "etcdraft/g1\n"
 	snapshotLine = "etcdraft snapshot/1\n"
 
 	maxHead = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
@@ -50,6 +51,20 @@ func Named(meta []byte) (file string, ok bool) {
 	return nameOf(st.snapshot), true
 }
 
+// NamedByGroup is [Named] for the meta of a stream. ok is also false if the meta itself has the
+// snapshot.
+func NamedByGroup(meta []byte) (file string, ok bool) {
+	const number = 8 // bytes. The size of a snapshot in the meta follows
+	rest, ok := bytes.CutPrefix(meta, []byte(groupLine))
+	if !ok || len(rest) <= number || rest[number] != 0 {
+		return "", false
+	}
+	if file, ok = Named(append([]byte(metaLine), rest[number+1:]...)); !ok {
+		return "", false
+	}
+	return fmt.Sprint(file, "-", binary.LittleEndian.Uint64(rest)), true
+}
+
 // CheckEntries returns an error if meta is one of etcdraft, and its node refuses a log with the
 // records from first to last.
 func CheckEntries(meta []byte, first, last segment.LSN) error {
@@ -76,8 +91,8 @@ func IsGroupName(name string) bool {
 func nameOf(index uint64) string { return fmt.Sprintf("snapshot-%020d", index) }
 
 // Verify reads r to its end, and checks that it is the whole snapshot file with that name. name is
-// a result of [Named]. If the bytes are wrong, the error is [segment.ErrCorrupt]. Any other error
-// comes from r.
+// a result of [Named] or [NamedByGroup]. If the bytes are wrong, the error is [segment.ErrCorrupt].
+// Any other error comes from r.
 func Verify(name string, r io.Reader) error {
 	in := bufio.NewReaderSize(r, maxHead)
 	head, err := in.Peek(maxHead)
@@ -97,7 +112,7 @@ func Verify(name string, r io.Reader) error {
 		return err
 	case end < 0 || crc32.Update(checksum, castagnoli, head[:end]) != binary.LittleEndian.Uint32(head[end:]):
 		return fmt.Errorf("%w: %s: checksum mismatch", segment.ErrCorrupt, name)
-	case nameOf(index) != name:
+	case !strings.HasPrefix(name, nameOf(index)):
 		return fmt.Errorf("%w: %s has other content than its name says", segment.ErrCorrupt, name)
 	}
 	return nil

@@ -39,6 +39,23 @@ func TestNamed(t *testing.T) {
 	}
 }
 
+func TestNamedByGroup(t *testing.T) {
+	const group = "etcdraft/g1\n\x13\xbc\f\xd2\xc2\xca\x06\xa8"
+	numbers := meta[len(metaLine):]
+	for meta, want := range map[string]string{
+		group + "\x00" + numbers:         name + "-12107587586328673299",
+		group + "\x01x" + numbers:        "",
+		group + "\x00" + numbers[:8]:     "",
+		group + string(make([]byte, 13)): "",
+		group:                            "",
+		meta:                             "",
+	} {
+		got, ok := NamedByGroup([]byte(meta))
+		require.Equal(t, want, got, "%q", meta)
+		require.Equal(t, want != "", ok)
+	}
+}
+
 func TestCheckEntries(t *testing.T) {
 	for _, first := range []segment.LSN{1, 20, 30} { // a Compact may have ended before it wrote the meta
 		require.NoError(t, CheckEntries([]byte(meta), first, 60))
@@ -88,6 +105,8 @@ func FuzzVerify(f *testing.F) {
 		if got, ok := Named(b); ok {
 			require.Len(t, got, len(name))
 		}
+		got, ok := NamedByGroup(append([]byte(groupLine), b...))
+		require.Equal(t, ok, IsGroupName(got))
 		b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 		require.Equal(t, indexIn(b) == 30, Verify(name, bytes.NewReader(b)) == nil)
 	})
