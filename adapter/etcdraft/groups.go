@@ -77,7 +77,8 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 }
 
 // Create creates an empty storage for each name, and returns once that is durable. It takes one
-// sync, and creates all of them or none. A name is any string of 1 to 255 bytes.
+// sync, and creates all of them or none. A name is any string of 1 to 255 bytes, and
+// counts once if it is repeated.
 //
 // If a group has one of the names, the error is fs.ErrExist. The other errors are those of
 // [streams.Set.Create].

@@ -222,6 +222,7 @@ func TestBadCallsOfGroups(t *testing.T) {
 	require.ErrorIs(t, errOf(etcdraft.OpenGroups(dir, on(d))), wal.ErrLocked)
 	require.NoError(t, g.Close())
 	require.ErrorIs(t, errOf(etcdraft.Open(dir, on(d))), etcdraft.ErrForeign)
+	require.ErrorContains(t, errOf(etcdraft.Open(dir, on(d))), "use OpenGroups")
 
 	o := on(d)
 	o.Log.Sync = wal.SyncNone

@@ -17,6 +17,7 @@ const (
 	metaName  = "etcdraft/"
 	metaLine  = metaName + "1\n"
 	groupLine = metaName + "g1\n" // in the place of metaLine, for one of Groups
+	metaOfSet = "tmstream"        // begins the meta of the log of a set
 
 	// In bytes.
 	maxConfState = 2 << 10                               // at least 180 members
@@ -92,12 +93,15 @@ func decodeState(meta []byte) (state, error) {
 	if head, isGroup := bytes.CutPrefix(meta, []byte(groupLine)); isGroup {
 		rest, ok = st.decodeGroup(head), true
 	}
+	if bytes.HasPrefix(meta, []byte(metaOfSet)) {
+		return state{}, fmt.Errorf("%w: it is a set of streams: use OpenGroups", ErrForeign)
+	}
 	if !ok {
 		kind := ErrForeign
 		if bytes.HasPrefix(meta, []byte(metaName)) {
 			kind = wal.ErrVersion
 		}
-		return state{}, fmt.Errorf("%w: the meta begins with %.16q, want %q", kind, meta, metaLine)
+		return state{}, fmt.Errorf("%w: the meta begins with %.16q, want %q or %q", kind, meta, metaLine, groupLine)
 	}
 	next := func() uint64 {
 		number, size := binary.Uvarint(rest)
