@@ -13,7 +13,7 @@ import (
 
 // Reclaim gives back space now, and returns when it has. It moves records until the dead bytes in
 // the log are about an eighth of the live ones. A program need not call it: the set reclaims space
-// by itself, once the dead bytes exceed the live ones by half a segment.
+// by itself, once the dead bytes exceed a segment and three quarters of the live ones.
 //
 // If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
 // of the file system. No error loses a record.
@@ -61,12 +61,12 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		}
 	}
 	c := s.takeCensus()
-	n, slack := c.dead(), s.sizes.segment/2 // with it, most records of a young segment die unmoved
+	n, segment := c.dead(), s.sizes.segment
 	switch {
 	case full:
 		n = max(n, c.toLeave(c.live/4))
-	case c.toLeave(c.live+slack) > n:
-		n = max(n, c.toLeave(c.live/2+slack))
+	case c.toLeave(max(c.live*3/4, segment)) > n: // earlier, it would move records that are about to die
+		n = max(n, c.toLeave(max(c.live/2, segment*3/4)))
 	}
 	if err := s.dropSegments(ctx, &c, n, false); err != nil {
 		return err

@@ -39,7 +39,7 @@ func TestSpaceComesBackByItself(t *testing.T) {
 		require.Equal(t, int64(1540), stats.Records)
 		require.LessOrEqual(t, peak, 3*stats.Bytes+4*segment, "bytes on the disk")
 		require.Greater(t, stats.MovedBytes, uint64(stats.Bytes))
-		require.Less(t, stats.MovedBytes, uint64(5<<19), "bytes moved")
+		require.Less(t, stats.MovedBytes, uint64(3<<20), "bytes moved")
 		require.True(t, strings.HasPrefix(w.reopen().text(), idle+"; x"))
 	})
 }
