@@ -96,7 +96,7 @@ type Part struct {
 
 	first, front, back, restart LSN
 
-	creates, hasMeta, truncates, restarts, deletes bool
+	creates, hasMeta, truncates, restarts, deletes, kept bool
 
 	// Set by an append.
 	id  uint64
@@ -137,6 +137,10 @@ func (p *Part) TruncateFront(first LSN) { p.front = first }
 // Delete deletes the stream, as [Stream.Delete] does.
 func (p *Part) Delete() { p.deletes = true }
 
+// UseKeptSpace lets a batch without records take all the space of KeepFree, as a truncation may.
+// Otherwise metas get a quarter of it. Use it for a meta that a truncation needs first.
+func (p *Part) UseKeptSpace() { p.kept = true }
+
 // Len returns the number of records in p.
 func (p *Part) Len() int { return len(p.ends) }
 
@@ -146,13 +150,7 @@ func (p *Part) First() LSN { return p.got }
 
 // AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
 // are those of the methods of Stream that make these changes. They name the stream that refused.
-func (s *Set) AppendBatch(b *Batch) error {
-	p, err := s.submitParts(b.parts, waiting)
-	if err != nil {
-		return err
-	}
-	return s.applyAfter(p.waitVisible())
-}
+func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, false) }
 
 // AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
 // done when all earlier appends are done. If the log loses the batch, all its streams refuse
@@ -160,20 +158,31 @@ func (s *Set) AppendBatch(b *Batch) error {
 func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) { return s.submitParts(b.parts, async) }
 
 // change makes the changes of p, and returns once they are durable.
-func (s *Set) change(p *Part) error {
-	pending, err := s.submitParts([]*Part{p}, waiting)
-	if err != nil {
-		return err
+func (s *Set) change(p *Part) error { return s.submitAndWait([]*Part{p}, true) }
+
+// submitAndWait returns once the changes are visible, or durable. It repeats those that may take the
+// space of KeepFree, since the log drops them too if an earlier append does not fit.
+func (s *Set) submitAndWait(parts []*Part, durable bool) error {
+	const most = 8 // attempts
+	for attempts := 1; ; attempts++ {
+		p, err := s.submitParts(parts, waiting)
+		switch {
+		case err != nil:
+			return err
+		case durable:
+			err = p.Wait(context.Background())
+		default:
+			err = p.waitVisible()
+		}
+		s.lock() // applies the ops, so that the keeper learns of truncations
+		s.mu.Unlock()
+		if !errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrUnknownOutcome) || attempts == most || slices.ContainsFunc(parts, (*Part).grows) {
+			return err
+		}
 	}
-	return s.applyAfter(pending.Wait(context.Background()))
 }
 
-// applyAfter applies the visible ops, so that the keeper learns of truncations. It returns err.
-func (s *Set) applyAfter(err error) error {
-	s.lock()
-	defer s.mu.Unlock()
-	return err
-}
+func (p *Part) grows() bool { return p.creates || len(p.ends) > 0 }
 
 func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
 	var size int64
@@ -195,7 +204,7 @@ func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
 			if err := p.stage(s, d); err != nil {
 				return p.fail(err)
 			}
-			grows = grows || p.creates || len(p.ends) > 0
+			grows, d.drops = grows || p.grows(), d.drops || p.kept
 		}
 		if !grows && !d.drops { // metas must leave room for the truncations that free the disk
 			d.metas = size + metaBytes*int64(len(d.ops))

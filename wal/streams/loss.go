@@ -53,6 +53,9 @@ func (s *Set) rollBack() bool {
 	if passes(err) {
 		q.noteLoss(err, s.losses.Load())
 	}
+	if q.forgiver > s.mu.applied {
+		q.keptMetas, q.forgiver = q.keptMetas+q.forgiven, 0
+	}
 	for _, st := range s.mu.all {
 		st.queued = 0
 	}

@@ -163,3 +163,52 @@ func TestBackgroundWorkPausesOnAFullDisk(t *testing.T) {
 		require.ErrorIs(t, w.Stats().ReclaimErr, wal.ErrNoSpace)
 	})
 }
+
+// The log drops all that is queued behind an append that does not fit.
+func TestTruncationSucceedsBehindARefusedAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 64 * kib, KeepFree: 256 * kib})
+		w.disk.SetLimit(1 << 20)
+		a, big := w.add("a", "a1", "a2"), w.add("big")
+		w.byHand()
+		gate := make(chan struct{})
+		w.disk.OnChange(func(waltest.Call) { <-gate })
+		w.ok(second(big.AppendAsync(nil)))
+		time.Sleep(time.Second) // the log now writes that
+		for range 20 {
+			w.ok(second(big.AppendAsync(make([]byte, 45*kib))))
+		}
+		time.AfterFunc(time.Second, func() { close(gate) })
+		require.NoError(t, a.TruncateFront(2), "the truncation")
+		require.ErrorIs(t, big.Sync(), wal.ErrNoSpace)
+	})
+}
+
+// A raft node that cannot vote panics, and starts again.
+func TestRestartsLeaveRoomForATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 1 << 20})
+		w.disk.SetLimit(2 << 20)
+		for big := w.add("big"); second(big.Append(make([]byte, 2*kib))) == nil; {
+			synctest.Wait()
+		}
+		for run := range 5 {
+			votes := 0
+			for w.add("big").SetMeta([]byte("vote")) == nil {
+				votes++
+			}
+			require.Equal(t, run == 0, votes > 0, "%d votes in run %d", votes, run)
+			w = w.on(w.disk.Kill())
+			w.disk.SetLimit(2 << 20)
+			synctest.Wait()
+		}
+		big := w.add("big")
+		var b Batch
+		b.Stream(big).SetMeta([]byte("snapshot"))
+		b.Stream(big).UseKeptSpace()
+		w.ok(w.AppendBatch(&b))
+		w.ok(big.TruncateFront(big.LastLSN()))
+		time.Sleep(mostPause)
+		w.fill("big", 50, 2*kib)
+	})
+}

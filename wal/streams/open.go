@@ -109,6 +109,7 @@ func (s *Set) begin() error {
 	}
 	s.mu.table, s.mu.journal, s.keeper.root, s.keeper.fragile = l.table, l.journal, l.root, l.fragile
 	s.order.next, s.order.nextID = l.applied+1, l.nextID
+	s.order.keptMetas = l.metas // or each restart on a full disk would give them another share
 	if s.log.Meta() == nil {
 		var b wal.Batch
 		b.SetMeta(l.root.Append(nil))

@@ -27,6 +27,8 @@ type queue struct {
 	lost     map[*Stream]*loss
 
 	keptMetas int64 // bytes of metas that may have taken the space of KeepFree, since an append did without
+	forgiven  int64 // keptMetas before that append, which the log may yet lose
+	forgiver  LSN   // its position
 }
 
 // unwaited is a change of a stream that its caller need not wait for.
@@ -51,7 +53,7 @@ type draft struct {
 	names   []string // of the streams that it creates
 	root    []byte   // nil: it sets none
 	kept    bool     // it may take the space of KeepFree
-	drops   bool     // it truncates or deletes
+	drops   bool     // it truncates or deletes, or prepares that
 	metas   int64    // bytes that it takes, if it has only metas
 
 	header [streamop.MaxHeader]byte
@@ -153,8 +155,8 @@ func (d *draft) appendTo(log *wal.Log, pos LSN) (wal.Pending, error) {
 // accept notes that the log has accepted d.
 func (q *queue) accept(d *draft, p wal.Pending, by sender) {
 	q.next, q.newest = p.Last+1, p
-	if q.keptMetas += d.metas; !d.kept && len(d.ops) > 0 {
-		q.keptMetas = 0
+	if q.keptMetas += d.metas; !d.kept && len(d.ops) > 0 && q.keptMetas > 0 {
+		q.forgiven, q.forgiver, q.keptMetas = q.keptMetas, p.Last, 0
 	}
 	unwaits := by == async && len(d.ops) > 0
 	for _, c := range d.changes {

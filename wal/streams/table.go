@@ -30,6 +30,7 @@ type table struct {
 	// Counters, in bytes of the log.
 	written int64 // of all ops
 	dropped int64 // that callers have made dead
+	metas   int64 // of the metas since the last record, as queue.keptMetas counts them
 
 	lenient bool    // repair a stream if an op does not fit it
 	lost    uint64  // ops that could not be read
@@ -89,6 +90,10 @@ func (t *table) apply(pos LSN, o *op) error {
 			return errLostOp
 		}
 		return nil
+	case streamop.Meta:
+		t.metas += int64(o.Size) + metaBytes
+	case streamop.Append:
+		t.metas = 0
 	}
 	t.changed, t.nextID = pos, max(t.nextID, o.Stream+1)
 	st := t.byID[o.Stream]
