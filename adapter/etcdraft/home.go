@@ -1,7 +1,6 @@
 package etcdraft
 
 import (
-	"errors"
 	"iter"
 
 	"github.com/tidemark/tidemark/wal"
@@ -16,8 +15,8 @@ type home interface {
 	Records(from wal.LSN) iter.Seq2[wal.Record, error]
 	Close() error
 
-	part(enc *encoder, after *state) part // the part of the batch of enc that leads to that state
-	appendBatch(enc *encoder) error       // makes that batch durable
+	part(enc *encoder, of *step) part // the part of the batch of enc for that step
+	appendBatch(enc *encoder) error   // makes that batch durable
 
 	// These free space.
 	dropBelow(first wal.LSN) error
@@ -37,7 +36,7 @@ type part interface {
 // ownLog is a log that has one storage and nothing else.
 type ownLog struct{ *wal.Log }
 
-func (l ownLog) part(enc *encoder, _ *state) part { return &enc.ofLog }
+func (l ownLog) part(enc *encoder, _ *step) part { return &enc.ofLog }
 
 func (l ownLog) appendBatch(enc *encoder) error {
 	_, err := l.AppendBatch(&enc.ofLog)
@@ -69,23 +68,15 @@ func (st *stream) Close() error {
 	return nil
 }
 
-func (st *stream) part(enc *encoder, after *state) part {
+func (st *stream) part(enc *encoder, of *step) part {
 	p := enc.ofSet.Stream(st.Stream)
-	p.TruncateFront(wal.LSN(after.compacted + 1))
+	if p.TruncateFront(wal.LSN(of.after.compacted + 1)); of.frees {
+		p.UseKeptSpace()
+	}
 	return p
 }
 
-// appendBatch repeats a batch without entries on a full disk. Such a batch may take the space of
-// KeepFree. But the log also drops it if an earlier append of the set does not fit.
-func (st *stream) appendBatch(enc *encoder) error {
-	const most = 8 // attempts
-	for attempts := 1; ; attempts++ {
-		err := st.groups.set.AppendBatch(&enc.ofSet)
-		if enc.entries > 0 || attempts == most || !errors.Is(err, wal.ErrNoSpace) {
-			return err
-		}
-	}
-}
+func (st *stream) appendBatch(enc *encoder) error { return st.groups.set.AppendBatch(&enc.ofSet) }
 
 // dropBelow does nothing: a stream drops entries in the batch that has their meta.
 func (st *stream) dropBelow(wal.LSN) error { return nil }

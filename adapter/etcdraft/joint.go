@@ -20,7 +20,8 @@ import (
 //   - [wal.ErrTooLarge]: the updates together exceed the limit of a batch, 64 MiB by default.
 //
 // If the batch fails on the disk, all its storages fail, as in Storage.Save. The other groups go
-// on. On a full disk, a batch without entries and snapshot data still succeeds.
+// on. On a full disk, a batch without entries and snapshot data still succeeds, unless it has
+// joined another one: see [Groups.SaveAsync].
 func (g *Groups) Save(updates map[*Storage]Update) error {
 	w, ready, err := g.submit(updates)
 	if err != nil {
@@ -149,13 +150,15 @@ func (s *Storage) planWhole(u Update) (step, error) {
 // takes reports whether j can take the writes too. It has at most one write of a storage. Requires
 // mu of the groups and of the storages.
 func (j *joint) takes(writes []*write) bool {
+	waits := false // a batch that could begin now must not share the delay and the fate of j
 	for _, w := range writes {
 		s := w.storage
+		waits = waits || !(Pending{s.mu.newest}).isDone()
 		if s.mu.joint == j && (s.mu.newest.joint != j || !w.follows(&s.mu.newest.step)) {
 			return false
 		}
 	}
-	return j.err == nil
+	return waits && j.err == nil
 }
 
 // add makes w a part of j. It leaves out a commit index that has nothing to wait for. Requires mu of

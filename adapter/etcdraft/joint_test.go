@@ -208,3 +208,20 @@ func TestBatchesBesideSavesAndUpkeepOfSingleGroups(t *testing.T) {
 	}
 	require.Equal(t, g.states(), durableStates(t, dir, d))
 }
+
+func TestIdleGroupsDoNotJoinABatchThatWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := waltest.New(512)
+		o, results := on(d), make(chan error, 1)
+		o.Files = gated{d, results}
+		g := openMany(t, dir, o)
+		require.NoError(t, g.Create("a", "b"))
+		must(g.of("a").SaveAsync(update{Snapshot: snapshot(2, 2)}))
+		behind := must(g.SaveAsync(batch{g.of("a"): {HardState: hard(3, 1, 2)}}))
+		other := must(g.SaveAsync(batch{g.of("b"): sized(1, 1)}))
+		rest()
+		results <- syscall.EIO
+		require.ErrorIs(t, behind.Wait(t.Context()), syscall.EIO)
+		require.NoError(t, other.Wait(t.Context()))
+	})
+}

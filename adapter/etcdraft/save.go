@@ -1,6 +1,7 @@
 package etcdraft
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -200,6 +201,9 @@ func (s *Storage) writeNext() (more bool) {
 func (s *Storage) conclude(w *write, err error) {
 	s.mu.Lock()
 	old, installs, onlyMeta := s.mu.durable.file(), w.snapshot != nil, len(w.entries) == 0
+	// A group opens again without a search for orphans. So it removes a file that certainly has no meta.
+	orphan := s.snapshots.group != 0 && s.mu.failed == nil && w.after.file() != old &&
+		errors.Is(err, wal.ErrNoSpace) && !errors.Is(err, wal.ErrUnknownOutcome)
 	if s.mu.failed = err; err == nil {
 		s.mu.durable = w.after
 	}
@@ -209,6 +213,8 @@ func (s *Storage) conclude(w *write, err error) {
 	w.snapshot, w.entries, w.joint, w.err = nil, nil, nil, err // a Pending may keep w for long
 	s.mu.Unlock()
 	switch {
+	case orphan:
+		s.snapshots.remove(w.after.file())
 	case err != nil:
 	case installs:
 		s.home.retire(s.snapshots, old)
@@ -234,7 +240,7 @@ func store(writes ...*write) (err error) {
 	defer enc.free()
 	for _, w := range writes {
 		s := w.storage
-		enc.encode(s.home.part(enc, &w.after), &w.step, s.format)
+		enc.encode(s.home.part(enc, &w.step), &w.step, s.format)
 		if err == nil && w.snapshot != nil && w.after.file() != 0 {
 			err = s.persist(func() error { return s.snapshots.write(w.snapshot) })
 		}
@@ -250,20 +256,26 @@ func store(writes ...*write) (err error) {
 
 // persist calls write until it succeeds, or Options.Retry gives up.
 func (s *Storage) persist(write func() error) error {
+	var unknown error // a crash may still show that attempt
 	for attempts := 1; ; attempts++ {
 		err := write()
-		if err == nil || s.retry == nil || errors.Is(s.log.Err(), wal.ErrFailed) || !s.retry(err, attempts) {
-			return err
+		if err == nil {
+			return nil
+		}
+		if errors.Is(err, wal.ErrUnknownOutcome) {
+			unknown = err
+		}
+		if s.retry == nil || errors.Is(s.log.Err(), wal.ErrFailed) || !s.retry(err, attempts) {
+			return cmp.Or(unknown, err)
 		}
 	}
 }
 
 // encoder makes a batch of steps. All storages share the encoders, so an idle one has no buffer.
 type encoder struct {
-	ofLog   wal.Batch
-	ofSet   streams.Batch
-	entries int // in either batch
-	buf     []byte
+	ofLog wal.Batch
+	ofSet streams.Batch
+	buf   []byte
 }
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
@@ -271,7 +283,6 @@ var encoders = sync.Pool{New: func() any { return new(encoder) }}
 func (enc *encoder) free() {
 	enc.ofLog.Reset()
 	enc.ofSet.Reset()
-	enc.entries = 0
 	encoders.Put(enc)
 }
 
@@ -285,7 +296,6 @@ func (enc *encoder) encode(b part, p *step, format Format) {
 	b.SetFirst(from)
 	enc.buf = p.after.encode(enc.buf[:0])
 	b.SetMeta(enc.buf)
-	enc.entries += len(p.entries)
 	for _, e := range p.entries {
 		enc.buf = format.Append(enc.buf[:0], e)
 		b.Add(enc.buf)

@@ -87,7 +87,7 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 		if members != nil && index >= st.confSaved {
 			st.conf = conf
 		}
-		s.queue(step{after: *st})
+		s.queue(step{after: *st, frees: true})
 		return nil
 	})
 	if s.snapshots.remove(unnamed); err == nil {

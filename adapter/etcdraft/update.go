@@ -69,6 +69,7 @@ type step struct {
 	entries  []*pb.Entry
 	size     int64 // bytes of the entries
 	after    state
+	frees    bool // it has a new snapshot, which Compact needs to free a full disk
 }
 
 // from returns the index of the first entry, or the index that it would have.
@@ -82,6 +83,7 @@ func (p *step) follows(earlier *step) bool {
 // extend adds next, which follows p.
 func (p *step) extend(next *step) {
 	p.entries, p.size, p.after = append(p.entries, next.entries...), p.size+next.size, next.after
+	p.frees = p.frees || next.frees
 }
 
 // limits has the most bytes that one entry, and all entries of a step, may have.
