@@ -174,8 +174,9 @@ func (s *Set) submitAndWait(parts []*Part, durable bool) error {
 		default:
 			err = p.waitVisible()
 		}
-		s.lock() // applies the ops, so that the keeper learns of truncations
-		s.mu.Unlock()
+		if p.drops {
+			ring(s.keeper.news)
+		}
 		if !errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrUnknownOutcome) || attempts == most || slices.ContainsFunc(parts, (*Part).grows) {
 			return err
 		}
@@ -241,7 +242,7 @@ func (p *Part) check(most sizes) error {
 	return cmp.Or(tooLarge("a record", int64(largest), most.record), tooLarge("a meta", int64(len(p.meta)), wal.MaxMetaSize))
 }
 
-// stage adds the ops of p to d, if they fit the stream. Requires order and mu.
+// stage adds the ops of p to d, if they fit the stream. Requires order.
 func (p *Part) stage(s *Set, d *draft) error {
 	b, err := p.begin(s, d)
 	if err != nil {
@@ -297,7 +298,9 @@ func (p *Part) begin(s *Set, d *draft) (bounds, error) {
 		p.id = p.stream.id
 		return p.stream.admit()
 	}
-	if st := s.mu.byName[p.name]; st != nil && !st.accepted().deleted || s.order.creating[p.name] != 0 {
+	s.lock()
+	st := s.mu.byName[p.name]
+	if s.mu.Unlock(); st != nil && !st.accepted().deleted || s.order.creating[p.name] != 0 {
 		return bounds{}, fs.ErrExist
 	}
 	p.id = s.order.nextID + uint64(len(d.names))

@@ -53,7 +53,9 @@ func (s *Set) describeAll(ctx context.Context, all []*Stream, kept bool) error {
 	for len(all) > 0 {
 		n := 0
 		err := s.step(kept, func(d *draft) {
-			metas, ops := s.mu.journal.queuedMetas(), opList{}
+			s.lock()
+			defer s.mu.Unlock()
+			metas, ops := s.journal.queuedMetas(), opList{}
 			for n = 0; n < len(all) && ops.size() < indexStep; n++ {
 				st := all[n]
 				meta, queued := metas[st.id]

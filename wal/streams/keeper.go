@@ -17,6 +17,7 @@ type keeper struct {
 	ctx    context.Context // ends in Close
 	cancel context.CancelFunc
 	kicks  chan struct{} // holds one: there may be work
+	news   chan struct{} // holds one: there are ops to apply, which may lead to a kick
 	alarms chan struct{} // holds one: the disk is full
 	done   chan struct{} // closed when the goroutine has ended
 
@@ -41,7 +42,7 @@ func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped
 
 func (k *keeper) init() {
 	k.ctx, k.cancel = context.WithCancel(context.Background())
-	k.kicks, k.alarms = make(chan struct{}, 1), make(chan struct{}, 1)
+	k.kicks, k.news, k.alarms = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	k.done, k.turn = make(chan struct{}), make(chan struct{}, 1)
 }
 
@@ -112,13 +113,26 @@ func (k *keeper) run(s *Set) {
 				kicks = nil
 			}
 		}
+		if !k.sleep(s, kicks, alarms, retry) {
+			return
+		}
+	}
+}
+
+// sleep applies new ops until one of the channels calls for work. It returns false in Close.
+func (k *keeper) sleep(s *Set, kicks, alarms <-chan struct{}, retry <-chan time.Time) bool {
+	for {
 		select {
+		case <-k.news:
+			_ = s.catchUp() // the next change returns the error
+			continue
 		case <-kicks:
 		case <-alarms:
 		case <-retry:
 		case <-k.ctx.Done():
-			return
+			return false
 		}
+		return true
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // if that recap is damaged, or not written yet.
 type loader struct {
 	table
-	journal journal // at the end: the ops that no recap has
+	journal *journal // at the end: the ops that no recap has
 	root    streamop.Root
 	last    LSN   // of the log
 	recaps  []LSN // the positions of the recaps that the root leads to, damaged or not
@@ -133,7 +133,7 @@ func (l *loader) replayRecap(recap *op) (err error) {
 // scan applies the ops from applied+1 to last as they are in the log, and leaves them in the
 // journal.
 func (l *loader) scan(last LSN) error {
-	l.journal = journal{from: l.applied + 1}
+	l.journal = &journal{from: l.applied + 1}
 	err := l.set.readOps(l.applied+1, last, func(pos LSN, o *op, damage error) error {
 		switch {
 		case damage == nil:
@@ -144,7 +144,7 @@ func (l *loader) scan(last LSN) error {
 		default:
 			return noCopy(damage)
 		}
-		l.journal.add(o)
+		l.journal.add(*o)
 		return nil
 	})
 	if err != nil {

@@ -57,9 +57,9 @@ func (s *Set) rollBack() bool {
 		q.keptMetas, q.forgiver = q.keptMetas+q.forgiven, 0
 	}
 	for _, st := range s.mu.all {
-		st.queued = 0
+		st.queued = false
 	}
-	s.mu.journal.ops = s.mu.journal.ops[:s.mu.journal.applied]
+	s.journal.cut(s.journal.applied)
 	q.next, q.creating, q.unwaited = s.mu.applied+1, nil, nil
 	s.losses.Add(1)
 	return true

@@ -107,7 +107,7 @@ func (s *Set) begin() error {
 	if err != nil {
 		return err
 	}
-	s.mu.table, s.mu.journal, s.keeper.root, s.keeper.fragile = l.table, l.journal, l.root, l.fragile
+	s.mu.table, s.journal, s.keeper.root, s.keeper.fragile = l.table, l.journal, l.root, l.fragile
 	s.order.next, s.order.nextID = l.applied+1, l.nextID
 	s.order.keptMetas = l.metas // or each restart on a full disk would give them another share
 	if s.log.Meta() == nil {

@@ -22,6 +22,7 @@ type queue struct {
 	nextID   uint64      // of the next stream
 	newest   wal.Pending // of the newest ops; zero: their outcome is known
 	pruned   LSN         // creating and unwaited have nothing up to this position
+	unseen   int         // bytes of ops since the keeper got news
 	creating map[string]LSN
 	unwaited []unwaited // oldest first
 	lost     map[*Stream]*loss
@@ -75,7 +76,7 @@ func (d *draft) reset() {
 	d.kept, d.drops, d.metas = false, false, 0
 }
 
-// submit calls stage under order and mu, and hands the ops of the draft to the log. After an error
+// submit calls stage under order, and hands the ops of the draft to the log. After an error
 // nothing has changed. It may call stage twice.
 func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
 	if s.readOnly {
@@ -103,31 +104,34 @@ func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, aga
 	if by != upkeep && s.closed.Load() {
 		return p, false, wal.ErrClosed
 	}
-	s.lock()
-	s.order.prune(s.mu.applied)
-	size := len(s.mu.journal.ops)
-	if err = s.mu.viewErr; err == nil {
-		err = stage(d)
+	visible := s.log.LastLSN()
+	if visible >= s.order.next || s.broken.Load() { // somebody else has appended to the log
+		return p, false, s.catchUp()
 	}
-	if err == nil {
-		for i := range d.ops { // before the log has them, since it may show them at once
-			s.mu.journal.add(&d.ops[i])
-		}
-	}
-	s.mu.Unlock()
-	if err != nil {
+	s.order.prune(visible)
+	if err := stage(d); err != nil {
 		return p, false, err
 	}
+	size := s.journal.add(d.ops...) // before the log has them, since it may show them at once
 	written, err := d.appendTo(s.log, s.order.next)
 	if err != nil {
-		s.mu.Lock()
-		s.mu.journal.ops = s.mu.journal.ops[:size]
-		s.mu.Unlock()
+		s.journal.cut(size)
 		return p, s.rollBack(), err
 	}
 	s.order.accept(d, written, by)
-	return Pending{set: s, log: written, losses: s.losses.Load()}, false, nil
+	for i := range d.ops {
+		s.order.unseen += len(d.ops[i].Body) + opBytes
+	}
+	if s.order.unseen >= applyEvery {
+		s.order.unseen = 0
+		ring(s.keeper.news)
+	}
+	return Pending{set: s, log: written, losses: s.losses.Load(), drops: d.drops}, false, nil
 }
+
+// applyEvery is after how many bytes of ops the keeper applies them. Appends do not: they would hold
+// order while the processor waits for the memory of many streams.
+const applyEvery = 64 << 10
 
 // appendTo appends d to the log, at position pos.
 func (d *draft) appendTo(log *wal.Log, pos LSN) (wal.Pending, error) {
@@ -160,7 +164,7 @@ func (q *queue) accept(d *draft, p wal.Pending, by sender) {
 	}
 	unwaits := by == async && len(d.ops) > 0
 	for _, c := range d.changes {
-		c.stream.queued, c.stream.ahead = p.Last, c.after
+		c.stream.queued, c.stream.ahead = true, c.after
 		if unwaits {
 			q.unwaited = append(q.unwaited, unwaited{c.stream, p.Last})
 		}
@@ -179,14 +183,14 @@ func (q *queue) accept(d *draft, p wal.Pending, by sender) {
 	}
 }
 
-// prune forgets the ops up to applied.
-func (q *queue) prune(applied LSN) {
-	if q.pruned == applied {
+// prune forgets the ops up to visible.
+func (q *queue) prune(visible LSN) {
+	if q.pruned == visible {
 		return
 	}
-	q.pruned = applied
-	q.unwaited = slices.DeleteFunc(q.unwaited, func(u unwaited) bool { return u.pos <= applied })
-	if maps.DeleteFunc(q.creating, func(_ string, pos LSN) bool { return pos <= applied }); len(q.creating) == 0 {
+	q.pruned = visible
+	q.unwaited = slices.DeleteFunc(q.unwaited, func(u unwaited) bool { return u.pos <= visible })
+	if maps.DeleteFunc(q.creating, func(_ string, pos LSN) bool { return pos <= visible }); len(q.creating) == 0 {
 		q.creating = nil
 	}
 }
@@ -200,6 +204,7 @@ type Pending struct {
 	stream *Stream // nil for a batch
 	log    wal.Pending
 	losses uint64 // Set.losses when the log accepted it
+	drops  bool
 }
 
 // Wait returns nil once the append is durable, under any policy. If ctx ends first, Wait returns

@@ -4,27 +4,57 @@ import (
 	"context"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/internal/streamop"
 )
 
 // journal has the ops that no recap repeats yet, in the form of a recap. The table has applied the
 // first ones. The others are on their way to the disk.
 type journal struct {
-	ops     []byte
+	// Under Set.order and mu of the journal to change it, and under either to read it. So appends add
+	// ops while the table applies earlier ones.
+	mu  spin.Mutex
+	ops []byte
+
+	// Under Set.mu.
 	from    LSN // the position of the first op
 	applied int // bytes. Only discard changes these
 }
 
-func (j *journal) add(o *op) { j.ops = o.AppendBrief(j.ops) }
+// add adds ops, and returns the size before them.
+func (j *journal) add(ops ...op) (size int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	size = len(j.ops)
+	for i := range ops {
+		j.ops = ops[i].AppendBrief(j.ops)
+	}
+	return size
+}
+
+// cut removes the ops after size bytes, which the log does not have.
+func (j *journal) cut(size int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.ops = j.ops[:size]
+}
+
+// all returns the ops. Only the bytes of the visible ones may be read without Set.order.
+func (j *journal) all() []byte {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.ops
+}
 
 // apply applies the ops up to position last to t.
 func (j *journal) apply(t *table, last LSN) error {
-	rest, err := t.replay(j.ops[j.applied:], last)
-	j.applied = len(j.ops) - len(rest)
+	ops := j.all()
+	rest, err := t.replay(ops[j.applied:], last)
+	j.applied = len(ops) - len(rest)
 	return err
 }
 
-// discard removes n applied ops with size bytes.
+// discard removes n applied ops with size bytes. Requires Set.order and Set.mu.
 func (j *journal) discard(size int, n LSN) {
 	if rest := j.ops[size:]; cap(j.ops) > 2*recapSize && len(rest) < cap(j.ops)/4 {
 		j.ops = slices.Concat(rest)
@@ -46,7 +76,7 @@ var pad [4 << 10]byte
 // has the keeper's turn.
 func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	s.lock()
-	left, written := s.mu.journal.applied, s.mu.written
+	left, written := s.journal.applied, s.mu.written
 	s.mu.Unlock()
 	most := min(max(recapSize, left/4), mostStep) // the recaps must keep up with the callers
 	for first := true; first || left > 0; first = false {
@@ -69,7 +99,7 @@ func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 // ops once it has most bytes.
 func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err error) {
 	s.mu.Lock()
-	ops, from := s.mu.journal.ops[:left], s.mu.journal.from
+	ops, from := s.journal.all()[:left], s.journal.from
 	s.mu.Unlock()
 	var o op
 	var n LSN
@@ -95,7 +125,7 @@ func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err err
 	defer s.order.Unlock()
 	s.lock()
 	defer s.mu.Unlock()
-	s.mu.journal.discard(size, n)
+	s.journal.discard(size, n)
 	return size, nil
 }
 
@@ -104,7 +134,7 @@ func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err err
 func (s *Set) recapIfDue(ctx context.Context, now bool) error {
 	now = s.keeper.rotated.Swap(false) || now
 	s.lock()
-	due := s.mu.changed >= s.mu.journal.from && now || s.mu.written >= s.mu.due.written
+	due := s.mu.changed >= s.journal.from && now || s.mu.written >= s.mu.due.written
 	s.mu.Unlock()
 	if !due {
 		return nil

@@ -43,38 +43,48 @@ type Set struct {
 	mu struct {
 		spin.Mutex
 		table
-		journal journal
 		due     due
 		watcher *watcher // nil: no loop over Follow runs
 		viewErr error    // why the table cannot follow the log. In a writer it stays
 		keepErr error    // why the last background work has failed
 	}
 
+	journal *journal // of a writer; set by Open
+
+	broken   atomic.Bool   // a writer has a viewErr
 	closed   atomic.Bool   // set under order and mu
 	losses   atomic.Uint64 // counts the times that the log has lost ops; set under order
 	keeper   keeper
 	watchers sync.WaitGroup
 }
 
-// lock locks mu, and brings the table up to the last visible record of the log. So no goroutine
-// has to apply an op when it becomes durable.
+// lock locks mu, and brings the table up to the last visible record of the log. So no append
+// has to apply its op.
 func (s *Set) lock() {
 	s.mu.Lock()
 	if s.readOnly || s.mu.viewErr != nil {
 		return
 	}
 	if last := s.log.LastLSN(); last > s.mu.applied {
-		err := s.mu.journal.apply(&s.mu.table, last)
+		err := s.journal.apply(&s.mu.table, last)
 		if err == nil && s.mu.applied < last {
 			err = errors.New("the log has a record that the set did not append")
 		}
 		if err != nil {
 			s.mu.viewErr = fmt.Errorf("%w: %w", wal.ErrFailed, err)
+			s.broken.Store(true)
 		}
 		if s.mu.due.reached(&s.mu.table) {
 			s.keeper.kick()
 		}
 	}
+}
+
+// catchUp applies the visible ops, and returns why it cannot.
+func (s *Set) catchUp() error {
+	s.lock()
+	defer s.mu.Unlock()
+	return s.mu.viewErr
 }
 
 // look is lock for a caller that must see the newest state, also in a read-only set.

@@ -21,8 +21,8 @@ type Stream struct {
 	readers []*reader // the loops over Records and Follow that run
 
 	// Under set.order.
-	queued LSN    // the position of its newest op
-	ahead  bounds // after that op; void once the table has applied it
+	queued bool   // the log has accepted a change, since Open or the last rollback
+	ahead  bounds // after the newest one
 }
 
 // bounds is what the rules for the next change of a stream need to know.
@@ -32,9 +32,10 @@ type bounds struct {
 	deleted     bool
 }
 
-// accepted returns the bounds of st after all ops that the log has accepted. Requires order and mu.
+// accepted returns the bounds of st after all ops that the log has accepted. Requires order, but
+// not mu: the table changes the bounds of a stream only after it is queued.
 func (st *Stream) accepted() bounds {
-	if st.queued > st.set.mu.applied {
+	if st.queued {
 		return st.ahead
 	}
 	return bounds{st.first, st.next(), st.rewinds, st.deleted}
@@ -128,7 +129,7 @@ func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
 	return p, err
 }
 
-// admit returns the accepted bounds of st, or why it takes no change. Requires order and mu.
+// admit returns the accepted bounds of st, or why it takes no change. Requires order.
 func (st *Stream) admit() (bounds, error) {
 	b := st.accepted()
 	if b.deleted {

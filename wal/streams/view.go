@@ -56,7 +56,7 @@ func (s *Set) readOn() error {
 		if err := o.Decode(record.Data); err != nil {
 			return err
 		}
-		if batch.add(&o); record.More {
+		if batch.add(o); record.More {
 			continue
 		}
 		s.mu.Lock()
