@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20261228035830-d07bf07e17c3
+	github.com/tidemark/tidemark v0.0.0-20261228044928-f984cc536509
 	github.com/stretchr/testify v1.12.1
 )
 
