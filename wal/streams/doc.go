@@ -16,7 +16,7 @@
 //
 // The set drops the oldest segments of the log in the background. If a slow or idle stream still
 // has records there, the set first copies them to the end of the log. It does so only when the log
-// has more dead bytes than live ones. [Set.Usage] says which streams hold the log.
+// has nearly as many dead bytes as live ones. [Set.Usage] says which streams hold the log.
 //
 // On a full disk, appends return [wal.ErrNoSpace]. Truncations, deletions and metas still succeed,
 // since they may take the space of Options.Log.KeepFree. Appends succeed again once the set has

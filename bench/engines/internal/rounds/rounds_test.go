@@ -19,7 +19,7 @@ func TestRatiosAreOfOneRoundAndFollowTheUnit(t *testing.T) {
 			return result, nil
 		}}
 		var out strings.Builder
-		require.NoError(t, Plan{Dir: t.TempDir(), Rounds: 3}.Run(&out, Table{unit, []string{"ours", "rival"}, []Row{row}}))
+		require.NoError(t, Plan{Dir: t.TempDir(), Rounds: 3}.Run(&out, Table{Unit: unit, Targets: []string{"ours", "rival"}, Rows: []Row{row}}))
 		require.Contains(t, out.String(), want)
 	}
 }
@@ -27,4 +27,15 @@ func TestRatiosAreOfOneRoundAndFollowTheUnit(t *testing.T) {
 func TestPatternWithoutARowIsAnError(t *testing.T) {
 	err := Plan{Rounds: 1, Rows: "other"}.Run(&strings.Builder{}, Table{Rows: []Row{{Name: "row"}}})
 	require.ErrorContains(t, err, "no row matches")
+}
+
+func TestGoalComparesWithTheBestRivalOfEachRound(t *testing.T) {
+	results := [][]float64{{60, 60, 60}, {30, 10, 10}, {10, 30, 10}}
+	for goal, want := range map[float64]string{
+		0:   "",
+		2:   "row: 2.00 times the best rival, goal at least 2: met\n",
+		2.5: "row: 2.00 times the best rival, goal at least 2.5: missed\n",
+	} {
+		require.Equal(t, want, Table{Unit: "saves/s", Goal: goal}.goal(Row{Name: "row"}, results))
+	}
 }
