@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20261228044928-f984cc536509
+	github.com/tidemark/tidemark v0.0.0-20261228045219-400950fa5140
 	github.com/stretchr/testify v1.12.1
 )
 
