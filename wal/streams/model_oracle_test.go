@@ -136,7 +136,8 @@ func silentLoss(calls []*call, assurances []assurance, warnings []tick) error {
 			warned = warnings[i]
 		}
 		for _, a := range assurances {
-			appends := func(e edit) bool { return len(e.records) > 0 && (a.name == "" || a.name == e.name) }
+			// If the call that creates a stream is lost, a stream with that name is another one.
+			appends := func(e edit) bool { return len(e.records) > 0 && (a.name == "" || a.name == e.name && e.create == 0) }
 			if c.began < a.at && a.at < warned && slices.ContainsFunc(c.edits, appends) {
 				return fmt.Errorf("the call at %d was lost, and the call at %d has succeeded without a word of that", c.began, a.at)
 			}
