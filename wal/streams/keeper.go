@@ -18,12 +18,13 @@ type keeper struct {
 	cancel context.CancelFunc
 	kicks  chan struct{} // holds one: there may be work
 	news   chan struct{} // holds one: there are ops to apply, which may lead to a kick
-	alarms chan struct{} // holds one: the disk is full
 	done   chan struct{} // closed when the goroutine has ended
 
 	// Set by hooks of the log.
 	rotated atomic.Bool // a segment has begun since the last recap
 	full    atomic.Bool // the disk was full, and no append may have succeeded since
+
+	freed atomic.Bool // the log has accepted a truncation since the last work began
 
 	moved, movedBytes, damaged atomic.Uint64 // for Stats
 
@@ -42,7 +43,7 @@ func (d due) reached(t *table) bool { return t.written >= d.written || t.dropped
 
 func (k *keeper) init() {
 	k.ctx, k.cancel = context.WithCancel(context.Background())
-	k.kicks, k.news, k.alarms = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	k.kicks, k.news = make(chan struct{}, 1), make(chan struct{}, 1)
 	k.done, k.turn = make(chan struct{}), make(chan struct{}, 1)
 }
 
@@ -57,7 +58,7 @@ func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
 	}
 	both.NoSpace = func(err error) {
 		k.full.Store(true)
-		if ring(k.alarms); caller.NoSpace != nil {
+		if k.kick(); caller.NoSpace != nil {
 			caller.NoSpace(err)
 		}
 	}
@@ -95,39 +96,41 @@ const (
 func (k *keeper) run(s *Set) {
 	defer close(k.done)
 	for pause := leastPause; ; {
+		k.freed.Store(false)
 		err := s.withTurn(k.ctx, s.work)
 		if k.ctx.Err() != nil {
 			return
 		}
 		s.noteWork(err)
-		kicks, alarms, retry := k.kicks, k.alarms, (<-chan time.Time)(nil)
+		kicks, retry := k.kicks, (<-chan time.Time)(nil)
 		switch {
 		case err == nil:
 			pause = leastPause
 		case !passes(err):
 			return
 		default:
-			alarms = nil // the failed work itself may have raised one
 			retry, pause = time.After(pause), min(2*pause, mostPause)
 			if !errors.Is(err, wal.ErrNoSpace) { // there a truncation helps, and its kick counts
 				kicks = nil
 			}
 		}
-		if !k.sleep(s, kicks, alarms, retry) {
+		if !k.sleep(s, kicks, retry) {
 			return
 		}
 	}
 }
 
 // sleep applies new ops until one of the channels calls for work. It returns false in Close.
-func (k *keeper) sleep(s *Set, kicks, alarms <-chan struct{}, retry <-chan time.Time) bool {
+func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry <-chan time.Time) bool {
 	for {
 		select {
 		case <-k.news:
 			_ = s.catchUp() // the next change returns the error
 			continue
 		case <-kicks:
-		case <-alarms:
+			if retry != nil && !k.freed.Load() { // the failed work has kicked itself
+				continue
+			}
 		case <-retry:
 		case <-k.ctx.Done():
 			return false

@@ -90,8 +90,10 @@ func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
 		p, _, err = s.try(by, d, stage)
 	}
 	s.order.Unlock()
-	if err == nil && by == async && d.drops {
-		s.keeper.kick()
+	if err == nil && d.drops {
+		if s.keeper.freed.Store(true); by == async {
+			s.keeper.kick()
+		}
 	}
 	d.reset()
 	drafts.Put(d)
