@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20261228045219-400950fa5140
+	github.com/tidemark/tidemark v0.0.0-20261228050818-6ce58988a5b1
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
