@@ -148,7 +148,7 @@ func (g *gather) account(n int, took time.Duration) {
 	}
 	if won >= 0 {
 		if g.credit += min(won, gatherTime) / gatherEarns; g.credit >= gatherCredit {
-			g.credit, g.pause = min(g.credit, gatherSaves), 0
+			g.credit, g.pause = min(g.credit, g.mostCredit()), 0
 		}
 		return
 	}
@@ -158,6 +158,11 @@ func (g *gather) account(n int, took time.Duration) {
 		g.resume = time.Now().Add(g.pause)
 		g.crowd = max(g.crowd, g.left)
 	}
+}
+
+// mostCredit lets only many committers save. Few would spend it on one that comes now and then.
+func (g *gather) mostCredit() time.Duration {
+	return max(gatherCredit, gatherSaves*time.Duration(min(g.expected, 64))/64)
 }
 
 // settle updates expected after a round that released that many waiters. n others wait.
