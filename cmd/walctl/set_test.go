@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -36,11 +37,15 @@ func appendTo(st *streams.Stream, records ...string) {
 // smallSet returns a set that was closed, and the same set as its process left it when it died. Only
 // the closed one has a recap of the ops from "tail meta" on. It needs [inStillTime].
 func smallSet(t *testing.T) (closed, died *vfs.Mem) {
+	rest := func() { // the background work may wait a moment for other committers
+		time.Sleep(5 * time.Millisecond)
+		synctest.Wait()
+	}
 	closed = vfs.NewMem()
 	set := openSetIn(t, closed, dir)
-	synctest.Wait()
+	rest()
 	a := must(set.Create("a", 1))
-	synctest.Wait()
+	rest()
 	b, gone := must(set.Create(odd, 100)), must(set.Create("gone", 1))
 	must(set.Create("empty", 7))
 	appendTo(b, "idle")
@@ -51,15 +56,15 @@ func smallSet(t *testing.T) (closed, died *vfs.Mem) {
 	require.NoError(t, set.Close())
 
 	set = openSetIn(t, closed, dir)
-	synctest.Wait()
+	rest()
 	a = must(set.Stream("a"))
 	require.NoError(t, a.TruncateBack(3))
-	synctest.Wait()
+	rest()
 	require.NoError(t, a.SetMeta([]byte("tail meta")))
 	appendTo(a, "fourth", "fifth", "sixth")
 	require.NoError(t, a.TruncateFront(3))
 	appendTo(a, "seventh")
-	synctest.Wait()
+	rest()
 	died = closed.Clone()
 	require.NoError(t, set.Close())
 	return closed, died
