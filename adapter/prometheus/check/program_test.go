@@ -73,9 +73,10 @@ func (p *program) openSet(o streams.Options) {
 }
 
 // churn appends to the stream "busy" and truncates it, so that the set has to move the idle record.
+// That takes two dead segments, and so a little over two minutes.
 func (p *program) churn() {
 	set := p.set
-	p.repeat(20*time.Second, func() {
+	p.repeat(10*time.Second, func() {
 		if st, err := set.Stream("busy"); err == nil {
 			lsn, _ := st.Append(make([]byte, 10<<10))
 			_ = st.TruncateFront(lsn)
