@@ -7,10 +7,10 @@ import "sync"
 //
 // A sync.Mutex spins only while its processor has no other goroutine to run. After a group commit
 // each processor has many, and they all need the same lock. So they would park one after the
-// other, and a lock that is held for 0.2 µs would cost each of them two more switches.
+// other, and each would pay two more switches for a lock that is free a moment later.
 type Mutex struct{ sync.Mutex }
 
-// tries take a few microseconds.
+// tries is how often Lock tries before it parks.
 const tries = 2000
 
 // Lock locks m.

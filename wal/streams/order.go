@@ -206,7 +206,7 @@ type Pending struct {
 	stream *Stream // nil for a batch
 	log    wal.Pending
 	losses uint64 // Set.losses when the log accepted it
-	drops  bool
+	drops  bool   // as in its draft
 }
 
 // Wait returns nil once the append is durable, under any policy. If ctx ends first, Wait returns

@@ -9,7 +9,7 @@ import (
 )
 
 // journal has the ops that no recap repeats yet, in the form of a recap. The table has applied the
-// first ones. The others are on their way to the disk.
+// first ones. The others wait for that, or are on their way to the disk.
 type journal struct {
 	// Under Set.order and mu of the journal to change it, and under either to read it. So appends add
 	// ops while the table applies earlier ones.
