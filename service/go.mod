@@ -18,8 +18,8 @@ require (
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/common v0.72.0
 	github.com/schollz/progressbar/v3 v3.19.1
-	github.com/tidemark/tidemark v0.0.0-20261228054955-b0af2e8a2b2e
-	github.com/tidemark/tidemark/adapter/prometheus v0.0.0-20261228054955-b0af2e8a2b2e
+	github.com/tidemark/tidemark v0.0.0-20261228064118-65d0d4a1e957
+	github.com/tidemark/tidemark/adapter/prometheus v0.0.0-20261228064118-65d0d4a1e957
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
@@ -54,7 +54,7 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/rivo/uniseg v0.4.7 // indirect
 	github.com/riywo/loginshell v0.0.0-20200815045211-7d26008be1ab // indirect
-	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0-20261228054955-b0af2e8a2b2e
+	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0-20261228064118-65d0d4a1e957
 	go.etcd.io/raft/v3 v3.7.0
 	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/crypto v0.60.0 // indirect

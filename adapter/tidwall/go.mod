@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20261228054955-b0af2e8a2b2e
+	github.com/tidemark/tidemark v0.0.0-20261228064118-65d0d4a1e957
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
