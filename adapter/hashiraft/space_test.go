@@ -3,6 +3,8 @@ package hashiraft
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
@@ -29,12 +31,15 @@ func TestStoreWithoutEntriesStaysSmall(t *testing.T) {
 
 func TestVoteInAStoreWithoutEntriesTakesOneSync(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
-		s := k.create(t, 0)
-		syncs := s.Log().Stats().Syncs
-		for term := range uint64(5) {
-			require.NoError(t, s.SetUint64(keyTerm, term))
-		}
-		require.Equal(t, syncs+5, s.Log().Stats().Syncs)
+		synctest.Test(t, func(t *testing.T) {
+			s := k.create(t, 0)
+			time.Sleep(time.Second) // for the background work of a new set
+			syncs := s.Log().Stats().Syncs
+			for term := range uint64(5) {
+				require.NoError(t, s.SetUint64(keyTerm, term))
+			}
+			require.Equal(t, syncs+5, s.Log().Stats().Syncs)
+		})
 	})
 }
 
