@@ -107,7 +107,7 @@ func TestLookAtASet(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
 		fsys, _ := smallSet(t)
 		golden(t, "set", session(fsys, "ls log", "ls -n 1 -json log", "ls -stream a log", "stats log", "stats -stream a log", "verify log",
-			"dump log", "dump -json -from 7 -n 1 log", "dump -n 2 "+path(3), "dump -stream a log", "dump -stream a -last 2 -raw log",
+			"dump log", "dump -json -from 7 -n 1 log", "dump -n 2 log/0000000000000003.seg", "dump -stream a log", "dump -stream a -last 2 -raw log",
 			"dump -stream a -from 4 -to 5 -json log", "dump -stream empty log", `cat -stream "<b>\x1b\n\xff\x00" log 100`, "cat -stream a log 2 3 8",
 			"cat -stream gone log 1", "dump -raw log", "dump -groups -stream a log", "ls -stream= log")+
 			session(threeSegments(t), "cat -stream a log 1", "repair -accept-lost-changes log"))
