@@ -161,6 +161,15 @@ func (d *dumper) run(path string) (int, error) {
 	if err != nil {
 		return exitError, err
 	}
+	if !d.groups && !s.single && d.isSet(path, s.plan) {
+		if d.raw || d.decode != "" {
+			return exitError, errors.New("dump: the records of a set of streams are its ops, so -raw and -decode need -stream")
+		}
+		d.names = d.namesIn(path)
+		if s, err = d.look(path); err != nil { // the writer may have dropped segments meanwhile
+			return exitError, err
+		}
+	}
 	if d.last != 0 {
 		if d.from, err = d.newest(s); err != nil {
 			return exitError, err
@@ -168,12 +177,6 @@ func (d *dumper) run(path string) (int, error) {
 	}
 	if d.groups {
 		return exitSound, d.layout(s)
-	}
-	if !s.single && d.isSet(path, s.plan) {
-		if d.raw || d.decode != "" {
-			return exitError, errors.New("dump: the records of a set of streams are its ops, so -raw and -decode need -stream")
-		}
-		d.names = d.namesIn(path)
 	}
 	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
 	return d.records(r.pieces())
