@@ -21,6 +21,26 @@ import (
 // what is ordered, and the segment that the next append needs.
 const dirAllowance = 512 << 10
 
+// dirScans is how many buffers of a file's size recovery may allocate. Each scan has one, and
+// PointInTime scans a damaged file several times. A write also makes [vfs.Mem] copy the file.
+const dirScans = 12
+
+// boundedDir is [bounded] for fn, which recovers mem. A file is read once for each of its names.
+func boundedDir(t *testing.T, mem *vfs.Mem, fn func()) {
+	t.Helper()
+	names, err := mem.List(corpusDir)
+	require.NoError(t, err)
+	var size int64
+	for _, name := range names {
+		if f, err := mem.Open(filepath.Join(corpusDir, name), vfs.ReadOnly); err == nil { // or it is a directory
+			info, err := f.Stat()
+			require.NoError(t, errors.Join(err, f.Close()))
+			size += info.Size
+		}
+	}
+	bounded(t, int(size), dirAllowance+(dirScans-2)*size, fn)
+}
+
 // FuzzOpenDir opens directories with arbitrary files of arbitrary names, most of them
 // made from those of a log. how: bits 0 and 1 the mode, bits 2 to 4 what else is asked,
 // bits 5 and 6 how the log goes on.
@@ -37,6 +57,35 @@ func FuzzOpenDir(f *testing.F) {
 			openDir(t, d, how)
 		})
 	})
+}
+
+// TestOpenDirOfLongFiles opens damaged logs with the longest file that [FuzzOpenDir] can make. They
+// take the most memory.
+func TestOpenDirOfLongFiles(t *testing.T) {
+	damages := []func(d *dirImage, long string){
+		func(d *dirImage, _ string) { delete(d.files, segment.FrontName) },
+		func(d *dirImage, long string) { clear(d.files[long][segment.HeaderSize:][:512]) },
+		func(d *dirImage, _ string) { d.links[segment.Name(3)] = segment.Name(2) },
+		func(d *dirImage, long string) {
+			for id := range uint64(9) {
+				d.links[segment.Name(1+id)] = long
+			}
+		},
+	}
+	for _, b := range bases(t) {
+		for _, damage := range damages {
+			for _, how := range []byte{4, 4 | 3} { // measured: Strict and PointInTime
+				bubble(t, 'd', func(t *testing.T) {
+					d := newDirImage(b)
+					long := d.names()[0]
+					d.files[long] = append(d.edit(long), make([]byte, 16*9000)...)
+					damage(d, long)
+					d.explain(t)
+					openDir(t, d, how)
+				})
+			}
+		}
+	}
 }
 
 // oddNames are names that something may have in a log's directory.
@@ -202,7 +251,7 @@ type examined struct {
 func examine(t *testing.T, mem *vfs.Mem, mode wal.RecoveryMode, odd bool) *examined {
 	t.Helper()
 	e := &examined{mem: mem, before: mem.Hash(), mode: mode, odd: odd}
-	bounded(t, int(mem.Used()), dirAllowance, func() {
+	boundedDir(t, mem, func() {
 		e.plan, e.err = recovery.Examine(recovery.Config{FS: mem, Dir: corpusDir, Full: true, Mode: mode})
 	})
 	require.Equal(t, e.before, mem.Hash(), "a look changed something")
@@ -334,7 +383,7 @@ func openCopy(t *testing.T, mem *vfs.Mem, o wal.Options, measured bool) (l *wal.
 		l, err = openLog(t, left, o)
 	}
 	if measured {
-		bounded(t, int(mem.Used()), dirAllowance, open)
+		boundedDir(t, mem, open)
 	} else {
 		open()
 	}
