@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"iter"
 	"strings"
 
@@ -166,12 +167,9 @@ func (d *dumper) run(path string) (int, error) {
 			return exitError, errors.New("dump: the records of a set of streams are its ops, so -raw and -decode need -stream")
 		}
 		d.names = d.namesIn(path)
-		if s, err = d.look(path); err != nil { // the writer may have dropped segments meanwhile
-			return exitError, err
-		}
 	}
 	if d.last != 0 {
-		if d.from, err = d.newest(s); err != nil {
+		if d.from, err = d.newest(path, s); err != nil {
 			return exitError, err
 		}
 	}
@@ -183,17 +181,20 @@ func (d *dumper) run(path string) (int, error) {
 }
 
 // newest returns the first of the last d.last records.
-func (d *dumper) newest(s *survey) (segment.LSN, error) {
-	live := s.live()
-	if len(live) == 0 {
-		return s.first(), nil
+func (d *dumper) newest(dir string, s *survey) (segment.LSN, error) {
+	for {
+		live := s.live()
+		if len(live) == 0 {
+			return s.first(), nil
+		}
+		last, err := d.lastOf(live[len(live)-1])
+		if !errors.Is(err, fs.ErrNotExist) || s.single {
+			return d.firstOfLast(last), err
+		}
+		if s, err = d.readFiles(dir); err != nil { // the writer has dropped that segment
+			return 0, err
+		}
 	}
-	p := live[len(live)-1]
-	last, err := d.lastOf(p)
-	if err != nil {
-		return 0, err
-	}
-	return d.firstOfLast(last), nil
 }
 
 // firstOfLast returns the first of the d.last records that end with record last.

@@ -104,6 +104,10 @@ func (r *reader) run() error {
 		return r.s.frontErr
 	}
 	err := r.segments(live)
+	for tried := (*segmentFile)(nil); err == nil && r.why == errDropped && r.at != tried && !r.s.single; {
+		tried = r.at // the writer has dropped even this newest segment
+		err = r.goOn()
+	}
 	if err == nil {
 		err = r.endLost()
 	}

@@ -93,7 +93,7 @@ func TestCommandsWorkBesideASetThatReclaims(t *testing.T) {
 	for round := 0; round < scale.Pick(t, 2, 3, 30, 1000) || set.Stats().MovedRecords == 0; round++ {
 		for _, c := range []struct{ line, want string }{
 			{"ls", `"idle"`}, {"stats", `"idle"`}, {"map", "idle"}, {"verify", "all can be read"},
-			{"dump -last 5", ""}, {"dump -stream s0", ""}, // the writer may drop these records first
+			{"dump -last 5", "record"}, {"dump -stream s0", ""}, // s0 may be empty
 			{"stats -stream s0", `"s0"`}, {"dump -stream idle -raw", "1\n"},
 		} {
 			r := walctl(fsys, "", append(strings.Fields(c.line), dir)...)

@@ -66,6 +66,16 @@ func (t *tool) look(dir string) (*survey, error) {
 
 // readFiles is look without a plan. It reads the beginning of each file, and FRONT.
 func (t *tool) readFiles(dir string) (*survey, error) {
+	for oldest := uint64(0); ; {
+		s, err := t.readFilesOnce(dir)
+		if err != nil || s.frontErr != nil || len(s.live()) > 0 || s.front.Oldest == oldest {
+			return s, err
+		}
+		oldest = s.front.Oldest // a writer may have replaced all segments before FRONT was read
+	}
+}
+
+func (t *tool) readFilesOnce(dir string) (*survey, error) {
 	names, err := t.fsys.List(dir)
 	if err != nil {
 		return nil, err
