@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/adapter/pebblewal"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -97,11 +98,24 @@ func TestNextWriteAppliesAnUnreadBatch(t *testing.T) {
 	require.Equal(t, "a=123", dump(t, db))
 }
 
+// untilAFlushFails returns a context that ends then. A compaction may report its error earlier.
+func untilAFlushFails(t *testing.T, o *pebblewal.Options) context.Context {
+	ctx, cancel := context.WithCancel(t.Context())
+	t.Cleanup(cancel)
+	o.Pebble.EventListener = &pebble.EventListener{
+		BackgroundError: func(error) {}, // the default would log each attempt
+		FlushEnd: func(info pebble.FlushInfo) {
+			if info.Err != nil {
+				cancel()
+			}
+		},
+	}
+	return ctx
+}
+
 func TestFailedFlushKeepsTheLog(t *testing.T) {
 	d, o := fresh()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	o.Pebble.EventListener = &pebble.EventListener{BackgroundError: func(error) { cancel() }}
+	ctx := untilAFlushFails(t, o)
 	db := open(t, "db", o)
 	add(t, db, "a=1")
 	d.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool {
@@ -119,9 +133,7 @@ func TestWritesFailWhileAFlushLacksSpace(t *testing.T) {
 		noSpace = 112 // ERROR_DISK_FULL
 	}
 	d, o := fresh()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	o.Pebble.EventListener = &pebble.EventListener{BackgroundError: func(error) { cancel() }}
+	ctx := untilAFlushFails(t, o)
 	db := open(t, "db", o)
 	add(t, db, "a=1")
 	d.Fail(waltest.Fault{Sticky: true, Err: noSpace, Match: func(c waltest.Call) bool {
