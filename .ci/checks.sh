@@ -39,13 +39,14 @@ sources() {
 	go list -C "$1" -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... | sort
 }
 
-# check_new_lines DIR FILES runs staticcheck on a module if one of the files has changed. It fails for
-# a finding in a line that is not exempt.
+# check_new_lines DIR FILES runs staticcheck on the packages of those files of a module that have
+# changed. It fails for a finding in a line that is not exempt.
 check_new_lines() (
 	cd "$1"
 	mapfile -t files <<<"$2"
 	if [ -z "$2" ] || git diff --quiet "$exempt" -- "${files[@]}"; then return; fi
-	findings=$("$work/staticcheck" -fail '' ./...) || fail "staticcheck cannot read $1: $findings"
+	mapfile -t packages < <(git diff --name-only --relative "$exempt" -- "${files[@]}" | xargs -n1 dirname | sort -u)
+	findings=$("$work/staticcheck" -fail '' "${packages[@]/#/./}") || fail "staticcheck cannot read $1: $findings"
 	status=0
 	while IFS=: read -r file line finding; do
 		[[ $line =~ ^[0-9]+$ && $(git blame -s -L "$line,$line" "$exempt.." -- "$file") != ^* ]] || continue
