@@ -622,18 +622,26 @@ func TestReadOnlyLogForgetsALogThatWasThereForAMoment(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
-				l.fillSegments(9).close()
-				own, other, v := l.files(), l.anotherLog(), l.view()
-				restores["the directory is replaced"](l, other, alone)
-				v.looked()
-				read(v, 1)
-				restores["the directory is replaced"](l, own, alone)
-				later()
-				v.is(1, l.LastLSN())
+		for _, forked := range []bool{false, true} { // a fork has the id of the log in its segments
+			t.Run(fmt.Sprint(name, ", forked ", forked), func(t *testing.T) {
+				bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+					fork := l.fill(1).killed()
+					fork.want, fork.life = map[LSN]string{}, 7
+					fork.fillSegments(12).close()
+					l.fillSegments(9).close()
+					own, other, v := l.files(), l.anotherLog(), l.view()
+					if forked {
+						other = fork.files()
+					}
+					restores["the directory is replaced"](l, other, alone)
+					v.looked()
+					read(v, 2) // the first record that differs in the fork
+					restores["the directory is replaced"](l, own, alone)
+					later()
+					v.is(1, l.LastLSN())
+				})
 			})
-		})
+		}
 	}
 }
 
