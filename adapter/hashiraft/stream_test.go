@@ -190,7 +190,7 @@ func TestGroupsShareSyncsAndSurvivePowerLosses(t *testing.T) {
 				groups[i].name = fmt.Sprint("group", i)
 				running.Go(func() { stops[i] = groups[i].run(t, sets, commands) })
 			}
-			time.Sleep(9 * time.Second) // the elections come at random times, and share few syncs
+			time.Sleep(9 * time.Second) // in the bubble: after the elections, which share few syncs, and before the commands
 			var before []uint64
 			for _, set := range sets {
 				before = append(before, set.Log().Stats().Syncs)
