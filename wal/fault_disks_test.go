@@ -24,13 +24,16 @@ type disk struct {
 // plain is the disk that has the most runs.
 var plain = disk{"plain", func(*run) {}}
 
+// fewDescriptors has a Pool between the log and the faults.
+var fewDescriptors = disk{"few descriptors", func(r *run) {
+	r.mostOpen = leastOpen
+	r.crash.SetOpen(leastOpen)
+	r.opts.FS = vfs.Wrap(vfs.NewPool(r.fs, 100), r.abovePool)
+}}
+
 // otherDisks have fewer runs each.
 var otherDisks = []disk{
-	{"few descriptors", func(r *run) {
-		r.mostOpen = leastOpen
-		r.crash.SetOpen(leastOpen)
-		r.opts.FS = vfs.NewPool(r.fs, 100)
-	}},
+	fewDescriptors,
 	{"copies on write", func(r *run) { // btrfs
 		r.crash.CopyOnWrite()
 		r.crash.FreeLater(3)
@@ -63,6 +66,7 @@ type faultyDisk struct {
 	calls    []called
 	open     int             // files and locks
 	unsynced map[string]bool // the names whose sync failed, since the log was opened
+	untold   map[string]bool // those of them for which a Pool has not returned the error to the log yet
 	lied     string          // the file whose sync did nothing, and succeeded
 	liedAt   int             // how many operations were over then
 	problems []string
@@ -99,7 +103,8 @@ type called struct {
 
 // newFaultyDisk returns a disk with what is in base.
 func newFaultyDisk(base *vfs.Mem, f injected) *faultyDisk {
-	d := &faultyDisk{crash: vfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept, unsynced: map[string]bool{}}
+	d := &faultyDisk{crash: vfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept,
+		unsynced: map[string]bool{}, untold: map[string]bool{}}
 	d.faulty = vfs.NewFaulty(d.crash)
 	d.faulty.Decide(d.decide)
 	d.fs = vfs.Wrap(d.faulty, d.watch)
@@ -132,7 +137,8 @@ func (d *faultyDisk) decide(c vfs.Call) (vfs.Fault, bool) {
 func (d *faultyDisk) failsFirst(c vfs.Call, number int) bool {
 	f := d.fault
 	_, possible := f.part.of(c)
-	return !d.hit.ok && !f.none() && number >= f.at && possible && canReturn(c, f.err) && (c.Op == vfs.Sync || !f.syncs)
+	return !d.hit.ok && !f.none() && number >= f.at && possible && canReturn(c, f.err) &&
+		(c.Op == vfs.Sync || !f.syncs) && (c.Name == f.file || f.file == "")
 }
 
 // failsSecond reports whether c is the second of two calls that fail.
@@ -201,6 +207,7 @@ func (d *faultyDisk) watch(c vfs.Call, do func(int) (int, error)) (int, error) {
 		d.open--
 	case err != nil && on(vfs.Sync, vfs.SyncDir)(c):
 		if d.unsynced[c.Name] = true; d.mostOpen > 0 { // a Pool never closes such a file for another one
+			d.untold[c.Name] = c.Op == vfs.Sync
 			d.mostOpen++
 			d.limitOpen()
 		}
@@ -208,6 +215,43 @@ func (d *faultyDisk) watch(c vfs.Call, do func(int) (int, error)) (int, error) {
 		d.open++
 	}
 	return n, err
+}
+
+// abovePool sees the calls that the log makes of a Pool. A Pool syncs a file before it takes its
+// descriptor. If that fails, the next Sync of the file must return the error.
+func (d *faultyDisk) abovePool(c vfs.Call, do func(int) (int, error)) (int, error) {
+	if c.Op != vfs.Sync {
+		return do(int(c.Size))
+	}
+	owed := d.isUntold(c.Name)
+	n, err := do(0)
+	if owed && err == nil {
+		d.problem("Sync of %s succeeded after a sync of the Pool that failed", c.Name)
+	}
+	if err != nil {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		delete(d.untold, c.Name)
+	}
+	return n, err
+}
+
+// isUntold reports whether a sync of the file has failed, and only the Pool knows that.
+func (d *faultyDisk) isUntold(name string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.untold[name]
+}
+
+// enter begins the phase p. A failure that the log was not told of yet counts as one of p.
+func (d *faultyDisk) enter(p phase) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.set(func() {
+		if d.phase = p; d.untold[d.hit.Name] {
+			d.hit.phase = p
+		}
+	})
 }
 
 // began notes a call that is made, and returns its index in calls.

@@ -117,7 +117,8 @@ type injected struct {
 	gap  int           // 0, or: after the first that failed, the gap-th call or a later one
 	then syscall.Errno // fails too, once, with this, before its effect
 
-	syncs bool // only a Sync can be the first
+	syncs bool   // only a Sync can be the first
+	file  string // "", or: only a call on this file can be the first
 
 	closes bool // the log is closed under the fault; else it is used on, without one
 }
@@ -208,6 +209,8 @@ const (
 //	sync of a new file, sync of the directory
 //	                         ends the log as soon as the file is needed
 //	all others: no space, or not ready, until it succeeds; or no call reports it
+//
+// A sync that a Pool makes on its own counts once the log syncs that file, and gets the error.
 func (h hit) verdict(err syscall.Errno) verdict {
 	active := h.Name == h.active
 	front := strings.HasSuffix(filepath.ToSlash(h.Name), "/FRONT")

@@ -46,6 +46,7 @@ func (r *run) judgeLive() {
 	r.ended = errors.Is(r.log.Err(), ErrFailed)
 	r.judgeVerdict(inUse)
 	r.judgeVisible()
+	untold := r.isUntold(r.hit.Name)
 	switch {
 	case r.fault.closes:
 		r.pause(false)
@@ -55,6 +56,9 @@ func (r *run) judgeLive() {
 		r.useOn()
 	}
 	r.rest()
+	if untold { // the log may have been told since
+		r.judgeVerdict(inUse)
+	}
 	ended, calls := r.ended, len(r.made())
 	r.close()
 	if ended {
@@ -70,7 +74,8 @@ func (r *run) judgeLive() {
 // yet be taken back.
 func (r *run) judgeVisible() {
 	w, err := viewOf(r.log)
-	if r.pages == reverted && r.ended && r.opts.Sync != SyncAlways { // what was visible and not durable is gone
+	lost := r.ended || r.hit.Name == r.hit.active && r.isUntold(r.hit.Name)
+	if r.pages == reverted && lost && r.opts.Sync != SyncAlways { // what was visible and not durable is gone
 		for lsn := r.log.FirstLSN(); lsn <= r.log.DurableLSN(); lsn++ {
 			if _, err := r.log.Read(lsn, nil); err != nil {
 				r.problem("reading what is durable: %v", err)
@@ -111,6 +116,9 @@ func (r *run) judgeVerdict(p phase) {
 	default:
 		return
 	}
+	if r.isUntold(r.hit.Name) { // the log has not synced that file since
+		v = mustNot
+	}
 	if r.ended && v == mustNot || !r.ended && v == mustEnd {
 		r.problem("%v of %s in a log %s, active segment %s: it %s; ended: %v", r.hit.Op, r.hit.Name, r.hit.phase, r.hit.active, v, r.ended)
 	}
@@ -146,6 +154,7 @@ func (r *run) judgeRefusals() {
 
 // useOn uses a log that has not failed: all of it must succeed again.
 func (r *run) useOn() {
+	untold := r.isUntold(r.hit.Name)
 	r.wait()
 	if r.log.Err() != nil {
 		r.sync() // it reports what was lost, once
@@ -160,7 +169,7 @@ func (r *run) useOn() {
 	r.wait()
 	r.sync()
 	// A sync that failed in the background ends the log once the file is needed that it was of.
-	latent := r.failed(on(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && isTemp(c) })
+	latent := untold || r.failed(on(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && isTemp(c) })
 	if r.told && !(r.ended && latent) {
 		r.problem("the log has not failed, and does not go on")
 	}

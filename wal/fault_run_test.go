@@ -185,7 +185,7 @@ func (r *run) data(n int) string {
 func (r *run) openLog() bool {
 	l, err := Open("log", &r.opts)
 	if err == nil {
-		r.set(func() { r.phase = inUse })
+		r.enter(inUse)
 		if err := l.Err(); err != nil {
 			r.problem("Open: nil, and Err: %v", err)
 		}
@@ -326,7 +326,7 @@ func (r *run) readAll() {
 // close closes the log, twice.
 func (r *run) close() {
 	r.rest()
-	r.set(func() { r.phase = closing })
+	r.enter(closing)
 	err := r.log.Close()
 	if again := r.log.Close(); again != err {
 		r.problem("Close: %v, and then %v", err, again)
