@@ -25,7 +25,7 @@ type pooledFile struct {
 	mu     mutex
 	name   string
 	closed bool
-	lost   error // of a failed sync by the Pool
+	lost   error // of a failed sync by the Pool; set while the file has no user, so a user needs no mu
 
 	// A call that writes adds 1 to written when it begins, and again when it ends. Sync sets
 	// durable to the value of written before the sync. So if they are equal, everything is durable:
@@ -256,16 +256,17 @@ func (f *pooledFile) Clear(off int64) error {
 
 // Sync implements [File]. If the Pool has closed the file, everything is durable already.
 func (f *pooledFile) Sync() error {
-	if f.failed.Load() || f.users.Load() < fileOpen {
-		if done, err := f.synced(); done {
-			return err
-		}
+	if f.users.Load() < fileOpen && f.suspended() {
+		return nil
 	}
 	base, err := f.acquire("sync")
 	if err != nil {
 		return err
 	}
 	defer f.release()
+	if f.lost != nil { // only now: until acquire, the Pool could begin a sync
+		return f.lost
+	}
 	written := f.written.Load()
 	if err := base.Sync(); err != nil {
 		f.failed.Store(true)
@@ -275,11 +276,11 @@ func (f *pooledFile) Sync() error {
 	return nil
 }
 
-// synced reports whether the Pool has synced the file, and returns the error of that.
-func (f *pooledFile) synced() (done bool, err error) {
+// suspended reports whether the Pool has closed the file until its next call.
+func (f *pooledFile) suspended() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.lost != nil || !f.closed && f.users.Load() < fileOpen, f.lost
+	return !f.closed && f.users.Load() < fileOpen
 }
 
 // Stat implements [File].

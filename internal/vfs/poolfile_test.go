@@ -1,0 +1,62 @@
+package vfs
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// TestSyncBesideAFailedSyncOfThePoolFails: the Pool syncs a file while Sync begins. The disk reports
+// its error once, to whichever is first. No call lies between the steps of Sync, so the test tries often.
+func TestSyncBesideAFailedSyncOfThePoolFails(t *testing.T) {
+	const rounds = 1_000
+	var failed atomic.Bool
+	p := NewPool(Wrap(NewMem(), func(c Call, do func(int) (int, error)) (int, error) {
+		if c.Op == Sync && !failed.Swap(true) {
+			return 0, syscall.EIO
+		}
+		return do(int(c.Size))
+	}), 100)
+	var next atomic.Pointer[pooledFile] // nil again once the Pool is done with it
+	var over atomic.Bool
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer over.Store(true)
+	wg.Go(func() {
+		spinUntil(func() bool {
+			if f := next.Load(); f != nil {
+				f.suspend(true)
+				next.Store(nil)
+			}
+			return over.Load()
+		})
+	})
+	for round := range rounds {
+		f, err := p.Create("a")
+		require.NoError(t, err)
+		_, err = f.WriteAt([]byte("A"), 0)
+		require.NoError(t, err)
+		failed.Store(false)
+		next.Store(f.(*pooledFile))
+		for range round % 500 { // another delay in each round
+			over.Load()
+		}
+		require.ErrorIs(t, f.Sync(), syscall.EIO, "round %d", round)
+		spinUntil(func() bool { return next.Load() == nil })
+		require.NoError(t, f.Close())
+		require.NoError(t, p.Remove("a"))
+	}
+}
+
+// spinUntil calls done until it returns true. It seldom yields, so that it reacts at once.
+func spinUntil(done func() bool) {
+	for n := 1; !done(); n++ {
+		if n%1000 == 0 {
+			runtime.Gosched()
+		}
+	}
+}
