@@ -24,7 +24,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-var wreckSeed = flag.Uint64("wreck", 0, "the only seed of TestDamagedLogsAreRescuedAndRepaired; 0: as many as -scale says")
+var damageSeed = flag.Uint64("damage-seed", 0, "the only seed of TestDamagedLogsAreRescuedAndRepaired; 0: as many as -scale says")
 
 // TestDamagedLogsAreRescuedAndRepaired damages random logs at random in one to four places. Then
 //
@@ -34,30 +34,30 @@ var wreckSeed = flag.Uint64("wreck", 0, "the only seed of TestDamagedLogsAreResc
 //   - if the log is whole after the repairs, Open succeeds and every record can be read.
 func TestDamagedLogsAreRescuedAndRepaired(t *testing.T) {
 	first, last := uint64(1), scale.Pick(t, uint64(50), 300, 10_000, 100_000)
-	if *wreckSeed != 0 {
-		first, last = *wreckSeed, *wreckSeed
+	if *damageSeed != 0 {
+		first, last = *damageSeed, *damageSeed
 	}
 	whole, lossy := 0, 0
 	for seed := first; seed <= last && !t.Failed(); seed++ {
-		w := newWreck(t, seed)
-		w.rescue(recovery.Config{FS: w.fsys, Dir: "log"})
-		w.rescue(recovery.Config{FS: w.fsys, Dir: "log", Live: true}) // there is no writer
-		w.repair()
-		if w.opens() {
+		d := newDamagedLog(t, seed)
+		d.rescue(recovery.Config{FS: d.fsys, Dir: "log"})
+		d.rescue(recovery.Config{FS: d.fsys, Dir: "log", Live: true}) // there is no writer
+		d.repair()
+		if d.opens() {
 			whole++
 		}
-		if len(w.before) < len(w.sound) {
+		if len(d.before) < len(d.sound) {
 			lossy++
 		}
 		if t.Failed() {
-			t.Logf("replay it with -wreck %d:\n%s", seed, strings.Join(w.did, "\n"))
+			t.Logf("replay it with -damage-seed %d:\n%s", seed, strings.Join(d.did, "\n"))
 		}
 	}
 	t.Logf("%d logs: %d had lost records, %d were whole after the repairs", last-first+1, lossy, whole)
 }
 
-// wreck is a damaged log.
-type wreck struct {
+// damagedLog is a log that a test has damaged, and then rescues and repairs.
+type damagedLog struct {
 	testing.TB
 	fsys   vfs.FS
 	sound  []refdecoder.Record // before the damage
@@ -66,36 +66,36 @@ type wreck struct {
 	flips  int64               // the largest record in which repairs look for a flipped bit; 0: 1 KiB
 }
 
-func newWreck(t *testing.T, seed uint64) *wreck {
+func newDamagedLog(t *testing.T, seed uint64) *damagedLog {
 	r := rand.New(rand.NewPCG(seed, 2))
 	log, older := randomLog(t, r)
-	w := &wreck{TB: t, sound: log.Salvage()}
+	d := &damagedLog{TB: t, sound: log.Salvage()}
 	for range 1 + r.IntN(4) {
-		w.did = append(w.did, damage.Random(log, older, r))
+		d.did = append(d.did, damage.Random(log, older, r))
 	}
-	w.before = log.Salvage()
+	d.before = log.Salvage()
 	mem, err := log.Write("log")
 	require.NoError(t, err)
-	w.fsys = mem
-	return w
+	d.fsys = mem
+	return d
 }
 
 // rescue compares Rescue with the second decoder.
-func (w *wreck) rescue(cfg recovery.Config) {
-	w.Helper()
+func (d *damagedLog) rescue(cfg recovery.Config) {
+	d.Helper()
 	var found []refdecoder.Record
 	next := wal.LSN(0) // not known yet
 	for p, err := range recovery.Rescue(cfg) {
 		if errors.Is(err, fs.ErrNotExist) {
 			break
 		}
-		require.NoError(w, err)
+		require.NoError(d, err)
 		if next != 0 && p.Kind != recovery.PieceMeta && p.LSN != next {
-			w.Errorf("Rescue goes on at LSN %d, want %d", p.LSN, next)
+			d.Errorf("Rescue goes on at LSN %d, want %d", p.LSN, next)
 		}
 		switch p.Kind {
 		case recovery.PieceGap:
-			require.Error(w, p.Why)
+			require.Error(d, p.Why)
 			next = p.Last + 1 // 0 if it is not known
 			continue
 		case recovery.PieceRecord:
@@ -104,8 +104,8 @@ func (w *wreck) rescue(cfg recovery.Config) {
 		found = append(found, refdecoder.Record{LSN: uint64(p.LSN), Meta: p.Kind == recovery.PieceMeta, More: p.More,
 			Data: slices.Clone(p.Data), File: filepath.Base(p.Path), Off: p.Offset})
 	}
-	if got, want := listed(found), listed(w.before); got != want {
-		w.Errorf("Rescue finds\n%s\nwant\n%s", got, want)
+	if got, want := listed(found), listed(d.before); got != want {
+		d.Errorf("Rescue finds\n%s\nwant\n%s", got, want)
 	}
 }
 
@@ -127,24 +127,24 @@ func listed(list []refdecoder.Record) string {
 }
 
 // repair makes all repairs, and compares what the second decoder finds before and after them.
-func (w *wreck) repair() {
-	w.Helper()
-	w.repairAll()
-	after := w.read()
-	w.keeps(after.Salvage())
-	did := len(w.did)
-	if w.repairAll(); len(w.did) != did || !reflect.DeepEqual(after, w.read()) {
-		w.Errorf("a second repair changes something")
+func (d *damagedLog) repair() {
+	d.Helper()
+	d.repairAll()
+	after := d.read()
+	d.keeps(after.Salvage())
+	did := len(d.did)
+	if d.repairAll(); len(d.did) != did || !reflect.DeepEqual(after, d.read()) {
+		d.Errorf("a second repair changes something")
 	}
 }
 
 // keeps expects all records that verified before the repairs, except for those that a truncation had
 // dropped: they were back if the opening of a segment was damaged.
-func (w *wreck) keeps(after []refdecoder.Record) {
-	w.Helper()
-	for _, r := range w.before {
-		if has(w.sound, r) && !has(after, r) {
-			w.Errorf("the repairs lose record %d", r.LSN)
+func (d *damagedLog) keeps(after []refdecoder.Record) {
+	d.Helper()
+	for _, r := range d.before {
+		if has(d.sound, r) && !has(after, r) {
+			d.Errorf("the repairs lose record %d", r.LSN)
 		}
 	}
 }
@@ -156,63 +156,63 @@ func has(list []refdecoder.Record, r refdecoder.Record) bool {
 	})
 }
 
-func (w *wreck) read() *damage.Log {
-	l, err := damage.Read(w.fsys, "log")
-	require.NoError(w, err)
+func (d *damagedLog) read() *damage.Log {
+	l, err := damage.Read(d.fsys, "log")
+	require.NoError(d, err)
 	return l
 }
 
 // repairAll makes the repairs that recovery finds, as "walctl repair" does.
-func (w *wreck) repairAll() {
-	cfg := recovery.Config{FS: w.fsys, Dir: "log"}
+func (d *damagedLog) repairAll() {
+	cfg := recovery.Config{FS: d.fsys, Dir: "log"}
 	for range 16 {
-		repairs, err := recovery.FindRepairs(cfg, cmp.Or(w.flips, 1<<10))
+		repairs, err := recovery.FindRepairs(cfg, cmp.Or(d.flips, 1<<10))
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, wal.ErrVersion) {
 			return
 		}
-		require.NoError(w, err)
+		require.NoError(d, err)
 		if len(repairs) == 0 {
 			return
 		}
 		for _, r := range repairs {
-			w.did = append(w.did, r.String())
+			d.did = append(d.did, r.String())
 			if err := r.Apply(cfg, func(string, int64, []byte) error { return nil }); err != nil {
-				w.Errorf("a repair fails: %v", err)
+				d.Errorf("a repair fails: %v", err)
 			}
 		}
 	}
-	w.Errorf("the repairs never end")
+	d.Errorf("the repairs never end")
 }
 
 // opens opens the log if it is whole now.
-func (w *wreck) opens() bool {
-	w.Helper()
-	plan, err := recovery.Examine(recovery.Config{FS: w.fsys, Dir: "log", Full: true})
+func (d *damagedLog) opens() bool {
+	d.Helper()
+	plan, err := recovery.Examine(recovery.Config{FS: d.fsys, Dir: "log", Full: true})
 	if errors.Is(err, fs.ErrInvalid) || errors.Is(err, wal.ErrVersion) { // a name like copy.seg, or a damaged version
 		return false
 	}
-	require.NoError(w, err)
+	require.NoError(d, err)
 	if !plan.Exists || plan.Refusal() != nil {
 		return false
 	}
-	repaired := w.read().Salvage()
-	l, err := wal.Open("log", reopenOptions(w.fsys))
+	repaired := d.read().Salvage()
+	l, err := wal.Open("log", reopenOptions(d.fsys))
 	if err != nil {
-		w.Errorf("the log is whole, but Open fails: %v", err)
+		d.Errorf("the log is whole, but Open fails: %v", err)
 		return false
 	}
 	for r, err := range l.Records(l.FirstLSN()) {
 		if err != nil {
-			w.Errorf("the log is whole, but not record %d: %v", r.LSN, err)
+			d.Errorf("the log is whole, but not record %d: %v", r.LSN, err)
 			break
 		}
 		// Open looks for a flipped bit in larger records than repairAll does.
 		got := refdecoder.Record{LSN: uint64(r.LSN), Data: r.Data}
-		if !has(repaired, got) && (len(l.Recovery().Flipped) == 0 || !has(w.sound, got)) {
-			w.Errorf("the log is whole, but record %d is another one", r.LSN)
+		if !has(repaired, got) && (len(l.Recovery().Flipped) == 0 || !has(d.sound, got)) {
+			d.Errorf("the log is whole, but record %d is another one", r.LSN)
 		}
 	}
-	require.NoError(w, l.Close())
+	require.NoError(d, l.Close())
 	return true
 }
 
@@ -221,30 +221,30 @@ func (w *wreck) opens() bool {
 func TestPowerLossDuringARepairLosesNothing(t *testing.T) {
 	images := 0
 	for seed := range scale.Pick(t, uint64(10), 60, 1000, 10_000) {
-		w := newWreck(t, seed)
-		disk := vfs.NewCrashFrom(w.fsys.(*vfs.Mem), 512)
-		w.repairAll()
-		after := listed(w.read().Salvage())
+		d := newDamagedLog(t, seed)
+		disk := vfs.NewCrashFrom(d.fsys.(*vfs.Mem), 512)
+		d.repairAll()
+		after := listed(d.read().Salvage())
 		var states []*vfs.State
-		w.fsys = vfs.Wrap(disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		d.fsys = vfs.Wrap(disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			n, err := do(int(c.Size))
 			if c.Op.Mutates() {
 				states = append(states, disk.State())
 			}
 			return n, err
 		})
-		w.repairAll()
+		d.repairAll()
 		for _, state := range states {
 			state.Each(scale.Pick(t, 2, 4, 20, 100), seed, func(picks []int) bool {
 				images++
-				w.fsys = state.Image(picks)
-				w.keeps(w.read().Salvage())
-				w.repairAll()
-				if got := listed(w.read().Salvage()); got != after {
-					w.Errorf("another repair leads to\n%s\nwant\n%s", got, after)
+				d.fsys = state.Image(picks)
+				d.keeps(d.read().Salvage())
+				d.repairAll()
+				if got := listed(d.read().Salvage()); got != after {
+					d.Errorf("another repair leads to\n%s\nwant\n%s", got, after)
 				}
 				if t.Failed() {
-					t.Fatalf("seed %d: %s\n%s", seed, strings.Join(w.did, "\n"), state.Describe(picks))
+					t.Fatalf("seed %d: %s\n%s", seed, strings.Join(d.did, "\n"), state.Describe(picks))
 				}
 				return true
 			})

@@ -291,7 +291,7 @@ func (e *examined) refused(t *testing.T, err error, left *vfs.Mem) {
 func (e *examined) agreesAfterRepair(t *testing.T) {
 	t.Helper()
 	mem := e.mem.Clone()
-	(&wreck{TB: t, fsys: mem, flips: 16 << 10}).repairAll()
+	(&damagedLog{TB: t, fsys: mem, flips: 16 << 10}).repairAll()
 	if examine(t, mem, e.mode, false).sound() {
 		l, _, err := openCopy(t, mem, wal.Options{ReuseLSNs: true, Recovery: e.mode}, false)
 		require.NoError(t, err, "verify finds nothing after a repair, and Open does")

@@ -43,14 +43,14 @@ func FindRepairs(cfg Config, flips int64) ([]Repair, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.OS()
 	}
-	w, err := findWreck(cfg)
+	d, err := readDamagedDir(cfg)
 	if err == nil {
-		err = w.newer
+		err = d.newer
 	}
 	if err != nil {
 		return nil, err
 	}
-	m := &mender{wreck: w, flips: flips}
+	m := &mender{damagedDir: d, flips: flips}
 	if m.misnamed(); len(m.found) == 0 {
 		m.strays()
 	}
@@ -68,7 +68,7 @@ func FindRepairs(cfg Config, flips int64) ([]Repair, error) {
 
 // mender looks for repairs.
 type mender struct {
-	*wreck
+	*damagedDir
 	flips int64 // the most bytes of a record in which a flipped bit is looked for; 0: it is not
 	found []Repair
 }
@@ -76,7 +76,7 @@ type mender struct {
 func (m *mender) add(r Repair) { m.found = append(m.found, r) }
 
 // opened calls look with the open file of f. A file that cannot be read has no repairs.
-func (m *mender) opened(f *wreckFile, look func() error) {
+func (m *mender) opened(f *damagedFile, look func() error) {
 	file, err := m.cfg.FS.Open(f.Path, vfs.ReadOnly)
 	if err != nil {
 		return
@@ -198,7 +198,7 @@ func sealIsUnfinished(end, size int64) bool {
 }
 
 // scansTo reports whether all of f verifies up to pin. Only then may a seal say so.
-func (f *wreckFile) scansTo(pin *segment.Pin) bool {
+func (f *damagedFile) scansTo(pin *segment.Pin) bool {
 	var s segment.Scanner
 	s.Start(&f.File, pin.Length)
 	for s.Next() != segment.StepEnd {
@@ -229,7 +229,7 @@ func (m *mender) frontFile() {
 	}
 	if err == nil && m.flips > 0 {
 		if flip, ok, _ := segment.FindFrontFlip(file); ok {
-			m.flip(&wreckFile{File: segment.File{ReaderAt: file, Path: path}}, flip, "neither slot verifies")
+			m.flip(&damagedFile{File: segment.File{ReaderAt: file, Path: path}}, flip, "neither slot verifies")
 			return
 		}
 	}
@@ -247,7 +247,7 @@ func (m *mender) decidedFront() *segment.Front {
 	for len(used) > 0 && used[len(used)-1].isUnused() {
 		used = used[:len(used)-1]
 	}
-	isBroken := func(f *wreckFile) bool { return f.err != nil || !f.opens }
+	isBroken := func(f *damagedFile) bool { return f.err != nil || !f.opens }
 	if len(used) == 0 || slices.ContainsFunc(used, isBroken) || used[0].First.Prev.ID != 0 {
 		return nil
 	}
@@ -263,7 +263,7 @@ func (m *mender) decidedFront() *segment.Front {
 }
 
 // isClosed reports whether f ends with the mark of Close.
-func (m *mender) isClosed(f *wreckFile) (closed bool) {
+func (m *mender) isClosed(f *damagedFile) (closed bool) {
 	m.scan(f, nil, func(s *segment.Scanner, step segment.Step) bool {
 		if step == segment.StepGroup {
 			end, _ := s.GroupEnd()
@@ -284,7 +284,7 @@ func (m *mender) bits() {
 }
 
 // bitsIn looks for a flipped bit at each place of f that does not verify.
-func (m *mender) bitsIn(f *wreckFile) error {
+func (m *mender) bitsIn(f *damagedFile) error {
 	var s segment.Scanner
 	for s.Start(&f.File, f.limit(f.pin)); ; {
 		if s.Next() != segment.StepEnd {
@@ -316,7 +316,7 @@ func reasonOf(err error) string {
 }
 
 // flip adds the repair of a bit in f.
-func (m *mender) flip(f *wreckFile, flip segment.Flip, damage string) {
+func (m *mender) flip(f *damagedFile, flip segment.Flip, damage string) {
 	var b [1]byte
 	if _, err := f.ReadAt(b[:], flip.Off); err != nil {
 		return

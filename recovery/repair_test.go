@@ -28,46 +28,46 @@ func (d *dir) repaired() string {
 }
 
 func TestRepairOfALostHeaderNeedsNoFRONT(t *testing.T) {
-	w := newWreckage(t)
-	w.two.zero(0, 4096)
-	w.remove("FRONT")
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.repaired())
+	d := newThreeSegments(t)
+	d.two.zero(0, 4096)
+	d.remove("FRONT")
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.repaired())
 }
 
 func TestEmptyFRONTIsMadeAgain(t *testing.T) {
-	w := newWreckage(t)
-	w.remove("FRONT")
-	file, err := w.fs.Create("log/FRONT")
+	d := newThreeSegments(t)
+	d.remove("FRONT")
+	file, err := d.fs.Create("log/FRONT")
 	require.NoError(t, err)
 	require.NoError(t, file.Close())
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.repaired())
-	require.Nil(t, w.plan(Strict).Refusal())
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.repaired())
+	require.Nil(t, d.plan(Strict).Refusal())
 }
 
 // TestFilesOfOthersAreMovedOutOfTheWay has a segment of another log, and a copy whose name is that of
 // no segment. Open refuses the log because of each.
 func TestFilesOfOthersAreMovedOutOfTheWay(t *testing.T) {
-	w := newWreckage(t)
-	log := w.front.Log
-	w.front.Log[0]++
-	w.ready(4)
-	w.front.Log = log
-	w.add("copy.seg")
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.repaired())
-	require.Nil(t, w.plan(Strict).Refusal())
-	require.Subset(t, w.names(), []string{"0000000000000004.seg.displaced", "copy.seg.displaced"})
+	d := newThreeSegments(t)
+	log := d.front.Log
+	d.front.Log[0]++
+	d.ready(4)
+	d.front.Log = log
+	d.add("copy.seg")
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.repaired())
+	require.Nil(t, d.plan(Strict).Refusal())
+	require.Subset(t, d.names(), []string{"0000000000000004.seg.displaced", "copy.seg.displaced"})
 }
 
 // TestSealThatACrashInterruptedIsNoDamage has a seal that was not synced, so the file still has the
 // space after it.
 func TestSealThatACrashInterruptedIsNoDamage(t *testing.T) {
 	for size, repairs := range map[int64]int{0: 1, room: 0} { // 0: the writer has freed that space
-		w := newWreckage(t)
-		w.one.rot(w.one.w.Off() - 8) // the last entry of the index
+		d := newThreeSegments(t)
+		d.one.rot(d.one.w.Off() - 8) // the last entry of the index
 		if size > 0 {
-			w.one.cut(size)
+			d.one.cut(size)
 		}
-		found, err := FindRepairs(Config{FS: w.fs, Dir: "log"}, 0)
+		found, err := FindRepairs(Config{FS: d.fs, Dir: "log"}, 0)
 		require.NoError(t, err)
 		require.Len(t, found, repairs, "%v", found)
 	}
@@ -108,18 +108,18 @@ func TestFRONTOfAClosedLogIsNotMadeAgainIfItWasOpenedLater(t *testing.T) {
 
 // TestSwappedFilesGetTheirNamesBackAgain has files that an earlier repair has moved out of the way.
 func TestSwappedFilesGetTheirNamesBackAgain(t *testing.T) {
-	w := newWreckage(t)
-	w.swap(w.one, w.three)
-	w.add("0000000000000001.seg.displaced").add("0000000000000003.seg.displaced")
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.repaired())
-	require.Nil(t, w.plan(Strict).Refusal())
+	d := newThreeSegments(t)
+	d.swap(d.one, d.three)
+	d.add("0000000000000001.seg.displaced").add("0000000000000003.seg.displaced")
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.repaired())
+	require.Nil(t, d.plan(Strict).Refusal())
 }
 
 // TestRepairOfALostHeaderAllowsBytesOfAnOlderSegment has lost the header that said that the file has them.
 func TestRepairOfALostHeaderAllowsBytesOfAnOlderSegment(t *testing.T) {
-	w := newWreckage(t)
-	w.change(segment.Name(3), 12<<10, room, func(b []byte) { copy(b, "an older record") })
-	w.three.zero(0, segment.HeaderSize)
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.repaired())
-	require.Equal(t, TailClean, w.plan(Strict).Report.Tail)
+	d := newThreeSegments(t)
+	d.change(segment.Name(3), 12<<10, room, func(b []byte) { copy(b, "an older record") })
+	d.three.zero(0, segment.HeaderSize)
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.repaired())
+	require.Equal(t, TailClean, d.plan(Strict).Report.Tail)
 }

@@ -57,24 +57,24 @@ func Rescue(cfg Config) iter.Seq2[Piece, error] {
 		cfg.FS = vfs.OS()
 	}
 	return func(yield func(Piece, error) bool) {
-		w, err := findWreck(cfg)
+		d, err := readDamagedDir(cfg)
 		if err != nil {
 			yield(Piece{}, err)
 			return
 		}
-		r := &rescuer{cfg: cfg, next: w.first}
+		r := &rescuer{cfg: cfg, next: d.first}
 		r.yield = func(p Piece) { r.stopped = r.stopped || !yield(p, nil) }
-		for _, f := range w.files {
+		for _, f := range d.files {
 			r.below = f.below
 			group, claimed := r.group, r.claimed
 			r.group, r.claimed, r.used = segment.Group{}, 0, false
 			if r.read(f); r.used {
-				w.last = f
+				d.last = f
 			} else { // it was made in advance
 				r.group, r.claimed = group, claimed
 			}
 		}
-		r.end(w)
+		r.end(d)
 	}
 }
 
@@ -98,7 +98,7 @@ type rescuer struct {
 }
 
 // read yields the pieces in f.
-func (r *rescuer) read(f *wreckFile) {
+func (r *rescuer) read(f *damagedFile) {
 	if r.stopped {
 		return
 	}
@@ -137,7 +137,7 @@ func (r *rescuer) read(f *wreckFile) {
 
 // wasDropped reports whether a live writer has dropped f since the Rescue began. Then the log begins
 // with a later record now.
-func (r *rescuer) wasDropped(f *wreckFile) bool {
+func (r *rescuer) wasDropped(f *damagedFile) bool {
 	now := Plan{cfg: r.cfg, dir: &directory{front: true}}
 	if !r.cfg.Live || now.readFront() != nil || now.Front.Oldest <= f.id {
 		return false
@@ -147,7 +147,7 @@ func (r *rescuer) wasDropped(f *wreckFile) bool {
 }
 
 // step takes a step of the scan of f, and goes on after damage. It returns false at the end.
-func (r *rescuer) step(f *wreckFile, limit int64, holes *holeReader) bool {
+func (r *rescuer) step(f *damagedFile, limit int64, holes *holeReader) bool {
 	step := r.scan.Next()
 	r.used = r.used || step != segment.StepEnd
 	switch step {
@@ -168,9 +168,9 @@ func (r *rescuer) step(f *wreckFile, limit int64, holes *holeReader) bool {
 }
 
 // enterGroup takes the header of a group. It returns false if the rest is newer than the Rescue.
-func (r *rescuer) enterGroup(f *wreckFile) bool {
+func (r *rescuer) enterGroup(f *damagedFile) bool {
 	if r.cfg.Live && !f.opens && r.scan.GroupOff() == segment.HeaderSize && f.ReadFirst(f.size) == nil {
-		r.stopped = true // a writer has begun f since findWreck, and may have appended to the segment before
+		r.stopped = true // a writer has begun f since readDamagedDir, and may have appended to the segment before
 		return false
 	}
 	r.group = r.scan.Group()
@@ -180,7 +180,7 @@ func (r *rescuer) enterGroup(f *wreckFile) bool {
 
 // resume goes on after a stop before the limit of f, and notes the damage there. Zeros between groups
 // are no damage if nothing follows them. It returns false if nothing more verifies.
-func (r *rescuer) resume(f *wreckFile, holes *holeReader) bool {
+func (r *rescuer) resume(f *damagedFile, holes *holeReader) bool {
 	_, inGroup := r.scan.GroupEnd()
 	stop, blank, before := r.scan.Stop(), !inGroup && r.scan.Blank(), r.scan
 	on := r.scan.Resume()
@@ -248,7 +248,7 @@ var ErrUnwritten = errors.New("only zeros from here on, where records had been s
 var errNoTrace = &segment.CorruptError{Reason: "the records are missing"}
 
 // take yields f, unless it is of no use. last says that the log ends the segment after it.
-func (r *rescuer) take(file *wreckFile, f *segment.Frame, last bool) {
+func (r *rescuer) take(file *damagedFile, f *segment.Frame, last bool) {
 	p := Piece{LSN: f.LSN, Data: f.Data, More: f.More && !last, Path: file.Path, Offset: f.Off}
 	switch f.Type {
 	case segment.TypeRecord:
@@ -275,13 +275,13 @@ func (r *rescuer) take(file *wreckFile, f *segment.Frame, last bool) {
 }
 
 // end yields the gap at the end of the log, if something says that records are missing there.
-func (r *rescuer) end(w *wreck) {
-	if w.front.Ended && !r.stopped {
-		r.reach(w.front.End.Last + 1)
+func (r *rescuer) end(d *damagedDir) {
+	if d.front.Ended && !r.stopped {
+		r.reach(d.front.End.Last + 1)
 	}
-	isSealed, isCut := w.endOf(r.group)
+	isSealed, isCut := d.endOf(r.group)
 	switch {
-	case (isSealed || isCut) && w.hasBegun(segment.Name(w.last.id+1)): // the log goes on there
+	case (isSealed || isCut) && d.hasBegun(segment.Name(d.last.id+1)): // the log goes on there
 	case r.claimed >= max(r.next, 1) && !isCut:
 		r.gap(r.claimed)
 	case r.more, isSealed, isCut:

@@ -54,78 +54,78 @@ func (d *dir) rescued() string {
 	return strings.Join(words, " ")
 }
 
-// wreckage is a log of three segments that a test damages: 1 has records 1 to 4, and 2 has a batch
+// threeSegments is a log of three segments that a test damages: 1 has records 1 to 4, and 2 has a batch
 // of a meta and records 5 and 6, and record 7. Segment 3 has records 8 to 11.
-type wreckage struct {
+type threeSegments struct {
 	*dir
 	one, two, three *part
 }
 
-func newWreckage(t *testing.T) wreckage {
-	w := wreckage{dir: newDir(t)}
-	w.one = w.root(1, 1, 2).sync().group(2).sync()
-	w.two = w.one.next(2, 0).sync().batch("vote", 2).sync().group(1).sync()
-	w.one.seal(w.two)
-	w.three = w.two.next(3, 2).sync().group(2).sync().mark()
-	w.two.seal(w.three)
-	w.setFront(1, 1, 3)
-	return w
+func newThreeSegments(t *testing.T) threeSegments {
+	d := threeSegments{dir: newDir(t)}
+	d.one = d.root(1, 1, 2).sync().group(2).sync()
+	d.two = d.one.next(2, 0).sync().batch("vote", 2).sync().group(1).sync()
+	d.one.seal(d.two)
+	d.three = d.two.next(3, 2).sync().group(2).sync().mark()
+	d.two.seal(d.three)
+	d.setFront(1, 1, 3)
+	return d
 }
 
-func (w wreckage) swap(a, b *part) {
+func (d threeSegments) swap(a, b *part) {
 	from, to := a.w.Path(), b.w.Path()
-	require.NoError(w, w.fs.Rename(from, "log/aside"))
-	require.NoError(w, w.fs.Rename(to, from))
-	require.NoError(w, w.fs.Rename("log/aside", to))
+	require.NoError(d, d.fs.Rename(from, "log/aside"))
+	require.NoError(d, d.fs.Rename(to, from))
+	require.NoError(d, d.fs.Rename("log/aside", to))
 }
 
 func TestRescueReadsWhatIsWhole(t *testing.T) {
 	const all = "1-4 m(vote)+ 5+ 6-11"
 	for name, c := range map[string]struct {
-		harm func(w wreckage)
+		harm func(d threeSegments)
 		want string
 	}{
-		"sound":                    {func(w wreckage) {}, all},
-		"a bit of a record":        {func(w wreckage) { w.one.rot(w.one.start(1) + 100) }, "1-2 lost 3-3 4 m(vote)+ 5+ 6-11"},
-		"a bit of a header":        {func(w wreckage) { w.one.rot(w.one.start(1) + 8) }, "1-2 damage 3-4 m(vote)+ 5+ 6-11"},
-		"a bit of the meta":        {func(w wreckage) { w.two.rot(w.two.start(1) + 64 + 17) }, "1-4 damage 5+ 6-11"},
-		"a sector of zeros":        {func(w wreckage) { w.one.zero(5000, 5512) }, "1 lost 2-2 3-4 m(vote)+ 5+ 6-11"},
-		"first segment missing":    {func(w wreckage) { w.one.remove() }, "lost 1-4 m(vote)+ 5+ 6-11"},
-		"middle segment missing":   {func(w wreckage) { w.two.remove() }, "1-4 lost 5-7 8-11"},
-		"last segment missing":     {func(w wreckage) { w.three.remove() }, "1-4 m(vote)+ 5+ 6-7 lost 8-"},
-		"two segments missing":     {func(w wreckage) { w.one.remove(); w.two.remove() }, "lost 1-7 8-11"},
-		"FRONT missing":            {func(w wreckage) { w.remove("FRONT") }, all},
-		"FRONT and first missing":  {func(w wreckage) { w.remove("FRONT"); w.one.remove() }, "m(vote)+ 5+ 6-11"},
-		"FRONT and middle missing": {func(w wreckage) { w.remove("FRONT"); w.two.remove() }, "1-4 lost 5-7 8-11"},
-		"two files swapped":        {func(w wreckage) { w.swap(w.one, w.three) }, all},
-		"swapped with FRONT": {func(w wreckage) {
-			require.NoError(w, w.fs.Rename("log/FRONT", "log/aside"))
-			require.NoError(w, w.fs.Rename(w.one.w.Path(), "log/FRONT"))
-			require.NoError(w, w.fs.Rename("log/aside", w.one.w.Path()))
+		"sound":                    {func(d threeSegments) {}, all},
+		"a bit of a record":        {func(d threeSegments) { d.one.rot(d.one.start(1) + 100) }, "1-2 lost 3-3 4 m(vote)+ 5+ 6-11"},
+		"a bit of a header":        {func(d threeSegments) { d.one.rot(d.one.start(1) + 8) }, "1-2 damage 3-4 m(vote)+ 5+ 6-11"},
+		"a bit of the meta":        {func(d threeSegments) { d.two.rot(d.two.start(1) + 64 + 17) }, "1-4 damage 5+ 6-11"},
+		"a sector of zeros":        {func(d threeSegments) { d.one.zero(5000, 5512) }, "1 lost 2-2 3-4 m(vote)+ 5+ 6-11"},
+		"first segment missing":    {func(d threeSegments) { d.one.remove() }, "lost 1-4 m(vote)+ 5+ 6-11"},
+		"middle segment missing":   {func(d threeSegments) { d.two.remove() }, "1-4 lost 5-7 8-11"},
+		"last segment missing":     {func(d threeSegments) { d.three.remove() }, "1-4 m(vote)+ 5+ 6-7 lost 8-"},
+		"two segments missing":     {func(d threeSegments) { d.one.remove(); d.two.remove() }, "lost 1-7 8-11"},
+		"FRONT missing":            {func(d threeSegments) { d.remove("FRONT") }, all},
+		"FRONT and first missing":  {func(d threeSegments) { d.remove("FRONT"); d.one.remove() }, "m(vote)+ 5+ 6-11"},
+		"FRONT and middle missing": {func(d threeSegments) { d.remove("FRONT"); d.two.remove() }, "1-4 lost 5-7 8-11"},
+		"two files swapped":        {func(d threeSegments) { d.swap(d.one, d.three) }, all},
+		"swapped with FRONT": {func(d threeSegments) {
+			require.NoError(d, d.fs.Rename("log/FRONT", "log/aside"))
+			require.NoError(d, d.fs.Rename(d.one.w.Path(), "log/FRONT"))
+			require.NoError(d, d.fs.Rename("log/aside", d.one.w.Path()))
 		}, all},
-		"header lost, swapped with one that was never used": {func(w wreckage) {
-			w.three.zero(0, 4096)
-			w.swap(w.three, w.ready(4))
+		"header lost, swapped with one that was never used": {func(d threeSegments) {
+			d.three.zero(0, 4096)
+			d.swap(d.three, d.ready(4))
 		}, all},
-		"a file renamed": {func(w wreckage) {
-			require.NoError(w, w.fs.Rename(w.two.w.Path(), "log/0000000000000002.seg.bak"))
+		"a file renamed": {func(d threeSegments) {
+			require.NoError(d, d.fs.Rename(d.two.w.Path(), "log/0000000000000002.seg.bak"))
 		}, all},
-		"both headers of one":           {func(w wreckage) { w.two.zero(0, 4096) }, all},
-		"both headers of the last":      {func(w wreckage) { w.three.zero(0, 4096) }, all},
-		"headers lost, files swapped":   {func(w wreckage) { w.one.zero(0, 4096); w.two.zero(0, 4096); w.swap(w.one, w.two) }, all},
-		"middle cut short":              {func(w wreckage) { w.two.cut(w.two.start(2)) }, "1-4 m(vote)+ 5+ 6 lost 7-7 8-11"},
-		"last cut short":                {func(w wreckage) { w.three.cut(w.three.start(1) + 64 + 616) }, "1-4 m(vote)+ 5+ 6-10 lost 11-"},
-		"a file emptied":                {func(w wreckage) { w.two.cut(0) }, "1-4 lost 5-7 8-11"},
-		"the first group's header":      {func(w wreckage) { w.three.zero(4096, 4160) }, "1-4 m(vote)+ 5+ 6-7 damage 8-11"},
-		"the opening":                   {func(w wreckage) { w.two.rot(4200) }, "1-4 damage m(vote)+ 5+ 6-11"},
-		"an opening, and the one after": {func(w wreckage) { w.two.rot(4200); w.three.rot(4200) }, "1-4 damage m(vote)+ 5+ 6-7 damage 8-11"},
+		"both headers of one":           {func(d threeSegments) { d.two.zero(0, 4096) }, all},
+		"both headers of the last":      {func(d threeSegments) { d.three.zero(0, 4096) }, all},
+		"headers lost, files swapped":   {func(d threeSegments) { d.one.zero(0, 4096); d.two.zero(0, 4096); d.swap(d.one, d.two) }, all},
+		"middle cut short":              {func(d threeSegments) { d.two.cut(d.two.start(2)) }, "1-4 m(vote)+ 5+ 6 lost 7-7 8-11"},
+		"last cut short":                {func(d threeSegments) { d.three.cut(d.three.start(1) + 64 + 616) }, "1-4 m(vote)+ 5+ 6-10 lost 11-"},
+		"a file emptied":                {func(d threeSegments) { d.two.cut(0) }, "1-4 lost 5-7 8-11"},
+		"the first group's header":      {func(d threeSegments) { d.three.zero(4096, 4160) }, "1-4 m(vote)+ 5+ 6-7 damage 8-11"},
+		"the opening":                   {func(d threeSegments) { d.two.rot(4200) }, "1-4 damage m(vote)+ 5+ 6-11"},
+		"an opening, and the one after": {func(d threeSegments) { d.two.rot(4200); d.three.rot(4200) }, "1-4 damage m(vote)+ 5+ 6-7 damage 8-11"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w := newWreckage(t)
-			c.harm(w)
-			before := w.image()
-			require.Equal(t, c.want, w.rescued())
-			require.Equal(t, before, w.image())
+			d := newThreeSegments(t)
+			c.harm(d)
+			before := d.image()
+			require.Equal(t, c.want, d.rescued())
+			require.Equal(t, before, d.image())
 		})
 	}
 }
@@ -190,10 +190,10 @@ func TestRescueKeepsTheLogThatAnInterruptedResetWouldHaveDropped(t *testing.T) {
 
 // TestRescueReadsOnIfTheVersionOfFRONTIsDamaged has segments of this version.
 func TestRescueReadsOnIfTheVersionOfFRONTIsDamaged(t *testing.T) {
-	w := newWreckage(t)
-	w.change("FRONT", 0, segment.FrontSize, func(b []byte) { b[8], b[4096+8] = 0, 9 })
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.rescued())
-	_, err := FindRepairs(Config{FS: w.fs, Dir: "log"}, 0)
+	d := newThreeSegments(t)
+	d.change("FRONT", 0, segment.FrontSize, func(b []byte) { b[8], b[4096+8] = 0, 9 })
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
+	_, err := FindRepairs(Config{FS: d.fs, Dir: "log"}, 0)
 	require.ErrorIs(t, err, segment.ErrVersion)
 }
 
@@ -213,20 +213,20 @@ func TestRescueReadsALogAfterAReset(t *testing.T) {
 // TestRescueReadsTheBestCopy has two files of one segment. One of them is cut short.
 func TestRescueReadsTheBestCopy(t *testing.T) {
 	for _, cut := range []string{"log/copy", segment.Path("log", 1)} {
-		w := newWreckage(t)
-		src, err := w.fs.Open(w.one.w.Path(), vfs.ReadOnly)
+		d := newThreeSegments(t)
+		src, err := d.fs.Open(d.one.w.Path(), vfs.ReadOnly)
 		require.NoError(t, err)
-		dst, err := w.fs.Create("log/copy")
+		dst, err := d.fs.Create("log/copy")
 		require.NoError(t, err)
-		b := make([]byte, w.one.w.Off())
+		b := make([]byte, d.one.w.Off())
 		_, err = src.ReadAt(b, 0)
 		require.NoError(t, err)
 		_, err = dst.WriteAt(b, 0)
 		require.NoError(t, err)
-		file, err := w.fs.Open(cut, vfs.ReadWrite)
+		file, err := d.fs.Open(cut, vfs.ReadWrite)
 		require.NoError(t, err)
-		require.NoError(t, file.Truncate(w.one.start(1)))
-		require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.rescued())
+		require.NoError(t, file.Truncate(d.one.start(1)))
+		require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
 	}
 }
 
@@ -265,12 +265,12 @@ func TestRescueReadsEachFileAFewTimes(t *testing.T) {
 
 // TestRescueReportsALastFileThatVanishes loses the file after Rescue has begun.
 func TestRescueReportsALastFileThatVanishes(t *testing.T) {
-	w := newWreckage(t)
+	d := newThreeSegments(t)
 	var last Piece
-	for p, err := range Rescue(Config{FS: w.fs, Dir: "log"}) {
+	for p, err := range Rescue(Config{FS: d.fs, Dir: "log"}) {
 		require.NoError(t, err)
 		if last = p; p.LSN == 1 {
-			w.three.remove()
+			d.three.remove()
 		}
 	}
 	require.Equal(t, [2]LSN{8, Unknown}, [2]LSN{last.LSN, last.Last})
@@ -290,17 +290,17 @@ func TestRescueBesideAWriterFindsNoDamage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for at, reached := 1, true; reached; at++ {
-				w := newWreckage(t)
+				d := newThreeSegments(t)
 				calls, ready := 0, (*part)(nil)
 				if name == ahead {
-					ready = w.ready(4)
+					ready = d.ready(4)
 				}
-				fsys := vfs.Wrap(w.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				fsys := vfs.Wrap(d.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 					if calls++; calls != at {
 						return do(int(c.Size))
 					}
-					defer write(w.three, ready)
-					if early := w.three.w.Off() + segment.GroupHeaderSize - c.Off; c.Name == w.three.w.Path() && early > 0 {
+					defer write(d.three, ready)
+					if early := d.three.w.Off() + segment.GroupHeaderSize - c.Off; c.Name == d.three.w.Path() && early > 0 {
 						return do(int(min(early, c.Size)))
 					}
 					return do(int(c.Size))

@@ -10,18 +10,18 @@ import (
 
 // TestRescueReadsALogBesideAnotherFRONT has the FRONT of a log that has no segment there.
 func TestRescueReadsALogBesideAnotherFRONT(t *testing.T) {
-	w := newWreckage(t)
-	w.changeFront(func(f *segment.Front) { f.Log[0], f.Newest = f.Log[0]+1, 9 })
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.rescued())
+	d := newThreeSegments(t)
+	d.changeFront(func(f *segment.Front) { f.Log[0], f.Newest = f.Log[0]+1, 9 })
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
 }
 
 // TestRescueKnowsWhereACheckpointEnds has a checkpoint without its last segment.
 func TestRescueKnowsWhereACheckpointEnds(t *testing.T) {
-	w := newWreckage(t)
-	w.changeFront(func(f *segment.Front) { f.Ended, f.End = true, w.three.at(11) })
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", w.rescued())
-	w.three.remove()
-	require.Equal(t, "1-4 m(vote)+ 5+ 6-7 lost 8-11", w.rescued())
+	d := newThreeSegments(t)
+	d.changeFront(func(f *segment.Front) { f.Ended, f.End = true, d.three.at(11) })
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-11", d.rescued())
+	d.three.remove()
+	require.Equal(t, "1-4 m(vote)+ 5+ 6-7 lost 8-11", d.rescued())
 }
 
 // TestRescueKnowsThatALogWasClosed has lost the last group of a log, and the mark of Close after it.

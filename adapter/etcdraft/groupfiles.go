@@ -85,7 +85,7 @@ func (g *Groups) Checkpoint(dir string) error {
 }
 
 func (g *Groups) checkpoint(dir string) error {
-	defer g.upkeep.take()()
+	defer g.maintenance.take()()
 	on, temp := g.options.Files, dir+files.TempSuffix
 	for _, path := range []string{dir, temp} {
 		if _, err := on.Stat(path); !errors.Is(err, fs.ErrNotExist) {

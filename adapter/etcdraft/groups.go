@@ -21,8 +21,8 @@ type Groups struct {
 	options Options
 	close   func() error
 
-	// upkeep lets one Delete, Checkpoint or Close run at a time.
-	upkeep turn
+	// maintenance lets one Delete, Checkpoint or Close run at a time.
+	maintenance turn
 
 	// Take mu before that of a storage. Only its holder may lock several storages.
 	mu struct {
@@ -67,7 +67,7 @@ func openGroups(dir string, o Options) (g *Groups, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	g = &Groups{set: set, dir: dir, options: o, upkeep: make(turn, 1)}
+	g = &Groups{set: set, dir: dir, options: o, maintenance: make(turn, 1)}
 	g.close, g.mu.open = sync.OnceValue(g.shutDown), map[*streams.Stream]*Storage{}
 	if err := g.removeOrphans(); err != nil {
 		_ = set.Close() // err is the one to report
@@ -160,7 +160,7 @@ func (g *Groups) Delete(name string) error {
 }
 
 func (g *Groups) delete(name string) error {
-	defer g.upkeep.take()()
+	defer g.maintenance.take()()
 	found, err := g.set.Stream(name)
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (g *Groups) Set() *streams.Set { return g.set }
 func (g *Groups) Close() error { return g.close() }
 
 func (g *Groups) shutDown() error {
-	defer g.upkeep.take()()
+	defer g.maintenance.take()()
 	g.mu.Lock()
 	g.mu.closed = true
 	results := make(chan error, len(g.mu.open))

@@ -181,7 +181,7 @@ func TestNoBatchFollowsALostUpdate(t *testing.T) {
 	require.ErrorIs(t, g.Close(), syscall.ENOSPC)
 }
 
-func TestBatchesBesideSavesAndUpkeepOfSingleGroups(t *testing.T) {
+func TestBatchesBesideSavesAndMaintenanceOfSingleGroups(t *testing.T) {
 	const steps = 60
 	g, d := created(t, "0", "1", "2", "3", "4", "5")
 	var loops sync.WaitGroup

@@ -18,7 +18,7 @@ import (
 //
 // The errors are those of [Storage.Save].
 func (s *Storage) Rewind(index uint64, hard *pb.HardState, appState []byte) error {
-	defer s.upkeep.take()()
+	defer s.maintenance.take()()
 	st, err := s.settled()
 	if err != nil {
 		return err

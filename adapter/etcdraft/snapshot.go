@@ -57,7 +57,7 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 //     would have no voters.
 //   - An error of the file system, such as syscall.ENOSPC, from the snapshot file.
 func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byte) error {
-	defer s.upkeep.take()()
+	defer s.maintenance.take()()
 	conf, err := encodeConf(members)
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (s *Storage) describe(index uint64, members *pb.ConfState) (*pb.SnapshotMet
 //     demand, call CreateSnapshot without data first.
 //   - An error of [wal.Log.TruncateFront].
 func (s *Storage) Compact(index uint64) error {
-	defer s.upkeep.take()()
+	defer s.maintenance.take()()
 	if err := s.Sync(); err != nil {
 		return err
 	}

@@ -119,7 +119,7 @@ func TestHoldKeepsRecordsButNoEntries(t *testing.T) {
 }
 
 // Raft panics on any other error than its own, and on ErrUnavailable for a committed entry.
-func TestReadsAndUpkeepBesideSavesAndClose(t *testing.T) {
+func TestReadsAndMaintenanceBesideSavesAndClose(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		for range scale.Pick(t, 3, 10, 50, 1000) {
 			s, d := k.filled(t, update{Snapshot: snapshot(1, 1)})

@@ -112,8 +112,8 @@ type Storage struct {
 	retry     func(error, int) bool
 	close     func() error
 
-	// upkeep lets one CreateSnapshot, Compact or Close run at a time. Take it before mu.
-	upkeep turn
+	// maintenance lets one CreateSnapshot, Compact or Close run at a time. Take it before mu.
+	maintenance turn
 
 	campaign atomic.Pointer[Pending] // the save that Appender.Append waits for; nil: there is none
 
@@ -202,15 +202,15 @@ func (o *Options) snapshots(dir string) snapshots {
 // newStorage returns a storage that can read its home. It takes updates after begin.
 func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
 	return &Storage{
-		upkeep:    make(turn, 1),
-		log:       log,
-		home:      in,
-		snapshots: o.snapshots(dir),
-		format:    o.Format,
-		limits:    limitsOf(&o.Log),
-		logger:    cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
-		notify:    o.Notify,
-		retry:     o.Retry,
+		maintenance: make(turn, 1),
+		log:         log,
+		home:        in,
+		snapshots:   o.snapshots(dir),
+		format:      o.Format,
+		limits:      limitsOf(&o.Log),
+		logger:      cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
+		notify:      o.Notify,
+		retry:       o.Retry,
 	}
 }
 
@@ -276,7 +276,7 @@ func (s *Storage) Log() *wal.Log { return s.log }
 func (s *Storage) Close() error { return s.close() }
 
 func (s *Storage) shutDown() error {
-	defer s.upkeep.take()()
+	defer s.maintenance.take()()
 	saveErr := s.submitAndWait(func() error {
 		s.mu.closed = true
 		return s.queueCommit()

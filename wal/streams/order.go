@@ -42,9 +42,9 @@ type unwaited struct {
 type sender uint8
 
 const (
-	waiting sender = iota // a caller that waits for the outcome
-	async                 // a caller that may not
-	upkeep                // the set itself, also in Close
+	waiting     sender = iota // a caller that waits for the outcome
+	async                     // a caller that may not
+	maintenance               // the set itself, also in Close
 )
 
 // draft has the ops of one append to the log.
@@ -103,7 +103,7 @@ func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
 // try is one attempt of submit. again says that it has failed because the log had lost earlier ops.
 // Requires order.
 func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, again bool, err error) {
-	if by != upkeep && s.closed.Load() {
+	if by != maintenance && s.closed.Load() {
 		return p, false, wal.ErrClosed
 	}
 	visible := s.log.LastLSN()

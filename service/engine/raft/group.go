@@ -86,7 +86,7 @@ type Group struct {
 	ticks         int
 	seats         *pb.Seats // replaced, never changed
 	durableSeats  *pb.Seats
-	applied       place
+	applied       position
 	shown         uint64          // the machine's index; lags applied while a snapshot is written
 	last          uint64          // the index of the last entry that the storage has taken
 	recent        []*raftpb.Entry // up to last; none is applied
@@ -113,8 +113,8 @@ type Group struct {
 	}
 }
 
-// place is the position of a log after an entry.
-type place struct {
+// position is the position of a log after an entry.
+type position struct {
 	index, term uint64
 	header      entry.Header
 }
@@ -128,9 +128,9 @@ type proposal struct {
 func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
 	g := &Group{Config: c, loop: l}
 	rand.Read(g.mu.readID[:])
-	g.alarm = time.AfterFunc(time.Hour, func() { l.rouse(g) })
+	g.alarm = time.AfterFunc(time.Hour, func() { l.schedule(g) })
 	g.alarm.Stop()
-	options.Format, options.Notify = format{}, func() { l.rouse(g) }
+	options.Format, options.Notify = format{}, func() { l.schedule(g) }
 	options.Log.KeepFree = cmp.Or(options.Log.KeepFree, -1) // the engine keeps a reserve of its own
 	g.outlastShortages(&options)
 	var err error
@@ -157,7 +157,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.check(err)
 		g.last, err = g.storage.LastIndex()
 		g.check(err)
-		g.machine, g.seats, g.applied = m, g.State().Seats, place{index, term, at}
+		g.machine, g.seats, g.applied = m, g.State().Seats, position{index, term, at}
 		g.shown, g.durableSeats = index, g.seats
 		g.node, err = etcd.NewRawNode(&etcd.Config{
 			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
@@ -183,7 +183,7 @@ func (g *Group) Start() {
 	}
 	i, _ := l.find(g.ID)
 	l.groups, g.running = slices.Insert(l.groups, i, g), true
-	l.rouse(g)
+	l.schedule(g)
 }
 
 // Stop takes the group out of the loop for good. Its storage stays open.
@@ -228,7 +228,7 @@ func (g *Group) Propose(term uint64, entries ...[]byte) {
 	for _, data := range entries {
 		g.mu.proposals, g.mu.proposed = append(g.mu.proposals, proposal{term, data}), g.mu.proposed+len(data)
 	}
-	g.loop.rouse(g)
+	g.loop.schedule(g)
 }
 
 // check stops all groups if there is an error.
@@ -304,7 +304,7 @@ func (g *Group) advance() {
 	g.observe()
 	g.finishReads()
 	if g.node.HasReady() {
-		g.loop.rouse(g)
+		g.loop.schedule(g)
 	}
 }
 
@@ -385,5 +385,5 @@ func (g *Group) apply(e *raftpb.Entry) {
 	}
 	g.check(g.machine.Apply(e.GetIndex(), decoded))
 	g.history.note(e.GetIndex(), decoded)
-	g.applied, g.shown = place{e.GetIndex(), e.GetTerm(), decoded.Header}, e.GetIndex()
+	g.applied, g.shown = position{e.GetIndex(), e.GetTerm(), decoded.Header}, e.GetIndex()
 }

@@ -63,7 +63,7 @@ type Loop struct {
 	turn   sync.Mutex
 	groups []*Group // by id
 	busy   []*Group // need a Ready
-	outbox []parcel
+	outbox []batch
 	policy Policy
 	read   int   // bytes, in this tick: see maxReadPerTick
 	taken  int64 // bytes, in this tick: see Policy.Room
@@ -76,7 +76,7 @@ type Loop struct {
 	}
 }
 
-type parcel struct {
+type batch struct {
 	to       uint64
 	messages []Message
 }
@@ -117,8 +117,8 @@ func (l *Loop) Discard() {
 	l.mu.inbox = nil
 }
 
-// rouse makes the next step look at g.
-func (l *Loop) rouse(g *Group) {
+// schedule makes the next step look at g.
+func (l *Loop) schedule(g *Group) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !g.woken {
@@ -228,9 +228,9 @@ func (l *Loop) run(work func()) {
 }
 
 func (l *Loop) post(m Message) {
-	i := slices.IndexFunc(l.outbox, func(p parcel) bool { return p.to == m.GetTo() })
+	i := slices.IndexFunc(l.outbox, func(p batch) bool { return p.to == m.GetTo() })
 	if i < 0 {
-		i, l.outbox = len(l.outbox), append(l.outbox, parcel{to: m.GetTo()})
+		i, l.outbox = len(l.outbox), append(l.outbox, batch{to: m.GetTo()})
 	}
 	l.outbox[i].messages = append(l.outbox[i].messages, m)
 }

@@ -36,7 +36,7 @@ func (g *Group) Barrier(ctx context.Context) error {
 		count := g.mu.readID[8:]
 		binary.LittleEndian.PutUint64(count, binary.LittleEndian.Uint64(count)+1)
 		g.mu.nextRead = &read{id: g.mu.readID, done: make(chan struct{})}
-		g.loop.rouse(g)
+		g.loop.schedule(g)
 	}
 	r := g.mu.nextRead
 	g.mu.Unlock()

@@ -66,7 +66,7 @@ func (g *Group) restart(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
 	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
 	at, err := g.machine.Locate(content.State)
 	g.check(err)
-	g.seats, g.applied = content.Seats, place{metadata.GetIndex(), metadata.GetTerm(), at}
+	g.seats, g.applied = content.Seats, position{metadata.GetIndex(), metadata.GetTerm(), at}
 	g.last, g.recent, g.history = metadata.GetIndex(), nil, historyIn(content.State)
 	g.Logger.Info("starting again from a snapshot of the leader", "index", g.last)
 	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}

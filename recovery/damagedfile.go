@@ -9,8 +9,8 @@ import (
 
 // This file finds out what a file of a damaged log has.
 
-// wreckFile is a file that may be a segment.
-type wreckFile struct {
+// damagedFile is a file that may be a segment.
+type damagedFile struct {
 	segment.File
 	id    uint64 // by its header or, if that is lost, by its name
 	size  int64  // in bytes
@@ -29,7 +29,7 @@ type wreckFile struct {
 }
 
 // readHeader reads the header and the first group. Both may be damaged.
-func (f *wreckFile) readHeader() error {
+func (f *damagedFile) readHeader() error {
 	buf := make([]byte, min(f.size, segment.HeaderSize))
 	if _, err := f.ReadAt(buf, 0); err != nil && err != io.EOF {
 		return err
@@ -45,13 +45,13 @@ func (f *wreckFile) readHeader() error {
 }
 
 // lostHeader reports whether f has no valid header, but may have records.
-func (f *wreckFile) lostHeader() bool { return !f.known && f.size > segment.HeaderSize }
+func (f *damagedFile) lostHeader() bool { return !f.known && f.size > segment.HeaderSize }
 
 // isUnused reports whether f was made in advance, and never got a group.
-func (f *wreckFile) isUnused() bool { return f.err == nil && !f.opens && f.first == 0 }
+func (f *damagedFile) isUnused() bool { return f.err == nil && !f.opens && f.first == 0 }
 
 // limit returns the offset at which f ends: at pin, or at the end of the file. pin may be nil.
-func (f *wreckFile) limit(pin *segment.Pin) int64 {
+func (f *damagedFile) limit(pin *segment.Pin) int64 {
 	if pin == nil {
 		return f.size
 	}
@@ -59,8 +59,8 @@ func (f *wreckFile) limit(pin *segment.Pin) int64 {
 }
 
 // reading calls do while f can be read. If the file cannot be opened, it does nothing.
-func (w *wreck) reading(f *wreckFile, do func()) {
-	file, err := w.cfg.FS.Open(f.Path, vfs.ReadOnly)
+func (d *damagedDir) reading(f *damagedFile, do func()) {
+	file, err := d.cfg.FS.Open(f.Path, vfs.ReadOnly)
 	if err != nil {
 		return
 	}
@@ -72,8 +72,8 @@ func (w *wreck) reading(f *wreckFile, do func()) {
 
 // scan calls take for everything that verifies in f before pin, until it returns false. If pin is
 // nil, scan goes on to the end of the file.
-func (w *wreck) scan(f *wreckFile, pin *segment.Pin, take func(*segment.Scanner, segment.Step) bool) {
-	w.reading(f, func() {
+func (d *damagedDir) scan(f *damagedFile, pin *segment.Pin, take func(*segment.Scanner, segment.Step) bool) {
+	d.reading(f, func() {
 		var s segment.Scanner
 		if s.Start(&f.File, f.limit(pin)); pin != nil {
 			s.Between(0, pin.Last+1)
@@ -88,11 +88,11 @@ func (w *wreck) scan(f *wreckFile, pin *segment.Pin, take func(*segment.Scanner,
 }
 
 // findSeal returns the seal of f, wherever it is.
-func (w *wreck) findSeal(f *wreckFile) (seal segment.Seal, ok bool) {
+func (d *damagedDir) findSeal(f *damagedFile) (seal segment.Seal, ok bool) {
 	if f.err != nil {
 		return seal, false
 	}
-	w.scan(f, nil, func(s *segment.Scanner, step segment.Step) bool {
+	d.scan(f, nil, func(s *segment.Scanner, step segment.Step) bool {
 		if step == segment.StepFrame {
 			seal, ok = segment.DecodeSeal(s.Frame())
 		}
@@ -103,14 +103,14 @@ func (w *wreck) findSeal(f *wreckFile) (seal segment.Seal, ok bool) {
 
 // firstIn returns the lowest LSN that f names, and 0 if f ends no earlier segment: it has no record,
 // or a crash may have interrupted the truncation that began it.
-func (w *wreck) firstIn(f *wreckFile) (first LSN) {
+func (d *damagedDir) firstIn(f *damagedFile) (first LSN) {
 	if f.torn {
 		return 0
 	}
 	if f.opens || f.err != nil {
 		return f.First.Base
 	}
-	w.scan(f, f.pin, func(s *segment.Scanner, step segment.Step) bool {
+	d.scan(f, f.pin, func(s *segment.Scanner, step segment.Step) bool {
 		if first = s.NextLSN(); step == segment.StepFrame {
 			first = s.Frame().LSN
 		}
@@ -120,10 +120,10 @@ func (w *wreck) firstIn(f *wreckFile) (first LSN) {
 }
 
 // wasSynced reports whether anything proves that a group in f was synced.
-func (w *wreck) wasSynced(f *wreckFile) bool {
+func (d *damagedDir) wasSynced(f *damagedFile) bool {
 	synced := f.pin != nil && f.pin.Durable > segment.HeaderSize
 	if !synced {
-		w.reading(f, func() {
+		d.reading(f, func() {
 			c, err := new(segment.Scanner).Claims(&f.File, segment.HeaderSize, f.size)
 			synced = err == nil && c.Durable > segment.HeaderSize
 		})
@@ -132,14 +132,14 @@ func (w *wreck) wasSynced(f *wreckFile) bool {
 }
 
 // isBetter reports whether f is to be read instead of the other file of the same segment.
-func (w *wreck) isBetter(f, other *wreckFile, pin *segment.Pin) bool {
-	more := w.records(f, pin) - w.records(other, pin)
+func (d *damagedDir) isBetter(f, other *damagedFile, pin *segment.Pin) bool {
+	more := d.records(f, pin) - d.records(other, pin)
 	return more > 0 || more == 0 && f.named
 }
 
 // records returns how many records and metas verify in f before pin.
-func (w *wreck) records(f *wreckFile, pin *segment.Pin) (n int) {
-	w.scan(f, pin, func(s *segment.Scanner, step segment.Step) bool {
+func (d *damagedDir) records(f *damagedFile, pin *segment.Pin) (n int) {
+	d.scan(f, pin, func(s *segment.Scanner, step segment.Step) bool {
 		if step == segment.StepFrame && (s.Frame().LSN != 0 || s.Frame().Type == segment.TypeMeta) {
 			n++
 		}

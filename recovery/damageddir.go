@@ -1,0 +1,314 @@
+package recovery
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// damagedDir is the directory of a log that may be damaged anywhere. It says which files have the
+// records of the log, and in which order.
+type damagedDir struct {
+	cfg   Config
+	front segment.Front  // zero if FRONT is lost, except for the id of the log
+	first LSN            // of the log; 0: not known
+	newer error          // a newer version has written FRONT, or it is damaged where the version is
+	files []*damagedFile // those of the log, oldest first; a segment that is missing has one too
+
+	names   []string       // of the files in the directory
+	found   []*damagedFile // all files that may be segments
+	foreign []string       // the paths of segments of other logs
+	last    *damagedFile   // the newest one in which something was found, or that cannot be read; Rescue sets it
+}
+
+// readDamagedDir reads the names, the headers and the first groups in a directory.
+func readDamagedDir(cfg Config) (*damagedDir, error) {
+	d := &damagedDir{cfg: cfg}
+	names, err := cfg.FS.List(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	p := Plan{cfg: cfg, dir: &directory{front: slices.Contains(names, segment.FrontName)}}
+	if err := p.readFront(); errors.Is(err, segment.ErrVersion) {
+		d.newer = err
+	} // any other error: it is lost
+	d.names, d.front = names, p.Front
+	for _, name := range names {
+		if f := d.look(name); f != nil {
+			d.found = append(d.found, f)
+		}
+	}
+	if len(d.found) == 0 && !p.dir.front {
+		return nil, fmt.Errorf("recovery: no log in %s: %w", cfg.Dir, fs.ErrNotExist)
+	}
+	if d.newer != nil && !slices.ContainsFunc(d.found, func(f *damagedFile) bool { return f.known }) {
+		return nil, d.newer
+	}
+	d.keepLog()
+	d.arrange()
+	d.followSeals()
+	d.findTorn()
+	d.findFirst()
+	d.findReset()
+	return d, nil
+}
+
+// look returns the file if it may be a segment, or nil.
+func (d *damagedDir) look(name string) *damagedFile {
+	ext := filepath.Ext(name)
+	if segment.IsHidden(name) || ext == segment.QuarantinedExt || ext == segment.TempExt || name == segment.LockName {
+		return nil
+	}
+	base, _, _ := strings.Cut(name, displacedExt)
+	id, isName := segment.ParseName(base)
+	f := &damagedFile{id: id, named: ext == segment.Ext, File: segment.File{Path: filepath.Join(d.cfg.Dir, name)}}
+	file, err := d.cfg.FS.Open(f.Path, vfs.ReadOnly)
+	if err == nil {
+		defer file.Close()
+		var info vfs.Info
+		info, err = file.Stat()
+		f.size = info.Size
+	}
+	if err == nil {
+		holes := &holeReader{file: file}
+		f.ReaderAt = holes
+		err = f.readHeader()
+		err = cmp.Or(holes.err, err)
+	}
+	f.err = err
+	f.ReaderAt = nil
+	if !f.known && !isName {
+		return nil
+	}
+	return f
+}
+
+// keepLog drops the files of other logs. If FRONT is lost, the log is the one with the most files.
+// FRONT is lost too if it is of a log that has no files here.
+func (d *damagedDir) keepLog() {
+	isOfFront := func(f *damagedFile) bool { return f.known && f.Header.Log == d.front.Log }
+	isKnown := func(f *damagedFile) bool { return f.known }
+	if slices.ContainsFunc(d.found, isKnown) && !slices.ContainsFunc(d.found, isOfFront) {
+		d.front = segment.Front{}
+	}
+	log, most, count := d.front.Log, 0, map[segment.LogID]int{}
+	for _, f := range d.found {
+		if f.known {
+			if count[f.Header.Log]++; d.front.First == 0 && count[f.Header.Log] > most {
+				log, most = f.Header.Log, count[f.Header.Log]
+			}
+		}
+	}
+	d.front.Log = log
+	d.found = slices.DeleteFunc(d.found, func(f *damagedFile) bool {
+		if !f.known || f.Header.Log == log {
+			return false
+		}
+		d.foreign = append(d.foreign, f.Path)
+		return true
+	})
+}
+
+// arrange finds the segments of the log, newest first. A first group that verifies names the
+// segment before, and where that ends. Segments between the two are dead.
+func (d *damagedDir) arrange() {
+	id, pin := d.newest()
+	for id != 0 && id >= d.front.Oldest {
+		f := d.segment(id, pin)
+		if f != nil {
+			f.pin = pin
+			d.files = append(d.files, f)
+		}
+		if f != nil && f.opens {
+			prev := f.First.Prev
+			id, pin = prev.ID, &prev
+		} else {
+			id, pin = d.before(id), nil
+		}
+	}
+	slices.Reverse(d.files)
+	if n := len(d.files); n > 0 && d.front.First == 0 && d.files[0].err != nil && !d.files[0].named {
+		d.files = d.files[1:] // a truncation may have dropped it: without FRONT nothing says that it is missing
+	}
+}
+
+// newest returns the id of the newest segment, and its end if FRONT says so.
+func (d *damagedDir) newest() (id uint64, pin *segment.Pin) {
+	if d.front.Ended {
+		if end := d.front.End; end.ID != 0 {
+			return end.ID, &end
+		}
+		return 0, nil
+	}
+	return max(d.before(1<<63), d.front.Newest), nil
+}
+
+// before returns the highest id of a file that is below id; 0: there is none.
+func (d *damagedDir) before(id uint64) (highest uint64) {
+	for _, f := range d.found {
+		if f.id < id {
+			highest = max(highest, f.id)
+		}
+	}
+	return highest
+}
+
+// segment returns the file of segment id. pin is what a later segment says about it; nil: nothing. If
+// there is no file, the result stands for a missing one, or is nil if nothing names the segment.
+func (d *damagedDir) segment(id uint64, pin *segment.Pin) *damagedFile {
+	if best := d.bestCopy(id, pin); best != nil {
+		return best
+	}
+	for _, f := range d.found {
+		if f.lostHeader() && pin != nil && d.adopt(f, id, pin.Salt) {
+			return f
+		}
+	}
+	for _, f := range d.found {
+		if !f.known && f.id == id {
+			lost := *f // f may turn out to be another segment
+			return &lost
+		}
+	}
+	if pin == nil && id != d.front.Newest {
+		return nil
+	}
+	path := segment.Path(d.cfg.Dir, id)
+	return &damagedFile{id: id, File: segment.File{Path: path}, err: &segment.CorruptError{Path: path, Reason: "the file is missing"}}
+}
+
+// bestCopy returns the file with the header of segment id, or nil. If there are several, as a copy that
+// somebody made, it prefers the one with more records, and then the one with the right name.
+func (d *damagedDir) bestCopy(id uint64, pin *segment.Pin) (best *damagedFile) {
+	for _, f := range d.found {
+		isCopy := f.known && f.id == id && (pin == nil || f.Header.Salt == pin.Salt)
+		if isCopy && (best == nil || d.isBetter(f, best, pin)) {
+			best = f
+		}
+	}
+	return best
+}
+
+// adopt gives f, whose header is lost, the header of segment id, if a group verifies with it.
+func (d *damagedDir) adopt(f *damagedFile, id, salt uint64) bool {
+	if f.traces == nil {
+		d.reading(f, func() { f.traces = segment.FindTraces(f, f.size) })
+	}
+	if !slices.ContainsFunc(f.traces, func(t segment.Trace) bool { return t.Fits(salt) }) {
+		return false
+	}
+	f.Header = segment.Header{Log: d.front.Log, ID: id, Salt: salt, Unit: d.unit(), Compat: segment.CompatReused} // it may be
+	f.id, f.known, f.named, f.err = id, true, f.named && f.id == id, nil
+	d.reading(f, func() { f.opens = f.ReadFirst(f.size) == nil })
+	return true
+}
+
+// unit returns that of the log's segments: they have the same.
+func (d *damagedDir) unit() int64 {
+	for _, f := range d.found {
+		if f.known {
+			return f.Header.Unit
+		}
+	}
+	return 8
+}
+
+// followSeals finds the headers that were lost and that only the seal of the segment before names.
+func (d *damagedDir) followSeals() {
+	for at := 0; at < len(d.files); at++ {
+		f := d.files[at]
+		if f.pin != nil || !slices.ContainsFunc(d.found, (*damagedFile).lostHeader) {
+			continue
+		}
+		seal, ok := d.findSeal(f)
+		if !ok {
+			continue
+		}
+		for _, next := range d.found {
+			if !next.lostHeader() || !d.adopt(next, seal.Next, seal.NextSalt) {
+				continue
+			}
+			if next.opens && next.First.Prev.ID == f.id {
+				f.pin = &next.First.Prev
+			}
+			d.files = slices.DeleteFunc(d.files, func(f *damagedFile) bool { return f.Path == next.Path })
+			d.files = slices.Insert(d.files, slices.Index(d.files, f)+1, next)
+			break
+		}
+	}
+}
+
+// findTorn finds the segments that a crash may have interrupted. The log syncs its segments in their
+// order. So if a part of one was synced, no crash has damaged the opening of an earlier one.
+func (d *damagedDir) findTorn() {
+	isTorn := func(f *damagedFile) bool { return !f.opens && f.err == nil }
+	at := slices.IndexFunc(d.files, isTorn)
+	if at < 0 || d.front.Ended { // all of a checkpoint was synced
+		return
+	}
+	synced := len(d.files) // segments before this one were synced
+	for synced > at && !d.wasSynced(d.files[synced-1]) {
+		synced--
+	}
+	if next := slices.IndexFunc(d.files[synced:], isTorn); next >= 0 {
+		for _, f := range d.files[synced+next:] {
+			f.torn = true
+		}
+	}
+}
+
+// findReset sets the first LSN. FRONT has another one if a reset has begun the log anew since FRONT was
+// written. Only a reset begins a segment that is newer than FRONT with a lower LSN.
+func (d *damagedDir) findReset() {
+	if d.first = d.front.First; d.first == 0 || d.front.Ended {
+		return
+	}
+	for at, f := range d.files {
+		if f.id <= d.front.Newest {
+			continue
+		}
+		if at == 0 && f.opens && f.First.Prev.ID == 0 || f.first != 0 && f.first < d.first {
+			d.first = f.first
+		}
+	}
+}
+
+// findFirst sets first and below of all files. If the opening of a segment is lost, below may not be
+// the LSN of the next record: a truncation began the segment.
+func (d *damagedDir) findFirst() {
+	below := LSN(0)
+	for _, f := range slices.Backward(d.files) {
+		f.first, f.below = d.firstIn(f), below
+		if f.first != 0 && (below == 0 || f.first < below) {
+			below = f.first
+		}
+	}
+}
+
+// endOf says why the log should go on after last, the last group that was found. isSealed: another
+// segment followed. isCut: the file of the newest segment is missing or too short.
+func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
+	isClosed := last.Kind == segment.KindMark && last.Flags&segment.FlagClean != 0
+	f := d.last
+	if d.front.Ended || isClosed || f == nil {
+		return false, false
+	}
+	return last.Kind == segment.KindSeal, f.id == d.front.Trimmed || f.err != nil || f.size < f.Header.Size
+}
+
+// hasBegun reports whether a live writer has begun the segment in the file name. readDamagedDir has not
+// found it begun.
+func (d *damagedDir) hasBegun(name string) bool {
+	if !d.cfg.Live {
+		return false
+	}
+	f := d.look(name)
+	return f != nil && f.opens
+}
