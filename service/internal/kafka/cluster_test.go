@@ -2,8 +2,12 @@ package kafka_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
+	"os"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -43,7 +47,18 @@ func (c trio) at(s *servertest.Server) *rig { return &rig{Server: s, t: c.t, ctx
 // franz returns a client that knows all members.
 func (c trio) franz(options ...kgo.Opt) *kgo.Client {
 	seeds := kgo.SeedBrokers(c.Members[0].KafkaAddr, c.Members[1].KafkaAddr, c.Members[2].KafkaAddr)
-	return c.at(c.Members[0]).franz(append(options, seeds)...)
+	return c.at(c.Members[0]).franz(append(options, seeds, kgo.Dialer(dialOrTimeOut))...)
+}
+
+// dialOrTimeOut reports a refused connection as a timeout, which franz-go retries. It gives up a group
+// if two requests for the coordinator are refused in a row. One stopped member can do that, since it
+// is a broker and a seed.
+func dialOrTimeOut(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	if errors.Is(err, syscall.ECONNREFUSED) {
+		err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
+	}
+	return conn, err
 }
 
 // gather moves all leaders to one member, and returns it.
