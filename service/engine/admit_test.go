@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -38,7 +39,7 @@ func TestAdmitKafkaHasTheLimitsOfPack(t *testing.T) {
 	} {
 		_, err := r.admit(&pb.Record{}, c.record, &pb.Record{})
 		require.Equal(t, c.want, reason.Of(err))
-		require.Equal(t, c.want == reason.Invalid, errors.Is(err, ErrTimestamp))
+		require.Equal(t, c.want == reason.Invalid, errors.Is(err, logset.ErrTimestamp))
 	}
 }
 

@@ -21,14 +21,9 @@ import (
 
 // withCompactingFleet runs a test on three voters. The first one leads, and a chunk has one entry.
 func withCompactingFleet(t *testing.T, test func(f *fleet, a, c *node)) {
-	defer func(was int) { chunkSize = was }(chunkSize)
-	chunkSize = 1
-	synctest.Test(t, func(t *testing.T) {
-		config := compacting()
-		config.DeleteRetentionMs = 1000
-		f := newFleet(t).grow(3, config)
-		test(f, f.nodes[0], f.nodes[2])
-	})
+	config := compacting()
+	config.DeleteRetentionMs = 1000
+	withTunedFleet(t, 3, tuning{chunkSize: 1}, config, func(f *fleet) { test(f, f.nodes[0], f.nodes[2]) })
 }
 
 // fallBehind stops c with runs of its own. Then the others delete the key x, and forget that.
@@ -173,7 +168,7 @@ func TestASnapshotOfATrimmedLogRemovesTheRuns(t *testing.T) {
 		c.start()
 		a.set("v")
 		f.agree("7v")
-		require.Empty(t, c.a().(*replica).manifest().Runs)
+		require.Empty(t, c.log().Manifest().Runs)
 		c.crash()
 		c.start()
 		f.agree("7v")
@@ -206,7 +201,7 @@ func TestALeaderDoesNotKeepEntriesForEver(t *testing.T) {
 		a.compactTo("1x 2y")
 		log := a.a().Stats().WAL
 		require.Less(t, log.FirstLSN(), log.LastLSN())
-		time.Sleep(spareFor)
+		time.Sleep(time.Minute)
 		require.NoError(t, a.Maintain(ctx))
 		require.Greater(t, log.FirstLSN(), log.LastLSN())
 	})

@@ -89,7 +89,7 @@ func TestCompactionKeepsTheNewestRecordOfEachKey(t *testing.T) {
 			r.set("c d")
 			r.compactTo("3a 4-b 5c 6d")
 			s := r.a().Stats()
-			require.Equal(t, Bounds{0, 7, 7, 1}, s.Bounds)
+			require.Equal(t, Bounds{Start: 0, HighWatermark: 7, Next: 7, Epoch: 1}, s.Bounds)
 			require.EqualValues(t, 7, s.Compaction.Clean)
 			require.Zero(t, s.Compaction.Dirty)
 			require.Greater(t, s.Compaction.Reclaimed, int64(3*len(valueAt(0))))
@@ -116,22 +116,9 @@ func TestTheEngineCompactsAnIdleLogAndExpiresItsTombstones(t *testing.T) {
 func TestABusyLogIsCompactedWithoutWaiting(t *testing.T) {
 	inBubble(t, func(r *rig) {
 		r.set(strings.Repeat("a ", 100))
-		r.clean(ctx)
+		r.logs.Clean(ctx)
 		require.Greater(r.t, r.a().Stats().Compaction.Clean, uint64(50))
 	})
-}
-
-func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {
-	r := simulated(t, compacting())
-	r.set("a a")
-	p := r.a().(*local)
-	pass, err := p.preparePass(p.coverAll)
-	require.NoError(t, err)
-	pass.Room = func(int64) error { r.set("a a a"); return nil }
-	require.NoError(t, p.runPass(ctx, pass))
-	require.Equal(t, 0.25, p.mu.share)
-	r.compactTo("4a")
-	require.Equal(t, 0.125, p.mu.share)
 }
 
 func TestATombstoneStaysForItsTimeAfterItsFirstCompaction(t *testing.T) {
@@ -178,13 +165,13 @@ func TestATrimFromBeforeTheCompactionHoldsWithoutACheckpoint(t *testing.T) {
 	r.set("a b b c")
 	r.trim(1)
 	r.setMany("k", 50)
-	r.clean(ctx) // it appends no trim entry of its own
+	r.logs.Clean(ctx) // it appends no trim entry of its own
 	want := r.words()
 	require.True(t, strings.HasPrefix(want, "2b 3c "), want)
 	require.NoError(t, r.Close())
 	require.NoError(t, r.disk.Remove(r.path("checkpoint")))
 	r.open()
-	require.Equal(t, Bounds{1, 54, 54, 1}, r.bounds())
+	require.Equal(t, Bounds{Start: 1, HighWatermark: 54, Next: 54, Epoch: 1}, r.bounds())
 	require.Equal(t, want, r.words())
 }
 
@@ -233,8 +220,8 @@ func TestRetentionDropsRuns(t *testing.T) {
 		time.Sleep(time.Hour)
 		require.NoError(r.t, r.Maintain(ctx))
 		r.restart()
-		require.Equal(r.t, Bounds{300, 300, 300, 1}, r.bounds())
-		require.Empty(r.t, r.a().(*local).manifest().Runs)
+		require.Equal(r.t, Bounds{Start: 300, HighWatermark: 300, Next: 300, Epoch: 1}, r.bounds())
+		require.Empty(r.t, r.log().Manifest().Runs)
 	})
 }
 
@@ -271,7 +258,7 @@ func TestCloseAndDeleteLogEndACompaction(t *testing.T) {
 	} {
 		r := simulated(t, compacting())
 		r.setMany("k", 300)
-		p, ended := r.a().(*local), make(chan error)
+		p, ended := r.log(), make(chan error)
 		var once sync.Once
 		r.disk.OnChange(func(c waltest.Call) {
 			if c.Op == waltest.Mkdir && strings.Contains(filepath.ToSlash(c.Name), "runs/0") {
@@ -284,14 +271,13 @@ func TestCloseAndDeleteLogEndACompaction(t *testing.T) {
 		r.disk.SetSyncTime(time.Millisecond)
 		requireReason(t, want, r.CompactLog(ctx, "a"))
 		require.NoError(t, <-ended)
-		require.Less(t, p.manifest().End, uint64(300))
+		require.Less(t, p.Manifest().End, uint64(300))
 	}
 }
 
 // TestCursorsFollowALogThatIsCompacted runs a writer, the cleaner, trims and readers at once.
 func TestCursorsFollowALogThatIsCompacted(t *testing.T) {
-	withMaxKeys(t, 20)
-	r := start(t, Options{Memory: 64 << 20, CompactionShare: 1}, compacting())
+	r := startTuned(t, Options{Memory: 64 << 20, CompactionShare: 1}, tuning{maxKeys: 20}, compacting())
 	p, random := r.a(), rand.New(rand.NewPCG(1, 0))
 	var asked atomic.Pointer[model]
 	asked.Store(new(model))

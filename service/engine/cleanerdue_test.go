@@ -21,8 +21,8 @@ func TestATrickleOfTombstonesDoesNotKeepTheCleanerBusy(t *testing.T) {
 		for i := range 30 {
 			r.set(fmt.Sprint("-k", i, " b"))
 			time.Sleep(minPatience / 10)
-			r.clean(ctx)
-			passes[r.a().(*local).manifest().Runs[0].Cleaned] = true
+			r.logs.Clean(ctx)
+			passes[r.log().Manifest().Runs[0].Cleaned] = true
 		}
 		require.LessOrEqual(r.t, len(passes), 6)
 		require.NotContains(r.t, r.words(), "-k0")
@@ -39,12 +39,12 @@ func TestALargeLogIsCompactedSoonAfterTheDiskHasRoomAgain(t *testing.T) {
 		}
 		free := int64(0)
 		r.options.Disk.Space = func(string) (int64, int64, error) { return free, 1 << 30, nil }
-		r.clean(ctx)
+		r.logs.Clean(ctx)
 		free = 1 << 30
-		r.clean(ctx)
+		r.logs.Clean(ctx)
 		requireReason(r.t, reason.NoSpace, r.CompactionErr())
 		time.Sleep(minPatience + time.Second)
-		r.clean(ctx)
+		r.logs.Clean(ctx)
 		require.NoError(r.t, r.CompactionErr())
 	})
 }

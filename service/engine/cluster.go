@@ -2,19 +2,17 @@ package engine
 
 import (
 	"context"
-	"time"
 
-	"github.com/tidemark/tidemark/service/engine/raft"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 // TickEvery is the time between two ticks of a member. A leader sends a heartbeat every 2 ticks. A
 // follower campaigns after 10 to 19 ticks without one.
-const TickEvery = 50 * time.Millisecond
+const TickEvery = peers.TickEvery
 
-// Cluster makes an engine a member of a cluster. Options.Name is then its name, and Options.Dir is
-// required.
+// Cluster makes an engine a member of a cluster. Options.Name is then its name, and Options.Dir is required.
 type Cluster struct {
 	Network Network
 
@@ -40,46 +38,24 @@ type Cluster struct {
 	Stepped bool
 }
 
-// Network connects the members. At the other end, it calls [Engine.Receive] and [Engine.Answer].
-type Network interface {
-	// Send never blocks. It may drop, repeat and reorder packets. Neither side changes a packet.
-	Send(to *pb.Peer, p Packet)
-
-	// Call returns the answer of the server with that name and peer address.
-	Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error)
+// roster is what a server knows of its cluster.
+type roster interface {
+	ClusterID() string
+	Self() *pb.Peer
+	Members() []*pb.Peer
+	LivePeers() []*pb.Peer
+	InSync() []*pb.Peer
+	CaughtUp() (once, lately bool)
 }
 
-// Packet is what one member sends to another in one step. A packet without messages is a ping.
-type Packet struct {
-	Hello    *pb.Hello // the same pointer as long as nothing in it changes
-	Messages []Message
-}
-
-// Message is a message of one raft group.
-type Message = raft.Message
-
-// Leader says who leads a partition or the meta log, as far as this server knows.
-type Leader struct {
-	Peer  *pb.Peer // nil if there is no leader. Do not change it
-	Epoch uint64
-	Here  bool // this server leads, and takes appends
-}
-
-// Err returns nil if this server leads. Otherwise the reason is NotLeader, and the error names the
-// leader if there is one.
-func (l Leader) Err(where string) error {
-	if l.Here {
-		return nil
-	} else if l.Peer == nil {
-		return reason.New(reason.NotLeader, "%s has no leader now", where)
-	}
-	err := reason.New(reason.NotLeader, "%s is led by %s at %s", where, l.Peer.Name, l.Peer.ClientAddress)
-	err.Info.LeaderId, err.Info.LeaderAddress = l.Peer.Name, l.Peer.ClientAddress
-	return err
-}
-
-func noCluster() error {
-	return reason.New(reason.Unsupported, "this server is not in a cluster: start it with --peer-listen")
+// admin has the calls of an operator for a cluster.
+type admin interface {
+	Describe(context.Context, *pb.Status)
+	AddMember(context.Context, *pb.AddMemberRequest) error
+	SetRole(context.Context, string, pb.Peer_Role) error
+	TransferLeadership(context.Context, string) error
+	Resign(context.Context)
+	Promote(context.Context, *pb.PromoteRequest) ([]*pb.Loss, error)
 }
 
 // Clustered reports whether the engine was opened with Options.Cluster.
@@ -87,73 +63,35 @@ func (e *Engine) Clustered() bool { return e.member != nil }
 
 // ClusterID returns the id of the cluster, which is the id of its first server. A single server is
 // its own cluster. The id is empty while a server waits to be added.
-func (e *Engine) ClusterID() string {
-	if e.member == nil {
-		return e.identity.ServerID
-	}
-	return e.member.identity.Load().ClusterID
-}
+func (e *Engine) ClusterID() string { return e.roster.ClusterID() }
 
 // Self returns this server. A single server has the id 1, and one that waits to be added has 0.
-func (e *Engine) Self() *pb.Peer {
-	if e.member == nil {
-		return &pb.Peer{Id: 1, Name: e.identity.ServerID, ServerId: e.identity.ServerID}
-	}
-	return e.member.self.Load()
-}
+func (e *Engine) Self() *pb.Peer { return e.roster.Self() }
 
 // Members returns the voters and the learners, by id. The caller must not change them.
-func (e *Engine) Members() (members []*pb.Peer) {
-	if e.member != nil {
-		members = e.member.members()
-	}
-	if len(members) == 0 {
-		return []*pb.Peer{e.Self()}
-	}
-	return members
-}
+func (e *Engine) Members() []*pb.Peer { return e.roster.Members() }
 
 // Peers returns the members that this server has heard from in the last second, and itself, by id.
-func (e *Engine) Peers() []*pb.Peer {
-	if e.member == nil {
-		return []*pb.Peer{e.Self()}
-	}
-	return e.member.livePeers()
-}
+func (e *Engine) Peers() []*pb.Peer { return e.roster.LivePeers() }
 
 // Coordinator returns the leader of the meta log. Only that server changes consumer groups. Each
 // time it takes the lead, it has a new epoch.
-func (e *Engine) Coordinator() Leader {
-	if e.member == nil {
-		return Leader{e.Self(), localTerm, true}
-	}
-	return e.member.leader(e.member.metaLog.Load().leadership())
-}
+func (e *Engine) Coordinator() Leader { return e.mode.Coordinator() }
 
 // Barrier returns once this server knows all changes of logs, groups and members that were durable
 // before the call. If no majority answers within a few seconds, the reason is NotLeader.
-func (e *Engine) Barrier(ctx context.Context) error {
-	if e.member == nil {
-		return nil
-	}
-	return e.member.barrier(ctx)
-}
+func (e *Engine) Barrier(ctx context.Context) error { return e.mode.Barrier(ctx) }
 
 // Down returns a channel that is closed when a member has stopped for good: its disk has failed or
 // is damaged, or it was removed. [Engine.Err] has the cause. Close the engine, and end the process.
-func (e *Engine) Down() <-chan struct{} {
-	if e.member == nil {
-		return nil
-	}
-	return e.member.down
-}
+func (e *Engine) Down() <-chan struct{} { return e.mode.Down() }
 
 // Receive takes a packet from another member, and never blocks. It needs Options.Cluster.
-func (e *Engine) Receive(p Packet) { e.member.receive(p) }
+func (e *Engine) Receive(p Packet) { e.member.Receive(p) }
 
 // Answer answers a call from another server. It needs Options.Cluster.
-func (e *Engine) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse {
-	response, err := e.member.answer(ctx, req)
+func (e *Engine) Answer(_ context.Context, req *pb.PeerRequest) *pb.PeerResponse {
+	response, err := e.member.Answer(req)
 	if err != nil {
 		return &pb.PeerResponse{Error: reason.Text(err.Error())}
 	}
@@ -161,7 +99,66 @@ func (e *Engine) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerRespon
 }
 
 // Step does the work that is waiting, and reports whether there was any. See Cluster.Stepped.
-func (e *Engine) Step() bool { return e.member.step() }
+func (e *Engine) Step() bool { return e.member.Step() }
 
 // Tick advances the clock of the raft groups by TickEvery. See Cluster.Stepped.
-func (e *Engine) Tick() { e.member.tick() }
+func (e *Engine) Tick() { e.member.Tick() }
+
+// CaughtUp reports whether this server has applied all that the cluster had committed, in all
+// partitions. once says that this was so at some time since Open. lately says that it was so in the
+// last 10 s. Both are true on a single server.
+func (e *Engine) CaughtUp() (once, lately bool) { return e.roster.CaughtUp() }
+
+// InSync returns those of [Engine.Peers] that have caught up lately: see [Engine.CaughtUp].
+func (e *Engine) InSync() []*pb.Peer { return e.roster.InSync() }
+
+// Status describes the cluster as this server sees it, so it works without a majority. It asks the
+// other members how far they are, for up to a second.
+func (e *Engine) Status(ctx context.Context) *pb.Status {
+	leader := e.Coordinator()
+	status := &pb.Status{
+		ClusterId: e.ClusterID(), ServerId: e.dir.Identity().ServerID, MemberId: e.Self().Name, LeaderId: leader.Peer.GetName(), Epoch: leader.Epoch,
+	}
+	e.admin.Describe(ctx, status)
+	return status
+}
+
+// AddMember adds the server that answers at the peer address, under an id that was never used. That
+// server must have the name, and wait on an empty directory. AddMember returns once the roster is
+// durable. The groups then add the server one by one: see [Engine.Status].
+//
+// With Replace, the member that has the name is removed in the same step, and the server gets its role.
+//
+// If the server is a member already, this member learns its address. That needs no majority. The
+// other members learn the address from this one, and the roster follows once there is a majority.
+func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
+	return e.admin.AddMember(ctx, req)
+}
+
+// SetRole makes a member a voter or a learner, or removes it. It returns once the roster is
+// durable. A group keeps a voter until most of its other voters are live.
+func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
+	return e.admin.SetRole(ctx, name, role)
+}
+
+// TransferLeadership makes a voter the leader of all raft groups, and returns when it leads them.
+// Later elections may move the leaders again. Appends pause for about a round trip.
+func (e *Engine) TransferLeadership(ctx context.Context, name string) error {
+	return e.admin.TransferLeadership(ctx, name)
+}
+
+// Resign hands the leadership of all groups to other members, before a planned stop. It returns
+// when that is done, when ctx ends, or after a few seconds. The member never campaigns again. With
+// manual elections, Resign does nothing.
+func (e *Engine) Resign(ctx context.Context) { e.admin.Resign(ctx) }
+
+// Promote makes this member the leader of a cluster with manual elections, and returns when it
+// leads. If req names another member, the reason is NotLeader, and the error has that member's address.
+//
+// It needs a majority of the voters, and then loses nothing, even if this member is behind. If this
+// member is a learner, it swaps roles with the promoted one.
+//
+// With Force it needs no majority, and returns what may be lost. It refuses if it has a majority.
+func (e *Engine) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
+	return e.admin.Promote(ctx, req)
+}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -21,6 +23,7 @@ import (
 type fleet struct {
 	t      *testing.T
 	manual bool
+	tuning tuning
 	nodes  []*node // named a, b, c and so on
 
 	mu       sync.Mutex
@@ -50,6 +53,15 @@ func withManualFleet(t *testing.T, n int, test func(*fleet)) {
 	})
 }
 
+// withTunedFleet is withFleet with other limits, and any configuration of the log.
+func withTunedFleet(t *testing.T, n int, limits tuning, config *pb.LogConfig, test func(*fleet)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t)
+		f.tuning = limits
+		test(f.grow(n, config))
+	})
+}
+
 func newFleet(t *testing.T) *fleet {
 	return &fleet{t: t, running: map[string]*Engine{}, isolated: map[string]bool{}}
 }
@@ -71,7 +83,7 @@ func (f *fleet) grow(n int, config *pb.LogConfig) *fleet {
 func (f *fleet) spare(d *waltest.Disk) *node {
 	f.t.Helper()
 	n := &node{fleet: f, name: string(rune('a' + len(f.nodes)))}
-	n.rig = &rig{t: f.t, disk: d, options: Options{Dir: "data", Name: n.name, MaintainEvery: 1000 * time.Hour, Cluster: &Cluster{
+	n.rig = &rig{t: f.t, disk: d, tuning: f.tuning, options: Options{Dir: "data", Name: n.name, MaintainEvery: 1000 * time.Hour, Cluster: &Cluster{
 		Network: link{f, n.name}, PeerAddress: n.name, ClientAddress: "http://" + n.name, Bootstrap: len(f.nodes) == 0, Manual: f.manual,
 	}}}
 	f.nodes = append(f.nodes, n)
@@ -93,7 +105,7 @@ func (n *node) start() {
 
 func (n *node) tryStart() error {
 	n.options.Disk = diskOf(n.disk)
-	e, err := Open(n.options)
+	e, err := open(n.options, n.tuning)
 	if err != nil {
 		return err
 	}
@@ -210,7 +222,7 @@ func (f *fleet) leader() (leader *node) {
 	f.t.Helper()
 	f.await("a leader", func() bool {
 		for _, n := range f.members() {
-			if log, err := n.Log("a"); err == nil && log.partitions[0].Leader().Here {
+			if log, err := n.Log("a"); err == nil && logset.PartitionsOf(log)[0].Leader().Here {
 				leader = n
 			}
 		}
@@ -248,4 +260,20 @@ func TestMemberPastTheLimitIsRefused(t *testing.T) {
 		err := f.nodes[0].AddMember(ctx, &pb.AddMemberRequest{Id: extra.name, PeerAddress: extra.name})
 		require.Contains(f.t, requireReason(f.t, reason.TooLarge, err).Message, "15")
 	})
+}
+
+func TestCloseDuringThePlanOfALogIsAnError(t *testing.T) {
+	n := newFleet(t).spare(waltest.New(512))
+	require.Eventually(t, func() bool { _, err := n.CreateLog("a", nil); return err == nil }, 5*time.Second, 10*time.Millisecond)
+	closed := make(chan struct{})
+	_, err := n.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
+		go func() { n.Close(); close(closed) }()
+		select {
+		case <-closed:
+		case <-time.After(time.Second): // a goroutine of the member waits for the catalog
+		}
+		return catalog.CreateLog("b", nil)(c)
+	})
+	<-closed
+	requireReason(t, reason.UnknownOutcome, err)
 }

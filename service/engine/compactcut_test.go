@@ -24,6 +24,7 @@ type owed struct {
 	start, end span
 	last       entry.Batch // the last one that was acknowledged
 	time       time.Time
+	tuning     tuning
 	state      *waltest.State
 }
 
@@ -75,7 +76,7 @@ func (s *story) step() {
 		require.NoError(s.t, s.compact())
 	case op < 13:
 		s.update(func(now *owed) { now.model = now.model.cleaned() })
-		s.clean(ctx)
+		s.logs.Clean(ctx)
 	case op < 16:
 		time.Sleep(keepTombstones * 2 / 5)
 	case op < 18:
@@ -93,7 +94,7 @@ func (s *story) step() {
 // check opens the engine on d, and compares it with what it owes. If goOn is not nil, it calls it with
 // the engine, and then checks what a second power cut leaves.
 func (o owed) check(t *testing.T, d *waltest.Disk, random *rand.Rand, goOn func(*Engine, *owed) error) error {
-	e, err := Open(Options{Dir: "data", Disk: diskOf(d), MaintainEvery: 1000 * time.Hour})
+	e, err := open(Options{Dir: "data", Disk: diskOf(d), MaintainEvery: 1000 * time.Hour}, o.tuning)
 	if err != nil {
 		return err
 	}
@@ -139,19 +140,13 @@ func writeOn(t *testing.T, random *rand.Rand) func(*Engine, *owed) error {
 	}
 }
 
-func withMaxKeys(t *testing.T, n int) {
-	was := maxKeys
-	maxKeys = n
-	t.Cleanup(func() { maxKeys = was })
-}
-
 // TestCompactionSurvivesPowerCuts cuts the power before each change of the disk.
 func TestCompactionSurvivesPowerCuts(t *testing.T) {
 	want, images, moments := scale.Pick(t, 50, 300, 10_000, 500_000), 0, 0
 	for seed := uint64(0); images < want; seed++ {
 		synctest.Test(t, func(t *testing.T) {
-			withMaxKeys(t, []int{12, 1000}[seed%2])
 			s := newStory(t, seed)
+			s.now.tuning = s.tune(tuning{maxKeys: []int{12, 1000}[seed%2]}).tuning
 			s.disk.OnChange(func(waltest.Call) { s.note() })
 			s.write(20)
 			for range 30 {

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -89,7 +90,7 @@ var conformance = map[string]func(*testing.T, *rig){
 		for i := uint32(1); i < 6; i++ {
 			repeated := by(7, 0, 2*i)
 			repeated.Expect = new(uint64(2 * i))
-			require.Equal(t, Result{results[i].Base, results[i].Time, true}, r.put(batchAt(uint64(2*i), 2), repeated))
+			require.Equal(t, Result{Base: results[i].Base, Time: results[i].Time, Duplicate: true}, r.put(batchAt(uint64(2*i), 2), repeated))
 		}
 		r.refuses(reason.SequenceGap, batchAt(0, 2), by(7, 0, 0))
 		r.refuses(reason.SequenceGap, batchAt(10, 1), by(7, 0, 10))
@@ -156,7 +157,7 @@ var conformance = map[string]func(*testing.T, *rig){
 		r.trim(50)
 		r.trim(96)
 		r.fill(32, 3)
-		require.NoError(t, r.a().(interface{ dropBelow(uint64) error }).dropBelow(96))
+		require.NoError(t, r.log().DropBelow(96))
 		records, err := take(c, 1)
 		require.NoError(t, err)
 		require.Equal(t, valueAt(96), records[0].Value)
@@ -204,7 +205,7 @@ var conformance = map[string]func(*testing.T, *rig){
 	},
 	"a record has limits": func(t *testing.T, r *rig) {
 		log, _ := r.Log("a")
-		value := bytes.Repeat([]byte{1}, DefaultMaxRecord)
+		value := bytes.Repeat([]byte{1}, logset.DefaultMaxRecord)
 		_, err := log.Pack([]*pb.Record{{Key: []byte("k"), Value: value}})
 		requireReason(t, reason.TooLarge, err)
 		_, err = log.Pack([]*pb.Record{{TimestampMs: time.Now().UnixMicro()}})

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -18,9 +19,7 @@ import (
 
 // divergedFiles returns the names of the files *.diverged that begin with prefix.
 func (n *node) divergedFiles(prefix string) (names []string) {
-	all, err := diskOf(n.disk).list("data")
-	require.NoError(n.t, err)
-	for _, name := range all {
+	for _, name := range n.names("data") {
 		if strings.HasPrefix(name, prefix) && strings.HasSuffix(name, divergedSuffix) {
 			names = append(names, name)
 		}
@@ -79,7 +78,7 @@ func (r rollback) run(f *fleet) (a, b, c *node) {
 	older := b.disk.State().Oldest().Disk()
 	b.start()
 	f.settle()
-	if group := a.a().(*replica).group.ID; r.sameTerm { // a wins another term, in this partition only
+	if group := a.a().(*replica.Replica).Group.ID; r.sameTerm { // a wins another term, in this partition only
 		f.update(func(f *fleet) {
 			f.tamper = func(to string, m Message) bool { return m.Group != group }
 		})
@@ -353,7 +352,7 @@ func TestKilledMemberSavesItsTailBeforeItFollowsTheLeader(t *testing.T) {
 				last := a.last()
 				time.Sleep(10 * time.Second)
 				require.Equal(f.t, last, a.last())
-				require.Less(f.t, a.a().(*replica).group.Storage().Log().FirstLSN(), last)
+				require.Less(f.t, a.a().(*replica.Replica).Group.Storage().Log().FirstLSN(), last)
 				require.EqualValues(f.t, 1, a.bounds().HighWatermark)
 
 				a.disk.Heal()

@@ -5,16 +5,20 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"path/filepath"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/member"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
+	"github.com/tidemark/tidemark/service/engine/internal/single"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
 )
 
 // Options are the options of [Open]. Set either Dir or Memory.
@@ -36,8 +40,7 @@ type Options struct {
 	// ReservePercent, if it is above 0, replaces Reserve by that percentage of the file system.
 	ReservePercent float64
 
-	// CheckpointEvery is about the number of bytes of a partition that Open reads after a crash. 0
-	// means 64 MiB.
+	// CheckpointEvery is about the number of bytes of a partition that Open reads after a crash. 0 means 64 MiB.
 	CheckpointEvery int64
 
 	// MaintainEvery is the time between two passes of retention and checkpoints. 0 means 5 s. The
@@ -58,40 +61,67 @@ type Options struct {
 	Disk    *Disk        // nil: the operating system's
 }
 
+// Disk is a file system. Tests put a disk of package waltest here.
+type Disk struct {
+	Files files.FS
+	Logs  wal.FS // the same file system, for write-ahead logs; nil: the operating system's
+
+	// Space returns the bytes that an ordinary user can still write in dir, and the size of its file
+	// system. If it is nil, the engine keeps no reserve.
+	Space func(dir string) (free, total int64, err error)
+
+	// Descriptors is the number of files and sockets that the process may have open. It limits the
+	// partitions. 0 means no limit.
+	Descriptors int
+}
+
 // Engine is an open data directory. Its methods are safe for concurrent use.
 type Engine struct {
-	// Set by Open.
-	options  Options
-	store    store
-	identity Identity
-	meta     *meta
-	member   *member // nil on a single server
-	reserve  reserve
-	ballast  ballast
-	readers  readers
-	stop     context.CancelFunc
-	working  sync.WaitGroup
-	tidying  tidying
-	cleaner  chan struct{} // is full while a partition is compacted
+	options Options
+	dir     *storage.Dir
+	meta    *catalog.State
+	logs    *logset.Set
+	queue   catalog.Queue
+	stop    context.CancelFunc
+	working sync.WaitGroup
+	tidying tidying
 
-	// admin is held while the meta log changes, and during Close. Appends and reads never take it.
-	admin  gate.Mutex
-	closed error
-	logs   atomic.Pointer[map[string]*Log] // replaced under admin, never changed
+	// Open sets these for a single server, or for a member.
+	mode   mode
+	roster roster
+	admin  admin
+	member *member.Member // nil on a single server
+}
 
-	queue struct {
-		sync.Mutex
-		changes []*groupChange // if there are any, the caller of the first one waits for admin
-	}
+// mode is a way to commit: a single server, or a member of a cluster.
+type mode interface {
+	catalog.GroupLog
+	Decide(catalog.Plan) (*pb.Command, error)
+	ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*Log, error)
+	SnapshotIfDue() error
+	Coordinator() Leader
+	Barrier(context.Context) error
+	Down() <-chan struct{}
+	Err() error
+	Halt() // ends all waits for other members, before Close
+	Close() error
 }
 
 // Open opens the data directory, and recovers it after a crash.
 //
 // It refuses a directory that another engine has open, that has other files, that belongs to
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
-// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote
-// without its entries.
-func Open(options Options) (*Engine, error) {
+// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote without its entries.
+func Open(options Options) (*Engine, error) { return open(options, tuning{}) }
+
+// tuning has the limits that tests lower. 0 means the default.
+type tuning struct {
+	snapshotEvery int // commands of the meta log
+	maxKeys       int // of a compaction
+	chunkSize     int // bytes, in a copy of runs
+}
+
+func open(options Options, t tuning) (*Engine, error) {
 	if (options.Dir == "") == (options.Memory <= 0) {
 		return nil, reason.New(reason.Invalid, "engine: set either Options.Dir or Options.Memory")
 	}
@@ -99,120 +129,45 @@ func Open(options Options) (*Engine, error) {
 	options.CheckpointEvery = cmp.Or(options.CheckpointEvery, 64<<20)
 	options.MaintainEvery = cmp.Or(options.MaintainEvery, 5*time.Second)
 	options.CompactionShare = cmp.Or(options.CompactionShare, 0.125)
-	e := &Engine{options: options, cleaner: make(chan struct{}, 1), admin: gate.New()}
-	e.logs.Store(&map[string]*Log{})
-	if options.Memory > 0 {
-		e.store = memory{}
-		e.reserveMemory()
-	} else {
-		disk := cmp.Or(options.Disk, osDisk())
-		e.store = disk
-		e.reserveDisk(disk)
-	}
-
-	open := e.openSingle
-	if options.Cluster != nil {
-		open = e.openMember
-	}
-	if err := open(); err != nil {
-		return nil, err
-	}
-
 	ctx, stop := context.WithCancel(context.Background())
-	e.stop = stop
-	if options.Cluster == nil || !options.Cluster.Stepped {
-		e.working.Go(func() { e.repeat(ctx, e.maintain) })
-		e.working.Go(func() { e.repeat(ctx, e.clean) })
+	e := &Engine{options: options, meta: catalog.New(t.snapshotEvery), stop: stop, dir: storage.New(storage.Options{
+		Path: options.Dir, Name: options.Name, Memory: options.Memory, Reserve: options.Reserve, ReservePercent: options.ReservePercent,
+		Logger: options.Logger, Disk: (*storage.Disk)(options.Disk),
+	})}
+	e.logs = &logset.Set{Dir: e.dir, Catalog: e.meta, Cleaner: partition.NewCleaner(options.CompactionShare, t.maxKeys), CheckpointEvery: options.CheckpointEvery}
+	e.dir.Space.Load = e.logs
+
+	var stepped bool
+	if options.Cluster == nil {
+		s, err := single.Open(e.logs)
+		if err != nil {
+			return nil, err
+		}
+		e.mode, e.roster, e.admin = s, single.Alone{Dir: e.dir}, single.Alone{}
+	} else {
+		m, err := member.Open(e.logs, peers.Options(*options.Cluster), t.chunkSize)
+		if err != nil {
+			return nil, err
+		}
+		e.mode, e.roster, e.admin, e.member, stepped = m, m.Peers, member.Admin{Member: m}, m, options.Cluster.Stepped
+	}
+	e.queue.State, e.queue.Log = e.meta, e.mode
+	if !stepped {
+		maintain := func(ctx context.Context) {
+			if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {
+				options.Logger.Warn("retention or a checkpoint failed; trying again soon", "error", err)
+			}
+		}
+		e.working.Go(func() { repeat(ctx, options.MaintainEvery, maintain) })
+		e.working.Go(func() { repeat(ctx, options.MaintainEvery, e.logs.Clean) })
 	}
 	return e, nil
 }
 
-func (e *Engine) openSingle() error {
-	log, err := e.claim()
-	if err != nil {
-		return err
-	}
-	if e.meta, err = loadMeta(log); err == nil {
-		err = e.sweep()
-	}
-	if err != nil {
-		log.Close()
-		return err
-	}
-	logs, _ := e.meta.sortedLogs()
-	before := 0
-	for _, c := range logs {
-		e.openLog(c, before)
-		before += int(c.Config.Partitions)
-	}
-	return nil
-}
-
-// openLog opens a log after that many other partitions.
-func (e *Engine) openLog(c *pb.LogCommand, before int) {
-	partitions := make([]partition, c.Config.GetPartitions())
-	for i := range partitions {
-		var p *local
-		err := translate(e.place(c, i).name, e.mayOpen(before+i+1))
-		if err == nil {
-			p, err = e.openLocal(e.place(c, i), c.Config)
-		}
-		if partitions[i] = p; err != nil {
-			e.options.Logger.Error("a partition cannot be opened; the others are served", "error", err)
-			partitions[i] = broken{err, e.Coordinator()}
-		}
-	}
-	e.publish(c, partitions)
-}
-
-// sweep compares the directories of logs with the meta log. It removes those of deleted logs. It
-// refuses any that the meta log cannot know, except for the empty one of an interrupted CreateLog.
-func (e *Engine) sweep() error {
-	names, err := e.store.list(filepath.Join(e.options.Dir, logsDir))
-	if err != nil {
-		return err
-	}
-	live := make(map[uint64]bool)
-	for _, c := range e.meta.logs {
-		live[c.LogId] = true
-	}
-	var deleted []uint64
-	for _, name := range names {
-		switch id, err := strconv.ParseUint(name, 10, 64); {
-		case err != nil || strconv.FormatUint(id, 10) != name:
-			e.options.Logger.Warn("ignoring a file that is not a log", "path", filepath.Join(e.options.Dir, logsDir, name))
-		case id > e.meta.nextLogID || id == e.meta.nextLogID && e.hasRecords(id):
-			return unknownRecords(logDir(e.options.Dir, id))
-		case id < e.meta.nextLogID && !live[id]:
-			deleted = append(deleted, id)
-		}
-	}
-	for _, id := range deleted {
-		e.removeLog(id)
-	}
-	return nil
-}
-
-func (e *Engine) hasRecords(id uint64) bool {
-	dir := logDir(e.options.Dir, id)
-	partitions, _ := e.store.list(dir) // createLocal looks again, and reports errors
-	for _, name := range partitions {
-		if log, err := e.store.openLog(place{dir: filepath.Join(dir, name)}.walDir(), &wal.Options{ReadOnly: true}); err == nil {
-			last := log.LastLSN()
-			if log.Close(); last > 0 {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func (e *Engine) repeat(ctx context.Context, work func(context.Context)) {
-	ticker := time.NewTicker(e.options.MaintainEvery)
-	defer ticker.Stop()
-	for {
+func repeat(ctx context.Context, every time.Duration, work func(context.Context)) {
+	for tick := time.Tick(every); ; {
 		select {
-		case <-ticker.C:
+		case <-tick:
 			work(ctx)
 		case <-ctx.Done():
 			return
@@ -220,80 +175,34 @@ func (e *Engine) repeat(ctx context.Context, work func(context.Context)) {
 	}
 }
 
-func (e *Engine) maintain(ctx context.Context) {
-	if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {
-		e.options.Logger.Warn("retention or a checkpoint failed; trying again soon", "error", err)
-	}
-}
-
 // Maintain applies retention to all logs, and writes the checkpoints that are due. The engine calls
 // it by itself: see Options.MaintainEvery.
-func (e *Engine) Maintain(ctx context.Context) (err error) {
-	if e.member != nil {
-		err = e.member.snapshotIfDue()
-	}
-	err = errors.Join(err, e.tidy())
-	for _, log := range e.Logs() {
-		for _, p := range log.partitions {
-			if failed := p.maintain(ctx); reason.Of(failed) != reason.NoSuchLog && reason.Of(failed) != reason.Stopping {
-				err = errors.Join(err, failed)
-			}
-		}
-	}
-	return err
+func (e *Engine) Maintain(ctx context.Context) error {
+	return errors.Join(e.mode.SnapshotIfDue(), e.tidy(), e.logs.Maintain(ctx))
 }
 
 // Identity returns the content of server.json.
-func (e *Engine) Identity() Identity {
-	if e.member != nil {
-		return *e.member.identity.Load()
-	}
-	return e.identity
-}
+func (e *Engine) Identity() Identity { return *e.dir.Identity() }
 
 // IsNew reports whether no log was ever created in the directory.
-func (e *Engine) IsNew() bool {
-	e.meta.mu.Lock()
-	defer e.meta.mu.Unlock()
-	return e.meta.nextLogID == 1
-}
+func (e *Engine) IsNew() bool { return e.meta.View().NextLogID == 1 }
 
 // Err returns an error if a log takes no appends until the next Open: a write or a sync has failed,
 // or Open could not read a file. Err does not report a damaged partition, since another Open would
 // not help. On a member, Err returns the cause of [Engine.Down].
-func (e *Engine) Err() error {
-	if e.member != nil {
-		return e.member.failure()
-	}
-	err := failure(metaName, e.meta.log)
-	for _, log := range e.Logs() {
-		for _, p := range log.partitions {
-			err = cmp.Or(err, p.failure())
-		}
-	}
-	return err
-}
+func (e *Engine) Err() error { return e.mode.Err() }
 
 // Close makes all appends durable, writes the checkpoints, and unlocks the directory. A member
-// waits for a majority for only a second. Close returns an error if a log has failed. Further calls
-// do nothing.
-func (e *Engine) Close() (err error) {
+// waits for a majority for only a second. Close returns an error if a log has failed. Further calls do nothing.
+func (e *Engine) Close() error {
 	e.stop()
-	if e.member != nil {
-		e.member.drain()
-		e.member.halt() // that ends all waits for other members
-	}
+	e.mode.Halt()
 	e.working.Wait()
-	e.admin.Lock()
-	defer e.admin.Unlock()
-	if e.closed != nil {
-		return nil
-	}
-	if e.closed = errStopping; e.member != nil {
-		return e.member.close()
-	}
-	for _, log := range e.Logs() {
-		err = errors.Join(err, closeAll(log.partitions, e.closed))
-	}
-	return errors.Join(err, translate(metaName, e.meta.log.Close()))
+	return e.mode.Close()
 }
+
+// Full returns an error with the reason NoSpace if at most 1 MiB is left for appends.
+func (e *Engine) Full() error { return e.dir.Space.Full() }
+
+// Space returns the free bytes and the size of the disk. Both are 0 if they are unknown, as in memory.
+func (e *Engine) Space() (free, total int64) { return e.dir.Space.Size() }

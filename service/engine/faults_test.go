@@ -4,12 +4,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/stretchr/testify/require"
 
@@ -28,7 +30,7 @@ func TestReadersAndRepetitionsWaitForTheSync(t *testing.T) {
 		repeated, err := r.a().Append(batchAt(0, 1), by(7, 0, 0))
 		require.NoError(t, err)
 		time.Sleep(time.Second)
-		require.Equal(t, Bounds{0, 0, 1, 1}, r.bounds())
+		require.Equal(t, Bounds{Start: 0, HighWatermark: 0, Next: 1, Epoch: 1}, r.bounds())
 		require.False(t, original.Done() || repeated.Done())
 
 		impatient, cancel := context.WithTimeout(ctx, time.Second)
@@ -110,7 +112,7 @@ func TestAppendAfterAnUnnoticedLossTakesItsOffset(t *testing.T) {
 		r.disk.SetLimit(r.disk.Used())
 		lost, err := r.a().Append(pack(&pb.Record{Value: make([]byte, 1<<20)}), Conditions{})
 		require.NoError(t, err)
-		time.Sleep(settleAfter / 2) // the log has tried to write it, and the partition has not looked
+		time.Sleep(5 * time.Millisecond) // the log has tried to write it, and the partition has not looked
 		r.disk.SetLimit(0)
 		require.EqualValues(t, 1, r.put(batchAt(1, 1), Conditions{}).Base)
 		requireReason(t, reason.NoSpace, lost.Wait(ctx))
@@ -139,16 +141,6 @@ func TestTrimAndDeleteWorkAfterAStartOnAFullDisk(t *testing.T) {
 	}
 }
 
-func TestReserveMayBeAPercentageOfTheDisk(t *testing.T) {
-	disk := diskOf(waltest.New(512))
-	disk.Space = func(string) (int64, int64, error) { return 99 << 30, 1000 << 30, nil }
-	for percent, want := range map[float64]bool{9.5: false, 10: true} {
-		e := &Engine{options: Options{Reserve: -1, ReservePercent: percent}}
-		e.reserveDisk(disk)
-		require.Equal(t, want, e.Full() != nil, percent)
-	}
-}
-
 func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
@@ -159,7 +151,7 @@ func TestReserveStopsAppendsUnlessTheLogIgnoresIt(t *testing.T) {
 		r.put(batchAt(0, 2), by(7, 0, 0))
 
 		free.Store(50 << 20)
-		time.Sleep(2 * measureEvery)
+		time.Sleep(2 * time.Second)
 		r.refuses(reason.NoSpace, batchAt(2, 1), Conditions{})
 		requireReason(t, reason.NoSpace, r.Full())
 		require.True(t, r.put(batchAt(0, 2), by(7, 0, 0)).Duplicate)
@@ -183,7 +175,7 @@ func TestMemoryHasALimit(t *testing.T) {
 		}
 		requireReason(t, reason.NoSpace, err)
 		r.trim(r.bounds().Next)
-		time.Sleep(measureEvery)
+		time.Sleep(time.Second)
 		r.fill(1, 1)
 	})
 }
@@ -202,31 +194,6 @@ func TestRetentionByAgeRunsByItself(t *testing.T) {
 		time.Sleep(40 * time.Second)
 		r.holds(8, 8)
 	})
-}
-
-func TestProducersAreForgotten(t *testing.T) {
-	all := producers{}
-	batch := func(id uint64, at time.Duration) entry.Header {
-		return entry.Header{Count: 1, Base: id, Time: at.Milliseconds(), Producer: entry.Producer{ID: id}}
-	}
-	for id := range uint64(maxProducers + 1) {
-		all.apply(batch(id+1, 0), 0)
-	}
-	require.Len(t, all, maxProducers+1-maxProducers/8)
-	require.Zero(t, all[maxProducers/8])
-	require.NotZero(t, all[maxProducers/8+1])
-
-	all.apply(batch(1, producerLife), 0)
-	require.NotZero(t, all[maxProducers])
-	all.apply(batch(2, producerLife+time.Hour), producerLife.Milliseconds())
-	require.Len(t, all, 2)
-}
-
-func TestSequenceWraps(t *testing.T) {
-	p := producer{}.with(entry.Header{Count: 3, Producer: entry.Producer{Sequence: entry.MaxSequence}})
-	original, err := p.check("", entry.Producer{Sequence: 2}, 1)
-	require.NoError(t, err)
-	require.Nil(t, original)
 }
 
 func TestDamagedEntryHidesNoOther(t *testing.T) {
@@ -262,11 +229,11 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 		return func(r *rig) { require.NoError(t, os.RemoveAll(filepath.Join(r.options.Dir, name))) }
 	}
 	for want, spoil := range map[string]func(*rig){
-		"use a newer tidemark":    write(identityFile, `{"format":3,"server_id":{}}`),
-		"restore it from a copy":  write(identityFile, `{"form`),
-		"put the right directory": write(identityFile, `{"format":1,"server_id":"other"}`),
-		"but no server.json":      remove(identityFile),
-		"the meta log: ":          remove(metaDir),
+		"use a newer tidemark":    write(identityName, `{"format":3,"server_id":{}}`),
+		"restore it from a copy":  write(identityName, `{"form`),
+		"put the right directory": write(identityName, `{"format":1,"server_id":"other"}`),
+		"but no server.json":      remove(identityName),
+		"the meta log: ":          remove(metaDirName),
 		"another server is using": func(r *rig) { r.open() },
 		`belongs to the server "one"`: func(r *rig) {
 			r.options.Name = "one"
@@ -276,13 +243,13 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 		},
 		"not a data directory": func(r *rig) { r.options.Dir = filepath.Dir(r.options.Dir) },
 		"may be an older copy": func(r *rig) {
-			meta, older := filepath.Join(r.options.Dir, metaDir), t.TempDir()
+			meta, older := filepath.Join(r.options.Dir, metaDirName), t.TempDir()
 			require.NoError(t, os.CopyFS(older, os.DirFS(meta)))
 			r.open()
 			r.CreateLog("b", nil)
 			try(partitionOf(t, r.Engine, "b"), batchAt(0, 1), Conditions{})
 			r.Close()
-			remove(metaDir)(r)
+			remove(metaDirName)(r)
 			require.NoError(t, os.CopyFS(meta, os.DirFS(older)))
 		},
 	} {
@@ -302,7 +269,7 @@ func TestLostPartitionIsBrokenAndNotEmpty(t *testing.T) {
 		"missing": func(*rig, string) {},
 		"of another log": func(r *rig, _ string) {
 			require.NoError(t, os.Remove(r.path("checkpoint")))
-			require.NoError(t, os.CopyFS(r.path("wal"), os.DirFS(filepath.Join(r.options.Dir, logsDir, "2", "0", "wal"))))
+			require.NoError(t, os.CopyFS(r.path("wal"), os.DirFS(filepath.Join(r.options.Dir, logsDirName, "2", "0", "wal"))))
 		},
 		"older than its checkpoint": func(r *rig, older string) { require.NoError(t, os.CopyFS(r.path("wal"), os.DirFS(older))) },
 	} {
@@ -361,20 +328,6 @@ func TestAnyFailedCallLosesNothing(t *testing.T) {
 	}
 }
 
-func FuzzCheckpoint(f *testing.F) {
-	s := emptyState()
-	s.apply(entry.Header{Count: 2, Producer: entry.Producer{ID: 7}}, 0)
-	f.Add(encodeCheckpoint(s, "me")[checkpointHeader:])
-	f.Fuzz(func(t *testing.T, message []byte) {
-		decodeCheckpoint(message, "me")
-		if s, err := decodeCheckpoint(frameCheckpoint(message), "me"); err == nil {
-			again, err := decodeCheckpoint(encodeCheckpoint(s, "me"), "me")
-			require.NoError(t, err)
-			require.Equal(t, s.position, again.position)
-		}
-	})
-}
-
 // FuzzOpen lets Open read any server.json, any command and any entry.
 func FuzzOpen(f *testing.F) {
 	command := entry.Entry{Header: entry.Header{Kind: entry.KindCommand}}
@@ -383,12 +336,12 @@ func FuzzOpen(f *testing.F) {
 	f.Fuzz(func(t *testing.T, identity string, command, record []byte) {
 		r := simulated(t, small())
 		if len(command) > 0 {
-			r.meta.log.Append(command)
+			r.metaLog().Append(command)
 		}
 		r.a().Stats().WAL.Append(record)
 		r.Close()
 		if strings.TrimSpace(identity) != "" {
-			require.NoError(t, r.store.replace(filepath.Join("data", identityFile), []byte(identity)))
+			replaceFile(t, r.disk, filepath.Join("data", identityName), []byte(identity))
 		}
 		if e, err := Open(r.options); err == nil {
 			for _, log := range e.Logs() {
@@ -397,6 +350,21 @@ func FuzzOpen(f *testing.F) {
 				read(p, 0, 10)
 			}
 			e.Close()
+		}
+	})
+}
+
+func TestDeletedLogInMemoryIsFreedAlthoughItWasRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := inMemory(t, nil)
+		r.fill(1, 2)
+		r.holds(0, 2)
+		log := weak.Make(r.a().Stats().WAL)
+		require.NoError(t, r.DeleteLog("a"))
+		for i := 0; log.Value() != nil; i++ {
+			require.Less(t, i, 10, "the log is still in use")
+			time.Sleep(time.Minute) // timers refer to it
+			runtime.GC()
 		}
 	})
 }

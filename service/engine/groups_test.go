@@ -3,17 +3,20 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -63,41 +66,32 @@ func (r *rig) commit(group, offsets string) {
 func (r *rig) hasGroups(want string) {
 	r.t.Helper()
 	require.Equal(r.t, want, groupsText(r.Engine))
-	size := r.meta.groups.mu.size
+	size := r.Usage().GroupBytes
 	r.losePower()
 	require.Equal(r.t, want, groupsText(r.Engine))
-	require.Equal(r.t, size, r.meta.groups.mu.size)
-}
-
-// queued starts the changes in this order, and returns once all wait. The caller holds admin.
-func (r *rig) queued(changes ...func() error) (wait func() []error) {
-	var running sync.WaitGroup
-	errs := make([]error, len(changes))
-	for i, change := range changes {
-		running.Go(func() { errs[i] = change() })
-		for n := 0; n <= i; runtime.Gosched() {
-			r.queue.Lock()
-			n = len(r.queue.changes)
-			r.queue.Unlock()
-		}
-	}
-	return func() []error { running.Wait(); return errs }
+	require.Equal(r.t, size, r.Usage().GroupBytes)
 }
 
 func (r *rig) committing(group, offsets string) func() error {
 	return func() error { return r.CommitOffsets(group, positions(offsets)) }
 }
 
-// together runs the changes as one queue.
+// together runs the changes as one queue, in this order. It needs a synctest bubble.
 func (r *rig) together(changes ...func() error) []error {
-	r.admin.Lock()
-	wait := r.queued(changes...)
-	r.admin.Unlock()
-	return wait()
+	var running sync.WaitGroup
+	errs := make([]error, len(changes))
+	r.queue.Log.Lock()
+	for i, change := range changes {
+		running.Go(func() { errs[i] = change() })
+		synctest.Wait()
+	}
+	r.queue.Log.Unlock()
+	running.Wait()
+	return errs
 }
 
 func isSyncOfMeta(c waltest.Call) bool {
-	return c.Op == waltest.Sync && named(metaDir)(c) && strings.HasSuffix(c.Name, ".seg")
+	return c.Op == waltest.Sync && named(metaDirName)(c) && strings.HasSuffix(c.Name, ".seg")
 }
 
 func TestGroupExistsWhileItHasOffsetsOrMembers(t *testing.T) {
@@ -122,7 +116,7 @@ func TestGroupExistsWhileItHasOffsetsOrMembers(t *testing.T) {
 	require.NoError(t, r.DeleteGroup("h"))
 	requireReason(t, reason.NoSuchGroup, r.DeleteGroup("g"))
 	r.hasGroups("")
-	require.Zero(t, r.meta.groups.mu.size)
+	require.Zero(t, r.Usage().GroupBytes)
 
 	require.NoError(t, r.Close())
 	requireReason(t, reason.Stopping, r.committing("g", "a/0=1")())
@@ -152,24 +146,26 @@ func TestMetadataOfAnOffsetIsMadeValid(t *testing.T) {
 }
 
 func TestQueuedChangesShareOneSyncAndSeeEachOther(t *testing.T) {
-	r := simulated(t, &pb.LogConfig{Partitions: 50})
-	drop := func() error { return r.DeleteGroup("g") }
-	changes := []func() error{drop, r.committing("g", "a/0=1"), drop, r.committing("g", "a/1=2")}
-	for i := range 50 {
-		changes = append(changes, r.committing("h", fmt.Sprintf("a/%d=1", i)))
-	}
-	r.disk.Fail(waltest.Fault{At: -1, Match: isSyncOfMeta})
-	errs := r.together(changes...)
-	require.LessOrEqual(t, r.disk.Matched(), 3, "an idle log syncs once more, before and after")
-	requireReason(t, reason.NoSuchGroup, errs[0])
-	require.NoError(t, errors.Join(errs[1:]...))
-	require.Len(t, r.Group("h").Offsets, 50)
-	require.NoError(t, r.DeleteGroup("h"))
-	r.hasGroups("g: a/1=2")
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, &pb.LogConfig{Partitions: 50})
+		drop := func() error { return r.DeleteGroup("g") }
+		changes := []func() error{drop, r.committing("g", "a/0=1"), drop, r.committing("g", "a/1=2")}
+		for i := range 50 {
+			changes = append(changes, r.committing("h", fmt.Sprintf("a/%d=1", i)))
+		}
+		r.disk.Fail(waltest.Fault{At: -1, Match: isSyncOfMeta})
+		errs := r.together(changes...)
+		require.LessOrEqual(t, r.disk.Matched(), 3, "an idle log syncs once more, before and after")
+		requireReason(t, reason.NoSuchGroup, errs[0])
+		require.NoError(t, errors.Join(errs[1:]...))
+		require.Len(t, r.Group("h").Offsets, 50)
+		require.NoError(t, r.DeleteGroup("h"))
+		r.hasGroups("g: a/1=2")
 
-	last := r.meta.log.LastLSN()
-	r.commit("g", "a/1=2")
-	require.Equal(t, last, r.meta.log.LastLSN(), "the same offset again costs no write")
+		last := r.metaLog().LastLSN()
+		r.commit("g", "a/1=2")
+		require.Equal(t, last, r.metaLog().LastLSN(), "the same offset again costs no write")
+	})
 }
 
 func TestReaderOfAGroupNeitherWaitsNorSeesTheFuture(t *testing.T) {
@@ -186,15 +182,17 @@ func TestReaderOfAGroupNeitherWaitsNorSeesTheFuture(t *testing.T) {
 }
 
 func TestFailedCommitIsNotVisible(t *testing.T) {
-	r := simulated(t, nil)
-	r.commit("g", "a/0=1")
-	require.NoError(t, r.meta.log.Sync())
-	r.disk.Fail(waltest.Fault{Sticky: true, Match: isSyncOfMeta})
-	for _, err := range r.together(r.committing("g", "a/0=2"), r.committing("g", "a/0=2")) {
-		requireReason(t, reason.UnknownOutcome, err)
-	}
-	requireReason(t, reason.Failed, r.committing("g", "a/0=1")()) // the disk may have offset 2
-	r.hasGroups("g: a/0=1")
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, nil)
+		r.commit("g", "a/0=1")
+		require.NoError(t, r.metaLog().Sync())
+		r.disk.Fail(waltest.Fault{Sticky: true, Match: isSyncOfMeta})
+		for _, err := range r.together(r.committing("g", "a/0=2"), r.committing("g", "a/0=2")) {
+			requireReason(t, reason.UnknownOutcome, err)
+		}
+		requireReason(t, reason.Failed, r.committing("g", "a/0=1")()) // the disk may have offset 2
+		r.hasGroups("g: a/0=1")
+	})
 }
 
 func TestLaterLogOfTheSameNameHasNoOffsets(t *testing.T) {
@@ -204,14 +202,12 @@ func TestLaterLogOfTheSameNameHasNoOffsets(t *testing.T) {
 	r.commit("g", "a/0=1 b/0=2")
 	r.commit("h", "a/0=3")
 
-	// The commit finds a leader in the queue, and so waits until the test leads.
-	r.queue.changes = []*groupChange{{command: &pb.Command{}, done: make(chan error, 1)}}
-	wait := r.queued(func() error { return nil }, r.committing("late", "a/0=4"))
+	late, err := r.meta.CommitOffsets("late", positions("a/0=4"))
+	require.NoError(t, err)
 	require.NoError(t, r.DeleteLog("a"))
 	_, err = r.CreateLog("a", nil)
 	require.NoError(t, err)
-	r.commitQueue()
-	requireReason(t, reason.NoSuchLog, wait()[1])
+	requireReason(t, reason.NoSuchLog, r.changeGroup(late))
 	r.hasGroups("g: b/0=2")
 }
 
@@ -224,10 +220,14 @@ func bulky(size int) *pb.Membership {
 func TestSnapshotFitsAtAllLimits(t *testing.T) {
 	r := onFiles(t, nil)
 	r.commit("g", "a/0=1")
-	for i := range maxNamedProducers {
-		r.meta.setProducer(&pb.NamedProducer{Name: fmt.Sprintf("%0*d", maxProducerName, i), Id: 1<<63 - 1, Epoch: 1<<32 - 1})
+	full, lsn := r.meta.Snapshot()
+	for i := range catalog.MaxNamedProducers {
+		full.Producers = append(full.Producers, &pb.NamedProducer{Name: fmt.Sprintf("%0*d", catalog.MaxProducerName, i), Id: 1<<63 - 1, Epoch: 1<<32 - 1})
 	}
-	for size, i := maxGroupBytes, 0; size > 0; i++ {
+	full.FreedIds = make([]uint64, 50_000)
+	data, err := proto.Marshal(full)
+	require.NoError(t, errors.Join(err, r.meta.Restore(lsn, data)))
+	for size, i := 16<<20, 0; size > 0; i++ {
 		if err := r.SetMembership(fmt.Sprint(i), bulky(size)); err != nil {
 			requireReason(t, reason.TooLarge, err)
 			size /= 2
@@ -235,14 +235,17 @@ func TestSnapshotFitsAtAllLimits(t *testing.T) {
 	}
 	require.ErrorContains(t, r.committing("new", "a/0=1")(), "tidemark groups delete")
 	r.commit("g", "a/0=1000000000000")
-	require.NoError(t, r.SetMembership("g", bulky(maxActiveBytes-maxGroupBytes-1024)))
-	r.meta.freed = make([]uint64, maxFreedIDs)
+	require.NoError(t, r.SetMembership("g", bulky(4<<20-1024)))
 
-	r.meta.snapshot.size, r.meta.snapshot.appended = 0, snapshotEveryBytes
-	r.meta.snapshotIfDue()
-	require.Equal(t, r.meta.log.LastLSN(), r.meta.log.FirstLSN())
-	require.Greater(t, r.meta.snapshot.size, 30<<20)
-	require.Less(t, r.meta.snapshot.size+MaxPartitions*1024, maxMetaRecord, "the logs fit too")
+	r.meta.NoteSnapshot(0)
+	for range 2 { // these make a snapshot due
+		require.NoError(t, r.SetMembership("g", bulky(4<<20-1024)))
+	}
+	require.Equal(t, r.metaLog().LastLSN(), r.metaLog().FirstLSN())
+	snapshot, err := r.metaLog().Read(r.metaLog().LastLSN(), nil)
+	require.NoError(t, err)
+	require.Greater(t, len(snapshot), 30<<20)
+	require.Less(t, len(snapshot)+MaxPartitions*1024, storage.MaxMetaRecord, "the logs fit too")
 
 	want := groupsText(r.Engine)
 	require.NoError(t, CheckDirectory(r.options), "a read-only log has the default limit for records")
@@ -252,36 +255,27 @@ func TestSnapshotFitsAtAllLimits(t *testing.T) {
 	r.commit("h", "a/0=1")
 }
 
-func TestSizeOfAGroupCoversItsEncoding(t *testing.T) {
-	g := &pb.GroupState{Group: strings.Repeat("g", MaxGroupName), Membership: bulky(1 << 20)}
-	worst := &pb.GroupOffset{Log: strings.Repeat("a", 249), Partition: MaxPartitions, Offset: 1<<64 - 1, Metadata: strings.Repeat("x", MaxOffsetMetadata)}
-	for range MaxPartitions {
-		g.Offsets = append(g.Offsets, worst)
-	}
-	require.LessOrEqual(t, proto.Size(&pb.MetaState{Groups: []*pb.GroupState{g}}), growth(nil, g))
-}
-
 func TestLongQueueIsSplitAndItsBytesCauseSnapshots(t *testing.T) {
-	r := start(t, Options{Memory: 1 << 30}, nil)
-	var changes []func() error
-	for range maxMetaRecord>>20 + 2 {
-		changes = append(changes, func() error { return r.SetMembership("g", bulky(1<<20)) })
-	}
-	require.NoError(t, errors.Join(r.together(changes...)...))
-	require.LessOrEqual(t, r.meta.log.LastLSN()-r.meta.log.FirstLSN(), wal.LSN(snapshotEveryBytes>>20))
+	synctest.Test(t, func(t *testing.T) {
+		r := start(t, Options{Memory: 1 << 30}, nil)
+		var changes []func() error
+		for range storage.MaxMetaRecord>>20 + 2 {
+			changes = append(changes, func() error { return r.SetMembership("g", bulky(1<<20)) })
+		}
+		require.NoError(t, errors.Join(r.together(changes...)...))
+		require.LessOrEqual(t, r.metaLog().LastLSN()-r.metaLog().FirstLSN(), wal.LSN(4), "a snapshot is due after 4 MiB")
+	})
 }
 
 func TestSnapshotsCostNoMoreThanTheCommands(t *testing.T) {
-	defer func(was wal.LSN) { snapshotEvery = was }(snapshotEvery)
-	snapshotEvery = 3
-	r := simulated(t, nil)
+	r := simulated(t, nil).tune(tuning{snapshotEvery: 3})
 	require.NoError(t, r.SetMembership("big", bulky(10_000)))
 	starts := map[wal.LSN]bool{}
 	for i := range 1000 { // each takes about 55 bytes
 		if r.commit("g", fmt.Sprint("a/0=", i)); i%100 == 0 {
 			r.restart()
 		}
-		starts[r.meta.log.FirstLSN()] = true
+		starts[r.metaLog().FirstLSN()] = true
 	}
 	require.InDelta(t, 6, len(starts), 1)
 	r.hasGroups("big: m; g: a/0=999")
@@ -309,24 +303,20 @@ func TestDeletingWorksAfterCommitsHaveFilledTheDisk(t *testing.T) {
 }
 
 func TestFailedSnapshotIsNotRepeatedAtOnce(t *testing.T) {
-	defer func(was wal.LSN) { snapshotEvery = was }(snapshotEvery)
 	r := simulated(t, nil)
 	require.NoError(t, r.SetMembership("big", bulky(3<<20)))
-	r.restart()
-	snapshotEvery = 1
+	r.tune(tuning{snapshotEvery: 1})
 	r.disk.Fail(waltest.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Allocate }})
 	for i := range 10 {
 		r.commit("g", fmt.Sprint("a/0=", i))
 	}
-	require.EqualValues(t, 1, r.meta.log.Stats().NoSpace)
+	require.EqualValues(t, 1, r.metaLog().Stats().NoSpace)
 	r.hasGroups("big: m; g: a/0=9")
 }
 
 // TestPowerCutsKeepAcknowledgedCommits runs concurrent committers. Each commit sets two offsets to
 // the same number.
 func TestPowerCutsKeepAcknowledgedCommits(t *testing.T) {
-	defer func(was wal.LSN) { snapshotEvery = was }(snapshotEvery)
-	snapshotEvery = 5
 	type moment struct {
 		commits [3]span
 		state   *waltest.State
@@ -336,7 +326,7 @@ func TestPowerCutsKeepAcknowledgedCommits(t *testing.T) {
 	var moments []moment
 	locked := func(change func()) { mu.Lock(); change(); mu.Unlock() }
 
-	r := simulated(t, &pb.LogConfig{Partitions: 2})
+	r := simulated(t, &pb.LogConfig{Partitions: 2}).tune(tuning{snapshotEvery: 5})
 	r.disk.OnChange(func(waltest.Call) { locked(func() { moments = append(moments, moment{now.commits, r.disk.State()}) }) })
 	rounds := scale.Pick[uint64](t, 10, 20, 200, 2000)
 	var committers sync.WaitGroup
@@ -352,7 +342,7 @@ func TestPowerCutsKeepAcknowledgedCommits(t *testing.T) {
 		})
 	}
 	committers.Wait()
-	require.Greater(t, r.meta.log.FirstLSN(), 2*snapshotEvery)
+	require.Greater(t, r.metaLog().FirstLSN(), wal.LSN(10))
 	require.NoError(t, r.Close())
 
 	images := 0
@@ -390,4 +380,31 @@ func BenchmarkCommitOffsets(b *testing.B) {
 			require.NoError(b, err)
 		})
 	}
+}
+
+func TestCommitsThatShareASyncDoNotWaitForTheSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, nil)
+		for i := range commandsPerSnapshot - 5 {
+			r.commit("g", fmt.Sprint("a/0=", i))
+		}
+		r.disk.SetSyncTime(time.Second)
+		var answered, afterSnapshot atomic.Int32
+		first := r.metaLog().FirstLSN()
+		for i := range 6 {
+			go func() {
+				if r.committing(fmt.Sprint("h", i), "a/0=1")() == nil {
+					answered.Add(1)
+				}
+				if r.metaLog().FirstLSN() > first {
+					afterSnapshot.Add(1)
+				}
+			}()
+			synctest.Wait()
+		}
+		time.Sleep(time.Minute)
+		r.disk.SetSyncTime(0)
+		require.EqualValues(t, 6, answered.Load())
+		require.EqualValues(t, 1, afterSnapshot.Load(), "only the caller that makes the snapshot waits for it")
+	})
 }

@@ -7,7 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/engine/raft"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -127,9 +128,10 @@ func TestNewMemberGetsAnIdThatATakeoverHasLost(t *testing.T) {
 		b.connect()
 		f.await("c to rejoin", func() bool { return lost.Identity().Takeover != nil && !lost.Identity().Rejoining })
 		time.Sleep(time.Second)
-		b.member.mu.Lock()
-		late := b.member.helloFor(lost.Self())
-		b.member.mu.Unlock()
+		late := &pb.Hello{
+			ClusterId: b.ClusterID(), From: b.Self(), Takeover: b.Identity().Takeover, Manual: true, Claims: true,
+			ToId: lost.Self().Id, ToServerId: lost.Self().ServerId, ToName: "c",
+		}
 		lost.Receive(Packet{Hello: late})
 		f.await("c to answer", func() bool { return len(b.Peers()) == 2 })
 
@@ -137,18 +139,6 @@ func TestNewMemberGetsAnIdThatATakeoverHasLost(t *testing.T) {
 		require.NoError(f.t, b.AddMember(ctx, &pb.AddMemberRequest{Id: "d", PeerAddress: "d", Learner: true}))
 		f.await("d to join", func() bool { return d.Self().Id == lost.Self().Id })
 	})
-}
-
-func TestMemberThatIsCatchingUpDismissesNoOther(t *testing.T) {
-	m := &member{}
-	m.self.Store(&pb.Peer{Id: 3})
-	seated := func(leader uint64, voters ...uint64) []raft.Standing {
-		return []raft.Standing{{Leadership: raft.Leadership{Leader: leader}, Seats: &pb.Seats{Voters: voters}}}
-	}
-	require.True(t, m.hasLeft(2, seated(1, 1, 3)))
-	require.False(t, m.hasLeft(2, seated(1, 1, 2, 3)))
-	require.False(t, m.hasLeft(2, seated(1, 1)), "these are the seats of the founding")
-	require.False(t, m.hasLeft(2, seated(2, 1, 3)), "it leads, so these seats are old")
 }
 
 func TestNewLogGetsALeaderWhileADemotionWaitsForADeadVoter(t *testing.T) {
@@ -159,14 +149,21 @@ func TestNewLogGetsALeaderWhileADemotionWaitsForADeadVoter(t *testing.T) {
 		require.NoError(f.t, a.SetRole(ctx, "b", pb.Peer_LEARNER))
 		log, err := a.CreateLog("new", nil)
 		require.NoError(f.t, err)
-		f.await("a leader", func() bool { return log.partitions[0].Leader().Peer != nil })
+		f.await("a leader", func() bool { return logset.PartitionsOf(log)[0].Leader().Peer != nil })
 	})
 }
 
 func TestMemberRefusesPartitionsThatWouldFillItsDisk(t *testing.T) {
 	withFleet(t, 1, func(f *fleet) {
 		a := f.nodes[0]
-		a.reserve.measure = func() (int64, error) { return 4 * newPartitionSize, nil }
+		a.stop()
+		a.options.Reserve, a.options.Disk = 1<<20, diskOf(a.disk)
+		a.options.Disk.Space = func(string) (int64, int64, error) { // the ballast takes a sixteenth
+			ballast, _ := a.disk.ReadFile("data/ballast")
+			return 1<<20 + 1<<20 + 4*storage.NewPartitionSize - int64(len(ballast)), 16 << 20, nil
+		}
+		a.open()
+		f.settle()
 		_, err := a.CreateLog("wide", &pb.LogConfig{Partitions: 5})
 		requireReason(f.t, reason.NoSpace, err)
 		_, err = a.UpdateLog("a", &pb.LogConfig{Partitions: 5})

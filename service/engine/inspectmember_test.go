@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -59,9 +60,7 @@ func (r *rig) dumped() (offsets []uint64) {
 }
 
 func TestVerifyReadsTheSnapshotsOfMembers(t *testing.T) {
-	defer func(was wal.LSN) { snapshotEvery = was }(snapshotEvery)
-	snapshotEvery = 1
-	withFleet(t, 3, func(f *fleet) {
+	withTunedFleet(t, 3, tuning{snapshotEvery: 1}, small(), func(f *fleet) {
 		a, c := f.nodes[0], f.nodes[2]
 		c.isolate()
 		a.fill(100, 1)
@@ -80,7 +79,7 @@ func TestVerifyReadsTheSnapshotsOfMembers(t *testing.T) {
 		}
 
 		files := a.export()
-		for _, dir := range []string{files.path("wal"), filepath.Join(files.options.Dir, metaDir)} {
+		for _, dir := range []string{files.path("wal"), filepath.Join(files.options.Dir, metaDirName)} {
 			snapshots, _ := filepath.Glob(filepath.Join(dir, "snapshot-*"))
 			require.Len(t, snapshots, 1)
 			require.NoError(t, os.Remove(snapshots[0]))
@@ -94,7 +93,7 @@ func TestVerifyNamesTheEndThatIsNotCommitted(t *testing.T) {
 		a := f.nodes[0]
 		a.fill(2, 1)
 		a.isolate()
-		go a.a().(*replica).appendTrim(ctx, 2)
+		go a.a().(*replica.Replica).AppendTrim(ctx, 2)
 		a.refuses(reason.UnknownOutcome, batchAt(2, 1), Conditions{})
 		require.NoError(t, a.stop())
 		_, got := a.export().verdicts(Sound, Sound)
@@ -112,7 +111,7 @@ func TestVerifyAdvisesToReplaceADamagedMember(t *testing.T) {
 		files.verdicts(Sound, Sound)
 
 		files.flip(10)
-		require.NoError(t, os.WriteFile(filepath.Join(files.options.Dir, damagedFile), []byte("a bad block\n"), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(files.options.Dir, damagedName), []byte("a bad block\n"), 0o600))
 		onMeta, onA := files.verdicts(Damaged, Damaged)
 		require.Contains(t, onMeta.Findings[0].Problem, "a bad block")
 		for _, finding := range append(onMeta.Findings, onA.Findings...) {

@@ -15,9 +15,11 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // wordy returns offsets of log "a" that take about 4 KiB each.
@@ -110,13 +112,13 @@ func TestANewNameReplacesUnusedOnesAndFencesThem(t *testing.T) {
 		r.put(batchAt(0, 1), by(busy.ID, 0, 0))
 		time.Sleep(time.Second)
 		var last entry.Producer
-		for i := range maxNamedProducers - 2 {
+		for i := range catalog.MaxNamedProducers - 2 {
 			last = r.named(fmt.Sprint("job-", i))
 		}
 		require.Len(t, r.Usage().Warnings(), 1)
 
 		r.named("one more")
-		require.Equal(t, maxNamedProducers-freedAtOnce+1, r.Usage().ProducerNames)
+		require.Equal(t, catalog.MaxNamedProducers-100+1, r.Usage().ProducerNames)
 		r.put(batchAt(1, 1), by(busy.ID, 0, 1))
 		r.put(batchAt(2, 1), by(last.ID, 0, 0))
 		r.refuses(reason.Fenced, batchAt(3, 1), by(unused.ID, 0, 0))
@@ -127,7 +129,7 @@ func TestANewNameReplacesUnusedOnesAndFencesThem(t *testing.T) {
 func TestNamesThatAppendStayForSevenDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := inMemory(t, nil)
-		for i := range maxNamedProducers {
+		for i := range catalog.MaxNamedProducers {
 			r.put(batchAt(uint64(i), 1), by(r.named(fmt.Sprint(i)).ID, 0, 0))
 		}
 		_, err := r.InitProducer("new")
@@ -143,7 +145,8 @@ func TestAClusterFreesNamesOnlyIfAllMembersCan(t *testing.T) {
 		p := a.named("p")
 		c.isolate()
 		synctest.Wait()
-		older := proto.CloneOf(a.member.contact(3).heard)
+		older, _ := a.member.Peers.Heard(3)
+		older = proto.CloneOf(older)
 		older.FreesNames = false
 		a.Receive(Packet{Hello: older})
 		_, err := a.FreeProducerNames(ctx, everyName)
@@ -171,12 +174,13 @@ var storedCommands = []string{
 
 func TestStoredTimesAndFreedNamesOpenWhole(t *testing.T) {
 	inBubble(t, func(r *rig) {
+		var records [][]byte
 		for _, text := range storedCommands {
 			payload, err := hex.DecodeString(text)
 			require.NoError(t, err)
-			_, err = r.meta.write(payload)
-			require.NoError(t, err)
+			records = append(records, entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: 1}, Payload: payload}.Append(nil))
 		}
+		r.writeMeta(records...)
 		for range 2 { // the second time from a new snapshot
 			r.restart()
 			for name, used := range map[string]int64{"g": 1000, "h": 3000, "untimed": time.Now().UnixMilli()} {
@@ -189,8 +193,8 @@ func TestStoredTimesAndFreedNamesOpenWhole(t *testing.T) {
 			r.refuses(reason.Fenced, batchAt(0, 1), by(8, 0, 0))
 			r.refuses(reason.Fenced, batchAt(0, 1), by(9, 0, 0))
 
-			r.meta.snapshot.size, r.meta.snapshot.appended = 0, snapshotEveryBytes
-			r.meta.snapshotIfDue()
+			require.NoError(t, r.SetMembership("large", bulky(4<<20))) // that makes a snapshot due
+			require.Greater(t, r.metaLog().FirstLSN(), wal.LSN(len(records)))
 		}
 	})
 }

@@ -73,7 +73,7 @@ func kafkaBatch(records []*pb.Record) entry.Batch {
 	}
 	data := k.AppendTo(nil)
 	binary.BigEndian.PutUint32(data[8:], uint32(len(data)-12))
-	binary.BigEndian.PutUint32(data[17:], crc32.Checksum(data[21:], castagnoli))
+	binary.BigEndian.PutUint32(data[17:], crc32.Checksum(data[21:], crc32.MakeTable(crc32.Castagnoli)))
 	b, _, err := entry.FromKafka(data)
 	if err != nil {
 		panic(err)

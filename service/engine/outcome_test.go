@@ -87,7 +87,8 @@ func TestReplacementsAfterTransfersSucceedAndKeepTheRosterSmall(t *testing.T) {
 			f.settle()
 			require.EqualValues(f.t, 4+i, c.Self().Id)
 		}
-		require.Len(f.t, a.meta.roster.Members, 3+keptRemoved+1)
+		_, roster := a.meta.Current()
+		require.Len(f.t, roster.Members, 3+keptRemoved+1)
 
 		c.stop()
 		c.disk = first

@@ -14,7 +14,6 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/entry"
-	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -49,8 +48,9 @@ type history struct {
 	moments []promises
 }
 
-func powerOptions(d *waltest.Disk) Options {
-	return Options{Dir: "srv/data", Disk: diskOf(d), CheckpointEvery: 1, MaintainEvery: time.Hour}
+// openBusy opens an engine that writes many checkpoints and snapshots.
+func openBusy(d *waltest.Disk) (*Engine, error) {
+	return open(Options{Dir: "srv/data", Disk: diskOf(d), CheckpointEvery: 1, MaintainEvery: time.Hour}, tuning{snapshotEvery: 3})
 }
 
 func (h *history) note() {
@@ -76,7 +76,7 @@ func (h *history) step(name string, field func(*promise) *span, n uint64, do fun
 
 func (h *history) open() {
 	var err error
-	h.engine, err = Open(powerOptions(h.disk))
+	h.engine, err = openBusy(h.disk)
 	require.NoError(h.t, err)
 }
 
@@ -141,7 +141,7 @@ func pipeline(p Partition, from, end uint64) error {
 // check opens the engine on d and compares it with the promises. Then it acts as a client would,
 // and repeats all appends without an answer. It returns the promises after that.
 func (m promises) check(t *testing.T, d *waltest.Disk) (next promises, err error) {
-	e, err := Open(powerOptions(d))
+	e, err := openBusy(d)
 	if err != nil {
 		return next, err
 	}
@@ -185,8 +185,6 @@ func (m promises) check(t *testing.T, d *waltest.Disk) (next promises, err error
 // TestPowerCuts cuts the power before each change of the disk, with the write-ahead logs, the
 // checkpoints, server.json and the meta log on one disk.
 func TestPowerCuts(t *testing.T) {
-	defer func(was wal.LSN) { snapshotEvery = was }(snapshotEvery)
-	snapshotEvery = 3
 	want, images, moments := scale.Pick(t, 100, 600, 10_000, 500_000), 0, 0
 	for seed := uint64(0); images < want; seed++ {
 		h := &history{t: t, disk: waltest.New(512), now: promises{logs: map[string]promise{}}}

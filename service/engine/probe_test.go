@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -20,7 +21,7 @@ type echo struct{ link }
 func (e echo) Send(to *pb.Peer, p Packet) {
 	for _, m := range p.Messages {
 		for i := 0; i < 100 && m.GetType() == raftpb.MsgHeartbeatResp; i++ {
-			e.link.Send(to, Packet{p.Hello, []Message{m}})
+			e.link.Send(to, Packet{Hello: p.Hello, Messages: []Message{m}})
 		}
 	}
 	e.link.Send(to, p)
@@ -68,7 +69,7 @@ func TestMemberThatIsBehindInManyPartitionsGetsThemInTurn(t *testing.T) {
 		const partitions = 40
 		f := newFleet(t).grow(1, &pb.LogConfig{Partitions: partitions})
 		log, _ := f.nodes[0].Log("a")
-		for _, p := range log.partitions {
+		for _, p := range logset.PartitionsOf(log) {
 			_, err := try(p, pack(&pb.Record{Value: make([]byte, 1<<20)}), Conditions{})
 			require.NoError(t, err)
 		}

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
@@ -9,8 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -84,47 +87,32 @@ func TestPassingErrorAtOpenIsReportedAndCostsNothing(t *testing.T) {
 	}
 }
 
-func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
-	r := simulated(t, nil)
-	r.fill(2, 3)
-	require.NoError(t, r.Close())
-	p := r.a().(*local)
-	other := p.mu.committed
-	other.start = 4
-	require.NoError(t, r.store.replace(p.checkpointFile(), encodeCheckpoint(other, "another")))
-	r.open()
-	r.holds(0, 6)
-
-	require.NoError(t, r.Close())
-	other.next++
-	require.NoError(t, r.store.replace(p.checkpointFile(), encodeCheckpoint(other, p.owner)))
-	r.open()
-	r.holds(0, 6)
-}
-
 func TestMetaLogWithoutItsStartIsRefused(t *testing.T) {
-	r := simulated(t, nil)
-	r.InitProducer("job")
-	require.NoError(t, r.meta.log.TruncateFront(2))
-	require.NoError(t, r.Close())
-	_, err := Open(r.options)
-	require.ErrorContains(t, err, "the commands before it are missing")
+	for left := range wal.LSN(2) {
+		r := simulated(t, nil)
+		require.NoError(t, r.DeleteLog("a"))
+		require.NoError(t, r.metaLog().TruncateFront(r.metaLog().LastLSN()+1-left))
+		require.NoError(t, r.Close())
+		_, err := Open(r.options)
+		requireReason(t, reason.Corrupt, err)
+		require.ErrorContains(t, err, "the commands before it are missing")
+	}
 }
 
 func TestNewPartitionDoesNotAdoptRecords(t *testing.T) {
 	r := simulated(t, nil)
-	stray, err := r.createLocal(r.place(r.meta.logs["a"], 1), nil)
+	stray, err := r.dir.CreatePartition(r.dir.Locate(r.meta.Find("a"), 1), nil)
 	require.NoError(t, err)
-	try(stray, batchAt(0, 1), Conditions{})
-	require.NoError(t, stray.close(noSuchLog("")))
+	_, err = stray.Append(entry.Trim(0).Append(nil))
+	require.NoError(t, errors.Join(err, stray.Close()))
 	_, err = r.UpdateLog("a", &pb.LogConfig{Partitions: 2})
 	requireReason(t, reason.Corrupt, err)
 }
 
 func TestLogThatMayBeDeletedTakesNoAppends(t *testing.T) {
 	r := simulated(t, nil)
-	require.NoError(t, r.meta.log.Sync())
-	r.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && named(metaDir)(c) }})
+	require.NoError(t, r.metaLog().Sync())
+	r.disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && named(metaDirName)(c) }})
 	if err := r.DeleteLog("a"); reason.Of(err) != reason.Failed { // a background sync may have failed first
 		requireReason(t, reason.UnknownOutcome, err)
 		r.refuses(reason.Failed, batchAt(0, 1), Conditions{})
@@ -154,10 +142,9 @@ func TestLongDamageHidesNoOtherRecord(t *testing.T) {
 		r.flip(80 + offset)
 	}
 	r.open()
-	p := r.a().(*local)
-	for offset := range uint64(201) {
-		p.mu.hints = hints{}
-		if err := checkValues(p, offset, offset+1); 80 <= offset && offset < 130 {
+	for i := range uint64(201) {
+		offset := 200 - i // backwards, so that each read must search
+		if err := checkValues(r.a(), offset, offset+1); 80 <= offset && offset < 130 {
 			requireReason(t, reason.Corrupt, err)
 		} else {
 			require.NoError(t, err, "offset %d", offset)
@@ -193,7 +180,7 @@ func TestTimeNeverFalls(t *testing.T) {
 	})
 }
 
-func TestFlightsSettleOneAfterAnother(t *testing.T) {
+func TestProposalsSettleOneAfterAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := simulated(t, nil)
 		r.fill(1, 1)

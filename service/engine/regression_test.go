@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -72,7 +73,7 @@ func TestS5FlippedBitIsAnErrorAndNeverAWrongRecord(t *testing.T) {
 			d := diskOf(r.disk.State().Newest().Disk())
 			flipped := bytes.Clone(sound)
 			flipped[at] ^= 0x80
-			require.NoError(t, d.replace(name, flipped))
+			replaceFile(t, d.Files, name, flipped)
 			e, err := Open(Options{Dir: "data", Disk: d})
 			require.NoError(t, err)
 			if err := checkValues(partitionOf(t, e, "a"), 0, 72); err != nil {
@@ -157,10 +158,13 @@ func TestP3RestartRepeatsNoRecordAndShiftsNoOffset(t *testing.T) {
 func TestP4CheckpointHasNothingAfterItsLSN(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := simulated(t, nil)
+		r.options.CheckpointEvery = 1
+		r.restart()
 		r.put(batchAt(0, 1), by(7, 0, 0))
 		_, err := r.a().Append(batchAt(1, 1), by(7, 0, 1))
 		require.NoError(t, err)
-		require.NoError(t, r.a().(*local).checkpoint()) // no time passes, so the append stays in flight
+		require.NoError(t, r.Maintain(ctx)) // no time passes, so the append stays a proposal
+		require.Contains(t, r.names(r.path()), "checkpoint")
 		r.losePower()
 		r.holds(0, 1)
 		require.False(t, r.put(batchAt(1, 1), by(7, 0, 1)).Duplicate)
@@ -172,17 +176,17 @@ func TestP5ServerStartsFromItsSnapshots(t *testing.T) {
 	r.put(batchAt(0, 1), by(7, 0, 0))
 	r.fill(40, 3)
 	r.trim(100)
-	for range snapshotEvery + 5 {
+	for range commandsPerSnapshot + 5 {
 		_, err := r.InitProducer("job")
 		require.NoError(t, err)
 	}
-	require.Greater(t, r.meta.log.FirstLSN(), snapshotEvery)
+	require.Greater(t, r.metaLog().FirstLSN(), wal.LSN(commandsPerSnapshot))
 	r.losePower()
 	r.holds(100, 121)
 	require.True(t, r.put(batchAt(0, 1), by(7, 0, 0)).Duplicate, "only the checkpoint has this producer")
 	job, err := r.InitProducer("job")
 	require.NoError(t, err)
-	require.EqualValues(t, snapshotEvery+5, job.Epoch)
+	require.EqualValues(t, commandsPerSnapshot+5, job.Epoch)
 }
 
 func TestP6CloseLeavesNothingOpen(t *testing.T) {
@@ -228,9 +232,7 @@ func TestP9NewLogOfAnOldNameRemovesTheStaleID(t *testing.T) {
 	r.fill(1, 2)
 	r.restart()
 	r.holds(0, 2)
-	names, err := r.store.list(filepath.Join("data", logsDir))
-	require.NoError(t, err)
-	require.Equal(t, []string{"2"}, names)
+	require.Equal(t, []string{"2"}, r.names("data/logs"))
 }
 
 func TestP15DefaultsMakeFewFiles(t *testing.T) {
@@ -262,15 +264,15 @@ func TestFirstReadNeedsNoIndex(t *testing.T) {
 		records, err := read(r.a(), offset, 1)
 		require.NoError(t, err)
 		require.EqualValues(t, target+1, records[0].TimestampMs)
-		took, reads := time.Since(began), r.a().(*local).reads.Load()
+		took, reads := time.Since(began), r.a().Stats().Reads
 		require.Less(t, reads, uint64(50))
 		t.Logf("%d entries: Open and the first read by %s take %d reads of the log, and %v", entries, name, reads, took)
 	}
 
 	filepath.WalkDir(r.options.Dir, func(path string, d fs.DirEntry, err error) error {
 		require.NoError(t, err)
-		if dir := filepath.Base(filepath.Dir(path)); !d.IsDir() && dir != "wal" && dir != metaDir {
-			require.Contains(t, []string{identityFile, "checkpoint"}, d.Name())
+		if dir := filepath.Base(filepath.Dir(path)); !d.IsDir() && dir != "wal" && dir != metaDirName {
+			require.Contains(t, []string{identityName, "checkpoint"}, d.Name())
 		}
 		return nil
 	})

@@ -11,9 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -204,7 +206,7 @@ func TestSingleServerBecomesThreeInPlace(t *testing.T) {
 		single.trim(500)
 		whole, err := single.CreateLog("whole", nil)
 		require.NoError(t, err)
-		try(whole.partitions[0], batchAt(0, 3), Conditions{})
+		try(logset.PartitionsOf(whole)[0], batchAt(0, 3), Conditions{})
 		require.NoError(t, single.CommitOffsets("g", []*pb.GroupOffset{{Log: "a", Offset: 550}}))
 		require.NoError(t, single.Close())
 
@@ -243,20 +245,19 @@ func TestAnyMemberChangesLogsAndOnlyOneCreatesEach(t *testing.T) {
 		_, err := b.UpdateLog("b", &pb.LogConfig{Partitions: 3})
 		require.NoError(f.t, err)
 		require.NoError(f.t, b.DeleteLog("a"))
-		for i := range snapshotEvery {
+		for i := range commandsPerSnapshot {
 			require.NoError(f.t, f.nodes[0].CommitOffsets("g", []*pb.GroupOffset{{Log: "b", Offset: uint64(i)}}))
 		}
 		require.NoError(f.t, f.nodes[0].Maintain(ctx))
-		require.Greater(f.t, f.nodes[0].member.metaLog.Load().group.Storage().Log().FirstLSN(), snapshotEvery)
+		require.Greater(f.t, f.nodes[0].member.Meta.Load().Group.Storage().Log().FirstLSN(), wal.LSN(commandsPerSnapshot))
 		requireReason(f.t, reason.NotLeader, b.DeleteGroup("g"))
 
 		c.start()
 		require.NoError(f.t, c.Barrier(ctx))
 		require.Len(f.t, c.Logs(), 1)
-		require.Len(f.t, c.Logs()[0].partitions, 3)
-		require.EqualValues(f.t, snapshotEvery-1, c.Group("g").Offsets[0].Offset)
-		names, _ := c.store.list("data/logs")
-		require.Equal(f.t, []string{"2"}, names)
+		require.Len(f.t, logset.PartitionsOf(c.Logs()[0]), 3)
+		require.EqualValues(f.t, commandsPerSnapshot-1, c.Group("g").Offsets[0].Offset)
+		require.Equal(f.t, []string{"2"}, c.names("data/logs"))
 	})
 }
 
@@ -268,7 +269,7 @@ func TestDamagedMemberDoesNotStart(t *testing.T) {
 				data, _ := n.disk.ReadFile(path)
 				if i := strings.Index(string(data), "record 3 "); i >= 0 {
 					data[i] ^= 1
-					require.NoError(n.t, diskOf(n.disk).replace(path, data))
+					replaceFile(n.t, n.disk, path, data)
 				}
 			}
 		},
@@ -292,8 +293,7 @@ func TestDamagedMemberDoesNotStart(t *testing.T) {
 }
 
 func (n *node) segments() (paths []string) {
-	names, _ := diskOf(n.disk).list(n.path("wal"))
-	for _, name := range names {
+	for _, name := range n.names(n.path("wal")) {
 		if strings.HasSuffix(name, ".seg") {
 			paths = append(paths, n.path("wal", name))
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -76,8 +77,8 @@ func (f *fleet) lead(name string, n uint32) (leader Partition) {
 	f.t.Helper()
 	f.await("a leader of "+name, func() bool {
 		for _, m := range f.members() {
-			if log, err := m.Log(name); err == nil && log.partitions[n].Leader().Here {
-				leader = log.partitions[n]
+			if log, err := m.Log(name); err == nil && logset.PartitionsOf(log)[n].Leader().Here {
+				leader = logset.PartitionsOf(log)[n]
 			}
 		}
 		return leader != nil
@@ -138,14 +139,14 @@ func TestOperatorFreesFullDisksOfAllMembers(t *testing.T) {
 	fills := map[string]func(*fleet, []*machine){
 		"appends": func(f *fleet, all []*machine) {
 			requireReason(f.t, reason.NoSpace, f.flood("big", partitions, smallDisk))
-			require.Greater(f.t, all[1].free(), int64(smallDisk/reserveShare-80<<10), "free bytes")
+			require.Greater(f.t, all[1].free(), int64(smallDisk/20-80<<10), "free bytes")
 			require.NoError(f.t, f.commitMuch(512<<10, TickEvery))
 		},
 		"appends that ignore the reserve": func(f *fleet, all []*machine) {
 			_, err := all[0].UpdateLog("big", &pb.LogConfig{IgnoreReserve: true})
 			require.NoError(f.t, err)
 			requireReason(f.t, reason.NoSpace, f.flood("big", partitions, smallDisk))
-			require.Less(f.t, all[0].free(), int64(smallDisk/reserveShare/2), "free bytes")
+			require.Less(f.t, all[0].free(), int64(smallDisk/20/2), "free bytes")
 		},
 		"another program": func(f *fleet, all []*machine) {
 			stuff(f, all)

@@ -109,7 +109,8 @@ func TestDumpGoesOnWhileAServerDropsSomeSegments(t *testing.T) {
 	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, compacting())
 	r.setMany("k", 120)
 	words, report := r.dump(sync.OnceFunc(func() {
-		require.NoError(t, r.a().(*local).compact(ctx, func() (wal.LSN, error) { return 110, nil }, nil))
+		r.logs.Clean(ctx) // it leaves the last segment
+		require.InDelta(t, 100, r.a().Stats().Compaction.Clean, 19)
 	}))
 	require.Equal(t, Report{Log: "a", Dir: r.path("wal"), Next: 120}, report)
 	require.Equal(t, r.words(), words)
@@ -145,7 +146,7 @@ func TestLostOrMixedFilesAreDamageAndNoTrim(t *testing.T) {
 	r.set("c b")
 	r.compactTo("1a 3c 4b")
 	save("newest")
-	run := r.path("runs", r.a().(*local).manifest().Runs[0].Name)
+	run := r.path("runs", r.log().Manifest().Runs[0].Name)
 
 	for name, damage := range map[string]func(){
 		"no directory":      func() { os.RemoveAll(r.path("runs")) },

@@ -91,13 +91,13 @@ func TestAdviceForAMemberNamesTheRepairFirstAndKeepsTheMajority(t *testing.T) {
 		})
 		<-e.Down()
 		check(e.Err().Error())
-		note, err := os.ReadFile(filepath.Join(options.Dir, damagedFile))
+		note, err := os.ReadFile(filepath.Join(options.Dir, damagedName))
 		require.NoError(t, err)
 		check(string(note))
 		check(CheckDirectory(options).Error())
 
 		// A repair cannot bring back entries that the member has forgotten.
-		require.NoError(t, os.WriteFile(filepath.Join(options.Dir, damagedFile), []byte("log a: entries are lost\n"), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(options.Dir, damagedName), []byte("log a: entries are lost\n"), 0o600))
 		require.NotContains(t, CheckDirectory(options).Error(), "start the member")
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal"
@@ -19,7 +20,7 @@ func (n *node) last() wal.LSN { return n.a().Stats().WAL.LastLSN() }
 
 // seat returns the role of another node in the log "a", as n has applied it.
 func (n *node) seat(other *node) pb.Peer_Role {
-	return raft.Seat(n.a().(*replica).group.State().Seats, other.Self().Id)
+	return raft.Seat(n.a().(*replica.Replica).Group.State().Seats, other.Self().Id)
 }
 
 func TestLeaderThatForgetsADemotionLearnsItFromTheDemotedMember(t *testing.T) {
@@ -45,7 +46,7 @@ func TestLeaderThatForgetsADemotionLearnsItFromTheDemotedMember(t *testing.T) {
 // learns that the change is committed. Only longer gets the record, so it refuses its vote.
 func (f *fleet) changeAndFail(n *node, role pb.Peer_Role, knowing, longer *node) {
 	leader := f.leader()
-	change, group := uint64(leader.last()+1), leader.a().(*replica).group.ID
+	change, group := uint64(leader.last()+1), leader.a().(*replica.Replica).Group.ID
 	f.update(func(f *fleet) {
 		f.tamper = func(to string, m Message) bool {
 			if to == longer.name && m.Group == group {

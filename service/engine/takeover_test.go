@@ -3,16 +3,16 @@ package engine
 import (
 	"bytes"
 	"encoding/json"
-	"math"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
-	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -104,7 +104,7 @@ func TestForceLosesWhatItSaysAndTheOldLeaderSavesThat(t *testing.T) {
 		a.put(batchAt(5, 2), by(7, 0, 5))
 		lost, err := a.CreateLog("lost", nil)
 		require.NoError(f.t, err)
-		try(lost.partitions[0], batchAt(0, 1), Conditions{})
+		try(logset.PartitionsOf(lost)[0], batchAt(0, 1), Conditions{})
 
 		require.ErrorContains(f.t, b.promote(), "--force")
 		losses, err := b.Promote(ctx, &pb.PromoteRequest{Id: "b", Force: true, DryRun: true})
@@ -183,18 +183,15 @@ func TestMemberThatForgetsItsPromotionInACrashComesToLead(t *testing.T) {
 	withManualFleet(t, 3, func(f *fleet) {
 		a, b := f.nodes[0], f.nodes[1]
 		b.crash()
-		require.NoError(f.t, a.changeRoster(ctx, func(r *pb.Roster) error {
+		_, err := a.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
+			r := proto.CloneOf(c.Roster)
 			r.Promoted = 2 // as if b's command had been committed just before its crash
-			return nil
-		}))
+			return catalog.SetRoster(r), nil
+		})
+		require.NoError(f.t, err)
 		f.settle()
 		a.crash()
 		b.start()
 		f.await("b to lead", func() bool { return b.a().Leader().Here })
 	})
-}
-
-func TestLongestLogNameFitsInTheNameOfItsDivergedFile(t *testing.T) {
-	c := &pb.LogCommand{LogId: math.MaxUint64, Log: strings.Repeat("x", 249)}
-	require.LessOrEqual(t, len(divergedFile(divergedStem(c, MaxPartitions), math.MaxUint64, 0)+files.TempSuffix), 255)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,14 +13,32 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/single"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 var ctx = context.Background()
+
+// These names are part of the format.
+const (
+	identityName, metaDirName, logsDirName = "server.json", "meta", "logs"
+	divergedSuffix                         = ".diverged"
+	damagedName                            = "damaged"
+)
+
+// Tests expect these values of the engine's packages.
+const (
+	maxLag, keptRemoved   = 10 * time.Second, 8
+	commandsPerSnapshot   = 1000
+	rememberedBatches     = 5
+	minPatience, idleRate = time.Minute, 64 << 10
+)
 
 // small is a log that has a new segment after a few records.
 func small() *pb.LogConfig { return &pb.LogConfig{SegmentBytes: wal.MinSegmentSize} }
@@ -29,12 +48,17 @@ type rig struct {
 	*Engine
 	t       *testing.T
 	options Options
+	tuning  tuning
 	disk    *waltest.Disk // nil unless the rig is simulated
 }
 
 func start(t *testing.T, options Options, config *pb.LogConfig) *rig {
+	return startTuned(t, options, tuning{}, config)
+}
+
+func startTuned(t *testing.T, options Options, limits tuning, config *pb.LogConfig) *rig {
 	options.MaintainEvery = 1000 * time.Hour // tests call Maintain
-	r := &rig{t: t, options: options}
+	r := &rig{t: t, options: options, tuning: limits}
 	r.open()
 	_, err := r.CreateLog("a", config)
 	require.NoError(t, err)
@@ -60,7 +84,7 @@ func diskOf(d *waltest.Disk) *Disk { return &Disk{Files: d, Logs: d.FS()} }
 
 func (r *rig) open() {
 	r.t.Helper()
-	e, err := Open(r.options)
+	e, err := open(r.options, r.tuning)
 	require.NoError(r.t, err)
 	r.Engine = e
 	r.t.Cleanup(func() { e.Close() })
@@ -83,7 +107,7 @@ func (r *rig) losePower() {
 
 // path returns a path in the directory of log "a".
 func (r *rig) path(names ...string) string {
-	return filepath.Join(r.options.Dir, logsDir, "1", "0", filepath.Join(names...))
+	return filepath.Join(r.options.Dir, logsDirName, "1", "0", filepath.Join(names...))
 }
 
 func (r *rig) a() Partition { return partitionOf(r.t, r.Engine, "a") }
@@ -177,7 +201,7 @@ func (r *rig) bounds() Bounds {
 func (r *rig) holds(start, end uint64) {
 	r.t.Helper()
 	epoch := r.a().Leader().Epoch
-	require.Equal(r.t, Bounds{start, end, end, epoch}, r.bounds())
+	require.Equal(r.t, Bounds{Start: start, HighWatermark: end, Next: end, Epoch: epoch}, r.bounds())
 	require.NoError(r.t, checkValues(r.a(), start, end))
 }
 
@@ -248,4 +272,51 @@ func (r *rig) flipIn(dirs string, offset uint64) {
 
 func isSyncOfA(c waltest.Call) bool {
 	return c.Op == waltest.Sync && strings.Contains(filepath.ToSlash(c.Name), "logs/1/0/wal") && strings.HasSuffix(c.Name, ".seg")
+}
+
+// names lists a directory of the simulated disk.
+func (r *rig) names(dir string) (names []string) {
+	list, err := r.disk.ReadDir(dir)
+	require.NoError(r.t, err)
+	for _, f := range list {
+		names = append(names, f.Name())
+	}
+	return names
+}
+
+func replaceFile(t testing.TB, on files.FS, name string, data []byte) {
+	require.NoError(t, files.Replace(on, name, 0o640, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	}))
+}
+
+// tune starts the engine again with other limits.
+func (r *rig) tune(t tuning) *rig {
+	r.tuning = t
+	r.restart()
+	return r
+}
+
+// Meta returns the meta log of a single server.
+func (r *rig) metaLog() *wal.Log { return r.mode.(*single.Server).MetaLog }
+
+// writeMeta appends records to the meta log while the engine is closed, and opens it again.
+func (r *rig) writeMeta(records ...[]byte) {
+	require.NoError(r.t, r.Close())
+	log, err := wal.Open("data/meta", &wal.Options{FS: r.disk.FS()})
+	require.NoError(r.t, err)
+	for _, record := range records {
+		_, err := log.Append(record)
+		require.NoError(r.t, err)
+	}
+	require.NoError(r.t, log.Close())
+	r.open()
+}
+
+// log returns partition 0 of log "a", without its committer.
+func (r *rig) log() *partition.Log {
+	p, err := r.a().(partition.Managed).Opened()
+	require.NoError(r.t, err)
+	return p
 }

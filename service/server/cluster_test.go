@@ -131,14 +131,3 @@ func TestAppendStreamEndsWithTheEpochOfItsLeader(t *testing.T) {
 	requireReason(t, reason.NotLeader, err)
 	require.EqualValues(t, 1, leader.stats().Next)
 }
-
-func TestPageShowsTheMembers(t *testing.T) {
-	members, leader, follower := startCluster(t, server.Config{})
-	leader.put("hello")
-	tab := pageOpen(t, follower.URL)
-	tab.wait(".value", "hello")
-	tab.wait("#roster a", "a", "b", "c")
-	members.Others(leader.Server)[1].Stop()
-	tab.wait("#roster .bad", "no answer")
-	tab.requireQuiet()
-}

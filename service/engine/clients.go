@@ -1,0 +1,207 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Groups returns the durable state of all consumer groups, sorted by name. The caller must not
+// change the states. Groups never waits for a sync.
+func (e *Engine) Groups() []*pb.GroupState { return e.meta.Groups() }
+
+// Group is like [Engine.Groups], but returns one group, or nil if it does not exist. A group exists
+// while it has offsets or members.
+func (e *Engine) Group(name string) *pb.GroupState { return e.meta.Group(name) }
+
+// CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
+// changes of groups share a sync. If a partition is named twice, the last offset counts. In the
+// metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be below the start or above the end of its partition.
+//
+// Offsets expire only with [Options.ExpireGroups]. DeleteLog drops those of its log.
+//
+// The reasons of an error include Invalid, NoSuchLog for an unknown log or partition, and TooLarge
+// for metadata above MaxOffsetMetadata. A new group also gets TooLarge once all groups together
+// take 16 MiB. An existing group may grow up to 18 MiB, and with members up to 20 MiB.
+func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
+	if err := e.Coordinator().Err(storage.MetaName); err != nil {
+		return err
+	}
+	change, err := e.meta.CommitOffsets(group, offsets)
+	if err != nil {
+		return err
+	}
+	return e.changeGroup(change)
+}
+
+// DeleteOffsets drops the offsets that the group has for these logs and partitions, and returns once
+// that is durable. It is no error if the group has none.
+func (e *Engine) DeleteOffsets(group string, offsets []*pb.GroupOffset) error {
+	return e.changeGroup(e.meta.DeleteOffsets(group, offsets))
+}
+
+// SetMembership stores a copy of the last stable generation of a group, and returns once that is
+// durable. The reasons of an error include TooLarge, as for [Engine.CommitOffsets], and Invalid if a
+// string of m is not UTF-8.
+func (e *Engine) SetMembership(group string, m *pb.Membership) error {
+	return e.changeGroup(catalog.SetMembership(group, m))
+}
+
+// DeleteGroup drops the offsets and the members of a group, and returns once that is durable. The
+// reasons of an error include NoSuchGroup.
+func (e *Engine) DeleteGroup(name string) error {
+	return e.changeGroup(catalog.DeleteGroup(name, nil))
+}
+
+// DeleteIdleGroup is like [Engine.DeleteGroup], but fails with GroupInUse if the group has members,
+// or was used within that time. No commit comes between that check and the deletion.
+func (e *Engine) DeleteIdleGroup(name string, idle time.Duration) error {
+	return e.changeGroup(catalog.DeleteGroup(name, &idle))
+}
+
+func (e *Engine) changeGroup(c *catalog.GroupChange) error {
+	return e.queue.Commit(c, e.Coordinator().Epoch)
+}
+
+const (
+	remindEvery = time.Hour
+
+	// After a start, the consumers get that long to come back before their groups expire.
+	expiryGrace = time.Hour
+
+	expiredAtOnce = 1000 // groups in one pass; they share a sync
+)
+
+// Usage returns the present usage. It does no I/O.
+func (e *Engine) Usage() Usage { return e.meta.Usage() }
+
+// tidying is the state of Engine.tidy.
+type tidying struct {
+	sync.Mutex
+	began    time.Time // of the first pass
+	warned   time.Time
+	warnings int // in the last pass
+}
+
+// tidy logs the warnings of the usage, and deletes the groups that have expired.
+func (e *Engine) tidy() error {
+	t, now, warnings := &e.tidying, time.Now(), e.Usage().Warnings()
+	t.Lock()
+	if len(warnings) > t.warnings || now.Sub(t.warned) >= remindEvery {
+		t.warned = now
+		for _, warning := range warnings {
+			e.options.Logger.Warn("near a limit", "warning", warning)
+		}
+	}
+	t.began, t.warnings = cmp.Or(t.began, now), len(warnings)
+	running := now.Sub(t.began)
+	t.Unlock()
+
+	if idle := e.options.ExpireGroups; idle > 0 && running >= min(idle, expiryGrace) && e.Coordinator().Here {
+		return e.expireGroups(idle)
+	}
+	return nil
+}
+
+func (e *Engine) expireGroups(idle time.Duration) error {
+	var deletions errgroup.Group
+	room := expiredAtOnce
+	for _, g := range e.meta.Groups() {
+		if room == 0 || !catalog.IsIdle(g, idle) {
+			continue
+		}
+		room--
+		deletions.Go(func() error {
+			switch err := e.DeleteIdleGroup(g.Group, idle); {
+			case err == nil:
+				e.options.Logger.Info("group expired", "group", g.Group, "last_used", time.UnixMilli(g.UsedMs))
+			case reason.Of(err) != reason.GroupInUse && reason.Of(err) != reason.NoSuchGroup:
+				return fmt.Errorf("the expiry of groups: %w", err)
+			}
+			return nil
+		})
+	}
+	return deletions.Wait()
+}
+
+// InitProducer returns the id and the epoch of a new producer. Ids are random and below 2^63, so a
+// producer without a name costs no write.
+//
+// With a name, the id stays the same, and the epoch rises durably. From then on, appends with an
+// earlier epoch fail with Fenced. In a cluster, the leader of a partition may learn the epoch a
+// moment later, at the latest with its first append.
+//
+// A server keeps up to 10,000 names. At that limit, a new name frees the least recently used ones,
+// as [Engine.FreeProducerNames] does. A name that has appended within seven days stays. If all
+// have, the reason of the error is TooLarge.
+func (e *Engine) InitProducer(name string) (entry.Producer, error) {
+	if name == "" {
+		return entry.Producer{ID: catalog.RandomID()}, nil
+	} else if len(name) > catalog.MaxProducerName {
+		return entry.Producer{}, reason.New(reason.Invalid, "the producer's name has %d bytes, and the limit is %d", len(name), catalog.MaxProducerName)
+	}
+	c, err := e.mode.Decide(catalog.NextEpoch(name))
+	for err == catalog.ErrNoRoomForName {
+		if err = e.makeRoomForName(); err == nil {
+			c, err = e.mode.Decide(catalog.NextEpoch(name))
+		}
+	}
+	if err != nil {
+		return entry.Producer{}, err
+	}
+	return entry.Producer{ID: c.GetNamedProducer().Id, Epoch: c.GetNamedProducer().Epoch}, nil
+}
+
+// makeRoomForName frees the least recently used names, unless another caller has made room.
+func (e *Engine) makeRoomForName() error {
+	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), partition.ProducerLife)
+	if len(names) == 0 {
+		return err
+	}
+	var freed []ProducerName
+	_, err = e.mode.Decide(catalog.FreeNames(names, &freed))
+	if reason.Of(err) == reason.Unsupported {
+		return reason.New(reason.TooLarge, "the server has %d named producers, which is its limit; %s", catalog.MaxNamedProducers, reason.InfoOf(err).Message)
+	} else if err == nil && len(freed) > 0 {
+		e.options.Logger.Warn("at the limit of producer names: the least recently used ones are freed, and their producers are fenced",
+			"names", len(freed), "last_used", freed[len(freed)-1].Used)
+	}
+	return err
+}
+
+// ProducerNames returns the names that match, sorted. On a member, it first asks a majority.
+func (e *Engine) ProducerNames(ctx context.Context, match func(ProducerName) bool) ([]ProducerName, error) {
+	if err := e.Barrier(ctx); err != nil {
+		return nil, err
+	}
+	names := slices.DeleteFunc(e.meta.ProducerNames(e.logs.NoteAppends), func(n ProducerName) bool { return !match(n) })
+	slices.SortFunc(names, func(a, b ProducerName) int { return cmp.Compare(a.Name, b.Name) })
+	return names, nil
+}
+
+// FreeProducerNames forgets the names that match, and returns them once that is durable. Their
+// producers get Fenced from then on. InitProducer gives such a name a new id.
+//
+// In a cluster, the reason of the error is Unsupported unless all members can free names.
+func (e *Engine) FreeProducerNames(ctx context.Context, match func(ProducerName) bool) (freed []ProducerName, err error) {
+	names, err := e.ProducerNames(ctx, match)
+	if err == nil {
+		_, err = e.mode.Decide(catalog.FreeNames(names, &freed))
+	}
+	if err != nil {
+		return nil, err
+	}
+	return freed, nil
+}

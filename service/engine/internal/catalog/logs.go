@@ -1,0 +1,162 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"regexp"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const MaxPartitions = 1000 // of all logs together
+
+// View is the logs of the catalog at one moment.
+type View struct {
+	Logs      []*pb.LogCommand // by id
+	NextLogID uint64
+	Version   uint64
+}
+
+func (m *State) View() View {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	byID := func(a, b *pb.LogCommand) int { return cmp.Compare(a.LogId, b.LogId) }
+	return View{slices.SortedFunc(maps.Values(m.Logs), byID), m.nextLogID, m.Version}
+}
+
+func (v View) ByID(id uint64) *pb.LogCommand {
+	if i, found := slices.BinarySearchFunc(v.Logs, id, func(c *pb.LogCommand, id uint64) int { return cmp.Compare(c.LogId, id) }); found {
+		return v.Logs[i]
+	}
+	return nil
+}
+
+// Check returns an error unless this version can open all logs.
+func (v View) Check() error {
+	for _, c := range v.Logs {
+		if n := c.GetConfig().GetPartitions(); n == 0 || n > MaxPartitions || CheckName(c.Log) != nil {
+			return reason.New(reason.Corrupt, "%s has a log %.60q with %d partitions", logName, c.Log, n)
+		} else if err := CheckConfig(c.Config); err != nil {
+			return reason.New(reason.Unsupported, "a newer version has configured log %s: %v", c.Log, err)
+		}
+	}
+	return nil
+}
+
+func (m *State) Find(name string) *pb.LogCommand {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.Logs[name]
+}
+
+func CreateLog(name string, config *pb.LogConfig) Plan {
+	return func(all *Catalog) (*pb.Command, error) {
+		if all.Logs[name] != nil {
+			return nil, reason.New(reason.LogExists, "log %s exists already", name)
+		}
+		c := &pb.LogCommand{LogId: all.nextLogID, Log: name, Config: withPartitions(config, 1)}
+		return &pb.Command{Command: &pb.Command_CreateLog{CreateLog: c}}, all.check(c)
+	}
+}
+
+func UpdateLog(name string, config *pb.LogConfig) Plan {
+	return func(all *Catalog) (*pb.Command, error) {
+		old := all.Logs[name]
+		if old == nil {
+			return nil, NoSuchLog(name)
+		}
+		have := old.Config.Partitions
+		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have)}
+		if c.Config.Partitions < have {
+			return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
+		}
+		return &pb.Command{Command: &pb.Command_UpdateLog{UpdateLog: c}}, all.check(c)
+	}
+}
+
+func DeleteLog(name string) Plan {
+	return func(all *Catalog) (*pb.Command, error) {
+		if all.Logs[name] == nil {
+			return nil, NoSuchLog(name)
+		}
+		return &pb.Command{Command: &pb.Command_DeleteLog{DeleteLog: all.Logs[name]}}, nil
+	}
+}
+
+// ChangedLog returns the log that a command creates or updates, or nil.
+func ChangedLog(c *pb.Command) *pb.LogCommand { return cmp.Or(c.GetCreateLog(), c.GetUpdateLog()) }
+
+// Growth returns the number of partitions that log c adds, and that of all logs afterwards.
+func (all *Catalog) Growth(c *pb.LogCommand) (added, total uint64) {
+	added = uint64(c.Config.Partitions) - uint64(all.Logs[c.Log].GetConfig().GetPartitions())
+	for _, other := range all.Logs {
+		total += uint64(other.Config.Partitions)
+	}
+	return added, total + added
+}
+
+func (all *Catalog) check(c *pb.LogCommand) error {
+	err := CheckConfig(c.Config)
+	if _, total := all.Growth(c); err == nil && total > MaxPartitions {
+		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d",
+			c.Log, total, MaxPartitions).WithExpected(MaxPartitions, total)
+	}
+	return err
+}
+
+// NoSuchLog returns the error for an unknown name. Its reason is Invalid if no log may have that name.
+func NoSuchLog(name string) error {
+	return cmp.Or[error](CheckName(name), reason.New(reason.NoSuchLog, "there is no log %s", name))
+}
+
+// NoSuchPartition returns the error for partition n of a log that has fewer.
+func NoSuchPartition(log string, config *pb.LogConfig, n uint32) error {
+	return reason.New(reason.NoSuchLog, "log %s has no partition %d; the last one is %d", log, n, config.Partitions-1)
+}
+
+// WasDeleted returns the error for the users of a log that is gone.
+func WasDeleted(name string) error { return reason.New(reason.NoSuchLog, "log %s was deleted", name) }
+
+// withPartitions returns a copy of config that has n partitions if config says 0.
+func withPartitions(config *pb.LogConfig, n uint32) *pb.LogConfig {
+	c := new(pb.LogConfig)
+	proto.Merge(c, config)
+	c.Partitions = cmp.Or(c.Partitions, n)
+	return c
+}
+
+var legalName = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`)
+
+func CheckName(name string) error {
+	if !legalName.MatchString(name) || name == "." || name == ".." {
+		return reason.New(reason.Invalid, `%.60q is not the name of a log: want 1 to 249 of a-z, A-Z, 0-9, ".", "_" and "-", and not "." or ".."`, name)
+	}
+	return nil
+}
+
+func CheckConfig(c *pb.LogConfig) error {
+	_, err := entry.ParseCompression(c.Compression)
+	bounded := c.RetentionMs != 0 || c.RetentionBytes != 0
+	switch {
+	case err != nil:
+		return reason.New(reason.Invalid, "%w", err)
+	case bounded && !c.Delete && !c.Compact: // Kafka's tools set retention on compacted logs too
+		return reason.New(reason.Invalid, "retention_ms and retention_bytes take effect only with delete: set it too, or leave them out")
+	case c.RetentionMs > math.MaxInt64 || c.RetentionBytes > math.MaxInt64:
+		return reason.New(reason.Invalid, "retention_ms and retention_bytes must be below 2^63; 0 means no limit")
+	case c.DeleteRetentionMs > math.MaxInt64 || c.MinCompactionLagMs > math.MaxInt64:
+		return reason.New(reason.Invalid, "delete_retention_ms and min_compaction_lag_ms must be below 2^63")
+	case c.SegmentBytes != 0 && c.SegmentBytes < wal.MinSegmentSize:
+		return reason.New(reason.Invalid, "segment_bytes is %d, want at least %d", c.SegmentBytes, wal.MinSegmentSize)
+	case c.MaxRecordBytes > entry.MaxPayload:
+		return reason.New(reason.Invalid, "max_record_bytes is %d, want at most %d", c.MaxRecordBytes, entry.MaxPayload)
+	}
+	return nil
+}

@@ -1,0 +1,160 @@
+package catalog
+
+import (
+	"fmt"
+	"iter"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// metaLog is a state with the records that have made it.
+type metaLog struct {
+	*State
+	t       *testing.T
+	records []wal.Record
+}
+
+func newMetaLog(t *testing.T) *metaLog { return &metaLog{State: New(0), t: t} }
+
+// add appends a record without applying it.
+func (l *metaLog) add(kind entry.Kind, payload []byte) entry.Entry {
+	e := entry.Entry{Header: entry.Header{Kind: kind, Term: 1, Time: int64(100 + len(l.records))}, Payload: payload}
+	l.records = append(l.records, wal.Record{LSN: wal.LSN(len(l.records) + 1), Data: e.Append(nil)})
+	return e
+}
+
+func (l *metaLog) commit(c *pb.Command) (taken bool) {
+	payload, err := Encode(c)
+	require.NoError(l.t, err)
+	e := l.add(entry.KindCommand, payload)
+	_, taken, err = l.Apply(uint64(len(l.records)), e)
+	require.NoError(l.t, err)
+	return taken
+}
+
+func (l *metaLog) plan(p Plan) *pb.Command {
+	c, _, err := l.Plan(p)
+	require.NoError(l.t, err)
+	return c
+}
+
+func (l *metaLog) decide(plans ...Plan) {
+	for _, p := range plans {
+		require.True(l.t, l.commit(l.plan(p)))
+	}
+}
+
+func (l *metaLog) replay(first wal.LSN, commit uint64) (*State, error) {
+	m := New(0)
+	_, err := m.Replay(func(from wal.LSN) iter.Seq2[wal.Record, error] {
+		return func(yield func(wal.Record, error) bool) {
+			for _, r := range l.records[from-1:] {
+				if !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}, first, commit)
+	return m, err
+}
+
+// logs returns the names of the logs, each with its id.
+func logs(m *State) (all []string) {
+	for _, c := range m.View().Logs {
+		all = append(all, fmt.Sprint(c.Log, c.LogId))
+	}
+	return all
+}
+
+func TestIDOfALogIsNeverUsedAgain(t *testing.T) {
+	l := newMetaLog(t)
+	l.decide(CreateLog("a", nil), CreateLog("b", nil), DeleteLog("b"), DeleteLog("a"), CreateLog("a", nil))
+	require.Equal(t, []string{"a3"}, logs(l.State))
+}
+
+func TestPlanRefusesABadChange(t *testing.T) {
+	l := newMetaLog(t)
+	l.decide(CreateLog("a", &pb.LogConfig{Partitions: 2}))
+	for want, plans := range map[reason.Reason][]Plan{
+		reason.LogExists: {CreateLog("a", nil)},
+		reason.NoSuchLog: {UpdateLog("b", nil), DeleteLog("b")},
+		reason.Invalid:   {UpdateLog("a", &pb.LogConfig{Partitions: 1}), CreateLog("b", &pb.LogConfig{Compression: "none of them"}), DeleteLog("a/b")},
+		reason.TooLarge:  {CreateLog("b", &pb.LogConfig{Partitions: MaxPartitions - 1}), UpdateLog("a", &pb.LogConfig{Partitions: MaxPartitions + 1})},
+	} {
+		for i, p := range plans {
+			_, _, err := l.Plan(p)
+			require.Equal(t, want, reason.Of(err), "plan %d: %v", i, err)
+		}
+	}
+	l.decide(CreateLog("b", &pb.LogConfig{Partitions: MaxPartitions - 2}))
+}
+
+func TestCommandOfAClusterIsValidForOneVersion(t *testing.T) {
+	l := newMetaLog(t)
+	a, b := l.plan(CreateLog("a", nil)), l.plan(CreateLog("b", nil))
+	a.Nonce, b.Nonce = 7, 8
+	require.True(t, l.commit(a))
+	require.False(t, l.commit(a), "it is repeated")
+	require.False(t, l.commit(b), "it is overtaken")
+	require.Equal(t, []string{"a1"}, logs(l.State))
+
+	change, err := l.CommitOffsets("g", []*pb.GroupOffset{{Log: "a", Offset: 5}})
+	require.NoError(t, err)
+	change.command.Nonce, change.command.Version = 9, 1
+	require.True(t, l.commit(change.command))
+	version, _ := l.Current()
+	require.EqualValues(t, 1, version, "a change of a group overtakes nothing")
+}
+
+func TestSnapshotReplacesTheCommandsBeforeIt(t *testing.T) {
+	l := newMetaLog(t)
+	l.decide(CreateLog("a", nil), CreateLog("b", nil), DeleteLog("b"), NextEpoch("job"), NextEpoch("job"))
+	state, _ := l.Snapshot()
+	l.commit(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: state}})
+	l.decide(CreateLog("c", nil))
+
+	for first := wal.LSN(1); first <= 8; first++ {
+		m, err := l.replay(first, NoRaft)
+		if first > 6 {
+			require.ErrorContains(t, err, "the commands before it are missing")
+			continue
+		}
+		require.NoError(t, err)
+		require.Equal(t, []string{"a1", "c3"}, logs(m))
+		require.Equal(t, reason.Fenced, reason.Of(m.CheckEpoch(entry.Producer{ID: state.Producers[0].Id})))
+	}
+}
+
+func TestReplayOfAMemberOnlyChecksUncommittedEntries(t *testing.T) {
+	l := newMetaLog(t)
+	l.add(entry.KindNoop, nil)
+	l.decide(CreateLog("a", nil), CreateLog("b", nil))
+	m, err := l.replay(1, 2)
+	require.NoError(t, err)
+	require.Equal(t, []string{"a1"}, logs(m))
+
+	l.add(entry.KindCommand, []byte{0xff})
+	_, err = l.replay(1, 2)
+	require.ErrorIs(t, err, entry.ErrMalformed)
+	require.ErrorContains(t, err, "LSN 4")
+}
+
+func TestReplayOfASingleServerRefusesEntriesOfRaft(t *testing.T) {
+	l := newMetaLog(t)
+	l.add(entry.KindNoop, nil)
+	_, err := l.replay(1, NoRaft)
+	require.ErrorIs(t, err, entry.ErrMalformed)
+}
+
+func TestUnknownCommandIsFromANewerVersion(t *testing.T) {
+	l := newMetaLog(t)
+	l.add(entry.KindCommand, []byte{0xba, 0x3e, 0}) // field 999, empty
+	_, err := l.replay(1, NoRaft)
+	require.ErrorIs(t, err, entry.ErrVersion)
+}

@@ -1,0 +1,390 @@
+// Package inspect checks and dumps a data directory, for engine.Verify and engine.Dump. It changes nothing,
+// takes no lock, and works beside a server.
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// Verdict sums up the findings about a log. A worse verdict is greater.
+type Verdict int
+
+// The verdicts.
+const (
+	Sound      Verdict = iota
+	Doubtful           // a server opens it, but something is not as a clean stop leaves it
+	Unreadable         // a file cannot be read, or a newer version has written it
+	Damaged            // durable data is damaged, missing or in the wrong place
+)
+
+func (v Verdict) String() string { return [...]string{"sound", "doubtful", "unreadable", "damaged"}[v] }
+
+// MarshalText returns the name of v.
+func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil }
+
+// Report describes one partition, or the meta log.
+type Report struct {
+	Log       string    `json:"log"` // "" for the meta log; "#" and the id if the meta log is damaged
+	Partition int       `json:"partition"`
+	Dir       string    `json:"dir"` // of the write-ahead log
+	Verdict   Verdict   `json:"verdict"`
+	Start     uint64    `json:"start_offset"`
+	Next      uint64    `json:"next_offset"` // after the last readable record
+	Findings  []Finding `json:"findings,omitempty"`
+
+	// Only a member of a cluster has these.
+	Member      string       `json:"member,omitempty"` // its name
+	Uncommitted *Uncommitted `json:"uncommitted,omitempty"`
+}
+
+// Finding is one thing that is wrong.
+type Finding struct {
+	Verdict Verdict `json:"verdict"`
+	Problem string  `json:"problem"`
+	Offsets *Span   `json:"offsets,omitempty"` // of the records that it affects
+	Advice  string  `json:"advice"`
+}
+
+// Span is the offsets from From on and below Before.
+type Span struct {
+	From   uint64  `json:"from"`
+	Before *uint64 `json:"before"` // nil: up to the end of the log, wherever that was
+}
+
+func (r *Report) add(f Finding) {
+	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
+}
+
+func Verify(ctx context.Context, dir string, progress func(done, total int64)) ([]Report, error) {
+	d, err := openDirectory(dir)
+	if err != nil {
+		return nil, err
+	}
+	head, logs := d.verifyMeta()
+	var checks []*partitionCheck
+	var done, total int64
+	for _, log := range logs {
+		for i := range int(log.Config.GetPartitions()) {
+			if c := d.newCheck(log, i); !d.awaitsFiles(log, i) {
+				checks, total = append(checks, c), total+c.size
+			}
+		}
+	}
+	for _, c := range checks {
+		progress(done, total)
+		var read int64
+		err := c.run(ctx, func(_ wal.LSN, e entry.Entry) error {
+			read += int64(e.Size())
+			progress(done+min(read, c.size), total)
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+		done += c.size
+	}
+	progress(done, total)
+
+	reports := []Report{d.forMember(head)}
+	now, err := d.loadMeta()
+	for _, c := range checks {
+		if err != nil || now.Find(c.report.Log).GetLogId() == c.logID { // else a server has deleted it meanwhile
+			reports = append(reports, d.forMember(c.report))
+		}
+	}
+	return reports, nil
+}
+
+func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	d, err := openDirectory(dir)
+	if err != nil {
+		return Report{}, err
+	}
+	logs := d.logsOnDisk()
+	i := slices.IndexFunc(logs, func(c *pb.LogCommand) bool { return c.Log == log })
+	var found *pb.LogCommand
+	if i >= 0 {
+		found = logs[i]
+	} else if m, err := d.loadMeta(); err != nil {
+		return Report{}, fmt.Errorf("%w; name the log by its directory instead: #1 is %s", err, d.LogDir(1))
+	} else if found = m.Find(log); found == nil {
+		return Report{}, reason.New(reason.NoSuchLog, "there is no log %s", log)
+	}
+	if partition >= int(found.Config.GetPartitions()) {
+		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d", log, partition)
+	}
+	c := d.newCheck(found, partition)
+	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
+		if e.Kind == entry.KindRecords && e.Next() <= c.report.Start {
+			return nil
+		}
+		return visit(c.report.Start, lsn, e)
+	})
+	return d.forMember(c.report), err
+}
+
+// CheckDirectory is engine.CheckDirectory. A server that joins a cluster founds none.
+func CheckDirectory(path, name string, clustered, joins bool) error {
+	d := &directory{Dir: storage.New(storage.Options{Path: path, Name: name})}
+	id, err := d.ReadIdentity()
+	if errors.Is(err, fs.ErrNotExist) {
+		return d.CheckUnused()
+	} else if err = cmp.Or(err, d.CheckName()); err != nil {
+		return err
+	}
+	switch {
+	case id.MemberID == 0:
+		m, err := d.loadMeta()
+		if err == nil && joins && m.View().NextLogID > 1 {
+			return storage.NotEmpty(path)
+		}
+		return err
+	case !clustered:
+		return storage.NeedsCluster(path)
+	}
+	if err = d.CheckNotDamaged(); err == nil && !id.Rejoining {
+		_, err = d.loadMeta()
+	}
+	return d.AdviseMember(err)
+}
+
+// directory is a data directory that a server may be changing.
+type directory struct {
+	*storage.Dir
+	made uint64 // see pb.ReplicaState; set by loadMeta on a member
+}
+
+// awaitsFiles reports whether a member knows a partition, and may not have made its files yet.
+func (d *directory) awaitsFiles(log *pb.LogCommand, partition int) bool {
+	_, err := os.Stat(d.Locate(log, partition).Dir)
+	version := catalog.FoundingOf(log, partition).Version
+	return d.Identity().MemberID != 0 && version >= d.made && (version > 0 || err != nil)
+}
+
+func openDirectory(path string) (*directory, error) {
+	d := &directory{Dir: storage.New(storage.Options{Path: path})}
+	_, err := d.ReadIdentity()
+	if errors.Is(err, fs.ErrNotExist) {
+		if len(d.logsOnDisk()) > 0 {
+			return nil, storage.MissingIdentity(path)
+		}
+		return nil, fmt.Errorf("%s is not a data directory: %w", path, err)
+	}
+	return d, err
+}
+
+func (d *directory) loadMeta() (m *catalog.State, err error) {
+	dir := d.Meta().WALDir
+	for range 2 { // a snapshot may replace the commands during the first try
+		var log *wal.Log
+		if log, err = d.ReadLog(dir); err != nil {
+			return nil, storage.Translate(storage.MetaName, err)
+		}
+		m, err = d.readMeta(dir, log)
+		if log.Close(); err == nil {
+			break
+		}
+	}
+	return m, storage.Translate(storage.MetaName, err)
+}
+
+// readMeta returns the state of the meta log after its committed entries.
+func (d *directory) readMeta(dir string, log *wal.Log) (*catalog.State, error) {
+	m, owner, first, commit := catalog.New(0), string(log.Meta()), log.FirstLSN(), catalog.NoRaft
+	g, err := d.readGroup(dir, log.Meta())
+	if err == nil && g != nil {
+		owner, d.made, first, commit = g.state.Owner, g.state.Made, wal.LSN(g.Snapshot+1), g.Commit
+		err = m.Restore(g.Snapshot, g.snapshot.GetData())
+	}
+	if err == nil {
+		err = d.Meta().CheckOwner(owner)
+	}
+	if err == nil {
+		_, err = m.Replay(log.Records, first, commit)
+	}
+	return m, err
+}
+
+// verifyMeta returns the report on the meta log, and the logs to check.
+func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
+	report := Report{Dir: d.Meta().WALDir}
+	// A server makes the files of a log before its command, and takes records only after it. So look at the files first.
+	onDisk, used := d.logsOnDisk(), map[uint64]bool{}
+	for _, log := range onDisk {
+		used[log.LogId] = d.HasRecords(log.LogId)
+	}
+	if err := d.CheckNotDamaged(); err != nil {
+		report.add(findingOf(err, nil))
+	}
+	if d.Identity().Rejoining {
+		report.add(Finding{Verdict: Doubtful, Problem: "the member was rejoining after a forced promotion", Advice: "Start it. It then goes on with that."})
+		return report, nil
+	}
+	switch plan := report.examine(); {
+	case plan == nil:
+		return report, onDisk
+	case plan.Refusal() != nil:
+		report.add(Finding{Verdict: Damaged, Problem: plan.Refusal().Error(), Advice: repairAdvice(report.Dir)})
+		return report, onDisk
+	}
+	m, err := d.loadMeta()
+	if err != nil {
+		report.add(findingOf(err, nil))
+		return report, onDisk
+	}
+	view := m.View()
+	for _, log := range onDisk {
+		// A member that has rejoined keeps its logs while its meta log catches up.
+		if d.Identity().MemberID == 0 && (log.LogId > view.NextLogID || log.LogId == view.NextLogID && used[log.LogId]) {
+			report.add(Finding{
+				Verdict: Damaged, Problem: d.LogDir(log.LogId) + " is not in the meta log, which may be an older copy",
+				Advice: "Restore the newest meta log, or move that directory away.",
+			})
+		}
+	}
+	return report, slices.SortedFunc(slices.Values(view.Logs), func(a, b *pb.LogCommand) int { return cmp.Compare(a.Log, b.Log) })
+}
+
+// logsOnDisk returns the logs that have a directory. The name of each is "#" and its id.
+func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
+	ids, _, _ := d.LogIDs() // the check of each partition reports errors
+	for _, id := range ids {
+		partitions, _ := d.List(d.LogDir(id))
+		logs = append(logs, &pb.LogCommand{LogId: id, Log: fmt.Sprint("#", id), Config: &pb.LogConfig{Partitions: uint32(len(partitions))}})
+	}
+	return logs
+}
+
+func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
+	c := &partitionCheck{Location: d.Locate(log, partition), directory: d, store: d.Dir, logID: log.LogId}
+	c.report = Report{Log: log.Log, Partition: partition, Dir: c.WALDir}
+	m, _ := d.Manifest(c.RunsDir())
+	c.size = m.Bytes()
+	files, _ := os.ReadDir(c.WALDir) // only for the progress
+	for _, f := range files {
+		if info, err := f.Info(); err == nil {
+			c.size += info.Size()
+		}
+	}
+	return c
+}
+
+// Uncommitted is the end of a member's log that its files do not show as committed. The cluster may
+// have committed these entries, or may replace them. A member stores its commit index with its next
+// write, and when it stops.
+type Uncommitted struct {
+	LSN    wal.LSN `json:"lsn"`    // of the first entry
+	Offset uint64  `json:"offset"` // of the first record, if there is one
+}
+
+// storedGroup is what a member keeps beside the entries of a raft group.
+type storedGroup struct {
+	etcdraft.Meta
+	state    *pb.ReplicaState
+	snapshot *raftpb.Snapshot // nil if there is none
+}
+
+// readGroup decodes the meta of the write-ahead log in dir, and reads its snapshot. It returns nil
+// if the log still has a single server's meta, or is still being created.
+func (d *directory) readGroup(dir string, meta []byte) (*storedGroup, error) {
+	m, err := etcdraft.DecodeMeta(meta)
+	if d.Identity().MemberID == 0 || errors.Is(err, etcdraft.ErrForeign) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fmt.Errorf("%s: %w", dir, err)
+	}
+	g := &storedGroup{Meta: m, state: new(pb.ReplicaState)}
+	if proto.Unmarshal(m.AppState, g.state) != nil {
+		return nil, fmt.Errorf("%w: %s has no state of a replica", wal.ErrCorrupt, dir)
+	}
+	if m.Snapshot != 0 {
+		g.snapshot, err = etcdraft.ReadSnapshot(files.OS(), dir, m.Snapshot)
+	}
+	return g, err
+}
+
+// isOutdated reports whether a running member has replaced the snapshot of g.
+func (g *storedGroup) isOutdated(dir string) bool {
+	plan, err := recovery.Examine(recovery.Config{Dir: dir, Live: true})
+	if g == nil || err != nil {
+		return false
+	}
+	now, err := etcdraft.DecodeMeta(plan.Meta)
+	return err == nil && now.Snapshot > g.Snapshot
+}
+
+// checkBounds returns an error unless the write-ahead log in dir has all entries of g.
+func (g *storedGroup) checkBounds(dir string, first, last wal.LSN) error {
+	if uint64(first) > max(g.Compacted+1, g.Snapshot) || uint64(last) < g.Last {
+		return fmt.Errorf("%w: %s has the entries %d to %d, want %d to %d", wal.ErrCorrupt, dir, first, last, g.Compacted+1, g.Last)
+	}
+	return nil
+}
+
+// forMember gives a report the advice for a member. A member must never cut its log or go back to a
+// copy, since the others rely on its entries and votes.
+func (d *directory) forMember(r Report) Report {
+	if d.Identity().MemberID == 0 {
+		return r
+	}
+	r.Member = d.Identity().Name
+	for i, f := range r.Findings {
+		if f.Verdict == Damaged {
+			r.Findings[i].Advice = d.MemberAdvice(f.Problem)
+		}
+	}
+	return r
+}
+
+const restoreAdvice = "Stop the server, and restore the directory from a copy."
+
+func repairAdvice(dir string) string {
+	return fmt.Sprintf("Stop the server, and run: walctl repair %q\n"+
+		"That undoes a flipped bit. Do not add -accept-loss: it drops all later records too.", dir)
+}
+
+// findingOf describes an error from the files or the entries of a log.
+func findingOf(err error, offsets *Span) Finding {
+	f := Finding{Verdict: Unreadable, Problem: err.Error(), Offsets: offsets, Advice: "Make the files readable, and verify again."}
+	if info := reason.InfoOf(err); info != nil {
+		f.Problem = info.Message
+	}
+	switch r := cmp.Or(reason.Of(err), storage.ReasonOf(err)); {
+	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist):
+		f.Verdict, f.Advice = Damaged, restoreAdvice
+	case r == reason.Unsupported:
+		f.Advice = "Use a newer tidemark."
+	}
+	return f
+}
+
+// excuseTrimmed lowers the verdict on damage that affects only trimmed records.
+func (r *Report) excuseTrimmed() {
+	findings := r.Findings
+	r.Verdict, r.Findings = Sound, nil
+	for _, f := range findings {
+		if o := f.Offsets; f.Verdict == Damaged && o != nil && o.Before != nil && o.From < *o.Before && *o.Before <= r.Start {
+			f.Verdict, f.Advice = Doubtful, "These records are trimmed, so nothing is lost. Check the disk."
+		}
+		r.add(f)
+	}
+}

@@ -1,0 +1,437 @@
+package inspect
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// examine checks a flaw again up to looks times. The pauses double, and add up to about 0.5 s.
+const (
+	looks      = 4
+	firstPause = 32 * time.Millisecond
+)
+
+// examine checks the files of the write-ahead log in r.Dir. It returns nil if there are no entries
+// to look at. The caller reports a refusal of the plan.
+func (r *Report) examine() *recovery.Plan {
+	plan, _, err := recovery.Inspect(r.Dir)
+	if err == nil && !plan.Exists && plan.Refusal() == nil {
+		err = fmt.Errorf("%s has no write-ahead log: %w", r.Dir, fs.ErrNotExist)
+	}
+	if err != nil {
+		r.add(findingOf(err, nil))
+		return nil
+	}
+	if plan.Refusal() != nil {
+		return plan
+	}
+	// A write in progress looks like an interrupted one. So a flaw counts only if it stays for a while.
+	found := flaws(r.Dir, plan)
+	for i := 0; i < looks && len(found) > 0; i++ {
+		time.Sleep(firstPause << i)
+		again, err := recovery.Examine(recovery.Config{Dir: r.Dir, Live: true})
+		if err != nil {
+			break
+		} else if again.Report.Last != plan.Report.Last {
+			again.Report.Tail = recovery.TailClean
+		}
+		still := flaws(r.Dir, again)
+		found = slices.DeleteFunc(found, func(f Finding) bool { return !slices.Contains(still, f) })
+	}
+	for _, f := range found {
+		r.add(f)
+	}
+	return plan
+}
+
+// flaws returns the findings about a write-ahead log that a server would open.
+func flaws(dir string, plan *recovery.Plan) (found []Finding) {
+	switch plan.Report.Tail {
+	case recovery.TailTorn:
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: "a crash interrupted a write to " + plan.Report.CutPath,
+			Advice: "Start the server. It cuts that write off, and no acknowledged record is lost.",
+		})
+	case recovery.TailAmbiguous:
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: plan.Report.CutPath + " ends in an interrupted write, or in damaged records",
+			Advice: fmt.Sprintf("If a server is running, verify again. After a crash this is common, and the next start cuts that end off.\n"+
+				"Before that start, run: walctl repair %q", dir),
+		})
+	}
+	repairs, _ := recovery.FindRepairs(recovery.Config{Dir: dir}, 0) // Inspect has read the same files
+	for _, repair := range repairs {
+		found = append(found, Finding{
+			Verdict: Doubtful, Problem: fmt.Sprintf("%s at %d: %s", repair.Path, repair.Offset, repair.Damage),
+			Advice: fmt.Sprintf("No record is lost. When the server is stopped, run: walctl repair %q", dir),
+		})
+	}
+	return found
+}
+
+// partitionCheck is one pass over a partition.
+type partitionCheck struct {
+	// Set by newCheck.
+	storage.Location
+	directory *directory
+	store     *storage.Dir
+	logID     uint64
+	size      int64 // bytes in the files
+
+	// Set by examineGroup, on a member.
+	group    *storedGroup
+	snapshot partition.State
+
+	first    wal.LSN // of the write-ahead log
+	report   Report
+	saved    partition.State // of the checkpoint
+	state    partition.State // after the last entry; empty at the start and after damage
+	open     []*Span         // of the damage since the last readable entry, which the next one closes
+	lastLost wal.LSN         // the end of the last gap; if no entry follows, the checkpoint may know its offset
+	begun    bool            // there was an entry or damage
+	noRuns   bool            // the manifest is unusable
+	clean    uint64          // the offsets below it are checked
+	inRuns   uint64          // the offsets below it are checked, and compaction has covered them
+}
+
+// run fills in the report. It returns only errors of ctx and of visit.
+func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
+	// The checkpoint comes first: a running server keeps the log ahead of it.
+	if c.saved, err = partition.ReadCheckpoint(c.store, c.Location); err != nil {
+		c.badCheckpoint(err.Error())
+	}
+	c.state, c.report.Start, c.report.Next = partition.EmptyState(), c.saved.Start, c.saved.Start
+	manifest, _ := c.store.Manifest(c.RunsDir()) // checkManifest reads it again
+	plan, owner := c.examineGroup()
+	if plan == nil {
+		return ctx.Err()
+	}
+	refusal := plan.Refusal()
+	if c.first = plan.Report.First; refusal == nil && strings.TrimSuffix(owner, storage.WithRuns) != c.Owner {
+		c.report.add(Finding{
+			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.WALDir, owner, c.Owner),
+			Advice: "Stop the server, and put the right directory in its place.",
+		})
+		return ctx.Err()
+	}
+	c.checkManifest(manifest, plan, owner)
+	if err := c.walk(ctx, plan, visit); err != nil {
+		return err
+	}
+	for _, span := range c.open {
+		if c.saved.LSN > 0 && c.saved.LSN == c.lastLost {
+			span.Before = &c.saved.Next
+		}
+	}
+	if refusal == nil && c.group == nil && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
+		c.report.add(findingOf(c.NoEntries(), nil))
+	}
+	switch {
+	case refusal != nil && c.report.Verdict != Damaged:
+		c.report.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(c.WALDir)})
+	case refusal == nil && plan.Report.Last < c.saved.LSN:
+		c.report.add(Finding{
+			Verdict: Damaged, Offsets: &Span{c.report.Next, &c.saved.Next},
+			Problem: fmt.Sprintf("%s ends at LSN %d, but its checkpoint shows that LSN %d was durable", c.WALDir, plan.Report.Last, c.saved.LSN),
+			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.CheckpointFile()),
+		})
+	}
+	if c.report.Verdict == Damaged && c.group == nil && c.lastLost <= c.saved.LSN {
+		// The checkpoint is after the damage, so a start does not replay it.
+		if plan, err := recovery.Examine(recovery.Config{Dir: c.WALDir, Live: true}); err == nil && plan.Refusal() == nil {
+			c.report.excuseTrimmed()
+		}
+	}
+	return nil
+}
+
+func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {
+	whole := plan.Refusal() == nil
+	for piece, err := range recovery.Rescue(recovery.Config{Dir: c.WALDir, Live: true}) {
+		if piece.Kind == recovery.PieceRecord && piece.LSN != c.state.LSN+1 {
+			c.state = partition.EmptyState() // Rescue skips the segments that a server drops meanwhile
+		}
+		if c.state.LSN == 0 { // the entries before this piece may be in runs
+			if err := c.walkRuns(ctx, visit); err != nil {
+				return err
+			}
+		}
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			c.report.add(findingOf(err, nil))
+		case whole && piece.LSN > plan.Report.Last: // a torn write, or an append since the examination
+			return c.walkRuns(ctx, visit)
+		case piece.Kind == recovery.PieceGap && whole: // a trim or a compaction since the examination
+			c.state = partition.EmptyState()
+		case piece.Kind == recovery.PieceGap:
+			f := findingOf(piece.Why, nil)
+			if f.Verdict == Damaged {
+				f.Advice = repairAdvice(c.WALDir)
+			}
+			if piece.Last >= piece.LSN {
+				f.Offsets, c.lastLost = c.lose(), piece.Last
+			}
+			c.report.add(f)
+		case piece.Kind == recovery.PieceRecord:
+			if e, ok := c.check(wal.Record{LSN: piece.LSN, Data: piece.Data}); ok && e.Base >= c.inRuns {
+				c.clean = max(c.clean, e.Next())
+				if err := visit(piece.LSN, e); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return cmp.Or(ctx.Err(), c.walkRuns(ctx, visit))
+}
+
+// lose notes that entries are lost here, and returns their offsets. The next entry sets the end.
+func (c *partitionCheck) lose() *Span {
+	span := &Span{From: c.report.Next}
+	c.open, c.state, c.begun = append(c.open, span), partition.EmptyState(), true
+	return span
+}
+
+// check reports whether the record is the next entry, and whether its batch decodes.
+func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
+	e, err := c.state.Follow(c.Location, record)
+	if err != nil {
+		c.report.add(findingOf(err, c.lose()))
+		return e, false
+	}
+	for _, span := range c.open {
+		span.Before = new(max(span.From, e.Base))
+	}
+	if !c.begun {
+		c.report.Start = max(c.report.Start, e.Base)
+	}
+	c.open, c.begun = nil, true
+	c.report.Next = max(c.inRuns, e.Next())
+	if c.checkReplicated(record.LSN, e) {
+		c.report.Start = max(c.report.Start, e.Start())
+	}
+	if record.LSN == c.saved.LSN && c.state.Position != c.saved.Position {
+		problem := fmt.Sprintf("%s does not match the entry at LSN %d: it is of another copy of the log", c.CheckpointFile(), record.LSN)
+		if c.group == nil {
+			c.badCheckpoint(problem)
+		} else {
+			c.report.add(Finding{Verdict: Damaged, Problem: problem})
+		}
+	}
+	for _, err := range entry.Records(e) {
+		if err != nil {
+			c.report.add(findingOf(c.Damaged(record.LSN, err), &Span{e.Base, new(e.Next())}))
+			return e, false
+		}
+	}
+	return e, true
+}
+
+func (c *partitionCheck) badCheckpoint(problem string) {
+	c.report.add(Finding{
+		Verdict: Doubtful, Problem: problem,
+		Advice: "No record is lost. The next start reads all entries instead, and writes a new checkpoint.",
+	})
+}
+
+// manifest reads the manifest that counts for the write-ahead log.
+func (c *partitionCheck) manifest() (compact.Manifest, error) {
+	m, err := c.store.Manifest(c.RunsDir())
+	return m.For(c.first), err
+}
+
+// checkManifest reports a manifest that does not fit the write-ahead log. A running server changes
+// both. So the caller reads the manifest before it examines that log, and passes it as before.
+func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.Plan, owner string) {
+	m, err := c.manifest()
+	switch marked := owner == c.Owner+storage.WithRuns; {
+	case errors.Is(err, fs.ErrNotExist):
+		if !marked || plan.Report.First <= 1 {
+			return
+		}
+		err = fmt.Errorf("the compacted records are missing: %w", err)
+	case err != nil || plan.Refusal() != nil:
+	case !marked:
+		err = c.CheckNoRuns(before, nil)
+	default:
+		before.Owner, before.Tail = c.Owner, max(before.Tail, 1)
+		err = cmp.Or(m.Check(c.RunsDir(), c.Owner, plan.Report.First, math.MaxUint64), before.Check(c.RunsDir(), c.Owner, 1, plan.Report.Last))
+	}
+	if err != nil {
+		c.report.add(findingOf(err, nil))
+		c.begun, c.noRuns = true, m.Owner != c.Owner // begun: the missing offsets are not trimmed
+	}
+}
+
+// walkRuns checks the runs from offset clean on. If a server replaces one meanwhile, it goes on in the new ones.
+func (c *partitionCheck) walkRuns(ctx context.Context, visit func(wal.LSN, entry.Entry) error) error {
+	for !c.noRuns {
+		m, err := c.manifest()
+		if c.noRuns = err != nil && !errors.Is(err, fs.ErrNotExist); c.noRuns {
+			c.report.add(findingOf(err, nil))
+		}
+		if err != nil {
+			break
+		}
+		c.report.Start, c.begun = max(c.report.Start, m.Start), c.begun || len(m.Runs) > 0
+		i := slices.IndexFunc(m.Runs, func(r compact.Run) bool { return r.End > c.clean })
+		if i < 0 {
+			break
+		}
+		run := &runCheck{partitionCheck: c, run: m.Runs[i], found: Report{Dir: filepath.Join(c.RunsDir(), m.Runs[i].Name)}}
+		if err := run.walk(ctx, visit); err != nil {
+			return err
+		}
+		if len(run.found.Findings) == 0 || run.isCurrent() {
+			for _, f := range run.found.Findings {
+				c.report.add(f)
+			}
+			c.clean = run.run.End
+		}
+		c.report.Next, c.inRuns = max(c.report.Next, c.clean), c.clean
+	}
+	return nil
+}
+
+// runCheck is one pass over a run. Its findings count only if the run has not been replaced.
+type runCheck struct {
+	*partitionCheck
+	run   compact.Run
+	found Report
+}
+
+func (c *runCheck) isCurrent() bool {
+	m, err := c.manifest()
+	return err != nil || slices.Contains(m.Runs, c.run)
+}
+
+func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) error) error {
+	dir := c.found.Dir
+	plan := c.found.examine()
+	if plan == nil {
+		return ctx.Err()
+	} else if plan.Refusal() == nil {
+		if err := c.run.Check(dir, plan.Meta, plan.Report.First, plan.Report.Last); err != nil {
+			c.found.add(findingOf(err, nil))
+			return ctx.Err()
+		}
+	}
+	next, lost := c.run.First, new(uint64) // lost is the end of the last damage, which the next entry sets
+	for piece, err := range recovery.Rescue(recovery.Config{Dir: dir, Live: true}) {
+		var e entry.Entry
+		if err == nil && piece.Kind == recovery.PieceRecord {
+			e, err = c.decode(piece)
+		} else if err == nil && piece.Kind == recovery.PieceGap {
+			err = piece.Why
+		}
+		switch {
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case err != nil:
+			lost = new(c.run.End)
+			f := findingOf(err, &Span{next, lost})
+			if piece.Kind == recovery.PieceGap && f.Verdict == Damaged {
+				f.Advice = repairAdvice(dir)
+			}
+			if c.found.add(f); !c.isCurrent() {
+				return nil
+			}
+		case piece.Kind == recovery.PieceRecord:
+			*lost, lost, next = e.Base, new(uint64), e.Next()
+			if e.Base >= c.clean {
+				if err := visit(0, e); err != nil {
+					return err
+				}
+				c.clean = next
+			}
+		}
+	}
+	if refusal := plan.Refusal(); refusal != nil && c.found.Verdict != Damaged {
+		c.found.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(dir)})
+	}
+	return ctx.Err()
+}
+
+func (c *runCheck) decode(piece recovery.Piece) (e entry.Entry, err error) {
+	r, err := c.run.Decode(wal.Record{LSN: piece.LSN, Data: piece.Data})
+	if err == nil {
+		e, err = partition.Stretched(r)
+	}
+	if err == nil {
+		for _, err = range entry.Records(e) { // an error is the last step
+		}
+	}
+	if err != nil {
+		return e, fmt.Errorf("LSN %d in %s: %w", piece.LSN, c.found.Dir, err)
+	}
+	return e, nil
+}
+
+// examineGroup is Report.examine for a partition. On a member it also sets c.group and c.snapshot.
+// It returns the owner that the meta names.
+func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
+	before := c.report
+	if plan = c.report.examine(); plan == nil {
+		return nil, ""
+	}
+	g, err := c.directory.readGroup(c.WALDir, plan.Meta)
+	if err != nil && g.isOutdated(c.WALDir) {
+		c.report = before
+		return c.examineGroup()
+	}
+	if err == nil && g != nil && plan.Refusal() == nil {
+		err = g.checkBounds(c.WALDir, plan.Report.First, plan.Report.Last)
+	}
+	if err == nil && g != nil && g.snapshot != nil {
+		c.snapshot, err = partition.DecodeSnapshot(g.snapshot.GetData())
+	}
+	if err != nil {
+		c.report.add(findingOf(err, nil))
+	}
+	if c.group = g; g == nil {
+		return plan, string(plan.Meta)
+	}
+	if g.state.Diverged {
+		c.report.add(Finding{
+			Verdict: Doubtful, Problem: "this member has stopped the partition, because its copy differs from those of the others",
+			Advice: "Keep the records that differ: see the files *.diverged, or use tidemark dump. Then replace the member.",
+		})
+	}
+	c.report.Start = max(c.report.Start, c.snapshot.Start)
+	c.report.Next = max(c.report.Start, c.snapshot.Next)
+	if c.snapshot.Start < c.snapshot.Next && !strings.HasSuffix(g.state.Owner, storage.WithRuns) {
+		c.report.add(findingOf(fmt.Errorf("%w: the snapshot in %s needs runs, and there are none", wal.ErrCorrupt, c.WALDir), nil))
+	}
+	return plan, g.state.Owner
+}
+
+// checkReplicated compares an entry of a member with the snapshot and the commit index. It reports
+// whether the entry is committed.
+func (c *partitionCheck) checkReplicated(lsn wal.LSN, e entry.Entry) (committed bool) {
+	if c.snapshot.LSN > 0 && lsn == c.snapshot.LSN+1 {
+		if err := c.snapshot.CheckNext(c.Location, lsn, e); err != nil {
+			c.report.add(findingOf(err, nil))
+		}
+	}
+	committed = c.group == nil || uint64(lsn) <= c.group.Commit
+	if !committed && c.report.Uncommitted == nil {
+		c.report.Uncommitted = &Uncommitted{lsn, e.Base}
+	}
+	return committed
+}

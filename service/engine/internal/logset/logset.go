@@ -1,0 +1,337 @@
+// Package logset has the open logs of a server. A [Set] finds them by name, and runs their retention
+// and compaction. A [Reconciler] opens, publishes and removes them as the catalog changes, for a
+// single server and for a member alike. [Log] checks records against the settings of their log.
+package logset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const DefaultMaxRecord = 1 << 20
+
+// Log is a named log as it was at one moment. UpdateLog makes a new Log with the same partitions.
+type Log struct {
+	Name   string
+	ID     string        // tells it from earlier logs of that name, also on other servers
+	Config *pb.LogConfig // do not change it
+
+	compression entry.Compression
+	partitions  []partition.Managed
+}
+
+// Partition returns partition n, counted from 0. If there is none, the reason is NoSuchLog.
+func (l *Log) Partition(n uint32) (partition.Partition, error) {
+	if uint64(n) >= uint64(len(l.partitions)) {
+		return nil, catalog.NoSuchPartition(l.Name, l.Config, n)
+	}
+	return l.partitions[n], nil
+}
+
+// Stats returns the Stats of each partition.
+func (l *Log) Stats() []partition.Stats {
+	stats := make([]partition.Stats, len(l.partitions))
+	for i, p := range l.partitions {
+		stats[i] = p.Stats()
+	}
+	return stats
+}
+
+// maxAhead is how far a timestamp may be in the future. A future timestamp raises MaxTime in all
+// later entries, even after a trim drops its record. FindTime must then scan those entries.
+const maxAhead = 24 * time.Hour
+
+var ErrTimestamp = errors.New("more than a day ahead; want milliseconds since 1970")
+
+// Pack is [entry.Pack] with the compression and the limit on records that the log has. It refuses a
+// timestamp that is more than a day in the future.
+func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
+	limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord)
+	latest := time.Now().Add(maxAhead).UnixMilli()
+	for i, r := range records {
+		if r.GetTimestampMs() > latest {
+			return entry.Batch{}, reason.New(reason.Invalid, "log %s: record %d of the batch has the timestamp %d, which is %w",
+				l.Name, i, r.TimestampMs, ErrTimestamp)
+		}
+		if size := entry.RecordSize(r); size > limit {
+			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
+				l.Name, i, size, limit).WithExpected(uint64(limit), uint64(size))
+		}
+	}
+	return entry.Pack(records, l.compression)
+}
+
+// AdmitKafka is [entry.FromKafka] with the limits that Pack has. The batch keeps the compression that the producer chose.
+func (l *Log) AdmitKafka(batch []byte) (entry.Batch, entry.Producer, error) {
+	b, producer, err := entry.FromKafka(batch)
+	switch limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord); {
+	case err != nil:
+	case b.MaxTime > time.Now().Add(maxAhead).UnixMilli():
+		err = reason.New(reason.Invalid, "log %s: a record of the batch has the timestamp %d, which is %w",
+			l.Name, b.MaxTime, ErrTimestamp)
+	case b.MaxRecord > limit:
+		err = reason.New(reason.TooLarge, "log %s: a record of the batch has %d bytes, and max_record_bytes is %d",
+			l.Name, b.MaxRecord, limit).WithExpected(uint64(limit), uint64(b.MaxRecord))
+	default:
+		return b, producer, nil
+	}
+	return entry.Batch{}, entry.Producer{}, err
+}
+
+// Set is the logs that callers can find. A [Reconciler] fills it. Its methods are safe for concurrent use.
+type Set struct {
+	Dir             *storage.Dir
+	Catalog         *catalog.State
+	Cleaner         *partition.Cleaner
+	CheckpointEvery int64 // bytes
+
+	logs atomic.Pointer[map[string]*Log] // replaced, never changed
+}
+
+func (s *Set) byName() map[string]*Log {
+	if logs := s.logs.Load(); logs != nil {
+		return *logs
+	}
+	return nil
+}
+
+// Env returns what the partitions share. admit is Env.Admit.
+func (s *Set) Env(admit func(string, int64, *pb.LogConfig) error) partition.Env {
+	return partition.Env{Dir: s.Dir, CheckpointEvery: s.CheckpointEvery, CheckEpoch: s.Catalog.CheckEpoch, Admit: admit}
+}
+
+func (s *Set) Get(name string) (*Log, error) {
+	if log := s.byName()[name]; log != nil {
+		return log, nil
+	}
+	return nil, catalog.NoSuchLog(name)
+}
+
+// All returns the logs, sorted by name.
+func (s *Set) All() []*Log {
+	return slices.SortedFunc(maps.Values(s.byName()), func(a, b *Log) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// PartitionsOf is a function, because the methods of Log are public.
+func PartitionsOf(l *Log) []partition.Managed { return l.partitions }
+
+// Opened yields the partitions that could be opened.
+func (s *Set) Opened(yield func(*partition.Log) bool) {
+	for _, log := range s.All() {
+		for _, p := range log.partitions {
+			if p, err := p.Opened(); err == nil && !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// NoteAppends sets the time of the last append for each producer in last.
+func (s *Set) NoteAppends(last map[uint64]int64) {
+	for p := range s.Opened {
+		p.NoteAppends(last)
+	}
+}
+
+// Partitions implements storage.Load.
+func (s *Set) Partitions() (n int) {
+	for _, log := range s.byName() {
+		n += len(log.partitions)
+	}
+	return n
+}
+
+// Bytes implements storage.Load.
+func (s *Set) Bytes() (size int64) {
+	for p := range s.Opened {
+		size += p.Stats().Bytes
+	}
+	return size
+}
+
+// Maintain applies retention, and writes the checkpoints that are due.
+func (s *Set) Maintain(ctx context.Context) (err error) {
+	for _, log := range s.All() {
+		for _, p := range log.partitions {
+			if failed := p.Maintain(ctx); reason.Of(failed) != reason.NoSuchLog && reason.Of(failed) != reason.Stopping {
+				err = errors.Join(err, failed)
+			}
+		}
+	}
+	return err
+}
+
+// Clean compacts the partitions that are due.
+func (s *Set) Clean(ctx context.Context) {
+	for p := range s.Opened {
+		if p.Config().Compact && ctx.Err() == nil {
+			s.Cleaner.CompactIfDue(ctx, p)
+		}
+	}
+}
+
+// A Reconciler has the open partitions of a server, and makes a [Set] follow the catalog. P is the
+// partition of one way to commit. Only Published is safe beside other calls.
+//
+// The caller orders the steps, since a crash must leave different things. A single server opens
+// new partitions before it commits their command, and a member after that.
+type Reconciler[P partition.Managed] struct {
+	set       *Set
+	open      map[uint64]*openLog[P] // by id
+	published atomic.Pointer[[]P]
+}
+
+type openLog[P partition.Managed] struct {
+	name       string
+	partitions []P  // the first ones
+	shown      int  // how many of them log has
+	log        *Log // nil until it is published
+}
+
+func NewReconciler[P partition.Managed](set *Set) *Reconciler[P] {
+	r := &Reconciler[P]{set: set, open: map[uint64]*openLog[P]{}}
+	r.Withdraw()
+	return r
+}
+
+// Of returns the open partitions of a log.
+func (r *Reconciler[P]) Of(id uint64) []P {
+	if l := r.open[id]; l != nil {
+		return l.partitions
+	}
+	return nil
+}
+
+// All returns the open partitions, by the id of their log.
+func (r *Reconciler[P]) All() (all []P) {
+	for _, id := range slices.Sorted(maps.Keys(r.open)) {
+		all = append(all, r.Of(id)...)
+	}
+	return all
+}
+
+// Published returns All as it was at the last Reconcile.
+func (r *Reconciler[P]) Published() []P { return *r.published.Load() }
+
+func (r *Reconciler[P]) entry(c *pb.LogCommand) *openLog[P] {
+	if r.open[c.LogId] == nil {
+		r.open[c.LogId] = &openLog[P]{name: c.Log}
+	}
+	return r.open[c.LogId]
+}
+
+// Open opens the partitions of the logs that are not open yet, up to the first error. If wanted is
+// not nil, it ends each log at the first partition that is not wanted. open also gets the number of
+// partitions that are then open. undo closes those that Open has opened, and leaves their files.
+func (r *Reconciler[P]) Open(logs []*pb.LogCommand, wanted func(*pb.LogCommand, int) bool,
+	open func(c *pb.LogCommand, n, total int) (P, error)) (opened []P, undo func(cause error), err error) {
+	var ids []uint64 // of the logs of opened
+	undo = func(cause error) {
+		for i, id := range slices.Backward(ids) {
+			opened[i].Close(cause) // the next attempt finds what is wrong with the files
+			l := r.open[id]
+			if l.partitions = l.partitions[:len(l.partitions)-1]; len(l.partitions) == 0 && l.log == nil {
+				delete(r.open, id)
+			}
+		}
+	}
+	before := len(r.All())
+	for _, c := range logs {
+		for n := len(r.Of(c.LogId)); n < int(c.Config.Partitions) && (wanted == nil || wanted(c, n)); n++ {
+			p, err := open(c, n, before+len(opened)+1)
+			if err != nil {
+				return opened, undo, err
+			}
+			l := r.entry(c)
+			l.partitions, opened, ids = append(l.partitions, p), append(opened, p), append(ids, c.LogId)
+		}
+	}
+	return opened, undo, nil
+}
+
+// Stale returns the ids of the deleted logs that are open or have files. It leaves out ids that the
+// catalog has not reached: a member that rejoins keeps the files of newer logs.
+func (r *Reconciler[P]) Stale(view catalog.View) ([]uint64, error) {
+	ids, _, err := r.set.Dir.LogIDs()
+	ids = slices.DeleteFunc(ids, func(id uint64) bool { return id >= view.NextLogID || r.open[id] != nil })
+	ids = slices.DeleteFunc(slices.AppendSeq(ids, maps.Keys(r.open)), func(id uint64) bool { return view.ByID(id) != nil })
+	slices.Sort(ids)
+	return ids, err
+}
+
+// Reconcile publishes the logs of view in one step, and then removes the stale ones. A partition
+// that is not open sends its callers to other members, with the text of unopened.
+func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, unopened error) {
+	logs, published := make(map[string]*Log, len(view.Logs)), []P(nil)
+	for _, c := range view.Logs {
+		l := r.entry(c)
+		if l.log == nil || l.log.Config != c.Config || l.shown != len(l.partitions) {
+			l.log, l.shown = r.newLog(c, unopened), len(l.partitions)
+		}
+		logs[c.Log], published = l.log, append(published, l.partitions...)
+	}
+	r.set.logs.Store(&logs)
+	r.published.Store(&published)
+	for _, id := range stale {
+		r.Remove(id)
+		delete(r.open, id)
+	}
+}
+
+func (r *Reconciler[P]) newLog(c *pb.LogCommand, unopened error) *Log {
+	dir := r.set.Dir
+	log := &Log{Name: c.Log, ID: fmt.Sprintf("%.8s-%d", cmp.Or(dir.Identity().ClusterID, dir.Identity().ServerID), c.LogId), Config: c.Config}
+	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
+	for _, p := range r.Of(c.LogId) {
+		if p, err := p.Opened(); err == nil {
+			p.Configure(c.Config)
+		}
+		log.partitions = append(log.partitions, p)
+	}
+	for n := len(log.partitions); n < int(c.Config.Partitions); n++ {
+		cause := reason.New(reason.NotLeader, "%s: on %s, %w", dir.Locate(c, n).Name, dir.Name, unopened)
+		log.partitions = append(log.partitions, partition.Broken{Cause: cause})
+	}
+	return log
+}
+
+// Remove closes the partitions of a log, and removes its files. Callers still find the log.
+func (r *Reconciler[P]) Remove(id uint64) {
+	if l := r.open[id]; l != nil {
+		CloseAll(l.partitions, catalog.WasDeleted(l.name))
+	}
+	r.set.Dir.RemoveLog(id)
+}
+
+// Close closes and forgets all partitions. They stay published, and their calls return cause.
+func (r *Reconciler[P]) Close(cause error) error {
+	defer clear(r.open)
+	return CloseAll(r.All(), cause)
+}
+
+// Withdraw empties the set, after Close.
+func (r *Reconciler[P]) Withdraw() {
+	r.set.logs.Store(nil)
+	r.published.Store(new([]P))
+}
+
+// CloseAll closes partitions. Their later calls return cause.
+func CloseAll[P partition.Managed](partitions []P, cause error) (err error) {
+	for _, p := range partitions {
+		err = errors.Join(err, p.Close(cause))
+	}
+	return err
+}

@@ -1,0 +1,299 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const (
+	resignTimeout   = 3 * time.Second
+	electionTimeout = 3 * time.Second  // for the members that Promote can reach to elect leaders
+	transferTimeout = 20 * time.Second // for all groups to move to one member
+)
+
+// Admin has the calls of an operator. The methods of engine.Engine describe them.
+type Admin struct{ *Member }
+
+// changeRoster calls change on a copy of the roster, and commits the result.
+func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) error {
+	_, err := m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
+		r := proto.CloneOf(c.Roster)
+		if err := change(r); err != nil || proto.Equal(r, c.Roster) {
+			return nil, err
+		}
+		m.Peers.Prune(r)
+		return catalog.SetRoster(r), nil
+	})
+	return err
+}
+
+func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
+	newcomer, err := m.identify(ctx, req)
+	if err != nil {
+		return err
+	} else if !req.Replace && m.Peers.Recognize(newcomer) && m.Coordinator().Peer == nil {
+		return nil
+	}
+	return m.changeRoster(ctx, func(r *pb.Roster) error {
+		if added, err := catalog.AddMember(r, req, newcomer); !added {
+			return err
+		}
+		return m.checkRoster(r)
+	})
+}
+
+func (m Admin) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
+	return m.changeRoster(ctx, func(r *pb.Roster) error {
+		p, err := catalog.PeerByName(r, name)
+		if err != nil {
+			return err
+		}
+		p.Role = role
+		return m.checkRoster(r)
+	})
+}
+
+// identify asks the server that a request names who it is.
+func (m Admin) identify(ctx context.Context, req *pb.AddMemberRequest) (*pb.Identify, error) {
+	if err := catalog.CheckMemberName(req.Id); err != nil {
+		return nil, err
+	}
+	address := req.PeerAddress
+	if address == "" && req.Replace {
+		old, err := m.named(ctx, req.Id)
+		if err != nil {
+			return nil, err
+		}
+		address = old.PeerAddress
+	}
+	who, err := m.Peers.WhoIs(ctx, &pb.Peer{Name: req.Id, PeerAddress: address})
+	if err != nil {
+		return nil, reason.New(reason.Invalid, "%s does not answer at %.100q: %v; start it first, and give its peer address", req.Id, address, err)
+	} else if p := who.GetPeer(); p.GetName() != req.Id || p.ServerId == "" {
+		return nil, reason.New(reason.Invalid, "the server at %s has the name %.60q, want %q", address, p.GetName(), req.Id)
+	}
+	return who, nil
+}
+
+// named returns a member of the latest roster.
+func (m Admin) named(ctx context.Context, name string) (*pb.Peer, error) {
+	if _, err := m.Confirm(ctx); err != nil {
+		return nil, err
+	}
+	roster, _ := m.Peers.Roster()
+	return catalog.PeerByName(roster, name)
+}
+
+// checkRoster refuses a roster under which the cluster cannot work.
+func (m Admin) checkRoster(r *pb.Roster) error {
+	err := catalog.CheckRoster(r)
+	if promoted := catalog.PeerByID(r, r.Promoted); err == nil && m.Options.Manual && promoted.GetRole() != pb.Peer_VOTER {
+		return reason.New(reason.Invalid, "%s is meant to lead, so it must vote: first run tidemark promote for another member", promoted.Name)
+	}
+	return err
+}
+
+func (m Admin) TransferLeadership(ctx context.Context, name string) error {
+	if m.Options.Manual {
+		return reason.New(reason.Invalid, "the cluster has manual elections: use tidemark promote")
+	}
+	to, err := m.named(ctx, name)
+	if err != nil {
+		return err
+	} else if to.Role != pb.Peer_VOTER {
+		return reason.New(reason.Invalid, "%s is a learner, and cannot lead: first run tidemark members promote %[1]s", name)
+	} else if !slices.ContainsFunc(m.Peers.LivePeers(), func(p *pb.Peer) bool { return p.Id == to.Id }) {
+		return reason.New(reason.Conflict, "%s does not answer, and cannot lead", name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	err = m.Await(ctx, func() bool {
+		m.Loop.Transfer(to.Id)
+		return m.leadsAll(to.Id)
+	})
+	if err != nil && err != storage.ErrStopping {
+		return reason.New(reason.Conflict, "%s does not lead all partitions, since it is behind or out of reach: see tidemark status", name)
+	}
+	return err
+}
+
+func (m Admin) Resign(ctx context.Context) {
+	if m.Options.Manual {
+		return
+	}
+	m.Peers.Resigned.Store(true)
+	self := m.Peers.Self().Id
+	ctx, cancel := context.WithTimeout(ctx, resignTimeout)
+	defer cancel()
+	m.Await(ctx, func() bool {
+		live := m.Peers.Live() // the others may be stopping too
+		successor := func(id uint64) bool { return id != self && slices.Contains(live, id) }
+		// A successor may need this member's vote, and its first entry ends this member's appends.
+		return !slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool {
+			return (g.Leader == self || g.Leader == 0) && slices.ContainsFunc(g.Seats.Voters, successor)
+		})
+	})
+}
+
+func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
+	switch {
+	case !m.Options.Manual:
+		return nil, reason.New(reason.Invalid, "this server elects leaders by itself: use tidemark transfer, or start it with --elect manual")
+	case req.DryRun && !req.Force:
+		return nil, reason.New(reason.Invalid, "a dry run needs force, since no other promotion can lose a record")
+	}
+	roster, _ := m.Peers.Roster()
+	p, err := catalog.PeerByName(roster, req.Id)
+	if err != nil {
+		return nil, err
+	} else if p = cmp.Or(m.Peers.Peer(p.Id), p); p.Id != m.Peers.Self().Id {
+		err := reason.New(reason.NotLeader, "only %s can promote itself; it was last seen at %s", p.Name, p.ClientAddress)
+		err.Info.LeaderId, err.Info.LeaderAddress = p.Name, p.ClientAddress
+		return nil, err
+	}
+	if req.DryRun {
+		m.groups.changing.Lock()
+		defer m.groups.changing.Unlock()
+		_, losses, err := m.groups.ends()
+		return losses, err
+	}
+
+	defer m.Peers.BeginClaim()()
+	var losses []*pb.Loss
+	if req.Force {
+		losses, err = m.force(ctx)
+	} else {
+		err = m.designate(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
+	defer cancel()
+	if err := m.Await(ctx, func() bool { return m.leadsAll(p.Id) }); err != nil && !req.Force {
+		return nil, reason.New(reason.Conflict, "%s is promoted, and leads each partition once it has caught up there: see tidemark status", p.Name)
+	}
+	return losses, nil
+}
+
+// leadsAll reports whether a member leads all groups.
+func (m Admin) leadsAll(id uint64) bool {
+	groups, complete := m.groups.survey()
+	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return g.Leader != id })
+}
+
+// designate notes in the roster that this member is meant to lead.
+func (m Admin) designate(ctx context.Context) error {
+	self := m.Peers.Self()
+	err := m.changeRoster(ctx, func(r *pb.Roster) error {
+		p, err := catalog.PeerByName(r, self.Name)
+		if err != nil || p.Id != self.Id {
+			return reason.New(reason.Invalid, "%s %w", self.Name, peers.ErrRemoved)
+		}
+		if old := catalog.PeerByID(r, r.Promoted); p.Role == pb.Peer_LEARNER && old.GetRole() == pb.Peer_VOTER {
+			old.Role = pb.Peer_LEARNER
+		}
+		p.Role, r.Promoted = pb.Peer_VOTER, p.Id
+		return nil
+	})
+	if reason.Of(err) == reason.NotLeader {
+		return reason.New(reason.Conflict, "%s reaches no majority of the voters. Start more of them. "+
+			"If their addresses have changed, run tidemark members add NAME NEWADDRESS for each. "+
+			"If they are lost, see what tidemark promote %[1]s --force --dry-run says", self.Name)
+	}
+	return err
+}
+
+// applied asks the live members how far they are. It returns the index of each group by member, and
+// the members that have not caught up.
+func (m Admin) applied(ctx context.Context, live []uint64) (all map[uint64]map[uint64]uint64, behind map[uint64]bool) {
+	ctx, cancel := context.WithTimeout(ctx, replica.ReportTimeout)
+	defer cancel()
+	reports := make([]*pb.Report, len(live))
+	var calls sync.WaitGroup
+	for i, id := range live {
+		calls.Go(func() {
+			if id == m.Peers.Self().Id {
+				reports[i] = m.report()
+			} else if response, err := m.Peers.Call(ctx, id, &pb.PeerRequest{Request: &pb.PeerRequest_Report{Report: new(pb.Report)}}); err == nil {
+				reports[i] = response.GetReport()
+			}
+		})
+	}
+	calls.Wait()
+	all, behind = map[uint64]map[uint64]uint64{}, map[uint64]bool{}
+	for i, report := range reports {
+		if report != nil {
+			all[live[i]], behind[live[i]] = map[uint64]uint64{}, report.Behind
+		}
+		for _, g := range report.GetGroups() {
+			all[live[i]][g.Group] = g.Applied
+		}
+	}
+	return all, behind
+}
+
+// Describe adds the members and the warnings to a status.
+func (m Admin) Describe(ctx context.Context, status *pb.Status) {
+	if status.Replication = "raft"; m.Options.Manual {
+		status.Replication = "manual"
+	}
+	applied, behind := m.applied(ctx, m.Peers.Live())
+	roster, _ := m.Peers.Roster()
+	groups, complete := m.groups.survey()
+	leads, furthest := map[uint64]uint32{}, map[uint64]uint64{}
+	for _, g := range groups {
+		if g.Group != 0 {
+			leads[g.Leader]++
+		}
+	}
+	for _, indexes := range applied {
+		for group, index := range indexes {
+			furthest[group] = max(furthest[group], index)
+		}
+	}
+	status.Leaderless = leads[0]
+
+	status.Warnings = m.Peers.Shortages()
+	for _, listed := range roster.GetMembers() {
+		p := cmp.Or(m.Peers.Peer(listed.Id), listed)
+		hello, gone := m.Peers.Heard(listed.Id)
+		member := &pb.Member{
+			Id: p.Name, Number: p.Id, Address: p.ClientAddress, PeerAddress: p.PeerAddress, KafkaAddress: p.KafkaAddress,
+			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED,
+			Promoted: m.Options.Manual && roster.Promoted == p.Id,
+			Live:     applied[p.Id] != nil, Behind: behind[p.Id], Leads: leads[p.Id], Version: hello.GetVersion(),
+			Settled: complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return raft.Seat(g.Seats, p.Id) != listed.Role }),
+		}
+		if member.Leaving && p != m.Peers.Self() {
+			member.Settled = complete && m.Peers.HasLeft(p.Id, groups)
+		}
+		if p == m.Peers.Self() {
+			member.Version = cmp.Or(member.Version, m.Options.Version)
+		} else if member.Live && hello != nil && hello.Manual != m.Options.Manual {
+			status.Warnings = append(status.Warnings, p.Name+" runs with another value of --elect")
+		}
+		for group, index := range furthest {
+			if member.Live {
+				member.LagEntries += index - applied[p.Id][group]
+			}
+		}
+		if !member.Leaving || !member.Settled && !gone {
+			status.Members = append(status.Members, member)
+		}
+	}
+	status.Warnings = append(status.Warnings, m.auditor.Warnings()...)
+}

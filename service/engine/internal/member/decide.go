@@ -1,0 +1,133 @@
+package member
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+const leaderPatience = 2 * time.Second // how long CreateLog and UpdateLog wait for elections
+
+// Decide makes a change of the catalog durable, and returns its command. The files follow.
+func (m *Member) Decide(p catalog.Plan) (*pb.Command, error) {
+	return m.decide(context.Background(), p)
+}
+
+// decide commits the command of a plan, and returns it. If another command overtakes it, it makes the plan again.
+func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error) {
+	for {
+		l, err := m.Confirm(ctx)
+		if err != nil {
+			return nil, err
+		}
+		var amends bool
+		command, version, err := m.Catalog.Plan(func(c *catalog.Catalog) (*pb.Command, error) {
+			command := m.amendment(c.Roster)
+			if amends = command != nil; amends {
+				return command, nil
+			}
+			command, err := p(c)
+			if command.GetFreeNames() != nil {
+				err = m.Peers.CheckAllFreeNames(c.Roster)
+			} else if log := catalog.ChangedLog(command); log != nil && err == nil {
+				added, total := c.Growth(log)
+				m.found(c, log, l.Group.State().Seats.Voters)
+				err = m.Peers.CheckFit(log, int(added), int(total))
+			}
+			return command, err
+		})
+		if command == nil || err != nil {
+			return nil, err
+		}
+		payload, err := catalog.Encode(command)
+		if err == nil {
+			err = l.Propose(ctx, 0, version, payload)
+		}
+		switch {
+		case err == nil && !amends:
+			m.groups.awaitPublished(ctx) // the change is durable, even if this member fails now
+			return command, nil
+		case err != nil && err != catalog.ErrOvertaken:
+			return nil, err
+		}
+	}
+}
+
+// GroupWriter implements catalog.GroupLog. Only the leader changes consumer groups. So the
+// timers of a former coordinator change nothing.
+func (m *Member) GroupWriter() (func([][]byte) error, uint64, error) {
+	if m.closed {
+		return nil, 0, storage.ErrStopping
+	} else if err := m.Coordinator().Err(storage.MetaName); err != nil {
+		return nil, 0, err
+	}
+	l, err := m.Confirm(context.Background())
+	if err != nil {
+		return nil, 0, err
+	}
+	lead := l.Leadership()
+	version, _ := m.Catalog.Current()
+	return func(payloads [][]byte) error {
+		size := 0
+		for _, payload := range payloads {
+			size += len(payload)
+		}
+		if err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}); err != nil { // keep room for a deletion
+			return err
+		}
+		return l.Propose(context.Background(), lead.Term, version, payloads...)
+	}, lead.Term, m.Leader(lead).Err(storage.MetaName)
+}
+
+// ChangeLog is Decide for the plan that creates or updates a log. It gives new partitions a moment
+// to elect leaders, so that the first append finds one.
+func (m *Member) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
+	// This member needs room for the new partitions. CheckFit looks at the others.
+	if want, have := max(config.GetPartitions(), 1), m.Catalog.Find(name).GetConfig().GetPartitions(); want > have && want <= catalog.MaxPartitions {
+		if err := m.Dir.Space.Take("log "+name, int64(want-have)*storage.NewPartitionSize, config); err != nil {
+			return nil, err
+		}
+	}
+	if _, err := m.Decide(p); err != nil {
+		return nil, err
+	}
+	log, err := m.set.Get(name)
+	if err != nil {
+		return nil, reason.New(reason.UnknownOutcome, "log %s was changed, but this server does not have it: %w", name, err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), leaderPatience)
+	defer cancel()
+	m.Await(ctx, func() bool {
+		return !slices.ContainsFunc(logset.PartitionsOf(log), func(p partition.Managed) bool { return p.Leader().Peer == nil })
+	})
+	return log, nil
+}
+
+// found names the first voters of the new partitions of log c. They are the voters that the meta log
+// has seated. A member that is still catching up joins later, so it cannot hold up the new groups.
+func (m *Member) found(all *catalog.Catalog, c *pb.LogCommand, seated []uint64) {
+	voters := slices.DeleteFunc(slices.Clone(seated), func(id uint64) bool { return catalog.PeerByID(all.Roster, id).GetRole() != pb.Peer_VOTER })
+	live := slices.DeleteFunc(m.Peers.Live(), func(id uint64) bool { return !slices.Contains(voters, id) })
+	if 2*len(live) <= len(voters) { // the meta log still needs a voter that is leaving
+		voters = seated
+	}
+	founding := &pb.Founding{Version: all.Version + 1, Voters: voters, Incarnation: all.Roster.Incarnation}
+	for n := range int(c.Config.Partitions) {
+		if old := all.Logs[c.Log]; n < int(old.GetConfig().GetPartitions()) {
+			c.Foundings = append(c.Foundings, catalog.FoundingOf(old, n))
+		} else {
+			c.Foundings = append(c.Foundings, founding)
+		}
+	}
+}
+
+func (m *Member) amendment(old *pb.Roster) *pb.Command {
+	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover)
+}

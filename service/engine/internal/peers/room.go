@@ -1,0 +1,171 @@
+package peers
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Each member tells the others in its hello what it can still hold. So a request is refused before
+// its commit. New partitions need room on all members. An append needs it on the leader and on a
+// majority: a full follower falls behind, and stops no other member.
+
+const handOverTicks = 20 // a leader hands over once its disk has been full so long
+
+// outlook says what the disks of the voters allow.
+type outlook struct {
+	short, full string // if no majority has room, the voters that are short of space, or full
+	spareSelf   bool   // a majority has room without this member
+}
+
+// measureRoom notes the room of this member, and adds the room of all to the policy of a tick. The caller holds mu.
+func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble error) {
+	own := &pb.Room{NewPartitions: catalog.MaxPartitions, Descriptors: uint32(t.dir.Space.Descriptors())}
+	if known {
+		own.Disk, own.NewPartitions = g.Level(), uint32(min(max(0, g.Free-g.Reserve)/storage.NewPartitionSize, catalog.MaxPartitions))
+	}
+	if trouble != nil {
+		own.Trouble = reason.Text(trouble.Error())
+	}
+	if !proto.Equal(own, t.mu.room) {
+		t.mu.room = own
+	}
+	if t.mu.fullFor++; own.Disk != pb.Room_FULL {
+		t.mu.fullFor = 0
+	}
+	v, ballast := t.judge(p), &t.dir.Space.Ballast
+	t.outlook.Store(v)
+	if free := g.Free + ballast.Missing(); known && v.spareSelf {
+		p.Room = cmp.Or(g.Free-g.Floor/2, -1)
+		p.CommandRoom = cmp.Or(free+ballast.Above(storage.ForMaintenance), -1) // the rest is for a snapshot
+	} else if known { // a trim cannot be committed before the records that the leader has accepted
+		p.Room = cmp.Or(free+ballast.Above(storage.ForRecords), -1)
+	}
+}
+
+// IsShort reports whether this member had at most its reserve left in the last tick.
+func (t *Table) IsShort() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.mu.room.GetDisk() != pb.Room_ROOMY
+}
+
+// roomOf returns the last room that a member has told, or nil. The caller holds mu.
+func (t *Table) roomOf(id uint64) *pb.Room {
+	if id == t.Self().Id {
+		return t.mu.room
+	} else if c := t.mu.contacts[id]; c != nil {
+		return c.heard.GetRoom()
+	}
+	return nil
+}
+
+// judge counts the live voters with room, and sets p.Full. The caller holds mu.
+func (t *Table) judge(p *raft.Policy) *outlook {
+	var voters, live int
+	var short, full []string
+	self := t.Self().Id
+	for _, peer := range t.mu.roster.GetMembers() {
+		if peer.Role == pb.Peer_VOTER {
+			voters++
+		}
+	}
+	roomySelf := 0
+	for _, id := range p.Live {
+		disk, peer := t.roomOf(id).GetDisk(), catalog.PeerByID(t.mu.roster, id)
+		if disk == pb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
+			p.Full = append(p.Full, id)
+		}
+		if peer == nil || peer.Role != pb.Peer_VOTER {
+			continue
+		}
+		if live++; disk != pb.Room_ROOMY {
+			short = append(short, peer.Name)
+		} else if id == self {
+			roomySelf = 1
+		}
+		if disk == pb.Room_FULL {
+			full = append(full, peer.Name)
+		}
+	}
+	majority := voters/2 + 1
+	v := &outlook{spareSelf: live-len(short)-roomySelf >= majority}
+	if live-len(short) < majority {
+		v.short, p.Full = strings.Join(short, ", "), nil
+	}
+	if live-len(full) < majority {
+		v.full = strings.Join(full, ", ")
+	}
+	return v
+}
+
+// AdmitBytes books size bytes for an append, or refuses it.
+func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig) error {
+	err := t.dir.Space.Take(where, size, config)
+	switch v := t.outlook.Load(); {
+	case v == nil:
+	case err != nil && v.spareSelf && !t.options.Manual:
+		if g, known := t.dir.Space.Gauge(); known && g.Level() == pb.Room_FULL {
+			return reason.New(reason.NotLeader, "%s: the disk of %s is full, and another member takes over", where, t.dir.Name)
+		}
+	case err == nil && v.full != "":
+		return reason.New(reason.NoSpace, "%s: no majority has room, since the disk is full on %s; trim or delete a log", where, v.full)
+	case err == nil && v.short != "" && !config.GetIgnoreReserve():
+		return reason.New(reason.NoSpace, "%s: no majority has room, since only the reserve is left on %s; trim or delete a log", where, v.short)
+	}
+	return err
+}
+
+// Shortages returns a warning for each member that lacks space or descriptors. Engine.Full has the disk of this member.
+func (t *Table) Shortages() (warnings []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, id := range t.live() {
+		room, name := t.roomOf(id), t.peer(id).GetName()
+		if disk := room.GetDisk(); disk == pb.Room_FULL && id != t.Self().Id {
+			warnings = append(warnings, fmt.Sprintf("the disk of %s is full", name))
+		} else if disk == pb.Room_SHORT && id != t.Self().Id {
+			warnings = append(warnings, fmt.Sprintf("only the reserve is left on the disk of %s", name))
+		}
+		if room.GetTrouble() != "" {
+			warnings = append(warnings, fmt.Sprintf("on %s, %s", name, room.Trouble))
+		}
+	}
+	return warnings
+}
+
+// CheckFit refuses the added partitions of log c, unless each member has the descriptors for total
+// partitions, and each live one has the space. A member that is down counts with the limit that it has told last.
+func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
+	if added == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	weakest, limit, live := t.dir.Name, t.dir.Space.Descriptors(), t.live()
+	var noSpace error
+	for _, p := range t.mu.roster.GetMembers() {
+		room := t.roomOf(p.Id)
+		if room == nil || p.Role == pb.Peer_REMOVED || p.Id == t.Self().Id {
+			continue
+		}
+		if n := int(room.Descriptors); n != 0 && (limit == 0 || n < limit) {
+			weakest, limit = p.Name, n
+		}
+		short := int(room.NewPartitions) < added && !c.Config.IgnoreReserve
+		if (short || room.Disk == pb.Room_FULL) && slices.Contains(live, p.Id) {
+			noSpace = reason.New(reason.NoSpace, "log %s: the disk of member %s has room for %d more partitions, want %d; trim or delete a log",
+				c.Log, p.Name, room.NewPartitions, added)
+		}
+	}
+	return cmp.Or(storage.CheckDescriptors(c.Log, total, "member "+weakest, limit), noSpace)
+}

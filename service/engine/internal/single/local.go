@@ -1,0 +1,169 @@
+package single
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	settleAfter = 10 * time.Millisecond // an append that no caller waits for
+	keptBuffer  = 256 << 10             // bytes; an idle partition keeps no larger buffer
+)
+
+// local is a partition of a single server, and its committer. An entry is committed once it is
+// durable. The goroutine that waits for an append also writes and settles it, so a lone append runs
+// on a single goroutine.
+type local struct {
+	*partition.Log
+	partition.Direct
+	leader  partition.Leader
+	watched atomic.Bool // watch will run
+
+	sync.Mutex // is held while an append takes its place, which may wait for the disk
+	batch      wal.Batch
+	hasLost    bool
+}
+
+func (s *Server) newLocal(c *pb.LogCommand, n int) *local {
+	p := &local{leader: s.Coordinator()}
+	p.Log = partition.New(s.set.Env(s.dir.Space.Take), s.dir.Locate(c, n), c.Config, p)
+	p.Of = &p.Files
+	p.SetLeader(partition.Leadership{Term: partition.LocalTerm, Here: true})
+	return p
+}
+
+// open opens a partition that the meta log has.
+func (p *local) open(dir *storage.Dir) error {
+	saved, err := p.LoadCheckpoint()
+	if err == nil {
+		p.WAL, err = dir.OpenPartition(p.Location, p.Config(), saved.LSN)
+	}
+	if err != nil {
+		return err
+	}
+	if err = p.Recover(saved); err != nil {
+		p.CloseRuns()
+		p.WAL.Close()
+	}
+	return err
+}
+
+func (p *local) Err() error                                     { return storage.Failure(p.Name, p.WAL) }
+func (p *local) Describe(partition.Leadership) partition.Leader { return p.leader }
+func (p *local) KeepsLastEntry() bool                           { return true }
+
+func (p *local) Advise(err error) error {
+	if reason.Of(err) != reason.Corrupt {
+		return err
+	}
+	return storage.WithAdvice(err, "Run tidemark verify, which names the repair. If that cannot help, "+
+		"give up the damaged records with: tidemark logs compact LOG --drop-damaged")
+}
+
+func (p *local) ReadBarrier(context.Context) error {
+	_, err := p.Bounds()
+	return err
+}
+
+// Ready refuses appends to a failed log. The next Open may find its lost proposals, so no condition can be judged.
+func (p *local) Ready() error {
+	if p.hasLost {
+		return p.Err()
+	}
+	return nil
+}
+
+// Write appends e to the write-ahead log, and does not wait for the sync.
+func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err error) {
+	b := &p.batch
+	e.Append(b.Extend(e.Size())[:0])
+	b.SetFirst(lsn)
+	f.Pending, err = p.WAL.AppendBatchAsync(b)
+	if b.Reset(); e.Size() > keptBuffer {
+		*b = wal.Batch{}
+	}
+	if err != nil && p.drain() > 0 { // the cause may be an earlier proposal that has failed unnoticed
+		return partition.ErrMoved
+	}
+	return storage.Translate(p.Name, err)
+}
+
+// Queue makes sure that watch will run.
+func (p *local) Queue(*partition.Proposal) {
+	if !p.watched.Load() && !p.watched.Swap(true) {
+		time.AfterFunc(settleAfter, p.watch)
+	}
+}
+
+// watch settles the proposals that no caller waits for.
+func (p *local) watch() {
+	if f := p.Newest(); f != nil {
+		p.Wait(context.Background(), f) // Stats.Lost counts a failure, and the log reports it
+	}
+	p.watched.Store(false) // first, so that a new proposal is either seen here, or starts the timer itself
+	if f := p.Newest(); f != nil {
+		p.Queue(f)
+	}
+}
+
+// Wait returns the outcome of f.
+func (p *local) Wait(ctx context.Context, f *partition.Proposal) error {
+	if !f.Done() {
+		switch err := f.Pending.Wait(ctx); {
+		case err == nil:
+			p.Settle()
+		case errors.Is(err, ctx.Err()):
+			return storage.Translate(p.Name, err)
+		}
+	}
+	if !f.Done() {
+		p.Lock()
+		p.drain()
+		p.Unlock()
+	}
+	return f.Err()
+}
+
+// Settle commits the proposals that are durable. The LSN of a proposal cannot belong to another
+// entry: after a failure, SetFirst refuses every append until drain has removed the lost ones.
+func (p *local) Settle() { p.CommitUpTo(p.WAL.LastLSN()) }
+
+// drain waits for all proposals, commits those that succeed, and returns the number of the others.
+// The caller holds the lock.
+func (p *local) drain() (lost int) {
+	errs := make(map[*partition.Proposal]error)
+	for _, f := range p.Proposals() {
+		errs[f] = f.Pending.Wait(context.Background())
+	}
+	p.Settle()
+	lost = p.Abort(func(f *partition.Proposal) error {
+		if errs[f] == nil {
+			panic("engine: an append has succeeded, and the log does not have it")
+		}
+		return storage.Translate(p.Name, errs[f])
+	})
+	p.hasLost = p.hasLost || lost > 0
+	return lost
+}
+
+func (p *local) Close(cause error) error {
+	p.Maintenance.Lock()
+	defer p.Maintenance.Unlock()
+	p.Lock()
+	defer p.Unlock()
+	if _, closed := p.Bounds(); closed != nil {
+		return nil
+	}
+	p.drain()
+	return p.Shut(cause, p.WAL.Close)
+}

@@ -1,0 +1,280 @@
+// Package single is a server without a cluster. It commits by a local sync: [Server] does that for
+// the meta log, and local for a partition.
+package single
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/gate"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Server is a single server. Its meta log needs no checkpoint, since a snapshot is a command too.
+type Server struct {
+	gate.Mutex // is held while the meta log changes, and during Close. Appends and reads never take it
+	MetaLog    *wal.Log
+
+	set    *logset.Set
+	dir    *storage.Dir
+	logs   *logset.Reconciler[partition.Managed]
+	time   int64 // of the last entry of the meta log
+	closed error
+}
+
+// Open locks the directory of set, replays the meta log into its catalog, and opens the logs.
+func Open(set *logset.Set) (_ *Server, err error) {
+	s := &Server{Mutex: gate.New(), set: set, dir: set.Dir, logs: logset.NewReconciler[partition.Managed](set)}
+	if s.MetaLog, err = s.dir.Claim(); err != nil {
+		return nil, err
+	}
+	s.time, err = set.Catalog.Replay(s.MetaLog.Records, s.MetaLog.FirstLSN(), catalog.NoRaft)
+	view := set.Catalog.View()
+	if err = storage.Translate(storage.MetaName, err); err == nil {
+		err = s.sweep(view)
+	}
+	if err != nil {
+		s.MetaLog.Close()
+		return nil, err
+	}
+	s.logs.Open(view.Logs, nil, s.openOrBreak)
+	s.logs.Reconcile(view, nil, nil)
+	return s, nil
+}
+
+// sweep removes the directories of deleted logs. It refuses any that the meta log cannot know,
+// except for the empty one of an interrupted CreateLog.
+func (s *Server) sweep(view catalog.View) error {
+	ids, others, err := s.dir.LogIDs()
+	if err != nil {
+		return err
+	}
+	for _, path := range others {
+		s.dir.Logger.Warn("ignoring a file that is not a log", "path", path)
+	}
+	for _, id := range ids {
+		if id > view.NextLogID || id == view.NextLogID && s.dir.HasRecords(id) {
+			return storage.UnknownRecords(s.dir.LogDir(id))
+		}
+	}
+	stale, err := s.logs.Stale(view)
+	for _, id := range stale {
+		s.logs.Remove(id)
+	}
+	return err
+}
+
+// openOrBreak never fails: the other partitions are served.
+func (s *Server) openOrBreak(c *pb.LogCommand, n, total int) (partition.Managed, error) {
+	p := s.newLocal(c, n)
+	err := storage.Translate(p.Name, s.dir.Space.MayOpen(total))
+	if err == nil {
+		err = p.open(s.dir)
+	}
+	if err != nil {
+		s.dir.Logger.Error("a partition cannot be opened; the others are served", "error", err)
+		return partition.Broken{Cause: err, Lead: p.leader}, nil
+	}
+	return p, nil
+}
+
+func (s *Server) Coordinator() partition.Leader {
+	return partition.Leader{Peer: Alone{s.dir}.Self(), Epoch: partition.LocalTerm, Here: true}
+}
+
+// Decide makes a change of the catalog durable, and returns its command.
+func (s *Server) Decide(p catalog.Plan) (*pb.Command, error) {
+	s.Lock()
+	defer s.Unlock()
+	return s.decide(p)
+}
+
+// ChangeLog is Decide for the plan that creates or updates a log.
+func (s *Server) ChangeLog(name string, _ *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
+	s.Lock()
+	defer s.Unlock()
+	if _, err := s.decide(p); err != nil {
+		return nil, err
+	}
+	return s.set.Get(name)
+}
+
+func (s *Server) decide(p catalog.Plan) (*pb.Command, error) {
+	command, _, err := s.set.Catalog.Plan(p)
+	if command == nil || err != nil {
+		return nil, err
+	}
+	payload, err := catalog.Encode(command)
+	if err != nil {
+		return nil, err
+	}
+	commit := func() error { return s.commit([][]byte{payload}) }
+	if c := catalog.ChangedLog(command); c != nil {
+		return command, s.commitLog(c, commit)
+	} else if c := command.GetDeleteLog(); c != nil {
+		return command, s.commitDeletion(c, commit)
+	}
+	return command, commit()
+}
+
+// commitLog makes the partitions that a log lacks, and then commits its command.
+func (s *Server) commitLog(c *pb.LogCommand, commit func() error) (err error) {
+	if added := int(c.Config.Partitions) - len(s.logs.Of(c.LogId)); added > 0 {
+		err = storage.CheckDescriptors(c.Log, s.set.Partitions()+added, "this server", s.dir.Space.Descriptors())
+	}
+	if err = cmp.Or(s.refusal(), err); err != nil {
+		return err
+	}
+	_, undo, err := s.logs.Open([]*pb.LogCommand{c}, nil, func(c *pb.LogCommand, n, _ int) (_ partition.Managed, err error) {
+		p := s.newLocal(c, n)
+		p.WAL, err = s.dir.CreatePartition(p.Location, c.Config)
+		return p, err
+	})
+	if err == nil {
+		err = commit() // the commit point
+	}
+	if err != nil {
+		undo(catalog.NoSuchLog(c.Log))
+		return err
+	}
+	s.logs.Reconcile(s.set.Catalog.View(), nil, nil)
+	return nil
+}
+
+// commitDeletion commits the command, and then removes the files. A full disk reverses that order.
+func (s *Server) commitDeletion(c *pb.LogCommand, commit func() error) error {
+	err := commit() // the commit point
+	if reason.Of(err) == reason.NoSpace {
+		s.logs.Remove(c.LogId)
+		err = commit()
+	}
+	if reason.Of(err) == reason.UnknownOutcome { // the next Open may delete whatever is appended now
+		logset.CloseAll(s.logs.Of(c.LogId), reason.New(reason.Failed, "log %s may have been deleted: restart the server", c.Log))
+	} else if err == nil {
+		s.logs.Reconcile(s.set.Catalog.View(), []uint64{c.LogId}, nil)
+	}
+	return err
+}
+
+// GroupWriter implements catalog.GroupLog.
+func (s *Server) GroupWriter() (func([][]byte) error, uint64, error) {
+	return s.commit, partition.LocalTerm, s.refusal()
+}
+
+func (s *Server) refusal() error {
+	return cmp.Or(s.closed, storage.Failure(storage.MetaName, s.MetaLog))
+}
+
+// commit makes encoded commands durable with one append, and then applies them.
+func (s *Server) commit(payloads [][]byte) error {
+	first, err := s.write(payloads...)
+	for i := 0; err == nil && i < len(payloads); i++ {
+		_, _, err = s.set.Catalog.Apply(uint64(first)+uint64(i), s.entry(payloads[i]))
+	}
+	return err
+}
+
+func (s *Server) entry(payload []byte) entry.Entry {
+	return entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: partition.LocalTerm, Time: s.time}, Payload: payload}
+}
+
+// write appends encoded commands in one step, and returns the first LSN once they are durable.
+func (s *Server) write(payloads ...[]byte) (wal.LSN, error) {
+	s.time = max(s.time, time.Now().UnixMilli())
+	var batch wal.Batch
+	for _, payload := range payloads {
+		e := s.entry(payload)
+		e.Append(batch.Extend(e.Size())[:0])
+	}
+	lsn, err := s.MetaLog.AppendBatch(&batch)
+	return lsn, storage.Translate(storage.MetaName, err)
+}
+
+// Unlock first replaces the commands by a snapshot, if that is due. So the callers that have shared a
+// sync do not wait for it. An error does no harm: the commands stay until the next snapshot is due.
+func (s *Server) Unlock() {
+	defer s.Mutex.Unlock()
+	if s.closed != nil || !s.set.Catalog.SnapshotDue(math.MaxInt64) {
+		return
+	}
+	state, _ := s.set.Catalog.Snapshot()
+	payload, err := catalog.Encode(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: state}})
+	if err != nil {
+		panic(err) // each string was encoded before, in its command
+	}
+	if lsn, err := s.write(payload); err == nil {
+		s.MetaLog.TruncateFront(lsn)
+	}
+	s.set.Catalog.NoteSnapshot(len(payload))
+}
+
+func (s *Server) Err() error {
+	err := storage.Failure(storage.MetaName, s.MetaLog)
+	for _, p := range s.logs.Published() {
+		err = cmp.Or(err, p.Err())
+	}
+	return err
+}
+
+// Release closes the partitions for a member, and leaves MetaLog open. It returns an error if one of
+// them could not be opened, or if scan is set and one has damage.
+func (s *Server) Release(scan bool) (err error) {
+	for _, p := range s.logs.All() {
+		log, failed := p.Opened()
+		if failed == nil && scan {
+			failed = log.Scan()
+		}
+		err = cmp.Or(err, failed)
+	}
+	return cmp.Or(err, s.logs.Close(storage.ErrStopping))
+}
+
+// Close closes all files. Further calls do nothing.
+func (s *Server) Close() error {
+	s.Lock()
+	defer s.Unlock()
+	if s.closed != nil {
+		return nil
+	}
+	s.closed = storage.ErrStopping
+	return errors.Join(s.logs.Close(s.closed), storage.Translate(storage.MetaName, s.MetaLog.Close()))
+}
+
+// A single server has nothing to do for these calls.
+
+func (*Server) Halt()                         {}
+func (*Server) SnapshotIfDue() error          { return nil }
+func (*Server) Barrier(context.Context) error { return nil }
+func (*Server) Down() <-chan struct{}         { return nil }
+
+// Alone answers the questions about the cluster of a single server, and refuses its changes.
+type Alone struct{ Dir *storage.Dir }
+
+func (a Alone) Self() *pb.Peer                                      { return &pb.Peer{Id: 1, Name: a.ClusterID(), ServerId: a.ClusterID()} }
+func (a Alone) ClusterID() string                                   { return a.Dir.Identity().ServerID }
+func (a Alone) Members() []*pb.Peer                                 { return []*pb.Peer{a.Self()} }
+func (a Alone) LivePeers() []*pb.Peer                               { return a.Members() }
+func (a Alone) InSync() []*pb.Peer                                  { return a.Members() }
+func (Alone) CaughtUp() (once, lately bool)                         { return true, true }
+func (Alone) Describe(_ context.Context, s *pb.Status)              { s.Replication = "none" }
+func (Alone) Resign(context.Context)                                {}
+func (Alone) AddMember(context.Context, *pb.AddMemberRequest) error { return noCluster() }
+func (Alone) SetRole(context.Context, string, pb.Peer_Role) error   { return noCluster() }
+func (Alone) TransferLeadership(context.Context, string) error      { return noCluster() }
+func (Alone) Promote(context.Context, *pb.PromoteRequest) ([]*pb.Loss, error) {
+	return nil, noCluster()
+}
+
+func noCluster() error {
+	return reason.New(reason.Unsupported, "this server is not in a cluster: start it with --peer-listen")
+}

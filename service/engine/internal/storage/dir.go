@@ -1,0 +1,205 @@
+// Package storage is the data directory of a server: its layout, its identity, its free space and
+// its limit on descriptors. No other package of the engine opens a write-ahead log, or sets the
+// options of one. It also gives the errors of files their reasons. Package engine lists the files.
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/internal/descriptors"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// Options are those fields of engine.Options that concern the files.
+type Options struct {
+	Path, Name      string // Name is that of the server, and may be empty
+	Memory, Reserve int64
+	ReservePercent  float64
+	Logger          *slog.Logger
+	Disk            *Disk
+}
+
+// Dir is a data directory, on a disk or in memory. Its methods are safe for concurrent use.
+type Dir struct {
+	store
+	Options
+	Space   *Space
+	Readers Readers
+
+	disk     *Disk // has no fields set in memory
+	identity atomic.Pointer[Identity]
+}
+
+// New changes no file. Call Claim or ReadIdentity next.
+func New(o Options) *Dir {
+	d := &Dir{store: memory{}, Options: o, disk: new(Disk)}
+	if o.Memory <= 0 {
+		d.disk = cmp.Or(o.Disk, osDisk())
+		d.store = d.disk
+	}
+	d.Space = newSpace(o, d.disk)
+	d.identity.Store(new(Identity))
+	return d
+}
+
+func (d *Dir) LogDir(id uint64) string { return filepath.Join(d.Path, LogsDir, fmt.Sprint(id)) }
+
+// LogIDs returns the ids of the logs that have a directory, and the paths of the other files there.
+func (d *Dir) LogIDs() (ids []uint64, others []string, err error) {
+	names, err := d.List(filepath.Join(d.Path, LogsDir))
+	for _, name := range names {
+		if id, err := strconv.ParseUint(name, 10, 64); err == nil && strconv.FormatUint(id, 10) == name {
+			ids = append(ids, id)
+		} else {
+			others = append(others, filepath.Join(d.Path, LogsDir, name))
+		}
+	}
+	return ids, others, err
+}
+
+// RemoveLog removes the files of a deleted log.
+func (d *Dir) RemoveLog(id uint64) {
+	if err := d.Remove(d.LogDir(id)); err != nil {
+		d.Logger.Warn("the files of a deleted log stay until the next start", "error", err)
+	}
+}
+
+// RemoveAtOnce removes a directory on a disk, so that a crash leaves all of it or nothing.
+func (d *Dir) RemoveAtOnce(dir string) error {
+	gone := dir + ".gone"
+	if err := d.Remove(gone); err != nil {
+		return err
+	}
+	if err := d.disk.Files.Rename(dir, gone); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := d.SyncDir(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	return d.Remove(gone)
+}
+
+// WriteFile replaces a file at the top of a directory on a disk, durably. It returns the path.
+func (d *Dir) WriteFile(name string, write func(io.Writer) error) (string, error) {
+	path := filepath.Join(d.Path, name)
+	return path, files.Replace(d.disk.Files, path, 0o640, write)
+}
+
+// store is a disk, or memory.
+type store interface {
+	openLog(dir string, options *wal.Options) (*wal.Log, error)
+	OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error)
+	Manifest(dir string) (compact.Manifest, error)
+	Read(name string) ([]byte, error)
+	Replace(name string, data []byte) error // durably, and in one step
+	List(dir string) ([]string, error)      // a missing directory has no names
+	SyncDir(dir string) error
+	Remove(dir string) error
+}
+
+// Disk is engine.Disk, which describes the fields.
+type Disk struct {
+	Files       files.FS
+	Logs        wal.FS
+	Space       func(dir string) (free, total int64, err error)
+	Descriptors int
+}
+
+func osDisk() *Disk {
+	return &Disk{Files: files.OS(), Space: diskSpace, Descriptors: descriptors.Limit()}
+}
+
+func (d *Disk) openLog(dir string, options *wal.Options) (*wal.Log, error) {
+	options.FS = d.Logs
+	if !options.MustExist && !options.ReadOnly {
+		if err := d.mkdir(dir); err != nil {
+			return nil, err
+		}
+	}
+	return wal.Open(dir, options)
+}
+
+func (d *Disk) OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+	options.Files, options.Logs = d.Files, d.Logs
+	return compact.Open(dir, tail, f, &options)
+}
+
+func (d *Disk) Manifest(dir string) (compact.Manifest, error) {
+	return compact.ReadManifest(d.Files, dir)
+}
+
+func (d *Disk) Read(name string) ([]byte, error) { return d.Files.ReadFile(name) }
+func (d *Disk) SyncDir(dir string) error         { return d.Files.SyncDir(dir) }
+func (d *Disk) Remove(dir string) error          { return d.Files.RemoveAll(dir) }
+
+func (d *Disk) Replace(name string, data []byte) error {
+	return files.Replace(d.Files, name, 0o640, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	})
+}
+
+func (d *Disk) List(dir string) (names []string, err error) {
+	entries, err := d.Files.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names, err
+}
+
+// mkdir makes dir and its parents, durably.
+func (d *Disk) mkdir(dir string) error {
+	if err := d.Files.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	// An earlier process may have made some of these directories, and died before it synced them.
+	for child, parent := dir, filepath.Dir(dir); parent != child; child, parent = parent, filepath.Dir(parent) {
+		if err := d.Files.SyncDir(parent); err != nil {
+			if child == dir && !errors.Is(err, fs.ErrPermission) {
+				return err
+			}
+			break // this directory is not ours
+		}
+	}
+	return nil
+}
+
+// memory keeps each write-ahead log in a file system of its own, which ends with the log. It is
+// never opened again, so it needs no other files.
+type memory struct{}
+
+// memorySegment bounds the memory that a partition holds beyond its records.
+const memorySegment = 4 << 20
+
+func (memory) openLog(_ string, options *wal.Options) (*wal.Log, error) {
+	options.FS = wal.NewMemFS()
+	if options.SegmentSize == 0 {
+		options.SegmentSize = memorySegment
+	}
+	return wal.Open("memory", options)
+}
+
+func (memory) OpenRuns(_ string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+	return compact.Open("", tail, f, &options)
+}
+
+func (memory) Manifest(string) (compact.Manifest, error) { return compact.Manifest{}, fs.ErrNotExist }
+
+func (memory) Read(string) ([]byte, error)   { return nil, fs.ErrNotExist }
+func (memory) Replace(string, []byte) error  { return nil }
+func (memory) List(string) ([]string, error) { return nil, nil }
+func (memory) SyncDir(string) error          { return nil }
+func (memory) Remove(string) error           { return nil }

@@ -1,0 +1,247 @@
+package storage
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"strings"
+
+	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+const (
+	// The versions of the data directory.
+	layout       = 1
+	MemberLayout = 2
+
+	identityFile = "server.json"
+	metaDir      = "meta"
+	LogsDir      = "logs"
+	walDir       = "wal"
+
+	ownerPrefix = "tidemark/1 server "
+	metaSuffix  = " meta"
+)
+
+// Identity is the content of server.json.
+type Identity struct {
+	Format   int    `json:"format"`
+	ServerID string `json:"server_id"`      // random
+	Name     string `json:"name,omitempty"` // see Options.Name
+
+	// Only a member of a cluster has these.
+	ClusterID string       `json:"cluster_id,omitempty"`
+	MemberID  uint64       `json:"member_id,omitempty"`
+	Takeover  *pb.Takeover `json:"takeover,omitempty"`  // the last one that it knows
+	Rejoining bool         `json:"rejoining,omitempty"` // its logs may still have lost entries
+	Unrelated bool         `json:"unrelated,omitempty"` // it has missed a takeover: ignore the forks
+}
+
+var ErrMember = errors.New("belongs to a member of a cluster")
+
+func NeedsCluster(dir string) error {
+	return reason.New(reason.Invalid, "%s %w: start the server with --peer-listen", dir, ErrMember)
+}
+
+// Identity returns the content of server.json, as it was last read or written. Do not change it.
+func (d *Dir) Identity() *Identity { return d.identity.Load() }
+
+// SaveIdentity replaces server.json, durably.
+func (d *Dir) SaveIdentity(id Identity) error {
+	data, _ := json.Marshal(id) // it has only numbers and strings
+	err := d.Replace(filepath.Join(d.Path, identityFile), append(data, '\n'))
+	if err == nil {
+		d.identity.Store(&id)
+	}
+	return err
+}
+
+// CheckName refuses a directory that was used under another name.
+func (d *Dir) CheckName() error {
+	if was := d.Identity().Name; d.Name != "" && was != "" && was != d.Name {
+		return reason.New(reason.Invalid, "%s belongs to the server %q, and this one is %q", d.Path, was, d.Name)
+	}
+	return nil
+}
+
+func MissingIdentity(dir string) error {
+	return reason.New(reason.Corrupt, "%s has logs, but no %s: restore that file from a copy", dir, identityFile)
+}
+
+// ReadIdentity reads server.json. If there is none, the error is fs.ErrNotExist.
+func (d *Dir) ReadIdentity() (id Identity, err error) {
+	path := filepath.Join(d.Path, identityFile)
+	data, err := d.Read(path)
+	if err != nil {
+		return id, err
+	}
+	err = json.Unmarshal(data, &id)
+	switch {
+	case id.Format > MemberLayout:
+		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, MemberLayout)
+	case err != nil:
+		return id, reason.New(reason.Corrupt, "%s: %w; restore it from a copy", path, err)
+	case id.Format < layout || id.ServerID == "" || (id.Format == MemberLayout) != (id.ClusterID != "" && id.MemberID != 0):
+		return id, reason.New(reason.Corrupt, "%s lacks its format or an id; restore it from a copy", path)
+	}
+	d.identity.Store(&id)
+	return id, nil
+}
+
+// Claim opens the meta log, which locks the data directory. It sets up a new directory: first the
+// meta log, and then server.json. So if there is a server.json, a missing meta log is an error.
+func (d *Dir) Claim() (*wal.Log, error) {
+	id, err := d.ReadIdentity()
+	isNew := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case isNew:
+		err = d.CheckUnused()
+	case err == nil && id.Format == MemberLayout:
+		err = NeedsCluster(d.Path)
+	case err == nil:
+		err = d.CheckName()
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	options := d.metaOptions()
+	options.MustExist = !isNew
+	log, err := d.openLog(d.Meta().WALDir, &options)
+	if errors.Is(err, wal.ErrLocked) {
+		return nil, d.inUse(err)
+	} else if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) && !isNew {
+		return nil, reason.New(reason.Corrupt, "%s: %w; run tidemark verify", MetaName, err)
+	} else if err != nil {
+		return nil, Translate(MetaName, err)
+	}
+	if isNew {
+		id, err = d.newIdentity(log)
+	} else {
+		err = d.Meta().CheckOwner(string(log.Meta()))
+	}
+	if err == nil && (isNew || id.Name == "" && d.Name != "") {
+		id.Name = d.Name
+		err = d.SaveIdentity(id)
+	}
+	if err != nil {
+		log.Close()
+		return nil, err
+	}
+	return log, nil
+}
+
+// newIdentity gives a new meta log its server id. If a crash came after that, it keeps the id.
+func (d *Dir) newIdentity(log *wal.Log) (Identity, error) {
+	id := Identity{Format: layout, ServerID: strings.ToLower(rand.Text())}
+	if log.Meta() == nil && log.LastLSN() == 0 {
+		return id, Translate(MetaName, SetOwner(log, ownerPrefix+id.ServerID+metaSuffix))
+	}
+	id.ServerID = strings.TrimSuffix(strings.TrimPrefix(string(log.Meta()), ownerPrefix), metaSuffix)
+	d.identity.Store(new(id))
+	return id, d.Meta().CheckOwner(string(log.Meta()))
+}
+
+// CheckUnused makes sure that a directory without server.json is not someone else's.
+func (d *Dir) CheckUnused() error {
+	names, err := d.List(d.Path)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		switch {
+		case name == metaDir, name == identityFile+files.TempSuffix, name == "lost+found":
+		case strings.HasPrefix(name, "."): // file systems and file managers make these, such as .snapshot
+		case name == LogsDir:
+			return MissingIdentity(d.Path)
+		default:
+			return fmt.Errorf("%s is not a data directory, and not empty: it has %q", d.Path, name)
+		}
+	}
+	return nil
+}
+
+func NotEmpty(dir string) error {
+	return reason.New(reason.Invalid, "%s has the logs of a single server: found a cluster on them with --bootstrap, "+
+		"or join one with an empty directory", dir)
+}
+
+// Location says where a partition or the meta log is.
+type Location struct {
+	Name   string // for people: "log orders", or "log orders, partition 1"
+	Dir    string
+	WALDir string // the directory of its write-ahead log
+	Owner  string // in the meta of that log, and in its checkpoint
+}
+
+func (d *Dir) Locate(log *pb.LogCommand, partition int) Location {
+	p := Location{
+		Name:  "log " + log.Log,
+		Dir:   filepath.Join(d.LogDir(log.LogId), fmt.Sprint(partition)),
+		Owner: fmt.Sprintf("%s%s log %d partition %d", ownerPrefix, d.Identity().ServerID, log.LogId, partition),
+	}
+	if p.WALDir = filepath.Join(p.Dir, walDir); partition > 0 {
+		p.Name += fmt.Sprint(", partition ", partition)
+	}
+	return p
+}
+
+func (d *Dir) Meta() Location {
+	dir := filepath.Join(d.Path, metaDir)
+	return Location{MetaName, dir, dir, ownerPrefix + d.Identity().ServerID + metaSuffix}
+}
+
+func (p Location) CheckpointFile() string { return filepath.Join(p.Dir, "checkpoint") }
+func (p Location) RunsDir() string        { return filepath.Join(p.Dir, "runs") }
+
+// CheckOwner returns an error unless the write-ahead log at p names the right owner.
+func (p Location) CheckOwner(got string) error {
+	if got != p.Owner {
+		return reason.New(reason.Corrupt, "%s belongs to %.100q, want %q: put the right directory in its place", p.WALDir, got, p.Owner)
+	}
+	return nil
+}
+
+// WithRuns is a suffix of the owner in the meta of a write-ahead log. It says that compaction may
+// have truncated that log. Without it, lost runs would look like a trim.
+const WithRuns = " with runs"
+
+// CheckNoRuns checks the manifest beside a write-ahead log that is not marked WithRuns. A crash in
+// BeginRuns leaves an empty manifest.
+func (p Location) CheckNoRuns(m compact.Manifest, err error) error {
+	if err == nil && m.End > 0 {
+		return reason.New(reason.Corrupt, "%s: %s is an older copy than %s; restore both from one copy", p.Name, p.WALDir, p.RunsDir())
+	} else if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return Translate(p.Name, err)
+}
+
+// NoEntries is the error for a write-ahead log that a tool has emptied. A trim keeps the last entry.
+func (p Location) NoEntries() error {
+	return reason.New(reason.Corrupt, "%s: %s has lost all entries, and with them its offsets; restore it, or delete the log", p.Name, p.WALDir)
+}
+
+// Decode decodes an entry of a partition.
+func (p Location) Decode(lsn wal.LSN, data []byte) (entry.Entry, error) {
+	e, err := entry.Decode(data)
+	if err != nil {
+		return e, p.Damaged(lsn, err)
+	}
+	return e, nil
+}
+
+// Damaged returns the error for an entry that has the right checksum and the wrong content.
+func (p Location) Damaged(lsn wal.LSN, cause error) error {
+	e := reason.New(ReasonOf(cause), "%s: LSN %d in %s: %w", p.Name, lsn, p.WALDir, cause)
+	e.Info.Lsn, e.Info.Path = uint64(lsn), reason.Text(p.WALDir)
+	return e
+}

@@ -1,0 +1,192 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/tidemark/tidemark/adapter/etcdraft"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+)
+
+const (
+	MetaName    = "the meta log"
+	metaSegment = 128 << 10 // bytes
+
+	// MaxMetaRecord has room for the largest snapshot: 20 MiB of groups, 10.6 MiB of named
+	// producers and freed ids, and less than 1 MiB of logs.
+	MaxMetaRecord = 32 << 20 // bytes
+)
+
+func (d *Dir) metaOptions() wal.Options {
+	// With a segment ready, DeleteLog finds room when the disk fills up later.
+	return wal.Options{SegmentSize: metaSegment, MaxRecordSize: MaxMetaRecord, KeepReady: true, Logger: d.Logger, Name: MetaName}
+}
+
+func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
+	g, _ := d.Space.Gauge()
+	return wal.Options{SegmentSize: int64(config.GetSegmentBytes()), Headroom: g.Reserve, Logger: d.Logger, Name: at.Name}
+}
+
+// CreatePartition makes the write-ahead log of a partition that the meta log of a single server
+// does not have yet. It uses an empty one that a crash has left.
+func (d *Dir) CreatePartition(at Location, config *pb.LogConfig) (*wal.Log, error) {
+	if err := d.Space.Take(at.Name, NewPartitionSize, config); err != nil {
+		return nil, err
+	}
+	log, err := d.openLog(at.WALDir, new(d.partitionOptions(at, config)))
+	if err != nil {
+		return nil, Translate(at.Name, err)
+	}
+	if log.LastLSN() > 0 {
+		err = UnknownRecords(at.Dir)
+	} else {
+		err = SetOwner(log, at.Owner)
+	}
+	if err != nil {
+		log.Close()
+		return nil, Translate(at.Name, err)
+	}
+	return log, nil
+}
+
+// OpenPartition opens the write-ahead log of a single server's partition. It must reach to expect.
+func (d *Dir) OpenPartition(at Location, config *pb.LogConfig, expect wal.LSN) (*wal.Log, error) {
+	options := d.partitionOptions(at, config)
+	options.MustExist, options.ExpectLSN = true, expect
+	log, err := d.openLog(at.WALDir, &options)
+	if errors.Is(err, fs.ErrNotExist) {
+		err = reason.New(reason.Corrupt, "%s: its files are missing: %w; restore them, or delete the log", at.Name, err)
+	} else if errors.Is(err, wal.ErrCorrupt) {
+		err = fmt.Errorf("%w; run tidemark verify", err)
+	}
+	return log, Translate(at.Name, err)
+}
+
+// ReadLog opens a write-ahead log for reading. It takes no lock.
+func (d *Dir) ReadLog(dir string) (*wal.Log, error) {
+	return d.openLog(dir, &wal.Options{ReadOnly: true})
+}
+
+// HasRecords reports whether a partition of a log has an entry.
+func (d *Dir) HasRecords(id uint64) bool {
+	partitions, _ := d.List(d.LogDir(id)) // CreatePartition looks again, and reports errors
+	for _, name := range partitions {
+		if log, err := d.ReadLog(filepath.Join(d.LogDir(id), name, walDir)); err == nil {
+			last := log.LastLSN()
+			if log.Close(); last > 0 {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// GroupOptions describe the files of a raft group.
+type GroupOptions struct {
+	At        Location
+	Config    *pb.LogConfig // of a partition
+	MustExist bool
+	ExpectLSN wal.LSN
+	Adopt     func(*wal.Log) (etcdraft.Adoption, error) // for the log of a single server
+}
+
+// OpenGroup opens the write-ahead log of a raft group, and checks its owner. Group 0 is the meta log.
+func (d *Dir) OpenGroup(loop *raft.Loop, c raft.Config, o GroupOptions) (*raft.Group, error) {
+	options := etcdraft.Options{Log: d.metaOptions(), Adopt: o.Adopt}
+	if c.ID != 0 {
+		options.Log = d.partitionOptions(o.At, o.Config)
+	}
+	options.Log.FS, options.Log.MustExist, options.Log.ExpectLSN = d.disk.Logs, o.MustExist, o.ExpectLSN
+	if c.Ballast = &d.Space.Ballast; d.disk.Logs != nil {
+		options.Files = d.disk.Files
+	}
+	if !o.MustExist {
+		if err := d.disk.mkdir(o.At.WALDir); err != nil {
+			return nil, Translate(c.Name, err)
+		}
+	}
+	g, err := loop.Open(c, o.At.WALDir, options)
+	switch {
+	case errors.Is(err, wal.ErrLocked):
+		return nil, d.inUse(err)
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, etcdraft.ErrForeign):
+		return nil, reason.New(reason.Corrupt, "%s: its files are missing: %w", c.Name, err)
+	case err != nil:
+		return nil, Translate(c.Name, err)
+	}
+	if have := g.State().Owner; have != o.At.Owner+WithRuns && (have != "" || o.MustExist) {
+		if err := o.At.CheckOwner(have); err != nil {
+			g.Close()
+			return nil, err
+		}
+	}
+	return g, nil
+}
+
+func (d *Dir) inUse(err error) error {
+	return reason.New(reason.Failed, "another server is using %s: %w", d.Path, err)
+}
+
+func UnknownRecords(dir string) error {
+	return reason.New(reason.Corrupt, "%s is not in the meta log, which may be an older copy: restore the meta log, or move that directory away", dir)
+}
+
+func SetOwner(log *wal.Log, owner string) error {
+	var b wal.Batch
+	b.SetMeta([]byte(owner))
+	_, err := log.AppendBatch(&b)
+	return err
+}
+
+const maxIdleReaders = 16 // of all partitions together; each keeps about 1 MiB
+
+// Readers are the readers that cursors have used last. A consumer that catches up begins a cursor for
+// each request, and a new reader would allocate its buffer each time.
+type Readers struct {
+	mu   sync.Mutex
+	idle []Reader // oldest first
+}
+
+type Reader struct {
+	*wal.Reader
+	log *wal.Log
+}
+
+// Take returns a reader of log at lsn.
+func (rs *Readers) Take(log *wal.Log, lsn wal.LSN) (Reader, error) {
+	rs.mu.Lock()
+	for i, r := range slices.Backward(rs.idle) {
+		if r.log == log {
+			rs.idle = slices.Delete(rs.idle, i, i+1)
+			rs.mu.Unlock()
+			return r, r.Seek(lsn)
+		}
+	}
+	rs.mu.Unlock()
+	r, err := log.NewReader(lsn)
+	return Reader{r, log}, err
+}
+
+// Put returns a reader for reuse.
+func (rs *Readers) Put(r Reader) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if len(rs.idle) == maxIdleReaders {
+		rs.idle = slices.Delete(rs.idle, 0, 1)
+	}
+	rs.idle = append(rs.idle, r)
+}
+
+// Forget drops the readers of a closed log. For a log in memory, they would keep all its records from being freed.
+func (rs *Readers) Forget(log *wal.Log) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.idle = slices.DeleteFunc(rs.idle, func(r Reader) bool { return r.log == log })
+}
