@@ -56,6 +56,18 @@ check_new_lines() (
 	return $status
 )
 
+# check_workspace DIR fails if go.work selects another version of a dependency than go.mod requires.
+# The checkout would then test and release other code than go install builds.
+check_workspace() {
+	local required paths raised
+	required=$(grep -oE '\S+ v[0-9]\S*' "$1/go.mod" | grep -v "^$module" | sort)
+	mapfile -t paths < <(cut -d' ' -f1 <<<"$required")
+	raised=$(go list -C "$1" -m "${paths[@]}" | sort | comm -13 <(echo "$required") -)
+	[ -z "$raised" ] || fail "another module of $1/go.work raises versions that $1/go.mod requires, to
+$raised
+Require the same versions in both modules."
+}
+
 # check_core_dependencies builds the core for each platform, and vets it in turn. It fails if go.mod has other
 # direct requirements than the three, or if the core links another module than xxhash and x/sys.
 check_core_dependencies() {

@@ -144,17 +144,3 @@ func TestHTTPReadsAndTailsPassGaps(t *testing.T) {
 	require.Equal(t, "200 id: 9\ndata: "+last+"\n\nid: 12\n\nevent: end\ndata: {}\n",
 		r.curl("GET /v1/logs/default/tail?stop_at=13", "", "Last-Event-ID: 4"))
 }
-
-func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
-	r := startGapped(t)
-	tab := pageOpen(t, r.URL)
-	tab.wait(".value", "2", "4", "9", "13")
-	tab.wait(".gap")
-
-	// A tail that has lost its place starts again near the end.
-	tab.waitFor(`tail.paused = true, tail.connect(), tail.lastID = undefined, true`)
-	pageAppend(t, r.Server, server.DefaultLog, 0, slices.Repeat([]*pb.Record{{Key: []byte("e")}}, 57)...)
-	tab.waitFor(`tail.paused = false, tail.connect(), true`)
-	tab.wait(".gap", "7 not shown")
-	tab.requireQuiet()
-}

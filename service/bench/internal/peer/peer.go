@@ -1,5 +1,5 @@
 // Package peer builds servers and runs each in a process of its own. It needs the go command, a
-// working directory in this module, and Linux. On other systems [Start] returns an error.
+// working directory in or below service, and Linux. On other systems [Start] returns an error.
 package peer
 
 import (

@@ -1,0 +1,43 @@
+module github.com/tidemark/tidemark/service/server/browser
+
+go 1.26.0
+
+replace (
+	github.com/tidemark/tidemark => ../../..
+	github.com/tidemark/tidemark/adapter/etcdraft => ../../../adapter/etcdraft
+	github.com/tidemark/tidemark/adapter/prometheus => ../../../adapter/prometheus
+	github.com/tidemark/tidemark/service => ../..
+)
+
+require (
+	github.com/chromedp/cdproto v0.160.1
+	github.com/chromedp/chromedp v0.24.0
+	github.com/tidemark/tidemark v0.0.0
+	github.com/tidemark/tidemark/service v0.0.0
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	connectrpc.com/connect/v2 v2.0.2 // indirect
+	connectrpc.com/grpcreflect/v2 v2.0.0 // indirect
+	github.com/beorn7/perks v1.0.1 // indirect
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	github.com/go-json-experiment/json v0.0.0-20260213210345-44df1a37e875 // indirect
+	github.com/klauspost/compress v1.20.5 // indirect
+	github.com/munnerz/goautoneg v0.0.0-20191010083416-a7dc8b61c822 // indirect
+	github.com/pierrec/lz4/v4 v4.1.34 // indirect
+	github.com/prometheus/client_golang v1.25.0 // indirect
+	github.com/prometheus/client_model v0.6.3 // indirect
+	github.com/prometheus/common v0.72.0 // indirect
+	github.com/prometheus/procfs v0.22.0 // indirect
+	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0 // indirect
+	github.com/tidemark/tidemark/adapter/prometheus v0.0.0 // indirect
+	github.com/twmb/franz-go v1.22.3 // indirect
+	github.com/twmb/franz-go/pkg/kmsg v1.15.1 // indirect
+	go.etcd.io/raft/v3 v3.7.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/sync v0.25.0 // indirect
+	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/time v0.16.0 // indirect
+	google.golang.org/protobuf v1.36.12 // indirect
+)
