@@ -21,9 +21,12 @@ const (
 // core lists the packages that every test file may import, and package fuzz.
 const core = "internal/view wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
 
+// A row is a package, with the packages that it may import.
+type row struct{ pkg, imports string }
+
 // diagram lists each package with the packages of this module that it may import. Each of these has
 // its own row further down, so there is no cycle.
-var diagram = []struct{ pkg, imports string }{
+var diagram = []row{
 	{".", "wal"},
 	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/streams recovery segment internal/streamop internal/human internal/vfs"},
 	{"cmd/walctl/internal/picture", ""},
@@ -110,10 +113,12 @@ func TestModuleKeepsItsShape(t *testing.T) {
 }
 
 func TestArrowsOfTheDiagramPointDown(t *testing.T) {
-	for i, row := range diagram {
-		for _, imported := range strings.Fields(row.imports) {
-			at := slices.IndexFunc(diagram, func(r struct{ pkg, imports string }) bool { return r.pkg == imported })
-			require.Greater(t, at, i, "%s -> %s", row.pkg, imported)
+	for _, rows := range [][]row{diagram, serviceDiagram} {
+		for i, from := range rows {
+			for _, imported := range strings.Fields(from.imports) {
+				at := slices.IndexFunc(rows, func(r row) bool { return r.pkg == imported })
+				require.True(t, at > i || imported[0] == '/', "%s -> %s", from.pkg, imported)
+			}
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (c *checker) line(pos token.Pos) int {
 // checkPackage wants a row in diagram, a meaningful name and a package comment.
 func (c *checker) checkPackage(dir string, sources []*source) {
 	report := func(text string) { c.found = append(c.found, violation{dir, 0, text}) }
-	if _, ok := importsOf(dir); !ok {
+	if _, ok := importsOf(diagram, dir); !ok {
 		report("add a row for this package to diagram, in internal/arch/arch_test.go")
 	}
 	for _, part := range strings.Split(dir, "/") {
@@ -145,9 +145,9 @@ func documented(src *source) bool {
 	return !src.test && doc != "" && (name == "main" || strings.HasPrefix(doc, "Package "+name+" "))
 }
 
-// importsOf returns the packages that pkg may import by diagram. ok is false if pkg has no row.
-func importsOf(pkg string) (imports []string, ok bool) {
-	for _, row := range diagram {
+// importsOf returns the packages that pkg may import. ok is false if pkg has no row.
+func importsOf(rows []row, pkg string) (imports []string, ok bool) {
+	for _, row := range rows {
 		if row.pkg == pkg {
 			return strings.Fields(row.imports), true
 		}
@@ -179,7 +179,7 @@ func importPath(spec *ast.ImportSpec) string {
 
 // checkOurs checks an import from this module against diagram.
 func (c *checker) checkOurs(src *source, spec *ast.ImportSpec, imported string) {
-	allowed, _ := importsOf(src.pkg)
+	allowed, _ := importsOf(diagram, src.pkg)
 	if src.test {
 		allowed = append(strings.Fields(core), append(allowed, src.pkg)...)
 	}

@@ -1,6 +1,7 @@
 package arch
 
 import (
+	"go/build"
 	"os"
 	"regexp"
 	"strings"
@@ -29,5 +30,27 @@ func TestPictureShowsTheDiagram(t *testing.T) {
 	}
 	for _, pkg := range append(imports["wal"], "wal", "index") {
 		require.True(t, shown[pkg], pkg)
+	}
+}
+
+// TestPictureOfTheRepositoryShowsImports compares docs/architecture.d2 with the code. Each arrow must
+// be an import, and each package of the engine must be in the picture.
+func TestPictureOfTheRepositoryShowsImports(t *testing.T) {
+	text, err := os.ReadFile("../../docs/architecture.d2")
+	require.NoError(t, err)
+	directory := strings.NewReplacer(".", "/", "_", "/", "engine.face", "engine").Replace
+	arrows := regexp.MustCompile(`(?m)^([\w.]+) -> ([\w.]+)$`).FindAllStringSubmatch(string(text), -1)
+	require.NotEmpty(t, arrows)
+	var shown []string
+	for _, m := range arrows {
+		from, err := build.ImportDir("../../"+directory(m[1]), 0)
+		require.NoError(t, err, m[0])
+		require.Contains(t, from.Imports, module+"/"+directory(m[2]), m[0])
+		shown = append(shown, directory(m[2]))
+	}
+	for _, row := range serviceDiagram {
+		if strings.HasPrefix(row.pkg, "engine") {
+			require.Contains(t, shown, "service/"+row.pkg)
+		}
 	}
 }

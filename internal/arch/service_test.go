@@ -1,0 +1,190 @@
+package arch
+
+import (
+	"fmt"
+	"go/ast"
+	"go/token"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Limits for the files of the service's engine, other than tests. They do not hold for engine/raft.
+const (
+	maxFaceLines    = 1200
+	maxPackageLines = 2200
+	maxMethods      = 50
+)
+
+// serviceDiagram is diagram for the module in service. It does not restrict test files. A name with
+// a leading slash is an internal package of the core. Only a command may import one: a user's build
+// may pair a library with a newer core.
+var serviceDiagram = []row{
+	{".", ""},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/plain /internal/human " + messages},
+	{"faults", "client engine internal/check " + messages},
+	{"examples/grpc", messages},
+	{"examples/orders", "client " + messages},
+	{"internal/servertest", "cluster server engine auth " + messages},
+	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
+	{"server", "internal/kafka internal/group engine internal/budget auth internal/descriptors internal/plain gen/commitlog/v1/commitlogv1connect " + messages},
+	{"internal/kafka", "internal/group engine internal/budget auth internal/plain " + messages},
+	{"internal/group", "engine " + messages},
+	{"cluster", "engine auth " + messages},
+
+	{"engine", ofEngine("member single replica inspect logset peers partition catalog storage") + "engine/raft " + messages},
+	{"engine/internal/member", ofEngine("single replica logset peers partition catalog storage") + "engine/raft internal/gate " + messages},
+	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate " + messages},
+	{"engine/internal/replica", ofEngine("peers partition catalog storage") + "engine/raft compact internal/gate internal/plain " + messages},
+	{"engine/internal/inspect", ofEngine("partition catalog storage") + "compact " + messages},
+	{"engine/internal/logset", ofEngine("partition catalog storage") + messages},
+	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft " + messages},
+	{"engine/internal/partition", ofEngine("catalog storage") + "compact internal/gate " + messages},
+	{"engine/internal/catalog", messages},
+	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate " + messages},
+	{"engine/raft", "internal/gather " + messages},
+
+	{"compact", "internal/gate"},
+	{"internal/budget", "auth reason"},
+	{"auth/devcert", ""},
+	{"auth", "reason"},
+	{"internal/plain", messages},
+	{"internal/check", ""},
+	{"internal/descriptors", ""},
+	{"internal/gate", ""},
+	{"internal/gather", ""},
+	{"internal/access", ""},   // for tests
+	{"internal/kill", ""},     // for tests
+	{"internal/manual", ""},   // for tests
+	{"internal/pressure", ""}, // for tests
+	{"gen/commitlog/v1/commitlogv1connect", "gen/commitlog/v1"},
+	{"entry", "reason gen/commitlog/v1"},
+	{"reason", "gen/commitlog/v1"},
+	{"gen/commitlog/v1", ""},
+}
+
+// messages are the packages with the records, the errors and the protocol.
+const messages = "entry reason gen/commitlog/v1"
+
+func ofEngine(names string) (packages string) {
+	for name := range strings.FieldsSeq(names) {
+		packages += "engine/internal/" + name + " "
+	}
+	return packages
+}
+
+func TestServiceKeepsItsShape(t *testing.T) {
+	for _, broken := range checkService(t, os.DirFS("../../service")) {
+		t.Error(broken)
+	}
+}
+
+func TestBrokenRulesOfTheServiceAreFound(t *testing.T) {
+	imports := func(pkg string) string { return fmt.Sprintf("import _ %q\n", module+"/"+pkg) }
+	opens := fmt.Sprintf("import log %q\nvar _, _ = log.Open(``, &log.Options{})\n", module+"/wal")
+	methods := func(n int) string { return strings.Repeat("func (*T[P]) m() {}\n", n) }
+	for _, c := range []struct{ pkg, text, want string }{
+		{"engine/internal/partition", imports("service/engine/internal/storage"), ""},
+		{"engine/internal/partition", imports("service/engine/internal/logset"), "may not import engine/internal/logset"},
+		{"engine/internal/single", imports("service/engine/raft"), "may not import engine/raft"},
+		{"server", imports("service/cluster"), "may not import cluster"},
+		{"engine", imports("internal/vfs"), "may not import /internal/vfs"},
+		{"engine/internal/journal", "", "add a row"},
+		{"engine/internal/storage", opens, ""},
+		{"engine/internal/single", opens, "wal.Open belongs in package storage"},
+		{"engine/internal/single", opens, "wal.Options belongs in package storage"},
+		{"engine", methods(maxMethods), ""},
+		{"engine", methods(maxMethods + 1), "T has 51 methods"},
+		{"engine", strings.Repeat("\n", maxFaceLines), "more than 1200"},
+		{"engine/internal/peers", strings.Repeat("\n", maxPackageLines), "more than 2200"},
+	} {
+		found := checkService(t, fstest.MapFS{c.pkg + "/a.go": {Data: []byte("package a\n" + c.text)}})
+		if c.want == "" {
+			require.Empty(t, found, c.pkg)
+		} else {
+			require.Contains(t, fmt.Sprint(found), c.want)
+		}
+	}
+}
+
+func checkService(t *testing.T, tree fs.FS) []violation {
+	c := &checker{files: token.NewFileSet()}
+	packages, err := c.load(tree)
+	require.NoError(t, err)
+	for dir, sources := range packages {
+		sources = slices.DeleteFunc(sources, func(src *source) bool { return src.test })
+		allowed, ok := importsOf(serviceDiagram, dir)
+		if !ok {
+			c.found = append(c.found, violation{dir, 0, "add a row for this package to serviceDiagram, in internal/arch/service_test.go"})
+		}
+		for _, src := range sources {
+			c.checkServiceImports(src, allowed)
+			if strings.HasPrefix(dir, "engine") && dir != "engine/internal/storage" {
+				c.checkOpensNoLog(src)
+			}
+		}
+		if dir == "engine" {
+			c.checkPackageSize(dir, sources, maxFaceLines)
+		} else if path.Dir(dir) == "engine/internal" {
+			c.checkPackageSize(dir, sources, maxPackageLines)
+		}
+	}
+	return c.found
+}
+
+func (c *checker) checkServiceImports(src *source, allowed []string) {
+	for _, spec := range src.ast.Imports {
+		imported, ours := strings.CutPrefix(importPath(spec), module)
+		imported, ofService := strings.CutPrefix(imported, "/service/")
+		if ours && (ofService || strings.Contains(imported, "/internal/")) && !slices.Contains(allowed, imported) {
+			c.report(src, spec, "%s may not import %s", src.pkg, imported)
+		}
+	}
+}
+
+func (c *checker) checkOpensNoLog(src *source) {
+	wal := nameOf(src.ast, module+"/wal")
+	for node := range ast.Preorder(src.ast) {
+		if s, ok := node.(*ast.SelectorExpr); ok && (s.Sel.Name == "Open" || s.Sel.Name == "Options") {
+			if pkg, ok := s.X.(*ast.Ident); ok && pkg.Name == wal {
+				c.report(src, s, "wal.%s belongs in package storage", s.Sel.Name)
+			}
+		}
+	}
+}
+
+// checkPackageSize limits the lines of a package, and the methods that each of its types declares.
+func (c *checker) checkPackageSize(dir string, sources []*source, maxLines int) {
+	lines, methods := 0, map[string]int{}
+	for _, src := range sources {
+		lines += src.lines
+		for _, decl := range src.ast.Decls {
+			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
+				methods[firstName(f.Recv.List[0].Type)]++
+			}
+		}
+	}
+	if lines > maxLines {
+		c.found = append(c.found, violation{dir, 0, fmt.Sprintf("the package has %d lines, more than %d", lines, maxLines)})
+	}
+	for name, n := range methods {
+		if n > maxMethods {
+			c.found = append(c.found, violation{dir, 0, fmt.Sprintf("%s has %d methods, more than %d", name, n, maxMethods)})
+		}
+	}
+}
+
+func firstName(receiver ast.Expr) string {
+	for node := range ast.Preorder(receiver) {
+		if name, ok := node.(*ast.Ident); ok {
+			return name.Name
+		}
+	}
+	return ""
+}
