@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	rpc "connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connecthttp"
@@ -24,11 +25,12 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// balancer gives TCP connections to its targets in turn.
+// balancer gives TCP connections to its targets in turn. net/http may dial a spare one, and close it
+// at once. So a test knows the target of the first connection only.
 type balancer struct {
 	net.Listener
-	url          string
-	opened, open atomic.Int32
+	url  string
+	open atomic.Int32
 }
 
 func newBalancer(t *testing.T) *balancer {
@@ -38,12 +40,12 @@ func newBalancer(t *testing.T) *balancer {
 }
 
 func (b *balancer) serve(targets ...string) {
-	for {
+	for turn := 0; ; turn++ {
 		in, err := b.Accept()
 		if err != nil {
 			return
 		}
-		out, err := net.Dial("tcp", targets[int(b.opened.Add(1)-1)%len(targets)])
+		out, err := net.Dial("tcp", targets[turn%len(targets)])
 		if err != nil {
 			in.Close()
 			continue
@@ -119,26 +121,29 @@ func TestBehindABalancerEachLeaderGetsOneConnection(t *testing.T) {
 
 func TestANewConnectionDoesNotEndTheCallsOnTheOldOne(t *testing.T) {
 	b, running, finish := newBalancer(t), make(chan struct{}), make(chan struct{})
-	var calls atomic.Int32
+	var calls atomic.Int32 // to member 1
 	balanceTrimmers(t, b, func(member, partition uint32) *reason.Error {
+		if member != 1 {
+			return b.refuseUnless(member, 1)
+		}
 		switch calls.Add(1) {
-		case 3: // The first two calls have found member 1.
+		case 2:
 			close(running)
 			<-finish
-			return nil
-		case 4: // This refusal makes the client replace the connection of call 3.
+		case 3: // This refusal makes the client replace the connection of call 2.
 			return b.refuseUnless(0, 1)
 		}
-		return b.refuseUnless(member, 1)
+		return nil
 	})
 	log, slow := connect(t, b.url, nil).Log("l"), make(chan error)
 	require.NoError(t, errorOf(log.Trim(t.Context(), 0)))
 	go func() { slow <- errorOf(log.Trim(t.Context(), 0)) }()
 	<-running
 	assert.NoError(t, errorOf(log.Trim(t.Context(), 0)))
-	assert.EqualValues(t, 5, b.opened.Load())
+	assert.Eventually(t, func() bool { return b.open.Load() == 3 }, 10*time.Second, time.Millisecond, "the first, the old and the new")
 	close(finish)
 	require.NoError(t, <-slow)
+	require.EqualValues(t, 4, calls.Load(), "call 2 was not repeated")
 	await(t, func() bool { return b.open.Load() == 2 })
 }
 
