@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
 	"strings"
@@ -13,9 +14,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -75,6 +78,42 @@ func TestFollowShowsWhatTheLogDoes(t *testing.T) {
 		require.Equal(t, exitInterrupted, stop())
 		require.Equal(t, "walctl: interrupted\n", said())
 	})
+}
+
+// A reader lists the files, and then reads them one by one. If the writer cuts the log in between, the
+// reader may miss one dropped segment, and still find the next.
+func TestFollowTakesNoTruncationForDamage(t *testing.T) {
+	for _, gone := range []uint64{1, 2} {
+		fsys := threeSegments(t)
+		synctest.Test(t, func(t *testing.T) {
+			l := open(t, vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				if (c.Op == vfs.Remove || c.Op == vfs.Rename) && c.Name == segment.Path(dir, 3) {
+					return 0, fs.ErrPermission // it stays
+				}
+				return do(int(c.Size))
+			}))
+			last := wal.LSN(2 * (gone - 1))
+			cut := sync.OnceFunc(func() {
+				assert.NoError(t, l.TruncateBack(last))
+				synctest.Wait()
+			})
+			out, stop := following(vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				if c.Name == segment.Path(dir, gone) {
+					cut()
+				}
+				return do(int(c.Size))
+			}), "dump -follow -from 1 -json log")
+			defer stop()
+			defer l.Close()
+			time.Sleep(3 * followEvery)
+			appendAll(t, l, "instead")
+			time.Sleep(3 * followEvery)
+			f := follower{records: map[wal.LSN]string{}}
+			f.read(t, out.String())
+			require.Len(t, f.records, int(last+1))
+			require.Equal(t, "instead", f.records[last+1])
+		})
+	}
 }
 
 // follower is a program that keeps a copy of the log from the output of dump -follow -json.

@@ -64,14 +64,19 @@ func (t *tool) look(dir string) (*survey, error) {
 	return s, err
 }
 
-// readFiles is look without a plan. It reads the beginning of each file, and FRONT.
+// readFiles is look without a plan. It reads the beginning of each file, and FRONT. A writer may drop
+// or begin segments meanwhile, which looks like a gap. So a gap counts only if two surveys in a row have it.
 func (t *tool) readFiles(dir string) (*survey, error) {
-	for oldest := uint64(0); ; {
+	for before := []uint64(nil); ; {
 		s, err := t.readFilesOnce(dir)
-		if err != nil || s.frontErr != nil || len(s.live()) > 0 || s.front.Oldest == oldest {
+		if err != nil || s.frontErr != nil {
 			return s, err
 		}
-		oldest = s.front.Oldest // a writer may have replaced all segments before FRONT was read
+		gaps := s.lacking()
+		if len(gaps) == 0 || slices.Equal(gaps, before) {
+			return s, nil
+		}
+		before = gaps
 	}
 }
 
@@ -151,6 +156,23 @@ func (s *survey) live() (list []*segmentFile) {
 		list = list[:len(list)-1]
 	}
 	return list
+}
+
+// lacking returns the ids of the segments that the log needs, and that are missing or have no valid opening.
+func (s *survey) lacking() (ids []uint64) {
+	live := s.live()
+	if len(live) == 0 {
+		return []uint64{s.front.Oldest}
+	}
+	for i, p := range live {
+		switch prev := p.First.Prev.ID; {
+		case !p.begun():
+			ids = append(ids, p.id)
+		case prev >= max(s.front.Oldest, 1) && (i == 0 || live[i-1].id != prev):
+			ids = append(ids, prev)
+		}
+	}
+	return ids
 }
 
 // size returns the bytes of the files of the log.
