@@ -335,3 +335,24 @@ func TestForceSaysThatACopyMayLackAKey(t *testing.T) {
 		require.Equal(t, [2]uint64{0, 7}, [2]uint64{losses[0].FirstDoubtful, losses[0].FirstLost})
 	})
 }
+
+// The runs keep their start when the log is cut. It would hide the records of the new leader.
+func TestTrimAfterTheForkIsLostInACompactedLogToo(t *testing.T) {
+	withCompactingFleet(t, func(f *fleet, a, c *node) {
+		a.set("x y w")
+		f.settle()
+		a.compactTo("0x 1y 2w")
+		require.NoError(t, c.stop())
+		a.put(batchAt(3, 2), Conditions{}) // a trim inside of it drops no entry
+		a.trim(4)
+		a.isolate()
+		f.nodes[1].isolate()
+		c.options.Cluster.Manual = true
+		c.start()
+		require.EqualValues(t, 3, c.force())
+		c.set("z v")
+		a.connect()
+		f.nodes[1].connect()
+		f.agree("0x 1y 2w 3z 4v")
+	})
+}

@@ -145,7 +145,7 @@ func seatsAfter(t *pb.Takeover, group uint64) *pb.Seats {
 }
 
 // Rewind saves the records of a partition that the new leader lacks, and cuts them off. If a
-// snapshot or a compaction has used them, it removes the partition instead, and the leader sends all of it.
+// snapshot or the runs may depend on them, it removes the partition instead, and the leader sends all of it.
 func (h *Host) Rewind(c *pb.LogCommand, n int, id *storage.Identity) error {
 	p, err := h.OpenReplica(c, n, 0)
 	if err != nil {
@@ -191,7 +191,8 @@ func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
 
 func (p *Replica) mayCutAt(index uint64) bool {
 	snapshot, err := p.Group.Storage().Snapshot()
-	if err != nil || index == 0 || p.seen() > index {
+	trimmed := p.Manifest().Start > 0 && uint64(p.WAL.LastLSN()) > index // a lost entry may have set the start of the runs
+	if err != nil || index == 0 || p.seen() > index || trimmed {
 		return false
 	} else if snapshot.GetMetadata().GetIndex() == 0 {
 		return true
