@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -31,5 +32,25 @@ func BenchmarkHTTPAppend(b *testing.B) {
 			b.Fatal(answer, err)
 		}
 		io.Copy(io.Discard, answer.Body)
+	}
+}
+
+// BenchmarkScrape asks for the default metrics of 10,000 partitions, with gzip as Prometheus does.
+func BenchmarkScrape(b *testing.B) {
+	s := servertest.Start(b, servertest.Options{Engine: engine.Options{Memory: 1 << 30}})
+	_, err := s.Engine.UpdateLog("default", &pb.LogConfig{Partitions: 10_000})
+	require.NoError(b, err)
+	request, err := http.NewRequest("GET", s.URL+"/metrics", nil)
+	require.NoError(b, err)
+	request.Header.Set("Accept-Encoding", "gzip")
+	request.Close = true
+	b.ReportAllocs()
+	for b.Loop() {
+		answer, err := http.DefaultTransport.RoundTrip(request)
+		if err != nil || answer.StatusCode != http.StatusOK {
+			b.Fatal(answer, err)
+		}
+		io.Copy(io.Discard, answer.Body)
+		answer.Body.Close()
 	}
 }

@@ -31,7 +31,7 @@ func (d MetricsDetail) labels(log string, n int) (string, string) {
 	return log, strconv.Itoa(n)
 }
 
-// apply returns the collector for the registry. c must take its labels from d.
+// apply returns the collector for a scrape. c must take its labels from d.
 func (d MetricsDetail) apply(c prometheus.Collector) prometheus.Collector {
 	if d == PerPartition {
 		return c
@@ -43,32 +43,27 @@ func (d MetricsDetail) apply(c prometheus.Collector) prometheus.Collector {
 type merger struct{ prometheus.Collector }
 
 func (m merger) Collect(ch chan<- prometheus.Metric) {
-	parts := make(chan prometheus.Metric, 1024)
-	go func() {
-		defer close(parts)
-		m.Collector.Collect(parts)
-	}()
 	type key struct {
 		desc   *prometheus.Desc
 		labels [3]string // no metric of a partition has more
 	}
 	all, rules := map[key]series{}, map[*prometheus.Desc]rule{}
-	for part := range parts {
-		k, value := key{desc: part.Desc()}, new(dto.Metric)
-		part.Write(value) // never fails for a constant metric
-		for i, label := range value.Label {
+	var ordered []series
+	eachSeries(m.Collector, func(part series) {
+		k := key{desc: part.desc}
+		for i, label := range part.value.Label {
 			k.labels[i] = label.GetValue()
 		}
 		if rules[k.desc] == nil {
 			rules[k.desc] = ruleOf(k.desc)
 		}
 		if s, found := all[k]; found {
-			s.add(value, rules[k.desc])
+			s.add(part.value, rules[k.desc])
 		} else {
-			all[k] = series{k.desc, value}
+			all[k], ordered = part, append(ordered, part)
 		}
-	}
-	for _, s := range all {
+	})
+	for _, s := range ordered {
 		ch <- s
 	}
 }
