@@ -19,3 +19,5 @@ func osRenameNew(from, to string) error {
 	}
 	return os.Rename(from, to)
 }
+
+var openPlain = os.OpenFile

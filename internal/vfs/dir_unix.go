@@ -179,6 +179,20 @@ func (d *osDir) ListedAt(dir string) (at time.Time, ok bool) {
 	return info.ModTime(), true
 }
 
+// openPlain is os.OpenFile for a regular file or a directory. It does not offer the file to Go's
+// poller, which takes five system calls and fails. They were a third of the calls that open a log.
+func openPlain(name string, flag int, perm fs.FileMode) (*os.File, error) {
+	fd := 0
+	err := retry(func() (err error) {
+		fd, err = unix.Open(name, flag|unix.O_CLOEXEC, uint32(perm))
+		return err
+	})
+	if err != nil {
+		return nil, pathError("open", name, err)
+	}
+	return os.NewFile(uintptr(fd), name), nil
+}
+
 // retry calls fn again as long as a signal interrupts it.
 func retry(fn func() error) error {
 	for {

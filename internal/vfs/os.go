@@ -72,12 +72,12 @@ func (osFS) Mkdir(dir string) error { return os.Mkdir(dir, dirPerm) }
 func (osFS) List(dir string) ([]string, error) { return osList(dir) }
 
 func (osFS) Create(name string) (File, error) {
-	f, err := OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, filePerm)
+	f, err := openPlain(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, filePerm)
 	return newOSFile(f, new(atomic.Uint64), err)
 }
 
 func (osFS) Open(name string, mode Mode) (File, error) {
-	f, err := OpenFile(name, mode.flag(), 0)
+	f, err := openPlain(name, mode.flag(), 0)
 	return newOSFile(f, new(atomic.Uint64), err)
 }
 
@@ -116,18 +116,18 @@ func (osFS) ListedAt(dir string) (at time.Time, ok bool) {
 // Lock implements [FS].
 func (o osFS) Lock(name string) (LockedDir, error) {
 	path := filepath.Dir(name)
-	dir, err := os.Open(path)
+	dir, err := openDir(path)
 	if err != nil {
 		return nil, err
 	}
 	perm := o.permIn(dir)
-	file, err := OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
+	file, err := openPlain(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, perm)
 	if err == nil { // it is new: another one may be a link to any file
 		osGive(file, dir)
 		if o.perm == 0 && perm != filePerm {
 			_ = file.Chmod(perm) // despite the umask; some file systems have no modes
 		}
-	} else if file, err = OpenFile(name, os.O_RDWR|os.O_CREATE, perm); err != nil {
+	} else if file, err = openPlain(name, os.O_RDWR|os.O_CREATE, perm); err != nil {
 		dir.Close()
 		return nil, err
 	}

@@ -33,8 +33,10 @@ func StatName(name string) (fs.FileInfo, error) { return os.Stat(name) }
 func osRename(from, to string) error { return os.Rename(from, to) }
 func osRemove(name string) error     { return os.Remove(name) }
 
+func openDir(dir string) (*os.File, error) { return openPlain(dir, os.O_RDONLY, 0) }
+
 func osList(dir string) ([]string, error) {
-	d, err := os.Open(dir)
+	d, err := openDir(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +50,7 @@ func osList(dir string) ([]string, error) {
 }
 
 func osSyncDir(dir string) error {
-	d, err := os.Open(dir)
+	d, err := openDir(dir)
 	if err != nil {
 		return err
 	}

@@ -178,3 +178,5 @@ func osUnlock(*os.File) {}
 
 // osGive does nothing: the rules of a directory say to whom its files belong.
 func osGive(_, _ *os.File) {}
+
+var openPlain, openDir = OpenFile, os.Open
