@@ -6,9 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"math"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,35 +145,6 @@ func TestAConnectionLogsEachReasonOnce(t *testing.T) {
 		c.code(reason.New(reason.Denied, "two"))
 	}
 	require.Equal(t, 2, strings.Count(lines.String(), "\n"))
-}
-
-// heldTicket counts the goroutines that wait for it.
-type heldTicket struct {
-	engine.Ticket
-	waiters atomic.Int64
-	synced  chan struct{}
-}
-
-func (h *heldTicket) Done() bool { return false }
-
-func (h *heldTicket) Wait(context.Context) error {
-	h.waiters.Add(1)
-	<-h.synced
-	return nil
-}
-
-func TestTheBatchesOfARequestWaitForTheirSyncsTogether(t *testing.T) {
-	c, _ := bareConn(t)
-	synctest.Test(t, func(t *testing.T) {
-		for batches, want := range map[int]int64{300: 300, 2 * maxWaiters: maxWaiters} {
-			ticket := &heldTicket{synced: make(chan struct{})}
-			go c.await(slices.Repeat([]ordered{{ticket: ticket}}, batches))
-			synctest.Wait()
-			got := ticket.waiters.Load()
-			close(ticket.synced)
-			require.Equal(t, want, got)
-		}
-	})
 }
 
 // inSession asks for n partitions that do not exist, from first on.

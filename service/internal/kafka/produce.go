@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
@@ -18,8 +17,6 @@ import (
 const (
 	oldestProduce = 3 // the first version with record batches
 	zstdProduce   = 7 // the first version with zstd (KIP-110)
-
-	maxWaiters = 1024 // goroutines for one request; no budget counts their stacks
 )
 
 // ordered is a batch that has its offsets, or was refused.
@@ -60,8 +57,10 @@ func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 	}
 	if req.Acks != 0 {
 		return func() kmsg.Response {
-			c.await(batches)
 			for _, o := range batches {
+				if o.err == nil { // the first wait starts the syncs of all partitions
+					o.err = o.ticket.Wait(context.Background())
+				}
 				o.err = c.explainGap(o)
 				c.report(o, began)
 			}
@@ -157,26 +156,6 @@ func refusedBatch(err error) error {
 		return as(kerr.UnsupportedForMessageFormat, err)
 	}
 	return err
-}
-
-// await waits for the outcome of each batch. On a single server, the goroutine that waits for a batch
-// also syncs it. So partitions share a sync only if each has its own goroutine. In a cluster, raft syncs.
-func (c *conn) await(batches []ordered) {
-	if len(batches) > 1 && !c.Engine.Clustered() {
-		var others errgroup.Group
-		others.SetLimit(maxWaiters)
-		defer others.Wait()
-		for _, o := range batches[1:] {
-			if ticket := o.ticket; o.err == nil && !ticket.Done() {
-				others.Go(func() error { return ticket.Wait(context.Background()) })
-			}
-		}
-	}
-	for i, o := range batches {
-		if o.err == nil {
-			batches[i].err = o.ticket.Wait(context.Background())
-		}
-	}
 }
 
 // explainGap returns the error of o. A partition that expects sequence 0 may have forgotten the
