@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -98,14 +99,15 @@ func TestOnlyALongLagCounts(t *testing.T) {
 	})
 }
 
-func TestPartitionWithoutALeaderMakesNoMemberBehind(t *testing.T) {
-	withFleet(t, 3, func(f *fleet) {
+func TestPartitionsWithoutALeaderMakeNoMemberBehind(t *testing.T) {
+	partitions := scale.Pick[uint32](t, 1, 520, 520, 520) // five turns of barriers would take longer than maxLag
+	withTunedFleet(t, 3, tuning{}, &pb.LogConfig{Partitions: partitions}, func(f *fleet) {
 		f.endBonds()
 		f.update(func(f *fleet) {
 			f.tamper = func(_ string, m Message) bool { return m.Group == 0 }
 		})
-		time.Sleep(2 * maxLag)
-		require.EqualValues(t, 1, f.nodes[0].Status(ctx).Leaderless)
+		time.Sleep(maxLag + 3*time.Second)
+		require.EqualValues(t, partitions, f.nodes[0].Status(ctx).Leaderless)
 		f.requireBehind()
 	})
 }

@@ -283,21 +283,27 @@ func (m *Member) checkLag() error {
 	}
 	barriers, checking := errgroup.WithContext(m.Life)
 	barriers.SetLimit(maxLagChecks)
+	var orphans atomic.Bool
 	for _, p := range m.groups.logs.Published() {
+		if orphans.Load() && p.Leader().Peer == nil {
+			continue
+		}
 		if !p.Group.Current() && checking.Err() == nil {
-			barriers.Go(func() error { return m.checkLagOf(p) })
+			barriers.Go(func() error { return m.checkLagOf(p, &orphans) })
 		}
 	}
 	return cmp.Or(barriers.Wait(), m.Life.Err())
 }
 
 // checkLagOf passes a partition that is deleted or has no leader. No wait would help there, and one
-// partition must not make all members unready.
-func (m *Member) checkLagOf(p *replica.Replica) error {
+// partition must not make all members unready. orphans says that a barrier has waited for a leader in
+// vain. The other partitions have then had that time too.
+func (m *Member) checkLagOf(p *replica.Replica, orphans *atomic.Bool) error {
 	err := p.Group.Barrier(m.Life)
 	if errors.Is(err, raft.ErrStopped) && m.Life.Err() == nil {
 		return nil
 	} else if errors.Is(err, raft.ErrNoMajority) && p.Leader().Peer == nil {
+		orphans.Store(true)
 		_, err = m.Confirm(m.Life) // the member itself may be cut off
 	}
 	return err
