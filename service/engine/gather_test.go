@@ -39,6 +39,38 @@ func TestCommitTakesFewSyncs(t *testing.T) {
 	}
 }
 
+func TestLeaderHoldsProposalsBackOnlyWhileOnePartitionIsBusy(t *testing.T) {
+	withTunedFleet(t, 3, tuning{}, &pb.LogConfig{Partitions: 2}, func(f *fleet) {
+		a := f.leader()
+		partitions := allPartitions(a.Engine)
+		var sent atomic.Int64
+		f.drop(func(to string, m Message) bool {
+			if to == "b" {
+				sent.Add(int64(len(m.Entries)))
+			}
+			return false
+		})
+		for range 3 {
+			_, err := try(partitions[0], batchAt(0, 1), Conditions{})
+			require.NoError(f.t, err)
+		}
+		a.disk.SetSyncTime(time.Second)
+		defer a.disk.SetSyncTime(0)
+		sends := func(p Partition) int64 {
+			time.Sleep(time.Millisecond)
+			before := sent.Load()
+			_, err := p.Append(batchAt(0, 1), Conditions{})
+			require.NoError(f.t, err)
+			time.Sleep(time.Millisecond)
+			return sent.Load() - before
+		}
+		require.EqualValues(f.t, 1, sends(partitions[0]))
+		require.Zero(f.t, sends(partitions[0]), "the leader still writes the first one")
+		require.EqualValues(f.t, 1, sends(partitions[1]))
+		require.EqualValues(f.t, 2, sends(partitions[0]))
+	})
+}
+
 func meanCommitTime(t *testing.T, p Partition, writers int, rest time.Duration) time.Duration {
 	const appends = 100
 	var group errgroup.Group

@@ -9,6 +9,7 @@ import (
 const (
 	gatherMost  = 25 * time.Millisecond // the longest wait
 	gatherBytes = 256 << 10             // proposals of this size are worth a sync of their own
+	aloneAfter  = 3                     // rounds of one group in a row
 )
 
 // rounds holds a leader's proposals back for a moment, so that more of them share a round. A round
@@ -37,9 +38,25 @@ func (r *rounds) written(now time.Time, n int) {
 	r.writing = 0
 }
 
+// streak is the group that has begun the last rounds of a loop. Only a group that is alone gathers.
+// Among several, a writer may go on in another one, and the journal joins their syncs anyway.
+type streak struct {
+	group  uint64
+	rounds int
+}
+
+func (s *streak) note(group uint64) {
+	if s.group != group {
+		*s = streak{group: group}
+	}
+	s.rounds = min(s.rounds+1, aloneAfter)
+}
+
+func (s streak) isAlone(group uint64) bool { return s == streak{group, aloneAfter} }
+
 // gathers reports whether the queued proposals must wait. If so, the loop wakes when the wait ends.
 func (g *Group) gathers() bool {
-	if !g.Gather || !g.leadership.Here {
+	if !g.Gather || !g.leadership.Here || !g.loop.streak.isAlone(g.ID) {
 		return false
 	}
 	g.mu.Lock()

@@ -342,6 +342,9 @@ func (g *Group) propose() {
 	}
 	if len(entries) > 0 {
 		g.rounds.begin(time.Now(), len(entries))
+		if g.Gather {
+			g.loop.streak.note(g.ID)
+		}
 		g.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &g.Self, Entries: entries})
 	}
 }

@@ -87,6 +87,7 @@ type Loop struct {
 	leads  int // groups
 	outbox []batch
 	policy Policy
+	streak streak
 	read   int   // bytes, in this tick: see maxReadPerTick
 	taken  int64 // bytes, in this tick: see Policy.Room
 	failed bool
