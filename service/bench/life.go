@@ -87,6 +87,10 @@ func (l *life) run(ctx context.Context, dir string, servers, partitions int, idl
 		func() error { return l.rest(ctx, idle) },
 		func() error { return l.footprint("with a record in each partition", 0, 0) },
 		func() error { return l.restart(ctx, "ready after SIGKILL, with those records") },
+		func() error {
+			return l.timed("another append to each partition", 0, func() error { return l.touch(ctx) })
+		},
+		func() error { return l.restart(ctx, "ready after SIGKILL, right after those appends") },
 		func() error { return l.failOver(ctx) },
 		func() error { return l.topic.check(ctx, l.records) },
 	}
@@ -139,6 +143,7 @@ func (l *life) restart(ctx context.Context, title string) error {
 		return nil
 	}
 	old.group.Kill()
+	old.close() // While it looks for the server, the client takes half a core.
 	return l.timed(title, 5, func() error {
 		p, err := peer.ServeBy(filepath.Dir(old.group[0].Data), l.serve)
 		if err != nil {
@@ -149,7 +154,6 @@ func (l *life) restart(ctx context.Context, title string) error {
 		if err != nil {
 			return err
 		}
-		old.close()
 		l.topic = w
 		return await(ctx, func(ctx context.Context) error { return ready(ctx, p) })
 	})

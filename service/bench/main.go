@@ -58,6 +58,9 @@
 //	                 reads another quarter of it, so each record counts once. The time includes
 //	                 their connecting. They have the defaults of franz-go and no group, and check
 //	                 each CRC, offset and length. The bench does not empty the page cache first.
+//	kafka-old-reader 5 clients append with pauses of 1 ms, while a consumer reads such a filled log
+//	                 again and again. In the second line it reads from another server. That takes
+//	                 the same processors, so the ratio is what the server itself adds.
 //
 // # Clusters
 //
@@ -142,7 +145,7 @@ func main() {
 	flag.IntVar(&p.diskMiB, "disk", 100, "how many `MiB` the row disk appends")
 	flag.IntVar(&p.window, "window", 16, "how many `batches` of 64 records a pipelined client keeps unacknowledged")
 	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail, "+
-		"kafka-latency, kafka-pipelined, kafka-consume")
+		"kafka-latency, kafka-pipelined, kafka-consume, kafka-old-reader")
 	flag.BoolVar(&p.cluster, "cluster", false, "measure clusters of three: the rows latency, clients, shared and disk, also with kafka-")
 	flag.DurationVar(&p.sync, "sync", 4*time.Millisecond, "with -cluster, how long strace delays each sync; 0: no strace")
 	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life or elections.\n"+

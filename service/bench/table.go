@@ -76,6 +76,11 @@ func (p plan) rows() []row {
 			{"Tidemark, consume", startKafka, consumed(4, batches), nil},
 			{"Tidemark, produce", startKafka, batches, &bar{">=", 2}},
 		}},
+		{"kafka-old-reader", "5 clients, p99", "µs", p.rounds, []line{
+			{"Tidemark, with a reader of old records", startKafka, besideReader(sameServer, batches, p.period), nil},
+			{"Tidemark, with that reader on another server", startKafka, besideReader(otherServer, batches, p.period), nil},
+			{"Tidemark, without a reader", startKafka, besideReader(noServer, batches, p.period), nil},
+		}},
 	}
 }
 
