@@ -31,18 +31,16 @@ func limitGarbage(ctx context.Context, limits server.Limits) {
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	defer debug.SetGCPercent(100)
+	pace := pacer{budgets: limits.RequestBytes + limits.AnswerBytes}
 	percent, limit := 100, int64(0) // each change stops the world
-	var recent [8]int64             // under load, a single sample also counts much garbage
-	for i, tick := 0, time.Tick(250*time.Millisecond); ctx.Err() == nil; i++ {
-		var live int64
-		live, recent[i%len(recent)] = neededMemory()
-		if next := int(max(100, 100*leastGrowth/max(live, leastHeap))); next != percent {
-			percent = next
+	for tick := time.Tick(500 * time.Millisecond); ctx.Err() == nil; {
+		nextPercent, nextLimit := pace.next(neededMemory())
+		if nextPercent != percent {
+			percent = nextPercent
 			debug.SetGCPercent(percent)
 		}
-		needed := slices.Min(recent[:min(i+1, len(recent))])
-		if next := max(limits.RequestBytes+limits.AnswerBytes, needed+max(needed/4, leastGarbage)); next>>20 != limit>>20 {
-			limit = next
+		if nextLimit>>20 != limit>>20 {
+			limit = nextLimit
 			debug.SetMemoryLimit(limit)
 		}
 		select {
@@ -50,6 +48,19 @@ func limitGarbage(ctx context.Context, limits server.Limits) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+type pacer struct {
+	budgets int64
+	recent  []int64 // samples of the need; under load, a single one also counts much garbage
+}
+
+// next takes a result of neededMemory, and returns the values for GOGC and GOMEMLIMIT.
+func (p *pacer) next(live, all int64) (percent int, limit int64) {
+	const samples = 4
+	p.recent = append(p.recent[max(0, len(p.recent)+1-samples):], all)
+	needed := slices.Min(p.recent)
+	return int(max(100, 100*leastGrowth/max(live, leastHeap))), max(p.budgets, needed+max(needed/4, leastGarbage))
 }
 
 // neededMemory returns the bytes of the live heap, and of the process without its garbage.

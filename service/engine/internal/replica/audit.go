@@ -234,6 +234,9 @@ func (a *Auditor) Answer(h *pb.Hello, digest uint64) (*pb.PeerResponse, error) {
 
 // Stopped returns the partitions that have diverged on this member.
 func (a *Auditor) Stopped() []*Replica {
+	if !a.hasStopped.Load() {
+		return nil
+	}
 	return slices.DeleteFunc(slices.Clone(a.Replicas()), func(p *Replica) bool {
 		p.own.Lock()
 		defer p.own.Unlock()

@@ -57,6 +57,7 @@ func (p *Replica) markStopped() {
 		"Then start %[2]s on an empty directory, and run: tidemark members replace %[2]s",
 		p.Name, name, ErrDiverged, likelyCause)
 	p.Logger.Error("this member stops a partition", "error", err)
+	p.host.hasStopped.Store(true)
 	p.own.Lock()
 	defer p.own.Unlock()
 	if p.own.stopped = true; !p.own.closed {

@@ -37,6 +37,8 @@ type Host struct {
 	OnCatalog func(version uint64)            // is called for each new version, and must not wait
 	OnBarrier func(ctx context.Context) error // returns once the logs of that version are published
 
+	hasStopped atomic.Bool // some partition has diverged since the start
+
 	end     context.CancelFunc
 	down    chan struct{}
 	copies  chan struct{} // a semaphore for the partitions that copy runs
