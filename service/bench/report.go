@@ -99,6 +99,9 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	if c.name == largeRow {
 		line("bytes written a byte", ours, func(e *entrant, _ int) string { return number(e.written) + bar{"<=", 1.2}.verdict(e.written) })
 	}
+	if c.pipelined {
+		line("bytes written a byte", ours, func(e *entrant, _ int) string { return number(e.written) })
+	}
 	if c.servers > 1 {
 		line("elections", ours, func(e *entrant, _ int) string { return fmt.Sprint(e.elections) })
 	}
