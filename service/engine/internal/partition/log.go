@@ -200,17 +200,12 @@ func (p *Log) NoteAppends(last map[uint64]int64) {
 func replayCost(size int) int64 { return int64(size) + 256 }
 
 func (p *Log) checkpointIfDue() error {
-	due := func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return p.mu.unsaved >= p.env.CheckpointEvery && p.mu.closed == nil
-	}
-	if !due() {
-		return nil
-	}
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
-	if !due() { // the partition may have closed meanwhile
+	p.mu.Lock()
+	due := p.mu.unsaved >= p.env.CheckpointEvery && p.mu.closed == nil
+	p.mu.Unlock()
+	if !due {
 		return nil
 	}
 	return p.checkpoint()
