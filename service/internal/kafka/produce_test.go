@@ -23,17 +23,13 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-func isSegmentSync(c waltest.Call) bool {
-	return c.Op == waltest.Sync && strings.HasSuffix(c.Name, ".seg") && strings.Contains(c.Name, "logs")
-}
-
-// holdSyncs stops the syncs of the logs until the result is called.
+// holdSyncs stops the syncs of the logs and of the journal until the result is called.
 func (r *rig) holdSyncs() (release func()) {
 	gate := make(chan struct{})
 	release = sync.OnceFunc(func() { close(gate) })
 	r.t.Cleanup(release)
 	r.disk.OnChange(func(c waltest.Call) {
-		if isSegmentSync(c) {
+		if c.Op == waltest.Sync && strings.HasSuffix(c.Name, ".seg") {
 			<-gate
 		}
 	})
@@ -194,14 +190,38 @@ func TestWithoutAcksOnlyAnErrorEndsTheConnection(t *testing.T) {
 	w.requireClosed()
 }
 
+// producingAll returns a request with the same batch for each partition below n.
+func producingAll(topic string, n int32, b kmsg.RecordBatch) *kmsg.ProduceRequest {
+	request := producing(topic, b)
+	all := &request.Topics[0].Partitions
+	for i := int32(1); i < n; i++ {
+		*all = append(*all, kmsg.ProduceRequestTopicPartition{Partition: i, Records: (*all)[0].Records})
+	}
+	return request
+}
+
+func TestARequestQueuesAllItsBatchesBeforeItWaitsForASync(t *testing.T) {
+	r := simulate(t)
+	r.create("wide", &pb.LogConfig{Partitions: 10})
+	w, request := r.dial(), producingAll("wide", 10, batchOf("a"))
+	w.ask(request) // it begins the segments
+	log, _ := r.Engine.Log("wide")
+	last, _ := log.Partition(9)
+
+	release := r.holdSyncs()
+	w.send(request)
+	require.Eventually(t, func() bool { b, _ := last.Bounds(); return b.Next == 2 }, forever, time.Millisecond)
+	release()
+	for _, result := range w.receive(request).(*kmsg.ProduceResponse).Topics[0].Partitions {
+		requireCode(t, nil, result.ErrorCode)
+		require.EqualValues(t, 1, result.BaseOffset)
+	}
+}
+
 func TestOneRequestMayFillManyPartitions(t *testing.T) {
 	r := simulate(t)
 	r.create("wide", &pb.LogConfig{Partitions: 10})
-	request := producing("wide", batchOf(strings.Repeat("x", 900_000)))
-	for n := range int32(9) {
-		request.Topics[0].Partitions = append(request.Topics[0].Partitions, request.Topics[0].Partitions[0])
-		request.Topics[0].Partitions[n+1].Partition = n + 1
-	}
+	request := producingAll("wide", 10, batchOf(strings.Repeat("x", 900_000)))
 	for _, result := range r.dial().ask(request).(*kmsg.ProduceResponse).Topics[0].Partitions {
 		requireCode(t, nil, result.ErrorCode)
 	}
