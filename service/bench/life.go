@@ -86,6 +86,7 @@ func (l *life) run(ctx context.Context, dir string, servers, partitions int, idl
 		},
 		func() error { return l.rest(ctx, idle) },
 		func() error { return l.footprint("with a record in each partition", 0, 0) },
+		func() error { return l.scrape(ctx) },
 		func() error { return l.restart(ctx, "ready after SIGKILL, with those records") },
 		func() error {
 			return l.timed("another append to each partition", 0, func() error { return l.touch(ctx) })
@@ -136,6 +137,20 @@ func (l *life) rest(ctx context.Context, d time.Duration) error {
 	return err
 }
 
+// scrape reads the metrics of a single server. It leaves a cluster alone, whose next steps would pay for the garbage.
+func (l *life) scrape(ctx context.Context) error {
+	if len(l.topic.group) > 1 {
+		return nil
+	}
+	p := l.topic.group[0]
+	if err := l.timed("a scrape of /metrics", 0, func() error { return get(ctx, p, "/metrics") }); err != nil {
+		return err
+	}
+	memory, err := p.Memory()
+	l.print("memory, after that scrape", float64(memory)/(1<<20), "MiB", 0)
+	return err
+}
+
 // restart kills a single server, and times its start. It leaves a cluster alone.
 func (l *life) restart(ctx context.Context, title string) error {
 	old := l.topic
@@ -155,12 +170,13 @@ func (l *life) restart(ctx context.Context, title string) error {
 			return err
 		}
 		l.topic = w
-		return await(ctx, func(ctx context.Context) error { return ready(ctx, p) })
+		return await(ctx, func(ctx context.Context) error { return get(ctx, p, "/readyz") })
 	})
 }
 
-func ready(ctx context.Context, p *peer.Process) error {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.Address+"/readyz", nil)
+// get reads a page of a server, and drops it.
+func get(ctx context.Context, p *peer.Process, path string) error {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.Address+path, nil)
 	if err != nil {
 		return err
 	}
@@ -170,9 +186,10 @@ func ready(ctx context.Context, p *peer.Process) error {
 	}
 	defer answer.Body.Close()
 	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("/readyz answers %s", answer.Status)
+		return fmt.Errorf("%s answers %s", path, answer.Status)
 	}
-	return nil
+	_, err = io.Copy(io.Discard, answer.Body)
+	return err
 }
 
 // failOver kills the member that leads most partitions. It leaves a single server alone.

@@ -77,6 +77,7 @@ func (e *entrant) count(ctx context.Context) (counters, error) {
 type turn struct {
 	span
 	p50, p99 time.Duration // 0 for a pipelined load
+	busy     float64       // the share of all processors, with that of the clients
 }
 
 func (p plan) ratesTable() (table, error) {
@@ -225,14 +226,17 @@ func (p plan) takeTurns(ctx context.Context, c *contest) error {
 func (e *entrant) play(ctx context.Context, l traffic, d time.Duration) (t turn, err error) {
 	var mu sync.Mutex
 	var times []time.Duration
+	before, beforeErr := peer.ReadTicks()
 	t.span, err = e.clients.runFor(ctx, l.loop(e.clients, func(took time.Duration) {
 		mu.Lock()
 		defer mu.Unlock()
 		times = append(times, took)
 	}), d)
-	if err != nil {
+	after, afterErr := peer.ReadTicks()
+	if err = errors.Join(err, beforeErr, afterErr); err != nil {
 		return t, err
 	}
+	t.busy = after.BusySince(before)
 	if slices.Sort(times); len(times) > 0 {
 		t.p50, t.p99 = times[len(times)/2], times[len(times)*99/100]
 	}

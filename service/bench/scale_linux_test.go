@@ -31,7 +31,7 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		t.Parallel()
 		p := plan{scale: "rates", only: "^(closed|pipelined|large)", partitions: []int{1, 3},
 			ceiling: t.TempDir(), baseline: filepath.Join(bin, "tidemark"), svg: filepath.Join(t.TempDir(), "chart.svg")}
-		run(t, p, `to one partition \|  \| \d`, `on the disk \| \d`, `p50 to the baseline \| \d`, `bytes written a byte \| \d`)
+		run(t, p, `to one partition \|  \| \d`, `on the disk \| \d`, `p50 to the baseline \| \d`, `bytes written a byte \| \d`, `processors busy, % \| \d`)
 		picture, err := os.ReadFile(p.svg)
 		require.NoError(t, err)
 		var svg struct {
@@ -42,7 +42,7 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 	})
 	t.Run("life", func(t *testing.T) {
 		t.Parallel()
-		run(t, plan{scale: "life", partitions: []int{3}}, `with those records \| \d`, `SIGKILL of the leader of [1-3] \| \d`)
+		run(t, plan{scale: "life", partitions: []int{3}}, `after that scrape \| \d`, `with those records \| \d`, `SIGKILL of the leader of [1-3] \| \d`)
 	})
 	t.Run("elections", func(t *testing.T) {
 		t.Parallel()

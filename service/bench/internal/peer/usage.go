@@ -57,6 +57,24 @@ func (p *Process) counter(file, name string) (n int64, err error) {
 	return n, p.explain(err)
 }
 
+// Ticks counts the time of all processors of the machine.
+type Ticks struct{ idle, all int64 }
+
+// ReadTicks returns the time since the boot. A processor that waits for the disk is idle.
+func ReadTicks() (Ticks, error) {
+	var user, nice, system, idle, waiting, irq, softIRQ, stolen int64
+	text, err := os.ReadFile("/proc/stat")
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &waiting, &irq, &softIRQ, &stolen)
+	}
+	return Ticks{idle + waiting, user + nice + system + idle + waiting + irq + softIRQ + stolen}, err
+}
+
+// BusySince returns the share of the time in which the processors were not idle.
+func (t Ticks) BusySince(before Ticks) float64 {
+	return 1 - float64(t.idle-before.idle)/float64(max(1, t.all-before.all))
+}
+
 // Median returns the middle one of the values, or the mean of the two in the middle.
 func Median(values []float64) float64 {
 	sorted := slices.Sorted(slices.Values(values))
