@@ -8,6 +8,7 @@ package wal
 import (
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -128,6 +129,22 @@ func TestNothingIsAllocatedByReading(t *testing.T) {
 	require.NoError(t, r.Close())
 }
 
+// bytesPerRun returns the mean number of bytes that a call of f allocates. The counter is that of the
+// whole process, and the runtime adds 5 KiB whenever it starts a thread. So the least of three means counts.
+func bytesPerRun(runs uint64, f func()) uint64 {
+	var means [3]uint64
+	for i := range means {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		for range runs {
+			f()
+		}
+		runtime.ReadMemStats(&after)
+		means[i] = (after.TotalAlloc - before.TotalAlloc) / runs
+	}
+	return slices.Min(means[:])
+}
+
 func TestReadingOneRecordAllocatesLittle(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	l, places := sized(t, vfs.NewMem())
@@ -139,13 +156,7 @@ func TestReadingOneRecordAllocatesLittle(t *testing.T) {
 		}
 		for _, lsn := range places {
 			one(l, kept, lsn) // the index is there the second time
-			var before, after runtime.MemStats
-			runtime.ReadMemStats(&before)
-			for range 10 {
-				one(l, kept, lsn)
-			}
-			runtime.ReadMemStats(&after)
-			require.LessOrEqual(t, (after.TotalAlloc-before.TotalAlloc)/10, most, "%s of record %d", name, lsn)
+			require.LessOrEqual(t, bytesPerRun(10, func() { one(l, kept, lsn) }), most, "%s of record %d", name, lsn)
 		}
 	}
 }
