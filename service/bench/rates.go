@@ -226,13 +226,13 @@ func (p plan) takeTurns(ctx context.Context, c *contest) error {
 func (e *entrant) play(ctx context.Context, l traffic, d time.Duration) (t turn, err error) {
 	var mu sync.Mutex
 	var times []time.Duration
-	before, beforeErr := peer.ReadTicks()
+	before, beforeErr := peer.ReadMachineTime()
 	t.span, err = e.clients.runFor(ctx, l.loop(e.clients, func(took time.Duration) {
 		mu.Lock()
 		defer mu.Unlock()
 		times = append(times, took)
 	}), d)
-	after, afterErr := peer.ReadTicks()
+	after, afterErr := peer.ReadMachineTime()
 	if err = errors.Join(err, beforeErr, afterErr); err != nil {
 		return t, err
 	}

@@ -27,7 +27,6 @@ type figure func(turn) float64
 func (t turn) median() float64 { return t.p50.Seconds() * 1e3 }
 func (t turn) tail() float64   { return t.p99.Seconds() * 1e3 }
 func (t turn) cost() float64   { return t.result(0).cpu }
-func (t turn) load() float64   { return t.busy * 100 }
 
 func (e *entrant) median(of figure) float64 {
 	var values []float64
@@ -96,7 +95,7 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	}
 	for _, server := range []string{ours, ceiling, apache} {
 		medians(server+", CPU a record, µs", server, turn.cost)
-		medians(server+", processors busy, %", server, turn.load)
+		medians(server+", processors busy, %", server, func(t turn) float64 { return t.busy * 100 })
 	}
 	if c.name == largeRow {
 		line("bytes written a byte", ours, func(e *entrant, _ int) string { return number(e.written) + bar{"<=", 1.2}.verdict(e.written) })

@@ -57,21 +57,21 @@ func (p *Process) counter(file, name string) (n int64, err error) {
 	return n, p.explain(err)
 }
 
-// Ticks counts the time of all processors of the machine.
-type Ticks struct{ idle, all int64 }
+// MachineTime counts the time of all processors of the machine.
+type MachineTime struct{ idle, all int64 }
 
-// ReadTicks returns the time since the boot. A processor that waits for the disk is idle.
-func ReadTicks() (Ticks, error) {
+// ReadMachineTime returns the time since the boot. A processor that waits for the disk is idle.
+func ReadMachineTime() (MachineTime, error) {
 	var user, nice, system, idle, waiting, irq, softIRQ, stolen int64
 	text, err := os.ReadFile("/proc/stat")
 	if err == nil {
 		_, err = fmt.Sscanf(string(text), "cpu %d %d %d %d %d %d %d %d", &user, &nice, &system, &idle, &waiting, &irq, &softIRQ, &stolen)
 	}
-	return Ticks{idle + waiting, user + nice + system + idle + waiting + irq + softIRQ + stolen}, err
+	return MachineTime{idle + waiting, user + nice + system + idle + waiting + irq + softIRQ + stolen}, err
 }
 
 // BusySince returns the share of the time in which the processors were not idle.
-func (t Ticks) BusySince(before Ticks) float64 {
+func (t MachineTime) BusySince(before MachineTime) float64 {
 	return 1 - float64(t.idle-before.idle)/float64(max(1, t.all-before.all))
 }
 
