@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/bits"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -77,8 +78,9 @@ func frameIsValid(file []byte, off int, lsn uint64) bool {
 	again := bytes.Clone(file)
 	sumFrame(again, off, workedSalt, lsn)
 	typ := b[4]
-	return bytes.Equal(again[off+8:off+16], b[8:16]) && typ != 0 && (typ <= 5 || typ >= 128) && b[5]&^1 == 0 &&
-		b[6] == 0 && b[7] == 0 && len(bytes.Trim(b[16+n:size], "\x00")) == 0
+	codecs := map[byte]string{1: "\x00\x01\x02\x04\x05\x06", 2: "\x00\x04"}[typ] + "\x00"
+	return bytes.Equal(again[off+8:off+16], b[8:16]) && typ != 0 && (typ <= 5 || typ >= 128) && b[5]&0x0e == 0 &&
+		strings.IndexByte(codecs, b[5]>>4) >= 0 && b[6] == 0 && b[7] == 0 && len(bytes.Trim(b[16+n:size], "\x00")) == 0
 }
 
 // frameIsWritten has a Writer write the frame, at the same place, and compares.
@@ -90,6 +92,7 @@ func frameIsWritten(t *testing.T, want []byte, f segment.Frame, base uint64) {
 	defer w.Close()
 	require.NoError(t, w.Open(segment.Opening{Irregular: 2}, nil, segment.LSN(base), make([]byte, 64), false))
 	draft := segment.AppendDraft(make([]byte, 64), f.Type, f.More, f.Data)
+	segment.SetCodec(draft[64:], f.Codec)
 	require.Equal(t, len(want), segment.FrameSize(len(f.Data)))
 	require.NoError(t, w.Write(draft))
 	got := make([]byte, len(want))
@@ -390,7 +393,7 @@ func said(f segment.Front) [8]any {
 // frontOf returns f as the second decoder returns it.
 func frontOf(f segment.Front, generation uint64) refdecoder.Front {
 	return refdecoder.Front{Log: f.Log, Generation: generation, First: uint64(f.First), Oldest: f.Oldest, Newest: f.Newest,
-		Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended,
+		Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
 		End: f.End.ID, EndSalt: f.End.Salt, EndLength: uint64(f.End.Length), EndChain: f.End.Chain, EndLast: uint64(f.End.Last)}
 }
 

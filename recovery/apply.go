@@ -200,8 +200,12 @@ const settleTries = 4
 // log that reads differently each time.
 //
 // If a flipped bit explains an ambiguous tail, Settle first flips it back: see the package comment.
-func Settle(cfg Config) (*Plan, error) {
-	p, flipped, err := examineUnflipped(cfg)
+func Settle(cfg Config) (*Plan, error) { return SettleIf(cfg, func(*Plan) error { return nil }) }
+
+// SettleIf is [Settle]. Before it changes anything, it passes the plan to accept, unless it refuses
+// the log itself. If accept returns an error, so does SettleIf.
+func SettleIf(cfg Config, accept func(*Plan) error) (*Plan, error) {
+	p, flipped, err := examineUnflipped(cfg, accept)
 	if err != nil {
 		return nil, err
 	}

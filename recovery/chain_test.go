@@ -384,9 +384,9 @@ func TestANewerVersionAnywhereIsNotDamage(t *testing.T) {
 	w := d.root(1, 1, 2).sync().group(1)
 	off := w.w.Off() + segment.GroupHeaderSize
 	buf := drafts(w.w.Next(), 1, "", false)
-	buf[segment.GroupHeaderSize+5] = 0x20 // a codec
+	buf[segment.GroupHeaderSize+5] = 0x30 // a codec
 	require.NoError(t, w.w.Write(buf))
-	d.fails(segment.ErrVersion, fmt.Sprintf("at %d: frame flags 0x20", off))
+	d.fails(segment.ErrVersion, fmt.Sprintf("at %d: frame flags 0x30", off))
 }
 
 func TestFrontIsMissing(t *testing.T) {

@@ -30,7 +30,7 @@ type Place struct {
 
 // examineUnflipped is [Examine], after it has flipped back the bits that explain an ambiguous tail.
 // It tries them in memory first, so a log that is refused stays as it is.
-func examineUnflipped(cfg Config) (*Plan, []Place, error) {
+func examineUnflipped(cfg Config, accept func(*Plan) error) (*Plan, []Place, error) {
 	trial := cfg
 	if cfg.Mode == PointInTime { // in that mode, any damage begins the tail
 		trial.Mode = Strict
@@ -39,6 +39,9 @@ func examineUnflipped(cfg Config) (*Plan, []Place, error) {
 	if err == nil && trial.Mode != cfg.Mode {
 		cfg.FS = view
 		p, err = Examine(cfg)
+	}
+	if err == nil && p.refusal == nil {
+		err = accept(p)
 	}
 	if err != nil || p.refusal != nil {
 		return p, nil, err

@@ -76,7 +76,9 @@ type Plan struct {
 	Next   LSN         // of the next append
 	NextID uint64      // an id that no file has
 	Pin    segment.Pin // where the log ends; zero if the next segment follows nothing
-	Meta   []byte      // in force; nil: never set
+	Meta   []byte      // in force, as it is stored; nil: never set
+
+	MetaCodec, NewestMetaCodec segment.Codec // of Meta, and of Report.NewestMeta
 
 	// Renew says that the recovery cuts or rewrites the tail, or that the log is a checkpoint.
 	// Before the log is used, the caller must open the next segment, which ends the last one for
@@ -181,7 +183,7 @@ func (p *Plan) salvaged(cfg Config) (*Plan, error) {
 	if p.refusal != nil {
 		return examineIn(cfg, p.dir, (*Plan).salvage)
 	}
-	p.cfg, p.Report.NewestMeta = cfg, p.Meta
+	p.cfg, p.Report.NewestMeta, p.NewestMetaCodec = cfg, p.Meta, p.MetaCodec
 	return p, nil
 }
 
@@ -220,7 +222,7 @@ func (p *Plan) conclude() {
 	r.Tail, r.CutPath, r.CutAt, r.CutBytes = p.cut.tail, p.cut.path, p.cut.off, p.cut.size
 	p.Next = p.Front.First
 	if s := p.Last; s != nil {
-		p.Next, p.Pin, p.Meta = s.EndLSN+1, s.Pin(), s.Meta
+		p.Next, p.Pin, p.Meta, p.MetaCodec = s.EndLSN+1, s.Pin(), s.Meta, s.MetaCodec
 		r.LostFrom, r.Closed = p.Next, s.Closed && s.claims.Zero
 	}
 	if p.Front.Ended && p.refusal == nil {

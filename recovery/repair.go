@@ -259,6 +259,12 @@ func (m *mender) decidedFront() *segment.Front {
 		}
 		front.Trimmed, front.Length = last.id, last.size
 	}
+	for _, f := range used {
+		m.scan(f, nil, func(s *segment.Scanner, _ segment.Step) bool {
+			front.Codecs |= s.Frame().Codec
+			return true
+		})
+	}
 	return front
 }
 

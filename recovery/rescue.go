@@ -27,8 +27,10 @@ type Piece struct {
 	Kind PieceKind
 	LSN  LSN    // of the record; of a meta: the next record; of a gap: its first record
 	Last LSN    // of a gap: its last record, or Unknown. LSN-1: no record is lost, but a meta may be
-	Data []byte // of the record or the meta; valid until the next step
+	Data []byte // of the record or the meta, as it is stored; valid until the next step
 	More bool   // the next record or meta belongs to the same batch
+
+	Codec segment.Codec // of Data. If it is not 0, call DecodePiece of a wal.Codec
 
 	Path   string // the file
 	Offset int64  // in bytes
@@ -249,7 +251,7 @@ var errNoTrace = &segment.CorruptError{Reason: "the records are missing"}
 
 // take yields f, unless it is of no use. last says that the log ends the segment after it.
 func (r *rescuer) take(file *damagedFile, f *segment.Frame, last bool) {
-	p := Piece{LSN: f.LSN, Data: f.Data, More: f.More && !last, Path: file.Path, Offset: f.Off}
+	p := Piece{LSN: f.LSN, Data: f.Data, More: f.More && !last, Codec: f.Codec, Path: file.Path, Offset: f.Off}
 	switch f.Type {
 	case segment.TypeRecord:
 		if f.LSN < r.next || r.below != 0 && f.LSN >= r.below {

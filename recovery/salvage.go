@@ -187,6 +187,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 	if err != nil {
 		return nil, err
 	}
+	s.Front.Codecs |= scan.codecs // a lost FRONT had them
 	proved := false
 	if !scan.whole() && !scan.claims.Sealed {
 		if proved, err = s.provedFrom(next); err != nil {
@@ -214,6 +215,7 @@ func (s *salvage) endIn(at *candidate) error {
 	if err := s.reportGap(at.ID); err != nil {
 		return err
 	}
+	s.Front.Codecs |= scan.codecs // a lost FRONT had them
 	f := scan.lastFacts()
 	what := s.decide(f, scan.damage(f))
 	if what == Refuse {
@@ -286,5 +288,7 @@ func (s *salvage) reportNewest(top *candidate) error {
 	}
 	_, lost := scan.tail()
 	s.Report.NewestMeta, s.Report.LostTo = scan.Meta, max(s.Report.LostTo, lost)
+	s.NewestMetaCodec = scan.MetaCodec
+	s.Front.Codecs |= scan.codecs // a lost FRONT had them
 	return nil
 }

@@ -24,7 +24,8 @@ type Scan struct {
 	EndChain   uint64 // checksum of the last group header before End
 	EndLSN     LSN
 	EndFrame   int64  // the end of the last frame; End if a pin ends the segment, which covers the marks too
-	Meta       []byte // in force; nil: never set
+	Meta       []byte // in force, as it is stored; nil: never set
+	MetaCodec  segment.Codec
 	endGroup   int64
 	frameChain uint64
 
@@ -60,6 +61,8 @@ type Scan struct {
 	marks  []mark // ends of groups above Proved, oldest first
 	passed bool   // the scan has passed damage
 
+	codecs segment.Codec // the bits of all frames so far
+
 	// What is at X and after it.
 	claims    segment.Claims
 	inGroup   bool  // X is inside a group whose header verifies
@@ -74,6 +77,7 @@ type ending struct {
 	EndLSN   LSN
 	EndFrame int64
 	Meta     []byte
+	codec    segment.Codec // of Meta
 
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
@@ -96,6 +100,7 @@ func scanOf(f segmentFile) *Scan {
 func (s *Scan) endAt(e ending) {
 	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
 	s.Meta, s.HasMeta, s.endGroup, s.frameChain = e.Meta, e.Meta != nil, e.endGroup, e.frameChain
+	s.MetaCodec = e.codec
 }
 
 // run scans the segment, up to the pin if there is one. Then it looks for watermarks at X and
@@ -197,8 +202,9 @@ func (s *Scan) takeFrame(f *segment.Frame) {
 		at.EndLSN = f.LSN
 		s.Index.Add(uint32(f.LSN-s.First.Base), f.Off)
 	case segment.TypeMeta:
-		at.Meta = append([]byte{}, f.Data...)
+		at.Meta, at.codec = append([]byte{}, f.Data...), f.Codec
 	}
+	s.codecs |= f.Codec
 	if !f.More {
 		s.good = *at
 	}
@@ -208,14 +214,14 @@ func (s *Scan) takeFrame(f *segment.Frame) {
 func (s *Scan) pass() {
 	s.passed = true
 	s.Index.Gap()
-	at, meta := &s.at, s.at.Meta
+	at, meta, codec := &s.at, s.at.Meta, s.at.codec
 	if at.inBatch { // the meta counts once the end of the batch is found
-		meta = s.good.Meta
+		meta, codec = s.good.Meta, s.good.codec
 	}
 	at.End, at.EndFrame, at.EndLSN = s.sc.Off(), s.sc.Off(), s.sc.NextLSN()-1
 	at.frameChain, at.inBatch = at.EndChain, false
 	s.good = *at
-	s.good.Meta = meta
+	s.good.Meta, s.good.codec = meta, codec
 }
 
 // prove notes that a watermark covers the segment up to w.

@@ -115,7 +115,8 @@
 //	0    length    u32   bytes of data, at most 2^30
 //	4    type      u8    1 record, 2 meta, 3 opening, 4 seal, 5 index
 //	5    flags     u8    bit 0 MORE: the next frame belongs to the same batch;
-//	                     bits 1 to 3 zero; bits 4 to 7 codec, 0: data as it is
+//	                     bits 1 to 3 zero; bits 4 to 7 codec, 0: data as it is;
+//	                     see section 10
 //	6    skip      u16   LSNs left out before this record; 0 in this version
 //	8    checksum  u64   H(salt || offset of the frame as u64 || LSN as u64 ||
 //	                     bytes 0 to 7 || H(data) as u64); the LSN is 0 if the frame is
@@ -157,9 +158,9 @@
 //  4. its zero bytes are zero.
 //
 // Readers check the rules in this order. The file is of a newer version if a frame obeys rules 1
-// and 2 and has a type of 0 or from 6 to 127, a flag other than MORE, a codec or a skip. Frames
-// whose type is 128 or more are valid and mean nothing. A scan does not look into the data of any
-// frame.
+// and 2 and has a type of 0 or from 6 to 127, a flag other than MORE, a codec that section 10 does
+// not allow, or a skip. Frames whose type is 128 or more are valid and mean nothing. A scan does not
+// look into the data of any frame.
 //
 // A group is valid if and only if its header and all its frames are valid, and:
 //
@@ -291,7 +292,8 @@
 //	0     magic       8 bytes   "TIDEFRNT"
 //	8     version     u16       1
 //	10    -           6 bytes   zero
-//	16    incompat    u64       bit 0 ENDED: the log is a checkpoint, see below
+//	16    incompat    u64       bit 0 ENDED: the log is a checkpoint, see below;
+//	                            bits 1 to 3: codecs, see section 10
 //	24    log         16 bytes  id of the log
 //	40    generation  u64       rises with each write
 //	48    first       u64       the first LSN or, if the log is empty, the next one
@@ -304,7 +306,8 @@
 //	104   end length  u64       where the log ends in it, from 4096 to 2^35
 //	112   end chain   u64       checksum of its last group header before that
 //	120   end last    u64       its last LSN before that
-//	128   -           3960      zero
+//	128   key         u32       with the codec 4: the id of the newest key; 0: not known
+//	132   -           3956      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group
@@ -368,4 +371,28 @@
 //	4384: 09 00 00 00 00 00 00 00 10 11 00 00 00 00 00 00
 //	4400: a1 19 29 47 0c 54 d7 cc 99 e9 d8 51 37 db 46 ef
 //	4416: 00 00 00 00 00 00 00 00 9f 77 5b 1c 52 26 21 08
+//
+// # 10. Codecs
+//
+// The codec of a record is 0, 1 (S2) or 2 (Zstandard), plus 4 if it is encrypted. That of a meta is 0
+// or 4, and that of any other frame is 0. Checksums cover the stored data. Before a writer uses a codec,
+// it sets its bits in both slots of FRONT, shifted left by one, and syncs them. They are never cleared.
+//
+// Compressed data is the plain size as an unsigned varint, at most 2^26, and then one block of S2 or
+// one frame of Zstandard. A writer compresses first, and then encrypts.
+//
+// A key has 32 bytes. KDF(salt, info, n) is n bytes of HKDF with SHA-256 and that key. The id of the
+// key is the first u32 of KDF(nothing, "tidemark key id", 16), or 1 if that is 0. Encrypted data is:
+//
+//	off  name   type      meaning
+//	0    key    u32       the id
+//	4    salt   8 bytes   random; a writer draws a new one after 2^26 messages or 256 GiB
+//	12   nonce  12 bytes  random
+//	24   text             AES-256-GCM with the key KDF(salt, "tidemark data key", 32), and
+//	                      its tag of 16 bytes
+//
+// The associated data is the type of the frame as u8, the codec as u8, and the label. A record has no
+// label. An encrypted meta begins with n as u32, and its own first n bytes. These are its label, and the
+// encrypted rest follows. An encoded file is its codec as u8, and then data as for a record, with the
+// type 0 and the caller's label.
 package segment

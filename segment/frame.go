@@ -161,12 +161,13 @@ func newerGroup(g Group) string {
 
 // Frame is a frame that a [Scanner] has verified.
 type Frame struct {
-	Off  int64 // of its header
-	Type Type
-	More bool
-	LSN  LSN    // of a record; else 0
-	Data []byte // in the scanner's memory
-	sum  uint64
+	Off   int64 // of its header
+	Type  Type
+	More  bool
+	Codec Codec
+	LSN   LSN    // of a record; else 0
+	Data  []byte // as it is stored, in the scanner's memory
+	sum   uint64
 }
 
 // End returns the offset after the frame and its padding.
@@ -236,7 +237,7 @@ func newerFrame(b []byte) string {
 	if t := Type(b[frmType]); t == 0 || t > typeIndex && t < firstSkipped {
 		return fmt.Sprintf("frame type %d", t)
 	}
-	if f := b[frmFlags]; f&^FlagMore != 0 {
+	if f := b[frmFlags]; f > FlagMore && (f%(1<<codecShift) > FlagMore || !codecOf(b).Suits(Type(b[frmType]))) {
 		return fmt.Sprintf("frame flags %#x", f)
 	}
 	if s := binary.LittleEndian.Uint16(b[frmSkip:]); s != 0 {

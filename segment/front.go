@@ -28,6 +28,11 @@ type Front struct {
 	Ended bool
 	End   Pin
 
+	// Codecs has the bits of all codecs that frames of the log may have. Key is the key that encrypted
+	// when this was written; 0: not known.
+	Codecs Codec
+	Key    KeyID
+
 	generation uint64
 	off        int64 // of the slot that is newer
 	settled    bool  // both slots say the same
@@ -89,6 +94,7 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtTrimmed:], f.Trimmed)
 	binary.LittleEndian.PutUint64(b[frtLength:], uint64(f.Length))
 	f.encodeEnd(b)
+	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
 	return b
 }
@@ -135,7 +141,7 @@ func checkSlot(b []byte, off int64) string {
 	if slotSum(b, off) != binary.LittleEndian.Uint64(b[frtSum:]) {
 		return damaged
 	}
-	if x := binary.LittleEndian.Uint64(b[frtIncompat:]); x&^incompatEnded != 0 {
+	if x := binary.LittleEndian.Uint64(b[frtIncompat:]); x&^(incompatEnded|uint64(allCodecs)<<codecsShift) != 0 {
 		return fmt.Sprintf("feature word %#x", x)
 	}
 	if binary.LittleEndian.Uint64(b[frtLength:]) > uint64(maxSegmentBytes) || !validEnd(b) {
@@ -155,6 +161,7 @@ func decodeSlot(b []byte) Front {
 		generation: binary.LittleEndian.Uint64(b[frtGeneration:]),
 	}
 	f.Ended, f.End = decodeEnd(b)
+	f.Codecs, f.Key = decodeCodecs(b)
 	return f
 }
 

@@ -19,7 +19,7 @@ type First struct {
 	Base    LSN
 	End     int64  // offset after the frames of the step that come before its first record
 	Chain   uint64 // checksum of the header of the opening group
-	Meta    []byte // in force before the first batch
+	Meta    []byte // in force before the first batch, as it is stored
 	HasMeta bool
 }
 
@@ -216,7 +216,10 @@ var ErrNoRecord = errors.New("segment: the index does not lead to the record")
 // value is ready to use.
 type Reader struct{ scan Scanner }
 
-// Read appends the data of record lsn to dst. x says where to look. Read reads nothing at or after
+// Frame returns the frame of the record that Read has returned last.
+func (d *Reader) Frame() *Frame { return d.scan.Frame() }
+
+// Read appends the stored data of record lsn to dst. x says where to look. Read reads nothing at or after
 // limit. If the record, or a frame on the way to it, does not verify, the error is a
 // [CorruptError]. See also [ErrNoRecord].
 func (d *Reader) Read(f *File, x *Index, lsn LSN, limit int64, dst []byte) ([]byte, error) {

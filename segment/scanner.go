@@ -307,7 +307,7 @@ func (s *Scanner) scanFrame(bound int64) Step {
 	}
 	f := &s.frame // in place, since a copy is slower
 	f.Off, f.Type, f.More, f.LSN = s.off, Type(b[frmType]), b[frmFlags]&FlagMore != 0, 0
-	f.Data, f.sum = b[FrameHeaderSize:][:n:n], binary.LittleEndian.Uint64(b[frmSum:])
+	f.Codec, f.Data, f.sum = codecOf(b), b[FrameHeaderSize:][:n:n], binary.LittleEndian.Uint64(b[frmSum:])
 	if f.Type == TypeRecord {
 		f.LSN = s.next
 	}

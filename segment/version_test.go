@@ -32,7 +32,7 @@ func TestUnknownFrameIsOfANewerVersion(t *testing.T) {
 		"frame type 6":        func(b []byte) { b[frmType] = 6 },
 		"frame type 127":      func(b []byte) { b[frmType] = 127 },
 		"frame flags 0x2":     func(b []byte) { b[frmFlags] = 2 },
-		"frame flags 0x10":    func(b []byte) { b[frmFlags] = 0x10 }, // a codec
+		"frame flags 0x80":    func(b []byte) { b[frmFlags] = 0x80 }, // a codec
 		"frame flags 0x81":    func(b []byte) { b[frmFlags] = 0x81 },
 		"a gap of 1 LSNs":     func(b []byte) { b[frmSkip] = 1 },
 		"a gap of 65280 LSNs": func(b []byte) { b[frmSkip+1] = 0xff },

@@ -84,11 +84,18 @@ func (w *Writer) End() Pin {
 // drafts. They are as for [Writer.Write], and their first record gets the LSN base. If joined, the
 // first batch in drafts is part of the opening step. Open syncs nothing.
 func (w *Writer) Open(o Opening, meta []byte, base LSN, drafts []byte, joined bool) error {
+	return w.OpenEncoded(o, meta, 0, base, drafts, joined)
+}
+
+// OpenEncoded is [Writer.Open] for a meta that is stored with the codec c.
+func (w *Writer) OpenEncoded(o Opening, meta []byte, c Codec, base LSN, drafts []byte, joined bool) error {
 	head := make([]byte, GroupHeaderSize, 512+len(meta))
 	data := o.encode()
 	head = AppendDraft(head, typeOpening, meta != nil || joined, data)
 	if meta != nil {
+		at := len(head)
 		head = AppendDraft(head, TypeMeta, joined, meta)
+		SetCodec(head[at:], c)
 	}
 	w.chain, w.base, w.next = o.Prev.Chain, base, base
 	step := int64(len(head))

@@ -95,6 +95,9 @@ type Front struct {
 	Generation, First, Oldest, Newest uint64
 	Trimmed, Length                   uint64
 
+	Codecs uint8
+	Key    uint32
+
 	// Of a checkpoint.
 	Ended                   bool
 	End, EndSalt, EndLength uint64
@@ -121,11 +124,14 @@ func decodeSlot(file []byte, off int) (Front, Verdict) {
 	}
 	b := file[off : off+slotSize]
 	sum := xxhash.Sum64(put(append(make([]byte, 0, slotSize), b[:4088]...), uint64(off)))
-	if v := judge(b, "TIDEFRNT", sum == u64(b[4088:]), u64(b[16:])&^1 == 0); v != Valid {
+	if v := judge(b, "TIDEFRNT", sum == u64(b[4088:]), u64(b[16:]) < 16); v != Valid {
 		return Front{}, v
 	}
 	f := Front{Log: [16]byte(b[24:40]), Generation: u64(b[40:]), First: u64(b[48:]), Oldest: u64(b[56:]), Newest: u64(b[64:]),
-		Trimmed: u64(b[72:]), Length: u64(b[80:]), Ended: b[16] == 1}
+		Trimmed: u64(b[72:]), Length: u64(b[80:]), Ended: b[16]&1 == 1}
+	if f.Codecs = b[16] >> 1; f.Codecs&4 != 0 {
+		f.Key = uint32(u64(b[128:]))
+	}
 	if f.Ended && u64(b[88:]) != 0 {
 		f.End, f.EndSalt, f.EndLength, f.EndChain, f.EndLast = u64(b[88:]), u64(b[96:]), u64(b[104:]), u64(b[112:]), u64(b[120:])
 		if f.EndLength < groupsOff || f.EndLength > 1<<35 {
@@ -229,11 +235,12 @@ type Scan struct {
 
 // Frame is a valid frame, section 4. The LSN is 0 unless it is a record.
 type Frame struct {
-	Off  int64
-	Type uint8
-	LSN  uint64
-	More bool
-	Data []byte
+	Off   int64
+	Type  uint8
+	LSN   uint64
+	More  bool
+	Codec uint8
+	Data  []byte
 }
 
 // ScanSegment scans a file with header h, section 7. X and C are at least 4096, even if the file is
@@ -397,7 +404,7 @@ func decodeFrame(file []byte, salt uint64, off, end int64, next uint64) (Frame, 
 		return Frame{}, 0, Damaged
 	}
 	f := Frame{Off: off, Type: b[4], More: b[5]&1 != 0, Data: file[data:dataEnd:dataEnd]}
-	if f.Type == typeRecord {
+	if f.Codec = b[5] >> 4; f.Type == typeRecord {
 		f.LSN = next
 	}
 	sum := append(put(make([]byte, 0, 40), salt, uint64(off), f.LSN), b[:8]...)
@@ -405,7 +412,7 @@ func decodeFrame(file []byte, salt uint64, off, end int64, next uint64) (Frame, 
 	switch {
 	case xxhash.Sum64(sum) != u64(b[8:]): // (2)
 		return Frame{}, 0, Damaged
-	case f.Type == 0 || f.Type > typeIndex && f.Type < typeSkipped, b[5]&^1 != 0, u16(b[6:]) != 0: // (3)
+	case f.Type == 0 || f.Type > typeIndex && f.Type < typeSkipped, b[5]&0x0e != 0, !knownCodec(f.Type, f.Codec), u16(b[6:]) != 0: // (3)
 		return Frame{}, 0, Newer
 	case !zero(file[dataEnd:frameEnd]): // (4)
 		return Frame{}, 0, Damaged
@@ -429,3 +436,14 @@ func u64(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 func offset(v uint64) int64 { return int64(min(v, math.MaxInt64)) }
 
 func zero(b []byte) bool { return len(bytes.TrimLeft(b, "\x00")) == 0 }
+
+// knownCodec is rule 3 for the codec of a frame, section 10.
+func knownCodec(typ, codec uint8) bool {
+	switch codec {
+	case 1, 2, 5, 6:
+		return typ == typeRecord
+	case 4:
+		return typ == typeRecord || typ == typeMeta
+	}
+	return codec == 0
+}

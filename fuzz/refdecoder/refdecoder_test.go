@@ -302,7 +302,7 @@ func TestNewerIsNotDamaged(t *testing.T) {
 		"flag":   func(b *builder) { b.group(1, func(h []byte) { h[1] = 8 }) },
 		"flag 7": func(b *builder) { b.group(1, func(h []byte) { h[1] = 0x80 }) },
 		"type":   func(b *builder) { b.group(1, nil, frame{typ: 6}) },
-		"codec":  func(b *builder) { b.group(1, nil, frame{typ: 1, flags: 0x10}) },
+		"codec":  func(b *builder) { b.group(1, nil, frame{typ: 1, flags: 0x30}) },
 		"skip":   func(b *builder) { b.group(1, nil, frame{typ: 1, raw: func(f []byte) { f[6] = 1 }}) },
 	} {
 		b := built(t)

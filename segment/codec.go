@@ -1,0 +1,70 @@
+package segment
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// Codec says how the data of a frame is stored. 0: as it is. This package neither encodes nor
+// decodes: checksums cover the stored bytes. Section 10.
+type Codec uint8
+
+// The bits of a Codec. A frame has at most one of S2 and Zstd. FRONT may have both.
+const (
+	CodecS2 Codec = 1 << iota
+	CodecZstd
+	CodecEncrypted
+
+	CodecCompressed = CodecS2 | CodecZstd
+	allCodecs       = CodecCompressed | CodecEncrypted
+)
+
+var codecNames = [...]string{"plain", "s2", "zstd", "s2+zstd", "encrypted", "s2+encrypted", "zstd+encrypted", "s2+zstd+encrypted"}
+
+// String returns the names of the bits, such as "zstd+encrypted".
+func (c Codec) String() string {
+	if c > allCodecs {
+		return fmt.Sprintf("codec %d", uint8(c))
+	}
+	return codecNames[c]
+}
+
+// Suits reports whether this version knows frames of type t with that codec.
+func (c Codec) Suits(t Type) bool {
+	switch t {
+	case TypeRecord:
+		return c <= allCodecs && c&CodecCompressed != CodecCompressed
+	case TypeMeta:
+		return c&^CodecEncrypted == 0
+	}
+	return c == 0
+}
+
+// KeyID names a key, and does not reveal it. 0: none. Section 10.
+type KeyID uint32
+
+// String returns 8 hexadecimal digits.
+func (id KeyID) String() string { return fmt.Sprintf("%08x", uint32(id)) }
+
+const (
+	codecShift  = 4 // in the flags of a frame
+	codecsShift = 1 // in the word incompat of FRONT
+	frtKey      = 128
+)
+
+func codecOf(frame []byte) Codec { return Codec(frame[frmFlags] >> codecShift) }
+
+// SetCodec says how the data of the draft that begins at b is stored. The draft had no codec.
+func SetCodec(b []byte, c Codec) { b[frmFlags] |= byte(c) << codecShift }
+
+func (f Front) encodeCodecs(b []byte) {
+	b[frtIncompat] |= byte(f.Codecs) << codecsShift
+	binary.LittleEndian.PutUint32(b[frtKey:], uint32(f.Key))
+}
+
+func decodeCodecs(b []byte) (all Codec, key KeyID) {
+	if all = Codec(b[frtIncompat]>>codecsShift) & allCodecs; all&CodecEncrypted != 0 {
+		key = KeyID(binary.LittleEndian.Uint32(b[frtKey:]))
+	}
+	return all, key
+}
