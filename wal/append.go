@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
@@ -23,8 +24,30 @@ func (l *Log) Append(data []byte) (LSN, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return 0, err
 	}
-	p, err := l.line.Append(commit.Entry{Data: data})
-	return firstOf(p, err)
+	return firstOf(l.put(commit.Entry{Data: data}, waiting))
+}
+
+// manner says whether an append waits for its write.
+type manner uint8
+
+const (
+	waiting manner = iota
+	async
+)
+
+// put encodes e, and puts it into the queue.
+func (l *Log) put(e commit.Entry, by manner) (commit.Place, error) {
+	var encoded commit.Batch
+	if l.codec != nil {
+		drafts := codec.Borrow()
+		defer drafts.Return()
+		encoded = l.encode(e, drafts)
+		e = commit.Entry{Batch: &encoded, First: e.First}
+	}
+	if by == async {
+		return l.line.AppendAsync(e)
+	}
+	return l.line.Append(e)
 }
 
 func firstOf(p commit.Place, err error) (LSN, error) {
@@ -46,7 +69,7 @@ func (l *Log) AppendAsync(data []byte) (Pending, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.line.AppendAsync(commit.Entry{Data: data}))
+	return l.pending(l.put(commit.Entry{Data: data}, async))
 }
 
 func (l *Log) mayAppend(size int) error {
@@ -69,7 +92,7 @@ func (l *Log) AppendAt(lsn LSN, data []byte) (Pending, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.line.AppendAsync(commit.Entry{Data: data, First: lsn}))
+	return l.pending(l.put(commit.Entry{Data: data, First: lsn}, async))
 }
 
 // AppendParts is [Log.AppendAt] for one record that is the concatenation of parts. It saves the
@@ -80,7 +103,7 @@ func (l *Log) AppendParts(lsn LSN, parts ...[]byte) (Pending, error) {
 	if err := l.mayAppend(e.Len()); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.line.AppendAsync(e))
+	return l.pending(l.put(e, async))
 }
 
 // AppendBatch appends the batch in one step and returns the LSN of its first record. For a
@@ -93,8 +116,7 @@ func (l *Log) AppendBatch(b *Batch) (first LSN, err error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return 0, err
 	}
-	p, err := l.line.Append(commit.Entry{Batch: &b.batch, First: b.first})
-	return firstOf(p, err)
+	return firstOf(l.put(commit.Entry{Batch: &b.batch, First: b.first}, waiting))
 }
 
 // AppendBatchAsync is [Log.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
@@ -107,7 +129,7 @@ func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.line.AppendAsync(commit.Entry{Batch: &b.batch, First: b.first}))
+	return l.pending(l.put(commit.Entry{Batch: &b.batch, First: b.first}, async))
 }
 
 func (l *Log) mayAppendBatch(b *Batch) error {
@@ -197,7 +219,8 @@ func (l *Log) Sync() error {
 // durable. The log seals the old segment in the background.
 //
 // Rotate begins no segment if the active one is empty. It also begins none if nothing was appended
-// since Open, because the first append then does. The errors are those of [Log.Append].
+// since Open, because the first append then does. But it always begins one if the meta is encrypted
+// with an old key: see [Codec.Reload]. The errors are those of [Log.Append].
 func (l *Log) Rotate() error {
 	if l.line == nil {
 		return ErrReadOnly

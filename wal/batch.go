@@ -89,7 +89,10 @@ func (b *Batch) Reset() {
 const maxBatchFrames = 16 << 30
 
 // limits has the largest sizes in bytes that a log accepts.
-type limits struct{ maxRecord, maxBatch int64 }
+type limits struct {
+	maxRecord, maxMeta, maxBatch int64
+	overhead                     int64 // that the codec adds to a record
+}
 
 func (m limits) record(size int) error {
 	if int64(size) > m.maxRecord {
@@ -105,13 +108,14 @@ func (m limits) batch(b *Batch) error {
 	if next := b.batch.Reset; b.restarts && (next == 0 || next > MaxFirstLSN) {
 		return fmt.Errorf("wal: TruncateAll to LSN %d, want 1 to %d", next, LSN(MaxFirstLSN))
 	}
-	switch e := &b.batch; {
-	case len(e.Meta) > MaxMetaSize:
-		return fmt.Errorf("%w: a meta of %d bytes, want at most %d", ErrTooLarge, len(e.Meta), MaxMetaSize)
+	e := &b.batch
+	switch frames := int64(len(e.Drafts)) + m.overhead*int64(e.Records); {
+	case int64(len(e.Meta)) > m.maxMeta:
+		return fmt.Errorf("%w: a meta of %d bytes, want at most %d", ErrTooLarge, len(e.Meta), m.maxMeta)
 	case int64(b.Size()) > m.maxBatch:
 		return fmt.Errorf("%w: a batch of %d bytes, want at most %d", ErrTooLarge, b.Size(), m.maxBatch)
-	case int64(len(e.Drafts)) > maxBatchFrames:
-		return fmt.Errorf("%w: a batch of %d records that take %d bytes in the file, want at most %d", ErrTooLarge, e.Records, len(e.Drafts), int64(maxBatchFrames))
+	case frames > maxBatchFrames:
+		return fmt.Errorf("%w: a batch of %d records that take %d bytes in the file, want at most %d", ErrTooLarge, e.Records, frames, int64(maxBatchFrames))
 	}
 	return nil
 }

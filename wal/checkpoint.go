@@ -112,7 +112,8 @@ func (l *Log) copyTo(dir string, s Sidecar) (last LSN, err error) {
 		return 0, err
 	}
 	defer lock.Close() // nothing was written to it
-	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: copier.Sidecar(s), Stopped: l.copying.stopped, Logger: l.logger}
+	src := copier.Source{FS: l.fs, Dir: l.dir, Image: l.imageBeside, Live: true, Sidecar: copier.Sidecar(s), Codec: l.codec,
+		Stopped: l.copying.stopped, Logger: l.logger}
 	if l.viewer == nil {
 		endKeep := l.tail.Supply().Keep()
 		defer endKeep()
@@ -166,7 +167,7 @@ func (l *Log) imageBeside() (front segment.Front, err error) {
 	if err != nil {
 		return front, err
 	}
-	front = segment.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin}
+	front = segment.Front{Log: p.Front.Log, First: p.Front.First, Oldest: 1, Ended: true, End: p.Pin, Codecs: p.Front.Codecs, Key: p.Front.Key}
 	if len(p.Chain) > 0 {
 		front.Oldest, front.Newest = p.Chain[0], p.Pin.ID
 	}

@@ -164,6 +164,12 @@
 // recover saves every record that can be read. PointInTime ends the log before the damage, and gives
 // up all later records. New ones would get their LSNs, so it also wants [Options.ReuseLSNs].
 //
+// # Encryption and compression
+//
+// Options.Codec encrypts records and metas, compresses records, or does both: see [NewCodec]. Checksums
+// cover the stored bytes, so recovery, the scrub and a backup need no key. If a key is missing or
+// wrong, Open or the read returns [ErrKey], and changes nothing.
+//
 // # How to copy a log
 //
 // Call [Log.Checkpoint], or run walctl backup. Other tools may damage the copy of a log that is in
@@ -189,6 +195,7 @@
 //	errors.go    the errors that callers test
 //	append.go    Append, AppendAsync, Pending, Sync, Rotate
 //	batch.go     Batch
+//	codec.go     Codec; internal/codec at the root of the module does the work
 //	truncate.go  TruncateFront, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered

@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
@@ -20,6 +21,15 @@ var (
 	// ErrVersion: a newer version of Tidemark has written a file. The file is not damaged. Use
 	// that version.
 	ErrVersion = segment.ErrVersion
+
+	// ErrKey: the data is encrypted, and Options.Codec lacks the key. The text has the id of that key.
+	// A wrong key has another id, so it gives this error too. Nothing is damaged, and the log has
+	// changed nothing because of it.
+	ErrKey = codec.ErrKey
+
+	// ErrCodec: the data is compressed, and Options.Codec has no Compressor. Or the Codec has keys, and
+	// the data is not encrypted: see CodecOptions.AcceptPlain. The log has changed nothing.
+	ErrCodec = codec.ErrCodec
 
 	// ErrTruncated: the LSN is below FirstLSN. The log no longer has that record.
 	ErrTruncated = chain.ErrTruncated

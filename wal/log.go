@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -33,6 +34,7 @@ type Log struct {
 	fs     FS
 	dir    string
 	limits limits
+	codec  *codec.Codec // nil: it has none
 	report Report
 	logger *slog.Logger
 
@@ -94,7 +96,7 @@ func (l *Log) DurableLSN() LSN {
 func (l *Log) Meta() []byte {
 	l.look()
 	if m := l.chain.Meta.Load(); m != nil {
-		return *m
+		return m.Data
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -31,8 +32,10 @@ import (
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node.
 //   - [ErrVersion]: a newer version of Tidemark has written the log.
+//   - [ErrKey], [ErrCodec]: Options.Codec does not fit the log. Open has changed nothing at all.
 //   - [fs.ErrNotExist]: there is no log, and Options.MustExist or Options.ReadOnly is set.
 //   - [ErrNoSpace]: a checkpoint, or a log that ends before Options.CoveredLSN, needs a new segment.
+//     Or FRONT cannot name a new codec or key.
 //   - An error that names an invalid option, or an error of the file system.
 //
 // After an error Open has changed nothing, with two exceptions. It may have cut off a torn tail,
@@ -166,12 +169,8 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	disk := vfs.Watch(lock, dir)
 	lock = disk
 	o.FS = lock
-	plan, err := recovery.Settle(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
-		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN})
+	plan, meta, err := settle(dir, o, lock)
 	if err != nil {
-		return nil, fmt.Errorf("wal: %w", err)
-	}
-	if err := makeFront(dir, o, lock, plan); err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	front := plan.Front
@@ -181,14 +180,15 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	}
 	l := newLog(dir, o)
 	l.watch(disk, o.StuckAfter)
-	l.show(plan)
+	l.note(plan)
+	l.chain.Show(l.chain.NewSegments(plan.Chain), plan, meta)
 	l.chain.Durable.Store(plan.Next - 1) // Settle has synced everything
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
 		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
 	l.lock = lock
 	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
-		Early:  o.KeepReady,
+		Early: o.KeepReady, Codec: l.codec,
 		Events: tail.Events{Rotated: l.hooks.rotated, Sealed: l.hooks.sealed, Truncated: l.hooks.truncated, SlowSync: l.hooks.slowSync}},
 		l.chain, next, plan, front, file)
 	if err := l.tail.Resume(plan); err != nil {
@@ -216,6 +216,23 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	l.logger.Info("wal: open", "dir", dir, "first", l.report.First, "last", l.report.Last, "tail", l.report.Tail.String())
 	l.warnOfDirect(dir, o)
 	return l, nil
+}
+
+// settle recovers the log, or creates it. It changes nothing if the codec does not fit the log.
+func settle(dir string, o Options, lock vfs.LockedDir) (plan *recovery.Plan, meta *codec.Meta, err error) {
+	admit := func(p *recovery.Plan) (err error) {
+		meta, err = o.codec().Admit(p)
+		return err
+	}
+	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
+		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN}, admit)
+	if err == nil {
+		err = admit(plan) // it may be of a second examination
+	}
+	if err == nil {
+		err = makeFront(dir, o, lock, plan)
+	}
+	return plan, meta, err
 }
 
 // cover makes the log go on after lsn if it ends before that.
@@ -259,6 +276,7 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 		}
 		plan.Next = o.FirstLSN
 	}
+	plan.Front = o.codec().Mark(plan.Front)
 	err := syncParents(lock, dir)
 	if err == nil {
 		err = segment.CreateFront(lock, dir, filepath.Join(dir, segment.FrontName), plan.Front)
@@ -270,19 +288,19 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 // openReadOnly opens the log in dir for reading. A writer may have it open.
 func openReadOnly(dir string, o Options) (*Log, error) {
 	l := newLog(dir, o)
-	v, plan, err := viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.logger)
+	v, plan, err := viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.codec, l.logger)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	l.viewer = v
-	l.show(plan)
+	l.note(plan)
 	l.hooks.recovered(l.report)
 	return l, nil
 }
 
 // newLog returns a log without records.
 func newLog(dir string, o Options) *Log {
-	l := &Log{fs: o.FS, dir: dir, limits: limits{int64(o.MaxRecordSize), max(o.SegmentSize, int64(o.MaxRecordSize))},
+	l := &Log{fs: o.FS, dir: dir, limits: o.limits(), codec: o.codec(),
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
 	if l.background = o.background; l.background == nil {
 		l.background = func(f func()) { go f() }
@@ -294,9 +312,11 @@ func newLog(dir string, o Options) *Log {
 	return l
 }
 
-// show makes the records of plan visible.
-func (l *Log) show(plan *recovery.Plan) {
+// note makes the report of Open from plan.
+func (l *Log) note(plan *recovery.Plan) {
 	l.report = plan.Report
-	l.report.First, l.report.Last = plan.Front.First, plan.Next-1
-	l.chain.Show(l.chain.NewSegments(plan.Chain), plan)
+	l.report.First, l.report.Last, l.report.NewestMeta = plan.Front.First, plan.Next-1, nil
+	if m, _ := l.codec.DecodeMeta(plan.NewestMetaCodec, plan.Report.NewestMeta); m != nil { // otherwise none verifies
+		l.report.NewestMeta = m.Data
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -130,6 +131,15 @@ type Options struct {
 	Headroom         int64         // bytes of the disk that the log does not reserve in advance; records may take them
 	StuckAfter       time.Duration // call Hooks.Stuck when a write or sync has run so long; 0: 5 s
 
+	// Codec compresses and encrypts the records; nil: they are stored as they are. Once a log was open
+	// for writing with Keys or a Compressor, every later Open needs them too. With Keys, a record has
+	// at most 1 GiB less 40 bytes.
+	Codec *Codec
+
+	// VisibleMeta returns how many bytes at the start of a meta stay readable in an encrypted log; nil:
+	// none. They are authenticated. It is for tools that have no key, and must not call the log.
+	VisibleMeta func(meta []byte) int
+
 	// Logger gets a line for each thing that Open recovered, and for a failure, a full disk and a
 	// slow or stuck sync. If it is nil, the log writes none. Its handler may be slow, and may call
 	// the log: see Hooks.
@@ -196,6 +206,13 @@ func (o *Options) withDefaults() (Options, error) {
 	c.SlowSync = cmp.Or(c.SlowSync, DefaultSlowSync)
 	c.StuckAfter = cmp.Or(c.StuckAfter, DefaultStuckAfter)
 	return c, cmp.Or(c.checkSizes(), c.check())
+}
+
+func (c *Options) codec() *codec.Codec { return (*codec.Codec)(c.Codec).ForLog(c.VisibleMeta) }
+
+func (c *Options) limits() limits {
+	record, meta := c.codec().Limits(int64(c.MaxRecordSize), MaxMetaSize)
+	return limits{maxRecord: record, maxMeta: meta, maxBatch: max(c.SegmentSize, record), overhead: int64(c.codec().Overhead())}
 }
 
 func (c *Options) space() supply.Space {

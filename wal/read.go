@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
@@ -15,7 +16,7 @@ import (
 //
 // Read verifies the checksum of the record. If it does not match, the error is a [CorruptError].
 // The other errors are [ErrTruncated] if lsn is below FirstLSN(), [ErrNotFound] if it is above
-// LastLSN(), [ErrClosed], and those of the file system.
+// LastLSN(), [ErrKey], [ErrCodec], [ErrClosed], and those of the file system.
 func (l *Log) Read(lsn LSN, dst []byte) ([]byte, error) {
 	l.look()
 	for {
@@ -83,9 +84,14 @@ func (l *Log) readAt(lsn LSN, dst []byte, index func(*chain.Segment) (*segment.I
 	}
 	rd := readers.Get().(*segment.Reader)
 	data, err := rd.Read(&s.File, x, lsn, s.End.Load(), dst)
+	form, off := rd.Frame().Codec, rd.Frame().Off
 	readers.Put(rd)
-	if errors.Is(err, segment.ErrNoRecord) {
+	switch {
+	case errors.Is(err, segment.ErrNoRecord):
 		err = s.Lacks(lsn)
+	case err == nil && (form != 0 || l.codec != nil):
+		data, err = l.decodeInto(data, len(dst), form)
+		err = codec.At(err, s.Path, off, lsn)
 	}
 	return data, err
 }

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
@@ -32,6 +33,7 @@ type Reader struct {
 	epoch uint64         // of chain.Rewinds: earlier truncations have dropped no record that r has read
 	rec   Record         // the last one read; zero: none was since Seek
 	err   error          // why r has ended
+	plain *codec.Buffer  // has the data of rec, if that was decoded; nil: none was
 
 	tries int            // how often the next record could not be read
 	spent *chain.Segment // it ended before the next record; nil: none did
@@ -96,6 +98,7 @@ func (r *Reader) Seek(lsn LSN) error {
 //   - [CorruptError]: the next record is damaged. Next verifies every record.
 //   - [ErrTruncated]: TruncateFront has dropped the next record.
 //   - [ErrRewound]: TruncateBack, Reset or a restore has dropped records that the reader had read.
+//   - [ErrKey], [ErrCodec]: Options.Codec cannot decode the next record.
 //   - [ErrClosed], or an error of the file system.
 func (r *Reader) Next() bool {
 	for r.err == nil && r.ready() {
@@ -115,8 +118,14 @@ func (r *Reader) Next() bool {
 			r.goOn()
 		case r.log.chain.Rewinds.Is(r.epoch):
 			f := r.scan.Frame()
+			data := f.Data
+			if f.Codec != 0 || r.log.codec != nil {
+				if data, r.err = r.decode(f); r.err != nil {
+					return false
+				}
+			}
 			r.hinted, r.of, r.tries = false, r.at, 0
-			r.rec.LSN, r.rec.Data = f.LSN, f.Data // one by one, since a copy is slower
+			r.rec.LSN, r.rec.Data = f.LSN, data // one by one, since a copy is slower
 			r.rec.More = f.More && r.scan.Off() < r.at.End.Load()
 			r.next++
 			return true
@@ -125,6 +134,14 @@ func (r *Reader) Next() bool {
 		}
 	}
 	return false
+}
+
+func (r *Reader) decode(f *segment.Frame) ([]byte, error) {
+	if r.plain == nil {
+		r.plain = new(codec.Buffer)
+	}
+	data, err := r.log.codec.Decode(r.plain, f.Codec, f.Data)
+	return data, codec.At(err, r.at.Path, f.Off, f.LSN)
 }
 
 // goOn continues after a scan that ended before the next record.

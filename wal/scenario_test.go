@@ -466,7 +466,7 @@ func TestWhatALaterVersionWritesIsNeitherReadNorCut(t *testing.T) {
 		"frame type 6":   func(b []byte) { b[4] = 6 },
 		"frame type 127": func(b []byte) { b[4] = 127 },
 		"a gap of 2":     func(b []byte) { b[6] = 2 },
-		"flags 0x10":     func(b []byte) { b[5] = 0x10 }, // a codec
+		"flags 0x80":     func(b []byte) { b[5] = 0x80 }, // a codec
 	} {
 		r := newRawLog(t)
 		w := r.segment(segment.Pin{})

@@ -17,7 +17,7 @@ import (
 // internal packages too.
 const (
 	adaptersImport     = "wal wal/files wal/streams recovery"
-	adapterTestsImport = adaptersImport + " wal/waltest internal/scale internal/child internal/sample"
+	adapterTestsImport = adaptersImport + " wal/waltest internal/codectest internal/scale internal/child internal/sample"
 )
 
 func TestAdaptersUseOnlyThePublicAPI(t *testing.T) {

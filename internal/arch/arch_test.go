@@ -19,7 +19,7 @@ const (
 )
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -28,7 +28,8 @@ type row struct{ pkg, imports string }
 // its own row further down, so there is no cycle.
 var diagram = []row{
 	{".", "wal"},
-	{"cmd/walctl", "cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/journal wal/streams recovery segment internal/streamop internal/human internal/vfs"},
+	{"cmd/walctl", "cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/journal wal/streams recovery segment internal/codec internal/streamop internal/human internal/vfs"},
+	{"cmd/walctl/internal/decompress", "internal/codec segment"},
 	{"cmd/walctl/internal/picture", ""},
 	{"cmd/walctl/internal/stream", "recovery segment internal/human"},
 	{"cmd/walctl/internal/raftfile", "segment"},
@@ -45,17 +46,19 @@ var diagram = []row{
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                         // must not share mistakes with package segment
 	{"wal/journal", "wal recovery segment internal/vfs"},
-	{"wal/streams", "wal internal/streamop internal/spin"},
+	{"wal/streams", "wal segment internal/codec internal/streamop internal/spin"},
 	{"internal/streamop", "segment"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
-	{"wal/internal/backup", "segment internal/vfs"},
-	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain segment internal/spin"},
-	{"wal/internal/tail", "wal/internal/supply wal/internal/chain recovery segment internal/vfs"},
+	{"wal", "wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},
+	{"wal/internal/backup", "internal/codec segment internal/vfs"},
+	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/codec segment internal/spin"},
+	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/supply", "segment internal/vfs"},
-	{"wal/internal/viewer", "wal/internal/chain recovery segment internal/vfs"},
-	{"wal/internal/chain", "recovery segment internal/vfs"},
+	{"wal/internal/viewer", "wal/internal/chain internal/codec recovery segment internal/vfs"},
+	{"wal/internal/chain", "internal/codec recovery segment internal/vfs"},
+	{"internal/codectest", "internal/codec segment"}, // for tests
+	{"internal/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/view", "segment"}, // for tests
 	{"segment", "index internal/unhash internal/vfs"},
@@ -80,13 +83,13 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/child internal/human internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
-	"sync":            "wal/... internal/spin internal/vfs/... fuzz/... " + programs,
-	"sync/atomic":     "wal/... internal/vfs/... fuzz/... index " + programs,
+	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/need internal/sample internal/scale wal/files fuzz/kill fuzz/mutants " + programs,
+	"sync":            "wal/... internal/codec internal/codectest internal/spin internal/vfs/... fuzz/... " + programs,
+	"sync/atomic":     "wal/... internal/codec internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "segment index wal/journal internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "segment index internal/codec cmd/walctl/internal/decompress wal/journal internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",

@@ -6,7 +6,9 @@
 //
 // Each record of the log is one op: a byte with the kind, the numbers of that kind, and a body that
 // takes the rest. Bit 7 of the first byte says that the record of an append is in one batch with
-// the record before it in its stream.
+// the record before it in its stream. Bits 5 and 6 of an append or a move say that the body is
+// compressed: they are the codec 1 or 2 of package segment, and its section 10 has the form. The size
+// of a body or record is always that of the stored bytes.
 //
 //	kind         numbers                     body
 //	 1 append    stream, LSN                 the record

@@ -30,7 +30,12 @@ const (
 	Lost
 )
 
-const joinedBit = 1 << 7
+// The first byte of an op.
+const (
+	kindBits    = 1<<methodShift - 1
+	methodShift = 5
+	joinedBit   = 1 << 7
+)
 
 // layouts says which fields of an Op each kind has.
 var layouts = [...]struct {
@@ -64,7 +69,8 @@ var ErrMalformed = errors.New("not an op of a set of streams")
 // Op is one record of the log.
 type Op struct {
 	Kind   Kind
-	Joined bool // bit 7
+	Joined bool          // bit 7
+	Method segment.Codec // bits 5 and 6: how the body of an append or a move is compressed; 0: it is not
 
 	// The numbers, in this order, as far as the kind has them.
 	Stream   uint64
@@ -76,7 +82,7 @@ type Op struct {
 
 // AppendHeader appends the bytes that precede the body in the record of o.
 func (o *Op) AppendHeader(dst []byte) []byte {
-	first, has := byte(o.Kind), &layouts[o.Kind]
+	first, has := byte(o.Kind)|byte(o.Method)<<methodShift, &layouts[o.Kind]
 	if o.Joined {
 		first |= joinedBit
 	}
@@ -128,12 +134,12 @@ func (o *Op) decodeHeader(d *decoder) {
 		return
 	}
 	first := d.rest[0]
-	kind := Kind(first &^ joinedBit)
-	if kind < Append || kind > Lost {
-		d.fail(fmt.Sprintf("kind %d, want %d to %d", kind, Append, Lost))
+	kind, method := Kind(first&kindBits), segment.Codec(first&^joinedBit>>methodShift)
+	if kind < Append || kind > Lost || method != 0 && (kind > Move || !method.Suits(segment.TypeRecord)) {
+		d.fail(fmt.Sprintf("kind %d, want %d to %d", first&^joinedBit, Append, Lost))
 		return
 	}
-	o.Kind, o.Joined, d.rest = kind, first&joinedBit != 0, d.rest[1:]
+	o.Kind, o.Method, o.Joined, d.rest = kind, method, first&joinedBit != 0, d.rest[1:]
 	has := &layouts[kind]
 	if has.stream {
 		o.Stream = d.number()

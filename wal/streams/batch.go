@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -73,7 +74,7 @@ func (b *Batch) Size() (size int) {
 // Reset empties the batch and keeps its memory.
 func (b *Batch) Reset() {
 	for _, p := range b.parts {
-		*p = Part{data: p.data[:0], ends: p.ends[:0], meta: p.meta[:0]}
+		*p = Part{data: p.data[:0], ends: p.ends[:0], meta: p.meta[:0], bodies: p.bodies[:0]}
 	}
 	b.parts = b.parts[:0]
 	clear(b.byStream)
@@ -99,8 +100,9 @@ type Part struct {
 	creates, hasMeta, truncates, restarts, deletes, kept bool
 
 	// Set by an append.
-	id  uint64
-	got LSN
+	id     uint64
+	got    LSN
+	bodies []body // of the records, if the set compresses
 }
 
 // Add adds a record. It copies data.
@@ -199,6 +201,13 @@ func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
 	if err := tooLarge("a batch", size, s.sizes.batch); err != nil {
 		return Pending{}, err
 	}
+	if s.codec.Compresses() {
+		buf := codec.Borrow()
+		defer buf.Return()
+		for _, p := range parts {
+			p.compress(s, buf)
+		}
+	}
 	return s.submit(by, func(d *draft) error {
 		grows := false
 		for _, p := range parts {
@@ -270,7 +279,11 @@ func (p *Part) stage(s *Set, d *draft) error {
 	}
 	start := 0
 	for i, end := range p.ends {
-		d.ops = append(d.ops, op{Kind: streamop.Append, Joined: i > 0, Stream: p.id, LSN: b.next, Body: p.data[start:end]})
+		record := body{data: p.data[start:end]}
+		if s.codec.Compresses() {
+			record = p.bodies[i]
+		}
+		d.ops = append(d.ops, op{Kind: streamop.Append, Joined: i > 0, Stream: p.id, LSN: b.next, Body: record.data, Method: record.method})
 		b.next, start = b.next+1, end
 	}
 	switch {

@@ -41,6 +41,7 @@
 //	stream.go   Stream: appends and truncations
 //	read.go     Read, Records; follow.go waits for new records
 //	batch.go    Batch, and the rules for a change
+//	compress.go compresses records
 //	order.go    the order of changes; loss.go undoes those that the log has lost
 //	table.go    the visible state, and how each op changes it; places.go has the positions
 //	keeper.go   the background work: recap.go, index.go and reclaim.go

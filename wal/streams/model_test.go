@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -99,6 +100,9 @@ func newHistory(seed uint64, covered *coverage) *history {
 		KeepFree:    []int64{-1, 16 << 10, 32 << 10, 64 << 10}[h.IntN(4)],
 		Sync:        []wal.SyncPolicy{wal.SyncAlways, wal.SyncAlways, wal.SyncInterval, wal.SyncNone}[h.IntN(4)],
 	}
+	if seed%4 == 0 {
+		h.options.Log.Codec, _ = wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}}) // these are valid
+	}
 	return h
 }
 
@@ -115,7 +119,7 @@ func (h *history) noteAt(at tick, what string, args any, err error) {
 func (h *history) String() string {
 	var b strings.Builder
 	o := h.options.Log
-	fmt.Fprintf(&b, "SegmentSize %d, KeepFree %d, Sync %d\n", o.SegmentSize, o.KeepFree, o.Sync)
+	fmt.Fprintf(&b, "SegmentSize %d, KeepFree %d, Sync %d, Codec %v\n", o.SegmentSize, o.KeepFree, o.Sync, o.Codec != nil)
 	for _, l := range h.lines {
 		fmt.Fprintf(&b, "%4d %s %+v: %v\n", l.at, l.what, l.args, l.err)
 	}

@@ -80,7 +80,7 @@ func (m *mover) move(ctx context.Context, st *Stream, lsn LSN, p place) error {
 	if err != nil {
 		return st.failAt(lsn, err)
 	}
-	m.ops.add(op{Kind: streamop.Move, Stream: st.id, LSN: lsn, Arg: p.Pos}, append(m.ops.bodies, o.Body...))
+	m.ops.add(op{Kind: streamop.Move, Stream: st.id, LSN: lsn, Arg: p.Pos, Method: o.Method}, append(m.ops.bodies, o.Body...))
 	if int64(m.ops.size()) < m.step {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -16,7 +17,8 @@ import (
 // append is durable when it returns.
 type Options struct {
 	// Log has the options of the log. They hold for all streams. LSNs in its hooks are positions.
-	// Open refuses FirstLSN, ExpectLSN and CoveredLSN, since each stream has its own LSNs.
+	// Open refuses FirstLSN, ExpectLSN and CoveredLSN, since each stream has its own LSNs. It ignores
+	// VisibleMeta: a Codec encrypts the names and the metas of all streams.
 	//
 	// KeepFree is the space that lets the set recover from a full disk. It copies at most half as
 	// many bytes there to drop a segment. 0: 1/16 of SegmentSize, and at least 64 KiB; negative: none.
@@ -60,7 +62,7 @@ func open(dir string, o Options) (s *Set, err error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, options: o,
+	s = &Set{dir: dir, sizes: o.sizes(), relaxed: o.Log.Sync != wal.SyncAlways, readOnly: o.Log.ReadOnly, options: o, codec: o.codec(),
 		logger: cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)).With("set", cmp.Or(o.Log.Name, dir))}
 	s.options.Log.SegmentSize, s.options.Log.MaxRecordSize, s.options.Log.KeepFree = s.sizes.segment, int(s.sizes.record), s.sizes.keepFree
 	s.close = sync.OnceValue(s.shutDown)
@@ -68,6 +70,8 @@ func open(dir string, o Options) (s *Set, err error) {
 
 	// The set checks the sizes itself. It must be able to move a record that an earlier run accepted.
 	o.Log.MaxRecordSize, o.Log.KeepFree = logRecordSize, s.sizes.keepFree
+	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
+	o.Log.VisibleMeta = func(root []byte) int { return len(root) } // it has only positions, and tells walctl that this is a set
 	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
 	if s.log, err = wal.Open(dir, &o.Log); err != nil {
 		return nil, err
@@ -94,8 +98,10 @@ func (o *Options) check() error {
 	return nil
 }
 
+func (o *Options) codec() *codec.Codec { return (*codec.Codec)(o.Log.Codec) }
+
 func (o *Options) sizes() sizes {
-	record := int64(min(cmp.Or(o.Log.MaxRecordSize, wal.DefaultMaxRecordSize), logRecordSize-streamop.MaxHeader))
+	record := int64(min(cmp.Or(o.Log.MaxRecordSize, wal.DefaultMaxRecordSize), logRecordSize-streamop.MaxHeader-o.codec().Overhead()))
 	segment := cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)
 	return sizes{record: record, batch: max(record, segment), segment: segment,
 		keepFree: max(0, cmp.Or(o.Log.KeepFree, max(segment/16, 64<<10)))}

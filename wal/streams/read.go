@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -30,6 +31,13 @@ func (st *Stream) Read(lsn LSN, dst []byte) ([]byte, error) {
 	})
 	if err != nil {
 		return dst, err
+	}
+	if o.Method != 0 {
+		buf := codec.Borrow()
+		defer buf.Return()
+		if o.Body, err = st.expand(buf, lsn, &o); err != nil {
+			return dst, err
+		}
 	}
 	return append(data[:len(dst)], o.Body...), nil
 }
@@ -141,8 +149,9 @@ func (st *Stream) Records(from LSN) iter.Seq2[wal.Record, error] {
 type reader struct {
 	stream *Stream
 	fetcher
-	op   op
-	news chan struct{} // holds one: the stream has changed; nil: the loop does not wait
+	op    op
+	plain codec.Buffer  // has the last record, if that was compressed
+	news  chan struct{} // holds one: the stream has changed; nil: the loop does not wait
 
 	// Under Set.mu.
 	next    LSN
@@ -177,7 +186,11 @@ func (r *reader) record(lsn LSN) (wal.Record, error) {
 	if err := r.stream.read(lsn, r, &r.op, func(p place) error { return r.fetch(p, &r.op) }); err != nil {
 		return wal.Record{}, err
 	}
-	return wal.Record{LSN: lsn, Data: r.op.Body, More: r.more}, nil
+	data, err := r.stream.expand(&r.plain, lsn, &r.op)
+	if err != nil {
+		return wal.Record{}, err
+	}
+	return wal.Record{LSN: lsn, Data: data, More: r.more}, nil
 }
 
 // rewind ends the loops that have passed next, which is now the next LSN of st. With all, it also

@@ -103,7 +103,7 @@ func (s *Set) relieve(ctx context.Context) error {
 func (s *Set) takeCensus() census {
 	c, first := newCensus(s.log.Segments()), s.log.FirstLSN()
 	s.lock()
-	all := s.mu.all
+	all, perOp := s.mu.all, s.mu.perOp()
 	c.live, c.index, c.start = s.mu.liveBytes(), s.mu.indexBytes(), s.keeper.root.Start
 	for c.old() > 0 && c.segments[c.old()].first > s.mu.applied+1 { // the table does not know all records before it
 		c.segments = c.segments[:c.old()]
@@ -117,7 +117,7 @@ func (s *Set) takeCensus() census {
 		for _, p := range r.places {
 			if p.Pos >= first {
 				at = c.find(p.Pos, at)
-				c.segments[at].live += int64(p.Size) + opBytes
+				c.segments[at].live += int64(p.Size) + perOp
 			}
 		}
 	}

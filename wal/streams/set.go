@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -25,7 +26,8 @@ type Set struct {
 	dir      string
 	options  Options
 	sizes    sizes
-	relaxed  bool // an append returns before it is durable
+	codec    *codec.Codec // may be nil
+	relaxed  bool         // an append returns before it is durable
 	readOnly bool
 	logger   *slog.Logger
 	barrier  wal.Batch // empty

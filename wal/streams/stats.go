@@ -10,7 +10,7 @@ import (
 type Stats struct {
 	Streams  int
 	Records  int64 // live records of all streams
-	Bytes    int64 // of their data
+	Bytes    int64 // of their data, after compression
 	LogBytes int64 // of all segments, up to the end of their last records
 
 	MovedRecords   uint64 // records that were copied to the end of the log
@@ -40,7 +40,7 @@ func (s *Set) Stats() Stats {
 type Usage struct {
 	Name    string
 	Records int64 // live records
-	Bytes   int64 // of their data
+	Bytes   int64 // of their data, after compression
 
 	// Oldest is the lowest position of these records, or 0 if the log has none of them. Holds is
 	// the number of bytes in the segment of that position and in all later ones. The set cannot

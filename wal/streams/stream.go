@@ -3,6 +3,7 @@ package streams
 import (
 	"errors"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -109,6 +110,12 @@ func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
 	if err := tooLarge("a record", int64(len(data)), st.set.sizes.record); err != nil {
 		return Pending{}, st.fail(err)
 	}
+	record := body{data: data}
+	if st.set.codec.Compresses() {
+		buf := codec.Borrow()
+		defer buf.Return()
+		record = st.set.compress(buf, data)
+	}
 	var lsn LSN
 	p, err := st.set.submit(by, func(d *draft) error {
 		b, err := st.admit()
@@ -119,7 +126,7 @@ func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
 			return st.fail(&wal.ConflictError{Want: want, Next: lsn})
 		}
 		b.next++
-		d.ops = append(d.ops, op{Kind: streamop.Append, Stream: st.id, LSN: lsn, Body: data})
+		d.ops = append(d.ops, op{Kind: streamop.Append, Stream: st.id, LSN: lsn, Body: record.data, Method: record.method})
 		d.changes = append(d.changes, change{st, b})
 		return nil
 	})

@@ -51,16 +51,21 @@ func (s *state) next() LSN { return s.first + LSN(s.places.len) }
 // opBytes is about how many bytes an op takes in the log in addition to its body.
 const opBytes = 32
 
+// perOp is opBytes, with the bytes that encryption adds.
+func (t *table) perOp() int64 { return opBytes + int64(t.set.codec.Overhead()) }
+
 func newTable(s *Set, root streamop.Root) table {
 	return table{set: s, applied: root.Start - 1, nextID: root.Next, lenient: s.options.AcceptLoss,
 		byID: map[uint64]*Stream{}, byName: map[string]*Stream{}}
 }
 
 // indexBytes returns about how many bytes an index takes in the log, with its recaps.
-func (t *table) indexBytes() int64 { return 2 * (t.described + 4*t.records) }
+func (t *table) indexBytes() int64 {
+	return 2 * (t.described + 4*t.records + (t.perOp()-opBytes)*int64(len(t.byID)))
+}
 
 // liveBytes returns about how many bytes the log would have without any dead ones.
-func (t *table) liveBytes() int64 { return t.bytes + opBytes*t.records + t.indexBytes() }
+func (t *table) liveBytes() int64 { return t.bytes + t.perOp()*t.records + t.indexBytes() }
 
 // replay applies the ops of a recap up to position last, and returns the other ones. The first op
 // has position applied+1.
@@ -138,7 +143,7 @@ func (t *table) change(st *Stream, pos LSN, o *op) error {
 	case streamop.Delete:
 		t.delete(st)
 	}
-	t.dropped += int64(o.Size) + opBytes
+	t.dropped += int64(o.Size) + t.perOp()
 	return nil
 }
 
@@ -239,7 +244,7 @@ func (t *table) keep(st *Stream, from, to int) {
 	bytes := st.places.keep(from, to)
 	st.first += LSN(from)
 	t.count(-records, -bytes)
-	t.dropped += bytes + opBytes*int64(records)
+	t.dropped += bytes + t.perOp()*int64(records)
 }
 
 func (t *table) back(st *Stream, next LSN) {

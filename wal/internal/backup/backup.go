@@ -25,6 +25,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -42,6 +43,7 @@ type Source struct {
 	Live bool
 
 	Sidecar Sidecar
+	Codec   *codec.Codec // decodes the meta for Sidecar; may be nil
 	Stopped func() error // an error ends Write
 	Logger  *slog.Logger
 }

@@ -72,9 +72,10 @@ func (t *target) readParts(front segment.Front) (parts []part, err error) {
 type contents struct {
 	log    segment.LogID
 	first  segment.First
-	end    segment.Pin // of the bytes that verify
-	meta   []byte      // in force at the end
-	newest int64       // offset of the last record or meta after the opening; 0: there is none
+	end    segment.Pin   // of the bytes that verify
+	meta   []byte        // in force at the end, as it is stored
+	codec  segment.Codec // of meta
+	newest int64         // offset of the last record or meta after the opening; 0: there is none
 }
 
 // scanFile is scan for the segment in dir.
@@ -114,7 +115,7 @@ func walk(sc *segment.Scanner, s *segment.File) contents {
 		c.end.Length, c.end.Chain, c.end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
 		if f := sc.Frame(); step == segment.StepFrame {
 			if f.Type == segment.TypeMeta {
-				c.meta = append(c.meta[:0], f.Data...)
+				c.meta, c.codec = append(c.meta[:0], f.Data...), f.Codec
 			}
 			if f.Off >= s.First.End {
 				c.newest = f.Off

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -32,7 +33,13 @@ func (t *target) stageSidecar(img *image) error {
 	if err != nil {
 		return err
 	}
-	name, ok := sidecar.Named(c.meta)
+	var meta []byte
+	if m, err := t.src.Codec.DecodeMeta(c.codec, c.meta); err != nil {
+		return codec.At(err, t.src.Dir, 0, 0)
+	} else if m != nil {
+		meta = m.Data
+	}
+	name, ok := sidecar.Named(meta)
 	if !ok {
 		return nil
 	}

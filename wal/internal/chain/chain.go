@@ -5,6 +5,7 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -25,7 +26,7 @@ type Chain struct {
 	First   Mark // FirstLSN
 	Last    Mark // LastLSN
 	Durable Mark // DurableLSN
-	Meta    atomic.Pointer[[]byte]
+	Meta    atomic.Pointer[codec.Meta]
 	list    atomic.Pointer[List]
 
 	log     atomic.Pointer[segment.LogID] // of the segments; nil before Show
@@ -85,19 +86,16 @@ func (c *Chain) List() *List { return c.list.Load() }
 // SetList replaces the segments. It is for the publisher.
 func (c *Chain) SetList(list List) { c.list.Store(&list) }
 
-// Show makes the records of plan visible. list has its segments. It is for the publisher.
-func (c *Chain) Show(list List, plan *recovery.Plan) {
+// Show makes the records of plan visible. list has its segments. meta may be nil. It is for the
+// publisher.
+func (c *Chain) Show(list List, plan *recovery.Plan, meta *codec.Meta) {
 	if n := len(list); n > 0 {
 		list[n-1].found(plan.Last)
 	}
 	log := plan.Front.Log
 	c.log.Store(&log)
 	c.SetList(list)
-	if meta := plan.Meta; meta != nil { // a copy, since a pointer into the plan would keep all of it
-		c.Meta.Store(&meta)
-	} else {
-		c.Meta.Store(nil) // the log that was there before may have had one
-	}
+	c.Meta.Store(meta)
 	c.Durable.Store(plan.Report.Durable)
 	c.Last.Store(plan.Next - 1)
 	c.First.Store(plan.Front.First) // last: the records and the meta may be the reason for a truncation
@@ -154,7 +152,7 @@ func (u *Update) SetEnd(s *Segment, off int64) {
 func (u *Update) Pending() bool { return len(u.ends) > 0 }
 
 // Publish makes u visible. The log then ends with record last, and has that meta.
-func (c *Chain) Publish(u *Update, last LSN, meta *[]byte) {
+func (c *Chain) Publish(u *Update, last LSN, meta *codec.Meta) {
 	if len(u.Rewound) == 0 {
 		c.show(u, last, meta)
 		return
@@ -169,7 +167,7 @@ func (c *Chain) Publish(u *Update, last LSN, meta *[]byte) {
 }
 
 // show is Publish without a new epoch.
-func (c *Chain) show(u *Update, last LSN, meta *[]byte) {
+func (c *Chain) show(u *Update, last LSN, meta *codec.Meta) {
 	if u.Relisted {
 		c.SetList(u.Segments)
 		u.Relisted = false

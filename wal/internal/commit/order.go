@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -68,6 +69,9 @@ type Batch struct {
 	Meta    []byte
 	HasMeta bool
 
+	Stored []byte        // Meta as it is stored, unless Codec is 0
+	Codec  segment.Codec // of Stored
+
 	TruncateBack bool
 	Back         LSN // with TruncateBack: the last record that stays
 	Reset        LSN // not 0: all records are dropped, and the next one gets this LSN
@@ -90,6 +94,8 @@ func (e Entry) size() int {
 	switch b := e.Batch; {
 	case b == nil:
 		return segment.FrameSize(e.Len())
+	case b.Codec != 0:
+		return len(b.Drafts) + segment.FrameSize(len(b.Stored))
 	case b.HasMeta:
 		return len(b.Drafts) + segment.FrameSize(len(b.Meta))
 	default:
@@ -318,9 +324,13 @@ func (l *Line) pushBatch(o *tail.Op, b *Batch, end *backEnd) {
 	if o.Truncate != tail.TruncateNot {
 		l.mu.rewound = o.Seq
 	}
-	if b.HasMeta {
-		o.Meta = append([]byte{}, b.Meta...)
-		q.buf = segment.AppendDraft(q.buf, segment.TypeMeta, b.Records > 0, o.Meta)
+	if off := len(q.buf); b.HasMeta {
+		o.Meta = codec.PlainMeta(b.Meta)
+		if b.Codec != 0 { // a copy, or the data of every Entry would escape to the heap
+			o.Meta.Stored, o.Meta.Codec = append([]byte{}, b.Stored...), b.Codec
+		}
+		q.buf = segment.AppendDraft(q.buf, segment.TypeMeta, b.Records > 0, o.Meta.Stored)
+		segment.SetCodec(q.buf[off:], o.Meta.Codec)
 	}
 	if off := len(q.buf); b.Records > 0 {
 		q.buf = append(q.buf, b.Drafts...)

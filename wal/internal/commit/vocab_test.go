@@ -36,7 +36,7 @@ func open(t *testing.T, fsys vfs.FS, relaxed bool) *Line {
 	require.NoError(t, err)
 
 	logger, plan, ch := slog.New(slog.DiscardHandler), &recovery.Plan{Front: front, Next: 1}, chain.New(dir, "log")
-	ch.Show(nil, plan)
+	ch.Show(nil, plan, nil)
 	s := supply.New(supply.Config{Dir: dir, Path: "log", NextID: 1, Most: 1 << 20, Always: !relaxed, Logger: logger})
 	w := tail.New(tail.Config{Dir: dir, Path: "log", Relaxed: relaxed, SlowSync: time.Hour, Logger: logger,
 		Events: tail.Events{Rotated: func(*chain.Segment) {}, Sealed: func(*chain.Segment) {}}}, ch, s, plan, front, file)

@@ -60,7 +60,8 @@ func (t *Tail) sealOrTrim(r retired) error {
 	return err
 }
 
-// remove deletes the files of dropped segments in the background, or keeps them for reuse.
+// remove deletes the files of dropped segments in the background, or keeps them for reuse. A reused
+// file keeps old bytes. So an encrypted log reuses none of an earlier run, which may have had no key.
 func (t *Tail) remove(list []*chain.Segment) {
 	for _, s := range list {
 		t.supply.Remove(func() {
@@ -68,7 +69,7 @@ func (t *Tail) remove(list []*chain.Segment) {
 			if err != nil {
 				t.Logger.Warn("wal: a dropped segment could not be closed", "path", s.Path, "err", err)
 			}
-			if err != nil || s.Suspect.Load() {
+			if err != nil || s.Suspect.Load() || t.Codec.Encrypts() && !s.Written {
 				t.supply.Delete(s.Path, s.Unread())
 			} else {
 				t.supply.Recycle(s.Path, s.Unread())

@@ -1,11 +1,13 @@
 package tail
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -43,14 +45,13 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 		base = o.First
 		t.handed = max(t.handed, handed)
 	}
-	var meta []byte
-	if m := t.written.meta; m != nil {
-		meta = *m
-	}
+	meta := t.Codec.Renew(t.written.meta) // so an old key goes with the old segments
+	stored := cmp.Or(meta, &codec.Meta{})
 	joined := o.truncates() && (o.Records > 0 || o.Meta != nil)
-	if err := w.Open(opening, meta, base, drafts, joined); err != nil {
+	if err := w.OpenEncoded(opening, stored.Stored, stored.Codec, base, drafts, joined); err != nil {
 		return t.abandon(w, err)
 	}
+	t.written.meta = meta
 	t.follow(w, opening, at)
 	if o.truncates() {
 		t.truncated(o, pin, at)
@@ -157,10 +158,11 @@ func (t *Tail) Active() uint64 {
 	return t.active.Header().ID
 }
 
-// Rotate begins a new segment if the one with the given id is still active. id is a result of
-// Active. After ErrNoSpace or ErrNotReady the log goes on without a new segment.
+// Rotate begins a new segment if the one with the given id is still active, or if the meta lacks the
+// newest key. id is a result of Active. After ErrNoSpace or ErrNotReady the log goes on without a new
+// segment.
 func (t *Tail) Rotate(id uint64) error {
-	if id == 0 || t.Active() != id {
+	if (id == 0 || t.Active() != id) && !t.Codec.IsStale(t.written.meta) {
 		return nil
 	}
 	return t.beginNext()

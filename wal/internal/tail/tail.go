@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -21,6 +22,7 @@ type Config struct {
 	Relaxed  bool          // appends return before they are synced; a goroutine syncs them
 	Early    bool          // Resume begins a segment also after a clean end
 	SlowSync time.Duration // the Tail logs syncs that take longer
+	Codec    *codec.Codec  // may be nil
 	Logger   *slog.Logger
 	Events   Events
 }
@@ -80,8 +82,8 @@ type Tail struct {
 // progress is a position in the stream, and the state of the log there.
 type progress struct {
 	seq  uint64
-	last LSN     // of the last record
-	meta *[]byte // nil: the log has none
+	last LSN         // of the last record
+	meta *codec.Meta // nil: the log has none
 }
 
 // retired is an ended segment that waits for its seal.

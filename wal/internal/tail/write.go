@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -23,10 +24,10 @@ type Op struct {
 	Seq     uint64 // its position in the stream
 	First   LSN    // of its first record; if it has none, of the next op's
 	Records int
-	End     int    // where its drafts end in Round.Buf
-	Waits   bool   // a caller waits for it
-	Kept    bool   // its records may take the space that the log leaves free
-	Meta    []byte // nil: it sets none
+	End     int         // where its drafts end in Round.Buf
+	Waits   bool        // a caller waits for it
+	Kept    bool        // its records may take the space that the log leaves free
+	Meta    *codec.Meta // nil: it sets none
 
 	Truncate Truncation
 	Back     *segment.Pin // with TruncateBack: where the log ends after the truncation
@@ -170,8 +171,7 @@ func (t *Tail) wrote(ops []Op, size int64) {
 		p.seq, p.last = o.Seq, o.First+LSN(o.Records)-1
 		t.counts.Records += uint64(o.Records)
 		if o.Meta != nil {
-			meta := o.Meta // o is reused for other ops
-			p.meta = &meta
+			p.meta = o.Meta
 		}
 	}
 	t.grew()

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -26,6 +27,9 @@ const (
 // follow updates the chain if the writer has only appended, rotated and truncated at the front
 // since the last look. It returns false if anything else may have happened.
 func (v *Viewer) follow(now dirState) bool {
+	if v.undecoded {
+		return false
+	}
 	if v.ended {
 		return bytes.Equal(now.front, v.saw.front)
 	}
@@ -105,12 +109,16 @@ func (v *Viewer) readTail() (blocked, ok bool) {
 	if t.End > end {
 		v.showTail()
 	}
-	return blocked, true
+	return blocked, !v.undecoded
 }
 
-// showTail shows the records of v.tail.
+// showTail shows the records of v.tail, or sets v.undecoded.
 func (v *Viewer) showTail() {
 	t, list := v.tail, *v.chain.List()
+	meta, err := v.codec.DecodeMeta(t.MetaCodec, t.Meta)
+	if v.undecoded = err != nil; v.undecoded { // the examination returns the error
+		return
+	}
 	s := list[len(list)-1]
 	if !t.StandsIn(s) { // s has a file open that was replaced by a copy with more records
 		list = append(slices.Clone(list[:len(list)-1]), v.chain.Scanned(&t.Scan))
@@ -119,9 +127,8 @@ func (v *Viewer) showTail() {
 		s = list[len(list)-1]
 	}
 	s.End.Store(t.End)
-	if t.Meta != nil {
-		meta := t.Meta
-		v.chain.Meta.Store(&meta)
+	if meta != nil {
+		v.chain.Meta.Store(meta)
 	}
 	first := v.chain.First.Load()
 	v.chain.Durable.Store(max(t.Durable, first-1))
@@ -198,7 +205,7 @@ func (v *Viewer) continues(plan *recovery.Plan) (end int64, ok bool) {
 
 // extend shows the log of plan, which continues the old one: see continues. Segments that are in
 // both stay open, and their readers go on.
-func (v *Viewer) extend(plan *recovery.Plan, end int64) {
+func (v *Viewer) extend(plan *recovery.Plan, meta *codec.Meta, end int64) {
 	old := *v.chain.List()
 	now, kept, gone := make(chain.List, 0, len(plan.Chain)), old, chain.List(nil)
 	for _, id := range plan.Chain { // ids rise in both lists
@@ -215,16 +222,16 @@ func (v *Viewer) extend(plan *recovery.Plan, end int64) {
 		last.End.Store(end)
 		last.ForgetIndex() // the seal has it
 	}
-	v.chain.Show(now, plan)
+	v.chain.Show(now, plan, meta)
 	_ = gone.Drop() // they were only read
 }
 
 // replace shows the log of plan, which may be another one. Each reader then checks whether the log
 // still has the records that it has read.
-func (v *Viewer) replace(plan *recovery.Plan) {
+func (v *Viewer) replace(plan *recovery.Plan, meta *codec.Meta) {
 	old := *v.chain.List()
 	now := v.chain.NewSegments(plan.Chain)
-	v.chain.Rewinds.Change(nil, func() { v.chain.Show(now, plan) })
+	v.chain.Rewinds.Change(nil, func() { v.chain.Show(now, plan, meta) })
 	_ = old.Drop() // they were only read
 }
 

@@ -18,6 +18,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
@@ -47,6 +48,7 @@ type Viewer struct {
 	// Set by New, then read-only.
 	mode   recovery.Mode // the caller's
 	chain  *chain.Chain  // changed under mu
+	codec  *codec.Codec  // may be nil
 	logger *slog.Logger
 
 	mu   sync.Mutex
@@ -55,6 +57,10 @@ type Viewer struct {
 	log  segment.LogID      // of the log that is shown
 	last uint64             // id of its last segment; 0: it has none
 	tail *recovery.LiveTail // its last segment; nil: it has none
+
+	// undecoded says that tail has a meta which the codec refuses. Readers see nothing from that meta
+	// on, until an examination succeeds.
+	undecoded bool
 
 	// ended says that the log is a checkpoint. It changes only with its FRONT, although the files of
 	// the next checkpoint may be there already.
@@ -75,34 +81,36 @@ type Viewer struct {
 	lost     error     // why, if that has lasted for Patience
 }
 
-// New examines the directory that cfg names. The caller must show the plan in ch before the first
-// look.
-func New(cfg recovery.Config, ch *chain.Chain, logger *slog.Logger) (*Viewer, *recovery.Plan, error) {
+// New examines the directory that cfg names, and shows the log in ch.
+func New(cfg recovery.Config, ch *chain.Chain, c *codec.Codec, logger *slog.Logger) (*Viewer, *recovery.Plan, error) {
 	cfg.Live = true
-	v := &Viewer{mode: cfg.Mode, chain: ch, logger: logger, cfg: cfg}
+	v := &Viewer{mode: cfg.Mode, chain: ch, codec: c, logger: logger, cfg: cfg}
 	now, _ := v.readDir() // Examine returns the same error
 	plan, err := recovery.Examine(cfg)
-	if err == nil {
-		err = v.refusal(plan)
+	if err != nil {
+		return nil, nil, err
 	}
+	meta, err := v.admit(plan)
 	if err != nil {
 		return nil, nil, err
 	}
 	v.cfg.ExpectLSN = 0 // later the log may be truncated below it
 	v.note(now, plan)
 	v.standAt(plan)
+	ch.Show(ch.NewSegments(plan.Chain), plan, meta)
 	return v, plan, nil
 }
 
-// refusal returns an error if the log of plan is damaged, or if there is no log.
-func (v *Viewer) refusal(plan *recovery.Plan) error {
+// admit returns the meta of the log of plan. It returns an error if that log is damaged, if the codec
+// does not fit it, or if there is no log.
+func (v *Viewer) admit(plan *recovery.Plan) (*codec.Meta, error) {
 	if err := plan.Refusal(); err != nil {
-		return err
+		return nil, err
 	}
 	if !plan.Exists {
-		return fmt.Errorf("no log in %s: %w", v.cfg.Dir, fs.ErrNotExist)
+		return nil, fmt.Errorf("no log in %s: %w", v.cfg.Dir, fs.ErrNotExist)
 	}
-	return nil
+	return v.codec.Admit(plan)
 }
 
 // Refresh is Look. If the last look began less than LookEvery ago, it does nothing.
@@ -154,8 +162,9 @@ func (v *Viewer) examine(now dirState) error {
 	if err != nil {
 		return err
 	}
-	if err := v.refusal(plan); err != nil {
-		if plan.Refusal() != nil {
+	meta, err := v.admit(plan)
+	if err != nil {
+		if plan.Refusal() != nil || plan.Exists {
 			v.refused, v.examineAt = err, time.Now().Add(refusedFor*time.Since(began))
 		}
 		return err
@@ -163,9 +172,9 @@ func (v *Viewer) examine(now dirState) error {
 	end, same := v.continues(plan)
 	v.note(now, plan)
 	if same {
-		v.extend(plan, end)
+		v.extend(plan, meta, end)
 	} else {
-		v.replace(plan)
+		v.replace(plan, meta)
 		v.standAt(plan)
 	}
 	v.chain.News.Fire()
@@ -178,7 +187,7 @@ func (v *Viewer) note(s dirState, plan *recovery.Plan) {
 	if plan.Last != nil {
 		v.last = plan.Last.ID
 	}
-	v.ended = plan.Front.Ended
+	v.ended, v.undecoded = plan.Front.Ended, false
 	v.remember(s)
 	if found := plan.Report.Corruptions; len(found) == 0 {
 		v.cfg.Mode = recovery.Strict // the whole log verifies: next time only its end must be read

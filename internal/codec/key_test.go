@@ -1,0 +1,77 @@
+package codec
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	one = "01" + strings.Repeat("0", 62)
+	two = "aB" + strings.Repeat("0", 62)
+)
+
+func TestKeyFileIsReadAsPeopleSaveIt(t *testing.T) {
+	lines := one + "\r\n" + two + "\r\n"
+	for name, text := range map[string]string{
+		"plain":            one + "\n" + two + "\n",
+		"no last newline":  one + "\n" + two,
+		"comments, blanks": "# keys\n\n  " + one + " # of 2026\n\t" + two + "\n\n",
+		"Notepad":          "\ufeff" + lines,
+		"PowerShell":       "\xff\xfe" + strings.Join(strings.Split(lines, ""), "\x00") + "\x00",
+	} {
+		path := filepath.Join(t.TempDir(), "keys")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o400))
+		keys, err := KeyFile(path)()
+		require.NoError(t, err, name)
+		require.Equal(t, []Key{{1}, {0xab}}, keys, name)
+	}
+}
+
+func TestBadKeyFileIsRefusedAndNotQuoted(t *testing.T) {
+	for text, says := range map[string]string{
+		"":                                "the file has no key",
+		"# " + one:                        "the file has no key",
+		one + "\n" + two[:40]:             "line 2 has 40 bytes",
+		one + two:                         "line 1 has 128 bytes",
+		"key=" + two[:60]:                 "line 1 has other characters",
+		"\x00" + two[:31]:                 "zero byte",
+		strings.Repeat(one+"\n", 1<<14+1): "more than 1048576 bytes",
+	} {
+		_, err := parseKeys([]byte(text))
+		require.ErrorContains(t, err, says)
+		require.NotContains(t, err.Error(), "0000")
+	}
+}
+
+func TestPipeIsReadOnce(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("a pipe has a path only in /dev/fd of Linux")
+	}
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	defer r.Close()
+	fmt.Fprintln(w, one)
+	require.NoError(t, w.Close())
+	read := KeyFile(fmt.Sprint("/dev/fd/", r.Fd()))
+	for range 2 {
+		keys, err := read()
+		require.NoError(t, err)
+		require.Equal(t, []Key{{1}}, keys)
+	}
+}
+
+func FuzzKeyFile(f *testing.F) {
+	f.Add([]byte(one + " # one\r\n\n" + two))
+	f.Add([]byte("\xff\xfe0\x001\x00"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		keys, err := parseKeys(data)
+		require.NotEqual(t, err == nil, len(keys) == 0)
+		require.LessOrEqual(t, 64*len(keys), len(data))
+	})
+}

@@ -1,0 +1,165 @@
+package wal
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/commit"
+)
+
+// Codec compresses and encrypts the records of a log, and encrypts its meta: see Options.Codec. It is
+// safe for concurrent use, and many logs may share one. A nil Codec stores data as it is.
+//
+// The file docs/library/codec.md says what stays visible, and what a writer of the files can still do.
+type Codec codec.Codec
+
+// CodecOptions are the options of [NewCodec].
+type CodecOptions struct {
+	// Keys turns encryption on. It returns all keys that the data needs. The last one encrypts new
+	// data. See [KeyFile].
+	//
+	// NewCodec and [Codec.Reload] call it. So does a read that needs an unknown key, at most once a
+	// second for that key. The calls do not overlap. Keys must not call the Codec or its logs.
+	Keys func() ([]Key, error)
+
+	// Compressor turns compression on. The module adapter/compress has one for zstd and one for s2.
+	// A record is compressed only if that saves space, and if it has at most 64 MiB.
+	Compressor Compressor
+
+	// AcceptPlain lets a Codec with Keys read data that is not encrypted. Set it while a log has
+	// records from before its first key. Whoever can write the files can then forge records.
+	AcceptPlain bool
+}
+
+// Key is a key for AES-256: 32 random bytes. Its method ID returns the id that encrypted data has in
+// its place. Its method String returns only that id.
+type Key = codec.Key
+
+// KeyFile returns a function for CodecOptions.Keys that reads the file at path. Each line has a key
+// in 64 hexadecimal digits, or nothing. A # begins a comment. This command adds a key:
+//
+//	openssl rand -hex 32 >> FILE
+//
+// The function syncs the file, so that a power loss does not take a new key. It reads a pipe only once.
+func KeyFile(path string) func() ([]Key, error) { return codec.KeyFile(path) }
+
+// Compressor compresses records. It is safe for concurrent use, and has these methods:
+//
+//	Method() Compression                                   what Compress makes; 0: the log never calls it
+//	Compress(dst, src []byte) []byte                       appends the compressed src to dst
+//	Decompress(method Compression, dst, src []byte) error  fills dst, and fails if src has another size
+type Compressor = codec.Compressor
+
+// Compression is a format of compressed data.
+type Compression = segment.Codec
+
+// The formats.
+const (
+	S2   Compression = segment.CodecS2   // a block of S2
+	Zstd Compression = segment.CodecZstd // a frame of Zstandard
+)
+
+// NewCodec returns a Codec. If the keys are not valid, or Keys fails, the error is [ErrKey].
+func NewCodec(o CodecOptions) (*Codec, error) {
+	if o.Keys == nil && o.Compressor == nil {
+		return nil, errors.New("wal: CodecOptions has neither Keys nor a Compressor")
+	}
+	c, err := codec.New(o.Keys, o.Compressor, o.AcceptPlain)
+	if err != nil {
+		return nil, fmt.Errorf("wal: %w", err)
+	}
+	return (*Codec)(c), nil
+}
+
+// Reload calls CodecOptions.Keys again. When it returns nil, the last key encrypts all later appends.
+// Older records keep their keys, and the Codec forgets none. A log encrypts its meta again when it
+// begins a segment: see [Log.Rotate]. After an [ErrKey] the same key encrypts as before.
+func (c *Codec) Reload() error {
+	if err := (*codec.Codec)(c).Reload(); err != nil {
+		return fmt.Errorf("wal: %w", err)
+	}
+	return nil
+}
+
+// EncodeFile appends the encoded form of data to dst. It is for a file that an engine keeps beside
+// its log, such as a snapshot. data has at most 32 GiB. label is not stored, and DecodeFile needs the
+// same one. If it is the name of the file, nobody can swap two encrypted files.
+func (c *Codec) EncodeFile(dst, label, data []byte) ([]byte, error) {
+	dst, err := (*codec.Codec)(c).EncodeFile(dst, label, data)
+	if err != nil {
+		return dst, fmt.Errorf("%w: %w", ErrTooLarge, err)
+	}
+	return dst, nil
+}
+
+// DecodeFile returns the data that [Codec.EncodeFile] has encoded. The result may share memory with
+// encoded. The errors are [ErrKey], [ErrCodec], [ErrVersion], and [ErrCorrupt] if encrypted data or
+// its label has changed. Without encryption nothing has a checksum.
+func (c *Codec) DecodeFile(label, encoded []byte) ([]byte, error) {
+	data, err := (*codec.Codec)(c).DecodeFile(label, encoded)
+	if bad, ok := err.(*CorruptError); ok {
+		return nil, fmt.Errorf("%w: %s", ErrCorrupt, bad.Reason)
+	}
+	return data, err
+}
+
+// DecodePiece returns the data of a record or a meta that [recovery.Rescue] has found. The result may
+// be p.Data. The errors are [ErrKey], [ErrCodec] and a [CorruptError].
+func (c *Codec) DecodePiece(p recovery.Piece) ([]byte, error) {
+	if p.Kind != recovery.PieceMeta {
+		data, err := (*codec.Codec)(c).Decode(new(codec.Buffer), p.Codec, p.Data)
+		return data, codec.At(err, p.Path, p.Offset, p.LSN)
+	}
+	meta, err := (*codec.Codec)(c).DecodeMeta(p.Codec, p.Data)
+	if meta == nil {
+		return nil, codec.At(err, p.Path, p.Offset, 0)
+	}
+	return meta.Data, nil
+}
+
+// encode returns e as a batch in the stored form, whose frames are in drafts. It runs on the caller's
+// goroutine, and holds no lock.
+func (l *Log) encode(e commit.Entry, drafts *codec.Buffer) (b commit.Batch) {
+	stored := codec.Borrow()
+	defer stored.Return()
+	add := func(record []byte) {
+		var form segment.Codec
+		stored.B, form = l.codec.Encode(stored.B[:0], record)
+		b.Last = len(drafts.B)
+		drafts.B = segment.AppendDraft(drafts.B, segment.TypeRecord, true, stored.B)
+		segment.SetCodec(drafts.B[b.Last:], form)
+	}
+	plain := codec.Borrow() // a copy, so that the data of a log without a codec does not escape to the heap
+	defer plain.Return()
+	if from := e.Batch; from != nil {
+		b = commit.Batch{Records: from.Records, Kept: from.Kept, TruncateBack: from.TruncateBack, Back: from.Back, Reset: from.Reset}
+		for rest := from.Drafts; len(rest) > 0; rest = rest[segment.FrameSize(len(plain.B)):] {
+			plain.B = append(plain.B[:0], segment.DraftData(rest)...)
+			add(plain.B)
+		}
+		if b.HasMeta = from.HasMeta; b.HasMeta {
+			m := l.codec.EncodeMeta(from.Meta)
+			b.Meta, b.Stored, b.Codec = m.Data, m.Stored, m.Codec
+		}
+	} else {
+		plain.B = append(plain.B, e.Data...)
+		for _, part := range e.Parts {
+			plain.B = append(plain.B, part...)
+		}
+		b.Records = 1
+		add(plain.B)
+	}
+	b.Drafts = drafts.B
+	return b
+}
+
+// decodeInto replaces the stored record in data[at:] by its data.
+func (l *Log) decodeInto(data []byte, at int, form segment.Codec) ([]byte, error) {
+	buf := codec.Borrow()
+	defer buf.Return()
+	record, err := l.codec.Decode(buf, form, data[at:])
+	return append(data[:at], record...), err
+}
