@@ -27,11 +27,15 @@ CRLF, it drops the CR. It reports each of these on the standard error. In a pipe
 the first lines decide: if they end in CRLF, a later line without CR is an error.
 
 append opens the log for writing. So it repairs what a crash has left, and fails
-if another program has the log open for writing. It refuses a set of streams.`,
+if another program has the log open for writing. It refuses a set of streams.
+
+An encrypted log needs -keys. With -keys, a new log is encrypted. append never
+compresses.`,
 	examples: []example{
 		{"walctl append DIR < lines.txt", "appends each line as a record"},
 		{"seq 1000 | walctl append -batch 10 DIR", "appends 100 batches of 10 records"},
 	},
+	keys:   "encrypt with the last key in `FILE`",
 	prints: []any{appendedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		a := &appender{tool: t}
@@ -94,7 +98,11 @@ func (a *appender) run(args []string) (err error) {
 	if a.raw {
 		in.Form = human.Raw
 	}
-	a.log, err = wal.Open(args[0], &wal.Options{FS: a.fsys, SegmentSize: a.segmentSize})
+	strict, err := a.newCodec(false) // or a mistaken -keys would lock the program of a plain log out
+	if err != nil {
+		return err
+	}
+	a.log, err = wal.Open(args[0], &wal.Options{FS: a.fsys, SegmentSize: a.segmentSize, Codec: (*wal.Codec)(strict)})
 	if err != nil {
 		return a.notOpen(args[0], err)
 	}

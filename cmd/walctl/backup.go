@@ -106,13 +106,13 @@ func (b *backup) run() error {
 	if err != nil {
 		return fmt.Errorf("backup: %s cannot be opened: %w", b.out, err)
 	}
-	b.nameLeftOut(last, plan.Meta)
+	b.nameLeftOut(last, visibleMeta(plan))
 	b.done.Out, b.done.First, b.done.Last, b.done.Segments = b.out, plan.Report.First, last, len(plan.Chain)
 	return b.put(b.done)
 }
 
 func (b *backup) copy() (last segment.LSN, err error) {
-	l, err := wal.Open(b.dir, &wal.Options{FS: vfs.Wrap(b.fsys, b.watchCall), ReadOnly: true})
+	l, err := wal.Open(b.dir, &wal.Options{FS: vfs.Wrap(b.fsys, b.watchCall), ReadOnly: true, Codec: asStored})
 	if err != nil {
 		return 0, err
 	}

@@ -28,6 +28,7 @@ writes records of the log, which are the ops of the set.`,
 		{"walctl cat -json DIR 4711 4712", "prints two records as JSON"},
 		{"walctl cat -stream orders DIR 12", "prints record 12 of the stream \"orders\""},
 	},
+	keys:   keysToRead,
 	prints: []any{catLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
@@ -62,7 +63,7 @@ func (t *tool) cat(dir, stream string, args []string) (int, error) {
 		return t.catRecords(lsns, func(lsn segment.LSN) ([]byte, error) { return st.Read(lsn, []byte{}) })
 	}
 	read := func(lsn segment.LSN) ([]byte, error) { return t.readDamaged(dir, lsn) }
-	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true})
+	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true, Codec: (*wal.Codec)(t.codec)})
 	if err == nil {
 		defer l.Close()
 		if streamop.IsRoot(l.Meta()) {
@@ -116,7 +117,8 @@ func (t *tool) readDamaged(dir string, lsn segment.LSN) ([]byte, error) {
 		case err != nil:
 			return nil, err
 		case p.kind == pieceRecord && p.lsn == lsn:
-			return append([]byte{}, p.data...), nil
+			p, err = t.decoded(p)
+			return append([]byte{}, p.data...), err
 		case p.kind == pieceLost && p.lsn <= lsn && lsn <= p.last:
 			return nil, p.why
 		case p.kind == pieceRecord && p.lsn > lsn:

@@ -31,6 +31,7 @@ program writes may have more records at its end.`,
 	examples: []example{
 		{"walctl diff /data/log /backup/log", "says what the backup lacks"},
 	},
+	keys:   keysToRead,
 	prints: []any{firstDifference{}, differentRange{}, comparison{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) {
@@ -42,7 +43,7 @@ program writes may have more records at its end.`,
 			progress := t.progress("diff", s.size())
 			defer progress.end()
 			a.group = func(_ segment.Group, before int64) { progress.at(before) }
-			return t.diff(a.pieces(), b.pieces())
+			return t.diff(t.allDecoded(a), t.allDecoded(b))
 		}
 	},
 }

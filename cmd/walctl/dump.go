@@ -1,16 +1,14 @@
 package main
 
 import (
-	"encoding/hex"
 	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
 	"iter"
-	"strings"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -57,6 +55,9 @@ If the log no longer says the name of a stream, dump prints its number. With -st
 dump prints the meta and the records of that stream as if it were a log, and all LSNs
 are those of the stream. In a set, -raw and -decode need -stream.
 
+An encrypted log needs -keys, and a compressed one the program walctl-decompress:
+see "walctl help keys". -groups needs neither, and prints the stored bytes.
+
 -groups shows how the records lie in the files, also those that are no longer part of
 the log. Each line then begins with an offset in bytes. A group is what the log has
 written at once. Its watermark says how many bytes of the file were durable before
@@ -72,6 +73,7 @@ the error and a summary of the rest.`,
 		{"walctl dump -stream orders -follow DIR", "follows one stream of a set"},
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},
+	keys:   keysToRead,
 	prints: []any{recordLine{}, opLine{}, metaLine{}, lostLine{}, droppedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		d := &dumper{tool: t}
@@ -218,6 +220,9 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 		return exitSound, nil
 	}
 	for p, err := range pieces {
+		if err == nil && d.wants(p) {
+			p, err = d.decodedOrLost(p)
+		}
 		if err != nil {
 			return d.exit, err
 		}
@@ -227,6 +232,11 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 		}
 	}
 	return d.exit, nil
+}
+
+// wants reports whether dump prints the data of p. Other data needs no key.
+func (d *dumper) wants(p piece) bool {
+	return p.lsn >= d.from && (p.kind == pieceMeta || d.to == 0 || p.lsn <= d.to)
 }
 
 // piece prints p. It returns true after the last record that it should print.
@@ -244,7 +254,7 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 		}
 		return d.left == 0 || p.lsn == d.to, d.record(p)
 	case pieceMeta:
-		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(p.data) { // a single file of a set
+		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(codec.Visible(p.codec, p.data)) { // a single file of a set
 			d.names = streamNames{}
 		}
 		if p.lsn < d.from || p.old && d.from != 0 || d.raw {
@@ -265,11 +275,13 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 }
 
 // record prints a record in the form that the flags ask for.
-func (d *dumper) record(p piece) error {
+func (d *dumper) record(p piece) (err error) {
 	if !d.raw {
 		line := recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex}
 		if d.names != nil {
-			line.Op = d.names.opOf(p.data)
+			if line.Op, err = d.names.opOf(p.data, d.codec); err != nil {
+				return fmt.Errorf("record %d: %w", p.lsn, err)
+			}
 		}
 		return d.put(line)
 	}
@@ -277,8 +289,7 @@ func (d *dumper) record(p piece) error {
 	if d.zero {
 		end = 0
 	}
-	_, err := d.stdout.Write(p.data)
-	if err == nil {
+	if _, err = d.stdout.Write(p.data); err == nil {
 		err = d.stdout.WriteByte(end)
 	}
 	return err
@@ -299,146 +310,4 @@ func (d *dumper) note(v fmt.Stringer) error {
 	}
 	_, err := fmt.Fprint(d.stderr, v)
 	return err
-}
-
-type recordLine struct {
-	_       struct{}    `doc:"a record"`
-	LSN     segment.LSN `json:"lsn" doc:"number of the record"`
-	Data    []byte      `json:"data,omitzero" doc:"its bytes in base64; left out with -decode"`
-	Decoded *string     `json:"decoded,omitempty" doc:"with -decode: the text for the data"`
-	More    bool        `json:"more,omitempty" doc:"true: the next record or meta belongs to the same batch"`
-	Offset  int64       `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
-	Dead    bool        `json:"dead,omitempty" doc:"with -groups, true: it is not part of the log any more"`
-	Op      *opLine     `json:"op,omitempty" doc:"in a set of streams: the data, decoded"`
-
-	hex bool
-	why string // it is dead
-}
-
-func (l recordLine) String() string {
-	label := at(l.Offset) + fmt.Sprintf("record %d%s%s", l.LSN, moreText(l.More), l.why)
-	if l.Decoded != nil {
-		return label + ": " + *l.Decoded + "\n"
-	}
-	if l.Op != nil {
-		return label + ": " + l.Op.line(l.hex)
-	}
-	return label + dataText(l.Data, l.hex)
-}
-
-type metaLine struct {
-	_      struct{}    `doc:"a meta; it replaces the one before"`
-	Meta   []byte      `json:"meta" doc:"its bytes in base64"`
-	Next   segment.LSN `json:"next" doc:"number of the next record"`
-	More   bool        `json:"more,omitempty" doc:"true: the next record or meta belongs to the same batch"`
-	Offset int64       `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
-
-	hex bool
-	why string // it is dead
-}
-
-func (l metaLine) String() string {
-	label := at(l.Offset) + "meta" + moreText(l.More) + l.why
-	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && !l.hex {
-		return fmt.Sprintf("%s: the set starts at record %d; recaps repeat the records before %d\n", label, root.Start, root.Covered)
-	}
-	return label + dataText(l.Meta, l.hex)
-}
-
-type lostLine struct {
-	_    struct{}        `doc:"records that are damaged or missing"`
-	Lost [2]*segment.LSN `json:"lost" doc:"numbers of the first and the last one; the last is null if it is not known, and first - 1 if only a meta may be missing"`
-	Why  string          `json:"why" doc:"the reason"`
-
-	text string
-}
-
-func newLostLine(p piece) lostLine {
-	l := lostLine{Lost: [2]*segment.LSN{&p.lsn, &p.last}, Why: plain(p.why), text: p.lostText()}
-	if p.last == recovery.Unknown {
-		l.Lost[1] = nil
-	}
-	return l
-}
-
-// lostText says what is missing, and why.
-func (p piece) lostText() string {
-	lost := recovery.Piece{LSN: p.lsn, Last: p.last, Why: p.why}
-	var c *segment.CorruptError
-	if !errors.As(p.why, &c) {
-		return gapText(lost) + ": " + plain(p.why)
-	}
-	lost.Path, lost.Offset = c.Path, c.Offset
-	return strings.TrimSuffix(damageOf(lost).String(), "\n")
-}
-
-// whyText says where and why records are lost, as verify does.
-func (p piece) whyText() string {
-	var c *segment.CorruptError
-	if !errors.As(p.why, &c) {
-		return plain(p.why)
-	}
-	return fmt.Sprintf("%s at %d: %s", c.Path, c.Offset, reason(c))
-}
-
-func (l lostLine) String() string { return l.text + "\n" }
-
-type droppedLine struct {
-	_       struct{}       `doc:"records that the log's program has truncated meanwhile"`
-	Dropped [2]segment.LSN `json:"dropped" doc:"numbers of the first and the last one"`
-	Again   bool           `json:"again" doc:"true: they were printed or dropped before, and other records get their numbers now"`
-}
-
-func (l droppedLine) String() string {
-	if l.Again {
-		return fmt.Sprintf("truncated: %s; the next record gets LSN %d again\n", lsnRange(l.Dropped), l.Dropped[0])
-	}
-	return fmt.Sprintf("truncated before they were read: %s\n", lsnRange(l.Dropped))
-}
-
-// lsnRange returns a range as text.
-func lsnRange(r [2]segment.LSN) string {
-	if r[0] == r[1] {
-		return fmt.Sprintf("record %d", r[0])
-	}
-	return fmt.Sprintf("records %d to %d", r[0], r[1])
-}
-
-// at begins a line of -groups.
-func at(off int64) string {
-	if off == 0 {
-		return ""
-	}
-	return fmt.Sprintf("    %d ", off)
-}
-
-func moreText(more bool) string {
-	if more {
-		return ", more"
-	}
-	return ""
-}
-
-// nonNil returns data, which is in JSON even if it is empty.
-func nonNil(data []byte) []byte {
-	if data == nil {
-		return []byte{}
-	}
-	return data
-}
-
-const excerpt = 64 // bytes of a record that are printed without -x
-
-// dataText ends a line with data.
-func dataText(data []byte, inHex bool) string {
-	size := ", " + count(len(data), "byte")
-	switch {
-	case len(data) == 0:
-		return size + "\n"
-	case inHex:
-		return size + "\n      " + strings.ReplaceAll(strings.TrimSpace(hex.Dump(data)), "\n", "\n      ") + "\n"
-	case len(data) > excerpt:
-		return fmt.Sprintf("%s: %q...\n", size, data[:excerpt])
-	}
-	return fmt.Sprintf("%s: %q\n", size, data)
 }

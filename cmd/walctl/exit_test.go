@@ -419,7 +419,7 @@ func TestBadUsage(t *testing.T) {
 		"":                          "Look at a log:",
 		"list log":                  `no command "list"`,
 		"help list":                 `no command "list"`,
-		"ls":                        "ls: got 0 arguments, want: walctl ls [-json] [-n N] [-stream NAME] DIR",
+		"ls":                        "ls: got 0 arguments, want: walctl ls [-json] [-keys FILE] [-n N] [-stream NAME] DIR",
 		"ls log other":              "got 2 arguments",
 		"verify -expect x log":      `invalid value "x"`,
 		"dump -q log":               "flag provided but not defined: -q",

@@ -241,9 +241,9 @@ func (d *dumper) frame(f segment.Frame, p *segmentFile, next segment.LSN) error 
 	why := p.deadAt(f.Off)
 	switch f.Type {
 	case segment.TypeRecord:
-		return d.put(recordLine{LSN: f.LSN, Data: nonNil(f.Data), More: f.More, Offset: f.Off, Dead: why != "", hex: d.hex, why: why})
+		return d.put(recordLine{LSN: f.LSN, Data: nonNil(f.Data), More: f.More, Offset: f.Off, Codec: f.Codec, Dead: why != "", hex: d.hex, why: why})
 	case segment.TypeMeta:
-		return d.put(metaLine{Meta: nonNil(f.Data), Next: next, More: f.More, Offset: f.Off, hex: d.hex, why: why})
+		return d.put(metaLine{Meta: nonNil(f.Data), Next: next, More: f.More, Offset: f.Off, Codec: f.Codec, hex: d.hex, why: why})
 	case typeOpening:
 		d.say("%sopening%s: %s", at(f.Off), moreText(f.More), p.follows())
 	case typeSeal:

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"flag"
@@ -10,6 +11,7 @@ import (
 	"os"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -43,6 +45,8 @@ be in UTF-8 or UTF-16.
 A set of streams needs all its LSNs. So import refuses the flags above, and fills each
 gap with empty records. The set takes them for damaged ones. Run "walctl verify" on the
 new set: it says what the streams have lost.
+
+Compressed and encrypted records stay as they are, so import needs no key.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
 refuses to make a log with which the node cannot start.
@@ -126,6 +130,10 @@ type importer struct {
 	cut     bool        // the input was cut off
 	written int
 
+	codecs segment.Codec // the bits of all records and metas
+	key    segment.KeyID // of the last encrypted one
+	buf    []byte        // for stored
+
 	root  *streamop.Root // the last one; nil: the log is no set of streams
 	empty int            // records that fill its gaps
 }
@@ -193,6 +201,9 @@ func (i *importer) make(r *stream.Reader) error {
 	err := i.fill(r)
 	if i.log != nil {
 		err = errors.Join(err, i.log.Close())
+	}
+	if err == nil && i.codecs != 0 {
+		err = i.shop.declare(i.codecs, i.key)
 	}
 	if err != nil || i.recordsOnly {
 		return err
@@ -267,7 +278,8 @@ func (i *importer) begin(next segment.LSN) (err error) {
 	if i.log != nil {
 		return nil
 	}
-	o := wal.Options{FS: workshopFS{i.fsys, i.shop}, FirstLSN: next, SegmentSize: i.segmentSize, MaxRecordSize: segment.MaxData, Sync: wal.SyncNone}
+	o := wal.Options{FS: workshopFS{i.fsys, i.shop}, FirstLSN: next, SegmentSize: i.segmentSize, MaxRecordSize: segment.MaxData, Sync: wal.SyncNone,
+		Codec: asStored}
 	if i.log, err = wal.Open(i.shop.temp, &o); err != nil || i.early == nil {
 		return err
 	}
@@ -301,8 +313,21 @@ func (i *importer) take(p recovery.Piece) error {
 	if err := i.begin(p.LSN); err != nil {
 		return err
 	}
-	i.batch.Add(p.Data)
+	i.batch.Add(i.stored(p))
 	return i.added(p)
+}
+
+// stored returns a record or a meta as the codec asStored takes it. The result is valid until the next
+// call.
+func (i *importer) stored(p recovery.Piece) []byte {
+	i.codecs, i.key = i.codecs|p.Codec, cmp.Or(keyOf(p.Kind == recovery.PieceMeta, p.Codec, p.Data), i.key)
+	if i.root != nil && p.Kind == recovery.PieceRecord && p.Codec == 0 {
+		var o streamop.Op
+		_ = o.Decode(p.Data) // an empty record is no op
+		i.codecs |= o.Method
+	}
+	i.buf = append(append(i.buf[:0], byte(p.Codec)), p.Data...)
+	return i.buf
 }
 
 // hasEnded reports whether the log ends before the record lsn.
@@ -315,8 +340,8 @@ func (i *importer) hasEnded(lsn segment.LSN) bool {
 
 // takeMeta takes a meta. It does not begin the log: a filter may have dropped the records after it.
 func (i *importer) takeMeta(p recovery.Piece) error {
-	if streamop.IsRoot(p.Data) {
-		if err := i.takeRoot(p.Data); err != nil {
+	if isRoot(p) {
+		if err := i.takeRoot(codec.Visible(p.Codec, p.Data)); err != nil {
 			return err
 		}
 	}
@@ -325,11 +350,11 @@ func (i *importer) takeMeta(p recovery.Piece) error {
 	}
 	i.oldMeta = false
 	if i.log == nil && (!p.More || p.LSN < i.from) {
-		i.early = append([]byte{}, p.Data...)
+		i.early = bytes.Clone(i.stored(p))
 		i.dropBatch()
 		return nil
 	}
-	i.batch.SetMeta(p.Data)
+	i.batch.SetMeta(i.stored(p))
 	return i.added(p)
 }
 

@@ -64,6 +64,21 @@ func (w *workshop) checkEmpty() error {
 	return err
 }
 
+// declare notes in FRONT of the closed log in temp how its records are stored.
+func (w *workshop) declare(codecs segment.Codec, key segment.KeyID) error {
+	path := filepath.Join(w.temp, segment.FrontName)
+	file, err := w.fsys.Open(path, vfs.ReadWrite)
+	if err != nil {
+		return err
+	}
+	front, _, err := segment.ReadFront(file, path)
+	if to := front; err == nil {
+		to.Codecs, to.Key = codecs, key
+		err = front.Update(file, to)
+	}
+	return errors.Join(err, file.Sync(), file.Close())
+}
+
 // finish moves the log into dir if err is nil. Otherwise it removes all that import has made, and
 // returns err.
 func (w *workshop) finish(err error) error {

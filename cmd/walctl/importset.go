@@ -38,7 +38,7 @@ func (i *importer) fillGap(p recovery.Piece) error {
 	i.next = max(p.LSN, p.Last+1)
 	err := i.begin(p.LSN)
 	for lsn := p.LSN; lsn <= p.Last && err == nil; lsn++ {
-		i.batch.Add(nil)
+		i.batch.Add(i.stored(recovery.Piece{}))
 		i.read, i.empty = i.read+1, i.empty+1
 		if err = i.added(recovery.Piece{More: lsn < p.Last && lsn%256 != 0}); err == nil {
 			err = i.ctx.Err()

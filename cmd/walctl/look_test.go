@@ -38,7 +38,7 @@ func varied(t *testing.T) *vfs.Mem {
 
 // looks are the command lines that show a log.
 var looks = []string{"verify log", "ls log", "dump log", "dump -groups log", "dump log/FRONT", "cat log 1 4", "stats log",
-	"diff log origin", "holds log", "map log", "repair -n log", "truncate -n -before 3 log"}
+	"diff log origin", "holds log", "keys log", "map log", "repair -n log", "truncate -n -before 3 log"}
 
 // saves are the command lines that write something elsewhere. Each one goes on from the one before.
 var saves = []string{"recover log saved", "import saved new", "import -keep-to-gap saved new", "dump new", "export log out", "backup log copy", "ls copy"}

@@ -43,6 +43,7 @@ writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 		{"walctl ls -json DIR | jq 'select(.state == \"damaged\").path'", "prints the files that are damaged at their beginning"},
 		{"walctl ls -json DIR | jq -r 'select(.stream and .records == 0).stream'", "prints the empty streams of a set"},
 	},
+	keys:   keysForStreams,
 	prints: []any{logLine{}, segmentLine{}, setLine{}, streamLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string

@@ -13,6 +13,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/decompress"
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -36,7 +38,7 @@ var exitCodes = []struct {
 	text string
 }{
 	{exitSound, "done; from verify: the log is sound"},
-	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format; from doctor: the disk breaks an assumption"},
+	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format, a missing key; from doctor: the disk breaks an assumption"},
 	{exitCorrupt, "durable records are damaged or missing"},
 	{exitTorn, "a crash interrupted a write; Open cuts it off, and no acknowledged record is lost"},
 	{exitAmbiguous, "Open will cut off the end of the log, which is an interrupted write or damaged records"},
@@ -58,6 +60,7 @@ func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, std
 	outside := journal.NewOutside(fsys)
 	defer outside.Close() // it has only read
 	t := &tool{ctx: ctx, fsys: outside.FS(), stdin: &input{ctx: ctx, in: stdin}, stdout: bufio.NewWriter(stdout), stderr: stderr}
+	defer t.decompressor.Close()
 	exit := t.run(args)
 	err := outside.Err()
 	if err == nil {
@@ -78,6 +81,11 @@ type tool struct {
 	stdout *bufio.Writer
 	stderr io.Writer
 	json   bool // -json: see [tool.put]
+
+	keys         string                      // -keys: the path of a key file; "": none
+	keyFile      func() ([]codec.Key, error) // reads it
+	codec        *codec.Codec                // reads with these keys, and accepts plain data
+	decompressor decompress.Program
 }
 
 // command is a command of walctl. Its texts are those of the help and of the man page.
@@ -87,8 +95,9 @@ type command struct {
 	short    string // for the list of all commands
 	long     string
 	examples []example
-	prints   []any // an object of each kind that it prints with -json; nil: it has no -json
-	min, max int   // number of arguments
+	prints   []any  // an object of each kind that it prints with -json; nil: it has no -json
+	min, max int    // number of arguments
+	keys     string // the usage of -keys; "": it has no such flag
 
 	// setup declares the flags and returns the function that runs the command.
 	setup func(t *tool, flags *flag.FlagSet) action
@@ -110,6 +119,7 @@ var sections = []section{
 		&diffCommand,
 		&mapCommand,
 		&holdsCommand,
+		&keysCommand,
 	}},
 	{"Save and repair", []*command{
 		&recoverCommand,
@@ -189,6 +199,9 @@ func (t *tool) dispatch(args []string) (int, error) {
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
 	}
+	if t.codec, err = t.newCodec(true); err != nil {
+		return exitError, err
+	}
 	return do(rest)
 }
 
@@ -199,6 +212,9 @@ func (t *tool) prepare(c *command) (*flag.FlagSet, action) {
 	flags := flag.NewFlagSet(c.name, flag.ContinueOnError)
 	do := c.setup(t, flags)
 	flags.VisitAll(humanize)
+	if c.keys != "" {
+		flags.StringVar(&t.keys, "keys", "", c.keys)
+	}
 	if c.prints != nil {
 		flags.BoolVar(&t.json, "json", false, "print JSON, one object a line")
 	}

@@ -27,6 +27,7 @@ map changes nothing in DIR. The exit code is 0 even if the log is damaged: see
 		{"walctl map -o map.html /var/lib/app/log", "draw the log into a new file"},
 		{"walctl map -json /var/lib/app/log | jq .findings", "list what is wrong"},
 	},
+	keys:   keysForStreams,
 	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{}, picture.Set{}, picture.Stream{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		out := flags.String("o", "", "write the page to a new `FILE`")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 )
@@ -37,7 +38,13 @@ var packages = regexp.MustCompile(`(^|: )((wal|segment|recovery): )+`)
 
 // plain returns the text of err without the names of packages. They say nothing to a person who runs
 // a log.
-func plain(err error) string { return packages.ReplaceAllString(err.Error(), "$1") }
+func plain(err error) string {
+	return inWords.Replace(packages.ReplaceAllString(err.Error(), "$1"))
+}
+
+// inWords turns advice for a program into advice for a person.
+var inWords = strings.NewReplacer("no keys were given", "no keys were given: pass -keys FILE",
+	": if it is older than the first key, set CodecOptions.AcceptPlain", ": only the log's program can turn encryption on")
 
 // outFile is a file that a command writes. It gets its name only when it is complete.
 type outFile struct {

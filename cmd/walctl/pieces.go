@@ -34,6 +34,10 @@ type piece struct {
 	more bool        // the next record or meta belongs to the same batch
 	old  bool        // a meta that was set before: each segment repeats the one in force
 	why  error       // of a lost range
+
+	codec segment.Codec // of data: see [tool.decoded]
+	path  string        // of a record or a meta: its file
+	off   int64         // and its offset there
 }
 
 var (
@@ -153,7 +157,7 @@ func (r *reader) rescueRest() error {
 		if own := r.why; kind == pieceLost && own != nil && (p.Last == recovery.Unknown || !errors.Is(own, segment.ErrCorrupt)) {
 			p.Why, r.why = own, nil // an error of the file system, or what the examination knows about the end
 		}
-		if err := r.emit(piece{kind: kind, lsn: p.LSN, last: p.Last, data: p.Data, more: p.More, why: p.Why}); err != nil {
+		if err := r.emit(piece{kind: kind, lsn: p.LSN, last: p.Last, data: p.Data, more: p.More, why: p.Why, codec: p.Codec, path: p.Path, off: p.Offset}); err != nil {
 			return err
 		}
 	}
@@ -321,7 +325,7 @@ func (r *reader) rest() error {
 func (r *reader) ended(off int64) bool { return r.at.end != nil && off >= r.at.end.Length }
 
 func (r *reader) frame(f *segment.Frame) error {
-	p := piece{lsn: r.scan.NextLSN(), data: f.Data, more: f.More && !r.ended(f.End())}
+	p := piece{lsn: r.scan.NextLSN(), data: f.Data, more: f.More && !r.ended(f.End()), codec: f.Codec, path: r.at.Path, off: f.Off}
 	switch f.Type {
 	case segment.TypeRecord:
 		p.lsn = f.LSN

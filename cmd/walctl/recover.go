@@ -24,6 +24,9 @@ missing. "walctl import" makes a log of it. With -json it has a line for each re
 Its first and last lines, {"next":N,"export":...}, let import notice a stream that
 was cut off. If the log is that of an etcdraft node, OUT has its snapshot file too.
 
+Compressed and encrypted records stay as they are, so recover needs no key. With
+-json their lines have "stored" in the place of "data".
+
 If a whole segment is missing, records that were truncated may be back. If a program
 truncates records before recover has read them, they are in a gap.
 
@@ -34,7 +37,7 @@ cuts off.`,
 		{"walctl recover /var/lib/db/wal saved.wal", "saves what can be read"},
 		{"walctl recover -json /var/lib/db/wal - | jq -r 'select(.data) | .data | @base64d'", "prints the records as text"},
 	},
-	prints: []any{savedRecord{}, savedMeta{}, savedGap{}, savedSnapshot{}, savedEnd{}},
+	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedGap{}, savedSnapshot{}, savedEnd{}},
 	setup:  func(t *tool, _ *flag.FlagSet) action { return (&saving{tool: t}).save },
 }
 
@@ -52,7 +55,7 @@ export has read them, run export again, or export a copy that "walctl backup" ha
 	examples: []example{
 		{"walctl export /var/lib/db/wal - | ssh backup 'walctl import - /srv/wal'", "copies the log to another machine"},
 	},
-	prints: []any{savedRecord{}, savedMeta{}, savedSnapshot{}, savedEnd{}},
+	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedSnapshot{}, savedEnd{}},
 	setup:  func(t *tool, _ *flag.FlagSet) action { return (&saving{tool: t, whole: true}).save },
 }
 
@@ -69,6 +72,14 @@ type (
 		Meta int      `json:"meta" doc:"its bytes in base64"`
 		Next int      `json:"next" doc:"number of the next record"`
 		More int      `json:"more" doc:"as in a record"`
+	}
+	savedEncoded struct {
+		_          struct{} `doc:"in OUT: a record or a meta that is compressed or encrypted"`
+		LSN        int      `json:"lsn" doc:"number of the record; for a meta, of the next one"`
+		Stored     int      `json:"stored" doc:"the stored bytes of a record, in base64"`
+		StoredMeta int      `json:"stored_meta" doc:"the same of a meta"`
+		Codec      int      `json:"codec" doc:"the sum of 1 for s2, 2 for zstd, and 4 for encrypted"`
+		More       int      `json:"more" doc:"as in a record"`
 	}
 	savedGap struct {
 		_    struct{} `doc:"in OUT: records that are damaged or missing"`

@@ -51,6 +51,7 @@ The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if no
 		{"walctl repair -n /var/lib/db/wal", "shows what it would do"},
 		{"walctl repair -accept-loss 4711-4790 -reuse-lsns /var/lib/db/wal", "gives up these records"},
 	},
+	keys:   keysForStreams,
 	prints: []any{repairLine{}, repairedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		r := &repairer{tool: t}
@@ -268,7 +269,7 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 	case r.dropAll && last == recovery.Unknown:
 		return exitError, errors.New("repair: -drop-all: nothing says which LSN was the last one; use -reuse-lsns")
 	}
-	o := wal.Options{FS: r.fsys, MustExist: true, Recovery: wal.PointInTime, ReuseLSNs: r.reuse}
+	o := wal.Options{FS: r.fsys, MustExist: true, Recovery: wal.PointInTime, ReuseLSNs: r.reuse, Codec: asStored}
 	if r.dropAll {
 		o.CoveredLSN = last
 	}

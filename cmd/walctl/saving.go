@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -39,6 +40,7 @@ type saving struct {
 	first   segment.LSN
 	next    segment.LSN // 0: not known
 	meta    []byte      // the last one in the stream; nil: there is none
+	visible []byte      // of meta
 	gaps    []damageLine
 	lacks   error // why the stream has no whole snapshot file, although its meta names one
 }
@@ -95,7 +97,7 @@ func (s *saving) examine() (err error) {
 		return adviseRecover(s.refusal)
 	case s.snapshot != nil && s.snapshot.err != nil:
 		return adviseRecover(s.snapshot.err)
-	case streamop.IsRoot(s.plan.Meta):
+	case streamop.IsRoot(visibleMeta(s.plan)):
 		return s.refuseGroups("export", dir)
 	}
 	return nil
@@ -145,7 +147,7 @@ func (s *saving) endPieces(passed bool) error {
 		return err
 	}
 	if meta := s.plan.Meta; !passed && s.refusal == nil && meta != nil && (s.meta == nil || !bytes.Equal(meta, s.meta)) {
-		return s.write(recovery.Piece{Kind: recovery.PieceMeta, LSN: s.next, Data: meta})
+		return s.write(recovery.Piece{Kind: recovery.PieceMeta, LSN: s.next, Data: meta, Codec: s.plan.MetaCodec})
 	}
 	return nil
 }
@@ -171,6 +173,7 @@ func (s *saving) write(p recovery.Piece) error {
 		s.bytes += int64(len(p.Data))
 	case recovery.PieceMeta:
 		s.meta = append([]byte{}, p.Data...)
+		s.visible = codec.Visible(p.Codec, s.meta)
 	case recovery.PieceGap:
 		if err := s.refuseGap(p); err != nil {
 			return err
@@ -194,8 +197,9 @@ func (s *saving) announceSet(next segment.LSN) error {
 	if s.began {
 		return nil
 	}
-	if meta := s.oldestMeta(s.cfg.Dir); streamop.IsRoot(meta) {
-		return s.write(recovery.Piece{Kind: recovery.PieceMeta, LSN: next, Data: meta})
+	if meta := s.oldestMeta(s.cfg.Dir); isRoot(meta) {
+		meta.LSN = next
+		return s.write(meta)
 	}
 	return nil
 }
@@ -231,7 +235,7 @@ func (s *saving) isDamage(gap recovery.Piece) bool {
 
 // writeSnapshot writes the snapshot file that the last meta of the stream names.
 func (s *saving) writeSnapshot() error {
-	name, ok := raftfile.Named(s.meta)
+	name, ok := raftfile.Named(s.visible)
 	if !ok {
 		return nil
 	}
@@ -270,7 +274,7 @@ func (s *saving) summary() (exit int) {
 		fmt.Fprint(s.messages, g)
 		exit = exitCorrupt
 	}
-	if streamop.IsRoot(s.meta) && s.hasGroupSnapshots(s.cfg.Dir) {
+	if streamop.IsRoot(s.visible) && s.hasGroupSnapshots(s.cfg.Dir) {
 		fmt.Fprintf(s.messages, "The snapshot files of the raft groups are not saved. After import, copy snapshot-* from %s to the new set.\n", s.cfg.Dir)
 	}
 	if s.lacks != nil {

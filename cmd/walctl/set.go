@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -24,25 +25,28 @@ import (
 // nil.
 func (t *tool) isSet(dir string, plan *recovery.Plan) bool {
 	if plan != nil && plan.Refusal() == nil {
-		return streamop.IsRoot(plan.Meta)
+		return streamop.IsRoot(visibleMeta(plan))
 	}
-	return streamop.IsRoot(t.oldestMeta(dir))
+	return isRoot(t.oldestMeta(dir))
 }
 
-// oldestMeta returns the first meta that can be read, or nil if a record certainly precedes it.
-func (t *tool) oldestMeta(dir string) []byte {
+// oldestMeta returns the first meta that can be read. It is zero if a record certainly precedes it.
+func (t *tool) oldestMeta(dir string) recovery.Piece {
 	damaged := false
 	for p, err := range recovery.Rescue(recovery.Config{FS: t.fsys, Dir: dir, Live: true}) {
 		switch {
 		case err != nil || t.ctx.Err() != nil || p.Kind == recovery.PieceRecord && !damaged:
-			return nil
+			return recovery.Piece{}
 		case p.Kind == recovery.PieceMeta:
-			return append([]byte{}, p.Data...)
+			return recovery.Piece{Kind: p.Kind, Data: append([]byte{}, p.Data...), Codec: p.Codec}
 		}
 		damaged = true
 	}
-	return nil
+	return recovery.Piece{}
 }
+
+// isRoot reports whether a meta is that of a set of streams.
+func isRoot(meta recovery.Piece) bool { return streamop.IsRoot(codec.Visible(meta.Codec, meta.Data)) }
 
 // refuseSet returns an error if dir has a set of streams. harm says what the command would do to it.
 func (t *tool) refuseSet(command, dir, harm string) error {
@@ -84,7 +88,7 @@ func (t *tool) refuseGroups(command, dir string) error {
 
 // openSet opens the set in dir. Its errors are those of [streams.Open].
 func (t *tool) openSet(dir string, o streams.Options) (*streams.Set, error) {
-	o.Log.FS, o.Log.MustExist = cmp.Or(o.Log.FS, t.fsys), true
+	o.Log.FS, o.Log.MustExist, o.Log.Codec = cmp.Or(o.Log.FS, t.fsys), true, (*wal.Codec)(t.codec)
 	set, err := streams.Open(dir, &o)
 	return set, cmp.Or(errors.Unwrap(err), err) // without the names of the package and the directory
 }

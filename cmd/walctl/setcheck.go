@@ -78,6 +78,15 @@ func (t *tool) checkSet(cfg recovery.Config) (*setCheck, error) {
 	return c, t.ctx.Err()
 }
 
+// cannotDecode reports whether err only says that walctl has got no keys, or cannot decompress.
+func (t *tool) cannotDecode(err error) bool {
+	return errors.Is(err, wal.ErrKey) && t.keys == "" || errors.Is(err, wal.ErrCodec)
+}
+
+func uncheckedNote(why error) string {
+	return "The checksums of the log were checked, but not the streams in it: " + plain(why)
+}
+
 // hidesRecords reports whether log cannot read a record that is whole, as after damage to the head of
 // its segment.
 func (t *tool) hidesRecords(cfg recovery.Config, log *wal.Log) bool {
@@ -183,6 +192,13 @@ func (r *repairer) checkSetFlags() error {
 // reportSet is the end of repair for a set. line is the result for its log.
 func (r *repairer) reportSet(cfg recovery.Config, line repairedLine) (int, error) {
 	c, err := r.checkSet(cfg)
+	if r.cannotDecode(err) && !r.acceptChanges {
+		if line.advice = []string{uncheckedNote(err)}; line.Whole {
+			return exitSound, r.put(line)
+		}
+		line.Result = "the log of the set of streams is damaged"
+		return exitCorrupt, r.put(line)
+	}
 	if err != nil {
 		return exitError, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -31,7 +32,7 @@ type streamNames map[uint64]string
 // after them. Damage makes it miss names.
 func (t *tool) namesIn(dir string) streamNames {
 	names := streamNames{}
-	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true})
+	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true, Codec: (*wal.Codec)(t.codec)})
 	if err != nil {
 		return names
 	}
@@ -76,11 +77,16 @@ func (n streamNames) learn(o *streamop.Op) {
 	}
 }
 
-// opOf decodes a record of the log.
-func (n streamNames) opOf(record []byte) *opLine {
+// opOf decodes a record of the log. The error is that of a compressed body.
+func (n streamNames) opOf(record []byte, c *codec.Codec) (_ *opLine, err error) {
 	var o streamop.Op
 	if err := o.Decode(record); err != nil {
-		return &opLine{Kind: "invalid", text: err.Error()}
+		return &opLine{Kind: "invalid", text: err.Error()}, nil
+	}
+	if o.Method != 0 {
+		if o.Body, err = c.Decompress(nil, o.Method, o.Body); err != nil {
+			return nil, err
+		}
 	}
 	n.learn(&o)
 	l := &opLine{Kind: o.Kind.String(), ID: o.Stream, Name: picture.NameOf(n[o.Stream]), LSN: o.LSN}
@@ -105,7 +111,7 @@ func (n streamNames) opOf(record []byte) *opLine {
 	case streamop.Pad, streamop.Lost:
 		l.text = l.Kind
 	}
-	return l
+	return l, nil
 }
 
 // line ends the line of a record with the op.

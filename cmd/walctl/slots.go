@@ -72,28 +72,33 @@ func (d *dumper) slots(path string) (int, error) {
 }
 
 type slotLine struct {
-	_          struct{}    `doc:"of a FRONT: one of its two slots"`
-	Slot       int64       `json:"slot" doc:"where it begins in the file, in bytes"`
-	Counts     bool        `json:"counts" doc:"true: the log uses this slot, not the other one"`
-	Error      string      `json:"error,omitempty" doc:"why it is damaged; then the other fields may be wrong, or are left out"`
-	Log        string      `json:"log,omitempty" doc:"id of the log; zeros and unknown values are left out, here and below"`
-	Generation uint64      `json:"generation,omitempty" doc:"rises with each write; the valid slot with the higher one counts"`
-	First      segment.LSN `json:"first,omitempty" doc:"first record or, if the log is empty, the next one"`
-	Oldest     uint64      `json:"oldest,omitempty" doc:"segments with a lower number are leftovers"`
-	Newest     uint64      `json:"newest,omitempty" doc:"the newest segment when this was written"`
-	Trimmed    uint64      `json:"trimmed,omitempty" doc:"a segment whose file was made shorter"`
-	Length     int64       `json:"trimmed_size,omitempty" doc:"bytes that this file still has at least"`
-	Checkpoint bool        `json:"checkpoint,omitempty" doc:"true: the log is a checkpoint that no writer has opened"`
-	End        uint64      `json:"end,omitempty" doc:"the segment in which the checkpoint ends"`
-	EndSalt    string      `json:"end_salt,omitempty" doc:"its salt, in hexadecimal"`
-	EndAt      int64       `json:"end_offset,omitempty" doc:"where the checkpoint ends in it, in bytes"`
-	EndChain   string      `json:"end_chain,omitempty" doc:"checksum of the last header of a group before that, in hexadecimal"`
-	EndLast    segment.LSN `json:"end_last,omitempty" doc:"last record before that"`
+	_          struct{}      `doc:"of a FRONT: one of its two slots"`
+	Slot       int64         `json:"slot" doc:"where it begins in the file, in bytes"`
+	Counts     bool          `json:"counts" doc:"true: the log uses this slot, not the other one"`
+	Error      string        `json:"error,omitempty" doc:"why it is damaged; then the other fields may be wrong, or are left out"`
+	Log        string        `json:"log,omitempty" doc:"id of the log; zeros and unknown values are left out, here and below"`
+	Generation uint64        `json:"generation,omitempty" doc:"rises with each write; the valid slot with the higher one counts"`
+	First      segment.LSN   `json:"first,omitempty" doc:"first record or, if the log is empty, the next one"`
+	Oldest     uint64        `json:"oldest,omitempty" doc:"segments with a lower number are leftovers"`
+	Newest     uint64        `json:"newest,omitempty" doc:"the newest segment when this was written"`
+	Trimmed    uint64        `json:"trimmed,omitempty" doc:"a segment whose file was made shorter"`
+	Length     int64         `json:"trimmed_size,omitempty" doc:"bytes that this file still has at least"`
+	Checkpoint bool          `json:"checkpoint,omitempty" doc:"true: the log is a checkpoint that no writer has opened"`
+	End        uint64        `json:"end,omitempty" doc:"the segment in which the checkpoint ends"`
+	EndSalt    string        `json:"end_salt,omitempty" doc:"its salt, in hexadecimal"`
+	EndAt      int64         `json:"end_offset,omitempty" doc:"where the checkpoint ends in it, in bytes"`
+	EndChain   string        `json:"end_chain,omitempty" doc:"checksum of the last header of a group before that, in hexadecimal"`
+	EndLast    segment.LSN   `json:"end_last,omitempty" doc:"last record before that"`
+	Codecs     segment.Codec `json:"codecs,omitempty" doc:"how records may be stored; the sum of 1 for s2, 2 for zstd, and 4 for encrypted"`
+	Key        string        `json:"key,omitempty" doc:"id of the key that encrypted when this was written"`
 }
 
 func slotOf(s segment.FrontSlot, counts bool) slotLine {
 	l := slotLine{Slot: s.Off, Counts: counts, Generation: s.Generation,
-		First: s.First, Oldest: s.Oldest, Newest: s.Newest, Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended}
+		First: s.First, Oldest: s.Oldest, Newest: s.Newest, Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended, Codecs: s.Codecs}
+	if s.Key != 0 {
+		l.Key = s.Key.String()
+	}
 	if s.Log != (segment.LogID{}) {
 		l.Log = s.Log.String()
 	}
@@ -135,6 +140,12 @@ func (l slotLine) String() string {
 	}
 	if l.Trimmed != 0 {
 		add("trimmed", fmt.Sprintf("segment %d, to %d bytes", l.Trimmed, l.Length))
+	}
+	if l.Codecs != 0 {
+		add("codecs", l.Codecs)
+	}
+	if l.Key != "" {
+		add("key", l.Key)
 	}
 	switch {
 	case l.End != 0:

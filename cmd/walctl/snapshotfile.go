@@ -38,7 +38,7 @@ func (e *snapshotError) Is(target error) bool { return target == segment.ErrCorr
 func openSnapshot(cfg recovery.Config, plan *recovery.Plan) (_ *recovery.Plan, f *snapshotFile, err error) {
 	cfg.Full = false
 	for {
-		name, ok := raftfile.Named(plan.Meta)
+		name, ok := raftfile.Named(visibleMeta(plan))
 		if !ok {
 			return plan, nil, nil
 		}

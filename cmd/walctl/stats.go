@@ -11,6 +11,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -23,7 +24,7 @@ Reads the whole log, and prints how many records it has, how large they are, how
 the log has written at once (a group), what the bytes of the files are used for, and
 how fast records came. The kinds of bytes:
 
-  records    data of the records
+  records    data of the records, as it is stored: compressed or encrypted
   metas      data of the metas
   framing    headers, checksums, padding, seals; also damaged bytes
   truncated  records that are no longer in the log, in a file that is still needed
@@ -42,6 +43,7 @@ If records are damaged or missing, stats counts the others. The exit code is the
 		{"walctl stats DIR", "prints all tables"},
 		{"walctl stats -json DIR | jq 'select(.seconds) | .records / .seconds'", "prints the records a second over time"},
 	},
+	keys:   keysForStreams,
 	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
@@ -75,7 +77,7 @@ type statsLine struct {
 	Groups   int64       `json:"groups" doc:"how many groups have records"`
 	Marks    int64       `json:"marks" doc:"how many groups only say how far the log is durable"`
 	Metas    int64       `json:"metas" doc:"how many metas were set, as far as the log still has them"`
-	Meta     []byte      `json:"meta,omitzero" doc:"the one in force, in base64"`
+	Meta     []byte      `json:"meta,omitzero" doc:"the one in force, in base64; if it is encrypted, its visible part"`
 	Bytes    bytesByKind `json:"bytes" doc:"bytes of the files of segments by kind, as described above"`
 	Sizes    []bucket    `json:"record_sizes" doc:"how many records (count) have at least \"from\" bytes, and fewer than twice that"`
 	PerGroup []bucket    `json:"records_per_group" doc:"how many groups (count) have at least \"from\" records, and fewer than twice that"`
@@ -176,7 +178,7 @@ func (s *statistics) add(p piece) {
 	case pieceMeta:
 		s.Metas++
 		s.Bytes.Metas += n
-		s.Meta, s.hasMeta = append(s.Meta[:0], p.data...), true
+		s.Meta, s.hasMeta = append(s.Meta[:0], codec.Visible(p.codec, p.data)...), true
 	case pieceLost:
 		if s.Damaged == "" {
 			s.Damaged = p.whyText()

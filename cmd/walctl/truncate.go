@@ -94,7 +94,7 @@ func (c *truncation) run() error {
 	for _, p := range s.segments {
 		c.sizes[p.id] = p.size
 	}
-	l, err := wal.Open(c.dir, &wal.Options{FS: c.fsys, MustExist: true, ReadOnly: c.dry})
+	l, err := wal.Open(c.dir, &wal.Options{FS: c.fsys, MustExist: true, ReadOnly: c.dry, Codec: asStored})
 	if err != nil {
 		return c.notOpen(c.dir, err)
 	}
@@ -178,7 +178,7 @@ func (l rotatedLine) String() string {
 }
 
 func (t *tool) rotate(dir string) error {
-	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, MustExist: true})
+	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, MustExist: true, Codec: asStored})
 	if err != nil {
 		return t.notOpen(dir, err)
 	}

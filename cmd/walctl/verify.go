@@ -39,7 +39,8 @@ is damaged or missing, the verdict is corrupt.
 
 If the log is a set of streams, verify also opens the set and reads every record of
 every stream. It lists the records that the streams have lost. The verdict is corrupt
-if there are any, or if Open refuses the set.
+if there are any, or if Open refuses the set. Only this needs -keys. Without them,
+verify checks all checksums, and says that it has not checked the streams.
 
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
@@ -51,6 +52,7 @@ corrupt.`,
 		{"walctl verify /var/lib/db/wal", "checks a log"},
 		{"walctl verify -json DIR | jq -r 'select(.verdict) | .verdict'", "prints the verdict for a script"},
 	},
+	keys:   keysForStreams,
 	prints: []any{verdictLine{}, damageLine{}, degradedLine{}, costLine{}, noteLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		expect := flags.Uint64("expect", 0, "an `LSN` that was durable; a log that ends before it is corrupt")
@@ -170,6 +172,8 @@ type verifier struct {
 	snapshot *snapshotError // nil: the meta names no snapshot file, or a sound one
 	set      *setCheck      // nil: the log is no set of streams, or a file cannot be read
 
+	unchecked error // why the streams of a set were not checked; nil: they were, or it is no set
+
 	visit func(recovery.Piece) // if it is not nil, findGaps passes it all that can be read, and the gaps
 }
 
@@ -209,7 +213,9 @@ func (v *verifier) examine(what string) error {
 		return err
 	}
 	if v.plan != nil && v.isSet(v.cfg.Dir, v.plan) {
-		if v.set, err = v.checkSet(v.cfg); err != nil {
+		if v.set, err = v.checkSet(v.cfg); v.cannotDecode(err) {
+			v.unchecked = err
+		} else if err != nil {
 			return err
 		}
 	}
@@ -324,6 +330,9 @@ func (v *verifier) list() error {
 	if v.halfCopy {
 		v.note("A segment ends in zeros where it had synced records. A copy that was made file by file, while a program wrote to the log, looks like that: make it again with \"walctl backup\". If this is no copy, the disk has lost writes.")
 	}
+	if v.unchecked != nil {
+		v.note("%s", uncheckedNote(v.unchecked))
+	}
 	if err := v.noteOthers(); err != nil {
 		return err
 	}
@@ -396,7 +405,9 @@ func (v *verifier) noteOthers() error {
 	if v.plan == nil {
 		return nil
 	}
-	isSnapshot := func(name string) bool { return raftfile.IsName(name) || v.set != nil && raftfile.IsGroupName(name) }
+	isSnapshot := func(name string) bool {
+		return raftfile.IsName(name) || (v.set != nil || v.unchecked != nil) && raftfile.IsGroupName(name)
+	}
 	if strays := slices.DeleteFunc(slices.Clone(v.plan.Report.Strays), isSnapshot); len(strays) > 0 {
 		v.note("Not part of the log: %s", strings.Join(strays, " "))
 	}

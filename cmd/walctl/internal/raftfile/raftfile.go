@@ -22,6 +22,7 @@ const (
 	metaLine     = "etcdraft/1\n"
 	groupLine    = "etcdraft/g1\n"
 	snapshotLine = "etcdraft snapshot/1\n"
+	encodedLine  = "etcdraft snapshot/2\n" // the data is compressed or encrypted
 
 	maxHead = 1 << 16 // bytes of a file that Verify buffers: the metadata has a few KiB at most
 )
@@ -122,12 +123,7 @@ func Verify(name string, r io.Reader) error {
 // is a protocol buffer of numbers and messages, and its field 2 is the index.
 func indexIn(head []byte) (index uint64) {
 	const indexTag, wireType, sized = 2 << 3, 7, 2
-	rest, ok := bytes.CutPrefix(head, []byte(snapshotLine))
-	size, rest := uvarint(rest)
-	if !ok || size > uint64(len(rest)) {
-		return 0
-	}
-	for rest = rest[:size]; len(rest) > 0; {
+	for rest, _ := split(head); len(rest) > 0; {
 		var tag, value uint64
 		tag, rest = uvarint(rest)
 		value, rest = uvarint(rest)
@@ -138,6 +134,29 @@ func indexIn(head []byte) (index uint64) {
 		}
 	}
 	return index
+}
+
+// Encoded returns the label and the data of a snapshot file, as a wal.Codec has encoded them. If none
+// has, both are nil.
+func Encoded(file []byte) (label, data []byte) {
+	if !bytes.HasPrefix(file, []byte(encodedLine)) {
+		return nil, nil
+	}
+	file = file[:len(file)-crc32.Size]
+	_, data = split(file)
+	return file[:len(file)-len(data)], data
+}
+
+// split returns the metadata at the start of a file, and the bytes after it. Both are nil if it has none.
+func split(head []byte) (metadata, data []byte) {
+	if !bytes.HasPrefix(head, []byte(snapshotLine)) && !bytes.HasPrefix(head, []byte(encodedLine)) {
+		return nil, nil
+	}
+	size, rest := uvarint(head[len(snapshotLine):])
+	if size > uint64(len(rest)) {
+		return nil, nil
+	}
+	return rest[:size], rest[size:]
 }
 
 // uvarint cuts a number off b. If b has none, the results are 0 and nil.

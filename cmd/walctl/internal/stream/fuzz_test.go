@@ -35,6 +35,7 @@ func FuzzReader(f *testing.F) {
 			require.Len(t, got, len(list))
 			for i := range got {
 				require.Equal(t, list[i].Kind, got[i].Kind)
+				require.Equal(t, list[i].Codec, got[i].Codec)
 				require.Equal(t, list[i].Data, got[i].Data)
 				if got[i].Kind == recovery.PieceRecord && list[i].LSN != 0 {
 					require.Equal(t, list[i].LSN, got[i].LSN)

@@ -81,6 +81,9 @@ func (r *Reader) Read() (p recovery.Piece, err error) {
 	for isPiece := false; !isPiece && err == nil; {
 		p, isPiece, err = read()
 	}
+	if err == nil && (!p.Codec.Suits(segment.TypeRecord) || p.Kind == recovery.PieceMeta && !p.Codec.Suits(segment.TypeMeta)) {
+		err = fmt.Errorf("data with the codec %d, which this version does not know", p.Codec)
+	}
 	switch {
 	case err == nil || err == io.EOF:
 		return p, err
@@ -100,10 +103,14 @@ func (r *Reader) readItem() (p recovery.Piece, isPiece bool, err error) {
 	}
 	lsn, data := LSN(binary.LittleEndian.Uint64(b[8:])), b[headSize:]
 	p = recovery.Piece{LSN: lsn, Data: data, More: b[5]&flagMore != 0}
-	switch kind := b[4]; {
-	case kind == kindRecord:
+	kind := b[4]
+	if kind == kindEncodedRecord || kind == kindEncodedMeta {
+		p.Codec = segment.Codec(b[5] >> codecShift)
+	}
+	switch {
+	case kind == kindRecord, kind == kindEncodedRecord:
 		lsn++
-	case kind == kindMeta:
+	case kind == kindMeta, kind == kindEncodedMeta:
 		p.Kind = recovery.PieceMeta
 	case kind == kindGap && len(data) >= 8:
 		p.Kind, p.Last, p.Data = recovery.PieceGap, LSN(binary.LittleEndian.Uint64(data)), nil
@@ -179,6 +186,9 @@ func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	if l.Next != 0 {
 		r.next = l.Next
 	}
+	if (l.Stored != nil || l.StoredMeta != nil) && l.Codec == 0 {
+		return p, false, errors.New(`stored bytes without their "codec"`)
+	}
 	if p, isPiece = r.pieceOf(l); !isPiece {
 		err = r.note(l.line)
 	}
@@ -187,15 +197,18 @@ func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 
 // pieceOf returns the record, the meta or the gap in l.
 func (r *Reader) pieceOf(l object) (p recovery.Piece, ok bool) {
+	if l.Data = cmp.Or(l.Data, l.Stored); l.StoredMeta != nil {
+		l.Meta, r.next = l.StoredMeta, cmp.Or(l.LSN, r.next)
+	}
 	switch {
 	case l.Data != nil:
 		if l.LSN == 0 { // a program need not number its records
 			l.LSN = max(r.next, 1)
 		}
 		r.next = l.LSN + 1
-		return recovery.Piece{LSN: l.LSN, Data: *l.Data, More: l.More}, true
+		return recovery.Piece{LSN: l.LSN, Data: *l.Data, More: l.More, Codec: l.Codec}, true
 	case l.Meta != nil:
-		return recovery.Piece{Kind: recovery.PieceMeta, LSN: r.next, Data: *l.Meta, More: l.More}, true
+		return recovery.Piece{Kind: recovery.PieceMeta, LSN: r.next, Data: *l.Meta, More: l.More, Codec: l.Codec}, true
 	case l.Lost != nil && l.Lost[0] != nil:
 		p = recovery.Piece{Kind: recovery.PieceGap, LSN: *l.Lost[0], Last: recovery.Unknown, Why: errors.New(l.Why)}
 		if last := l.Lost[1]; last != nil {

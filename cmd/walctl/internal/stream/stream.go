@@ -8,8 +8,10 @@
 //
 //	off  name      type  meaning
 //	0    length    u32   bytes of data, at most 2^30
-//	4    kind      u8    1 record, 2 meta, 3 gap, 4 end, 5 snapshot
-//	5    flags     u8    bit 0 MORE: the next item belongs to the same batch
+//	4    kind      u8    1 record, 2 meta, 3 gap, 4 end, 5 snapshot,
+//	                     6 encoded record, 7 encoded meta
+//	5    flags     u8    bit 0 MORE: the next item belongs to the same batch;
+//	                     bits 4 to 7 of kinds 6 and 7: the codec, as in a frame
 //	6    -         u16   zero
 //	8    lsn       u64   of the record; of a meta and of the end: the next LSN;
 //	                     of a gap: its first LSN; of a snapshot: 0
@@ -21,6 +23,8 @@
 // before its first says that something is damaged, but no LSN is missing. The end is the last
 // item. A stream without it was cut off.
 //
+// Encoded data has its own kinds and names, so that an older release refuses it.
+//
 // If the last meta names a snapshot file of etcdraft, the items before the end have the bytes of
 // that file, in their order.
 //
@@ -31,6 +35,7 @@
 //	{"next":7,"export":"begin"}                the first line, with the first LSN
 //	{"lsn":7,"data":"dGlkZQ==","more":true}    a record, in base64
 //	{"meta":"dm90ZQ==","next":8,"more":true}   a meta, in base64, and the next LSN
+//	{"lsn":8,"stored":"…","codec":4}           an encoded record; "stored_meta" for a meta
 //	{"lost":[8,9],"why":"..."}                 a gap; null for an LSN that is not known
 //	{"snapshot":"ZXRjZA=="}                    bytes of the snapshot file, in base64
 //	{"next":10}                                the next LSN; only a Reader knows this line
@@ -64,6 +69,8 @@ const (
 	kindGap
 	kindEnd
 	kindSnapshot
+	kindEncodedRecord
+	kindEncodedMeta
 )
 
 // The values of "export" in the first and the last line of JSON.
@@ -73,8 +80,9 @@ const (
 )
 
 const (
-	headSize = 16
-	flagMore = 1
+	headSize   = 16
+	flagMore   = 1
+	codecShift = 4
 )
 
 // Writer writes a stream.
@@ -95,15 +103,18 @@ func (w *Writer) Write(p recovery.Piece) error {
 	if w.json {
 		return w.line(p.LSN, lineOf(p))
 	}
-	var flags byte
+	flags, record, meta := byte(p.Codec)<<codecShift, byte(kindRecord), byte(kindMeta)
 	if p.More {
-		flags = flagMore
+		flags |= flagMore
+	}
+	if p.Codec != 0 {
+		record, meta = kindEncodedRecord, kindEncodedMeta
 	}
 	switch p.Kind {
 	case recovery.PieceRecord:
-		return w.item(kindRecord, flags, p.LSN, p.Data)
+		return w.item(record, flags, p.LSN, p.Data)
 	case recovery.PieceMeta:
-		return w.item(kindMeta, flags, p.LSN, p.Data)
+		return w.item(meta, flags, p.LSN, p.Data)
 	}
 	return w.item(kindGap, 0, p.LSN, append(binary.LittleEndian.AppendUint64(nil, uint64(p.Last)), p.Why.Error()...))
 }
@@ -154,16 +165,24 @@ type line struct {
 	Lost *[2]any `json:"lost,omitempty"`
 	Why  string  `json:"why,omitempty"`
 
+	Stored     *[]byte       `json:"stored,omitempty"`
+	StoredMeta *[]byte       `json:"stored_meta,omitempty"`
+	Codec      segment.Codec `json:"codec,omitempty"`
+
 	Snapshot []byte `json:"snapshot,omitempty"`
 	Export   string `json:"export,omitempty"`
 }
 
 func lineOf(p recovery.Piece) line {
 	data := append([]byte{}, p.Data...) // nil would be null
-	switch p.Kind {
-	case recovery.PieceRecord:
+	switch {
+	case p.Kind == recovery.PieceRecord && p.Codec != 0:
+		return line{LSN: p.LSN, Stored: &data, Codec: p.Codec, More: p.More}
+	case p.Kind == recovery.PieceMeta && p.Codec != 0: // with "next", an older release would pass the line
+		return line{LSN: p.LSN, StoredMeta: &data, Codec: p.Codec, More: p.More}
+	case p.Kind == recovery.PieceRecord:
 		return line{LSN: p.LSN, Data: &data, More: p.More}
-	case recovery.PieceMeta:
+	case p.Kind == recovery.PieceMeta:
 		return line{Meta: &data, Next: p.LSN, More: p.More}
 	}
 	lost := [2]any{p.LSN, nil}

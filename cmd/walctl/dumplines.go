@@ -1,0 +1,165 @@
+package main
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file has the lines that dump prints.
+
+type recordLine struct {
+	_       struct{}      `doc:"a record"`
+	LSN     segment.LSN   `json:"lsn" doc:"number of the record"`
+	Data    []byte        `json:"data,omitzero" doc:"its bytes in base64; left out with -decode"`
+	Decoded *string       `json:"decoded,omitempty" doc:"with -decode: the text for the data"`
+	More    bool          `json:"more,omitempty" doc:"true: the next record or meta belongs to the same batch"`
+	Offset  int64         `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
+	Dead    bool          `json:"dead,omitempty" doc:"with -groups, true: it is not part of the log any more"`
+	Codec   segment.Codec `json:"codec,omitempty" doc:"with -groups: how data is stored; the sum of 1 for s2, 2 for zstd, and 4 for encrypted"`
+	Op      *opLine       `json:"op,omitempty" doc:"in a set of streams: the data, decoded"`
+
+	hex bool
+	why string // it is dead
+}
+
+func (l recordLine) String() string {
+	label := at(l.Offset) + fmt.Sprintf("record %d%s%s%s", l.LSN, moreText(l.More), codecText(l.Codec), l.why)
+	if l.Decoded != nil {
+		return label + ": " + *l.Decoded + "\n"
+	}
+	if l.Op != nil {
+		return label + ": " + l.Op.line(l.hex)
+	}
+	return label + dataText(l.Data, l.hex)
+}
+
+type metaLine struct {
+	_      struct{}      `doc:"a meta; it replaces the one before"`
+	Meta   []byte        `json:"meta" doc:"its bytes in base64"`
+	Next   segment.LSN   `json:"next" doc:"number of the next record"`
+	More   bool          `json:"more,omitempty" doc:"true: the next record or meta belongs to the same batch"`
+	Offset int64         `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
+	Codec  segment.Codec `json:"codec,omitempty" doc:"with -groups: as in a record"`
+
+	hex bool
+	why string // it is dead
+}
+
+func (l metaLine) String() string {
+	label := at(l.Offset) + "meta" + moreText(l.More) + codecText(l.Codec) + l.why
+	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && !l.hex {
+		return fmt.Sprintf("%s: the set starts at record %d; recaps repeat the records before %d\n", label, root.Start, root.Covered)
+	}
+	return label + dataText(l.Meta, l.hex)
+}
+
+type lostLine struct {
+	_    struct{}        `doc:"records that are damaged or missing"`
+	Lost [2]*segment.LSN `json:"lost" doc:"numbers of the first and the last one; the last is null if it is not known, and first - 1 if only a meta may be missing"`
+	Why  string          `json:"why" doc:"the reason"`
+
+	text string
+}
+
+func newLostLine(p piece) lostLine {
+	l := lostLine{Lost: [2]*segment.LSN{&p.lsn, &p.last}, Why: plain(p.why), text: p.lostText()}
+	if p.last == recovery.Unknown {
+		l.Lost[1] = nil
+	}
+	return l
+}
+
+// lostText says what is missing, and why.
+func (p piece) lostText() string {
+	lost := recovery.Piece{LSN: p.lsn, Last: p.last, Why: p.why}
+	var c *segment.CorruptError
+	if !errors.As(p.why, &c) {
+		return gapText(lost) + ": " + plain(p.why)
+	}
+	lost.Path, lost.Offset = c.Path, c.Offset
+	return strings.TrimSuffix(damageOf(lost).String(), "\n")
+}
+
+// whyText says where and why records are lost, as verify does.
+func (p piece) whyText() string {
+	var c *segment.CorruptError
+	if !errors.As(p.why, &c) {
+		return plain(p.why)
+	}
+	return fmt.Sprintf("%s at %d: %s", c.Path, c.Offset, reason(c))
+}
+
+func (l lostLine) String() string { return l.text + "\n" }
+
+type droppedLine struct {
+	_       struct{}       `doc:"records that the log's program has truncated meanwhile"`
+	Dropped [2]segment.LSN `json:"dropped" doc:"numbers of the first and the last one"`
+	Again   bool           `json:"again" doc:"true: they were printed or dropped before, and other records get their numbers now"`
+}
+
+func (l droppedLine) String() string {
+	if l.Again {
+		return fmt.Sprintf("truncated: %s; the next record gets LSN %d again\n", lsnRange(l.Dropped), l.Dropped[0])
+	}
+	return fmt.Sprintf("truncated before they were read: %s\n", lsnRange(l.Dropped))
+}
+
+// lsnRange returns a range as text.
+func lsnRange(r [2]segment.LSN) string {
+	if r[0] == r[1] {
+		return fmt.Sprintf("record %d", r[0])
+	}
+	return fmt.Sprintf("records %d to %d", r[0], r[1])
+}
+
+// at begins a line of -groups.
+func at(off int64) string {
+	if off == 0 {
+		return ""
+	}
+	return fmt.Sprintf("    %d ", off)
+}
+
+func moreText(more bool) string {
+	if more {
+		return ", more"
+	}
+	return ""
+}
+
+func codecText(c segment.Codec) string {
+	if c == 0 {
+		return ""
+	}
+	return ", " + c.String()
+}
+
+// nonNil returns data, which is in JSON even if it is empty.
+func nonNil(data []byte) []byte {
+	if data == nil {
+		return []byte{}
+	}
+	return data
+}
+
+const excerpt = 64 // bytes of a record that are printed without -x
+
+// dataText ends a line with data.
+func dataText(data []byte, inHex bool) string {
+	size := ", " + count(len(data), "byte")
+	switch {
+	case len(data) == 0:
+		return size + "\n"
+	case inHex:
+		return size + "\n      " + strings.ReplaceAll(strings.TrimSpace(hex.Dump(data)), "\n", "\n      ") + "\n"
+	case len(data) > excerpt:
+		return fmt.Sprintf("%s: %q...\n", size, data[:excerpt])
+	}
+	return fmt.Sprintf("%s: %q\n", size, data)
+}
