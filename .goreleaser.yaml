@@ -13,6 +13,11 @@ builds:
     mod_timestamp: "{{ .CommitTimestamp }}"
     targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
   - <<: *program
+    id: walctl-decompress
+    binary: walctl-decompress
+    dir: adapter/compress
+    main: ./cmd/walctl-decompress
+  - <<: *program
     id: tidemark
     binary: tidemark
     dir: service
@@ -32,7 +37,7 @@ nfpms:
   - &package
     id: walctl
     package_name: walctl
-    ids: [walctl]
+    ids: [walctl, walctl-decompress]
     description: Verifies, repairs and copies Tidemark write-ahead logs
     homepage: https://github.com/tidemark/tidemark
     maintainer: The Tidemark authors

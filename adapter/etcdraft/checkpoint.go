@@ -43,12 +43,12 @@ func verifySnapshot(name string, r io.Reader) error {
 	_, digits, _ := strings.Cut(name, "-")
 	index, err := strconv.ParseUint(digits, 10, 64)
 	if err == nil {
-		_, err = snapshots{fs: openFile{content: r}}.read(index)
+		_, _, _, err = snapshots{fs: openFile{content: r}}.readStored(index)
 	}
 	return err
 }
 
-// openFile is a file system in which [snapshots.read] finds a file that is open already.
+// openFile is a file system in which [snapshots.readStored] finds a file that is open already.
 type openFile struct {
 	files.FS
 	content io.Reader

@@ -109,7 +109,7 @@ func (g *Groups) checkpoint(dir string) error {
 
 // copySnapshots copies the files that the metas of the set in dir name.
 func (g *Groups) copySnapshots(dir string) error {
-	set, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: g.options.Log.FS, ReadOnly: true}})
+	set, err := streams.Open(dir, &streams.Options{Log: wal.Options{FS: g.options.Log.FS, ReadOnly: true, Codec: g.options.Log.Codec}})
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -22,19 +23,23 @@ import (
 // snapshots is the snapshot files in the directory of a log. The lock of the log covers them too. A
 // file counts only while the meta names it. It has, in this order:
 //
-//	snapshotLine
+//	snapshotLine or, with a codec, encodedLine
 //	the size of the metadata in bytes, as an unsigned varint
 //	the metadata, a raftpb.SnapshotMetadata
-//	the data
+//	the data; after encodedLine, as wal.Codec.EncodeFile makes it, with all bytes before it as the label
 //	the CRC-32C of all that, in 4 bytes, little-endian
 type snapshots struct {
 	fs    files.FS
 	dir   string
 	perm  fs.FileMode
-	group uint64 // see state.group
+	codec *wal.Codec // may be nil
+	group uint64     // see state.group
 }
 
-const snapshotLine = "etcdraft snapshot/1\n"
+const (
+	snapshotLine = "etcdraft snapshot/1\n"
+	encodedLine  = "etcdraft snapshot/2\n"
+)
 
 var (
 	castagnoli   = crc32.MakeTable(crc32.Castagnoli)
@@ -75,9 +80,15 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	head := protowire.AppendBytes([]byte(snapshotLine), metadata)
-	checksum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, snap.GetData())
-	parts := [][]byte{head, snap.GetData(), binary.LittleEndian.AppendUint32(nil, checksum)}
+	head, data := protowire.AppendBytes([]byte(snapshotLine), metadata), snap.GetData()
+	if s.codec != nil {
+		copy(head, encodedLine)
+		if data, err = s.codec.EncodeFile(nil, head, data); err != nil {
+			return err
+		}
+	}
+	checksum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, data)
+	parts := [][]byte{head, data, binary.LittleEndian.AppendUint32(nil, checksum)}
 	index := snap.GetMetadata().GetIndex()
 	err = files.Replace(s.fs, s.path(index), s.perm, func(w io.Writer) error {
 		for _, part := range parts {
@@ -98,30 +109,57 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 // the error is [wal.ErrCorrupt]. A running node removes the file when it has a newer snapshot.
 // ReadSnapshot does not read the snapshots of [Groups].
 func ReadSnapshot(on files.FS, dir string, index uint64) (*pb.Snapshot, error) {
-	return snapshots{fs: on, dir: dir}.read(index)
+	return ReadEncodedSnapshot(on, dir, index, nil)
+}
+
+// ReadEncodedSnapshot is [ReadSnapshot] for a storage with Options.Log.Codec. It may also return
+// [wal.ErrKey] and [wal.ErrCodec].
+func ReadEncodedSnapshot(on files.FS, dir string, index uint64, c *wal.Codec) (*pb.Snapshot, error) {
+	return snapshots{fs: on, dir: dir, codec: c}.read(index)
 }
 
 func (s snapshots) read(index uint64) (*pb.Snapshot, error) {
+	m, head, data, err := s.readStored(index)
+	if err != nil {
+		return nil, err
+	}
+	if bytes.HasPrefix(head, []byte(encodedLine)) {
+		data, err = s.codec.DecodeFile(head, data)
+	} else {
+		data, err = s.codec.DecodePiece(recovery.Piece{Path: s.dir, LSN: wal.LSN(index), Data: data}) // the codec may refuse plain data
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.path(index), err)
+	}
+	snap := &pb.Snapshot{Metadata: m}
+	if len(data) > 0 {
+		snap.Data = data
+	}
+	return pb.EnsureSnapshot(snap), nil
+}
+
+// readStored verifies the file of index. It returns its metadata, the bytes before its data, and the
+// data as it is stored.
+func (s snapshots) readStored(index uint64) (m *pb.SnapshotMetadata, head, data []byte, err error) {
 	path := s.path(index)
 	file, err := s.fs.ReadFile(path)
 	if err != nil {
-		return nil, corruptIfMissing(err)
+		return nil, nil, nil, corruptIfMissing(err)
 	}
 	end := len(file) - crc32.Size
 	if end < 0 || crc32.Checksum(file[:end], castagnoli) != binary.LittleEndian.Uint32(file[end:]) {
-		return nil, fmt.Errorf("%w: %s: checksum mismatch", wal.ErrCorrupt, path)
+		return nil, nil, nil, fmt.Errorf("%w: %s: checksum mismatch", wal.ErrCorrupt, path)
 	}
 	rest, ok := bytes.CutPrefix(file[:end], []byte(snapshotLine))
+	if !ok {
+		rest, ok = bytes.CutPrefix(rest, []byte(encodedLine))
+	}
 	metadata, size := protowire.ConsumeBytes(rest)
-	m := new(pb.SnapshotMetadata)
+	m = new(pb.SnapshotMetadata)
 	if !ok || size < 0 || proto.Unmarshal(metadata, m) != nil || m.GetIndex() != index {
-		return nil, fmt.Errorf("%w: %s is not snapshot %d", wal.ErrCorrupt, path, index)
+		return nil, nil, nil, fmt.Errorf("%w: %s is not snapshot %d", wal.ErrCorrupt, path, index)
 	}
-	snap := &pb.Snapshot{Metadata: m}
-	if size < len(rest) {
-		snap.Data = rest[size:]
-	}
-	return pb.EnsureSnapshot(snap), nil
+	return m, file[:len(snapshotLine)+size], rest[size:], nil
 }
 
 // remove removes a file that the meta does not name. If that fails, the next Open tries again.

@@ -13,9 +13,10 @@ import (
 // Snapshot reads the newest snapshot from its file, and verifies it. The result belongs to the
 // caller. If there is no snapshot, the result is an empty one with index 0.
 //
-// If the file is damaged or missing, the error is [wal.ErrCorrupt]. If it cannot be read for
-// another reason, the error is raft.ErrSnapshotTemporarilyUnavailable, and raft tries again later.
-// Options.Log.Logger then gets the cause.
+// If the file is damaged or missing, the error is [wal.ErrCorrupt]. If the codec does not fit it, the
+// error is [wal.ErrKey] or [wal.ErrCodec]. If it cannot be read for another reason, the error is
+// raft.ErrSnapshotTemporarilyUnavailable, and raft tries again later. Options.Log.Logger then gets the
+// cause.
 func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 	st, err := s.durable()
 	if err != nil {
@@ -33,7 +34,7 @@ func (s *Storage) Snapshot() (*pb.Snapshot, error) {
 		return snap, nil
 	case now.snapshot != st.snapshot: // a newer one has replaced the file
 		return s.Snapshot()
-	case errors.Is(err, wal.ErrCorrupt):
+	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrKey), errors.Is(err, wal.ErrCodec):
 		return nil, fmt.Errorf("etcdraft: %w", err)
 	}
 	s.logger.Error("etcdraft: the snapshot cannot be read", "err", err)

@@ -86,6 +86,16 @@ func (st *state) encode(b []byte) []byte {
 	return append(append(b, st.conf...), st.app...)
 }
 
+// visibleMeta returns the size of the line and the numbers in meta. With these, walctl finds the
+// snapshot file of an encrypted log, and needs no key.
+func visibleMeta(meta []byte) int {
+	st, err := decodeState(meta)
+	if err != nil {
+		return 0
+	}
+	return len(meta) - len(st.conf) - len(st.app)
+}
+
 // decodeState is the reverse of encode. The result shares the bytes of meta.
 func decodeState(meta []byte) (state, error) {
 	var st state

@@ -38,7 +38,8 @@ type Options struct {
 	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
 	//
 	// With KeepReady, a Save that replaces entries waits for one sync. FilePerm also applies to
-	// snapshots, which by default only their owner can read.
+	// snapshots, which by default only their owner can read. So does Codec. It leaves terms, votes,
+	// indexes and the members in a snapshot visible. VisibleMeta is ignored.
 	//
 	// KeepFree leaves room for the snapshot that frees a full disk: see [Storage.Compact]. Set it
 	// above the size of your snapshots. 0: 1/64 of SegmentSize, by default 1 MiB; negative: nothing.
@@ -155,6 +156,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 		return nil, err
 	}
 	o.Log.KeepFree = max(0, cmp.Or(o.Log.KeepFree, cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)/64))
+	o.Log.VisibleMeta = visibleMeta
 	log, err := wal.Open(dir, &o.Log)
 	if err != nil {
 		return nil, err
@@ -196,7 +198,7 @@ func (o *Options) prepare(dir string) (_ string, err error) {
 }
 
 func (o *Options) snapshots(dir string) snapshots {
-	return snapshots{fs: o.Files, dir: dir, perm: o.Log.FilePerm | 0o600}
+	return snapshots{fs: o.Files, dir: dir, perm: o.Log.FilePerm | 0o600, codec: o.Log.Codec}
 }
 
 // newStorage returns a storage that can read its home. It takes updates after begin.

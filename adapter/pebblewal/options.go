@@ -34,7 +34,8 @@ type Options struct {
 	// Log has the options of the log. Log.Sync decides what pebble.NoSync means: see the package
 	// comment. Log.MaxRecordSize limits the size of a batch, to 16 MiB by default. The default of
 	// Log.SegmentSize is Pebble.MemTableSize, within 1 to 64 MiB. Open refuses ReadOnly, FirstLSN,
-	// ExpectLSN, CoveredLSN and the recovery mode PointInTime.
+	// ExpectLSN, CoveredLSN and the recovery mode PointInTime. Log.Codec covers only the log, and not
+	// Pebble's files.
 	Log wal.Options
 
 	// LogDir is the directory of the log, for example on another disk; "": dir/log. If dir/log has

@@ -72,18 +72,22 @@ func (db *DB) isFlushed(m mark) bool {
 // with that mark, and has all of these batches.
 func (db *DB) rescue(m mark, use func(recovery.Piece) error) (whole bool, _ error) {
 	next, last := m.applied+1, wal.LSN(0) // the batch that Pebble needs, and the end of the log so far
-	var meta []byte
+	meta := recovery.Piece{Kind: recovery.PieceMeta}
 	for p, err := range recovery.Rescue(recovery.Config{FS: db.opts.Log.FS, Dir: db.opts.LogDir}) {
 		if err != nil || p.LSN > next || p.Kind == recovery.PieceGap && p.Last >= next {
 			return false, err
 		}
 		switch p.Kind {
 		case recovery.PieceMeta:
-			meta, last = bytes.Clone(p.Data), p.LSN-1
+			meta, last = p, p.LSN-1
+			meta.Data = bytes.Clone(p.Data)
 		case recovery.PieceGap:
 			last = p.Last
 		case recovery.PieceRecord:
 			if last = p.LSN; last == next {
+				if p.Data, err = db.opts.Log.Codec.DecodePiece(p); err != nil {
+					return false, err
+				}
 				if err := use(p); err != nil {
 					return false, err
 				}
@@ -91,7 +95,8 @@ func (db *DB) rescue(m mark, use func(recovery.Piece) error) (whole bool, _ erro
 			}
 		}
 	}
-	return last >= m.durable && bytes.Equal(meta, m.id.meta()), nil
+	id, err := db.opts.Log.Codec.DecodePiece(meta)
+	return last >= m.durable && bytes.Equal(id, m.id.meta()), err
 }
 
 func (db *DB) applyPiece(p recovery.Piece) error {

@@ -2,6 +2,7 @@ package pebblewal_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/pebblewal"
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -165,4 +167,31 @@ func TestLogIsLostDropsNoBatchThatPebbleLacks(t *testing.T) {
 	add(t, db, "a=3")
 	require.Equal(t, "a=123", dump(t, db))
 	require.NotEqual(t, id, firstRun(t, db, db.Applied()).ID)
+}
+
+func TestEncodedLogIsReplayedAndSalvaged(t *testing.T) {
+	d, o := fresh()
+	c, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}})
+	require.NoError(t, err)
+	o.Retain, o.Log.Codec = 6, c
+	db := open(t, "db", o)
+	var third int64 // where that batch ends
+	for n := range 9 {
+		require.NoError(t, step(db, 0, n, nil))
+		switch n + 1 {
+		case 3:
+			third = db.Log().Segments()[0].Size
+		case 6:
+			flush(t, db)
+		}
+	}
+	segment := db.Log().Segments()[0].Path
+	require.NoError(t, db.Close())
+	require.ErrorIs(t, errOf(pebblewal.Open("db", on(d))), wal.ErrKey)
+
+	f, err := d.OpenFile(segment, os.O_RDWR, 0)
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(errOf(f.WriteAt([]byte("????????"), third-24)), f.Sync(), f.Close()))
+	require.ErrorIs(t, errOf(wal.Open("db/log", &wal.Options{FS: d.FS(), ReadOnly: true, Codec: c})), wal.ErrCorrupt)
+	require.Equal(t, []int{9}, steps(t, open(t, "db", o), 1))
 }

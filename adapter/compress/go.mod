@@ -1,0 +1,15 @@
+module github.com/tidemark/tidemark/adapter/compress
+
+go 1.25.0
+
+require (
+	github.com/klauspost/compress v1.20.5
+	github.com/tidemark/tidemark v0.0.0-20261229131059-967b11036089
+	github.com/stretchr/testify v1.12.1
+)
+
+require (
+	github.com/cespare/xxhash/v2 v2.3.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
+	golang.org/x/sys v0.46.0 // indirect
+)
