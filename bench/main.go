@@ -1,7 +1,7 @@
 // Command bench measures Tidemark on this machine:
 //
 //	go run ./bench -dir DIR -run 'durable, (1|64) goroutine' -rounds 7 -for 5s
-//	go run ./bench -dir DIR -run '^streams'
+//	go run ./bench -dir DIR -run '^streams|^encryption'
 //
 // DIR is a directory on the file system to measure. The command in bench/peers also measures
 // other write-ahead logs, in the same rounds.
@@ -18,9 +18,11 @@ import (
 
 func main() {
 	c := load.Flags(flag.CommandLine)
-	c.More = load.Streams()
-	flag.Parse()
-	_, err := c.Run(os.Stdout, load.Tidemark("tidemark", wal.Options{}), load.Truncated("tidemark, truncated", wal.Options{}))
+	encryption, err := load.Encryption()
+	c.More = append(load.Streams(), encryption...)
+	if flag.Parse(); err == nil {
+		_, err = c.Run(os.Stdout, load.Tidemark("tidemark", wal.Options{}), load.Truncated("tidemark, truncated", wal.Options{}))
+	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)

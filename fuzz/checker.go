@@ -2,6 +2,7 @@ package fuzz
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,6 +16,10 @@ import (
 
 // dir is the directory of the logs of this package.
 const dir = "log"
+
+// Codec is that of all scripts and fuzz targets that name none. It is nil, unless the tests run in
+// adapter/compress/with-codec.sh.
+var Codec *wal.Codec
 
 // Checker opens logs on the images of disks that crashed. It opens each image once, even if several
 // scripts lead to it, and remembers 16 bytes of each. Its methods may be called concurrently.
@@ -297,7 +302,7 @@ func sameTwice(m *vfs.Mem) error {
 // openOn opens the log on m, reads it, calls fn if that is not nil, and ends the process. left is
 // the disk after that.
 func openOn(m *vfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *vfs.Mem, err error) {
-	opts.FS = m
+	opts.FS, opts.Codec = m, cmp.Or(opts.Codec, Codec)
 	l, err := wal.Open(dir, &opts)
 	if err != nil {
 		return v, r, nil, err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz"
 	"github.com/tidemark/tidemark/fuzz/damage"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
@@ -196,7 +197,7 @@ func (d *damagedLog) opens() bool {
 		return false
 	}
 	repaired := d.read().Salvage()
-	l, err := wal.Open("log", reopenOptions(d.fsys))
+	l, err := wal.Open("log", &wal.Options{FS: d.fsys, SegmentSize: wal.MinSegmentSize, Codec: fuzz.Codec})
 	if err != nil {
 		d.Errorf("the log is whole, but Open fails: %v", err)
 		return false

@@ -83,7 +83,7 @@ func TestSalvageFindsTheWholeLog(t *testing.T) {
 		log, _ := randomLog(t, rand.New(rand.NewPCG(seed, 1)))
 		mem, err := log.Write("log")
 		require.NoError(t, err)
-		l, err := wal.Open("log", reopenOptions(mem))
+		l, err := wal.Open("log", &wal.Options{FS: mem, SegmentSize: wal.MinSegmentSize, Codec: fuzz.Codec})
 		require.NoError(t, err, "seed %d", seed)
 		want, err := fuzz.Look(l)
 		require.NoError(t, err)

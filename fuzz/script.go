@@ -1,6 +1,7 @@
 package fuzz
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -181,6 +182,7 @@ func (r *Run) Kill() {
 // Open opens the log. The history must allow its contents. A new history begins with them.
 func (r *Run) Open() error {
 	o := r.Script.Options
+	o.Codec = cmp.Or(o.Codec, Codec)
 	fsys := vfs.Wrap(r.Disk, r.handler(r.process, r.Script.Break))
 	if r.Script.Few {
 		r.Disk.SetOpen(fewDescriptors)
@@ -365,8 +367,12 @@ func (r *Run) record(size int) string {
 	r.count++
 	b := make([]byte, size)
 	copy(b, fmt.Sprintf("r%d.", r.count))
+	end := size * 3 / 4 // of the zeros
+	if Codec != nil {   // the scripts must still fill their segments
+		end = size * 3 / 8
+	}
 	for i := 6; i < size; i++ {
-		if size < 600 || i < size/4 || i > size*3/4 {
+		if size < 600 || i < size/4 || i > end {
 			b[i] = byte(r.payload.IntN(256))
 		}
 	}

@@ -311,6 +311,10 @@ func openDir(t *testing.T, d *dirImage, how byte) {
 			understood(t, e.plan.Refusal())
 		}
 	}
+	if d.forgesCodec() {
+		readForgedCodec(t, d, o.Recovery)
+		return
+	}
 	if d.forged && !e.sound() {
 		e.readForged(t, o, how&4 != 0)
 		return
@@ -536,6 +540,10 @@ func recoverDamaged(t *testing.T, d *dirImage, how byte) {
 	e := examine(t, d.mem(t), mode, false)
 	if e.err != nil {
 		require.ErrorIs(t, e.err, wal.ErrVersion)
+	}
+	if d.forgesCodec() {
+		readForgedCodec(t, d, mode)
+		return
 	}
 	l, left, err := openCopy(t, e.mem, wal.Options{ReuseLSNs: true, Recovery: mode}, false)
 	if mode == wal.Strict && !forged && !b.ahead && e.err == nil {

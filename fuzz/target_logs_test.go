@@ -76,6 +76,52 @@ var baseScripts = []struct {
 
 func everKey(lsn wal.LSN, data string) string { return fmt.Sprint(lsn, " ", data) }
 
+// recordIn returns the data of f, decoded if it is a record.
+func recordIn(t *testing.T, f refdecoder.Frame) string {
+	if f.LSN == 0 {
+		return string(f.Data)
+	}
+	data, err := fuzz.Codec.DecodePiece(recovery.Piece{Data: f.Data, Codec: segment.Codec(f.Codec)})
+	require.NoError(t, err)
+	return string(data)
+}
+
+// forgesCodec reports whether checksums are forged in a log that has a codec, or claims one. Then
+// verification, which decodes nothing, cannot say whether the log opens and reads.
+func (d *dirImage) forgesCodec() bool {
+	if !d.forged {
+		return false
+	}
+	for _, file := range d.files {
+		front, _, _ := refdecoder.DecodeFront(file)
+		h, v := refdecoder.DecodeHeader(file)
+		if front.Codecs != 0 || v == refdecoder.Valid &&
+			slices.ContainsFunc(refdecoder.ScanSegment(file, h).Frames, func(f refdecoder.Frame) bool { return f.Codec != 0 }) {
+			return true
+		}
+	}
+	return fuzz.Codec != nil
+}
+
+// readForgedCodec opens and reads a log for which forgesCodec is true. If the codec refuses it, nothing
+// may change.
+func readForgedCodec(t *testing.T, d *dirImage, mode wal.RecoveryMode) {
+	t.Helper()
+	mem := d.mem(t)
+	l, left, err := openCopy(t, mem, wal.Options{ReuseLSNs: true, Recovery: mode}, false)
+	switch {
+	case err == nil:
+		scanAll(t, l)
+	case isOfCodec(err):
+		_, _ = mem.Remove(filepath.Join(corpusDir, segment.LockName)), left.Remove(filepath.Join(corpusDir, segment.LockName))
+		require.Equal(t, mem.Hash(), left.Hash(), "refused, and changed: %v", err)
+	case len(d.dirs) == 0:
+		understood(t, err)
+	}
+}
+
+func isOfCodec(err error) bool { return errors.Is(err, wal.ErrKey) || errors.Is(err, wal.ErrCodec) }
+
 var builtBases []*base
 
 // bases returns the logs, the same ones each time.
@@ -108,7 +154,7 @@ func bases(t *testing.T) []*base {
 			for _, file := range b.files {
 				if h, v := refdecoder.DecodeHeader(file); v == refdecoder.Valid {
 					for _, f := range refdecoder.ScanSegment(file, h).Frames {
-						b.ever[everKey(wal.LSN(f.LSN), string(f.Data))] = true
+						b.ever[everKey(wal.LSN(f.LSN), recordIn(t, f))] = true
 					}
 				}
 			}
@@ -249,9 +295,9 @@ type seen struct {
 }
 
 // cannotBeRead reports whether err is one of what a directory holds: damage, a newer
-// version, or a directory where a segment should be.
+// version, another codec, or a directory where a segment should be.
 func cannotBeRead(err error) bool {
-	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrVersion) || errors.Is(err, syscall.EISDIR)
+	return errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrVersion) || errors.Is(err, syscall.EISDIR) || isOfCodec(err)
 }
 
 // lookAt reads all of l, in more ways than one. What cannot be read is [cannotBeRead]; all
@@ -339,7 +385,7 @@ func isReference(t *testing.T, mem *vfs.Mem, l *wal.Log, s seen, whole bool) {
 			if lsn != next || next-s.view.First >= wal.LSN(len(s.view.Records)) || f.Off >= info.Size || i+1 < len(list) && list[i+1].First <= lsn && list[i+1].First > 0 {
 				continue
 			}
-			require.Equal(t, s.view.Records[next-s.view.First], string(f.Data), "record %d in %s at %d", next, info.Path, f.Off)
+			require.Equal(t, s.view.Records[next-s.view.First], recordIn(t, f), "record %d in %s at %d", next, info.Path, f.Off)
 			next++
 		}
 	}
@@ -351,7 +397,7 @@ func isReference(t *testing.T, mem *vfs.Mem, l *wal.Log, s seen, whole bool) {
 // openLog opens the log in mem; it is closed when t ends.
 func openLog(t *testing.T, mem *vfs.Mem, o wal.Options) (*wal.Log, error) {
 	t.Helper()
-	o.FS = mem
+	o.FS, o.Codec = mem, fuzz.Codec
 	if o.SegmentSize == 0 {
 		o.SegmentSize = wal.MinSegmentSize
 	}
@@ -369,7 +415,7 @@ func understood(t *testing.T, err error) {
 	switch {
 	case errors.As(err, &e):
 		require.True(t, e.Path != "" && e.Offset >= 0 && e.Reason != "", "%v", err)
-	case errors.Is(err, wal.ErrVersion), errors.Is(err, fs.ErrInvalid), errors.Is(err, fs.ErrNotExist):
+	case errors.Is(err, wal.ErrVersion), errors.Is(err, fs.ErrInvalid), errors.Is(err, fs.ErrNotExist), isOfCodec(err):
 	default:
 		require.ErrorContains(t, err, "is not a log's directory")
 	}

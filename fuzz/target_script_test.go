@@ -60,7 +60,8 @@ type heldAt struct {
 
 func newModel(t *testing.T, how byte) *model {
 	m := &model{T: t, mem: vfs.NewMem()}
-	m.o = wal.Options{FS: m.mem, SegmentSize: []int64{8 << 10, 8 << 10, 9001, 32 << 10}[how>>2&3], Sync: wal.SyncPolicy(how & 3 % 3), MaxRecordSize: 6000}
+	m.o = wal.Options{FS: m.mem, SegmentSize: []int64{8 << 10, 8 << 10, 9001, 32 << 10}[how>>2&3], Sync: wal.SyncPolicy(how & 3 % 3), MaxRecordSize: 6000,
+		Codec: fuzz.Codec}
 	m.view.First = 1
 	if how&16 != 0 {
 		m.o.FirstLSN, m.view.First = 1<<40, 1<<40
@@ -436,7 +437,7 @@ func FuzzCrashScript(f *testing.F) {
 		s := fuzz.Script{Ops: string(letters), Unit: []int{512, 4096}[how>>2&1], Lazy: how&8 != 0, Seed: uint64(how)}
 		s.Options.Sync = wal.SyncPolicy(how & 3 % 3)
 		s.Options.SegmentSize = []int64{8 << 10, 8 << 10, 16 << 10, 8200}[how>>4&3]
-		if how&64 != 0 {
+		if s.Options.Codec = fuzz.Codec; how&64 != 0 {
 			s.Options.FirstLSN = 1000
 		}
 		var points []fuzz.Point
@@ -579,7 +580,7 @@ func (t turn) Unlock() { <-t }
 
 func newTail(t *testing.T, how byte, when []byte) *tail {
 	l := &tail{T: t, mu: make(turn, 1), mem: vfs.NewMem(), when: &tape{when}}
-	l.o = wal.Options{Sync: wal.SyncPolicy(how & 3 % 3), SegmentSize: []int64{8 << 10, 8 << 10, 16 << 10, 9001}[how>>2&3]}
+	l.o = wal.Options{Sync: wal.SyncPolicy(how & 3 % 3), SegmentSize: []int64{8 << 10, 8 << 10, 16 << 10, 9001}[how>>2&3], Codec: fuzz.Codec}
 	l.history = []fuzz.View{{First: 1}}
 	l.view = vfs.Wrap(l.mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if c.Op == vfs.ReadAt {
@@ -683,7 +684,7 @@ func (l *tail) look(where string) {
 	err := l.viewed(l.viewer, l.seenAt)
 	if err == nil {
 		var v *wal.Log
-		if v, err = wal.Open(corpusDir, &wal.Options{FS: l.view, ReadOnly: true}); err == nil {
+		if v, err = wal.Open(corpusDir, &wal.Options{FS: l.view, ReadOnly: true, Codec: fuzz.Codec}); err == nil {
 			err = errors.Join(l.viewed(v, l.seenAt), v.Close())
 		}
 	}
@@ -753,7 +754,7 @@ func (l *tail) had(lsn wal.LSN, data string) bool {
 
 // begin opens the readers.
 func (l *tail) begin() {
-	v, err := wal.Open(corpusDir, &wal.Options{FS: l.view, ReadOnly: true})
+	v, err := wal.Open(corpusDir, &wal.Options{FS: l.view, ReadOnly: true, Codec: fuzz.Codec})
 	require.NoError(l, err)
 	l.Cleanup(func() { _ = v.Close() })
 	l.mu.Lock()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -27,7 +28,7 @@ func FuzzStreamOps(f *testing.F) {
 	f.Add([]byte("\x01\x00\x01\x01"), []byte(create+"\n\x01\x01\x04four\n\x01\x02\x07other\n\x0c"), true)
 	f.Add([]byte("\x01\x04\x03\x02"), []byte("\x08\x01\x01\x01\x00\x01a\n\n\x0b\n~\x01\x00\x08\x01\x01\x01\x03\x00\x01a\x01\x01\x01\x03"), false)
 	f.Fuzz(func(t *testing.T, root, records []byte, acceptLoss bool) {
-		o := streams.Options{Log: wal.Options{FS: wal.NewMemFS(), SegmentSize: wal.MinSegmentSize, Sync: wal.SyncNone}}
+		o := streams.Options{Log: wal.Options{FS: wal.NewMemFS(), SegmentSize: wal.MinSegmentSize, Sync: wal.SyncNone, Codec: Codec}}
 		if len(root)+len(records) > 4<<10 {
 			return
 		}
@@ -39,7 +40,9 @@ func FuzzStreamOps(f *testing.F) {
 			}
 			b.Add(record)
 		}
-		l, err := wal.Open("set", &o.Log)
+		plain := o.Log
+		plain.Codec = (*wal.Codec)((*codec.Codec)(Codec).ForSet())
+		l, err := wal.Open("set", &plain)
 		require.NoError(t, err)
 		_, err = l.AppendBatch(&b)
 		require.NoError(t, errors.Join(err, l.Close()))
@@ -68,7 +71,7 @@ func contentOfStreams(t *testing.T, s *streams.Set) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%q %q %d to %d", st.Name(), st.Meta(), first, last))
 		for lsn := first; lsn <= last; lsn++ {
 			data, err := st.Read(lsn, nil)
-			if err != nil {
+			if err != nil && !errors.Is(err, wal.ErrCodec) { // an op may say that it is compressed
 				require.ErrorIs(t, err, wal.ErrCorrupt)
 			}
 			lines = append(lines, fmt.Sprintf("%q %v", data, err == nil))

@@ -126,7 +126,7 @@ func (r *Report) Text(w io.Writer) error {
 			return err
 		}
 	}
-	if err := errors.Join(r.Goals(w), r.streamGoals(w)); err != nil {
+	if err := errors.Join(r.Goals(w), r.moreGoals(w)); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)

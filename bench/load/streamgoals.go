@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// verdict is a goal of package wal/streams, with its figure.
+// verdict is a goal, with its figure.
 type verdict struct{ what, goal, measured, mark string }
 
 func judge(what, goal string, met bool, format string, figures ...any) verdict {
@@ -18,9 +18,9 @@ func judge(what, goal string, met bool, format string, figures ...any) verdict {
 	return v
 }
 
-// streamGoals writes the goals of the workloads of [Streams] that were measured, as [Report.Goals]
-// does.
-func (r *Report) streamGoals(w io.Writer) error {
+// moreGoals writes the goals of the workloads of [Streams] and [Encryption] that were measured, as
+// [Report.Goals] does.
+func (r *Report) moreGoals(w io.Writer) error {
 	judges := map[string]func(Measured) []verdict{
 		streamAppends: appendGoals, streamSeparate: separateGoals, streamReclaim: reclaimGoals,
 		streamFootprint: footprintGoals, streamOpen: openGoals}
@@ -30,6 +30,9 @@ func (r *Report) streamGoals(w io.Writer) error {
 			for _, v := range goals(m) {
 				fmt.Fprintf(t, "streams: %s\t%s\t%s\t%s\n", v.what, v.goal, v.measured, v.mark)
 			}
+		}
+		for _, v := range encryptionVerdicts(m) {
+			fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", v.what, v.goal, v.measured, v.mark)
 		}
 	}
 	return t.Flush()

@@ -31,7 +31,7 @@ func load(t *testing.T) []*mutant {
 func TestEveryPatchAppliesExactly(t *testing.T) {
 	all := load(t)
 	require.GreaterOrEqual(t, len(all), atLeast)
-	for _, pkg := range []string{"service", "service/cluster", "internal/compat", "adapter/etcdraft", "adapter/hashiraft", "adapter/pebblewal", "adapter/tidwall"} {
+	for _, pkg := range []string{"service", "service/cluster", "internal/compat", "adapter/compress", "adapter/etcdraft", "adapter/hashiraft", "adapter/pebblewal", "adapter/tidwall"} {
 		more, err := loadMutants(os.DirFS(filepath.Join(root, pkg, "testdata", "mutants")))
 		require.NoError(t, err)
 		require.NotEmpty(t, more, pkg)
