@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20261229131059-967b11036089
+	github.com/tidemark/tidemark v0.0.0-20261229224617-3b1120c12e6b
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -7,7 +7,7 @@ replace github.com/tidemark/tidemark => ../..
 require (
 	github.com/hashicorp/go-hclog v1.6.2
 	github.com/hashicorp/raft v1.7.3
-	github.com/tidemark/tidemark v0.0.0-20261229131059-967b11036089
+	github.com/tidemark/tidemark v0.0.0-20261229224617-3b1120c12e6b
 	github.com/stretchr/testify v1.12.1
 )
 
