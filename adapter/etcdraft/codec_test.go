@@ -46,11 +46,21 @@ func TestSnapshotSaysWhichKeyItNeeds(t *testing.T) {
 	s := open(t, encrypted(d, 1))
 	require.NoError(t, s.Save(update{HardState: hard(1, 1, 5), Snapshot: snapshot(5, 1)}))
 	require.NoError(t, s.Close())
-	require.NoError(t, open(t, encrypted(d, 1, 2)).Close())
+	s = open(t, encrypted(d, 1, 2))
+	require.NoError(t, s.Log().Rotate())
+	require.NoError(t, s.Close())
 
 	require.ErrorIs(t, errOf(open(t, encrypted(d, 2)).Snapshot()), wal.ErrKey)
 	require.ErrorIs(t, errOf(etcdraft.ReadSnapshot(d, dir, 5)), wal.ErrKey)
 	require.Equal(t, "state at 5", string(must(etcdraft.ReadEncodedSnapshot(d, dir, 5, encrypted(d, 1).Log.Codec)).GetData()))
+}
+
+func TestSnapshotThatTheCodecLeavesAsItIsKeepsItsFormat(t *testing.T) {
+	d := waltest.New(512)
+	o := on(d)
+	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Compressor: codectest.Runs{}}))
+	require.NoError(t, open(t, o).Save(update{HardState: hard(1, 1, 5), Snapshot: snapshot(5, 1)}))
+	require.Contains(t, string(must(d.ReadFile(snapshotFiles(d)[0]))), "etcdraft snapshot/1\n")
 }
 
 func TestPlainSnapshotNeedsAcceptPlain(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -23,7 +22,7 @@ import (
 // snapshots is the snapshot files in the directory of a log. The lock of the log covers them too. A
 // file counts only while the meta names it. It has, in this order:
 //
-//	snapshotLine or, with a codec, encodedLine
+//	snapshotLine or, if a codec has changed the data, encodedLine
 //	the size of the metadata in bytes, as an unsigned varint
 //	the metadata, a raftpb.SnapshotMetadata
 //	the data; after encodedLine, as wal.Codec.EncodeFile makes it, with all bytes before it as the label
@@ -39,6 +38,7 @@ type snapshots struct {
 const (
 	snapshotLine = "etcdraft snapshot/1\n"
 	encodedLine  = "etcdraft snapshot/2\n"
+	asItIs       = 0 // the first byte of data that the codec has not changed
 )
 
 var (
@@ -82,9 +82,13 @@ func (s snapshots) write(snap *pb.Snapshot) error {
 	}
 	head, data := protowire.AppendBytes([]byte(snapshotLine), metadata), snap.GetData()
 	if s.codec != nil {
-		copy(head, encodedLine)
-		if data, err = s.codec.EncodeFile(nil, head, data); err != nil {
+		label := protowire.AppendBytes([]byte(encodedLine), metadata)
+		encoded, err := s.codec.EncodeFile(nil, label, data)
+		if err != nil {
 			return err
+		}
+		if encoded[0] != asItIs { // otherwise older releases may go on reading the file
+			head, data = label, encoded
 		}
 	}
 	checksum := crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, data)
@@ -126,7 +130,7 @@ func (s snapshots) read(index uint64) (*pb.Snapshot, error) {
 	if bytes.HasPrefix(head, []byte(encodedLine)) {
 		data, err = s.codec.DecodeFile(head, data)
 	} else {
-		data, err = s.codec.DecodePiece(recovery.Piece{Path: s.dir, LSN: wal.LSN(index), Data: data}) // the codec may refuse plain data
+		_, err = s.codec.DecodeFile(head, []byte{asItIs}) // the codec may refuse plain data
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", s.path(index), err)
