@@ -69,7 +69,7 @@ func TestLookAtAnEncryptedLog(t *testing.T) {
 		"keys log", "keys -json log", "keys -keys ALL log", "keys -keys NEW log",
 		"dump log", "dump -keys ALL log", "dump -keys NEW -from 4 log", "dump -keys OTHER -from 2 log",
 		"cat log 2", "cat -keys ALL log 2", "cat -keys NEW log 2", "diff log log", "diff -keys ALL log log",
-		"append log", "append -keys OTHER log", "cat -keys none log 2",
+		"dump -json log", "append log", "append -keys OTHER log", "cat -keys none log 2",
 	} {
 		args := strings.Fields(line)
 		for i, arg := range args {
@@ -81,6 +81,7 @@ func TestLookAtAnEncryptedLog(t *testing.T) {
 		fmt.Fprintf(&got, "$ walctl %s\n%s\nexit %d\n", line, strings.TrimSpace(r.out+r.errors), r.exit)
 	}
 	golden(t, "encrypted", regexp.MustCompile(`open none: .*`).ReplaceAllString(got.String(), "open none: …"))
+	require.Contains(t, succeeds(t, fsys, "verify", "-keys", names["OTHER"], "log"), "verify has not used the keys")
 }
 
 // CockroachDB #59771: encryption locked the tools out.
@@ -98,6 +99,7 @@ func TestCockroach59771ToolsNeedNoKey(t *testing.T) {
 		printed += succeeds(t, fsys, strings.Fields(line)...)
 	}
 	require.NotContains(t, printed+string(read(t, fsys, "saved")), "secret")
+	require.Contains(t, printed, "the one in force is encrypted")
 	require.Contains(t, printed, "record 2, encrypted, 50 bytes")
 	for _, made := range []string{"copy", "binary", "json"} {
 		require.Equal(t, want, succeeds(t, fsys, "dump", "-keys", keys, made))
@@ -105,6 +107,26 @@ func TestCockroach59771ToolsNeedNoKey(t *testing.T) {
 		_, err := wal.Open(made, &wal.Options{FS: fsys})
 		require.ErrorContains(t, err, "no keys were given", made)
 	}
+}
+
+func TestDumpThatLacksAKeyMakesNoShortLog(t *testing.T) {
+	fsys := encrypted(t)
+	r := walctl(fsys, walctl(fsys, "", "dump", "-json", "-keys", keyFile(t, 1), "log").out, "import", "-", "plain")
+	require.Equal(t, exitError, r.exit)
+	require.Contains(t, r.errors, "missing or wrong key")
+
+	keys := keyFile(t, 1, 2)
+	require.Zero(t, walctl(fsys, succeeds(t, fsys, "dump", "-json", "-keys", keys, "log"), "import", "-", "plain").exit)
+	require.Equal(t, "secret four", succeeds(t, fsys, "cat", "plain", "4"))
+}
+
+func TestRepairEncryptsNoPlainSet(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		_, fsys := smallSet(t)
+		spoil(t, fsys, "fifth")
+		require.Zero(t, walctl(fsys, walctl(fsys, "", "recover", dir, "-").out, "import", "-", "new").exit)
+		require.Contains(t, walctl(fsys, "", "repair", "-accept-lost-changes", "-keys", keyFile(t, 1), "new").errors, "is not encrypted")
+	})
 }
 
 func TestAppendEncryptsOnlyANewOrEncryptedLog(t *testing.T) {
@@ -146,7 +168,7 @@ func TestEncryptedRaftNodeKeepsItsSnapshotWithoutAKey(t *testing.T) {
 		succeeds(t, fsys, strings.Fields(line)...)
 	}
 	for _, made := range []string{"copy", "new"} {
-		require.Contains(t, succeeds(t, fsys, "keys", "-keys", keyFile(t, 2, 1), made), wal.Key{2}.ID().String()+": "+name)
+		require.Contains(t, succeeds(t, fsys, "keys", "-keys", keyFile(t, 2, 1), made), wal.Key{2}.ID().String()+", number 1 in the file: "+name)
 	}
 	require.NoError(t, fsys.Remove(dir+"/"+name))
 	require.Equal(t, exitCorrupt, walctl(fsys, "", "verify", "log").exit)
@@ -160,6 +182,7 @@ func TestEncryptedSetIsKnownWithoutAKey(t *testing.T) {
 	require.NoError(t, set.Close())
 
 	require.Contains(t, walctl(fsys, "", "truncate", "-before", "2", "log").errors, "is a set of streams")
+	require.Contains(t, succeeds(t, fsys, "ls", "log"), "pass -keys FILE")
 	require.Contains(t, succeeds(t, fsys, "verify", "log"), "but not the streams in it")
 	require.Contains(t, succeeds(t, fsys, "repair", "log"), "but not the streams in it")
 	require.Contains(t, succeeds(t, fsys, "verify", "-keys", keys, "log"), "The set has 1 stream with 2 records")

@@ -42,7 +42,7 @@ func keyOf(isMeta bool, c segment.Codec, stored []byte) segment.KeyID {
 	if isMeta {
 		return codec.KeyOfMeta(c, stored)
 	}
-	return codec.KeyOf(c, stored)
+	return segment.KeyOf(c, stored)
 }
 
 // decoded returns p with plain data. After an error it returns p.

@@ -74,7 +74,7 @@ the error and a summary of the rest.`,
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},
 	keys:   keysToRead,
-	prints: []any{recordLine{}, opLine{}, metaLine{}, lostLine{}, droppedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
+	prints: []any{recordLine{}, opLine{}, metaLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		d := &dumper{tool: t}
 		flags.Uint64Var((*uint64)(&d.from), "from", 0, "start at the record with this `LSN`")
@@ -223,10 +223,13 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 		if err == nil && d.wants(p) {
 			p, err = d.decodedOrLost(p)
 		}
-		if err != nil {
-			return d.exit, err
+		done := false
+		if err == nil {
+			done, err = d.piece(p)
 		}
-		done, err := d.piece(p)
+		if d.json && (errors.Is(err, codec.ErrKey) || errors.Is(err, codec.ErrCodec)) {
+			_ = d.put(failedLine{Failed: plain(err)}) // err is the one to report
+		}
 		if done || err != nil {
 			return d.exit, err
 		}

@@ -110,6 +110,13 @@ func (l droppedLine) String() string {
 	return fmt.Sprintf("truncated before they were read: %s\n", lsnRange(l.Dropped))
 }
 
+type failedLine struct {
+	_      struct{} `doc:"dump has ended early; import refuses this line"`
+	Failed string   `json:"failed" doc:"why the next record cannot be decoded"`
+}
+
+func (l failedLine) String() string { return l.Failed + "\n" }
+
 // lsnRange returns a range as text.
 func lsnRange(r [2]segment.LSN) string {
 	if r[0] == r[1] {

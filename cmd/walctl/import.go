@@ -340,6 +340,9 @@ func (i *importer) hasEnded(lsn segment.LSN) bool {
 
 // takeMeta takes a meta. It does not begin the log: a filter may have dropped the records after it.
 func (i *importer) takeMeta(p recovery.Piece) error {
+	if p.Codec == 0 && len(p.Data) > wal.MaxMetaSize { // the log allows for the bytes of encryption
+		return fmt.Errorf("%w: a meta of %d bytes, want at most %d", wal.ErrTooLarge, len(p.Data), wal.MaxMetaSize)
+	}
 	if isRoot(p) {
 		if err := i.takeRoot(codec.Visible(p.Codec, p.Data)); err != nil {
 			return err

@@ -23,15 +23,18 @@ var keysCommand = command{
 	long: `
 Reads the whole log in DIR, and prints a line for each key that its files have used:
 the id, and what needs the key. Another line says what is not encrypted. That needs no
-key. Truncated records and replaced metas count until their segment is gone. You may
+key. FRONT is the file in which the log notes a recent key, for Open to check. You may
 retire a key once no log and no backup lists it.
 
-With -keys, it also decodes every record, meta and snapshot, and says for each key
-whether FILE has it. The exit code is 1 if a key is missing. It is 2 if records are
+Replaced metas, and records before the first LSN, count until their segment is gone.
+Records that were dropped at the end do not count, although a file may still have them.
+
+With -keys, it also decrypts every record, meta and snapshot, and says for each key
+where FILE has it. The exit code is 1 if a key is missing. It is 2 if records are
 damaged, or were changed after their encryption.
 
 A key file has one key a line, in 64 hexadecimal digits. A # begins a comment. The last
-key encrypts. To make the file, or to add a key:
+key encrypts. To make the file, or to add a key at its end:
 
   openssl rand -hex 32 >> FILE
 
@@ -43,7 +46,7 @@ that beside itself, and in the PATH. To install it:
 		{"walctl keys DIR", "lists the ids of the keys in use"},
 		{"walctl keys -keys /etc/db/keys /backup/db-wal", "checks that these keys read a backup"},
 	},
-	keys:   "check that the keys in `FILE` decode everything",
+	keys:   "check that the keys in `FILE` decrypt everything",
 	prints: []any{keyLine{}, lostLine{}},
 	setup: func(t *tool, _ *flag.FlagSet) action {
 		return func(args []string) (int, error) { return (&keyCensus{tool: t, dir: args[0]}).run() }
@@ -51,14 +54,15 @@ that beside itself, and in the PATH. To install it:
 }
 
 type keyLine struct {
-	_       struct{}    `doc:"a key, or all that is not encrypted"`
-	Key     string      `json:"key" doc:"its id, or \"none\""`
-	Records int64       `json:"records" doc:"how many records have it"`
-	First   segment.LSN `json:"first,omitempty" doc:"the first of them"`
-	Last    segment.LSN `json:"last,omitempty" doc:"the last of them"`
-	Metas   int64       `json:"metas" doc:"how many metas have it"`
-	Files   []string    `json:"files,omitempty" doc:"the snapshot files that have it, and FRONT if Open asks for it"`
-	InFile  *bool       `json:"in_file,omitempty" doc:"with -keys, true: FILE has the key"`
+	_        struct{}    `doc:"a key, or all that is not encrypted"`
+	Key      string      `json:"key" doc:"its id, or \"none\""`
+	Records  int64       `json:"records" doc:"how many records have it"`
+	First    segment.LSN `json:"first,omitempty" doc:"the first of them"`
+	Last     segment.LSN `json:"last,omitempty" doc:"the last of them"`
+	Metas    int64       `json:"metas" doc:"how many metas have it"`
+	Files    []string    `json:"files,omitempty" doc:"the snapshot files that have it, and FRONT if Open asks for it"`
+	Number   *int        `json:"number,omitempty" doc:"with -keys: its place among the keys in FILE, from 1; 0: FILE lacks it"`
+	Encrypts bool        `json:"encrypts,omitempty" doc:"with -keys, true: it is the last key in FILE"`
 }
 
 func (l keyLine) String() string {
@@ -70,14 +74,20 @@ func (l keyLine) String() string {
 		uses = append(uses, count(l.Metas, "meta"))
 	}
 	name, text := "key "+l.Key, cmp.Or(strings.Join(append(uses, l.Files...), ", "), "not used")
-	if l.Key == noKey {
+	switch {
+	case l.Key == noKey:
 		name = "not encrypted"
-	}
-	if l.InFile != nil && !*l.InFile {
-		text += "; MISSING in the key file"
+	case l.isMissing():
+		name += ", MISSING in the file"
+	case l.Encrypts:
+		name += fmt.Sprintf(", number %d in the file, encrypts new data", *l.Number)
+	case l.Number != nil:
+		name += fmt.Sprintf(", number %d in the file", *l.Number)
 	}
 	return name + ": " + text + "\n"
 }
+
+func (l keyLine) isMissing() bool { return l.Number != nil && *l.Number == 0 }
 
 const noKey = "none"
 
@@ -117,7 +127,7 @@ func (c *keyCensus) run() (int, error) {
 		c.say("the log has neither records nor metas")
 	}
 	for _, l := range c.lines {
-		if l.InFile != nil && !*l.InFile {
+		if l.isMissing() {
 			c.exit = max(c.exit, exitError)
 		}
 		err = cmp.Or(err, c.put(l))
@@ -130,10 +140,10 @@ func (c *keyCensus) of(id segment.KeyID) *keyLine {
 	l := c.byID[id]
 	if l == nil {
 		l = &keyLine{Key: id.String()}
-		if has := slices.Contains(c.given, id); id == 0 {
+		if number := 1 + slices.Index(c.given, id); id == 0 {
 			l.Key = noKey
 		} else if c.keys != "" {
-			l.InFile = &has
+			l.Number, l.Encrypts = &number, id == c.given[len(c.given)-1]
 		}
 		c.lines, c.byID[id] = append(c.lines, l), l
 	}
@@ -141,7 +151,7 @@ func (c *keyCensus) of(id segment.KeyID) *keyLine {
 }
 
 // checks reports whether the census decodes the data of the key of l.
-func (c *keyCensus) checks(l *keyLine) bool { return c.keys != "" && (l.InFile == nil || *l.InFile) }
+func (c *keyCensus) checks(l *keyLine) bool { return c.keys != "" && !l.isMissing() }
 
 func (c *keyCensus) countFrames(log *survey) error {
 	progress := c.progress("keys", log.size())

@@ -44,7 +44,7 @@ func plain(err error) string {
 
 // inWords turns advice for a program into advice for a person.
 var inWords = strings.NewReplacer("no keys were given", "no keys were given: pass -keys FILE",
-	": if it is older than the first key, set CodecOptions.AcceptPlain", ": only the log's program can turn encryption on")
+	": if it is older than the first key, set CodecOptions.AcceptPlain", ": only the log's program can turn encryption on, with CodecOptions.AcceptPlain")
 
 // outFile is a file that a command writes. It gets its name only when it is complete.
 type outFile struct {

@@ -209,6 +209,11 @@ func (r *repairer) reportSet(cfg recovery.Config, line repairedLine) (int, error
 		line.Result, line.advice = c.verdict(), c.advice(r.dir)
 		return exitCorrupt, r.put(line)
 	}
+	if log, err := r.readFiles(r.dir); err != nil {
+		return exitError, err
+	} else if r.keys != "" && log.front.Codecs&segment.CodecEncrypted == 0 { // Open would encrypt it, and lock its program out
+		return exitError, fmt.Errorf("repair: %s is not encrypted: leave -keys out", r.dir)
+	}
 	set, err := r.openSet(r.dir, streams.Options{AcceptLoss: true})
 	if err != nil {
 		return exitError, r.notOpen(r.dir, err)

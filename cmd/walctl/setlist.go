@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -20,9 +21,14 @@ const mostListed = 20
 type setLine struct {
 	_ struct{} `doc:"only for a set of streams: the set"`
 	picture.Set
+
+	undecoded bool // Error is no damage
 }
 
 func (l setLine) String() string {
+	if l.undecoded {
+		return "\na set of streams: " + l.Error + "\n"
+	}
 	if l.Error != "" {
 		return "\na set of streams that cannot be opened: see \"walctl verify\"\n"
 	}
@@ -98,7 +104,7 @@ func describeStreams(set *streams.Set, choose choice) (list []picture.Stream) {
 // listSet prints the set in dir and the chosen streams. order says which come first.
 func (t *tool) listSet(dir string, choose choice, order string) error {
 	set, list := t.describeSet(dir, choose)
-	if err := cmp.Or(t.put(setLine{Set: set}), t.putStreams(list)); err != nil {
+	if err := cmp.Or(t.put(setLine{Set: set, undecoded: strings.Contains(set.Error, wal.ErrKey.Error())}), t.putStreams(list)); err != nil {
 		return err
 	}
 	if len(list) < set.Streams {

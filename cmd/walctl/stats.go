@@ -77,7 +77,8 @@ type statsLine struct {
 	Groups   int64       `json:"groups" doc:"how many groups have records"`
 	Marks    int64       `json:"marks" doc:"how many groups only say how far the log is durable"`
 	Metas    int64       `json:"metas" doc:"how many metas were set, as far as the log still has them"`
-	Meta     []byte      `json:"meta,omitzero" doc:"the one in force, in base64; if it is encrypted, its visible part"`
+	Meta     []byte      `json:"meta,omitzero" doc:"the one in force, in base64"`
+	Hidden   bool        `json:"meta_encrypted,omitempty" doc:"true: there is no key for it, and meta has only its visible start"`
 	Bytes    bytesByKind `json:"bytes" doc:"bytes of the files of segments by kind, as described above"`
 	Sizes    []bucket    `json:"record_sizes" doc:"how many records (count) have at least \"from\" bytes, and fewer than twice that"`
 	PerGroup []bucket    `json:"records_per_group" doc:"how many groups (count) have at least \"from\" records, and fewer than twice that"`
@@ -178,7 +179,8 @@ func (s *statistics) add(p piece) {
 	case pieceMeta:
 		s.Metas++
 		s.Bytes.Metas += n
-		s.Meta, s.hasMeta = append(s.Meta[:0], codec.Visible(p.codec, p.data)...), true
+		p, _ = s.decoded(p) // stats needs no key
+		s.Meta, s.hasMeta, s.Hidden = append(s.Meta[:0], codec.Visible(p.codec, p.data)...), true, p.codec != 0
 	case pieceLost:
 		if s.Damaged == "" {
 			s.Damaged = p.whyText()
@@ -289,7 +291,9 @@ func (l statsLine) String() string {
 		fmt.Fprintf(&s, "; proved durable up to %d", l.Durable)
 	}
 	fmt.Fprintln(&s)
-	if l.hasMeta {
+	if l.Hidden {
+		fmt.Fprintf(&s, "metas: %d; the one in force is encrypted\n", l.Metas)
+	} else if l.hasMeta {
 		fmt.Fprintf(&s, "metas: %d; in force%s", l.Metas, dataText(l.Meta, false))
 	}
 	if l.Segments == 0 {

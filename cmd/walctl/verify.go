@@ -330,6 +330,9 @@ func (v *verifier) list() error {
 	if v.halfCopy {
 		v.note("A segment ends in zeros where it had synced records. A copy that was made file by file, while a program wrote to the log, looks like that: make it again with \"walctl backup\". If this is no copy, the disk has lost writes.")
 	}
+	if v.keys != "" && v.set == nil && v.unchecked == nil {
+		v.note("verify has not used the keys. To check them: walctl keys -keys %s %s", quoted(v.keys), quoted(v.cfg.Dir))
+	}
 	if v.unchecked != nil {
 		v.note("%s", uncheckedNote(v.unchecked))
 	}

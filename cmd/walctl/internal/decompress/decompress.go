@@ -53,7 +53,7 @@ func (p *Program) Decompress(method segment.Codec, dst, src []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err := p.start(); err != nil {
-		return fmt.Errorf("%w: the data is compressed, which needs the program %s beside walctl or in the PATH (%v). To get it: %s",
+		return fmt.Errorf("%w: the data is compressed, which needs the executable file %s beside walctl or in the PATH (%v). To get it: %s",
 			codec.ErrCodec, Name, err, Install)
 	}
 	p.request = binary.LittleEndian.AppendUint32(append(p.request[:0], byte(method)), uint32(len(dst)))

@@ -166,7 +166,8 @@ func (r *Reader) fill(n int) error {
 // object is a line as it is read.
 type object struct {
 	line
-	Lost *[2]*LSN `json:"lost"`
+	Lost   *[2]*LSN `json:"lost"`
+	Failed string   `json:"failed"` // of walctl dump
 }
 
 func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
@@ -185,6 +186,9 @@ func (r *Reader) readObject() (p recovery.Piece, isPiece bool, err error) {
 	}
 	if l.Next != 0 {
 		r.next = l.Next
+	}
+	if l.Failed != "" {
+		return p, false, fmt.Errorf("the command that has written the input has failed: %s", l.Failed)
 	}
 	if (l.Stored != nil || l.StoredMeta != nil) && l.Codec == 0 {
 		return p, false, errors.New(`stored bytes without their "codec"`)
