@@ -261,7 +261,10 @@ func (m *mender) decidedFront() *segment.Front {
 	}
 	for _, f := range used {
 		m.scan(f, nil, func(s *segment.Scanner, _ segment.Step) bool {
-			front.Codecs |= s.Frame().Codec
+			frame := s.Frame()
+			if front.Codecs |= frame.Codec; frame.LSN != 0 {
+				front.Key = segment.KeyOf(frame.Codec, frame.Data)
+			}
 			return true
 		})
 	}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tidemark/tidemark/segment"
@@ -187,7 +188,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Front.Codecs |= scan.codecs // a lost FRONT had them
+	s.noteCodecs(scan)
 	proved := false
 	if !scan.whole() && !scan.claims.Sealed {
 		if proved, err = s.provedFrom(next); err != nil {
@@ -215,7 +216,7 @@ func (s *salvage) endIn(at *candidate) error {
 	if err := s.reportGap(at.ID); err != nil {
 		return err
 	}
-	s.Front.Codecs |= scan.codecs // a lost FRONT had them
+	s.noteCodecs(scan)
 	f := scan.lastFacts()
 	what := s.decide(f, scan.damage(f))
 	if what == Refuse {
@@ -224,6 +225,13 @@ func (s *salvage) endIn(at *candidate) error {
 	s.accept(scan, what)
 	s.Renew = s.Renew || scan.passed // Strict refuses that damage in the last segment
 	return nil
+}
+
+// noteCodecs adds to a new FRONT what the lost one has said about the frames of scan.
+func (s *salvage) noteCodecs(scan *Scan) {
+	if !s.Exists {
+		s.Front.Codecs, s.Front.Key = s.Front.Codecs|scan.codecs, cmp.Or(scan.Key, s.Front.Key)
+	}
 }
 
 // provedFrom reports whether next or a later segment claims that a part of it was durable. Then
@@ -289,6 +297,6 @@ func (s *salvage) reportNewest(top *candidate) error {
 	_, lost := scan.tail()
 	s.Report.NewestMeta, s.Report.LostTo = scan.Meta, max(s.Report.LostTo, lost)
 	s.NewestMetaCodec = scan.MetaCodec
-	s.Front.Codecs |= scan.codecs // a lost FRONT had them
+	s.noteCodecs(scan)
 	return nil
 }

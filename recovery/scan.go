@@ -45,6 +45,7 @@ type Scan struct {
 	Proved  int64          // W, the highest watermark claimed
 	Durable LSN            // the last LSN that Proved covers
 	Closed  bool           // the last group is a mark of Close
+	Key     segment.KeyID  // of the last record before End; 0: it has none, or the segment has no record
 
 	// Set before the scan begins.
 	sc       *segment.Scanner // the plan may use it for the next scan; a LiveTail has its own
@@ -78,6 +79,7 @@ type ending struct {
 	EndFrame int64
 	Meta     []byte
 	codec    segment.Codec // of Meta
+	key      segment.KeyID
 
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
@@ -100,7 +102,7 @@ func scanOf(f segmentFile) *Scan {
 func (s *Scan) endAt(e ending) {
 	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
 	s.Meta, s.HasMeta, s.endGroup, s.frameChain = e.Meta, e.Meta != nil, e.endGroup, e.frameChain
-	s.MetaCodec = e.codec
+	s.MetaCodec, s.Key = e.codec, e.key
 }
 
 // run scans the segment, up to the pin if there is one. Then it looks for watermarks at X and
@@ -199,7 +201,7 @@ func (s *Scan) takeFrame(f *segment.Frame) {
 	at.End, at.EndFrame, at.frameChain, at.inBatch = f.End(), f.End(), at.EndChain, f.More
 	switch f.Type {
 	case segment.TypeRecord:
-		at.EndLSN = f.LSN
+		at.EndLSN, at.key = f.LSN, segment.KeyOf(f.Codec, f.Data)
 		s.Index.Add(uint32(f.LSN-s.First.Base), f.Off)
 	case segment.TypeMeta:
 		at.Meta, at.codec = append([]byte{}, f.Data...), f.Codec

@@ -57,6 +57,24 @@ func codecOf(frame []byte) Codec { return Codec(frame[frmFlags] >> codecShift) }
 // SetCodec says how the data of the draft that begins at b is stored. The draft had no codec.
 func SetCodec(b []byte, c Codec) { b[frmFlags] |= byte(c) << codecShift }
 
+// EndDraft completes the draft at b[at:]. [AppendRoom] has begun it without data. Then the caller has
+// appended data that is stored with the codec c.
+func EndDraft(b []byte, at int, c Codec) []byte {
+	n := len(b) - at - FrameHeaderSize
+	binary.LittleEndian.PutUint32(b[at+frmLength:], uint32(n))
+	SetCodec(b[at:], c)
+	HashDraft(b[at:])
+	return appendPadding(b, n)
+}
+
+// KeyOf returns the id of the key of a record that is stored with the codec c. 0: it has none.
+func KeyOf(c Codec, stored []byte) KeyID {
+	if c&CodecEncrypted == 0 || len(stored) < 4 {
+		return 0
+	}
+	return KeyID(binary.LittleEndian.Uint32(stored))
+}
+
 func (f Front) encodeCodecs(b []byte) {
 	b[frtIncompat] |= byte(f.Codecs) << codecsShift
 	binary.LittleEndian.PutUint32(b[frtKey:], uint32(f.Key))

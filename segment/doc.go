@@ -306,7 +306,7 @@
 //	104   end length  u64       where the log ends in it, from 4096 to 2^35
 //	112   end chain   u64       checksum of its last group header before that
 //	120   end last    u64       its last LSN before that
-//	128   key         u32       with the codec 4: the id of the newest key; 0: not known
+//	128   key         u32       with the codec 4: the id of a recent key; 0: not known
 //	132   -           3956      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //

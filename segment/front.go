@@ -28,8 +28,8 @@ type Front struct {
 	Ended bool
 	End   Pin
 
-	// Codecs has the bits of all codecs that frames of the log may have. Key is the key that encrypted
-	// when this was written; 0: not known.
+	// Codecs has the bits of all codecs that frames of the log may have. Key is the newest key that the
+	// log had used when this was written; 0: not known.
 	Codecs Codec
 	Key    KeyID
 

@@ -35,7 +35,7 @@ type CodecOptions struct {
 }
 
 // Key is a key for AES-256: 32 random bytes. Its method ID returns the id that encrypted data has in
-// its place. Its method String returns only that id.
+// its place.
 type Key = codec.Key
 
 // KeyFile returns a function for CodecOptions.Keys that reads the file at path. Each line has a key
@@ -76,7 +76,9 @@ func NewCodec(o CodecOptions) (*Codec, error) {
 
 // Reload calls CodecOptions.Keys again. When it returns nil, the last key encrypts all later appends.
 // Older records keep their keys, and the Codec forgets none. A log encrypts its meta again when it
-// begins a segment: see [Log.Rotate]. After an [ErrKey] the same key encrypts as before.
+// begins a segment: see [Log.Rotate].
+//
+// The keys must include the one that has encrypted so far. After an [ErrKey] that one goes on.
 func (c *Codec) Reload() error {
 	if err := (*codec.Codec)(c).Reload(); err != nil {
 		return fmt.Errorf("wal: %w", err)
@@ -87,6 +89,8 @@ func (c *Codec) Reload() error {
 // EncodeFile appends the encoded form of data to dst. It is for a file that an engine keeps beside
 // its log, such as a snapshot. data has at most 32 GiB. label is not stored, and DecodeFile needs the
 // same one. If it is the name of the file, nobody can swap two encrypted files.
+//
+// If the first byte of the encoded form is 0, the rest is data as it is.
 func (c *Codec) EncodeFile(dst, label, data []byte) ([]byte, error) {
 	dst, err := (*codec.Codec)(c).EncodeFile(dst, label, data)
 	if err != nil {
@@ -123,14 +127,10 @@ func (c *Codec) DecodePiece(p recovery.Piece) ([]byte, error) {
 // encode returns e as a batch in the stored form, whose frames are in drafts. It runs on the caller's
 // goroutine, and holds no lock.
 func (l *Log) encode(e commit.Entry, drafts *codec.Buffer) (b commit.Batch) {
-	stored := codec.Borrow()
-	defer stored.Return()
 	add := func(record []byte) {
-		var form segment.Codec
-		stored.B, form = l.codec.Encode(stored.B[:0], record)
 		b.Last = len(drafts.B)
-		drafts.B = segment.AppendDraft(drafts.B, segment.TypeRecord, true, stored.B)
-		segment.SetCodec(drafts.B[b.Last:], form)
+		frames, form := l.codec.Encode(segment.AppendRoom(drafts.B, segment.TypeRecord, true, 0), record)
+		drafts.B = segment.EndDraft(frames, b.Last, form)
 	}
 	plain := codec.Borrow() // a copy, so that the data of a log without a codec does not escape to the heap
 	defer plain.Return()

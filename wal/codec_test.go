@@ -240,12 +240,14 @@ func TestLogWithoutItsFrontStillNeedsItsKey(t *testing.T) {
 	l.close()
 	require.NoError(t, l.fs.Remove("log/FRONT"))
 	refused(t, l.memory(), Options{Recovery: PointInTime, ReuseLSNs: true}, ErrKey)
+	refused(t, l.memory(), Options{Recovery: PointInTime, ReuseLSNs: true, Codec: encrypting(t, 2)}, ErrKey)
 
 	cfg := recovery.Config{FS: l.fs, Dir: "log"}
 	repairs, err := recovery.FindRepairs(cfg, 0)
 	require.NoError(t, err)
 	require.NoError(t, repairs[0].Apply(cfg, nil))
 	refused(t, l.memory(), Options{}, ErrKey)
+	refused(t, l.memory(), Options{Codec: encrypting(t, 2)}, ErrKey)
 	l.openAgain().is(1, 2)
 }
 
@@ -276,15 +278,29 @@ func TestRotationRewritesNothingAndLetsTheOldKeyRetire(t *testing.T) {
 	require.Equal(t, "vote", string(l.killed().is(3, 3).Meta()))
 }
 
-func TestOpenWithANewKeyEncryptsTheMetaAgain(t *testing.T) {
-	l := open(t, Options{Codec: encrypting(t, 1), VisibleMeta: func([]byte) int { return 4 }})
-	l.setMeta("termvote")
-	l.opts.VisibleMeta = nil // as in a tool
-	require.Equal(t, "termvote", string(l.with(encrypting(t, 1, 2)).with(encrypting(t, 2)).Meta()))
-	p := l.stored()[1]
-	require.Equal(t, "term", string(codec.Visible(p.Codec, p.Data)))
-	l.close()
-	refused(t, l.memory(), Options{Codec: encrypting(t, 1)}, ErrKey)
+func TestOpenAloneMakesNoNewKeyNeeded(t *testing.T) {
+	l := open(t, Options{Codec: encrypting(t, 1), KeepReady: true}).fill(1)
+	l.setMeta("meta")
+	l.with(encrypting(t, 1, 2)).is(1, 1).with(encrypting(t, 1)).is(1, 1)
+
+	l.with(encrypting(t, 1, 2)).fill(1)
+	refused(t, l.memory().Clone(), Options{Codec: encrypting(t, 1)}, ErrKey) // the last record has it
+}
+
+func TestRotateAloneGivesAnIdleLogTheNewKey(t *testing.T) {
+	for _, meta := range []string{"", "termvote"} {
+		l := open(t, Options{Codec: encrypting(t, 1), VisibleMeta: func([]byte) int { return 4 }}).fill(1)
+		if meta != "" {
+			l.setMeta(meta)
+		}
+		l.truncateFront(2)
+		l.opts.VisibleMeta = func(meta []byte) int { return len(meta) } // another program has opened the log
+		require.NoError(t, l.with(encrypting(t, 1, 2)).Rotate())
+		require.Equal(t, meta, string(l.with(encrypting(t, 2)).Meta()))
+		l.hides("log", "termvote")
+		l.close()
+		refused(t, l.memory(), Options{Codec: encrypting(t, 1)}, ErrKey)
+	}
 }
 
 func TestNoFileHasAPlantedValue(t *testing.T) {
@@ -298,7 +314,7 @@ func TestNoFileHasAPlantedValue(t *testing.T) {
 		l.hides("log", "record", "planted")
 		l.hides("copy", "record", "planted")
 		require.NoError(t, second(l.Checkpoint(fmt.Sprint("copy", round))))
-		keys.Set(1, 2+round)
+		keys.Set(1+round, 2+round)
 		require.NoError(t, l.opts.Codec.Reload())
 	}
 }
@@ -315,11 +331,9 @@ func TestPlainLogBecomesAnEncryptedOne(t *testing.T) {
 	require.Equal(t, "termplanted", string(l.Meta()))
 	failsWith(t, second(l.Read(plain, nil)), ErrCodec, "AcceptPlain")
 
-	l.truncateFront(plain + 1)
-	l.settle()
-	l.moreSegments(2)
+	l.fillSegments(6).truncateFront(plain + 1)
 	l.hides("log", "record", "planted") // a recycled file would have them
-	require.Contains(t, l.files()[l.Segments()[0].Path[len("log/"):]], "term")
+	require.Contains(t, string(content(t, l.fs, l.Segments()[0].Path)), "term")
 }
 
 func TestForgedRecordIsNotReturned(t *testing.T) {
@@ -401,7 +415,7 @@ func TestConcurrentAppendsBesideRotationsOfTheKey(t *testing.T) {
 		all.Go(func() {
 			for i := range 50 {
 				want := fmt.Sprint(g, i, strings.Repeat("z", 4*i))
-				keys.Set(byte(1 + i))
+				keys.Set(1, 2, 3, byte(1+i%3))
 				lsn, err := l.Append([]byte(want))
 				got, readErr := l.Read(lsn, nil)
 				if err = cmp.Or(err, readErr, l.opts.Codec.Reload()); err != nil || string(got) != want {

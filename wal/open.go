@@ -35,7 +35,7 @@ import (
 //   - [ErrKey], [ErrCodec]: Options.Codec does not fit the log. Open has changed nothing at all.
 //   - [fs.ErrNotExist]: there is no log, and Options.MustExist or Options.ReadOnly is set.
 //   - [ErrNoSpace]: a checkpoint, or a log that ends before Options.CoveredLSN, needs a new segment.
-//     Or FRONT cannot name a new codec or key.
+//     Or FRONT cannot name a new codec.
 //   - An error that names an invalid option, or an error of the file system.
 //
 // After an error Open has changed nothing, with two exceptions. It may have cut off a torn tail,

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,20 +54,12 @@ func associated(k kind, form segment.Codec, label []byte) []byte {
 	return append([]byte{byte(k), byte(form)}, label...)
 }
 
-// KeyOf returns the id of the key that has encrypted a record. 0: none has.
-func KeyOf(form segment.Codec, stored []byte) segment.KeyID {
-	if form&segment.CodecEncrypted == 0 || len(stored) < idSize {
-		return 0
-	}
-	return segment.KeyID(binary.LittleEndian.Uint32(stored))
-}
-
-// KeyOfFile is [KeyOf] for the result of [Codec.EncodeFile].
+// KeyOfFile is [segment.KeyOf] for the result of [Codec.EncodeFile].
 func KeyOfFile(stored []byte) segment.KeyID {
 	if len(stored) == 0 {
 		return 0
 	}
-	return KeyOf(segment.Codec(stored[0]), stored[1:])
+	return segment.KeyOf(segment.Codec(stored[0]), stored[1:])
 }
 
 // ring has the keys of a Codec. It never forgets one, so a read cannot lose its key.
@@ -121,39 +114,40 @@ func derive(key Key, salt []byte, purpose string, size int) []byte {
 	return b
 }
 
-// current returns the id of the key that encrypts.
-func (r *ring) current() segment.KeyID {
-	return KeyOf(segment.CodecEncrypted, r.writer.Load().head[:])
-}
-
+// reload refuses a list that lacks the key in use. That is the wrong file, or somebody has replaced it
+// instead of adding to it. The next start would lack the key.
 func (r *ring) reload() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	last, err := r.learn()
-	if err == nil {
-		r.writer.Store(drawSubkey(last))
+	keys, err := r.learn()
+	if err != nil {
+		return err
 	}
-	return err
+	if w := r.writer.Load(); w != nil && !slices.Contains(keys, w.key) {
+		return fmt.Errorf("%w: the new keys lack the key %v, which has encrypted the newest data", ErrKey, w.key.ID())
+	}
+	r.writer.Store(drawSubkey(keys[len(keys)-1]))
+	return nil
 }
 
-// learn adds the keys of supply, and returns the last one. Requires mu.
-func (r *ring) learn() (last Key, err error) {
+// learn adds and returns the keys of supply. Requires mu.
+func (r *ring) learn() ([]Key, error) {
 	keys, err := r.supply()
 	if err != nil {
-		return last, fmt.Errorf("%w: %v", ErrKey, err) // not wrapped: fs.ErrNotExist would say that there is no log
+		return nil, fmt.Errorf("%w: %v", ErrKey, err) // not wrapped: fs.ErrNotExist would say that there is no log
 	}
 	if len(keys) == 0 {
-		return last, fmt.Errorf("%w: the list of keys is empty", ErrKey)
+		return nil, fmt.Errorf("%w: the list of keys is empty", ErrKey)
 	}
 	for i, key := range keys {
 		if key == (Key{}) {
-			return last, fmt.Errorf("%w: key number %d has only zeros, want random bytes", ErrKey, i+1)
+			return nil, fmt.Errorf("%w: key number %d has only zeros, want random bytes", ErrKey, i+1)
 		}
 		if had, _ := r.keys.LoadOrStore(key.ID(), key); had != key {
-			return last, fmt.Errorf("%w: key number %d has the id %v of another key: make a new one", ErrKey, i+1, key.ID())
+			return nil, fmt.Errorf("%w: key number %d has the id %v of another key: make a new one", ErrKey, i+1, key.ID())
 		}
 	}
-	return keys[len(keys)-1], nil
+	return keys, nil
 }
 
 // find returns the key with that id. If it is not known, another process may have added it.
@@ -189,7 +183,7 @@ func (r *ring) decrypt(dst, associated, stored []byte) ([]byte, error) {
 	if len(stored) < overhead {
 		return dst, damage("encrypted data of %d bytes, want at least %d", len(stored), overhead)
 	}
-	head, id := [headSize]byte(stored), KeyOf(segment.CodecEncrypted, stored)
+	head, id := [headSize]byte(stored), segment.KeyOf(segment.CodecEncrypted, stored)
 	slot := &r.readers[int(head[headSize-1])%len(r.readers)]
 	s := slot.Load()
 	if s == nil || s.head != head {

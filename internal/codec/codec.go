@@ -108,47 +108,66 @@ func (c *Codec) Limits(record, meta int64) (int64, int64) {
 	return min(record, int64(segment.MaxData-c.Overhead())), meta
 }
 
-// Mark returns f with all that it must say before c writes to the log.
+// Mark returns f with all that it must say before c writes to the log. If f has a key, it stays.
 func (c *Codec) Mark(f segment.Front) segment.Front {
+	if c.Encrypts() && f.Codecs&segment.CodecEncrypted == 0 {
+		f.Codecs, f.Key = f.Codecs|segment.CodecEncrypted, c.Key()
+	}
 	if c != nil {
 		f.Codecs |= c.method
-	}
-	if c.Encrypts() {
-		f.Codecs, f.Key = f.Codecs|segment.CodecEncrypted, c.keys.current()
 	}
 	return f
 }
 
+// Key returns the id of the key that encrypts. 0: c has none.
+func (c *Codec) Key() segment.KeyID {
+	if !c.Encrypts() {
+		return 0
+	}
+	return segment.KeyOf(segment.CodecEncrypted, c.keys.writer.Load().head[:])
+}
+
 // Admit returns the meta of the log that plan describes, or an error if c does not fit that log.
 func (c *Codec) Admit(plan *recovery.Plan) (*Meta, error) {
-	if err := c.fits(plan.Front, plan.Next > plan.Front.First); err != nil {
+	if err := c.fits(plan); err != nil {
 		return nil, fmt.Errorf("%s: %w", plan.Report.Dir, err)
 	}
 	meta, err := c.DecodeMeta(plan.MetaCodec, plan.Meta)
 	return meta, At(err, plan.Report.Dir, 0, 0)
 }
 
-// fits returns an error unless c fits the log with the FRONT f. used says that it has records.
-func (c *Codec) fits(f segment.Front, used bool) error {
+// fits checks c against FRONT, and against the last record if recovery has read that.
+func (c *Codec) fits(plan *recovery.Plan) error {
+	f, hasRecords := plan.Front, plan.Next > plan.Front.First
 	encrypted := f.Codecs&segment.CodecEncrypted != 0
 	switch {
 	case c != nil && c.stored:
+		return nil
 	case encrypted && !c.Encrypts():
 		return errNoKeys
 	case f.Codecs&segment.CodecCompressed != 0 && (c == nil || c.compressor == nil):
 		return errNoCompressor
-	case f.Key != 0:
-		_, err := c.keys.find(f.Key)
-		return err
-	case !encrypted && used:
+	case !encrypted && hasRecords:
 		return c.mayBePlain()
+	case encrypted && hasRecords:
+		return c.need(f.Key, plan.Last.Key)
 	}
-	return nil
+	return c.need(f.Key)
+}
+
+// need returns an error if c lacks one of the keys. An id may be 0.
+func (c *Codec) need(ids ...segment.KeyID) (err error) {
+	for _, id := range ids {
+		if id != 0 && err == nil {
+			_, err = c.keys.find(id)
+		}
+	}
+	return err
 }
 
 var (
 	errNoKeys       = fmt.Errorf("%w: the data is encrypted, and no keys were given", ErrKey)
-	errNoCompressor = fmt.Errorf("%w: the data is compressed, and no Compressor was given: see adapter/compress", ErrCodec)
+	errNoCompressor = fmt.Errorf("%w: the log has been compressed, and no Compressor was given: see adapter/compress", ErrCodec)
 	errPlain        = fmt.Errorf("%w: the data is not encrypted: if it is older than the first key, set CodecOptions.AcceptPlain", ErrCodec)
 )
 
@@ -193,6 +212,8 @@ func (c *Codec) Decode(buf *Buffer, form segment.Codec, stored []byte) ([]byte, 
 func (c *Codec) decode(buf *Buffer, k kind, form segment.Codec, label, stored []byte) (data []byte, err error) {
 	method := form & segment.CodecCompressed
 	switch {
+	case !form.Suits(segment.TypeRecord):
+		err = fmt.Errorf("%w: %v", segment.ErrVersion, form)
 	case form == method:
 		data, err = stored, c.mayBePlain()
 	case !c.Encrypts():
@@ -267,11 +288,7 @@ func (c *Codec) DecodeFile(label, stored []byte) ([]byte, error) {
 	if len(stored) == 0 {
 		return nil, damage("encoded data is empty")
 	}
-	form := segment.Codec(stored[0])
-	if !form.Suits(segment.TypeRecord) {
-		return nil, fmt.Errorf("%w: %v", segment.ErrVersion, form)
-	}
-	return c.decode(new(Buffer), kindFile, form, label, stored[1:])
+	return c.decode(new(Buffer), kindFile, segment.Codec(stored[0]), label, stored[1:])
 }
 
 func damage(format string, args ...any) error {
@@ -299,8 +316,13 @@ var buffers = sync.Pool{New: func() any { return new(Buffer) }}
 // Borrow returns an empty Buffer from a pool.
 func Borrow() *Buffer { return buffers.Get().(*Buffer) }
 
+// maxPooled is the most bytes that a Buffer keeps in the pool.
+const maxPooled = 2 << 20
+
 // Return puts b into the pool. The caller must use it no more.
 func (b *Buffer) Return() {
-	b.B = b.B[:0]
+	if b.B = b.B[:0]; cap(b.B) > maxPooled {
+		b.B = nil
+	}
 	buffers.Put(b)
 }

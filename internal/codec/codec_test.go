@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io/fs"
 	"runtime"
 	"slices"
@@ -184,7 +183,7 @@ func TestReadAsksForAMissingKeyOnceASecond(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "newer", got)
 		own, _ := c.Encode(nil, nil)
-		require.Equal(t, codec.Key{1}.ID(), codec.KeyOf(form, own), "only Reload changes the key that encrypts")
+		require.Equal(t, codec.Key{1}.ID(), segment.KeyOf(form, own), "only Reload changes the key that encrypts")
 	})
 }
 
@@ -194,21 +193,27 @@ func TestReloadForgetsNoKeyAndAnErrorChangesNothing(t *testing.T) {
 	old, form := with(t, keys).Encode(nil, []byte("old"))
 	encrypts := func() segment.KeyID {
 		stored, form := c.Encode(nil, nil)
-		return codec.KeyOf(form, stored)
+		return segment.KeyOf(form, stored)
 	}
-	keys.Set(2, 0)
-	require.ErrorIs(t, c.Reload(), codec.ErrKey)
-	require.Equal(t, codec.Key{1}.ID(), encrypts())
-	keys.Set(2)
-	require.NoError(t, c.Reload())
-	require.Equal(t, codec.Key{2}.ID(), encrypts())
+	for _, wrong := range [][]byte{{1, 2, 0}, {2}} {
+		keys.Set(wrong...)
+		require.ErrorIs(t, c.Reload(), codec.ErrKey)
+		require.Equal(t, codec.Key{1}.ID(), encrypts())
+	}
+	for _, right := range [][]byte{{1, 2}, {2}} {
+		keys.Set(right...)
+		require.NoError(t, c.Reload())
+		require.Equal(t, codec.Key{2}.ID(), encrypts())
+	}
 	_, err := decode(c, form, old)
 	require.NoError(t, err)
 }
 
-func TestKeyPrintsOnlyItsID(t *testing.T) {
-	key := codec.Key{0xab, 0xab}
-	require.Equal(t, "key "+key.ID().String(), fmt.Sprint(key))
+func TestPoolKeepsNoLargeBuffer(t *testing.T) {
+	b := codec.Borrow()
+	b.B = make([]byte, 3<<20)
+	b.Return()
+	require.Zero(t, cap(b.B))
 }
 
 // FuzzDecode decodes arbitrary bytes as each kind of data, and encodes them too.
@@ -218,17 +223,14 @@ func FuzzDecode(f *testing.F) {
 	record, _ := c.Encode(nil, make([]byte, 100))
 	f.Add(byte(5), record)
 	f.Add(byte(4), c.EncodeMeta([]byte("meta")).Stored)
+	f.Add(byte(7), record)
 	f.Add(byte(1), []byte("\x03\x03x"))
 	f.Add(byte(4), []byte("\xff\xff\xff\xff"))
 	f.Fuzz(func(t *testing.T, bits byte, data []byte) {
-		var errs []error
-		if form := segment.Codec(bits); form.Suits(segment.TypeRecord) {
-			_, err := decode(c, form, data)
-			_, metaErr := c.DecodeMeta(form&segment.CodecEncrypted, data)
-			errs = append(errs, err, metaErr)
-		}
-		_, err := c.DecodeFile(nil, append([]byte{bits}, data...))
-		for _, err := range append(errs, err) {
+		_, err := decode(c, segment.Codec(bits), data)
+		_, metaErr := c.DecodeMeta(segment.Codec(bits), data)
+		_, fileErr := c.DecodeFile(nil, append([]byte{bits}, data...))
+		for _, err := range []error{err, metaErr, fileErr} {
 			known := []error{nil, segment.ErrCorrupt, segment.ErrVersion, codec.ErrKey}
 			require.True(t, slices.ContainsFunc(known, func(kind error) bool { return errors.Is(err, kind) }), "%v", err)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -22,9 +23,6 @@ func (k Key) ID() segment.KeyID {
 	return max(1, segment.KeyID(binary.LittleEndian.Uint32(derive(k, nil, "tidemark key id", 16))))
 }
 
-// String returns the id of k, so that a message does not reveal the key.
-func (k Key) String() string { return "key " + k.ID().String() }
-
 // maxKeyFile is the most bytes of a key file.
 const maxKeyFile = 1 << 20
 
@@ -39,6 +37,9 @@ func KeyFile(path string) func() ([]Key, error) {
 			return piped, nil
 		}
 		data, regular, err := readDurable(path)
+		if _, notKey := parseKeys([]byte(path)); err != nil && notKey == nil {
+			return nil, errors.New("got a key, want the path of a file that has it") // the error would show the key
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +76,7 @@ func readDurable(path string) (data []byte, regular bool, err error) {
 
 // parseKeys returns the keys in a file. No error quotes the file.
 func parseKeys(data []byte) (keys []Key, err error) {
-	const want = "want 64 hexadecimal digits, as from: openssl rand -hex 32"
+	const want = "want 64 hexadecimal digits: convert a key in another form, or make one with: openssl rand -hex 32"
 	if len(data) > maxKeyFile {
 		return nil, fmt.Errorf("the file has more than %d bytes, and so is no key file", maxKeyFile)
 	}

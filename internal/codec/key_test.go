@@ -49,6 +49,11 @@ func TestBadKeyFileIsRefusedAndNotQuoted(t *testing.T) {
 	}
 }
 
+func TestKeyInThePlaceOfAPathIsNotQuoted(t *testing.T) {
+	_, err := KeyFile(one)()
+	require.EqualError(t, err, "got a key, want the path of a file that has it")
+}
+
 func TestPipeIsReadOnce(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("a pipe has a path only in /dev/fd of Linux")

@@ -34,11 +34,8 @@ func (c *Codec) EncodeMeta(data []byte) *Meta {
 	return c.Renew(m)
 }
 
-// encryptMeta leaves n bytes visible, unless the log says how many.
+// encryptMeta leaves n bytes visible.
 func (c *Codec) encryptMeta(data []byte, n int) *Meta {
-	if c.visible != nil {
-		n = min(max(c.visible(data), 0), len(data))
-	}
 	stored := binary.LittleEndian.AppendUint32(make([]byte, 0, len(data)+metaOverhead), uint32(n))
 	stored, form := c.encode(append(stored, data[:n]...), kindMeta, data[:n], data[n:], false)
 	return &Meta{Data: data, Stored: stored, Codec: form}
@@ -66,18 +63,21 @@ func (c *Codec) DecodeMeta(form segment.Codec, stored []byte) (*Meta, error) {
 
 // IsStale reports whether c encrypts, and m lacks its newest key. m may be nil.
 func (c *Codec) IsStale(m *Meta) bool {
-	return m != nil && c.Encrypts() && KeyOfMeta(m.Codec, m.Stored) != c.keys.current()
+	return m != nil && c.Encrypts() && KeyOfMeta(m.Codec, m.Stored) != c.Key()
 }
 
-// Renew returns m, encoded again if it is stale.
+// Renew returns m, encoded again if it is stale. If m is encrypted, its visible part stays as it is:
+// the log may be open in a program that would show more.
 func (c *Codec) Renew(m *Meta) *Meta {
 	switch {
 	case !c.IsStale(m):
 		return m
-	case m.Codec == 0:
-		return c.encryptMeta(m.Data, 0)
+	case m.Codec != 0:
+		return c.encryptMeta(m.Data, len(Visible(m.Codec, m.Stored)))
+	case c.visible != nil:
+		return c.encryptMeta(m.Data, min(max(c.visible(m.Data), 0), len(m.Data)))
 	}
-	return c.encryptMeta(m.Data, len(Visible(m.Codec, m.Stored)))
+	return c.encryptMeta(m.Data, 0)
 }
 
 // Visible returns the part of a stored meta that needs no key.
@@ -86,10 +86,10 @@ func Visible(form segment.Codec, stored []byte) []byte {
 	return visible
 }
 
-// KeyOfMeta is [KeyOf] for a meta.
+// KeyOfMeta is [segment.KeyOf] for a meta.
 func KeyOfMeta(form segment.Codec, stored []byte) segment.KeyID {
 	_, rest := splitMeta(form, stored)
-	return KeyOf(form, rest)
+	return segment.KeyOf(form, rest)
 }
 
 // splitMeta returns the visible and the encrypted part of a meta. Both are empty if it is too short.

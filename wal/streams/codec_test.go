@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 func newCodec(t *testing.T, keys *codectest.Keys, compressor wal.Compressor) *wal.Codec {
@@ -35,12 +37,12 @@ func TestEncodedSetHidesNamesMetasAndRecordsThroughMovesAndRotations(t *testing.
 	want := "planted[planted] 1: planted " + long + " " + long + "1 planted"
 	for key := range byte(2) {
 		w.keeps(want)
-		keys.Set(2 + key)
+		keys.Set(1+key, 2+key)
 		w.ok(w.opts.Log.Codec.Reload())
 		w.compact()
 		eachFile(t, w.disk, func(path string, data []byte) { require.NotContains(t, string(data), "planted", path) })
 	}
-	w.opts.Log.Codec = newCodec(t, keys, codectest.Runs{}) // without the old keys
+	w.opts.Log.Codec = newCodec(t, codectest.NewKeys(3), codectest.Runs{})
 	w.keeps(want)
 	var records []string
 	for r, err := range st.Records(1) {
@@ -71,6 +73,22 @@ func TestEncryptedSetMovesNoRecordWithoutNeed(t *testing.T) {
 	require.Zero(t, c.toLeave(c.live/4))
 }
 
+func TestRefusedLogKeepsItsMetaHidden(t *testing.T) {
+	disk := waltest.New(512)
+	l, err := wal.Open("set", &wal.Options{FS: disk.FS()})
+	require.NoError(t, err)
+	var b wal.Batch
+	b.SetMeta([]byte("planted"))
+	require.NoError(t, errors.Join(second(l.AppendBatch(&b)), l.Close()))
+
+	c, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, AcceptPlain: true})
+	require.NoError(t, err)
+	require.ErrorIs(t, second(Open("set", &Options{Log: wal.Options{FS: disk.FS(), Codec: c}})), ErrForeign)
+	data, err := disk.ReadFile("set/0000000000000002.seg")
+	require.NoError(t, err)
+	require.NotContains(t, string(data), "planted")
+}
+
 func TestMissingKeyIsNoDamageToASet(t *testing.T) {
 	keys := codectest.NewKeys(1)
 	w := newWorld(t, wal.Options{Codec: newCodec(t, keys, nil)})
@@ -80,7 +98,7 @@ func TestMissingKeyIsNoDamageToASet(t *testing.T) {
 	w.ok(w.opts.Log.Codec.Reload())
 	w.ok(w.on(w.disk).Close())
 
-	w.opts.AcceptLoss, w.opts.Log.Codec = true, newCodec(t, codectest.NewKeys(2), nil)
+	w.opts.AcceptLoss, w.opts.Log.Codec = true, newCodec(t, codectest.NewKeys(2, 3), nil)
 	require.ErrorIs(t, second(w.tryOn(w.disk)), wal.ErrKey)
 	w.opts.Log.Codec = newCodec(t, keys, nil)
 	w.on(w.disk).has("a 1: old")

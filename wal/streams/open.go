@@ -71,7 +71,7 @@ func open(dir string, o Options) (s *Set, err error) {
 	// The set checks the sizes itself. It must be able to move a record that an earlier run accepted.
 	o.Log.MaxRecordSize, o.Log.KeepFree = logRecordSize, s.sizes.keepFree
 	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
-	o.Log.VisibleMeta = func(root []byte) int { return len(root) } // it has only positions, and tells walctl that this is a set
+	o.Log.VisibleMeta = visibleMeta
 	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
 	if s.log, err = wal.Open(dir, &o.Log); err != nil {
 		return nil, err
@@ -86,6 +86,14 @@ func open(dir string, o Options) (s *Set, err error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// visibleMeta leaves the root visible. It has only positions, and tells walctl that the log is a set.
+func visibleMeta(meta []byte) int {
+	if streamop.IsRoot(meta) {
+		return len(meta)
+	}
+	return 0
 }
 
 func (o *Options) check() error {

@@ -31,7 +31,7 @@ func (t *Tail) first() LSN {
 // frontOf returns the FRONT of the log as it is written, with first as its first LSN. The log needs
 // no segment before the one with the id oldest.
 func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
-	f := t.Codec.Mark(t.front)
+	f := t.marked()
 	f.First = first
 	if list := t.next.Segments; len(list) > 0 {
 		f.Oldest = list[list.From(oldest)].ID

@@ -27,9 +27,9 @@ func (t *Tail) Image() (segment.Front, error) {
 		list, end = list[:len(list)-1], t.before
 	}
 	end.Durable = end.Length
-	front := segment.Front{Log: t.front.Log, First: t.first(), Oldest: 1, Ended: true, End: end, Codecs: t.front.Codecs, Key: t.front.Key}
+	front := segment.Front{Log: t.front.Log, First: t.first(), Oldest: 1, Ended: true, End: end, Codecs: t.front.Codecs, Key: t.marked().Key}
 	if len(list) > 0 {
 		front.Oldest, front.Newest = list[0].ID, end.ID
 	}
-	return t.Codec.Mark(front), nil
+	return front, nil
 }

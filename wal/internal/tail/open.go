@@ -15,7 +15,7 @@ import (
 // Resume completes a recovery. If the recovery changed the end of the log, Resume opens a segment
 // after it, with a mark, and syncs both. The mark proves that all recovered records are durable.
 // The segment keeps the bytes that recovery cut off from coming back. Resume also opens one if the
-// meta lacks the newest key.
+// meta is plain and must be encrypted.
 //
 // On a full disk Resume may leave that segment to the first append. It returns an error only if the
 // log cannot go on. A checkpoint always needs that segment: see [Tail.unend].
@@ -23,23 +23,10 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	if err := t.declareCodec(); err != nil {
 		return err
 	}
-	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.Early && !t.Codec.IsStale(t.written.meta) {
+	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.Early && !t.hasPlainMeta() {
 		return err
 	}
 	return t.goOn(plan)
-}
-
-// declareCodec makes FRONT say all that the codec writes, before any frame does. A release that does
-// not know a slot takes the other one. So declareCodec writes twice, which makes both slots durable.
-func (t *Tail) declareCodec() error {
-	to := t.frontOf(t.chain.First.Load(), 0)
-	if to.Codecs == t.front.Codecs && to.Key == t.front.Key {
-		return nil
-	}
-	if err := t.writeFront(to); err != nil {
-		return err
-	}
-	return t.writeFront(to)
 }
 
 // goOn is the part of Resume that opens a segment.

@@ -45,7 +45,7 @@ func (t *Tail) openSegment(o *Op, handed uint64, drafts []byte) error {
 		base = o.First
 		t.handed = max(t.handed, handed)
 	}
-	meta := t.Codec.Renew(t.written.meta) // so an old key goes with the old segments
+	meta := t.renewedMeta()
 	stored := cmp.Or(meta, &codec.Meta{})
 	joined := o.truncates() && (o.Records > 0 || o.Meta != nil)
 	if err := w.OpenEncoded(opening, stored.Stored, stored.Codec, base, drafts, joined); err != nil {
@@ -162,7 +162,7 @@ func (t *Tail) Active() uint64 {
 // newest key. id is a result of Active. After ErrNoSpace or ErrNotReady the log goes on without a new
 // segment.
 func (t *Tail) Rotate(id uint64) error {
-	if (id == 0 || t.Active() != id) && !t.Codec.IsStale(t.written.meta) {
+	if !t.rekey() && (id == 0 || t.Active() != id) {
 		return nil
 	}
 	return t.beginNext()

@@ -70,6 +70,7 @@ type Tail struct {
 	frontFile vfs.File
 	announced uint64    // the newest segment that FRONT was to name without a sync
 	frontDue  time.Time // when FRONT must name the newest segment, since no seal will; zero: it need not
+	rekeys    bool      // FRONT and the meta may get the newest key: see codec.go
 	requests  []*Request
 
 	Round Round // the leader fills it in, and calls Write

@@ -55,6 +55,7 @@ func (t *Tail) Write() *Cut {
 		return nil
 	}
 	_ = t.restockFront() // after an error the active segment may still have room
+	t.rekeys = t.rekeys || len(r.Ops) > 0
 	start := segment.GroupHeaderSize
 	for done := 0; done < len(r.Ops); {
 		n, err := t.writeGroup(r, start, r.Ops[done:])
