@@ -10,7 +10,6 @@ package compress
 import (
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
@@ -36,14 +35,14 @@ const window = 1 << 20
 
 // All logs share these. Each works on as many records at once as there are processors.
 var (
-	encoder = sync.OnceValue(func() *zstd.Encoder {
-		return must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
-			zstd.WithEncoderCRC(false))) // the frame of the record has a checksum
-	})
-	decoder = sync.OnceValue(func() *zstd.Decoder {
-		return must(zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true)))
-	})
+	encoder = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
+		zstd.WithEncoderCRC(false))) // the frame of the record has a checksum
+	decoder = must(zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecodeAllCapLimit(true)))
 )
+
+// The encoder makes a channel at its first use. If that was in a bubble of testing/synctest, each later
+// use outside the bubble would end the program.
+func init() { encoder.EncodeAll(nil, nil) }
 
 func must[T *zstd.Encoder | *zstd.Decoder](made T, err error) T {
 	if err != nil {
@@ -58,7 +57,7 @@ func (c compressor) Method() wal.Compression { return wal.Compression(c) }
 // Compress implements [wal.Compressor].
 func (c compressor) Compress(dst, src []byte) []byte {
 	if c.Method() == wal.Zstd {
-		return encoder().EncodeAll(src, dst)
+		return encoder.EncodeAll(src, dst)
 	}
 	dst = slices.Grow(dst, s2.MaxEncodedLen(len(src)))
 	return dst[:len(dst)+len(s2.Encode(dst[len(dst):cap(dst)], src))]
@@ -74,7 +73,7 @@ func (compressor) Decompress(method wal.Compression, dst, src []byte) (err error
 		}
 	case wal.Zstd:
 		var out []byte
-		out, err = decoder().DecodeAll(src, dst[:0:len(dst)])
+		out, err = decoder.DecodeAll(src, dst[:0:len(dst)])
 		size = len(out)
 		if size == len(dst) {
 			copy(dst, out) // it is dst, unless the decoder has wanted more room for a while

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -29,6 +30,17 @@ func orders(random *rand.Rand, size int) (b []byte) {
 			[]string{"new", "paid", "shipped"}[random.IntN(3)], 1+random.IntN(9), random.Float64()*500)
 	}
 	return b[:size]
+}
+
+// This test comes first, so that nothing has used the compressors before.
+func TestCompressorsWorkInAndAfterABubbleOfSynctest(t *testing.T) {
+	roundTrip := func(t *testing.T) {
+		for _, c := range compressors {
+			require.NoError(t, c.Decompress(c.Method(), make([]byte, 100), c.Compress(nil, make([]byte, 100))))
+		}
+	}
+	synctest.Test(t, roundTrip)
+	roundTrip(t)
 }
 
 func TestLogReadsAllFormatsWithAnyCompressor(t *testing.T) {
