@@ -59,6 +59,12 @@ func TestWalctlShowsCompressedRecordsWithItsProgram(t *testing.T) {
 	expect(0, "new-set", "import saved new-set")
 	expect(0, "zstd", "dump new-set/FRONT")
 
+	for _, export := range []string{"export", "export.json"} {
+		_, exit := walctl("", "import", filepath.Join(released(t), export), export)
+		require.Zero(t, exit)
+		checkReleased(t, filepath.Join(dir, export))
+	}
+
 	build("./cmd/walctl-decompress")
 	require.Equal(t, long+long+"2", expect(0, "", "cat zstd 1 2"))
 	require.Equal(t, long+"\n"+long+"2\n", expect(0, "", "dump -keys keys -raw both"))

@@ -1,12 +1,14 @@
 package etcdraft_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/sample"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -74,4 +76,16 @@ func TestPlainSnapshotNeedsAcceptPlain(t *testing.T) {
 	require.NoError(t, s.Close())
 	require.Contains(t, string(must(d.ReadFile(segments[len(segments)-1].Path))), "etcdraft/1\n", "walctl needs the start of the meta")
 	require.ErrorIs(t, errOf(open(t, encrypted(d, 1)).Snapshot()), wal.ErrCodec)
+}
+
+func TestReleasedEncryptedStorageOpensWhole(t *testing.T) {
+	want, _ := filled(t, update{HardState: hard(1, 1, 5), Snapshot: snapshot(5, 1), Entries: entries(6, 1, 1)})
+	dir, o := sample.Unpack(t, "6c6ea9a-encrypted", "b92fe9a324aa327e4c752c384785c2a651cc6f629b9422e15e7b5f094602803e"), etcdraft.Options{}
+	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get}))
+	for round := range uint64(2) { // the second round finds the save of the first
+		s := must(etcdraft.Open(dir, &o))
+		require.Equal(t, dump(want), dump(s))
+		next := update{Entries: entries(8+round, 1)}
+		require.NoError(t, errors.Join(want.Save(next), s.Save(next), s.Close()))
+	}
 }
