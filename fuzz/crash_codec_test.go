@@ -15,6 +15,8 @@ import (
 // second key. After a crash at any call, the codec of that run must open the log. The other crash tests
 // run with each codec in adapter/compress/with-codec.sh.
 func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
+	defer func(c *wal.Codec) { Codec = c }(Codec)
+	Codec = nil
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 3, 8, 48, 600))
 	for _, ops := range []string{"am", "amc", "mrfB", "wU"}[:scale.Pick(t, 2, 4, 4, 4)] {

@@ -196,7 +196,7 @@ func (d *damagedLog) opens() bool {
 	if !plan.Exists || plan.Refusal() != nil {
 		return false
 	}
-	repaired := d.read().Salvage()
+	repaired, sound := inPlain(d, d.read().Salvage()), inPlain(d, d.sound)
 	l, err := wal.Open("log", &wal.Options{FS: d.fsys, SegmentSize: wal.MinSegmentSize, Codec: fuzz.Codec})
 	if err != nil {
 		d.Errorf("the log is whole, but Open fails: %v", err)
@@ -209,7 +209,7 @@ func (d *damagedLog) opens() bool {
 		}
 		// Open looks for a flipped bit in larger records than repairAll does.
 		got := refdecoder.Record{LSN: uint64(r.LSN), Data: r.Data}
-		if !has(repaired, got) && (len(l.Recovery().Flipped) == 0 || !has(d.sound, got)) {
+		if !has(repaired, got) && (len(l.Recovery().Flipped) == 0 || !has(sound, got)) {
 			d.Errorf("the log is whole, but record %d is another one", r.LSN)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"testing/synctest"
 
@@ -12,9 +13,11 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz"
 	"github.com/tidemark/tidemark/fuzz/damage"
+	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -75,6 +78,21 @@ func imageOf(t *testing.T, state *vfs.State, dir string, seed uint64) *damage.Lo
 	return log
 }
 
+// inPlain returns the records of the second decoder with their plain data.
+func inPlain(t testing.TB, records []refdecoder.Record) []refdecoder.Record {
+	records = slices.Clone(records)
+	for i, r := range records {
+		p := recovery.Piece{Kind: recovery.PieceRecord, Codec: segment.Codec(r.Codec), Data: r.Data}
+		if r.Meta {
+			p.Kind = recovery.PieceMeta
+		}
+		var err error
+		records[i].Data, err = fuzz.Codec.DecodePiece(p)
+		require.NoError(t, err)
+	}
+	return records
+}
+
 // TestSalvageFindsTheWholeLog has no damage. So the second decoder must find the log that Open
 // finds, unless an interrupted write left more of it.
 func TestSalvageFindsTheWholeLog(t *testing.T) {
@@ -90,7 +108,7 @@ func TestSalvageFindsTheWholeLog(t *testing.T) {
 		r := l.Recovery()
 		require.NoError(t, l.Close())
 		got := fuzz.View{First: want.First}
-		for _, r := range log.Salvage() {
+		for _, r := range inPlain(t, log.Salvage()) {
 			switch {
 			case r.Meta:
 				got = got.WithMeta(string(r.Data))

@@ -365,12 +365,13 @@ func (r *Run) failed(n int) error {
 // record returns a new record of size bytes. Large ones have a long run of zeros.
 func (r *Run) record(size int) string {
 	r.count++
+	end := size * 3 / 4 // of the zeros
+	if Codec != nil && size >= 600 {
+		size += size / 16 // so it fills its segment as without a codec, compressed or not
+		end = size * 5 / 16
+	}
 	b := make([]byte, size)
 	copy(b, fmt.Sprintf("r%d.", r.count))
-	end := size * 3 / 4 // of the zeros
-	if Codec != nil {   // the scripts must still fill their segments
-		end = size * 3 / 8
-	}
 	for i := 6; i < size; i++ {
 		if size < 600 || i < size/4 || i > end {
 			b[i] = byte(r.payload.IntN(256))

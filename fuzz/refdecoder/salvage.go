@@ -36,8 +36,9 @@ type Record struct {
 	More bool // the next record or meta belongs to the same batch
 	Data []byte
 
-	File string // its name
-	Off  int64  // of the frame in the file
+	File  string // its name
+	Off   int64  // of the frame in the file
+	Codec uint8  // how Data is stored
 }
 
 // Salvage returns all records of a log that verify, whatever else is damaged, in the order of their
@@ -330,7 +331,7 @@ func (p *part) read() {
 			off += 8
 			continue
 		}
-		r := Record{LSN: f.LSN, More: f.More && next != p.end, Data: f.Data, File: p.name, Off: off}
+		r := Record{LSN: f.LSN, More: f.More && next != p.end, Data: f.Data, File: p.name, Off: off, Codec: f.Codec}
 		switch f.Type {
 		case typeRecord:
 			p.found, p.first = append(p.found, r), min(p.first, f.LSN)
