@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -235,5 +236,20 @@ func TestShortPauseKeepsMemory(t *testing.T) {
 		synctest.Wait()
 		require.Less(t, kept(), 10<<10)
 		require.True(t, l.flusherSleeps(), "the flusher has a timer")
+	})
+}
+
+func TestEncodedAppendsAndReadsAllocateNothing(t *testing.T) {
+	l := open(t, Options{Codec: newCodec(t, CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}})})
+	data, dst := make([]byte, 256), make([]byte, 512)
+	requireNoAllocs(t, func() {
+		if _, err := l.Append(data); err != nil {
+			t.Error(err)
+		}
+	})
+	requireNoAllocs(t, func() {
+		if _, err := l.Read(1, dst[:0]); err != nil {
+			t.Error(err)
+		}
 	})
 }

@@ -112,21 +112,6 @@ func TestEveryWayToAppendIsEncoded(t *testing.T) {
 	})
 }
 
-func TestEncodedAppendsAndReadsAllocateNothing(t *testing.T) {
-	l := open(t, Options{Codec: newCodec(t, CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}})})
-	data, dst := make([]byte, 256), make([]byte, 512)
-	requireNoAllocs(t, func() {
-		if _, err := l.Append(data); err != nil {
-			t.Error(err)
-		}
-	})
-	requireNoAllocs(t, func() {
-		if _, err := l.Read(1, dst[:0]); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
 // CockroachDB #42460: encrypting whole files ended their reuse.
 func TestCockroach42460EncryptedFilesAreRecycled(t *testing.T) {
 	l := open(t, Options{Codec: encrypting(t, 1), SegmentSize: MinSegmentSize})
