@@ -1,0 +1,106 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// This file has the lines that verify prints.
+
+type verdictLine struct {
+	_       struct{} `doc:"the verdict, first"`
+	Verdict string   `json:"verdict" doc:"sound, degraded, torn, ambiguous, corrupt or unknown"`
+	Why     string   `json:"why" doc:"the verdict in a sentence"`
+	Dir     string   `json:"dir" doc:"directory of the log"`
+	Log     string   `json:"log,omitempty" doc:"id of the log"`
+
+	*keptRecords // nil: the log is corrupt, or a file cannot be read
+}
+
+type keptRecords struct {
+	Segments int         `json:"segments" doc:"segments of the log; if it is corrupt or unknown, this and the next fields are left out"`
+	First    segment.LSN `json:"first" doc:"first LSN, or the next one if there is no record"`
+	Last     segment.LSN `json:"last" doc:"last LSN that Open would keep; first less one if there is no record"`
+	Durable  segment.LSN `json:"durable" doc:"last LSN that the files prove durable"`
+}
+
+func (l verdictLine) String() string {
+	s := fmt.Sprintf("%s: %s\n", l.Verdict, l.Why)
+	if l.Log == "" {
+		return s
+	}
+	s += fmt.Sprintf("log %s in %s", l.Log, l.Dir)
+	if l.keptRecords != nil {
+		s += ": " + recordsIn(l.First, l.Last, l.Segments)
+		if l.First <= l.Last {
+			s += fmt.Sprintf(", known to be durable up to %d", l.Durable)
+		}
+	}
+	return s + "\n"
+}
+
+type damageLine struct {
+	_        struct{}     `doc:"damage"`
+	Damage   string       `json:"damage" doc:"what does not verify, or what is missing"`
+	Path     string       `json:"path" doc:"the file"`
+	Offset   int64        `json:"offset" doc:"where, in bytes"`
+	First    segment.LSN  `json:"first" doc:"LSN of the first lost record, or of the next one if none is lost"`
+	Last     *segment.LSN `json:"last" doc:"LSN of the last lost record; first less one if none is lost; null if it is not known"`
+	Stored   string       `json:"stored,omitempty" doc:"checksum in the file, in hexadecimal"`
+	Computed string       `json:"computed,omitempty" doc:"checksum that its bytes have"`
+}
+
+func damageOf(p recovery.Piece) damageLine {
+	d := damageLine{Damage: plain(p.Why), Path: p.Path, Offset: p.Offset, First: p.LSN}
+	if p.Last != recovery.Unknown {
+		d.Last = &p.Last
+	}
+	var at *segment.CorruptError
+	if errors.As(p.Why, &at) {
+		if d.Damage = at.Reason; at.Stored != at.Computed {
+			d.Stored, d.Computed = fmt.Sprintf("%016x", at.Stored), fmt.Sprintf("%016x", at.Computed)
+		}
+	}
+	return d
+}
+
+func (d damageLine) String() string {
+	last := recovery.Unknown
+	if d.Last != nil {
+		last = *d.Last
+	}
+	s := gapText(recovery.Piece{LSN: d.First, Last: last}) + ": "
+	if d.Path != "" {
+		s += fmt.Sprintf("%s at %d: ", d.Path, d.Offset)
+	}
+	s += d.Damage
+	if d.Stored != "" {
+		s += fmt.Sprintf(" %s, want %s", d.Stored, d.Computed)
+	}
+	if last < d.First && d.Damage == "the file is missing" { // it had records, so others have their LSNs
+		s += "; records that were truncated may be back before it"
+	}
+	return s + "\n"
+}
+
+type degradedLine struct {
+	_        struct{} `doc:"damage that costs no record"`
+	Degraded string   `json:"degraded" doc:"what does not verify"`
+	Path     string   `json:"path" doc:"the file"`
+	Offset   int64    `json:"offset" doc:"where, in bytes"`
+	Repair   string   `json:"repair" doc:"what \"walctl repair\" does"`
+}
+
+func (d degradedLine) String() string {
+	return fmt.Sprintf("%s at %d: %s: \"walctl repair\" would %s\n", d.Path, d.Offset, d.Degraded, d.Repair)
+}
+
+type noteLine struct {
+	_    struct{} `doc:"anything else, for people"`
+	Note string   `json:"note" doc:"a sentence"`
+}
+
+func (n noteLine) String() string { return n.Note + "\n" }
