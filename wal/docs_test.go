@@ -68,6 +68,7 @@ func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 	for name, err := range map[string]error{
 		"ErrUnknownOutcome": wal.ErrUnknownOutcome, "ErrFailed": wal.ErrFailed, "ErrNoSpace": wal.ErrNoSpace, "ErrNotReady": wal.ErrNotReady,
 		"ErrLocked": wal.ErrLocked, "ErrTooLarge": wal.ErrTooLarge, "ErrTruncated": wal.ErrTruncated, "ErrConflict": wal.ErrConflict,
+		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec,
 	} {
 		errs[name] = err.Error()
 	}
