@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -135,10 +136,13 @@ func outrun(t *testing.T, e engine, n int) *losses {
 		if a := strings.IndexByte(work, 'a'); a < 0 || strings.LastIndexAny(work, "fs") < a {
 			continue
 		}
-		r := newPowerRun([]int{512, 4096}[i%2], e)
-		require.NoError(t, r.all(work, r.look), work)
-		r.take("the end")
-		r.end()
+		var r *powerRun
+		synctest.Test(t, func(t *testing.T) { // on a busy machine, real time would let that sync come first
+			r = newPowerRun([]int{512, 4096}[i%2], e)
+			require.NoError(t, r.all(work, r.look), work)
+			r.take("the end")
+			r.end()
+		})
 		l.check(work, r.taken)
 	}
 	return l
