@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20261229224617-3b1120c12e6b
+	github.com/tidemark/tidemark v0.0.0-20261229233344-c61ba4d4c6b4
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20261229224617-3b1120c12e6b
+	github.com/tidemark/tidemark v0.0.0-20261229233344-c61ba4d4c6b4
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
