@@ -21,9 +21,18 @@ const maxSize = 1 << 30
 // errInvalid is about the data in a request. Other errors are about the exchange.
 var errInvalid = errors.New("cannot decompress")
 
+const help = `walctl runs this program to read compressed records. It takes no arguments.
+See: walctl help keys
+
+Exit codes:
+  0  the input has ended
+  1  a request cannot be read or answered
+  2  the data in a request is not valid
+`
+
 func main() {
 	if len(os.Args) > 1 {
-		fmt.Println("walctl runs this program to read compressed records. It takes no arguments. See: walctl help keys")
+		fmt.Print(help)
 		return
 	}
 	if err := serve(bufio.NewReader(os.Stdin), os.Stdout); err != nil {
