@@ -65,6 +65,15 @@ func TestWalctlShowsCompressedRecordsWithItsProgram(t *testing.T) {
 		checkReleased(t, filepath.Join(dir, export))
 	}
 
+	crashes := filepath.Join(t.TempDir(), "main.go")
+	require.NoError(t, os.WriteFile(crashes, []byte(`package main; func main() { panic("no memory") }`), 0o600))
+	build(crashes)
+	programs := must(filepath.Glob(filepath.Join(dir, "main*")))
+	program := filepath.Join(dir, "walctl-decompress"+filepath.Ext(programs[0]))
+	require.NoError(t, os.Rename(programs[0], program))
+	expect(1, "walctl-decompress has failed", "dump zstd") // and not that the log is damaged
+	require.NoError(t, os.Remove(program))
+
 	build("./cmd/walctl-decompress")
 	require.Equal(t, long+long+"2", expect(0, "", "cat zstd 1 2"))
 	require.Equal(t, long+"\n"+long+"2\n", expect(0, "", "dump -keys keys -raw both"))

@@ -27,7 +27,7 @@ See: walctl help keys
 Exit codes:
   0  the input has ended
   1  a request cannot be read or answered
-  2  the data in a request is not valid
+  3  the data in a request is not valid
 `
 
 func main() {
@@ -38,7 +38,7 @@ func main() {
 	if err := serve(bufio.NewReader(os.Stdin), os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		if errors.Is(err, errInvalid) {
-			os.Exit(2)
+			os.Exit(3)
 		}
 		os.Exit(1)
 	}

@@ -3,7 +3,7 @@
 //
 // The program, in adapter/compress, reads requests from its standard input: the method in one byte,
 // the plain and the compressed size as little-endian u32, and the compressed bytes. It answers each
-// with the plain bytes. If it cannot, it prints why, and exits with 2.
+// with the plain bytes. If it cannot, it prints why, and exits with 3.
 package decompress
 
 import (
@@ -28,8 +28,9 @@ const Name = "walctl-decompress"
 // Install is the command that installs it.
 const Install = "go install github.com/tidemark/tidemark/adapter/compress/cmd/" + Name + "@latest"
 
-// exitInvalid is the exit code of the program for data that it cannot decompress.
-const exitInvalid = 2
+// exitInvalid is the exit code of the program for data that it cannot decompress. It is not 2: Go
+// exits with that after a crash, or without memory, which says nothing about the data.
+const exitInvalid = 3
 
 // Program is a [codec.Compressor] that only decompresses. It starts the program when it needs it. The
 // zero value is ready to use.
