@@ -30,7 +30,7 @@ type CodecOptions struct {
 	Compressor Compressor
 
 	// AcceptPlain lets a Codec with Keys read data that is not encrypted. Set it while a log has
-	// records from before its first key. Whoever can write the files can then forge records.
+	// records from before its first key. A writer of the files can then forge records.
 	AcceptPlain bool
 }
 
