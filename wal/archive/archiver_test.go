@@ -453,6 +453,45 @@ func TestRetentionKeepsWhatTheOldestKeptSnapshotNeeds(t *testing.T) {
 	}, func(m *machine) { m.opts.Keep, m.opts.Interval = 150*time.Minute, time.Minute })
 }
 
+func TestTruncationIntoASegmentThatRetentionHasRemovedIsAccepted(t *testing.T) {
+	scenario(t, func(t *testing.T, m *machine) {
+		m.save(2)
+		removed := pieceName(m.archiver.writer.tip.Run.Start)
+		m.ok(m.TruncateFront(3))
+		m.ok(m.Rotate())
+		m.save(1)
+		pass(3 * time.Second)
+		require.NotContains(t, m.link.names(piecePrefix), removed)
+		require.Len(t, m.Segments(), 2, "a follower does not make the log drop the first one")
+
+		m.ok(m.TruncateBack(2))
+		m.tag = "b"
+		m.save(2)
+		require.Equal(t, []Cause{CauseStart, CauseTruncation}, m.causes())
+		require.Equal(t, "b3-b4", m.restores(RestoreOptions{}))
+	}, beside, func(m *machine) { m.opts.Keep = time.Second })
+}
+
+func TestWriterThatNeedsAPieceDeletedByItsSuccessorIsFenced(t *testing.T) {
+	scenario(t, func(t *testing.T, a *machine) {
+		a.save(2)
+		needed := pieceName(a.archiver.writer.tip.N)
+		a.ok(a.Rotate())
+		a.save(2)
+		b, _, err := a.restore("b", RestoreOptions{})
+		a.ok(err)
+		b.opts.Keep = time.Second
+		b.start()
+		b.save(200)
+		b.snapshot()
+		pass(3 * time.Second)
+		require.NotContains(t, a.link.names(piecePrefix), needed)
+
+		a.ok(a.TruncateBack(1)) // the next upload reads that piece before it puts anything
+		require.ErrorIs(t, a.upload(), ErrFenced)
+	})
+}
+
 func TestNoObjectOfAnEncryptedLogHasAPlantedValue(t *testing.T) {
 	const planted = "planted value"
 	keys := codectest.NewKeys(1)
