@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -117,7 +118,7 @@ func mayHoldLog(dir string, names []string, mustExist bool) error {
 			return nil
 		}
 	}
-	if slices.Contains(names, source.RestoringName) {
+	if slices.Contains(names, archivefile.Restoring) {
 		return fmt.Errorf("wal: a restore to %s runs, or has not finished: wait for it, or run it again", dir)
 	}
 	if mustExist {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -205,9 +206,9 @@ func (p *segmentFile) endedBy() string {
 
 func (t *tool) notLog(dir string) error {
 	switch {
-	case t.has(dir, "RESTORING"):
+	case t.has(dir, archivefile.Restoring):
 		return fmt.Errorf("a restore to %s runs, or has not finished: wait for it, or run it again", dir)
-	case t.has(dir, "HEAD") && t.has(dir, ".lock"):
+	case t.has(dir, archivefile.Head) && t.has(dir, archivefile.Lock):
 		return fmt.Errorf("%s has an archive, not a log: \"walctl restore\" makes a log of it", dir)
 	}
 	return fmt.Errorf("no log in %s: the directory has no %s and no segments", dir, segment.FrontName)

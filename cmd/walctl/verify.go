@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -314,7 +315,7 @@ func (v *verifier) noteOthers() error {
 		return nil
 	}
 	isSnapshot := func(name string) bool {
-		return name == ".restored" || raftfile.IsName(name) || (v.set != nil || v.unchecked != nil) && raftfile.IsGroupName(name)
+		return name == archivefile.Restored || raftfile.IsName(name) || (v.set != nil || v.unchecked != nil) && raftfile.IsGroupName(name)
 	}
 	if strays := slices.DeleteFunc(slices.Clone(v.plan.Report.Strays), isSnapshot); len(strays) > 0 {
 		v.note("Not part of the log: %s", strings.Join(strays, " "))

@@ -28,7 +28,7 @@ type row struct{ pkg, imports string }
 // its own row further down, so there is no cycle.
 var diagram = []row{
 	{".", "wal"},
-	{"cmd/walctl", "cmd/walctl/internal/bucket cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/archive wal/journal wal/streams recovery segment internal/codec internal/streamop internal/human internal/vfs"},
+	{"cmd/walctl", "cmd/walctl/internal/bucket cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/archive wal/journal wal/streams recovery segment internal/archivefile internal/codec internal/streamop internal/human internal/vfs"},
 	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
 	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/codec segment"},
 	{"cmd/walctl/internal/program", ""},
@@ -48,13 +48,13 @@ var diagram = []row{
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs"}, // for tests
 	{"fuzz/refdecoder", ""},                         // must not share mistakes with package segment
 	{"internal/storetest", "wal/archive"},           // for tests
-	{"wal/archive", "wal wal/internal/source wal/internal/chain recovery segment internal/vfs"},
+	{"wal/archive", "wal wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/journal", "wal recovery segment internal/vfs"},
 	{"wal/streams", "wal segment internal/codec internal/streamop internal/spin"},
 	{"internal/streamop", "segment"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "wal/internal/source wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},
+	{"wal", "wal/internal/source wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/backup", "internal/codec segment internal/vfs"},
 	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/codec segment internal/spin"},
@@ -68,6 +68,7 @@ var diagram = []row{
 	{"internal/view", "segment"}, // for tests
 	{"segment", "index internal/unhash internal/vfs"},
 	{"index", ""},
+	{"internal/archivefile", ""},
 	{"internal/spin", ""},
 	{"internal/unhash", ""},
 	{"internal/human", ""},

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -70,7 +71,7 @@ func (d *dir) lock(ctx context.Context) (vfs.LockedDir, error) {
 		d.made = true
 	}
 	for {
-		lock, err := d.fs.Lock(filepath.Join(d.path, ".lock"))
+		lock, err := d.fs.Lock(filepath.Join(d.path, archivefile.Lock))
 		if !errors.Is(err, vfs.ErrLocked) || sleep(ctx, time.Millisecond) != nil {
 			return lock, err
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/source"
@@ -14,7 +15,7 @@ import (
 // This file has the format of the objects. The package comment says how they fit together.
 
 const (
-	headName       = "HEAD"
+	headName       = archivefile.Head
 	piecePrefix    = "piece-"
 	snapshotPrefix = "snapshot-"
 )

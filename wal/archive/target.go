@@ -10,19 +10,19 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file makes the directory of a restored log. It is a log once it has FRONT. Until then it has the
 // file RESTORING, which keeps wal.Open from creating an empty log there.
 
 const (
-	busyName = source.RestoringName
-	noteName = ".restored"
+	busyName = archivefile.Restoring
+	noteName = archivefile.Restored
 )
 
 // note is the content of the file .restored. It tells a restored log from the one that was lost, and

@@ -15,9 +15,6 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
 
-// RestoringName is a file in the directory of a log while package archive restores it.
-const RestoringName = "RESTORING"
-
 // Tap is embedded in wal.Log. So [Of] reaches into a log that has no public method for it.
 type Tap func() *Log
 
