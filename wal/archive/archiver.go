@@ -57,7 +57,7 @@ type Archiver struct {
 	writer writer
 	joined bool // the log has continued the archive
 
-	snapshots turn // of the upload of a snapshot
+	snapshots turn // of a call of Snapshot
 	progress  progress
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
-// This file cuts the segments of a plan into pieces, and uploads them.
+// This file cuts the segments of a plan into pieces, and puts them.
 
 const (
 	pieceSize   = 4 << 20 // bytes; a piece ends with the group that reaches it
@@ -30,7 +30,7 @@ type cutter struct {
 	done piece // the newest piece that may be committed
 }
 
-// run uploads the parts of p.
+// run puts the pieces for the parts of p, and commits them.
 func (c *cutter) run(ctx context.Context, p plan) error {
 	c.buf = buffers.Get().(*buffer)
 	defer buffers.Put(c.buf)
@@ -59,7 +59,7 @@ func (c *cutter) run(ctx context.Context, p plan) error {
 	return err
 }
 
-// front uploads a piece without bytes if the first LSN has changed. That comes after the records. So a
+// front puts a piece without bytes if the first LSN has changed. That comes after the records. So a
 // restore to an LSN finds the first LSN from before, and no point lacks what an engine has written to
 // allow the truncation.
 func (c *cutter) front(ctx context.Context) error {
@@ -83,7 +83,7 @@ func (c *cutter) front(ctx context.Context) error {
 	return c.put(ctx, c.at, true)
 }
 
-// segment uploads parts[0]. resumes says that the archive has its beginning.
+// segment puts the pieces of parts[0]. resumes says that the archive has its beginning.
 func (c *cutter) segment(ctx context.Context, parts []*source.Part, resumes bool) error {
 	part := parts[0]
 	if !resumes {
@@ -112,7 +112,7 @@ func (c *cutter) segment(ctx context.Context, parts []*source.Part, resumes bool
 	return nil
 }
 
-// put uploads c.next with the body in c.buf. isPoint says that HEAD may name it.
+// put stores c.next with the body in c.buf. isPoint says that HEAD may name it.
 func (c *cutter) put(ctx context.Context, at time.Time, isPoint bool) error {
 	c.next.stamp(at)
 	if err := c.writer.put(ctx, c.next, c.buf.data); err != nil {

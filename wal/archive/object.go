@@ -115,7 +115,7 @@ type group struct {
 
 // snapshot names the chunks of a snapshot. Zero: there is none.
 type snapshot struct {
-	At      uint64  `json:"at"` // the last piece when the upload began
+	At      uint64  `json:"at"` // the last piece before the first chunk was put
 	Token   string  `json:"token"`
 	LSN     wal.LSN `json:"lsn"`
 	Chunks  uint64  `json:"chunks"`

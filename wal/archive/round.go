@@ -9,8 +9,8 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
-// This file has the round: one look at the log, and the upload of what is new. join.go plans it, cut.go
-// makes its pieces, and writer.go stores them.
+// This file has the round: one try of an upload. It looks at the log once, and stores what is new as
+// pieces. join.go plans it, cut.go makes its pieces, and writer.go stores them.
 
 // claimEvery is how often a writer with nothing to upload checks that it still can.
 const claimEvery = time.Minute

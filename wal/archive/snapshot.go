@@ -80,7 +80,7 @@ func (a *Archiver) admit(ctx context.Context, s snapshot, epoch uint64) error {
 	return err
 }
 
-// putChunks uploads all of r, and returns the number of chunks.
+// putChunks stores all of r, and returns the number of chunks.
 func (a *Archiver) putChunks(ctx context.Context, store timed, s snapshot, r io.Reader) (n uint64, err error) {
 	var plain bytes.Buffer
 	for buf := []byte(nil); ; n++ {
