@@ -39,7 +39,9 @@ func (c *cutter) run(ctx context.Context, p plan) error {
 	if p.cause != "" {
 		c.next.Fork, c.next.Cause = c.next.N, p.cause
 	}
-	if p.cause == CauseTimeline { // until now a time leads to the old one, however old the new segments are
+	if p.cause == CauseTimeline {
+		// A restore to an earlier time must find the old timeline. So the new one begins now, even if
+		// its segments are older.
 		c.next.stamp(c.at)
 	}
 	if p.from.N == 0 && len(p.parts) > 0 {
