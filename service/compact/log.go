@@ -31,6 +31,10 @@ type Options struct {
 
 	Files files.FS // nil: the operating system's
 	Logs  wal.FS   // the same file system, for the runs; nil: the operating system's
+
+	// Codec encodes the records of the runs. If the tail is encrypted, pass its codec. The manifest has
+	// no record, and stays plain.
+	Codec *wal.Codec
 }
 
 // Log is a tail with the runs before it. Its methods are safe for concurrent use.
@@ -41,6 +45,7 @@ type Log struct {
 	truncate func(first wal.LSN) error
 	format   Format
 	store    store
+	codec    *wal.Codec
 	life     context.Context // ends with Close
 	end      context.CancelFunc
 
@@ -76,7 +81,7 @@ type layout struct {
 // records of the runs. Each read verifies its record.
 func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, error) {
 	o := *cmp.Or(options, &Options{})
-	l := &Log{dir: dir, tail: tail, format: format, store: disk{cmp.Or(o.Files, files.OS()), o.Logs, dir}}
+	l := &Log{dir: dir, tail: tail, format: format, codec: o.Codec, store: disk{cmp.Or(o.Files, files.OS()), o.Logs, dir}}
 	l.compacting, l.commits.Mutex = gate.New(), gate.New()
 	if l.truncate = o.Truncate; l.truncate == nil {
 		l.truncate = tail.TruncateFront
@@ -98,7 +103,7 @@ func Open(dir string, tail *wal.Log, format Format, options *Options) (*Log, err
 	}
 	at := &layout{Manifest: m}
 	for _, info := range m.Runs {
-		r, err := openRun(dir, info, o.Logs)
+		r, err := openRun(dir, info, o.Logs, o.Codec)
 		if err != nil {
 			closeRuns(at.open)
 			return nil, err

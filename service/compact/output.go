@@ -88,7 +88,7 @@ func (o *output) write() (err error) {
 		}
 		// Under SyncAlways the log might fill its segments with zeros first.
 		options := &wal.Options{
-			FS: o.fs, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: min(max(minSegmentSize, r.RunSize/8), maxRecordSize),
+			FS: o.fs, Codec: r.codec, Sync: wal.SyncNone, MaxRecordSize: maxRecordSize, SegmentSize: min(max(minSegmentSize, r.RunSize/8), maxRecordSize),
 		}
 		if o.log, err = wal.Open(filepath.Join(r.dir, o.Name), options); err != nil {
 			return err
@@ -119,7 +119,7 @@ func (o *output) close(end uint64) (*run, error) {
 	if o.Tombstone == fresh {
 		o.Tombstone = o.Cleaned
 	}
-	return openRun(o.round.dir, o.Run, o.fs)
+	return openRun(o.round.dir, o.Run, o.fs, o.round.codec)
 }
 
 // discard removes a run that no manifest has named.

@@ -31,10 +31,10 @@ type stop struct {
 	first, next uint64
 }
 
-func openRun(dir string, info Run, on wal.FS) (*run, error) {
+func openRun(dir string, info Run, on wal.FS, codec *wal.Codec) (*run, error) {
 	r := &run{Run: info, dir: filepath.Join(dir, info.Name)}
 	var err error
-	r.log, err = wal.Open(r.dir, &wal.Options{FS: on, ReadOnly: true})
+	r.log, err = wal.Open(r.dir, &wal.Options{FS: on, Codec: codec, ReadOnly: true})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, damaged(r.dir, "the run with the positions from %d to %d is missing", r.First, r.End-1)
 	} else if err != nil {

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"io"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
@@ -94,7 +95,13 @@ func CheckMemberName(name string) error { return catalog.CheckMemberName(name) }
 // Verify changes nothing, takes no lock, and works beside a server. Damage is an error only in
 // server.json. The other errors are those of ctx, and of a directory that is no data directory.
 func Verify(ctx context.Context, dir string, progress func(done, total int64)) ([]Report, error) {
-	return inspect.Verify(ctx, dir, progress)
+	return VerifyEncrypted(ctx, dir, nil, progress)
+}
+
+// VerifyEncrypted is [Verify] with the Options.Codec of the server. With a nil codec, it checks only
+// the checksums of encrypted files: see Report.Encrypted.
+func VerifyEncrypted(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
+	return inspect.Verify(ctx, dir, codec, progress)
 }
 
 // Dump checks one partition as [Verify] does, and passes each readable entry to visit. It goes on
@@ -105,12 +112,23 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 //
 // The name of the log may be "#" and its id. That works without the meta log.
 func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, dir, log, partition, visit)
+	return DumpEncrypted(ctx, dir, nil, log, partition, visit)
+}
+
+// DumpEncrypted is [Dump] with the Options.Codec of the server. If that lacks a key, the error is [wal.ErrKey].
+func DumpEncrypted(ctx context.Context, dir string, codec *wal.Codec, log string, partition int,
+	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	return inspect.Dump(ctx, dir, codec, log, partition, visit)
+}
+
+// DumpDiverged copies a file *.diverged from r to w, as lines of JSON. The codec may be nil if the file is plain.
+func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
+	return storage.DecodeLines(w, r, codec)
 }
 
 // CheckDirectory returns an error if [Open] would refuse options.Dir because of its server.json, its
 // meta log, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	clustered := options.Cluster != nil
-	return inspect.CheckDirectory(options.Dir, options.Name, clustered, clustered && !options.Cluster.Bootstrap)
+	return inspect.CheckDirectory(options.Dir, options.Name, options.Codec, clustered, clustered && !options.Cluster.Bootstrap)
 }

@@ -62,6 +62,11 @@ type Options struct {
 	// member and no commit for that long. In a cluster, the value of the coordinator counts.
 	ExpireGroups time.Duration
 
+	// Codec encrypts the entries, the runs, the meta log, the snapshots, the files *.diverged and the
+	// backups. It must have Keys, and AcceptPlain for a directory that has been used without it.
+	// Open fails with [wal.ErrKey] if it meets data without its key. Members may have different keys.
+	Codec *wal.Codec
+
 	Cluster *Cluster     // nil: a single server
 	Logger  *slog.Logger // nil: no lines
 	Disk    *Disk        // nil: the operating system's
@@ -143,7 +148,7 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 	ctx, stop := context.WithCancel(context.Background())
 	e := &Engine{options: options, meta: catalog.New(t.snapshotEvery), stop: stop, dir: storage.New(storage.Options{
 		Path: options.Dir, Name: options.Name, Memory: options.Memory, Reserve: options.Reserve, ReservePercent: options.ReservePercent,
-		Logger: options.Logger, Disk: (*storage.Disk)(options.Disk), Stepped: stepped, Sharing: t.sharing,
+		Codec: options.Codec, Logger: options.Logger, Disk: (*storage.Disk)(options.Disk), Stepped: stepped, Sharing: t.sharing,
 	})}
 	e.logs = &logset.Set{Dir: e.dir, Catalog: e.meta, Cleaner: partition.NewCleaner(options.CompactionShare, t.maxKeys), CheckpointEvery: options.CheckpointEvery}
 	e.dir.Space.Load = e.logs

@@ -26,6 +26,7 @@ type summary struct {
 	Kafka      string           `json:"kafka,omitempty"`
 	Peer       string           `json:"peer,omitempty"` // the advertised address
 	Data       string           `json:"data,omitempty"`
+	Keys       string           `json:"keys,omitempty"` // the file
 	Memory     int64            `json:"memory_limit,omitempty"`
 	AutoCreate bool             `json:"auto_create"`
 	Access     auth.Description `json:"access"`
@@ -33,7 +34,7 @@ type summary struct {
 
 func (s *settings) summary() summary {
 	peer := cmp.Or(s.engine.Cluster, new(engine.Cluster)).PeerAddress
-	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
+	return summary{s.url(), s.address.String(), s.broker(), peer, s.engine.Dir, s.keys, s.engine.Memory, s.server.AutoCreate, s.server.Guard.Describe()}
 }
 
 func (s *settings) url() string { return s.scheme() + s.reach(s.address) }
@@ -102,6 +103,9 @@ func (s *settings) promises() string {
 	} else if s.peers != nil {
 		rows[1] = strings.Replace(rows[1], "to disk", "on a majority of the voters", 1)
 		rows = append(s.memberRows(), rows...)
+	}
+	if s.keys != "" {
+		rows = append(rows, "  Encryption\tnew data is encrypted with the last key in "+s.keys)
 	}
 	if s.server.Engine != nil {
 		rows = append(rows, "  Retention\t"+s.retention())

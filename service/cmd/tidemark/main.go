@@ -32,6 +32,9 @@ type commands struct {
 		Dev certsCommand `cmd:"" help:"Make a CA and certificates to try TLS."`
 	} `cmd:"" group:"Run a server" help:"Make certificates."`
 	Token tokenCommand `cmd:"" group:"Run a server" help:"Make a bearer token."`
+	Keys  struct {
+		Add addKeyCommand `cmd:"" help:"Make a key that encrypts the data, or rotate to a new one."`
+	} `cmd:"" group:"Run a server" help:"Make keys for encryption."`
 
 	Append    appendCommand    `cmd:"" group:"Use a server" help:"Append records from arguments or a file."`
 	Read      readCommand      `cmd:"" group:"Use a server" help:"Print records, up to the end of the log."`

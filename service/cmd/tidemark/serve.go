@@ -19,7 +19,7 @@ type serveCommand struct{ serveFlags }
 
 func (*serveCommand) Help() string {
 	return "A flag overrides its environment variable, and that overrides the file of --config. " +
-		"The server follows changes to the certificates, the tokens and the ACL by itself; SIGHUP makes it look at once.\n\n" +
+		"The server follows changes to the certificates, the tokens and the ACL by itself; SIGHUP makes it look at once. It reads new keys only after SIGHUP.\n\n" +
 		"After Ctrl-C or SIGTERM it answers the appends that it has taken, and stops. A second signal stops it at once.\n\n" +
 		"A member of a cluster first hands its leadership to the others. If its disk fails or it is removed, it stops by itself, with an exit code above 0."
 }
@@ -84,6 +84,13 @@ func (s *settings) reloadAfter(hangups <-chan os.Signal) {
 		s.server.Guard.Reload() // logs its errors
 		if peers := s.server.PeerTLS; peers != nil {
 			peers.Reload()
+		}
+		if s.keys == "" {
+			continue
+		} else if err := s.engine.Codec.Reload(); err != nil {
+			s.server.Logger.Error("the key file is refused; the earlier keys stay in use", "error", err)
+		} else {
+			s.server.Logger.Info("reloaded the keys; the last one encrypts new data", "file", s.keys)
 		}
 	}
 }
@@ -178,7 +185,7 @@ func explainOpen(err error) error {
 	if errors.Is(err, engine.ErrMember) {
 		return advise(err, "Use the --name and the --peer-listen that it had before. Alone, it would acknowledge records that the other members never get.")
 	}
-	return err
+	return explainKeys(err)
 }
 
 // awaitEnd returns the result of the server. If the member fails first, awaitEnd stops the server.
@@ -197,13 +204,13 @@ func awaitEnd(logs *engine.Engine, ended <-chan error, stop func()) error {
 	case <-ended:
 	case <-time.After(failFor):
 	}
-	return fmt.Errorf("this member has stopped: %w", cause)
+	return fmt.Errorf("this member has stopped: %w", explainKeys(cause))
 }
 
 type checkCommand struct{ serveFlags }
 
 func (*checkCommand) Help() string {
-	return "It reads the configuration, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. " +
+	return "It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. " +
 		"It opens no port and takes no lock, so it works beside a running server."
 }
 

@@ -45,6 +45,7 @@ type serveFlags struct {
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
 	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%. The default is 5 % of the disk, and at most 5GiB."`
+	Keys        string `group:"Storage" env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"Encrypt the data and its backups with the last key in this file. See \"tidemark keys add\"."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
 	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
 
@@ -77,6 +78,7 @@ type settings struct {
 	address *net.TCPAddr
 	kafka   *net.TCPAddr  // nil: off
 	peers   *peerSettings // nil: a single server
+	keys    string        // the file of engine.Codec, which load sets
 	auth    auth.Config
 	engine  engine.Options
 	server  server.Config // without Engine; load sets Guard
@@ -110,7 +112,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	}
 	logger := f.logger(logs)
 	s := &settings{
-		address: address, kafka: kafka,
+		address: address, kafka: kafka, keys: f.Keys,
 		auth: auth.Config{
 			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
 			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
@@ -168,10 +170,13 @@ func (f *serveFlags) logger(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: level}))
 }
 
-// load returns the settings with their certificates, tokens and ACL. It changes no file.
+// load returns the settings with their keys, certificates, tokens and ACL. It changes no file.
 func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 	s, err := f.settings(logs)
 	if err != nil {
+		return nil, err
+	}
+	if s.engine.Codec, err = loadKeys(f.Keys); err != nil {
 		return nil, err
 	}
 	if s.server.Guard, err = auth.Load(s.auth); err != nil {

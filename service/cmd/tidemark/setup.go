@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 	predict "github.com/posener/complete"
 	"github.com/willabides/kongplete"
 
-	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 )
@@ -139,20 +137,7 @@ func (c *tokenCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	old, err := os.ReadFile(c.Tokens)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	more, err := human.NextLine(old, line)
-	if err != nil {
-		return fmt.Errorf("%s: %w", c.Tokens, err)
-	}
-	file, err := os.OpenFile(c.Tokens, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(more)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
+	if err := appendLine(c.Tokens, line, 0o640); err != nil {
 		return err
 	}
 	return t.put(map[string]string{"token": token, "principal": "user:" + c.Name}, "%s", token)

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/schollz/progressbar/v3"
@@ -14,6 +16,15 @@ import (
 // dataArgument names the directory of the commands that need no server.
 type dataArgument struct {
 	Dir string `arg:"" optional:"" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory; ${default} by default."`
+	keysFlag
+}
+
+// arguments returns the words for a command that the output suggests.
+func (d dataArgument) arguments(r engine.Report) string {
+	if d.Keys == "" && !r.Encrypted {
+		return quote(d.Dir)
+	}
+	return quote(d.Dir) + " --keys " + quote(cmp.Or(d.Keys, "FILE"))
 }
 
 var exitOf = map[engine.Verdict]exit{
@@ -25,6 +36,8 @@ type verifyCommand struct{ dataArgument }
 func (*verifyCommand) Help() string {
 	return `It checks every checksum, that each directory is in its place, that no batch is missing, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
 
+For encrypted data it needs no key to check the checksums. The other checks need --keys.
+
 The worst verdict decides the exit code:
 
 	sound       0  nothing is wrong
@@ -34,8 +47,12 @@ The worst verdict decides the exit code:
 }
 
 func (c *verifyCommand) Run(t *tool) error {
+	codec, err := loadKeys(c.Keys)
+	if err != nil {
+		return err
+	}
 	var bar *progressbar.ProgressBar
-	reports, err := engine.Verify(t.ctx, c.Dir, func(done, total int64) {
+	reports, err := engine.VerifyEncrypted(t.ctx, c.Dir, codec, func(done, total int64) {
 		if bar == nil {
 			bar = t.progress("verify", max(total, 1))
 		}
@@ -55,14 +72,33 @@ func (c *verifyCommand) Run(t *tool) error {
 			putJSON(t.out, r) // run reports an error of the output
 		} else if r.Log == "" {
 			rows = append(rows, "(meta log)\t\t\t\t"+r.Verdict.String())
+		} else if r.Encrypted {
+			rows = append(rows, fmt.Sprintf("%s\t%d\t?\t?\t%s", r.Log, r.Partition, r.Verdict))
 		} else {
 			rows = append(rows, fmt.Sprintf("%s\t%d\t%d\t%d\t%s", r.Log, r.Partition, r.Start, r.Next, r.Verdict))
 		}
 	}
 	if !t.json {
-		t.put(nil, "%s\n\n%s%s is %s.", columns(rows...), findings, c.Dir, worst)
+		t.put(nil, "%s\n\n%s%s%s is %s.", columns(rows...), findings, c.describeEncryption(reports), c.Dir, worst)
 	}
 	return exitOf[worst]
+}
+
+// describeEncryption returns a paragraph with an empty line after it, or nothing.
+func (d dataArgument) describeEncryption(reports []engine.Report) string {
+	var entries, partitions uint64
+	for _, r := range reports {
+		if r.Encrypted && d.Keys == "" {
+			return "The data is encrypted, so only the checksums are checked. With --keys, verify also finds missing and misplaced files.\n\n"
+		} else if r.Plain > 0 {
+			entries, partitions = entries+r.Plain, partitions+1
+		}
+	}
+	if entries == 0 {
+		return ""
+	}
+	return fmt.Sprintf("Not encrypted, from before the first key: %d of the entries, in %s. A backup and a restore encrypt all.\n\n",
+		entries, count(partitions, "partition"))
 }
 
 // describeFindings returns a paragraph with an empty line after it, or nothing for a sound log.
@@ -92,10 +128,10 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 	}
 	if r.Verdict == engine.Damaged && r.Member != "" && r.Log == "" {
 		text += "  To keep records that no other member has, dump each log of the table:\n" +
-			fmt.Sprintf("    tidemark dump %s --log LOG --partition N --json > saved.json\n", quote(d.Dir))
+			fmt.Sprintf("    tidemark dump %s --log LOG --partition N --json > saved.json\n", d.arguments(r))
 	} else if r.Verdict == engine.Damaged && r.Member != "" {
 		text += "  If no other member is left, copy the readable records to a new log:\n" +
-			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --json > saved.json\n    %s\n", quote(d.Dir), quote(r.Log), r.Partition, loadSaved)
+			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --json > saved.json\n    %s\n", d.arguments(r), quote(r.Log), r.Partition, loadSaved)
 	} else if r.Verdict == engine.Damaged {
 		text += "  If it stays damaged, and you have no copy:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
 	}
@@ -120,7 +156,7 @@ func (d dataArgument) salvage(r engine.Report) []string {
 	if r.Log == "" {
 		return []string{
 			"Start a server on a new directory. Then copy each log of the table, such as #1:",
-			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", quote(d.Dir)), "  " + loadSaved,
+			fmt.Sprintf("  tidemark dump %s --log '#1' --json > saved.json", d.arguments(r)), "  " + loadSaved,
 		}
 	}
 	return []string{
@@ -128,7 +164,7 @@ func (d dataArgument) salvage(r engine.Report) []string {
 		"A trim drops all earlier records. In a compacted log those are the current values of their keys.",
 		"A compacted log can give up only the damaged records: tidemark logs compact " + quote(r.Log) + " --drop-damaged",
 		"To keep all readable records, copy them to a new log, where they get new offsets:",
-		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", quote(d.Dir), quote(r.Log), r.Partition), "  " + loadSaved,
+		fmt.Sprintf("  tidemark dump %s --log %s --partition %d --json > saved.json", d.arguments(r), quote(r.Log), r.Partition), "  " + loadSaved,
 	}
 }
 
@@ -144,12 +180,19 @@ func (*dumpCommand) Help() string {
 	return "It needs no server, changes nothing, and works beside a running server. " +
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
 		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
-		"\"tidemark append --records\" reads the output of --json."
+		"\"tidemark append --records\" reads the output of --json.\n\n" +
+		"In place of the directory, it takes a file *.diverged, and prints its lines of JSON."
 }
 
 func (c *dumpCommand) Run(t *tool) error {
+	codec, err := loadKeys(c.Keys)
+	if err != nil {
+		return err
+	} else if info, err := os.Stat(c.Dir); err == nil && !info.IsDir() && strings.HasSuffix(c.Dir, ".diverged") {
+		return c.dumpDiverged(t, codec)
+	}
 	show := c.printer(t)
-	report, err := engine.Dump(t.ctx, c.Dir, c.Log, int(c.Partition), func(start uint64, lsn wal.LSN, e entry.Entry) error {
+	report, err := engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), func(start uint64, lsn wal.LSN, e entry.Entry) error {
 		if c.Entries {
 			if e.Base < c.From && e.Next() <= c.From {
 				return nil
@@ -167,7 +210,7 @@ func (c *dumpCommand) Run(t *tool) error {
 		return nil
 	})
 	if err != nil {
-		return err
+		return explainKeys(err)
 	}
 	t.out.Flush() // the findings come after the records
 	if t.json && (report.Verdict != engine.Sound || describeUncommitted(report) != "") {
@@ -176,6 +219,15 @@ func (c *dumpCommand) Run(t *tool) error {
 		fmt.Fprint(t.stderr, harmless(c.describeFindings(report)+describeUncommitted(report)))
 	}
 	return exitOf[report.Verdict]
+}
+
+func (c *dumpCommand) dumpDiverged(t *tool, codec *wal.Codec) error {
+	file, err := os.Open(c.Dir)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return explainKeys(engine.DumpDiverged(t.out, file, codec))
 }
 
 func (t *tool) putEntry(lsn wal.LSN, e entry.Entry) error {

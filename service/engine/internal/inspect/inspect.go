@@ -11,18 +11,12 @@ import (
 	"os"
 	"slices"
 
-	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
-
-	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/files"
 )
 
 // Verdict sums up the findings about a log. A worse verdict is greater.
@@ -43,13 +37,20 @@ func (v Verdict) MarshalText() ([]byte, error) { return []byte(v.String()), nil 
 
 // Report describes one partition, or the meta log.
 type Report struct {
-	Log       string    `json:"log"` // "" for the meta log; "#" and the id if the meta log is damaged
+	Log       string    `json:"log"` // "" for the meta log; "#" and the id if the meta log is damaged or encrypted
 	Partition int       `json:"partition"`
 	Dir       string    `json:"dir"` // of the write-ahead log
 	Verdict   Verdict   `json:"verdict"`
 	Start     uint64    `json:"start_offset"`
 	Next      uint64    `json:"next_offset"` // after the last readable record
 	Findings  []Finding `json:"findings,omitempty"`
+
+	// Encrypted says that a key is missing. The checksums are checked, but not the entries or their owner.
+	// The offsets are unknown. For the meta log, the names and the number of the partitions are unknown.
+	Encrypted bool `json:"encrypted,omitempty"`
+
+	// Plain is the number of entries that are not encrypted, if the caller has passed a codec.
+	Plain uint64 `json:"plain_entries,omitempty"`
 
 	// Only a member of a cluster has these.
 	Member      string       `json:"member,omitempty"` // its name
@@ -74,8 +75,8 @@ func (r *Report) add(f Finding) {
 	r.Verdict, r.Findings = max(r.Verdict, f.Verdict), append(r.Findings, f)
 }
 
-func Verify(ctx context.Context, dir string, progress func(done, total int64)) ([]Report, error) {
-	d, err := openDirectory(dir)
+func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(done, total int64)) ([]Report, error) {
+	d, err := openDirectory(dir, codec)
 	if err != nil {
 		return nil, err
 	}
@@ -93,12 +94,11 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 	for _, c := range checks {
 		progress(done, total)
 		var read int64
-		err := c.run(ctx, func(_ wal.LSN, e entry.Entry) error {
-			read += int64(e.Size())
+		c.progress = func(size int) {
+			read += int64(size)
 			progress(done+min(read, c.size), total)
-			return nil
-		})
-		if err != nil {
+		}
+		if err := c.run(ctx, func(wal.LSN, entry.Entry) error { return nil }); err != nil {
 			return nil, err
 		}
 		done += c.size
@@ -109,15 +109,16 @@ func Verify(ctx context.Context, dir string, progress func(done, total int64)) (
 	reports := []Report{d.forMember(head)}
 	now, err := d.loadMeta()
 	for _, c := range checks {
-		if err != nil || now.Find(c.report.Log).GetLogId() == c.logID { // else a server has deleted it meanwhile
+		_, gone := os.Stat(d.LogDir(c.logID))
+		if err != nil && gone == nil || err == nil && now.Find(c.report.Log).GetLogId() == c.logID { // else a server has deleted it meanwhile
 			reports = append(reports, d.forMember(c.report))
 		}
 	}
 	return reports, nil
 }
 
-func Dump(ctx context.Context, dir, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	d, err := openDirectory(dir)
+func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	d, err := openDirectory(dir, codec)
 	if err != nil {
 		return Report{}, err
 	}
@@ -127,7 +128,9 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 	var found *pb.LogCommand
 	if i >= 0 {
 		found = logs[i]
-	} else if m, err := d.loadMeta(); err != nil {
+	} else if m, err := d.loadMeta(); errors.Is(err, wal.ErrKey) {
+		return Report{}, err
+	} else if err != nil {
 		return Report{}, fmt.Errorf("%w; name the log by its directory instead: #1 is %s", err, d.LogDir(1))
 	} else if found = m.Find(log); found == nil {
 		return Report{}, reason.New(reason.NoSuchLog, "there is no log %s", log)
@@ -145,12 +148,12 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 	if err := d.Err(); err != nil {
 		c.report.add(d.journalFinding(err))
 	}
-	return d.forMember(c.report), err
+	return d.forMember(c.report), cmp.Or(err, c.missingKey)
 }
 
 // CheckDirectory is engine.CheckDirectory. A server that joins a cluster founds none.
-func CheckDirectory(path, name string, clustered, joins bool) error {
-	d := &directory{Outside: storage.Inspect(path, name)}
+func CheckDirectory(path, name string, codec *wal.Codec, clustered, joins bool) error {
+	d := &directory{Outside: storage.Inspect(path, name, codec)}
 	defer d.Close()
 	id, err := d.ReadIdentity()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -190,8 +193,8 @@ func (d *directory) awaitsFiles(log *pb.LogCommand, partition int) bool {
 	return d.Identity().MemberID != 0 && version >= d.made && (version > 0 || err != nil)
 }
 
-func openDirectory(path string) (*directory, error) {
-	d := &directory{Outside: storage.Inspect(path, "")}
+func openDirectory(path string, codec *wal.Codec) (*directory, error) {
+	d := &directory{Outside: storage.Inspect(path, "", codec)}
 	_, err := d.ReadIdentity()
 	if errors.Is(err, fs.ErrNotExist) {
 		if len(d.logsOnDisk()) > 0 {
@@ -257,7 +260,11 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 		return report, onDisk
 	}
 	m, err := d.loadMeta()
-	if err != nil {
+	if errors.Is(err, wal.ErrKey) {
+		d.noteMissingKey(&report, err)
+		d.checkSnapshots(&report)
+		return report, onDisk
+	} else if err != nil {
 		report.add(findingOf(err, nil))
 		return report, onDisk
 	}
@@ -310,7 +317,7 @@ func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 }
 
 func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
-	c := &partitionCheck{Location: d.Locate(log, partition), directory: d, store: d.Dir, logID: log.LogId}
+	c := &partitionCheck{Location: d.Locate(log, partition), directory: d, store: d.Dir, logID: log.LogId, progress: func(int) {}}
 	c.report = Report{Log: log.Log, Partition: partition, Dir: c.WALDir}
 	m, _ := d.Manifest(c.RunsDir())
 	c.size = m.Bytes()
@@ -321,73 +328,6 @@ func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck 
 		}
 	}
 	return c
-}
-
-// Uncommitted is the end of a member's log that its files do not show as committed. The cluster may
-// have committed these entries, or may replace them. A member stores its commit index with its next
-// write, and when it stops.
-type Uncommitted struct {
-	LSN    wal.LSN `json:"lsn"`    // of the first entry
-	Offset uint64  `json:"offset"` // of the first record, if there is one
-}
-
-// storedGroup is what a member keeps beside the entries of a raft group.
-type storedGroup struct {
-	etcdraft.Meta
-	state    *pb.ReplicaState
-	snapshot *raftpb.Snapshot // nil if there is none
-}
-
-// readGroup decodes the meta of the write-ahead log in dir, and reads its snapshot. It returns nil
-// if the log still has a single server's meta, or is still being created.
-func (d *directory) readGroup(dir string, meta []byte) (*storedGroup, error) {
-	m, err := etcdraft.DecodeMeta(meta)
-	if d.Identity().MemberID == 0 || errors.Is(err, etcdraft.ErrForeign) {
-		return nil, nil
-	} else if err != nil {
-		return nil, fmt.Errorf("%s: %w", dir, err)
-	}
-	g := &storedGroup{Meta: m, state: new(pb.ReplicaState)}
-	if proto.Unmarshal(m.AppState, g.state) != nil {
-		return nil, fmt.Errorf("%w: %s has no state of a replica", wal.ErrCorrupt, dir)
-	}
-	if m.Snapshot != 0 {
-		g.snapshot, err = etcdraft.ReadSnapshot(files.OS(), dir, m.Snapshot)
-	}
-	return g, err
-}
-
-// isOutdated reports whether a running member has replaced the snapshot of g.
-func (g *storedGroup) isOutdated(on wal.FS, dir string) bool {
-	plan, err := recovery.Examine(recovery.Config{FS: on, Dir: dir, Live: true})
-	if g == nil || err != nil {
-		return false
-	}
-	now, err := etcdraft.DecodeMeta(plan.Meta)
-	return err == nil && now.Snapshot > g.Snapshot
-}
-
-// checkBounds returns an error unless the write-ahead log in dir has all entries of g.
-func (g *storedGroup) checkBounds(dir string, first, last wal.LSN) error {
-	if uint64(first) > max(g.Compacted+1, g.Snapshot) || uint64(last) < g.Last {
-		return fmt.Errorf("%w: %s has the entries %d to %d, want %d to %d", wal.ErrCorrupt, dir, first, last, g.Compacted+1, g.Last)
-	}
-	return nil
-}
-
-// forMember gives a report the advice for a member. A member must never cut its log or go back to a
-// copy, since the others rely on its entries and votes.
-func (d *directory) forMember(r Report) Report {
-	if d.Identity().MemberID == 0 {
-		return r
-	}
-	r.Member = d.Identity().Name
-	for i, f := range r.Findings {
-		if f.Verdict == Damaged {
-			r.Findings[i].Advice = d.MemberAdvice(f.Problem)
-		}
-	}
-	return r
 }
 
 const restoreAdvice = "Stop the server, and restore the directory from a copy."
@@ -406,6 +346,8 @@ func findingOf(err error, offsets *Span) Finding {
 	switch r := cmp.Or(reason.Of(err), storage.ReasonOf(err)); {
 	case r == reason.Corrupt || errors.Is(err, fs.ErrNotExist):
 		f.Verdict, f.Advice = Damaged, restoreAdvice
+	case errors.Is(err, wal.ErrKey):
+		f.Advice = "Add the key with that id to the key file, and verify again."
 	case r == reason.Unsupported:
 		f.Advice = "Use a newer tidemark."
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -91,7 +90,8 @@ type partitionCheck struct {
 	directory *directory
 	store     *storage.Dir
 	logID     uint64
-	size      int64 // bytes in the files
+	size      int64          // bytes in the files
+	progress  func(size int) // is called for each record
 
 	// Set by examineGroup, on a member.
 	group    *storedGroup
@@ -107,6 +107,8 @@ type partitionCheck struct {
 	noRuns   bool            // the manifest is unusable
 	clean    uint64          // the offsets below it are checked
 	inRuns   uint64          // the offsets below it are checked, and compaction has covered them
+
+	missingKey error // once it is set, only the checksums are checked
 }
 
 // run fills in the report. It returns only errors of ctx and of visit.
@@ -115,6 +117,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	if c.saved, err = partition.ReadCheckpoint(c.store, c.Location); err != nil {
 		c.badCheckpoint(err.Error())
 	}
+	defer c.forgetOffsets()
 	c.state, c.report.Start, c.report.Next = partition.EmptyState(), c.saved.Start, c.saved.Start
 	manifest, _ := c.store.Manifest(c.RunsDir()) // checkManifest reads it again
 	plan, owner := c.examineGroup()
@@ -122,6 +125,9 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		return ctx.Err()
 	}
 	refusal := plan.Refusal()
+	if c.missingKey != nil {
+		owner = c.presumedOwner(manifest)
+	}
 	if c.first = plan.Report.First; refusal == nil && strings.TrimSuffix(owner, storage.WithRuns) != c.Owner {
 		c.report.add(Finding{
 			Verdict: Damaged, Problem: fmt.Sprintf("%s belongs to %.100q, want %q", c.WALDir, owner, c.Owner),
@@ -138,7 +144,8 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			span.Before = &c.saved.Next
 		}
 	}
-	if refusal == nil && c.group == nil && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
+	single := c.group == nil && (c.missingKey == nil || c.directory.Identity().MemberID == 0)
+	if refusal == nil && single && plan.Report.First > plan.Report.Last && plan.Report.Last > 0 {
 		c.report.add(findingOf(c.NoEntries(), nil))
 	}
 	switch {
@@ -151,7 +158,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			Advice:  fmt.Sprintf("If you have restored an older copy on purpose, remove %q.\nNew records then reuse these offsets. Otherwise stop the server, and restore a newer copy.", c.CheckpointFile()),
 		})
 	}
-	if c.report.Verdict == Damaged && c.group == nil && c.lastLost <= c.saved.LSN {
+	if c.report.Verdict == Damaged && c.group == nil && c.missingKey == nil && c.lastLost <= c.saved.LSN {
 		// The checkpoint is after the damage, so a start does not replay it.
 		if plan, err := recovery.Examine(recovery.Config{FS: c.directory.FS(), Dir: c.WALDir, Live: true}); err == nil && plan.Refusal() == nil {
 			c.report.excuseTrimmed()
@@ -190,7 +197,11 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 			}
 			c.report.add(f)
 		case piece.Kind == recovery.PieceRecord:
-			if e, ok := c.check(wal.Record{LSN: piece.LSN, Data: piece.Data}); ok && e.Base >= c.inRuns {
+			if record, err := c.decrypt(piece); c.missingKey != nil {
+				c.state.LSN = piece.LSN
+			} else if err != nil {
+				c.report.add(findingOf(err, c.lose()))
+			} else if e, ok := c.check(record); ok && e.Base >= c.inRuns {
 				c.clean = max(c.clean, e.Next())
 				if err := visit(piece.LSN, e); err != nil {
 					return err
@@ -279,110 +290,6 @@ func (c *partitionCheck) checkManifest(before compact.Manifest, plan *recovery.P
 	}
 }
 
-// walkRuns checks the runs from offset clean on. If a server replaces one meanwhile, it goes on in the new ones.
-func (c *partitionCheck) walkRuns(ctx context.Context, visit func(wal.LSN, entry.Entry) error) error {
-	for !c.noRuns {
-		m, err := c.manifest()
-		if c.noRuns = err != nil && !errors.Is(err, fs.ErrNotExist); c.noRuns {
-			c.report.add(findingOf(err, nil))
-		}
-		if err != nil {
-			break
-		}
-		c.report.Start, c.begun = max(c.report.Start, m.Start), c.begun || len(m.Runs) > 0
-		i := slices.IndexFunc(m.Runs, func(r compact.Run) bool { return r.End > c.clean })
-		if i < 0 {
-			break
-		}
-		run := &runCheck{partitionCheck: c, run: m.Runs[i], found: Report{Dir: filepath.Join(c.RunsDir(), m.Runs[i].Name)}}
-		if err := run.walk(ctx, visit); err != nil {
-			return err
-		}
-		if len(run.found.Findings) == 0 || run.isCurrent() {
-			for _, f := range run.found.Findings {
-				c.report.add(f)
-			}
-			c.clean = run.run.End
-		}
-		c.report.Next, c.inRuns = max(c.report.Next, c.clean), c.clean
-	}
-	return nil
-}
-
-// runCheck is one pass over a run. Its findings count only if the run has not been replaced.
-type runCheck struct {
-	*partitionCheck
-	run   compact.Run
-	found Report
-}
-
-func (c *runCheck) isCurrent() bool {
-	m, err := c.manifest()
-	return err != nil || slices.Contains(m.Runs, c.run)
-}
-
-func (c *runCheck) walk(ctx context.Context, visit func(wal.LSN, entry.Entry) error) error {
-	dir := c.found.Dir
-	plan := c.found.examine(c.directory.FS())
-	if plan == nil {
-		return ctx.Err()
-	} else if plan.Refusal() == nil {
-		if err := c.run.Check(dir, plan.Meta, plan.Report.First, plan.Report.Last); err != nil {
-			c.found.add(findingOf(err, nil))
-			return ctx.Err()
-		}
-	}
-	next, lost := c.run.First, new(uint64) // lost is the end of the last damage, which the next entry sets
-	for piece, err := range recovery.Rescue(recovery.Config{Dir: dir, Live: true}) {
-		var e entry.Entry
-		if err == nil && piece.Kind == recovery.PieceRecord {
-			e, err = c.decode(piece)
-		} else if err == nil && piece.Kind == recovery.PieceGap {
-			err = piece.Why
-		}
-		switch {
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case err != nil:
-			lost = new(c.run.End)
-			f := findingOf(err, &Span{next, lost})
-			if piece.Kind == recovery.PieceGap && f.Verdict == Damaged {
-				f.Advice = repairAdvice(dir)
-			}
-			if c.found.add(f); !c.isCurrent() {
-				return nil
-			}
-		case piece.Kind == recovery.PieceRecord:
-			*lost, lost, next = e.Base, new(uint64), e.Next()
-			if e.Base >= c.clean {
-				if err := visit(0, e); err != nil {
-					return err
-				}
-				c.clean = next
-			}
-		}
-	}
-	if refusal := plan.Refusal(); refusal != nil && c.found.Verdict != Damaged {
-		c.found.add(Finding{Verdict: Damaged, Problem: refusal.Error(), Advice: repairAdvice(dir)})
-	}
-	return ctx.Err()
-}
-
-func (c *runCheck) decode(piece recovery.Piece) (e entry.Entry, err error) {
-	r, err := c.run.Decode(wal.Record{LSN: piece.LSN, Data: piece.Data})
-	if err == nil {
-		e, err = partition.Stretched(r)
-	}
-	if err == nil {
-		for _, err = range entry.Records(e) { // an error is the last step
-		}
-	}
-	if err != nil {
-		return e, fmt.Errorf("LSN %d in %s: %w", piece.LSN, c.found.Dir, err)
-	}
-	return e, nil
-}
-
 // examineGroup is Report.examine for a partition. On a member it also sets c.group and c.snapshot.
 // It returns the owner that the meta names.
 func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
@@ -390,8 +297,15 @@ func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
 	if plan = c.report.examine(c.directory.FS()); plan == nil {
 		return nil, ""
 	}
-	g, err := c.directory.readGroup(c.WALDir, plan.Meta)
-	if err != nil && g.isOutdated(c.directory.FS(), c.WALDir) {
+	meta, err := c.directory.metaOf(plan)
+	var g *storedGroup
+	if err == nil {
+		g, err = c.directory.readGroup(c.WALDir, meta)
+	}
+	if c.lacksKey(err) || c.lacksKey(c.directory.checkKeys(c.WALDir)) {
+		c.directory.checkSnapshots(&c.report)
+		return plan, ""
+	} else if err != nil && g.isOutdated(c.directory, c.WALDir) {
 		c.report = before
 		return c.examineGroup()
 	}
@@ -405,7 +319,7 @@ func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
 		c.report.add(findingOf(err, nil))
 	}
 	if c.group = g; g == nil {
-		return plan, c.store.OwnerOf(c.Location, plan.Meta, plan.Report.Last)
+		return plan, c.store.OwnerOf(c.Location, meta, plan.Report.Last)
 	}
 	if g.state.Diverged {
 		c.report.add(Finding{

@@ -8,8 +8,6 @@ import (
 	"iter"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -163,6 +161,7 @@ func (p *Replica) isOpen() bool {
 //
 // The id keeps two logs apart on a file system that ignores letter case. The checksum is that of the
 // entries. So a file never replaces one with other records, and a crash leaves no second copy.
+// With a codec, the checksum covers only their headers and sizes, since it could betray a short value.
 
 const divergedSuffix = ".diverged"
 
@@ -182,13 +181,16 @@ func each(entries []entry.Entry) iter.Seq2[entry.Entry, error] {
 }
 
 // summarize returns the first offset, the end and the checksum of entries.
-func summarize(entries iter.Seq2[entry.Entry, error]) (first, end uint64, checksum uint32, err error) {
+func (h *Host) summarize(entries iter.Seq2[entry.Entry, error]) (first, end uint64, checksum uint32, err error) {
 	var data []byte
 	for e, err := range entries {
 		if err != nil {
 			return 0, 0, 0, err
 		} else if data == nil {
 			first = e.Base
+		}
+		if h.Dir.Codec != nil {
+			e.Payload = make([]byte, len(e.Payload))
 		}
 		data = e.Append(data[:0])
 		end, checksum = e.Next(), crc32.Update(checksum, crc32.MakeTable(crc32.Castagnoli), data)
@@ -198,7 +200,7 @@ func summarize(entries iter.Seq2[entry.Entry, error]) (first, end uint64, checks
 
 // saveRecords returns once a file has the records, durably. If there are none, it makes no file.
 func (p *Replica) saveRecords(entries iter.Seq2[entry.Entry, error]) error {
-	first, end, checksum, err := summarize(entries)
+	first, end, checksum, err := p.host.summarize(entries)
 	if err != nil || first == end {
 		return err
 	}
@@ -209,7 +211,7 @@ func (p *Replica) saveRecords(entries iter.Seq2[entry.Entry, error]) error {
 			}
 			for r, err := range entry.Records(e) {
 				if err == nil {
-					err = writeLine(w, r)
+					err = p.host.Dir.WriteLine(w, plain.Marshal(r))
 				}
 				if err != nil {
 					return err
@@ -225,12 +227,12 @@ func (p *Replica) saveRecords(entries iter.Seq2[entry.Entry, error]) error {
 }
 
 func (h *Host) saveCommands(entries []entry.Entry) error {
-	_, _, checksum, _ := summarize(each(entries))
+	_, _, checksum, _ := h.summarize(each(entries))
 	path, err := h.Dir.WriteFile(fmt.Sprintf("meta.%08x%s", checksum, divergedSuffix), func(w io.Writer) error {
 		for _, e := range entries {
 			if c, err := catalog.Decode(e); err != nil {
 				return err
-			} else if err := writeLine(w, c); err != nil {
+			} else if err := h.Dir.WriteLine(w, plain.Marshal(c)); err != nil {
 				return err
 			}
 		}
@@ -239,10 +241,5 @@ func (h *Host) saveCommands(entries []entry.Entry) error {
 	if err == nil {
 		h.Dir.Logger.Warn("saved the changes of logs and groups that the leader lacks", "file", path)
 	}
-	return err
-}
-
-func writeLine(w io.Writer, m proto.Message) error {
-	_, err := w.Write(append(plain.Marshal(m), '\n'))
 	return err
 }

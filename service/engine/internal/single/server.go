@@ -48,7 +48,10 @@ func Open(set *logset.Set) (_ *Server, err error) {
 		s.MetaLog.Close()
 		return nil, err
 	}
-	s.logs.Open(view.Logs, nil, s.openOrBreak)
+	if _, _, err := s.logs.Open(view.Logs, nil, s.openOrBreak); err != nil {
+		s.Close() // err is the cause
+		return nil, err
+	}
 	s.logs.Reconcile(view, nil, nil)
 	return s, nil
 }
@@ -75,10 +78,12 @@ func (s *Server) sweep(view catalog.View) error {
 	return err
 }
 
-// openOrBreak never fails: the other partitions are served.
+// openOrBreak fails only for a missing key. With the wrong keys, no partition should take records.
 func (s *Server) openOrBreak(c *pb.LogCommand, n int) (partition.Managed, error) {
 	p := s.newLocal(c, n)
-	if err := p.open(s.dir); err != nil {
+	if err := p.open(s.dir); errors.Is(err, wal.ErrKey) {
+		return nil, err
+	} else if err != nil {
 		s.dir.Logger.Error("a partition cannot be opened; the others are served", "error", err)
 		return partition.Broken{Cause: err, Lead: p.leader}, nil
 	}

@@ -27,6 +27,7 @@ type Options struct {
 	Path, Name      string // Name is that of the server, and may be empty
 	Memory, Reserve int64
 	ReservePercent  float64
+	Codec           *wal.Codec
 	Logger          *slog.Logger
 	Disk            *Disk
 	Stepped         bool
@@ -104,10 +105,16 @@ func (d *Dir) WriteFile(name string, write func(io.Writer) error) (string, error
 	return path, files.Replace(d.disk.Files, path, 0o640, write)
 }
 
+// OpenRuns opens the runs of a partition.
+func (d *Dir) OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+	options.Codec = d.Codec
+	return d.openRuns(dir, tail, f, options)
+}
+
 // store is a disk, or memory.
 type store interface {
 	openLog(dir string, options *wal.Options) (*wal.Log, error)
-	OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error)
+	openRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error)
 	Manifest(dir string) (compact.Manifest, error)
 	Read(name string) ([]byte, error)
 	Replace(name string, data []byte) error // durably, and in one step
@@ -141,7 +148,7 @@ func (d *Disk) openLog(dir string, options *wal.Options) (*wal.Log, error) {
 	return wal.Open(dir, options)
 }
 
-func (d *Disk) OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+func (d *Disk) openRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
 	options.Files, options.Logs = d.Files, d.Logs
 	return compact.Open(dir, tail, f, &options)
 }
@@ -198,7 +205,7 @@ func (memory) openLog(_ string, options *wal.Options) (*wal.Log, error) {
 	return wal.Open("memory", options)
 }
 
-func (memory) OpenRuns(_ string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+func (memory) openRuns(_ string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
 	return compact.Open("", tail, f, &options)
 }
 

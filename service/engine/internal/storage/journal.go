@@ -50,10 +50,10 @@ type Outside struct {
 }
 
 // Inspect changes no file. The caller closes the result.
-func Inspect(path, name string) Outside {
+func Inspect(path, name string, codec *wal.Codec) Outside {
 	o, disk := journal.NewOutside(nil), osDisk()
 	disk.Logs = o.FS()
-	return Outside{New(Options{Path: path, Name: name, Disk: disk}), o}
+	return Outside{New(Options{Path: path, Name: name, Codec: codec, Disk: disk}), o}
 }
 
 func (o Outside) Close() error { return o.Outside.Close() }

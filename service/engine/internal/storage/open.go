@@ -31,14 +31,14 @@ const (
 
 func (d *Dir) metaOptions() wal.Options {
 	// With a segment ready, DeleteLog finds room when the disk fills up later.
-	return wal.Options{FS: d.logFS(), SegmentSize: metaSegment, MaxRecordSize: MaxMetaRecord, KeepReady: true, Logger: d.Logger, Name: MetaName}
+	return wal.Options{FS: d.logFS(), Codec: d.Codec, SegmentSize: metaSegment, MaxRecordSize: MaxMetaRecord, KeepReady: true, Logger: d.Logger, Name: MetaName}
 }
 
 func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	g, _ := d.Space.Gauge()
 	return wal.Options{
 		FS: d.logFS(), SegmentSize: int64(config.GetSegmentBytes()), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
-		Headroom: g.Reserve, Logger: d.Logger, Name: at.Name,
+		Headroom: g.Reserve, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
 	}
 }
 
@@ -82,10 +82,10 @@ func (d *Dir) OpenPartition(at Location, config *pb.LogConfig, expect wal.LSN) (
 
 // ReadLog opens a write-ahead log for reading. It takes no lock.
 func (d *Dir) ReadLog(dir string) (*wal.Log, error) {
-	return d.openLog(dir, &wal.Options{FS: d.disk.Logs, ReadOnly: true})
+	return d.openLog(dir, &wal.Options{FS: d.disk.Logs, Codec: d.Codec, ReadOnly: true})
 }
 
-// HasRecords reports whether a partition of a log has an entry.
+// HasRecords reports whether a partition of a log has an entry, or may have an encrypted one.
 func (d *Dir) HasRecords(id uint64) bool {
 	partitions, _ := d.List(d.LogDir(id)) // CreatePartition looks again, and reports errors
 	for _, name := range partitions {
@@ -94,6 +94,8 @@ func (d *Dir) HasRecords(id uint64) bool {
 			if log.Close(); last > 0 {
 				return true
 			}
+		} else if errors.Is(err, wal.ErrKey) {
+			return true
 		}
 	}
 	return false

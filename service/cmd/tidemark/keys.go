@@ -1,0 +1,99 @@
+package main
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// keysFlag is the flag of the commands that read encrypted files.
+type keysFlag struct {
+	Keys string `env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"The key file of \"serve --keys\"."`
+}
+
+// loadKeys returns the codec for a key file, or nil if path is empty. The codec reads plain data too,
+// so that an existing server can begin to encrypt.
+func loadKeys(path string) (*wal.Codec, error) {
+	if path == "" {
+		return nil, nil
+	}
+	codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(path), AcceptPlain: true})
+	if err != nil {
+		return nil, advise(fmt.Errorf("--keys: %w", err), "For a new server, make the file with \"tidemark keys add FILE\". Encrypted data needs its own file.")
+	}
+	return codec, nil
+}
+
+// explainKeys adds the remedy to the error for a missing key.
+func explainKeys(err error) error {
+	if errors.Is(err, wal.ErrKey) {
+		return advise(err, "Pass --keys with a file that has all keys of this data, also the older ones.")
+	}
+	return err
+}
+
+type addKeyCommand struct {
+	File string `arg:"" predictor:"file" help:"The file of \"serve --keys\". It is created if there is none."`
+}
+
+func (*addKeyCommand) Help() string {
+	return "The last key of the file encrypts, and the earlier ones still read their data. A running server takes the new key after SIGHUP.\n\n" +
+		"Keep a copy of the file, apart from the data and the backups. Without it, nobody can read them."
+}
+
+func (c *addKeyCommand) Run(t *tool) error {
+	var key wal.Key
+	rand.Read(key[:])
+	if info, err := os.Stat(c.File); err == nil && info.Size() > 0 {
+		if _, err := wal.KeyFile(c.File)(); err != nil { // it may be another file
+			return err
+		}
+	}
+	if err := appendLine(c.File, fmt.Sprintf("%x # id %v, made %s", key[:], key.ID(), time.Now().UTC().Format(time.DateOnly)), 0o600); err != nil {
+		return err
+	}
+	keys, err := wal.KeyFile(c.File)() // it syncs the directory
+	if err != nil {
+		return err
+	}
+	added := struct {
+		ID   string `json:"id"`
+		Keys int    `json:"keys"`
+	}{key.ID().String(), len(keys)}
+	next := fmt.Sprintf("start the server with --keys %s", quote(c.File))
+	if len(keys) > 1 {
+		next = "send SIGHUP to the server, or restart it"
+	}
+	return t.put(added, "Added key %s to %s, which now has %s.\nCopy the file to a safe place: without it, nobody can read the data or its backups.\nThen %s.",
+		added.ID, c.File, count(uint64(len(keys)), "key"), next)
+}
+
+// appendLine adds a line to a text file, in the encoding of that file. It creates a missing one. If
+// the write fails, the file keeps its content.
+func appendLine(path, line string, perm fs.FileMode) error {
+	old, err := os.ReadFile(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	more, err := human.NextLine(old, line)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, perm)
+	if err != nil {
+		return err
+	}
+	if n, err := file.Write(more); err != nil {
+		if file.Close(); n > 0 { // a part of a line would spoil the file
+			err = errors.Join(err, os.Truncate(path, int64(len(old))))
+		}
+		return err
+	}
+	return errors.Join(file.Sync(), file.Close())
+}
