@@ -19,11 +19,12 @@ const (
 	Monitor Action = "monitor" // see the metrics and the status of the server; has no log
 	Group   Action = "group"   // join, describe or delete a consumer group, and use its offsets
 	Cluster Action = "cluster" // manage the members of the cluster; has no log
+	Backup  Action = "backup"  // copy all logs and groups; has no log. No wildcard allows it
 )
 
-var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster}
+var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster, Backup}
 
-func (a Action) serverWide() bool { return a == Monitor || a == Cluster }
+func (a Action) serverWide() bool { return a == Monitor || a == Cluster || a == Backup }
 func (a Action) hasLog() bool     { return !a.serverWide() && a != Group }
 
 func (a Action) object() string {
@@ -35,7 +36,7 @@ func (a Action) object() string {
 
 // Allow returns nil if p may do a on the log with that name, and otherwise an error with
 // [reason.Denied]. For the action Group, name is the name of a group. The name must be empty for
-// Monitor and Cluster, and only for them. An ACL denies anything else.
+// Monitor, Cluster and Backup, and only for them. An ACL denies anything else.
 func (g *Guard) Allow(p Principal, a Action, name string) error {
 	switch {
 	case p != "" && g.acl.Load().allows(p, a, name):

@@ -200,9 +200,10 @@ func quoteAll[S ~string](list []S) string {
 // such a typing error would leave a door open.
 type draft struct {
 	rule
-	effect     string
-	serverWide Action // an action without a log that the rule names in full, if any
-	namesGroup bool   // the rule names the action group in full
+	effect      string
+	serverWide  Action // an action without a log that the rule names in full, if any
+	namesGroup  bool   // the rule names the action group in full
+	namesBackup bool   // the action "backup" is there by its name
 }
 
 func (d *draft) addPrincipal(s string) error {
@@ -237,7 +238,7 @@ func (d *draft) addAction(s string) error {
 		return fmt.Errorf(`want one of %s or "*"`, quoteAll(actions))
 	}
 	if a := Action(s); a.serverWide() {
-		d.serverWide = a
+		d.serverWide, d.namesBackup = a, d.namesBackup || a == Backup
 	} else if a == Group {
 		d.namesGroup = true
 	}
@@ -298,6 +299,9 @@ func (d *draft) finish() error {
 	}
 	if d.logs == nil {
 		d.logs = patterns{newPattern("*")}
+	}
+	if d.effect == "allow" && !d.namesBackup { // a backup would pass the rules that deny a log
+		d.actions = slices.DeleteFunc(d.actions, func(a Action) bool { return a == Backup })
 	}
 	return nil
 }

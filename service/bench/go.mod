@@ -6,6 +6,7 @@ replace (
 	github.com/tidemark/tidemark => ../..
 	github.com/tidemark/tidemark/adapter/etcdraft => ../../adapter/etcdraft
 	github.com/tidemark/tidemark/adapter/prometheus => ../../adapter/prometheus
+	github.com/tidemark/tidemark/adapter/s3 => ../../adapter/s3
 	github.com/tidemark/tidemark/service => ..
 )
 

@@ -26,6 +26,7 @@ type server struct {
 	commitlogv1connect.LogServiceClient
 	commitlogv1connect.AdminServiceClient
 	commitlogv1connect.ProducerServiceClient
+	commitlogv1connect.BackupServiceClient
 
 	client  *Client
 	url     string
@@ -56,6 +57,7 @@ func newServer(c *Client, url, member string) *server {
 	s.LogServiceClient = commitlogv1connect.NewLogServiceClient(rpc)
 	s.AdminServiceClient = commitlogv1connect.NewAdminServiceClient(rpc)
 	s.ProducerServiceClient = commitlogv1connect.NewProducerServiceClient(rpc)
+	s.BackupServiceClient = commitlogv1connect.NewBackupServiceClient(rpc)
 	return s
 }
 

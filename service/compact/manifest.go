@@ -41,6 +41,10 @@ type Manifest struct {
 	// Seen is the LSN of the last record of the tail that may have replaced an older one.
 	Seen wal.LSN `json:"seen"`
 
+	// Purged is the position after the last tombstone that has expired. It is nil if that is unknown,
+	// as after Log.Stage. Use [Manifest.PurgedBelow].
+	Purged *uint64 `json:"purged,omitempty"`
+
 	// Runs are in the order of their positions. Each begins at the End of the one before it.
 	Runs []Run `json:"runs"`
 
@@ -68,6 +72,15 @@ func (m Manifest) Bytes() (size int64) {
 		size += r.Bytes
 	}
 	return size
+}
+
+// PurgedBelow returns a position from which on no tombstone has expired. A reader that goes on at a
+// lower one may miss the deletion of an item that it has seen.
+func (m Manifest) PurgedBelow() uint64 {
+	if m.Purged == nil {
+		return m.End
+	}
+	return *m.Purged
 }
 
 // ReadManifest reads the manifest in dir, and changes nothing. It is for tools that inspect a log,

@@ -140,6 +140,7 @@ type round struct {
 	keys   *keyTable
 	before wal.LSN // keys covers the records of the tail below it
 	end    uint64  // the End of the manifest after the round
+	purged uint64  // the position after the last tombstone that has expired
 	out    *output // nil between two runs
 	kept   []uint64
 }
@@ -285,7 +286,11 @@ func (r *round) copy(record Record) error {
 		}
 		items++
 		expires := item.Tombstone && item.Key != nil && item.Position+1 < r.end
-		if item.Position >= start && !(expires && expired) && !r.keys.replaces(item) {
+		switch {
+		case item.Position < start || r.keys.replaces(item):
+		case expires && expired:
+			r.purged = item.Position + 1
+		default:
 			r.kept, tombstones = append(r.kept, item.Position), tombstones || expires
 		}
 	}
@@ -335,6 +340,7 @@ func (r *round) finish(end uint64, keep wal.LSN) error {
 	}
 	err := r.commit(added, func(m *Manifest) {
 		m.Start, m.Tail, m.Seen = max(m.Start, r.Start), max(m.Tail, keep), max(m.Seen, r.before-1)
+		m.Purged = new(max(m.PurgedBelow(), r.purged))
 	}, func() { r.rest() })
 	if err == nil {
 		r.reclaimed.Add(reclaimed)

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -170,7 +170,7 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 
 // makeRoomForName frees the least recently used names, unless another caller has made room.
 func (e *Engine) makeRoomForName() error {
-	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), partition.ProducerLife)
+	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), dedup.Life)
 	if len(names) == 0 {
 		return err
 	}

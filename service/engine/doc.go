@@ -15,11 +15,15 @@
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
 //	ballast                           space that a member frees when its disk is full
 //	damaged                           a member has met damage, and must not start again
+//	restoring                         a restore has not ended, so Open refuses the directory
 //	*.diverged                        records that the leader lacks, as lines of JSON
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
 // Until the first append on a single server, the name of an empty file there has the owner instead.
+//
+// [Options.Codec] encrypts all of these except server.json, the checkpoints, the manifests of the runs
+// and the file "damaged". Those have ids, offsets and times, and no record.
 //
 // # What a crash can leave
 //

@@ -35,6 +35,7 @@ type metrics struct {
 	connections      prometheus.Gauge
 	kafkaRequests    *prometheus.CounterVec
 	kafkaConnections prometheus.Gauge
+	backedUp         prometheus.Gauge
 }
 
 func newMetrics(s *Server) *metrics {
@@ -59,6 +60,9 @@ func newMetrics(s *Server) *metrics {
 		connections:      with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_connections", Help: "Open connections of gRPC and HTTP."}),
 		kafkaRequests:    with.NewCounterVec(prometheus.CounterOpts{Name: "tidemark_kafka_requests_total", Help: "Requests of Kafka clients."}, []string{"api"}),
 		kafkaConnections: with.NewGauge(prometheus.GaugeOpts{Name: "tidemark_kafka_connections", Help: "Open connections of Kafka clients."}),
+		backedUp: with.NewGauge(prometheus.GaugeOpts{
+			Name: "tidemark_backup_timestamp_seconds", Help: "When the last whole backup began that has ended on this server; 0: none since the start.",
+		}),
 	}
 	for number, name := range pb.ErrorInfo_Reason_name { // so that rate() sees the first error
 		if reason.Reason(number) != reason.None {

@@ -50,6 +50,9 @@ type commands struct {
 	Transfer transferCommand `cmd:"" group:"Operate a cluster" help:"Move all leaders to one member."`
 	Promote  promoteCommand  `cmd:"" group:"Operate a cluster" help:"Choose the leader of a cluster with --elect manual."`
 
+	Backup  backupCommand  `cmd:"" group:"Back up" help:"Copy a running server or cluster to a directory or to S3."`
+	Restore restoreCommand `cmd:"" group:"Back up" help:"Make the data directory of a new server from a backup."`
+
 	Verify verifyCommand `cmd:"" group:"Look at a data directory" help:"Check all files; say what is damaged and what to do."`
 	Dump   dumpCommand   `cmd:"" group:"Look at a data directory" help:"Print the records that the files have, also after damage."`
 
@@ -77,7 +80,7 @@ var exitCodes = []struct {
 	{exitDone, "done; also if a signal stopped serve, or the output's pipe was closed"},
 	{exitError, "bad usage, a refused request, or any other error"},
 	{exitDamaged, "stored data is damaged or missing"},
-	{exitDoubtful, "from verify and dump: an interrupted write, or damage that costs no record"},
+	{exitDoubtful, "from verify and dump: an interrupted write, or damage that costs no record; from restore: a partition ends early"},
 	{exitConflict, "another writer came first, or the cluster's state forbids the change"},
 	{exitUnknown, "the change may or may not have happened"},
 	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},

@@ -122,6 +122,11 @@ func (s *Set) Get(name string) (*Log, error) {
 	return nil, catalog.NoSuchLog(name)
 }
 
+// IDOf returns the Log.ID of a log in the catalog.
+func (s *Set) IDOf(c *pb.LogCommand) string {
+	return fmt.Sprintf("%.8s-%d", cmp.Or(s.Dir.Identity().ClusterID, s.Dir.Identity().ServerID), c.LogId)
+}
+
 // All returns the logs, sorted by name.
 func (s *Set) All() []*Log {
 	return slices.SortedFunc(maps.Values(s.byName()), func(a, b *Log) int { return cmp.Compare(a.Name, b.Name) })
@@ -322,7 +327,7 @@ func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, unopened er
 
 func (r *Reconciler[P]) newLog(c *pb.LogCommand, unopened error) *Log {
 	dir := r.set.Dir
-	log := &Log{Name: c.Log, ID: fmt.Sprintf("%.8s-%d", cmp.Or(dir.Identity().ClusterID, dir.Identity().ServerID), c.LogId), Config: c.Config}
+	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config}
 	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
 	for _, p := range r.Of(c.LogId) {
 		if p, err := p.Opened(); err == nil {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -64,8 +65,8 @@ func (f *Proposal) Err() error { return f.err }
 type proposals struct {
 	list  []*Proposal // in order
 	bytes int
-	ahead producers // those that have proposals, as they will be after these
-	lost  uint64    // the number of those that have failed
+	ahead dedup.Table // those that have proposals, as they will be after these
+	lost  uint64      // the number of those that have failed
 }
 
 // head returns the position after the proposals, which follow s.
@@ -77,7 +78,7 @@ func (q *proposals) head(s *State) Position {
 }
 
 // producer returns a producer as it will be after the proposals, which follow s.
-func (q *proposals) producer(s *State, id uint64) producer {
+func (q *proposals) producer(s *State, id uint64) dedup.Producer {
 	if ahead, ok := q.ahead[id]; ok {
 		return ahead
 	}
@@ -86,7 +87,7 @@ func (q *proposals) producer(s *State, id uint64) producer {
 
 func (q *proposals) add(s *State, f *Proposal) {
 	if id := f.header.Producer.ID; id != 0 {
-		q.ahead[id] = q.producer(s, id).with(f.header)
+		q.ahead[id] = q.producer(s, id).With(f.header)
 	}
 	q.list, q.bytes = append(q.list, f), q.bytes+f.size
 }
@@ -163,13 +164,13 @@ func (p *Log) admit(e entry.Entry, expect *uint64, at Position) (*ticket, error)
 func (p *Log) recognize(h entry.Header) (*ticket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	original, err := p.mu.proposals.producer(&p.mu.committed, h.Producer.ID).check(p.Name, h.Producer, h.Count)
+	original, err := p.mu.proposals.producer(&p.mu.committed, h.Producer.ID).Check(p.Name, h.Producer, h.Count)
 	if original == nil {
 		return nil, err
 	}
-	t := &ticket{committer: p.committer, result: Result{Base: original.base, Time: original.time, Duplicate: true}}
+	t := &ticket{committer: p.committer, result: Result{Base: original.Base, Time: original.Time, Duplicate: true}}
 	for _, f := range p.mu.proposals.list {
-		if f.header.Base == original.base && f.header.Count > 0 {
+		if f.header.Base == original.Base && f.header.Count > 0 {
 			t.proposal = f
 		}
 	}
@@ -294,7 +295,7 @@ func (p *Log) Abort(cause func(*Proposal) error) int {
 // commit shows the next entry to readers. The caller holds mu.
 func (p *Log) commit(h entry.Header, start uint64, size int) {
 	p.mu.committed.apply(h, start)
-	if id := h.Producer.ID; id != 0 && p.mu.proposals.ahead[id].batches[0].base == h.Base {
+	if id := h.Producer.ID; id != 0 && p.mu.proposals.ahead[id].Last().Base == h.Base {
 		delete(p.mu.proposals.ahead, id)
 	}
 	p.mu.unsaved += replayCost(size)

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -65,7 +66,7 @@ func New(env Env, at storage.Location, config *pb.LogConfig, c Committer) *Log {
 	p := &Log{env: env, committer: c}
 	p.init(env.Dir, at, c)
 	p.config.Store(config)
-	p.mu.committed, p.mu.proposals.ahead, p.mu.epoch = EmptyState(), producers{}, LocalTerm
+	p.mu.committed, p.mu.proposals.ahead, p.mu.epoch = EmptyState(), dedup.Table{}, LocalTerm
 	return p
 }
 
@@ -81,6 +82,15 @@ func (p *Log) Committed() State {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return State{Position: p.mu.committed.Position, Start: p.mu.committed.Start}
+}
+
+// CommittedState returns the committed state, with the producers.
+func (p *Log) CommittedState() *pb.Checkpoint {
+	p.mu.Lock()
+	s := p.mu.committed
+	s.producers = maps.Clone(s.producers)
+	p.mu.Unlock()
+	return s.message()
 }
 
 // Reset replaces the committed state. The start offset never falls.
@@ -191,7 +201,7 @@ func (p *Log) NoteAppends(last map[uint64]int64) {
 	defer p.mu.Unlock()
 	for id, producer := range p.mu.committed.producers {
 		if at, wanted := last[id]; wanted {
-			last[id] = max(at, producer.batches[0].time)
+			last[id] = max(at, producer.Last().Time)
 		}
 	}
 }

@@ -1,23 +1,18 @@
 package partition
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"maps"
 	"math"
-	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -42,7 +37,7 @@ func (at Position) Header() entry.Header {
 type State struct {
 	Position
 	Start     uint64
-	producers producers
+	producers dedup.Table
 
 	// The producers include the entries up to this LSN and term. After a snapshot, this LSN is
 	// above that of the position. A snapshot carries the latest producers, because trimmed entries cannot be replayed.
@@ -53,17 +48,17 @@ type State struct {
 // apply adds the next entry. start is its [entry.Entry.Start].
 func (s *State) apply(h entry.Header, start uint64) {
 	if s.LSN < s.Covered && h.Term > s.coveredTerm { // a takeover has lost the other entries
-		s.producers.forgetFrom(s.Next)
+		s.producers.ForgetFrom(s.Next)
 		s.Covered = s.LSN
 	}
 	if s.LSN >= s.Covered {
-		s.producers.apply(h, s.time)
+		s.producers.Apply(h, s.time)
 		s.Covered, s.coveredTerm = s.LSN+1, h.Term
 	}
 	s.Position, s.Start = After(s.LSN+1, h), max(s.Start, start)
 }
 
-func EmptyState() State { return State{Position: origin, producers: producers{}} }
+func EmptyState() State { return State{Position: origin, producers: dedup.Table{}} }
 
 // Follow checks that a record of the log is the entry after s, and applies it. The empty state
 // accepts any entry, as the first of a trimmed log.
@@ -113,8 +108,10 @@ const checkpointHeader = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func encodeCheckpoint(s State, owner string) []byte {
-	c := s.message()
+func encodeCheckpoint(s State, owner string) []byte { return CheckpointFile(s.message(), owner) }
+
+// CheckpointFile sets the owner of c, and returns the content of its file.
+func CheckpointFile(c *pb.Checkpoint, owner string) []byte {
 	c.Owner = owner
 	message, _ := proto.Marshal(c) // fails only if owner is not UTF-8
 	return frameCheckpoint(message)
@@ -123,20 +120,10 @@ func encodeCheckpoint(s State, owner string) []byte {
 func (s State) message() *pb.Checkpoint {
 	c := &pb.Checkpoint{
 		Lsn: uint64(s.LSN), Term: s.coveredTerm, NextOffset: s.Next, TimeMs: s.time, MaxTimeMs: s.maxTime,
-		StartOffset: s.Start,
+		StartOffset: s.Start, Producers: s.producers.Encode(),
 	}
 	if s.Covered > s.LSN {
 		c.Covered = uint64(s.Covered)
-	}
-	for _, id := range slices.Sorted(maps.Keys(s.producers)) {
-		p := s.producers[id]
-		saved := &pb.ProducerState{Id: id, Epoch: p.epoch}
-		for _, b := range slices.Backward(p.batches[:]) {
-			if b.count > 0 {
-				saved.Batches = append(saved.Batches, &pb.ProducedBatch{Sequence: b.sequence, Count: b.count, BaseOffset: b.base, TimeMs: b.time})
-			}
-		}
-		c.Producers = append(c.Producers, saved)
 	}
 	return c
 }
@@ -168,96 +155,6 @@ func stateOf(c *pb.Checkpoint) (State, error) {
 	if c.Lsn == 0 || c.StartOffset > c.NextOffset {
 		return State{}, errors.New("its offsets are out of order")
 	}
-	s := State{Position{wal.LSN(c.Lsn), c.NextOffset, c.TimeMs, c.MaxTimeMs}, c.StartOffset, producers{}, wal.LSN(max(c.Lsn, c.Covered)), c.Term}
-	for _, p := range c.Producers {
-		for _, b := range p.Batches {
-			h := entry.Header{Producer: entry.Producer{Epoch: p.Epoch, Sequence: b.Sequence}, Count: b.Count, Base: b.BaseOffset, Time: b.TimeMs}
-			s.producers[p.Id] = s.producers[p.Id].with(h)
-		}
-	}
-	return s, nil
-}
-
-// The scheme is that of Kafka's idempotent producer (KIP-98), and so are the first two numbers.
-const (
-	rememberedBatches = 5
-	ProducerLife      = 7 * 24 * time.Hour // after its last batch
-	maxProducers      = 100_000            // of a partition; beyond it the oldest eighth is forgotten
-)
-
-// produced is a batch that a partition remembers.
-type produced struct {
-	sequence, count uint32
-	base            uint64
-	time            int64
-}
-
-// producer is what a partition remembers of one producer. The zero value is an unknown one.
-type producer struct {
-	epoch   uint32
-	batches [rememberedBatches]produced // newest first; unused ones have the count 0
-}
-
-// with returns the producer after its batch h.
-func (p producer) with(h entry.Header) producer {
-	if h.Producer.Epoch != p.epoch {
-		p = producer{epoch: h.Producer.Epoch}
-	}
-	copy(p.batches[1:], p.batches[:])
-	p.batches[0] = produced{h.Producer.Sequence, h.Count, h.Base, h.Time}
-	return p
-}
-
-// check returns the original if the batch is a repetition, and an error if it is out of turn.
-func (p producer) check(where string, ref entry.Producer, count uint32) (original *produced, err error) {
-	if ref.Epoch < p.epoch {
-		return nil, catalog.Fenced(ref, p.epoch)
-	}
-	if ref.Epoch > p.epoch {
-		p = producer{}
-	}
-	for _, b := range p.batches {
-		if b.sequence == ref.Sequence && b.count == count {
-			return new(b), nil
-		}
-	}
-	if next := (p.batches[0].sequence + p.batches[0].count) & entry.MaxSequence; ref.Sequence != next {
-		return nil, reason.New(reason.SequenceGap, "%s: the producer sent sequence %d, want %d",
-			where, ref.Sequence, next).WithExpected(uint64(next), uint64(ref.Sequence))
-	}
-	return nil, nil
-}
-
-// producers are the producers of a partition, by id. They depend only on the entries, so a replay builds the same ones.
-type producers map[uint64]producer
-
-// apply notes entry h. before is the time of the entry before it.
-func (all producers) apply(h entry.Header, before int64) {
-	if hour := time.Hour.Milliseconds(); h.Time/hour != before/hour {
-		expired := h.Time - ProducerLife.Milliseconds()
-		maps.DeleteFunc(all, func(id uint64, p producer) bool { return p.batches[0].time < expired && id != h.Producer.ID })
-	}
-	if h.Producer.ID == 0 {
-		return
-	}
-	all[h.Producer.ID] = all[h.Producer.ID].with(h)
-	if len(all) > maxProducers {
-		oldest := slices.SortedFunc(maps.Keys(all), func(a, b uint64) int {
-			return cmp.Compare(all[a].batches[0].base, all[b].batches[0].base)
-		})
-		for _, id := range oldest[:maxProducers/8] {
-			delete(all, id)
-		}
-	}
-}
-
-// forgetFrom forgets the batches with that offset or a higher one.
-func (all producers) forgetFrom(offset uint64) {
-	for id, p := range all {
-		// DeleteFunc zeroes the rest of the array.
-		_ = slices.DeleteFunc(p.batches[:], func(b produced) bool { return b.base >= offset })
-		if all[id] = p; p.batches[0].count == 0 {
-			delete(all, id)
-		}
-	}
+	at := Position{wal.LSN(c.Lsn), c.NextOffset, c.TimeMs, c.MaxTimeMs}
+	return State{at, c.StartOffset, dedup.Decode(c.Producers), wal.LSN(max(c.Lsn, c.Covered)), c.Term}, nil
 }

@@ -44,6 +44,8 @@ type Dir struct {
 	disk     *Disk            // has no fields set in memory
 	journal  *journal.Journal // nil in memory, and before OpenJournal
 	identity atomic.Pointer[Identity]
+
+	restoring bool // BeginRestore has marked it
 }
 
 // New changes no file. Call Claim or ReadIdentity next.

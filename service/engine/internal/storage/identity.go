@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -91,6 +92,9 @@ func MissingIdentity(dir string) error {
 func (d *Dir) ReadIdentity() (id Identity, err error) {
 	path := filepath.Join(d.Path, identityFile)
 	data, err := d.Read(path)
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = cmp.Or(d.checkNotRestoring(), err)
+	}
 	if err != nil {
 		return id, err
 	}
@@ -172,8 +176,7 @@ func (d *Dir) CheckUnused() error {
 	}
 	for _, name := range names {
 		switch {
-		case name == metaDir, name == journal.Dir, name == identityFile+files.TempSuffix, name == "lost+found":
-		case strings.HasPrefix(name, "."): // file systems and file managers make these, such as .snapshot
+		case name == metaDir, name == journal.Dir, name == identityFile+files.TempSuffix, name == restoringFile, isOfFileSystem(name):
 		case name == LogsDir:
 			return MissingIdentity(d.Path)
 		default:

@@ -1,0 +1,161 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/wal/archive"
+)
+
+const bucketHelp = "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. " +
+	"Add ?endpoint=URL for another server than Amazon's, or ?credentials=default for profiles and roles."
+
+var likeURL = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+:/`)
+
+// openStore returns the store at a path or a URL. It sends no request, and makes no file.
+func openStore(ctx context.Context, place string) (archive.Store, error) {
+	switch scheme := likeURL.FindString(place); {
+	case place == "":
+		return nil, errors.New("the place of the backup is empty, want a directory or s3://BUCKET/PREFIX")
+	case strings.EqualFold(scheme, "s3:/"):
+		return openBucket(ctx, place)
+	case scheme != "":
+		return nil, fmt.Errorf("got a URL that begins with %s, want a directory or s3://BUCKET/PREFIX", scheme)
+	}
+	return archive.Dir(place), nil
+}
+
+type backupCommand struct {
+	Dest  string `arg:"" predictor:"dir" help:"A directory, or s3://BUCKET/PREFIX."`
+	Every period `placeholder:"DURATION" help:"Go on, and begin a run at this interval, such as 10s."`
+	Keep  period `placeholder:"DURATION" help:"Delete what a restore to this long ago does not need, such as 7d. That takes a full copy at this interval. By default all stays."`
+	Full  bool   `help:"Begin a new series with a full copy. The older ones stay."`
+	remote
+}
+
+func (*backupCommand) Help() string {
+	return "The backup gets all logs, their settings, the producers, the offsets of the groups, and every record that was acknowledged " +
+		"before the run. The next run adds only what is new. If the server has --keys, the backup is encrypted; this command needs no key.\n\n" +
+		"If a partition cannot be read, the run copies the others, and the exit code is 2. " +
+		"With --every, only an error of the first run ends the command.\n\n" + bucketHelp
+}
+
+func (c *backupCommand) Run(t *tool) error {
+	store, err := openStore(t.ctx, c.Dest)
+	if err != nil {
+		return err
+	}
+	return c.call(func(server *client.Client) error {
+		w := &backup.Writer{Store: store, Read: server.ReadBackup, Full: c.Full, Keep: time.Duration(c.Keep), Warn: t.warn}
+		tick := time.Tick(time.Duration(c.Every))
+		incomplete, err := c.runOnce(t, w)
+		if err != nil {
+			return err
+		}
+		for c.Every > 0 {
+			select {
+			case <-tick:
+			case <-t.ctx.Done():
+				return nil
+			}
+			if _, err := c.runOnce(t, w); err != nil && t.ctx.Err() == nil {
+				t.warn(fmt.Sprintf("the backup has failed, and is tried again within %v: %v", c.Every, err))
+			}
+		}
+		if incomplete {
+			return exit(exitDamaged)
+		}
+		return nil
+	})
+}
+
+func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err error) {
+	bar := t.progress("backup", -1)
+	w.Progress = func(size int) { bar.Add(size) }
+	r, err := w.Run(t.ctx)
+	if bar.Finish(); err != nil {
+		return false, err
+	}
+	stored := fmt.Sprintf("Added %v to series %d.", size(r.Bytes), r.Series)
+	if r.Full {
+		stored = fmt.Sprintf("Began series %d with a full copy of %v.", r.Series, size(r.Bytes))
+	} else if r.Pieces == 0 {
+		stored = "Nothing is new."
+	}
+	has := "The backup has all records"
+	if r.Incomplete {
+		has = "The backup is INCOMPLETE. Of the other partitions, it has all records"
+	}
+	t.put(r, "%s %s that were acknowledged before %s.", stored, has, formatTime(r.AsOf.UnixMilli()))
+	t.out.Flush() // the backup also goes on if nobody reads this
+	return r.Incomplete, nil
+}
+
+type restoreCommand struct {
+	Src         string  `arg:"" predictor:"dir" help:"The backup: a directory, or s3://BUCKET/PREFIX."`
+	Data        string  `required:"" placeholder:"DIR" predictor:"dir" help:"The new data directory. It must be empty, or missing."`
+	At          *moment `placeholder:"TIME" help:"Leave out the records that were appended later. The default is the end of the last run."`
+	NoRetention bool    `help:"Turn off retention by age in all logs, so that the server keeps the old records."`
+	keysFlag
+}
+
+func (*restoreCommand) Help() string {
+	return "Records and groups keep their offsets. The server and its logs get new ids, so readers can tell them from the lost ones. " +
+		"With --keys, the new directory is encrypted with the last key.\n\n" +
+		"After an error the directory is empty. If the backup lacks records of a partition, the command restores the rest, and the exit code is 3.\n\n" + bucketHelp
+}
+
+// maxListed is the most partitions that the text names. --json has all.
+const maxListed = 20
+
+func (c *restoreCommand) Run(t *tool) error {
+	store, err := openStore(t.ctx, c.Src)
+	if err != nil {
+		return err
+	}
+	bar := t.progress("restore", -1)
+	o := engine.RestoreOptions{Dir: c.Data, NoRetention: c.NoRetention, Progress: func(size int) { bar.Add(size) }}
+	if c.At != nil {
+		o.At = c.At.time
+	}
+	var r engine.Restored
+	if o.Codec, err = loadKeys(c.Keys); err == nil {
+		if r, err = engine.Restore(t.ctx, store, o); err != nil {
+			err = explainKeys(fmt.Errorf("restore from %s: %w", c.Src, err))
+		}
+	}
+	if bar.Finish(); err != nil {
+		return err
+	}
+	if err := t.put(r, "%s", c.describe(t, r)); err != nil || len(r.Short) == 0 {
+		return err
+	}
+	return exit(exitDoubtful)
+}
+
+func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
+	text := fmt.Sprintf("Restored %s and %s into %s, with the records that were acknowledged before %s.\n",
+		count(uint64(r.Logs), "log"), count(uint64(r.Groups), "group"), c.Data, formatTime(r.AsOf.UnixMilli()))
+	if len(r.Short) > 0 {
+		text += fmt.Sprintf("\nIn %s, later records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
+	}
+	for _, s := range r.Short[:min(len(r.Short), maxListed)] {
+		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionFlags{s.Log, s.Partition}, s.Next, s.Why)
+	}
+	if n := len(r.Expired); n > 0 {
+		text += fmt.Sprintf("\nThe server will DROP records of %s at once, since they are older than the retention: %s.\n"+
+			"To keep them, restore with --no-retention.\n", count(uint64(n), "log"), strings.Join(r.Expired[:min(n, maxListed)], ", "))
+	}
+	start := t.program + " serve --data " + quote(c.Data)
+	if c.Keys != "" {
+		start += " --keys " + quote(c.Keys)
+	}
+	return text + "\nStart the server with this command. To found a cluster, add --bootstrap and the flags of a member.\n  " + start
+}

@@ -1,0 +1,129 @@
+// Package dedup remembers the last batches of each producer in a partition, and so recognizes a
+// repeated append. It does no I/O.
+package dedup
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// The scheme is that of Kafka's idempotent producer (KIP-98), and so are the first two numbers.
+const (
+	rememberedBatches = 5
+	Life              = 7 * 24 * time.Hour // after its last batch
+	maxProducers      = 100_000            // of a partition; beyond it the oldest eighth is forgotten
+)
+
+// Batch is a batch that a partition remembers.
+type Batch struct {
+	sequence, count uint32
+	Base            uint64
+	Time            int64
+}
+
+// Producer is what a partition remembers of one producer. The zero value is an unknown one.
+type Producer struct {
+	epoch   uint32
+	batches [rememberedBatches]Batch // newest first; unused ones have the count 0
+}
+
+// Last returns the newest batch.
+func (p Producer) Last() Batch { return p.batches[0] }
+
+// With returns the producer after its batch h.
+func (p Producer) With(h entry.Header) Producer {
+	if h.Producer.Epoch != p.epoch {
+		p = Producer{epoch: h.Producer.Epoch}
+	}
+	copy(p.batches[1:], p.batches[:])
+	p.batches[0] = Batch{h.Producer.Sequence, h.Count, h.Base, h.Time}
+	return p
+}
+
+// Check returns the original if the batch is a repetition, and an error if it is out of turn.
+func (p Producer) Check(where string, ref entry.Producer, count uint32) (original *Batch, err error) {
+	if ref.Epoch < p.epoch {
+		return nil, catalog.Fenced(ref, p.epoch)
+	}
+	if ref.Epoch > p.epoch {
+		p = Producer{}
+	}
+	for _, b := range p.batches {
+		if b.sequence == ref.Sequence && b.count == count {
+			return new(b), nil
+		}
+	}
+	if next := (p.batches[0].sequence + p.batches[0].count) & entry.MaxSequence; ref.Sequence != next {
+		return nil, reason.New(reason.SequenceGap, "%s: the producer sent sequence %d, want %d",
+			where, ref.Sequence, next).WithExpected(uint64(next), uint64(ref.Sequence))
+	}
+	return nil, nil
+}
+
+// Table has the producers of a partition, by id. They depend only on the entries, so a replay builds the same ones.
+type Table map[uint64]Producer
+
+// Apply notes entry h. before is the time of the entry before it.
+func (all Table) Apply(h entry.Header, before int64) {
+	if hour := time.Hour.Milliseconds(); h.Time/hour != before/hour {
+		expired := h.Time - Life.Milliseconds()
+		maps.DeleteFunc(all, func(id uint64, p Producer) bool { return p.batches[0].Time < expired && id != h.Producer.ID })
+	}
+	if h.Producer.ID == 0 {
+		return
+	}
+	all[h.Producer.ID] = all[h.Producer.ID].With(h)
+	if len(all) > maxProducers {
+		oldest := slices.SortedFunc(maps.Keys(all), func(a, b uint64) int {
+			return cmp.Compare(all[a].batches[0].Base, all[b].batches[0].Base)
+		})
+		for _, id := range oldest[:maxProducers/8] {
+			delete(all, id)
+		}
+	}
+}
+
+// ForgetFrom forgets the batches with that offset or a higher one.
+func (all Table) ForgetFrom(offset uint64) {
+	for id, p := range all {
+		// DeleteFunc zeroes the rest of the array.
+		_ = slices.DeleteFunc(p.batches[:], func(b Batch) bool { return b.Base >= offset })
+		if all[id] = p; p.batches[0].count == 0 {
+			delete(all, id)
+		}
+	}
+}
+
+// Encode returns the table as a checkpoint has it.
+func (all Table) Encode() (list []*pb.ProducerState) {
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		p := all[id]
+		saved := &pb.ProducerState{Id: id, Epoch: p.epoch}
+		for _, b := range slices.Backward(p.batches[:]) {
+			if b.count > 0 {
+				saved.Batches = append(saved.Batches, &pb.ProducedBatch{Sequence: b.sequence, Count: b.count, BaseOffset: b.Base, TimeMs: b.Time})
+			}
+		}
+		list = append(list, saved)
+	}
+	return list
+}
+
+// Decode undoes Encode.
+func Decode(list []*pb.ProducerState) Table {
+	all := Table{}
+	for _, p := range list {
+		for _, b := range p.Batches {
+			h := entry.Header{Producer: entry.Producer{Epoch: p.Epoch, Sequence: b.Sequence}, Count: b.Count, Base: b.BaseOffset, Time: b.TimeMs}
+			all[p.Id] = all[p.Id].With(h)
+		}
+	}
+	return all
+}

@@ -1,0 +1,35 @@
+package dedup
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/entry"
+)
+
+func TestProducersAreForgotten(t *testing.T) {
+	all := Table{}
+	batch := func(id uint64, at time.Duration) entry.Header {
+		return entry.Header{Count: 1, Base: id, Time: at.Milliseconds(), Producer: entry.Producer{ID: id}}
+	}
+	for id := range uint64(maxProducers + 1) {
+		all.Apply(batch(id+1, 0), 0)
+	}
+	require.Len(t, all, maxProducers+1-maxProducers/8)
+	require.Zero(t, all[maxProducers/8])
+	require.NotZero(t, all[maxProducers/8+1])
+
+	all.Apply(batch(1, Life), 0)
+	require.NotZero(t, all[maxProducers])
+	all.Apply(batch(2, Life+time.Hour), Life.Milliseconds())
+	require.Len(t, all, 2)
+}
+
+func TestSequenceWraps(t *testing.T) {
+	p := Producer{}.With(entry.Header{Count: 3, Producer: entry.Producer{Sequence: entry.MaxSequence}})
+	original, err := p.Check("", entry.Producer{Sequence: 2}, 1)
+	require.NoError(t, err)
+	require.Nil(t, original)
+}

@@ -1,0 +1,209 @@
+// Package export makes the pieces of a backup. Package backup of the service describes series, runs
+// and points, and backup.proto the messages.
+//
+// A run takes the catalog first, and then one partition after another. So no group in a point has
+// read a record that the point lacks.
+package export
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// barriersAtOnce is the number of partitions that ask their leaders together.
+const barriersAtOnce = 128
+
+// piece is a piece that is being made.
+type piece struct {
+	set    *logset.Set
+	skip   bool
+	cursor *pb.BackupCursor
+	data   pb.BackupData
+	room   int // bytes
+
+	problems []string
+}
+
+// Read is engine.ReadBackup, after a barrier in the meta log. A piece ends once it has size bytes.
+func Read(ctx context.Context, set *logset.Set, req *pb.ReadBackupRequest, began time.Time, size int) (*pb.BackupPiece, error) {
+	old, err := backup.DecodeCursor(req.Cursor)
+	if err != nil {
+		return nil, reason.New(reason.Invalid, "%w", err)
+	}
+	id := set.Dir.Identity()
+	c := &pb.BackupCursor{ClusterId: cmp.Or(id.ClusterID, id.ServerID), Encrypted: set.Dir.Codec != nil}
+	if old.Number > 0 {
+		if err := checkSource(old, c); err != nil {
+			return nil, err
+		} else if !req.Full {
+			c = proto.CloneOf(old)
+			c.Previous = backup.Link(req.Cursor)
+		}
+	}
+	c.Number++
+	p := &piece{set: set, skip: req.Skip, cursor: c, room: size}
+	if t := id.Takeover; t.GetIncarnation() != c.Incarnation || t.GetBy() != c.TakenBy { // offsets may have other records now
+		c.Incarnation, c.TakenBy, c.Positions, c.Catalog = t.GetIncarnation(), t.GetBy(), nil, 0
+	}
+	if req.Begin || c.Catalog == 0 {
+		p.beginRun(began)
+	} else if backup.IsPoint(old) {
+		return p.nothing(), nil
+	}
+	if err := p.copyPartitions(ctx); err != nil {
+		return nil, err
+	} else if set.Dir.Identity().Takeover != id.Takeover {
+		return nil, reason.New(reason.NotLeader, "a member was promoted by force during the call")
+	}
+	if backup.IsPoint(old) && p.data.Catalog == nil && len(p.data.Parts) == 0 && slices.EqualFunc(old.Positions, c.Positions, samePosition) {
+		return p.nothing(), nil
+	}
+	return p.finish()
+}
+
+func samePosition(a, b *pb.BackupPosition) bool { return proto.Equal(a, b) }
+
+// checkSource keeps an empty server from replacing a backup, and plain pieces out of an encrypted one.
+func checkSource(old, now *pb.BackupCursor) error {
+	const advice = "; choose another destination, or begin a new series with --full"
+	switch {
+	case old.ClusterId != now.ClusterId:
+		return reason.New(reason.Conflict, "the backup is of cluster %.60q, and this is cluster %s"+advice, old.ClusterId, now.ClusterId)
+	case old.Encrypted && !now.Encrypted:
+		return reason.New(reason.Conflict, "the backup is encrypted, and this server has no --keys"+advice)
+	case !old.Encrypted && now.Encrypted:
+		return reason.New(reason.Conflict, "the backup is not encrypted, and this server has --keys"+advice)
+	}
+	return nil
+}
+
+// beginRun takes the catalog, and gives each of its partitions a position. It may give up an unfinished run.
+func (p *piece) beginRun(began time.Time) {
+	c := p.cursor
+	state, lsn := p.set.Catalog.Snapshot()
+	if size := proto.Size(state); c.Catalog == 0 || c.CatalogLsn != lsn || c.CatalogBytes != uint64(size) {
+		c.Catalog, c.CatalogLsn, c.CatalogBytes = c.Number, lsn, uint64(size)
+		p.data.Catalog, p.room = state, p.room-size
+	}
+	known := backup.ByPartition(c.Positions)
+	c.BeganMs, c.Positions, c.Pending, c.End, c.Restarts = began.UnixMilli(), nil, 0, nil, 0
+	for _, log := range state.Logs {
+		for n := range log.Config.Partitions {
+			at := cmp.Or(known[backup.Partition{Log: log.LogId, N: n}], &pb.BackupPosition{LogId: log.LogId, Partition: n})
+			c.Positions = append(c.Positions, at)
+		}
+	}
+}
+
+// copyPartitions goes on until the run ends, or the piece is full.
+func (p *piece) copyPartitions(ctx context.Context) error {
+	c := p.cursor
+	var ready []source
+	for ; int(c.Pending) < len(c.Positions) && p.room > 0; c.Pending, c.End, c.Restarts = c.Pending+1, nil, 0 {
+		if len(ready) == 0 {
+			ready = p.catchUp(ctx, c.Positions[c.Pending:min(len(c.Positions), int(c.Pending)+barriersAtOnce)])
+		}
+		at, from := c.Positions[c.Pending], ready[0]
+		ready, at.State = ready[1:], pb.BackupPosition_WHOLE
+		err := from.err
+		if err == nil {
+			err = (&copying{piece: p, source: from, at: at}).run(ctx)
+		}
+		switch r := reason.Of(err); {
+		case err == errFull:
+			return nil
+		case err == nil:
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case p.isDeleted(at.LogId):
+			at.State = pb.BackupPosition_DELETED
+		case !p.skip || r == reason.Stopping || r == reason.Overloaded:
+			return err
+		default:
+			at.State, p.problems = pb.BackupPosition_INCOMPLETE, append(p.problems, reason.Text(err.Error()))
+		}
+	}
+	return nil
+}
+
+var errFull = errors.New("the piece is full")
+
+// source is a partition that has all records that were acknowledged before the call.
+type source struct {
+	*partition.Log
+	barrier func(context.Context) error
+	err     error
+}
+
+func (p *piece) catchUp(ctx context.Context, positions []*pb.BackupPosition) []source {
+	var barriers errgroup.Group
+	sources := make([]source, len(positions))
+	for i, at := range positions {
+		s := &sources[i]
+		found, err := p.find(at)
+		if s.err = err; err == nil {
+			s.barrier = found.ReadBarrier
+			s.Log, s.err = found.Opened()
+		}
+		if s.err == nil {
+			barriers.Go(func() error {
+				s.err = s.barrier(ctx)
+				return nil
+			})
+		}
+	}
+	barriers.Wait()
+	return sources
+}
+
+func (p *piece) find(at *pb.BackupPosition) (partition.Managed, error) {
+	if c := p.set.Catalog.View().ByID(at.LogId); c != nil {
+		if log, err := p.set.Get(c.Log); err == nil && log.ID == p.set.IDOf(c) && at.Partition < log.Config.Partitions {
+			return logset.PartitionsOf(log)[at.Partition], nil
+		}
+	}
+	return nil, reason.New(reason.Overloaded, "partition %d of log #%d is not open on this server now", at.Partition, at.LogId)
+}
+
+func (p *piece) isDeleted(id uint64) bool {
+	view := p.set.Catalog.View()
+	return id < view.NextLogID && view.ByID(id) == nil
+}
+
+// nothing returns the answer if the stored pieces have all.
+func (p *piece) nothing() *pb.BackupPiece {
+	return &pb.BackupPiece{Problems: p.problems, AsOfMs: p.cursor.BeganMs, Incomplete: p.isIncomplete()}
+}
+
+func (p *piece) isIncomplete() bool {
+	return slices.ContainsFunc(p.cursor.Positions, func(at *pb.BackupPosition) bool { return at.State == pb.BackupPosition_INCOMPLETE })
+}
+
+func (p *piece) finish() (*pb.BackupPiece, error) {
+	c := p.cursor
+	c.TimeMs = max(c.TimeMs+1, time.Now().UnixMilli())
+	if int(c.Pending) == len(c.Positions) {
+		if c.Point = c.Number; !p.isIncomplete() {
+			c.FirstWholeMs = cmp.Or(c.FirstWholeMs, c.TimeMs)
+		}
+	}
+	cursor, err := proto.Marshal(c)
+	data, failed := proto.Marshal(&p.data)
+	if err = cmp.Or(err, failed); err == nil {
+		data, err = p.set.Dir.Codec.EncodeFile(nil, cursor, data)
+	}
+	return &pb.BackupPiece{Cursor: cursor, Data: data, Problems: p.problems}, storage.Translate("the backup", err)
+}

@@ -1,0 +1,139 @@
+package export
+
+import (
+	"context"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// maxRestarts ends a copy that takes longer than the tombstones stay.
+const maxRestarts = 3
+
+// copying adds the part of one partition to a piece. Trims and compactions go on meanwhile.
+type copying struct {
+	*piece
+	source
+	at   *pb.BackupPosition
+	part *pb.BackupPart
+}
+
+// run returns nil once the position has reached its end, and errFull if it goes on in the next piece.
+// After any error, the position still matches the parts.
+func (c *copying) run(ctx context.Context) error {
+	c.part = &pb.BackupPart{LogId: c.at.LogId, Partition: c.at.Partition}
+	defer func() {
+		if c.part.State != nil || len(c.part.Entries) > 0 {
+			c.data.Parts, c.room = append(c.data.Parts, c.part), c.room-proto.Size(c.part.State)
+		}
+	}()
+	if c.at.Since == 0 && c.Committed().Next > 0 || c.hasForked() {
+		c.restart()
+	}
+	for {
+		now := c.Committed()
+		if now.Start > c.at.Next { // a trim has overtaken the copy
+			c.restart()
+			continue
+		}
+		if c.at.Start = now.Start; c.cursor.End == nil {
+			c.cursor.End = &now.Next
+		}
+		var err error
+		switch {
+		case c.at.Next < *c.cursor.End:
+			err = c.copyEntries(now.Header().Time)
+		case c.at.Overtaken:
+			// The records that have replaced the dropped ones may lie beyond the end.
+			if err = c.barrier(ctx); err == nil {
+				c.part.State, c.at.Overtaken = c.CommittedState(), false
+				c.cursor.End = &c.part.State.NextOffset
+			}
+		default:
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// hasForked reports whether the partition lacks copied records, because the server has gone back to an
+// older copy of its directory. It cannot tell if compaction has dropped the record at the last copied offset.
+func (c *copying) hasForked() bool {
+	now := c.Committed()
+	if now.Next < c.at.Next || now.Start < c.at.Start {
+		return true
+	} else if c.at.Next == 0 || now.Header().Time <= c.at.TimeMs {
+		return false
+	}
+	last, err := c.Cursor(c.at.Next - 1)
+	if err != nil { // it is trimmed, or damaged
+		return false
+	}
+	for e, err := range last.Entries() {
+		return err == nil && e.Codec != entry.NoCodec && e.Time > c.at.TimeMs
+	}
+	return false
+}
+
+// restart begins a new copy of the partition.
+func (c *copying) restart() {
+	clean, state := c.Manifest().End, c.CommittedState()
+	at := c.at
+	at.Start, at.Next, at.Since, at.Clean, at.Overtaken, at.TimeMs = state.StartOffset, state.StartOffset, c.cursor.Number, clean, false, state.TimeMs
+	c.part.First, c.part.State, c.part.Entries = &state.StartOffset, state, nil
+	if c.cursor.End == nil || *c.cursor.End > state.NextOffset {
+		c.cursor.End = &state.NextOffset
+	}
+}
+
+// copyEntries adds entries up to the end. None of them is newer than newest.
+func (c *copying) copyEntries(newest int64) error {
+	if c.room <= 0 {
+		return errFull
+	}
+	at := c.at
+	at.Clean = min(at.Clean, c.Manifest().End) // another member may have compacted less
+	entries, next, overtaken, err := c.read()
+	if c.Manifest().PurgedBelow() > max(at.Next, at.Clean) {
+		// The copy may have a record, and lack the tombstone that has deleted it.
+		if c.cursor.Restarts++; c.cursor.Restarts > maxRestarts {
+			return reason.New(reason.Failed, "%s: its tombstones expire faster than the backup copies it: raise delete_retention_ms", c.Name)
+		}
+		c.restart()
+		return nil
+	}
+	c.part.Entries = append(c.part.Entries, entries...)
+	at.Next, at.Overtaken, at.TimeMs = next, at.Overtaken || overtaken, max(at.TimeMs, newest)
+	if reason.Of(err) == reason.Trimmed && c.Committed().Start > at.Next { // run restarts the copy
+		return nil
+	}
+	return err
+}
+
+// read returns the entries from the position on, also after an error. It reports whether compaction has changed one.
+func (c *copying) read() (entries [][]byte, next uint64, overtaken bool, err error) {
+	from, err := c.Cursor(c.at.Next)
+	if err != nil {
+		return nil, c.at.Next, false, err
+	}
+	defer from.Close()
+	for e, err := range from.Entries() {
+		if err != nil {
+			return entries, from.Offset(), overtaken, err
+		}
+		entries, overtaken = append(entries, e.Append(make([]byte, 0, e.Size()))), overtaken || e.Compacted
+		from.Advance(e.Next())
+		if c.room -= e.Size(); c.room <= 0 || e.Next() >= *c.cursor.End {
+			break
+		}
+	}
+	if len(entries) == 0 {
+		err = reason.New(reason.Failed, "%s ends at offset %d, and the backup wants %d", c.Name, from.Offset(), *c.cursor.End)
+	}
+	return entries, from.Offset(), overtaken, err
+}

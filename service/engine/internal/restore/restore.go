@@ -1,0 +1,330 @@
+// Package restore makes the directory of a single server from a backup.
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/archive"
+)
+
+// Options are the options of engine.Restore.
+type Options struct {
+	Dir   string     // must be empty, or missing
+	Codec *wal.Codec // reads an encrypted backup, and encrypts the directory
+
+	// At, unless it is zero, leaves out the records that were appended later. Settings, groups and
+	// start offsets are those of the newest point that is not after At.
+	At time.Time
+
+	// NoRetention sets retention_ms to 0 in all logs. Otherwise the server drops the records that are too old by now.
+	NoRetention bool
+
+	Progress func(size int) // is called for each piece; may be nil
+}
+
+// Result describes a restored directory.
+type Result struct {
+	ServerID string    `json:"server_id"`
+	AsOf     time.Time `json:"as_of"` // it has the records that were acknowledged before, except in Short
+	Logs     int       `json:"logs"`
+	Groups   int       `json:"groups"`
+	Short    []Short   `json:"short,omitempty"`
+	Expired  []string  `json:"expired,omitempty"` // the logs with records that are older than their retention_ms
+}
+
+// Short is a partition that may lack records, since the backup has not copied them.
+type Short struct {
+	Log       string `json:"log"`
+	Partition uint32 `json:"partition"`
+	Next      uint64 `json:"next_offset"` // after the last restored record
+	Why       string `json:"why"`
+}
+
+// The reasons for a Short.
+const (
+	unreadable = "the backup could not read it"
+	overtaken  = "a trim, a compaction or a forced promotion came before the next run of the backup"
+	deleted    = "the log was deleted before the next run of the backup"
+)
+
+// epochsPerRestore fences the named producers of the lost server, also those that the backup does not know.
+const epochsPerRestore = 100_000
+
+// restoring is one restore.
+type restoring struct {
+	Options
+	dir     *storage.Dir
+	writes  writes
+	point   *pb.BackupCursor
+	catalog *pb.MetaState
+	later   map[uint64]*pb.LogCommand // the logs of a catalog after the point
+	targets map[backup.Partition]*target
+	asOf    int64
+}
+
+// Run is engine.Restore. A nil disk is that of the operating system.
+func Run(ctx context.Context, from archive.Store, o Options, disk *storage.Disk) (_ Result, err error) {
+	if o.Dir == "" {
+		return Result{}, reason.New(reason.Invalid, "a restore needs a directory")
+	}
+	point, err := backup.Find(ctx, from, o.At)
+	if err != nil {
+		return Result{}, err
+	}
+	r := &restoring{Options: o, point: point.Cursor, asOf: point.Cursor.BeganMs, targets: map[backup.Partition]*target{}}
+	piece, err := point.Catalog(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	data, err := r.decode(piece)
+	if err != nil {
+		return Result{}, err
+	} else if r.catalog = data.Catalog; r.catalog == nil {
+		return Result{}, backup.Damaged(piece.Name, "it has no catalog")
+	}
+	r.dir = storage.New(storage.Options{Path: o.Dir, Codec: o.Codec, Reserve: -1, Disk: disk, Logger: slog.New(slog.DiscardHandler)})
+	if err = r.dir.BeginRestore(); err == nil {
+		err = r.write(ctx, point)
+	}
+	if err == nil {
+		err = r.dir.EndRestore() // the commit point
+	}
+	if err != nil {
+		return Result{}, errors.Join(err, r.dir.UndoRestore())
+	}
+	return r.result(), nil
+}
+
+func (r *restoring) decode(piece backup.Piece) (*pb.BackupData, error) {
+	plain, err := r.Codec.DecodeFile(piece.Stored.Cursor, piece.Stored.Data)
+	data := new(pb.BackupData)
+	if err != nil {
+		return nil, storage.Translate(piece.Name, err)
+	} else if err := proto.Unmarshal(plain, data); err != nil {
+		return nil, backup.Damaged(piece.Name, "%w", err)
+	}
+	return data, catalog.View{Logs: data.Catalog.GetLogs()}.Check()
+}
+
+// write makes all files, and closes them.
+func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) {
+	meta, err := r.dir.Claim()
+	defer func() {
+		closing := r.each((*target).close)
+		if meta != nil {
+			closing = cmp.Or(closing, meta.Close())
+		}
+		err = cmp.Or(err, closing, r.dir.Close())
+	}()
+	if err != nil {
+		return err
+	}
+	r.plan()
+	if err := r.each((*target).open); err != nil {
+		return err
+	}
+	for piece, err := range point.Pieces(ctx) {
+		if err == nil {
+			err = r.apply(piece)
+		}
+		if err = cmp.Or(ctx.Err(), err); err != nil {
+			return err
+		}
+	}
+	if err := r.writes.wait(); err != nil {
+		return storage.Translate(r.Dir, err)
+	} else if err := r.each(func(t *target) error { return t.finish(r.point.TimeMs) }); err != nil {
+		return err
+	}
+	r.settleCatalog()
+	payload, err := catalog.Encode(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: r.catalog}})
+	if err == nil {
+		header := entry.Header{Kind: entry.KindCommand, Term: partition.LocalTerm, Time: time.Now().UnixMilli()}
+		_, err = meta.Append(entry.Entry{Header: header, Payload: payload}.Append(nil))
+	}
+	return storage.Translate(storage.MetaName, err)
+}
+
+// each calls do for all targets, some at a time, so that their syncs overlap.
+func (r *restoring) each(do func(*target) error) error {
+	var workers errgroup.Group
+	workers.SetLimit(r.dir.Workers(len(r.targets)))
+	for _, t := range r.targets {
+		workers.Go(func() error { return do(t) })
+	}
+	return workers.Wait()
+}
+
+// plan makes a target for each partition of the point.
+func (r *restoring) plan() {
+	gone := map[uint64]bool{}
+	for _, at := range r.point.Positions {
+		gone[at.LogId] = gone[at.LogId] || at.State == pb.BackupPosition_DELETED
+	}
+	r.catalog.Logs = slices.DeleteFunc(r.catalog.Logs, func(c *pb.LogCommand) bool { return gone[c.LogId] })
+	positions := backup.ByPartition(r.point.Positions)
+	for _, c := range r.catalog.Logs {
+		r.addTargets(c, positions)
+	}
+}
+
+func (r *restoring) addTargets(c *pb.LogCommand, positions map[backup.Partition]*pb.BackupPosition) {
+	for n := range c.Config.Partitions {
+		if key := (backup.Partition{Log: c.LogId, N: n}); r.targets[key] == nil {
+			r.targets[key] = newTarget(r.dir, &r.writes, c, n, positions[key])
+		}
+	}
+}
+
+func (r *restoring) apply(piece backup.Piece) error {
+	data, err := r.decode(piece)
+	if err != nil {
+		return err
+	}
+	c := piece.Cursor
+	late := c.Number > r.point.Number
+	if late && data.Catalog != nil {
+		r.noteLater(data.Catalog)
+	}
+	for _, part := range data.Parts {
+		if late {
+			err = r.applyLate(part)
+		} else if t := r.targets[backup.Partition{Log: part.LogId, N: part.Partition}]; t != nil && c.Number >= t.at.GetSince() {
+			err = t.apply(part)
+		}
+		if errors.Is(err, entry.ErrMalformed) {
+			return backup.Damaged(piece.Name, "%w", err)
+		} else if err != nil {
+			return err
+		}
+	}
+	if c.Number >= r.point.Number && backup.IsPoint(c) {
+		if err := r.reach(piece); err != nil {
+			return err
+		}
+	}
+	if r.Progress != nil {
+		r.Progress(len(piece.Stored.Data))
+	}
+	return nil
+}
+
+// reach checks the targets at the end of a run, from the point on.
+func (r *restoring) reach(piece backup.Piece) error {
+	c := piece.Cursor
+	if c.Number > r.point.Number {
+		r.asOf = min(c.BeganMs, r.At.UnixMilli())
+	}
+	for _, at := range c.Positions {
+		switch t := r.targets[backup.Partition{Log: at.LogId, N: at.Partition}]; {
+		case t == nil:
+		case c.Number == r.point.Number && t.next != at.Next:
+			return backup.Damaged(piece.Name, "%s ends at offset %d, want %d", t.Name, t.next, at.Next)
+		case at.State == pb.BackupPosition_INCOMPLETE:
+			t.stop(unreadable)
+		case at.State == pb.BackupPosition_DELETED:
+			t.stop(deleted)
+		}
+	}
+	return nil
+}
+
+// noteLater takes a catalog from after the point.
+func (r *restoring) noteLater(s *pb.MetaState) {
+	r.later = map[uint64]*pb.LogCommand{}
+	for _, c := range s.Logs {
+		r.later[c.LogId] = c
+	}
+	for key, t := range r.targets {
+		if r.later[key.Log] == nil {
+			t.stop(deleted)
+		}
+	}
+}
+
+// applyLate takes the entries up to the time At from a part after the point.
+func (r *restoring) applyLate(part *pb.BackupPart) error {
+	key, at := backup.Partition{Log: part.LogId, N: part.Partition}, r.At.UnixMilli()
+	if c := r.later[key.Log]; r.targets[key] == nil && c != nil && len(part.Entries) > 0 {
+		if e, err := entry.Decode(part.Entries[0]); err == nil && e.Time <= at {
+			r.addLater(c)
+		}
+	}
+	if t := r.targets[key]; t != nil {
+		return t.applyUntil(part, at)
+	}
+	return nil
+}
+
+// addLater adds a log or partitions that are newer than the point. A log of the point keeps its name.
+func (r *restoring) addLater(c *pb.LogCommand) {
+	switch i := slices.IndexFunc(r.catalog.Logs, func(has *pb.LogCommand) bool { return has.Log == c.Log }); {
+	case i < 0:
+		r.catalog.Logs, r.catalog.NextLogId = append(r.catalog.Logs, c), max(r.catalog.NextLogId, c.LogId+1)
+		r.addTargets(c, nil)
+	case r.catalog.Logs[i].LogId == c.LogId:
+		r.catalog.Logs[i].Config.Partitions = c.Config.Partitions
+		r.addTargets(r.catalog.Logs[i], nil)
+	}
+}
+
+// settleCatalog makes the catalog that of a new single server.
+func (r *restoring) settleCatalog() {
+	s, ids := r.catalog, map[string]uint64{}
+	s.Roster, s.Version = nil, 0
+	for _, c := range s.Logs {
+		if c.Foundings = nil; r.NoRetention {
+			c.Config.RetentionMs = 0
+		}
+		ids[c.Log] = c.LogId
+	}
+	for _, p := range s.Producers {
+		p.Epoch = max(p.Epoch, p.Epoch+epochsPerRestore)
+	}
+	s.Groups = slices.DeleteFunc(s.Groups, func(g *pb.GroupState) bool {
+		g.Membership, g.UsedMs = nil, time.Now().UnixMilli() // the group must not expire before its consumers are back
+		g.Offsets = slices.DeleteFunc(g.Offsets, func(o *pb.GroupOffset) bool {
+			t := r.targets[backup.Partition{Log: ids[o.Log], N: o.Partition}]
+			if t == nil || t.at == nil { // the offset is of a deleted log
+				return true
+			}
+			o.Offset = min(o.Offset, t.next)
+			return false
+		})
+		return len(g.Offsets) == 0
+	})
+}
+
+func (r *restoring) result() Result {
+	result := Result{ServerID: r.dir.Identity().ServerID, AsOf: time.UnixMilli(r.asOf).UTC(), Logs: len(r.catalog.Logs), Groups: len(r.catalog.Groups)}
+	for _, c := range r.catalog.Logs {
+		expired := false
+		for n := range c.Config.Partitions {
+			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
+			if t.short != "" {
+				result.Short = append(result.Short, Short{c.Log, n, t.next, t.short})
+			}
+			expired = expired || t.oldest != 0 && time.Now().UnixMilli()-t.oldest > int64(c.Config.RetentionMs)
+		}
+		if expired && c.Config.Delete && c.Config.RetentionMs > 0 {
+			result.Expired = append(result.Expired, c.Log)
+		}
+	}
+	return result
+}

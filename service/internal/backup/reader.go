@@ -1,0 +1,132 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal/archive"
+)
+
+// Point is a point that can be restored.
+type Point struct {
+	Cursor *pb.BackupCursor
+	series *series
+	at     time.Time
+}
+
+// Find returns the newest point that is not after the time at. If at is zero, it returns the newest one.
+func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error) {
+	all, err := list(ctx, store)
+	if err != nil {
+		return nil, err
+	} else if len(all) == 0 {
+		return nil, reason.New(reason.Invalid, "there is no backup of a server")
+	}
+	var unsure error // a damaged piece may hide a better point
+	for _, s := range slices.Backward(all) {
+		c, damage, err := s.search(ctx, at)
+		if err == nil && c.GetPoint() != 0 && !IsPoint(c) {
+			var p Piece
+			p, err = s.get(ctx, c.Point)
+			c = p.Cursor
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case !IsPoint(c):
+			unsure = errors.Join(unsure, damage)
+		case unsure != nil && at.UnixMilli() > c.TimeMs && c.Number == s.last:
+			return nil, withEarlier(unsure, c)
+		default:
+			return &Point{c, s, at}, nil
+		}
+	}
+	if unsure != nil {
+		return nil, unsure
+	} else if at.IsZero() {
+		return nil, reason.New(reason.Invalid, "no run of the backup has ended yet")
+	}
+	return nil, reason.New(reason.Invalid, "the backup has no point at or before %s%s", formatTime(at.UnixMilli()), oldest(ctx, all))
+}
+
+// oldest names the time of the oldest whole point, if it finds one.
+func oldest(ctx context.Context, all []*series) string {
+	for _, s := range all {
+		if p, err := s.get(ctx, s.last); err == nil && p.Cursor.FirstWholeMs != 0 {
+			return "; its oldest one is at " + formatTime(p.Cursor.FirstWholeMs)
+		}
+	}
+	return ""
+}
+
+// search returns the cursor of the last piece that is not after the time at, or nil. It counts a
+// damaged piece as a later one, and returns the damage.
+func (s *series) search(ctx context.Context, at time.Time) (found *pb.BackupCursor, damage, err error) {
+	low, high := uint64(1), s.last
+	for probe := high; low <= high; probe = (low + high) / 2 {
+		switch p, err := s.get(ctx, probe); {
+		case reason.Of(err) == reason.Corrupt:
+			high, damage = probe-1, err
+		case err != nil:
+			return nil, nil, err
+		case at.IsZero() || p.Cursor.TimeMs <= at.UnixMilli():
+			low, found = probe+1, p.Cursor
+		default:
+			high = probe - 1
+		}
+	}
+	if at.IsZero() && damage != nil { // the caller must choose an earlier point
+		return nil, nil, withEarlier(damage, found)
+	}
+	return found, damage, nil
+}
+
+// withEarlier adds the time of a point that a restore may still reach.
+func withEarlier(err error, c *pb.BackupCursor) error {
+	if reason.Of(err) != reason.Corrupt {
+		return err
+	} else if !IsPoint(c) {
+		return fmt.Errorf("%w; --at may reach an earlier point", err)
+	}
+	return fmt.Errorf("%w; for an earlier point, use --at %s", err, formatTime(c.TimeMs))
+}
+
+func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// Catalog returns the piece with the catalog of the point.
+func (p *Point) Catalog(ctx context.Context) (Piece, error) {
+	return p.series.get(ctx, p.Cursor.Catalog)
+}
+
+// Pieces yields the pieces of the series up to the point. If the time of Find is after the point, it
+// goes on until a run has copied all records before that time, or until the series ends.
+func (p *Point) Pieces(ctx context.Context) iter.Seq2[Piece, error] {
+	return func(yield func(Piece, error) bool) {
+		var previous uint64
+		var point *pb.BackupCursor
+		for number := uint64(1); number <= p.series.last; number++ {
+			piece, err := p.series.get(ctx, number)
+			if err == nil && piece.Cursor.Previous != previous {
+				err = Damaged(piece.Name, "it does not continue the piece before it")
+			}
+			if err != nil {
+				yield(piece, withEarlier(err, point))
+				return
+			} else if !yield(piece, nil) {
+				return
+			}
+			if previous = Link(piece.Stored.Cursor); IsPoint(piece.Cursor) {
+				point = piece.Cursor
+			}
+			if at := p.at.UnixMilli(); number == p.Cursor.Number && at <= point.GetTimeMs() || number > p.Cursor.Number && at < point.GetBeganMs() {
+				return
+			}
+		}
+	}
+}
