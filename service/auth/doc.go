@@ -46,8 +46,9 @@
 // of the forms above with its source or scheme written out: "dns:*.prod", not "*.prod". No action
 // implies another: admin does not include read.
 //
-// The actions monitor and cluster concern the whole server. A rule with only these actions needs no
-// "logs". In any other rule, they apply only if "logs" has the pattern *.
+// The actions monitor, cluster and backup concern the whole server. A rule with only these actions needs no
+// "logs". In any other rule, they apply only if "logs" has the pattern *. A backup has all logs, also
+// the denied ones. So a rule allows backup only if it names that action without a wildcard.
 //
 // The action group applies to the consumer groups that a rule lists in "groups". If a rule has the
 // pattern * in "logs" and no "groups", it covers all groups. To commit, fetch or delete the offsets

@@ -30,13 +30,13 @@ const tableACL = `{"rules": [
   {"principals": ["dns:janitor.test"], "actions": ["trim"], "logs": ["*"], "effect": "allow"},
   {"principals": ["dns:janitor.test"], "actions": ["trim"], "logs": ["default"], "effect": "deny"},
   {"principals": ["dns:prometheus.test"], "actions": ["monitor"], "effect": "allow"},
-  {"principals": ["user:ops"], "actions": ["cluster"], "effect": "allow"}
+  {"principals": ["user:ops"], "actions": ["cluster", "backup"], "effect": "allow"}
 ]}`
 
-// row says what a caller may do under tableACL. A person has worked that out, not package auth.
+// row says what a caller may do under tableACL. The rows do not come from package auth.
 //
 // On a log: a is append, r is read, t is trim, A is admin. On the server: k means that it knows the
-// caller, m is monitor, c is cluster, and p is append to at least one log.
+// caller, m is monitor, c is cluster, b is backup, and p is append to at least one log.
 type row struct {
 	orders, secret, defaults, ghost, server string // the log ghost does not exist
 	certificate, token                      string
@@ -52,7 +52,7 @@ var table = []row{
 	{"----", "----", "----", "----", "km--", "prometheus.test", ""},
 	{"-r--", "----", "-r--", "-r--", "k---", "", "ann"},
 	{"----", "----", "ar--", "----", "k-p-", "", "bob"},
-	{"---A", "----", "---A", "---A", "k--c", "", "ops"},
+	{"---A", "----", "---A", "---A", "k--cb", "", "ops"},
 	{"-r--", "----", "-r--", "-r--", "k---", "spiffe://test/root", "ann"}, // a proxy
 	{"----", "----", "----", "----", "----", "spiffe://test/root", "wrong"},
 	{"----", "----", "----", "----", "----", "", ""},
@@ -110,6 +110,7 @@ var serverOperations = []operation{
 	{request: request{method: logService + "InitProducer", message: `{"name":"p"}`}, needs: "p"},
 	{request: request{method: "commitlog.v1.ProducerService/ListProducers", message: `{}`}, needs: "c"},
 	{request: request{method: "commitlog.v1.ProducerService/DeleteProducers", message: `{"name":"q"}`}, needs: "c"},
+	{request: request{method: "commitlog.v1.BackupService/ReadBackup", message: `{}`}, needs: "b"},
 	unsupported("AddMember"), unsupported("UpdateMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 
