@@ -91,7 +91,7 @@ func (e *Engine) Usage() Usage {
 	return u
 }
 
-// tidying is the state of Engine.tidy.
+// tidying is the state of tidy.
 type tidying struct {
 	sync.Mutex
 	began    time.Time // of the first pass
@@ -100,8 +100,8 @@ type tidying struct {
 }
 
 // tidy logs the warnings of the usage, and deletes the groups that have expired.
-func (e *Engine) tidy() error {
-	t, now, warnings := &e.tidying, time.Now(), e.Usage().Warnings()
+func (t *tidying) tidy(e *Engine) error {
+	now, warnings := time.Now(), e.Usage().Warnings()
 	t.Lock()
 	if len(warnings) > t.warnings || now.Sub(t.warned) >= remindEvery {
 		t.warned = now

@@ -201,7 +201,7 @@ func repeat(ctx context.Context, every time.Duration, work func(context.Context)
 // Maintain applies retention to all logs, and writes the checkpoints that are due. The engine calls
 // it by itself: see Options.MaintainEvery.
 func (e *Engine) Maintain(ctx context.Context) error {
-	return errors.Join(e.mode.SnapshotIfDue(), e.tidy(), e.logs.Maintain(ctx))
+	return errors.Join(e.mode.SnapshotIfDue(), e.tidying.tidy(e), e.logs.Maintain(ctx))
 }
 
 // Identity returns the content of server.json.

@@ -246,7 +246,7 @@ func TestTheTableHasEachMethodAndRoute(t *testing.T) {
 		route, _, _ := strings.Cut(o.route, "?")
 		have = append(have, o.method, strings.Replace(route, "/0", "/{offset}", 1))
 	}
-	for _, file := range []protoreflect.FileDescriptor{pb.File_commitlog_v1_log_proto, pb.File_commitlog_v1_admin_proto} {
+	for _, file := range []protoreflect.FileDescriptor{pb.File_commitlog_v1_log_proto, pb.File_commitlog_v1_admin_proto, pb.File_commitlog_v1_backup_proto} {
 		for n := range file.Services().Len() {
 			service := file.Services().Get(n)
 			for i := range service.Methods().Len() {

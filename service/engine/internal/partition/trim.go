@@ -33,7 +33,7 @@ func (p *Log) Trim(ctx context.Context, before uint64) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := p.reclaim(); err != nil {
+	if err := (retention{p}).reclaim(); err != nil {
 		p.Logger.Warn("the trim is durable, but its files stay for now", "error", err)
 	}
 	bounds, _, _ = p.view()
@@ -53,7 +53,7 @@ func (p *Log) AppendTrim(ctx context.Context, before uint64) error {
 }
 
 // reclaim drops the trimmed entries from the log, if that frees a segment or a run.
-func (p *Log) reclaim() error {
+func (p retention) reclaim() error {
 	bounds, last, err := p.view()
 	if err != nil || bounds.Start == 0 {
 		return err
@@ -135,7 +135,7 @@ func (p *Log) Maintain(ctx context.Context) error {
 			err = nil
 		}
 	}
-	return errors.Join(err, retention{p}.retire(ctx), p.reclaim(), p.checkpointIfDue())
+	return errors.Join(err, retention{p}.retire(ctx), retention{p}.reclaim(), p.checkpointIfDue())
 }
 
 // retention finds what a partition no longer keeps.

@@ -1,0 +1,85 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.T) {
+	t.Chdir(t.TempDir())
+	tidemark("keys", "add", "keys").ok(t)
+	first, err := os.ReadFile("keys")
+	require.NoError(t, err)
+	process, url, stderr := spawn(t, "--data", "data", "--keys", "keys")
+	t.Setenv("TIDEMARK_SERVER", url)
+	tidemark("logs", "create", planted+"log", "--compact", "--segment-size=64KiB").ok(t)
+	t.Setenv("TIDEMARK_LOG", planted+"log")
+	churn := func() {
+		for range 30 { // each compaction frees segments, which later appends reuse
+			tidemark("append", "--key", planted+"key", strings.Repeat(planted, 1000)).ok(t)
+		}
+		tidemark("groups", "reset", planted+"group", "--to", "earliest").ok(t)
+		tidemark("backup", "backup").ok(t)
+		tidemark("logs", "compact", planted+"log").ok(t)
+		require.Empty(t, filesWith(t, ".", planted))
+	}
+	churn()
+	require.Contains(t, tidemark("keys", "add", "keys").ok(t), "SIGHUP")
+	require.NoError(t, process.Process.Signal(syscall.SIGHUP))
+	until(t, stderr, "reloaded the keys")
+	churn()
+	require.NoError(t, process.Process.Kill())
+	process.Wait()
+
+	old := write(t, "old", string(first))
+	require.Contains(t, tidemark("verify", "data").ok(t), "only the checksums are checked")
+	require.Contains(t, tidemark("verify", "data", "--keys", "keys").ok(t), planted+"log")
+	tidemark("verify", "data", "--keys", old).fails(t, exitError, "Add the key with that id")
+	require.Contains(t, tidemark("dump", "data", "--keys", "keys").ok(t), planted+"key")
+	for _, command := range []string{"serve --listen=127.0.0.1:0 --data data", "config check --data data", "dump data", "restore backup --data new"} {
+		tidemark(strings.Fields(command)...).fails(t, exitError, "Pass --keys")
+		tidemark(strings.Fields(command+" --keys old")...).fails(t, exitError, "also the older ones")
+	}
+
+	tidemark("restore", "backup", "--data", "new", "--keys", "keys").ok(t)
+	require.Empty(t, filesWith(t, ".", planted))
+	both, err := os.ReadFile("keys")
+	require.NoError(t, err)
+	tidemark("verify", "new", "--keys", write(t, "newest", string(both[len(first):]))).ok(t)
+}
+
+func TestAPlainServerBeginsToEncrypt(t *testing.T) {
+	t.Chdir(t.TempDir())
+	_, url, stop := serve(t)
+	tidemark("append", "-s", url, "before").ok(t)
+	stop()
+	tidemark("keys", "add", "keys").ok(t)
+	banner, url, _ := serve(t, "--keys", "keys")
+	require.Contains(t, banner, "encrypted with the last key in keys")
+	tidemark("append", "-s", url, planted).ok(t)
+	require.Equal(t, "before\n"+planted+"\n", tidemark("read", "--values", "-s", url).ok(t))
+	require.Contains(t, tidemark("verify", "--keys", "keys").ok(t), "1 of the entries, in 1 partition")
+	require.NotEmpty(t, filesWith(t, ".", "before"))
+	require.Empty(t, filesWith(t, ".", planted))
+}
+
+func TestKeysAddKeepsEveryFileUsable(t *testing.T) {
+	t.Chdir(t.TempDir())
+	tidemark("keys", "add", "new").ok(t)
+	info, err := os.Stat("new")
+	require.NoError(t, err)
+	require.EqualValues(t, 0o600, info.Mode())
+	require.Contains(t, tidemark("keys", "add", write(t, "typed", "\uFEFF# ours\r\n"+strings.Repeat("ab", 32))).ok(t), "2 keys")
+
+	write(t, "other", "some text\n")
+	before := snapshot(t, ".")
+	tidemark("keys", "add", "other").fails(t, exitError, "line 1")
+	tidemark("serve", "--listen=127.0.0.1:0", "--keys", "missing").fails(t, exitError, "tidemark keys add")
+	require.Equal(t, before, snapshot(t, "."))
+}
