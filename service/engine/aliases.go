@@ -127,7 +127,7 @@ func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
 }
 
 // CheckDirectory returns an error if [Open] would refuse options.Dir because of its server.json, its
-// meta log, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
+// meta log, its keys, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	clustered := options.Cluster != nil
 	return inspect.CheckDirectory(options.Dir, options.Name, options.Codec, clustered, clustered && !options.Cluster.Bootstrap)

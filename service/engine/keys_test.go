@@ -59,7 +59,9 @@ func TestNoFileOfAnEncryptedMemberHasAPlantedValue(t *testing.T) {
 			a.connect()
 			f.settle()
 
-			found := fmt.Sprint(filesWith(t, a.disk, "data", planted), filesWith(t, b.disk, "data", planted))
+			running := filesWith(t, a.disk, "data", planted)
+			b.stop() // it moves the records of the journal to their segments
+			found := fmt.Sprint(running, filesWith(t, b.disk, "data", planted))
 			if encrypted {
 				require.Equal(t, "[] []", found)
 			} else {

@@ -24,7 +24,7 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 		for range 30 { // each compaction frees segments, which later appends reuse
 			tidemark("append", "--key", planted+"key", strings.Repeat(planted, 1000)).ok(t)
 		}
-		tidemark("groups", "reset", planted+"group", "--to", "earliest").ok(t)
+		tidemark("groups", "reset", planted+"group", "--log", planted+"log", "--to", "earliest").ok(t)
 		tidemark("backup", "backup").ok(t)
 		tidemark("logs", "compact", planted+"log").ok(t)
 		require.Empty(t, filesWith(t, ".", planted))

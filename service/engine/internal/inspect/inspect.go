@@ -160,6 +160,8 @@ func CheckDirectory(path, name string, codec *wal.Codec, clustered, joins bool) 
 		return d.CheckUnused()
 	} else if err = cmp.Or(err, d.CheckName()); err != nil {
 		return err
+	} else if err := d.checkAllKeys(); err != nil {
+		return err
 	}
 	if _, err := os.Stat(d.JournalDir()); err != nil && id.HasJournal() {
 		return reason.New(reason.Corrupt, "%s: %w; run tidemark verify", storage.JournalName, err)

@@ -36,6 +36,29 @@ func (d *directory) checkKeys(dir string) error {
 	return err
 }
 
+// checkAllKeys returns an error if the codec lacks a key that opens a partition or a run.
+func (d *directory) checkAllKeys() error {
+	if d.Codec == nil {
+		return nil
+	}
+	for _, log := range d.logsOnDisk() {
+		for n := range int(log.Config.Partitions) {
+			at := d.Locate(log, n)
+			dirs := []string{at.WALDir}
+			m, _ := d.Manifest(at.RunsDir()) // other errors do not stop a single server
+			for _, run := range m.Runs {
+				dirs = append(dirs, filepath.Join(at.RunsDir(), run.Name))
+			}
+			for _, dir := range dirs {
+				if err := d.checkKeys(dir); errors.Is(err, wal.ErrKey) {
+					return storage.Translate(at.Name, err)
+				}
+			}
+		}
+	}
+	return nil
+}
+
 // noteMissingKey marks a report. A missing key is a finding only if the caller has passed some keys.
 func (d *directory) noteMissingKey(r *Report, cause error) {
 	if r.Encrypted = true; d.Codec != nil {
