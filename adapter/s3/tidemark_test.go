@@ -5,7 +5,6 @@ package s3store_test
 import (
 	"crypto/rand"
 	"encoding/json"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -16,9 +15,6 @@ import (
 
 func TestTheServerIsBackedUpAndRestored(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat("../../service"); err != nil {
-		t.Skip("the test needs the checkout of the repository")
-	}
 	program, dir := filepath.Join(scratch, "tidemark"), t.TempDir()
 	out, err := exec.Command("go", "build", "-C", "../../service", "-buildvcs=false", "-ldflags=-s", "-o", program, "./cmd/tidemark").CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -52,6 +48,6 @@ func TestTheServerIsBackedUpAndRestored(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"backup-000002-0000000001", "backup-000003-0000000001", "backup-000003-0000000002"}, names)
 
-	says("Restored 1 log", "reader", "restore "+url+" --data new --keys keys")
+	says("Restored series 3", "reader", "restore "+url+" --data new --keys keys")
 	says("one\ntwo\n", "", "dump new --values --keys keys")
 }

@@ -41,6 +41,8 @@ func (g *Guard) Allow(p Principal, a Action, name string) error {
 	switch {
 	case p != "" && g.acl.Load().allows(p, a, name):
 		return nil
+	case a == Backup:
+		return reason.New(reason.Denied, "the ACL does not allow %q the action %s; a rule must name it, since * does not include it", p, a)
 	case name == "":
 		return reason.New(reason.Denied, "the ACL does not allow %q the action %s", p, a)
 	}

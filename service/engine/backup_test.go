@@ -143,6 +143,13 @@ func (v *vault) refuses(o RestoreOptions, want reason.Reason, text string) {
 	require.Empty(v.t, left)
 }
 
+func readAll(r *rig) (records []*pb.Record) {
+	c, err := r.a().Cursor(r.bounds().Start)
+	require.NoError(r.t, err)
+	require.NoError(r.t, scan(c, func(record *pb.Record) { records = append(records, record) }))
+	return records
+}
+
 func codecOf(t testing.TB, keys ...wal.Key) *wal.Codec {
 	c, err := wal.NewCodec(wal.CodecOptions{Keys: func() ([]wal.Key, error) { return keys, nil }, AcceptPlain: true})
 	require.NoError(t, err)
@@ -245,6 +252,21 @@ func TestARunEndsIfTombstonesExpireFasterThanItCopies(t *testing.T) {
 	})
 }
 
+func TestARunEndsIfCompactionStaysAheadOfIt(t *testing.T) {
+	withVault(t, compacting(), func(r *rig, v *vault) {
+		v.between = func() {
+			r.setMany("k", 10)
+			require.NoError(r.t, r.CompactLog(ctx, "a"))
+		}
+		v.between()
+		require.True(r.t, v.run().Incomplete)
+		require.Contains(r.t, v.warnings[0], "raise min_compaction_lag_ms")
+		v.between = nil
+		require.False(r.t, v.run().Incomplete)
+		require.Equal(r.t, values(readAll(r)), values(readAll(v.restored())))
+	})
+}
+
 func TestALogThatIsDeletedDuringARunIsLeftOut(t *testing.T) {
 	withVault(t, small(), func(r *rig, v *vault) {
 		r.fill(9, 1)
@@ -270,8 +292,12 @@ func TestADamagedPartitionDoesNotStopTheBackupOfTheOthers(t *testing.T) {
 	_, err = try(partitionOf(t, r.Engine, "b"), batchAt(0, 2), Conditions{})
 	require.NoError(t, err)
 	r.fill(9, 1)
-	r.flip(4)
 	v := vaultOf(r)
+	_, err = v.Run(ctx)
+	require.NoError(t, err)
+	r.flip(4)
+	time.Sleep(50 * time.Millisecond) // real time: the times of small pieces run ahead of the clock
+	v.Full = true
 	result, err := v.Run(ctx)
 	require.NoError(t, err)
 	require.True(t, result.Incomplete)
@@ -281,6 +307,8 @@ func TestADamagedPartitionDoesNotStopTheBackupOfTheOthers(t *testing.T) {
 	require.Equal(t, []restore.Short{{Log: "a", Next: 4, Why: "the backup could not read it"}}, restored.Short)
 	n.holds(0, 4)
 	require.NoError(t, checkValues(partitionOf(t, n.Engine, "b"), 0, 2))
+	n, _ = v.restore(RestoreOptions{At: restored.Older})
+	n.holds(0, 9)
 }
 
 func TestABackupSplicesNoHistoriesAfterAServerHasGoneBackToACopy(t *testing.T) {
@@ -310,11 +338,17 @@ func TestABackupCopiesAllAgainAfterAForcedPromotion(t *testing.T) {
 		f.settle()
 		a.isolate()
 		a.set("lost")
+		_, err := a.CreateLog("lost", nil)
+		require.NoError(t, err)
+		_, err = try(partitionOf(t, a.Engine, "lost"), batchAt(0, 1), Conditions{})
+		require.NoError(t, err)
 		v := vaultOf(a.rig)
 		v.run()
 		b.force()
 		b.set("k k")
-		b.compactTo("0a 2k") // no record at offset 1 shows the difference
+		b.compactTo("0a 2k")               // no record at offset 1 shows the difference
+		_, err = b.CreateLog("empty", nil) // it gets the id of the lost log
+		require.NoError(t, err)
 		v.from = b.rig
 		v.run()
 		require.Equal(t, "0a 2k", v.restored().words())
@@ -393,10 +427,15 @@ func TestRestoreToATime(t *testing.T) {
 		r.set("e")
 		require.NoError(r.t, r.CompactLog(ctx, "a"))
 		require.NoError(r.t, r.DeleteLog("new"))
+		_, err = r.CreateLog("trimmed", nil) // nothing shows that its records were too new
+		require.NoError(r.t, err)
+		trimmed := partitionOf(r.t, r.Engine, "trimmed")
+		try(trimmed, batchAt(0, 1), Conditions{})
+		trimmed.Trim(ctx, 1)
 		v.run()
 		n, result = v.restore(RestoreOptions{At: at})
 		require.Equal(r.t, "2c 3d", n.words(), "with 5f, the key e would be missing")
-		require.Len(r.t, result.Short, 2)
+		require.Len(r.t, result.Short, 3)
 		require.Contains(r.t, result.Short[1].Why, "deleted")
 	})
 }
@@ -539,11 +578,8 @@ func TestACrashOrAFullDiskLeavesNoPartOfARestoreInUse(t *testing.T) {
 				if e, err := Open(Options{Dir: "data", Disk: diskOf(d)}); err != nil {
 					require.ErrorContains(r.t, err, "has not ended")
 					require.False(r.t, ended)
-				} else if len(left) > 0 || ended {
+				} else if r.t.Cleanup(func() { e.Close() }); len(left) > 0 || ended {
 					(&rig{Engine: e, t: r.t}).holds(0, 4)
-					e.Close()
-				} else {
-					e.Close()
 				}
 			}
 		}

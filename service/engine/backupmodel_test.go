@@ -77,14 +77,11 @@ func (m *backupModel) check(o RestoreOptions, start, acked uint64) (end uint64) 
 		require.GreaterOrEqual(m.t, b.Next, acked)
 	}
 	for range 2 {
-		c, err := n.a().Cursor(b.Start)
-		require.NoError(m.t, err)
-		var got []*pb.Record
-		require.NoError(m.t, scan(c, func(r *pb.Record) {
+		got := readAll(n)
+		for _, r := range got {
 			want := m.records[r.Offset]
 			require.Equal(m.t, wordOf(want)+string(want.Value), wordOf(r)+string(r.Value))
-			got = append(got, want)
-		}))
+		}
 		if len(result.Short) == 0 {
 			require.Equal(m.t, values(m.records[b.Start:b.Next]), values(got))
 		}

@@ -141,4 +141,11 @@ func TestVerifyFindsDamageInEachEncryptedFileWithoutAKey(t *testing.T) {
 		require.Equal(t, Damaged, worst, pattern)
 		require.NoError(t, os.WriteFile(names[0], whole, 0o600))
 	}
+
+	require.NoError(t, os.WriteFile(filepath.Join(r.options.Dir, "logs/1/.DS_Store"), nil, 0o600))
+	require.NoError(t, os.MkdirAll(filepath.Join(r.options.Dir, "logs/2/0/wal"), 0o750)) // as after a crash in CreateLog
+	reports, err := Verify(ctx, r.options.Dir, func(int64, int64) {})
+	require.NoError(t, err)
+	require.Len(t, reports, 3)
+	require.Equal(t, Doubtful, reports[2].Verdict)
 }

@@ -56,10 +56,14 @@ func (s *Server) logExpiries(logged string) string {
 	return text
 }
 
-// authErr returns an error while a changed certificate, tokens file or ACL is not in force.
+// authErr returns an error while a changed certificate, tokens file, ACL or key file is not in force.
 func (s *Server) authErr() error {
+	err := s.config.Guard.Err()
 	if peers := s.config.PeerTLS; peers != nil {
-		return errors.Join(s.config.Guard.Err(), peers.Err())
+		err = errors.Join(err, peers.Err())
 	}
-	return s.config.Guard.Err()
+	if s.config.KeysErr != nil {
+		err = errors.Join(err, s.config.KeysErr())
+	}
+	return err
 }

@@ -103,7 +103,7 @@ func (m *metrics) attach(s *Server) {
 		}, func() float64 { return float64(rate.Exceeded()) })
 	}
 	gauge("tidemark_ready", "1 if /readyz says so.", func() int64 { return boolToInt(s.unready() == "") })
-	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file or ACL is refused.", func() int64 { return boolToInt(s.authErr() == nil) })
+	gauge("tidemark_auth_files_ok", "0 while a changed certificate, tokens file, ACL or key file is refused.", func() int64 { return boolToInt(s.authErr() == nil) })
 	for i, c := range s.certificates() {
 		gauge(c.metric, "When "+c.what+" expires.", func() int64 { return s.certificates()[i].NotAfter.Unix() })
 	}

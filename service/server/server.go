@@ -34,6 +34,9 @@ type Config struct {
 	// PeerTLS has the certificates of a member, for the metrics and the status. It may be nil.
 	PeerTLS *auth.PeerTLS
 
+	// KeysErr returns why a changed key file is not in force, for the metrics and the status. It may be nil.
+	KeysErr func() error
+
 	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
 	Kafka net.Listener
 

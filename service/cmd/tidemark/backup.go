@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/backup"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 
@@ -52,11 +54,15 @@ func (c *backupCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	return c.call(func(server *client.Client) error {
+	var damaged error // of the backup. call would give advice for the server's files
+	err = c.call(func(server *client.Client) error {
 		w := &backup.Writer{Store: store, Read: server.ReadBackup, Full: c.Full, Keep: time.Duration(c.Keep), Warn: t.warn}
 		tick := time.Tick(time.Duration(c.Every))
 		incomplete, err := c.runOnce(t, w)
-		if err != nil {
+		if reason.Of(err) == reason.Corrupt {
+			damaged, err = err, nil
+		}
+		if err != nil || damaged != nil {
 			return err
 		}
 		for c.Every > 0 {
@@ -66,7 +72,7 @@ func (c *backupCommand) Run(t *tool) error {
 				return nil
 			}
 			if _, err := c.runOnce(t, w); err != nil && t.ctx.Err() == nil {
-				t.warn(fmt.Sprintf("the backup has failed, and is tried again within %v: %v", c.Every, err))
+				t.warn(fmt.Sprint("the run has failed, and the next one tries again: ", err))
 			}
 		}
 		if incomplete {
@@ -74,6 +80,7 @@ func (c *backupCommand) Run(t *tool) error {
 		}
 		return nil
 	})
+	return cmp.Or(damaged, err)
 }
 
 func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err error) {
@@ -141,13 +148,19 @@ func (c *restoreCommand) Run(t *tool) error {
 }
 
 func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
-	text := fmt.Sprintf("Restored %s and %s into %s, with the records that were acknowledged before %s.\n",
-		count(uint64(r.Logs), "log"), count(uint64(r.Groups), "group"), c.Data, formatTime(r.AsOf.UnixMilli()))
+	text := fmt.Sprintf("Restored series %d into %s: %s with %s, and %s.\nIt has the records that were acknowledged before %s.\n",
+		r.Series, c.Data, count(uint64(r.Logs), "log"), count(r.Offsets, "offset"), count(uint64(r.Groups), "group"), formatTime(r.AsOf.UnixMilli()))
+	if c.At != nil && c.At.time.UnixMilli() > r.AsOf.UnixMilli() {
+		text += fmt.Sprintf("That is %v before the time of --at. No later run of this series has stored anything.\n", c.At.time.Sub(r.AsOf).Round(time.Millisecond))
+	}
 	if len(r.Short) > 0 {
 		text += fmt.Sprintf("\nIn %s, later records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
 	}
 	for _, s := range r.Short[:min(len(r.Short), maxListed)] {
 		text += fmt.Sprintf("  Log %v ends before offset %d: %s.\n", partitionFlags{s.Log, s.Partition}, s.Next, s.Why)
+	}
+	if !r.Older.IsZero() {
+		text += fmt.Sprintf("An older series may have more of these records. To restore it, use --at %s.\n", formatTime(r.Older.UnixMilli()))
 	}
 	if n := len(r.Expired); n > 0 {
 		text += fmt.Sprintf("\nThe server will DROP records of %s at once, since they are older than the retention: %s.\n"+

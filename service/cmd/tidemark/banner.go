@@ -105,7 +105,7 @@ func (s *settings) promises() string {
 		rows = append(s.memberRows(), rows...)
 	}
 	if s.keys != "" {
-		rows = append(rows, "  Encryption\tnew data is encrypted with the last key in "+s.keys)
+		rows = append(rows, "  Encryption\tnew data is encrypted with key "+keyInUse(s.engine.Codec)+" of "+s.keys)
 	}
 	if s.server.Engine != nil {
 		rows = append(rows, "  Retention\t"+s.retention())

@@ -6,9 +6,12 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -28,6 +31,23 @@ func loadKeys(path string) (*wal.Codec, error) {
 		return nil, advise(fmt.Errorf("--keys: %w", err), "For a new server, make the file with \"tidemark keys add FILE\". Encrypted data needs its own file.")
 	}
 	return codec, nil
+}
+
+// keyInUse returns the id of the key that encrypts.
+func keyInUse(codec *wal.Codec) string {
+	probe, _ := codec.EncodeFile(nil, nil, nil) // it fails only for a large file
+	return segment.KeyOf(segment.Codec(probe[0]), probe[1:]).String()
+}
+
+// reloadKeys takes the newest key. If the file is refused, the status says so until a reload succeeds.
+func (s *settings) reloadKeys(refusal *atomic.Pointer[error]) {
+	if err := s.engine.Codec.Reload(); err != nil {
+		refusal.Store(new(fmt.Errorf("the key file is refused, and the next start may fail: %w", err)))
+		s.server.Logger.Error("the key file is refused; the earlier keys stay in use", "error", err)
+		return
+	}
+	refusal.Store(new(error))
+	s.server.Logger.Info("reloaded the keys", "file", s.keys, "encrypts", keyInUse(s.engine.Codec))
 }
 
 // explainKeys adds the remedy to the error for a missing key.
@@ -55,7 +75,9 @@ func (c *addKeyCommand) Run(t *tool) error {
 			return err
 		}
 	}
-	if err := appendLine(c.File, fmt.Sprintf("%x # id %v, made %s", key[:], key.ID(), time.Now().UTC().Format(time.DateOnly)), 0o600); err != nil {
+	if err := os.MkdirAll(filepath.Dir(c.File), 0o750); err != nil {
+		return err
+	} else if err := appendLine(c.File, fmt.Sprintf("%x # id %v, made %s", key[:], key.ID(), time.Now().UTC().Format(time.DateOnly)), 0o600); err != nil {
 		return err
 	}
 	keys, err := wal.KeyFile(c.File)() // it syncs the directory

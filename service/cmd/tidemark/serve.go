@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -49,7 +50,10 @@ func (c *serveCommand) Run(t *tool) error {
 	if s.peers != nil {
 		s.server.PeerTLS = s.peers.tls
 	}
-	go s.reloadAfter(hangups)
+	var keysErr atomic.Pointer[error]
+	keysErr.Store(new(error))
+	s.server.KeysErr = func() error { return *keysErr.Load() }
+	go s.reloadAfter(hangups, &keysErr)
 
 	// The probes get their answers while the engine opens.
 	ctx, stop := context.WithCancel(t.untilDevEnds())
@@ -78,19 +82,15 @@ func (c *serveCommand) Run(t *tool) error {
 	return awaitEnd(s.server.Engine, ended, stop)
 }
 
-func (s *settings) reloadAfter(hangups <-chan os.Signal) {
+func (s *settings) reloadAfter(hangups <-chan os.Signal, keysErr *atomic.Pointer[error]) {
 	for range hangups {
 		s.server.Logger.Info("SIGHUP: reloading the certificates, the tokens and the ACL")
 		s.server.Guard.Reload() // logs its errors
 		if peers := s.server.PeerTLS; peers != nil {
 			peers.Reload()
 		}
-		if s.keys == "" {
-			continue
-		} else if err := s.engine.Codec.Reload(); err != nil {
-			s.server.Logger.Error("the key file is refused; the earlier keys stay in use", "error", err)
-		} else {
-			s.server.Logger.Info("reloaded the keys; the last one encrypts new data", "file", s.keys)
+		if s.keys != "" {
+			s.reloadKeys(keysErr)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func (d dataArgument) describeEncryption(reports []engine.Report) string {
 	if entries == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Not encrypted, from before the first key: %d of the entries, in %s. A backup and a restore encrypt all.\n\n",
+	return fmt.Sprintf("Entries from before the first key, which are not encrypted: %d, in %s. To encrypt them, back up and restore.\n\n",
 		entries, count(partitions, "partition"))
 }
 

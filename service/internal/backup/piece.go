@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -57,6 +58,11 @@ func ByPartition(positions []*pb.BackupPosition) map[Partition]*pb.BackupPositio
 
 // IsPoint reports whether the piece with that cursor has ended a run.
 func IsPoint(c *pb.BackupCursor) bool { return c.GetNumber() > 0 && c.Point == c.Number }
+
+// IsIncomplete reports whether the last run could not read some partition.
+func IsIncomplete(c *pb.BackupCursor) bool {
+	return slices.ContainsFunc(c.Positions, func(at *pb.BackupPosition) bool { return at.State == pb.BackupPosition_INCOMPLETE })
+}
 
 // Link returns BackupCursor.previous for the piece after an encoded cursor.
 func Link(cursor []byte) uint64 { return xxhash.Sum64(cursor) }

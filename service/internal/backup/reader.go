@@ -17,6 +17,7 @@ import (
 type Point struct {
 	Cursor *pb.BackupCursor
 	series *series
+	older  []*series
 	at     time.Time
 }
 
@@ -26,10 +27,10 @@ func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error
 	if err != nil {
 		return nil, err
 	} else if len(all) == 0 {
-		return nil, reason.New(reason.Invalid, "there is no backup of a server")
+		return nil, reason.New(reason.Invalid, "there is no backup: no object has a name like %s; check the path", new(series{id: 1}).name(1))
 	}
 	var unsure error // a damaged piece may hide a better point
-	for _, s := range slices.Backward(all) {
+	for i, s := range slices.Backward(all) {
 		c, damage, err := s.search(ctx, at)
 		if err == nil && c.GetPoint() != 0 && !IsPoint(c) {
 			var p Piece
@@ -44,7 +45,7 @@ func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error
 		case unsure != nil && at.UnixMilli() > c.TimeMs && c.Number == s.last:
 			return nil, withEarlier(unsure, c)
 		default:
-			return &Point{c, s, at}, nil
+			return &Point{c, s, all[:i], at}, nil
 		}
 	}
 	if unsure != nil {
@@ -98,6 +99,24 @@ func withEarlier(err error, c *pb.BackupCursor) error {
 }
 
 func formatTime(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
+
+// Series returns the number of the series.
+func (p *Point) Series() uint64 { return p.series.id }
+
+// Older returns the end of an older series that has had a whole point, if this series has had none. That
+// series may have the records that have been damaged since. The time is zero if Older finds none.
+func (p *Point) Older(ctx context.Context) time.Time {
+	for _, s := range slices.Backward(p.older) {
+		if p.Cursor.FirstWholeMs != 0 {
+			break
+		}
+		last, err := s.get(ctx, s.last)
+		if c := last.Cursor; err == nil && c.ClusterId == p.Cursor.ClusterId && c.FirstWholeMs != 0 {
+			return time.UnixMilli(c.TimeMs).UTC()
+		}
+	}
+	return time.Time{}
+}
 
 // Catalog returns the piece with the catalog of the point.
 func (p *Point) Catalog(ctx context.Context) (Piece, error) {

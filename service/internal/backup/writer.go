@@ -55,7 +55,9 @@ func (w *Writer) Run(ctx context.Context) (r Result, err error) {
 	for {
 		piece, err := w.Read(ctx, req)
 		if mayBeOnePartition(err) && !req.Skip {
-			req.Skip = true
+			if req.Skip = true; reason.Of(err) == reason.NotLeader { // each try takes long
+				w.Warn("trying once more, without the partitions that have no leader: " + err.Error())
+			}
 			continue
 		} else if err != nil {
 			return r, err

@@ -78,14 +78,15 @@ func samePosition(a, b *pb.BackupPosition) bool { return proto.Equal(a, b) }
 
 // checkSource keeps an empty server from replacing a backup, and plain pieces out of an encrypted one.
 func checkSource(old, now *pb.BackupCursor) error {
-	const advice = "; choose another destination, or begin a new series with --full"
+	const advice = "choose another destination, or begin a new series with --full"
 	switch {
 	case old.ClusterId != now.ClusterId:
-		return reason.New(reason.Conflict, "the backup is of cluster %.60q, and this is cluster %s"+advice, old.ClusterId, now.ClusterId)
+		return reason.New(reason.Conflict, "the backup is of cluster %.60q, and this is cluster %s; if this one has lost its data, restore it; "+
+			"otherwise "+advice, old.ClusterId, now.ClusterId)
 	case old.Encrypted && !now.Encrypted:
-		return reason.New(reason.Conflict, "the backup is encrypted, and this server has no --keys"+advice)
+		return reason.New(reason.Conflict, "the backup is encrypted, and this server has no --keys; start it with them, or "+advice)
 	case !old.Encrypted && now.Encrypted:
-		return reason.New(reason.Conflict, "the backup is not encrypted, and this server has --keys"+advice)
+		return reason.New(reason.Conflict, "the backup is not encrypted, and this server has --keys; "+advice+", and then delete the plain one")
 	}
 	return nil
 }
@@ -99,7 +100,7 @@ func (p *piece) beginRun(began time.Time) {
 		p.data.Catalog, p.room = state, p.room-size
 	}
 	known := backup.ByPartition(c.Positions)
-	c.BeganMs, c.Positions, c.Pending, c.End, c.Restarts = began.UnixMilli(), nil, 0, nil, 0
+	c.BeganMs, c.Positions, c.Pending, c.End, c.Laps = began.UnixMilli(), nil, 0, nil, 0
 	for _, log := range state.Logs {
 		for n := range log.Config.Partitions {
 			at := cmp.Or(known[backup.Partition{Log: log.LogId, N: n}], &pb.BackupPosition{LogId: log.LogId, Partition: n})
@@ -112,7 +113,7 @@ func (p *piece) beginRun(began time.Time) {
 func (p *piece) copyPartitions(ctx context.Context) error {
 	c := p.cursor
 	var ready []source
-	for ; int(c.Pending) < len(c.Positions) && p.room > 0; c.Pending, c.End, c.Restarts = c.Pending+1, nil, 0 {
+	for ; int(c.Pending) < len(c.Positions) && p.room > 0; c.Pending, c.End, c.Laps = c.Pending+1, nil, 0 {
 		if len(ready) == 0 {
 			ready = p.catchUp(ctx, c.Positions[c.Pending:min(len(c.Positions), int(c.Pending)+barriersAtOnce)])
 		}
@@ -185,18 +186,14 @@ func (p *piece) isDeleted(id uint64) bool {
 
 // nothing returns the answer if the stored pieces have all.
 func (p *piece) nothing() *pb.BackupPiece {
-	return &pb.BackupPiece{Problems: p.problems, AsOfMs: p.cursor.BeganMs, Incomplete: p.isIncomplete()}
-}
-
-func (p *piece) isIncomplete() bool {
-	return slices.ContainsFunc(p.cursor.Positions, func(at *pb.BackupPosition) bool { return at.State == pb.BackupPosition_INCOMPLETE })
+	return &pb.BackupPiece{Problems: p.problems, AsOfMs: p.cursor.BeganMs, Incomplete: backup.IsIncomplete(p.cursor)}
 }
 
 func (p *piece) finish() (*pb.BackupPiece, error) {
 	c := p.cursor
 	c.TimeMs = max(c.TimeMs+1, time.Now().UnixMilli())
 	if int(c.Pending) == len(c.Positions) {
-		if c.Point = c.Number; !p.isIncomplete() {
+		if c.Point = c.Number; !backup.IsIncomplete(p.cursor) {
 			c.FirstWholeMs = cmp.Or(c.FirstWholeMs, c.TimeMs)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// maxRestarts ends a copy that takes longer than the tombstones stay.
-const maxRestarts = 3
+// maxLaps is how often a run lets compaction prolong the copy of one partition. The others wait meanwhile.
+const maxLaps = 5
 
 // copying adds the part of one partition to a piece. Trims and compactions go on meanwhile.
 type copying struct {
@@ -30,12 +30,12 @@ func (c *copying) run(ctx context.Context) error {
 			c.data.Parts, c.room = append(c.data.Parts, c.part), c.room-proto.Size(c.part.State)
 		}
 	}()
-	if c.at.Since == 0 && c.Committed().Next > 0 || c.hasForked() {
+	if c.hasForked() {
 		c.restart()
 	}
 	for {
 		now := c.Committed()
-		if now.Start > c.at.Next { // a trim has overtaken the copy
+		if c.at.Since == 0 && now.Next > 0 || now.Start > c.at.Next { // there is no copy, or a trim has overtaken it
 			c.restart()
 			continue
 		}
@@ -47,11 +47,7 @@ func (c *copying) run(ctx context.Context) error {
 		case c.at.Next < *c.cursor.End:
 			err = c.copyEntries(now.Header().Time)
 		case c.at.Overtaken:
-			// The records that have replaced the dropped ones may lie beyond the end.
-			if err = c.barrier(ctx); err == nil {
-				c.part.State, c.at.Overtaken = c.CommittedState(), false
-				c.cursor.End = &c.part.State.NextOffset
-			}
+			err = c.raiseEnd(ctx)
 		default:
 			return nil
 		}
@@ -59,6 +55,29 @@ func (c *copying) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// raiseEnd makes the copy reach the records that have replaced the dropped ones.
+func (c *copying) raiseEnd(ctx context.Context) error {
+	if err := c.barrier(ctx); err != nil {
+		return err
+	}
+	state := c.CommittedState()
+	if c.part.State = state; state.NextOffset > c.at.Next {
+		if err := c.lap("min_compaction_lag_ms"); err != nil {
+			return err
+		}
+	}
+	c.cursor.End, c.at.Overtaken = &state.NextOffset, false
+	return nil
+}
+
+// lap returns an error if compaction has prolonged the copy too often. A higher setting would help.
+func (c *copying) lap(setting string) error {
+	if c.cursor.Laps++; c.cursor.Laps > maxLaps {
+		return reason.New(reason.Failed, "%s: compaction drops records faster than the backup copies them: raise %s", c.Name, setting)
+	}
+	return nil
 }
 
 // hasForked reports whether the partition lacks copied records, because the server has gone back to an
@@ -101,8 +120,8 @@ func (c *copying) copyEntries(newest int64) error {
 	entries, next, overtaken, err := c.read()
 	if c.Manifest().PurgedBelow() > max(at.Next, at.Clean) {
 		// The copy may have a record, and lack the tombstone that has deleted it.
-		if c.cursor.Restarts++; c.cursor.Restarts > maxRestarts {
-			return reason.New(reason.Failed, "%s: its tombstones expire faster than the backup copies it: raise delete_retention_ms", c.Name)
+		if err := c.lap("delete_retention_ms"); err != nil {
+			return err
 		}
 		c.restart()
 		return nil

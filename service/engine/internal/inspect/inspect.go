@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"strconv"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -109,6 +110,9 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 	reports := []Report{d.forMember(head)}
 	now, err := d.loadMeta()
 	for _, c := range checks {
+		if head.Encrypted {
+			c.doubtDamage()
+		}
 		_, gone := os.Stat(d.LogDir(c.logID))
 		if err != nil && gone == nil || err == nil && now.Find(c.report.Log).GetLogId() == c.logID { // else a server has deleted it meanwhile
 			reports = append(reports, d.forMember(c.report))
@@ -312,8 +316,14 @@ func (d *directory) journalFinding(err error) Finding {
 func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 	ids, _, _ := d.LogIDs() // the check of each partition reports errors
 	for _, id := range ids {
-		partitions, _ := d.List(d.LogDir(id))
-		logs = append(logs, &pb.LogCommand{LogId: id, Log: fmt.Sprint("#", id), Config: &pb.LogConfig{Partitions: uint32(len(partitions))}})
+		names, _ := d.List(d.LogDir(id))
+		config := new(pb.LogConfig)
+		for _, name := range names {
+			if n, err := strconv.ParseUint(name, 10, 16); err == nil {
+				config.Partitions = max(config.Partitions, uint32(n)+1)
+			}
+		}
+		logs = append(logs, &pb.LogCommand{LogId: id, Log: fmt.Sprint("#", id), Config: config})
 	}
 	return logs
 }

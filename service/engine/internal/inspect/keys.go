@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/recovery"
@@ -110,6 +112,24 @@ func (c *partitionCheck) presumedOwner(m compact.Manifest) string {
 		return c.Owner + storage.WithRuns
 	}
 	return c.Owner
+}
+
+// doubtDamage is for a check without the meta log. Only that could tell a partition that has lost all
+// segments from the rest of an interrupted creation or deletion.
+func (c *partitionCheck) doubtDamage() {
+	const advice = "If this log was being created or deleted, nothing is wrong. To know that, verify with --keys."
+	segments, _ := c.store.List(c.WALDir)
+	if slices.ContainsFunc(segments, func(name string) bool { return strings.HasSuffix(name, ".seg") }) {
+		return
+	}
+	findings := c.report.Findings
+	c.report.Verdict, c.report.Findings = Sound, nil
+	for _, f := range findings {
+		if f.Verdict == Damaged {
+			f.Verdict, f.Advice = Doubtful, advice
+		}
+		c.report.add(f)
+	}
 }
 
 // forgetOffsets removes all offsets from the report, unless the check has seen all entries.

@@ -42,10 +42,15 @@ type Options struct {
 type Result struct {
 	ServerID string    `json:"server_id"`
 	AsOf     time.Time `json:"as_of"` // it has the records that were acknowledged before, except in Short
+	Series   uint64    `json:"series"`
+	Offsets  uint64    `json:"offsets"` // between the starts and the ends of all partitions
 	Logs     int       `json:"logs"`
 	Groups   int       `json:"groups"`
 	Short    []Short   `json:"short,omitempty"`
 	Expired  []string  `json:"expired,omitempty"` // the logs with records that are older than their retention_ms
+
+	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
+	Older time.Time `json:"older,omitzero"`
 }
 
 // Short is a partition that may lack records, since the backup has not copied them.
@@ -108,7 +113,9 @@ func Run(ctx context.Context, from archive.Store, o Options, disk *storage.Disk)
 	if err != nil {
 		return Result{}, errors.Join(err, r.dir.UndoRestore())
 	}
-	return r.result(), nil
+	result := r.result()
+	result.Series, result.Older = point.Series(), point.Older(ctx)
+	return result, nil
 }
 
 func (r *restoring) decode(piece backup.Piece) (*pb.BackupData, error) {
@@ -205,7 +212,7 @@ func (r *restoring) apply(piece backup.Piece) error {
 	for _, part := range data.Parts {
 		if late {
 			err = r.applyLate(part)
-		} else if t := r.targets[backup.Partition{Log: part.LogId, N: part.Partition}]; t != nil && c.Number >= t.at.GetSince() {
+		} else if t := r.targets[backup.Partition{Log: part.LogId, N: part.Partition}]; t != nil && t.needs(c.Number) {
 			err = t.apply(part)
 		}
 		if errors.Is(err, entry.ErrMalformed) {
@@ -261,15 +268,22 @@ func (r *restoring) noteLater(s *pb.MetaState) {
 // applyLate takes the entries up to the time At from a part after the point.
 func (r *restoring) applyLate(part *pb.BackupPart) error {
 	key, at := backup.Partition{Log: part.LogId, N: part.Partition}, r.At.UnixMilli()
-	if c := r.later[key.Log]; r.targets[key] == nil && c != nil && len(part.Entries) > 0 {
-		if e, err := entry.Decode(part.Entries[0]); err == nil && e.Time <= at {
-			r.addLater(c)
-		}
+	if c := r.later[key.Log]; r.targets[key] == nil && c != nil && mayBegin(part, at) {
+		r.addLater(c)
 	}
 	if t := r.targets[key]; t != nil {
 		return t.applyUntil(part, at)
 	}
 	return nil
+}
+
+// mayBegin reports whether a part begins a partition that may have had a record at the time ms.
+func mayBegin(part *pb.BackupPart, ms int64) bool {
+	if part.GetFirst() > 0 || len(part.Entries) == 0 {
+		return part.GetFirst() > 0
+	}
+	e, err := entry.Decode(part.Entries[0])
+	return err != nil || e.Base == 0 && (e.Time <= ms || e.Codec == entry.NoCodec)
 }
 
 // addLater adds a log or partitions that are newer than the point. A log of the point keeps its name.
@@ -317,7 +331,7 @@ func (r *restoring) result() Result {
 		expired := false
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
-			if t.short != "" {
+			if result.Offsets += t.next - t.at.GetStart(); t.short != "" {
 				result.Short = append(result.Short, Short{c.Log, n, t.next, t.short})
 			}
 			expired = expired || t.oldest != 0 && time.Now().UnixMilli()-t.oldest > int64(c.Config.RetentionMs)

@@ -52,6 +52,9 @@ func newTarget(dir *storage.Dir, w *writes, log *pb.LogCommand, n uint32, at *pb
 	}
 }
 
+// needs reports whether the part in a piece up to the point belongs to the copy that the point has.
+func (t *target) needs(piece uint64) bool { return t.at.GetSince() > 0 && piece >= t.at.Since }
+
 func (t *target) stop(why string) {
 	if !t.stopped {
 		t.stopped, t.short = true, why

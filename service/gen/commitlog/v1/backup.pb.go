@@ -234,7 +234,7 @@ type BackupCursor struct {
 	Positions     []*BackupPosition `protobuf:"bytes,14,rep,name=positions,proto3" json:"positions,omitempty"` // one for each partition of the catalog, by log id and partition
 	Pending       uint32            `protobuf:"varint,15,opt,name=pending,proto3" json:"pending,omitempty"`    // the index of the position that is being copied
 	End           *uint64           `protobuf:"varint,16,opt,name=end,proto3,oneof" json:"end,omitempty"`      // the offset that this position must reach
-	Restarts      uint32            `protobuf:"varint,17,opt,name=restarts,proto3" json:"restarts,omitempty"`  // of its copy, for expired tombstones
+	Laps          uint32            `protobuf:"varint,17,opt,name=laps,proto3" json:"laps,omitempty"`          // how often compaction has prolonged its copy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -381,9 +381,9 @@ func (x *BackupCursor) GetEnd() uint64 {
 	return 0
 }
 
-func (x *BackupCursor) GetRestarts() uint32 {
+func (x *BackupCursor) GetLaps() uint32 {
 	if x != nil {
-		return x.Restarts
+		return x.Laps
 	}
 	return 0
 }
@@ -394,7 +394,7 @@ type BackupPosition struct {
 	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	Start         uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`                   // the start offset of the partition
 	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                     // the series has the entries from start up to here
-	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`                   // the number of the piece with the first part of this copy. Earlier parts do not count
+	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`                   // the number of the piece with the first part of this copy. Earlier parts do not count; 0: none does
 	TimeMs        int64                  `protobuf:"zigzag64,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // no copied entry was appended later
 	Clean         uint64                 `protobuf:"varint,7,opt,name=clean,proto3" json:"clean,omitempty"`                   // the copy has each key at most once below this offset
 	Overtaken     bool                   `protobuf:"varint,8,opt,name=overtaken,proto3" json:"overtaken,omitempty"`           // compaction has dropped records, and the copy may still lack their successors
@@ -642,7 +642,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\bas_of_ms\x18\x04 \x01(\x12R\x06asOfMs\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\"\x9d\x04\n" +
+	"incomplete\"\x95\x04\n" +
 	"\fBackupCursor\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bprevious\x18\x02 \x01(\x06R\bprevious\x12\x17\n" +
@@ -662,8 +662,8 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\bbegan_ms\x18\r \x01(\x12R\abeganMs\x12:\n" +
 	"\tpositions\x18\x0e \x03(\v2\x1c.commitlog.v1.BackupPositionR\tpositions\x12\x18\n" +
 	"\apending\x18\x0f \x01(\rR\apending\x12\x15\n" +
-	"\x03end\x18\x10 \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x1a\n" +
-	"\brestarts\x18\x11 \x01(\rR\brestartsB\x06\n" +
+	"\x03end\x18\x10 \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x12\n" +
+	"\x04laps\x18\x11 \x01(\rR\x04lapsB\x06\n" +
 	"\x04_end\"\xbd\x02\n" +
 	"\x0eBackupPosition\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x1c\n" +
