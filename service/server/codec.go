@@ -63,6 +63,8 @@ func (s strictCodec) UnmarshalRead(ctx context.Context, src io.Reader, message a
 		if items = s.count(data, offsetsField); items > engine.MaxPartitionLimit+1 { // JSON counts the request too
 			return reason.New(reason.TooLarge, "the request has more than %d offsets, which is the highest limit for partitions", engine.MaxPartitionLimit)
 		}
+	case *pb.ReadBackupRequest: // its cursor has a position for each partition
+		items = min(len(data)/4, engine.MaxPartitionLimit)
 	default:
 		if len(data) > maxOther {
 			return reason.New(reason.TooLarge, "the request has %d bytes, and the limit is %d", len(data), maxOther)

@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
 const planted = "planted-"
@@ -188,6 +190,16 @@ func TestReadersCanTellARestoredLogFromTheLostOne(t *testing.T) {
 	status, body := get(t, url+"/v1/logs/default/records?log_id="+page.LogID)
 	require.Equal(t, http.StatusNotFound, status, body)
 	tidemark("backup", "b", "-s", url).fails(t, exitConflict, "--full")
+}
+
+func TestAServerWithAllItsPartitionsIsBackedUp(t *testing.T) {
+	t.Parallel()
+	s, dest := servertest.Start(t, servertest.Options{Engine: engine.Options{Memory: 1 << 30}}), t.TempDir()
+	tidemark("logs", "create", "wide", "--partitions=9999", "-s", s.URL).ok(t)
+	tidemark("append", "--log=wide", "--partition=9998", "last", "-s", s.URL).ok(t)
+	tidemark("backup", dest, "-s", s.URL).ok(t)
+	require.Contains(t, tidemark("backup", dest, "-s", s.URL).ok(t), "Nothing is new")
+	require.Len(t, filesWith(t, dest, "last"), 1)
 }
 
 func TestBadPlacesOfABackupAreRefused(t *testing.T) {
