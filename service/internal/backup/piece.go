@@ -26,8 +26,9 @@ const (
 	formatLine   = formatName + "1\n"
 	checksumSize = 8 // bytes
 
-	// PieceSize is the number of bytes after which a piece takes no more entries.
-	PieceSize = 8 << 20
+	// PieceSize is the number of bytes after which a piece takes no more entries. connect reuses no
+	// buffer above 8 MiB, so larger pieces are slower.
+	PieceSize = 4 << 20
 
 	maxCursorFields = 1<<16 + 100 // a server has at most 65,536 partitions
 
@@ -84,7 +85,9 @@ func DecodeCursor(data []byte) (*pb.BackupCursor, error) {
 }
 
 func encode(p *pb.BackupPiece) []byte {
-	object, _ := proto.MarshalOptions{}.MarshalAppend([]byte(formatLine), &pb.BackupPiece{Cursor: p.Cursor, Data: p.Data}) // it has only bytes
+	stored := &pb.BackupPiece{Cursor: p.Cursor, Data: p.Data}
+	object := append(make([]byte, 0, len(formatLine)+proto.Size(stored)+checksumSize), formatLine...)
+	object, _ = proto.MarshalOptions{}.MarshalAppend(object, stored) // it has only bytes
 	return binary.LittleEndian.AppendUint64(object, xxhash.Sum64(object))
 }
 
