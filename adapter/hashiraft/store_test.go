@@ -145,6 +145,7 @@ func TestSetOfTheOldValueUndoesAnUnknownOutcome(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := k.create(t, 0)
 			require.NoError(t, s.SetUint64(keyTerm, 1))
+			synctest.Wait() // the next segment is ready, so the write itself fails
 			s.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Short: 1 << 20, Match: func(c waltest.Call) bool {
 				return full.Match(c) || c.Op == waltest.Clear
 			}})
