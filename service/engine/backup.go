@@ -26,6 +26,7 @@ func (e *Engine) ReadBackup(ctx context.Context, req *pb.ReadBackupRequest) (*pb
 type (
 	RestoreOptions = restore.Options // the options of [Restore]
 	Restored       = restore.Result  // describes a restored directory
+	ShortPartition = restore.Short   // a restored partition that may lack records
 )
 
 // Restore makes the data directory of a single server from the backup in a store, and returns once it

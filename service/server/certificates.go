@@ -62,8 +62,8 @@ func (s *Server) authErr() error {
 	if peers := s.config.PeerTLS; peers != nil {
 		err = errors.Join(err, peers.Err())
 	}
-	if s.config.KeysErr != nil {
-		err = errors.Join(err, s.config.KeysErr())
+	if s.config.Keys != nil {
+		err = errors.Join(err, s.config.Keys.Err())
 	}
 	return err
 }

@@ -34,8 +34,8 @@ type Config struct {
 	// PeerTLS has the certificates of a member, for the metrics and the status. It may be nil.
 	PeerTLS *auth.PeerTLS
 
-	// KeysErr returns why a changed key file is not in force, for the metrics and the status. It may be nil.
-	KeysErr func() error
+	// Keys reports why a changed key file is not in force, for the metrics and the status. It may be nil.
+	Keys interface{ Err() error }
 
 	// Kafka is a second listener, for Kafka clients. Serve closes it. If it is nil, there is none.
 	Kafka net.Listener

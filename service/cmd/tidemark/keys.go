@@ -39,14 +39,24 @@ func keyInUse(codec *wal.Codec) string {
 	return segment.KeyOf(segment.Codec(probe[0]), probe[1:]).String()
 }
 
+// keyRefusal has the error of the last reload of the key file.
+type keyRefusal struct{ atomic.Pointer[error] }
+
+func (r *keyRefusal) Err() error {
+	if err := r.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // reloadKeys takes the newest key. If the file is refused, the status says so until a reload succeeds.
-func (s *settings) reloadKeys(refusal *atomic.Pointer[error]) {
+func (s *settings) reloadKeys(refusal *keyRefusal) {
 	if err := s.engine.Codec.Reload(); err != nil {
 		refusal.Store(new(fmt.Errorf("the key file is refused, and the next start may fail: %w", err)))
 		s.server.Logger.Error("the key file is refused; the earlier keys stay in use", "error", err)
 		return
 	}
-	refusal.Store(new(error))
+	refusal.Store(nil)
 	s.server.Logger.Info("reloaded the keys", "file", s.keys, "encrypts", keyInUse(s.engine.Codec))
 }
 

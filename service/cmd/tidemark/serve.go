@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -50,10 +49,9 @@ func (c *serveCommand) Run(t *tool) error {
 	if s.peers != nil {
 		s.server.PeerTLS = s.peers.tls
 	}
-	var keysErr atomic.Pointer[error]
-	keysErr.Store(new(error))
-	s.server.KeysErr = func() error { return *keysErr.Load() }
-	go s.reloadAfter(hangups, &keysErr)
+	var keys keyRefusal
+	s.server.Keys = &keys
+	go s.reloadAfter(hangups, &keys)
 
 	// The probes get their answers while the engine opens.
 	ctx, stop := context.WithCancel(t.untilDevEnds())
@@ -82,7 +80,7 @@ func (c *serveCommand) Run(t *tool) error {
 	return awaitEnd(s.server.Engine, ended, stop)
 }
 
-func (s *settings) reloadAfter(hangups <-chan os.Signal, keysErr *atomic.Pointer[error]) {
+func (s *settings) reloadAfter(hangups <-chan os.Signal, keys *keyRefusal) {
 	for range hangups {
 		s.server.Logger.Info("SIGHUP: reloading the certificates, the tokens and the ACL")
 		s.server.Guard.Reload() // logs its errors
@@ -90,7 +88,7 @@ func (s *settings) reloadAfter(hangups <-chan os.Signal, keysErr *atomic.Pointer
 			peers.Reload()
 		}
 		if s.keys != "" {
-			s.reloadKeys(keysErr)
+			s.reloadKeys(keys)
 		}
 	}
 }
