@@ -2,125 +2,13 @@ package kafka
 
 import (
 	"context"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
-
-// login is the state of a connection in SASL.
-type login int
-
-const (
-	notBegun        login = iota
-	awaitsToken           // in a SaslAuthenticate request
-	awaitsBareToken       // in a frame without a header, after version 0 of SaslHandshake
-	loggedIn
-)
-
-const mechanism = "PLAIN" // RFC 4616
-
-// admit checks that the client may send a request now. After an error the connection ends.
-func (c *conn) admit(t *turn, key kmsg.Key, version int16) error {
-	if key == kmsg.ApiVersions || key == kmsg.SASLHandshake || key == kmsg.SASLAuthenticate {
-		return nil
-	}
-	err := c.identified()
-	if err == nil && c.login == awaitsToken {
-		err = reason.New(reason.Unauthenticated, "the client has sent %s in the middle of SASL", key.Name())
-	}
-	if err != nil {
-		if resp := errorResponse(key, version, kerr.SaslAuthenticationFailed, err); resp != nil {
-			c.alone(t, func() kmsg.Response { return resp })
-		}
-		return err
-	}
-	return c.checkMember()
-}
-
-// identified checks the credentials against the files that are now in force.
-func (c *conn) identified() error {
-	principal, err := c.Guard.Identify(c.credentials)
-	if err == nil && principal != c.principal {
-		return reason.New(reason.Unauthenticated, "the credentials no longer belong to %q", c.principal)
-	}
-	return err
-}
-
-func (c *conn) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-	if c.tls != nil {
-		resp.SupportedMechanisms = []string{mechanism}
-	}
-	refuse := func(code *kerr.Error, format string, args ...any) {
-		resp.ErrorCode = code.Code
-		c.hangUp(reason.New(reason.Unauthenticated, format, args...))
-	}
-	switch {
-	case c.login != notBegun:
-		refuse(kerr.IllegalSaslState, "the client has begun SASL twice")
-	case c.tls == nil:
-		refuse(kerr.UnsupportedSaslMechanism, "SASL needs TLS, and this server has none: set security.protocol=PLAINTEXT")
-	case req.Mechanism != mechanism:
-		refuse(kerr.UnsupportedSaslMechanism, "the client wants the SASL mechanism %.40q, and the server has only PLAIN", req.Mechanism)
-	case req.Version == 0:
-		c.login = awaitsBareToken
-	default:
-		c.login = awaitsToken
-	}
-	return resp
-}
-
-func (c *conn) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateRequest) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-	code, err := kerr.SaslAuthenticationFailed, error(nil)
-	if c.login == awaitsToken {
-		err = c.authenticate(req.SASLAuthBytes)
-	} else {
-		code, err = kerr.IllegalSaslState, reason.New(reason.Unauthenticated, "SaslAuthenticate must follow a SaslHandshake")
-	}
-	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = code.Code, message(err)
-		c.hangUp(err)
-	}
-	return resp
-}
-
-// bareToken answers a good token with an empty frame. A bad one can only end the connection.
-func (c *conn) bareToken(t *turn, secret []byte) kmsg.Response {
-	err := c.authenticate(secret)
-	if t.bare = err == nil; err != nil {
-		c.hangUp(err)
-	}
-	return nil
-}
-
-// authenticate checks a message of the mechanism PLAIN. The password is a token, and the user is the
-// name of that token.
-func (c *conn) authenticate(secret []byte) error {
-	parts := strings.SplitN(string(secret), "\x00", 4)
-	if len(parts) != 3 || parts[2] == "" || parts[0] != "" && parts[0] != parts[1] {
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: want a user name, and its token as the password")
-	}
-	credentials := auth.Credentials{TLS: c.credentials.TLS, Token: parts[2]}
-	principal, err := c.Guard.Identify(credentials)
-	if err != nil {
-		return err
-	} else if principal != auth.Anonymous && string(principal) != "user:"+parts[1] {
-		// The name stays out of the log, since some clients put the token there too.
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: want the user name %q, which is the name of the token",
-			strings.TrimPrefix(string(principal), "user:"))
-	}
-	c.endSession() // it belongs to the earlier principal
-	c.credentials, c.principal, c.login = credentials, principal, loggedIn
-	c.out.Caller = budget.CallerOf(principal, c.socket.RemoteAddr().String())
-	return nil
-}
 
 // allow checks a right to a log or to a group.
 func (c *conn) allow(action auth.Action, name string) error {
