@@ -64,6 +64,7 @@ var serviceDiagram = []row{
 	{"internal/gate", ""},
 	{"internal/gather", ""},
 	{"internal/access", ""},   // for tests
+	{"internal/apache", ""},   // for tests
 	{"internal/kill", ""},     // for tests
 	{"internal/manual", ""},   // for tests
 	{"internal/pressure", ""}, // for tests
