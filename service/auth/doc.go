@@ -26,6 +26,10 @@
 // A name may have several tokens, so that a new one can overlap with the old one. [NewToken] makes
 // a token and its line. Do not use a password as a token: SHA-256 does not slow down guessing.
 //
+// For a login with [SCRAM], the comment of the line must have the word "scram1=..." that NewToken
+// writes. It holds the StoredKey and the ServerKey of RFC 5802, for SHA-256 and SHA-512. The word
+// counts only with the name and the hash that it was made for. [TokenLine] makes it for an existing token.
+//
 // An empty file is an error, because a file is empty for a moment while an editor saves it. To
 // revoke the last token, leave a comment in the file.
 //

@@ -21,6 +21,10 @@ type Config struct {
 	// CommonName accepts the common name of a client certificate that has no URI or DNS SAN.
 	CommonName bool
 
+	// TokensWithoutTLS allows a TokensFile without a CertFile. Set it only if the server listens on
+	// loopback, or if something else protects the network. It has no effect with a CertFile.
+	TokensWithoutTLS bool
+
 	// Logger gets a line when a file changes. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
@@ -120,7 +124,7 @@ func (c *Config) check() error {
 		return fmt.Errorf("the key %s has no certificate: add its certificate file", c.KeyFile)
 	case c.CertFile == "" && c.ClientCAFile != "":
 		return errors.New("client certificates need TLS: " + addTLS)
-	case c.CertFile == "" && c.TokensFile != "":
+	case c.CertFile == "" && c.TokensFile != "" && !c.TokensWithoutTLS:
 		return errors.New("tokens need TLS, or the network could read them: " + addTLS)
 	case c.CommonName && c.ClientCAFile == "":
 		return errors.New("common names come from client certificates: add a client CA file")

@@ -36,23 +36,30 @@ func (g *Guard) Identify(c Credentials) (Principal, error) {
 	if g.config.anonymous() {
 		return Anonymous, nil
 	}
-	if c.TLS == nil {
-		return refuse("the connection has no TLS: connect with https and show %s", g.wanted())
-	}
-	cas := g.clientCAs.Load()
-	certified := cas != nil && len(c.TLS.PeerCertificates) > 0
-	if certified {
-		if err := cas.verify(c.TLS); err != nil {
-			return refuse("the client certificate is refused: %w; connect again with a valid one", err)
-		}
-	}
+	certified, err := g.checkConnection(c.TLS)
 	switch {
+	case err != nil:
+		return "", err
 	case c.Token != "":
 		return g.identifyToken(c.Token)
 	case certified:
 		return g.identifyCertificate(c.TLS.PeerCertificates[0])
 	}
 	return refuse("the request has no credentials, want %s", g.wanted())
+}
+
+// checkConnection reports whether the client has shown a certificate. It returns an error if no
+// credentials count on this connection.
+func (g *Guard) checkConnection(state *tls.ConnectionState) (certified bool, err error) {
+	cas := g.clientCAs.Load()
+	if state == nil && g.config.CertFile != "" {
+		return false, reason.New(reason.Unauthenticated, "the connection has no TLS: connect with https and show %s", g.wanted())
+	} else if cas == nil || len(state.PeerCertificates) == 0 { // client CAs need a CertFile
+		return false, nil
+	} else if err := cas.verify(state); err != nil {
+		return false, reason.New(reason.Unauthenticated, "the client certificate is refused: %w; connect again with a valid one", err)
+	}
+	return true, nil
 }
 
 func (g *Guard) identifyToken(token string) (Principal, error) {

@@ -87,6 +87,14 @@ func TestTokenWorksOnlyOverTLSAndUntilRevoked(t *testing.T) {
 	f.refuses(Credentials{conn, f.token}, "unknown or revoked")
 }
 
+func TestTokensWithoutTLSCountsOnlyWithoutACertificate(t *testing.T) {
+	f := newFixture(t, withoutTLS)
+	f.is("user:ann", Credentials{Token: f.token})
+	f.refuses(Credentials{}, "no credentials")
+	f = newFixture(t, func(c *Config) { c.TokensWithoutTLS = true })
+	f.refuses(Credentials{Token: f.token}, "no TLS")
+}
+
 func TestTokenNamesTheCallerAndTheCertificateMustStayValid(t *testing.T) {
 	f := newFixture(t)
 	conn := f.connect(issue(t, f.ca, uris("spiffe://prod/proxy"))).TLS

@@ -22,17 +22,34 @@ var tokenName = regexp.MustCompile(`^[a-zA-Z0-9._@+-]{1,128}$`)
 //
 // A name has 1 to 128 characters of a-z A-Z 0-9 . _ @ + -. Any other name is an error.
 func NewToken(name string) (token, line string, err error) {
-	if !tokenName.MatchString(name) {
-		return "", "", fmt.Errorf("auth: got the name %q, want %s", name, wantTokenName)
-	}
 	token = tokenPrefix + rand.Text()
-	return token, fmt.Sprintf("%s %x", name, sha256.Sum256([]byte(token))), nil
+	if line, err = TokenLine(name, token); err != nil {
+		return "", "", err
+	}
+	return token, line, nil
+}
+
+// TokenLine returns the line that [NewToken] returns with that token. Use it to replace a line that
+// has no SCRAM keys.
+func TokenLine(name, token string) (string, error) {
+	if !tokenName.MatchString(name) {
+		return "", fmt.Errorf("auth: got the name %q, want %s", name, wantTokenName)
+	} else if token == "" {
+		return "", errors.New("auth: the token is empty")
+	}
+	keys, err := formatKeys(name, token)
+	if err != nil {
+		return "", fmt.Errorf("auth: SCRAM keys: %w", err)
+	}
+	return fmt.Sprintf("%s %x # %s", name, sha256.Sum256([]byte(token)), keys), nil
 }
 
 type tokenHash = [sha256.Size]byte
 
 type tokens struct {
-	byHash map[tokenHash]Principal
+	byHash   map[tokenHash]Principal
+	scram    map[string][]scramKeys // by name
+	mostKeys int                    // the length of the longest list in scram
 }
 
 // lookup compares only hashes. So its duration does not depend on how close a guess is to a token.
@@ -49,12 +66,12 @@ func parseTokens(data []byte) (*tokens, error) {
 		return nil, errors.New(`the file is empty, want lines of "name sha256hex"; ` +
 			`to accept no token, write a comment such as "# none"`)
 	}
-	t := &tokens{byHash: map[tokenHash]Principal{}}
+	t := &tokens{byHash: map[tokenHash]Principal{}, scram: map[string][]scramKeys{}}
 	lineOf := map[tokenHash]int{}
 	n := 0
 	for line := range strings.Lines(text) {
 		n++
-		line, _, _ = strings.Cut(line, "#")
+		line, comment, _ := strings.Cut(line, "#")
 		fields := strings.Fields(line)
 		if len(fields) == 0 {
 			continue
@@ -67,6 +84,13 @@ func parseTokens(data []byte) (*tokens, error) {
 			return nil, fmt.Errorf("line %d: got the same hash as in line %d, want each token once", n, first)
 		}
 		t.byHash[hash], lineOf[hash] = p, n
+		name := fields[0]
+		if keys, err := parseKeys(name, hash, comment); err != nil {
+			return nil, fmt.Errorf("line %d: %w", n, err)
+		} else if keys != nil {
+			t.scram[name] = append(t.scram[name], *keys)
+			t.mostKeys = max(t.mostKeys, len(t.scram[name]))
+		}
 	}
 	return t, nil
 }

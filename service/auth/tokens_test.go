@@ -32,16 +32,17 @@ func TestNewTokenIsRandomAndChecksTheName(t *testing.T) {
 }
 
 var badTokens = map[string]string{
-	" \n":                         "the file is empty",
-	"#\ntidemark_SECRET":          "line 2: got 1 field, want 2",
-	"ann lee " + abc:              "line 1: got 3 fields, want 2",
-	"ann tidemark_SECRET":         "line 1: got a token, want its SHA-256",
-	"ann SECRET":                  "line 1: got a hash of 6 characters, want 64",
-	"ann " + abc[:62]:             "line 1: got a hash of 62 characters, want 64",
-	"ann SECRET" + abc[6:]:        "line 1: got a hash with a character other than",
-	"SECRET! " + abc:              "line 1: got an illegal name",
-	"user:ann " + abc:             "want the name alone",
-	"ann " + abc + "\nbob " + abc: "line 2: got the same hash as in line 1",
+	" \n":                             "the file is empty",
+	"#\ntidemark_SECRET":              "line 2: got 1 field, want 2",
+	"ann lee " + abc:                  "line 1: got 3 fields, want 2",
+	"ann tidemark_SECRET":             "line 1: got a token, want its SHA-256",
+	"ann SECRET":                      "line 1: got a hash of 6 characters, want 64",
+	"ann " + abc[:62]:                 "line 1: got a hash of 62 characters, want 64",
+	"ann SECRET" + abc[6:]:            "line 1: got a hash with a character other than",
+	"SECRET! " + abc:                  "line 1: got an illegal name",
+	"ann " + abc + " # scram1=SECRET": "line 1: got cut or damaged SCRAM keys",
+	"user:ann " + abc:                 "want the name alone",
+	"ann " + abc + "\nbob " + abc:     "line 2: got the same hash as in line 1",
 
 	"ann e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855": "hash of the empty text",
 }
@@ -56,6 +57,8 @@ func TestBadTokensFileIsExplainedWithoutItsSecrets(t *testing.T) {
 
 func FuzzTokens(f *testing.F) {
 	f.Add("# staff\nann " + abc + " # laptop\n")
+	_, line, _ := NewToken("ann")
+	f.Add(line)
 	for text := range badTokens {
 		f.Add(text)
 	}
@@ -64,6 +67,11 @@ func FuzzTokens(f *testing.F) {
 		if err != nil {
 			require.Regexp(t, `^(line \d+: got|the file is empty).*want`, err.Error())
 			return
+		}
+		for name, list := range known.scram {
+			for _, k := range list {
+				require.EqualValues(t, "user:"+name, known.byHash[k.token])
+			}
 		}
 		for _, p := range known.byHash {
 			require.True(t, strings.HasPrefix(string(p), "user:"))
