@@ -45,13 +45,26 @@ var (
 	ErrUnreachable = errors.New("cannot reach the server")
 )
 
+// Reach is a set of servers. It also limits the leaders that the client follows.
+type Reach int
+
+// The values of Options.PlainToken.
+const (
+	Nowhere  Reach = iota
+	Loopback       // localhost, and the addresses of loopback
+	Anywhere       // anyone on the network can read the token
+)
+
 // Options configure a Client. The zero value has the defaults.
 type Options struct {
 	// TLS turns TLS on. An https address turns it on too, and then nil means the system's roots.
 	TLS *tls.Config
 
-	// Token is a bearer token. It needs TLS.
+	// Token is a bearer token. It needs TLS, except for the servers that PlainToken allows.
 	Token string
+
+	// PlainToken says which servers may get the token without TLS. The default is none.
+	PlainToken Reach
 
 	// Pinned keeps the client at its one address. A call that needs another member then fails with
 	// the reason NotLeader, and is not retried.

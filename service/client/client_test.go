@@ -33,6 +33,17 @@ func TestTokenNeedsTLS(t *testing.T) {
 	connect(t, "[::1]:1", &client.Options{Token: "secret", TLS: new(tls.Config)})
 }
 
+func TestPlainTokenSaysWhereATokenMayGo(t *testing.T) {
+	for address, near := range map[string]bool{"127.0.0.1:1": true, "[::1]:1": true, "http://LocalHost": true, "host:1": false, "localhost.example:1": false} {
+		connect(t, address, &client.Options{Token: "secret", PlainToken: client.Anywhere})
+		if options := (&client.Options{Token: "secret", PlainToken: client.Loopback}); near {
+			connect(t, address, options)
+		} else {
+			require.ErrorContains(t, errorOf(client.New(address, options)), "a token needs TLS")
+		}
+	}
+}
+
 func TestAdminCallsManageLogs(t *testing.T) {
 	ctx := t.Context()
 	c := connect(t, start(t, nil).URL, nil)

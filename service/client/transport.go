@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ const (
 var errProxyLimit = reason.New(reason.TooLarge,
 	"a proxy has refused the request as too large (HTTP 413): raise its limit, such as client_max_body_size in nginx")
 
-// baseURL returns the URL of the server at address. It makes sure that a token travels over TLS.
+// baseURL returns the URL of the server at address. It refuses an address that would expose the token.
 func baseURL(address string, o *Options) (string, error) {
 	full := address
 	if !strings.Contains(address, "://") {
@@ -42,12 +43,17 @@ func baseURL(address string, o *Options) (string, error) {
 			"the address is %q, want host:port, http://host:port or https://host:port", address)
 	case u.Scheme == "http" && o.TLS != nil:
 		return "", reason.New(reason.Invalid, "the address %q has no TLS, but the options ask for it", address)
-	case u.Scheme == "http" && o.Token != "":
+	case u.Scheme == "http" && o.Token != "" && !o.PlainToken.includes(u.Hostname()):
 		return "", reason.New(reason.Invalid, "a token needs TLS, and the address %q has none", address)
 	case strings.ContainsFunc(o.Token, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return "", reason.New(reason.Invalid, "the token has a space or a character that is not printable ASCII")
 	}
 	return strings.TrimRight(u.String(), "/"), nil
+}
+
+func (r Reach) includes(host string) bool {
+	ip, _ := netip.ParseAddr(host)
+	return r == Anywhere || r == Loopback && (ip.IsLoopback() || strings.EqualFold(host, "localhost"))
 }
 
 func newTransport(s *server) *http.Transport {
