@@ -50,6 +50,7 @@ type conn struct {
 	credentials auth.Credentials
 	principal   auth.Principal // empty until the client has proved one
 	login       login
+	scram       *auth.SCRAM // nil with any other mechanism
 
 	clientID string // of the last request; the answer to a Produce must not read it
 
@@ -74,7 +75,8 @@ type conn struct {
 type turn struct {
 	correlation int32
 	answer      func() kmsg.Response // may block; nil: the client expects no answer
-	bare        bool                 // the answer is an empty frame
+	bare        bool                 // the answer is challenge, in a frame without a header
+	challenge   []byte
 	memory      budget.Booking
 	done        chan struct{} // of a request that runs alone; closed after its answer
 }
@@ -250,7 +252,9 @@ func (c *conn) send(t *turn) error {
 	}
 	frame := newBuffer(size)
 	frame.bytes = append(frame.bytes, 0, 0, 0, 0)
-	if !t.bare {
+	if t.bare {
+		frame.bytes = append(frame.bytes, t.challenge...)
+	} else {
 		frame.bytes = binary.BigEndian.AppendUint32(frame.bytes, uint32(t.correlation))
 		// A client must be able to read the header of ApiVersions before it knows any versions.
 		if response.IsFlexible() && response.Key() != kmsg.ApiVersions.Int16() {

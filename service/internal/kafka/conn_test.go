@@ -176,10 +176,6 @@ func TestAStrangerGetsNothingButVersionsAndSASL(t *testing.T) {
 	require.Equal(t, kerr.IllegalSaslState, f.as("read").logIn("admin", f.tokens["admin"]))
 }
 
-func TestSASLNeedsTLS(t *testing.T) {
-	require.Equal(t, kerr.UnsupportedSaslMechanism, simulate(t).dial().logIn("ann", "secret"))
-}
-
 func TestACertificateOrABareTokenNamesTheClient(t *testing.T) {
 	f := fortify(t)
 	certificate, _ := f.ca.Issue(devcert.Spec{Usage: devcert.Client, URIs: []string{"spiffe://dev/app"}})

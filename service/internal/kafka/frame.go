@@ -101,7 +101,7 @@ func (c *conn) readLength() (size int, key kmsg.Key, err error) {
 	}
 	switch {
 	case head[0] == 0x16 && head[1] == 3:
-		err = reason.New(reason.Invalid, "the client speaks TLS, and this listener does not: set security.protocol=PLAINTEXT")
+		err = reason.New(reason.Invalid, "the client speaks TLS, and this listener does not: set security.protocol=PLAINTEXT or SASL_PLAINTEXT")
 	case head[0] >= 'A' && head[0] <= 'Z':
 		err = reason.New(reason.Invalid, "the client has sent %q, which is not Kafka's protocol; HTTP and gRPC have another port", head)
 	case length > limit:

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,7 +23,7 @@ const (
 	loggedIn
 )
 
-const mechanism = "PLAIN" // RFC 4616
+var mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 // admit checks that the client may send a request now. After an error the connection ends.
 func (c *conn) admit(t *turn, key kmsg.Key, version int16) error {
@@ -44,18 +45,23 @@ func (c *conn) admit(t *turn, key kmsg.Key, version int16) error {
 
 // identified checks the credentials against the files that are now in force.
 func (c *conn) identified() error {
-	principal, err := c.Guard.Identify(c.credentials)
+	principal, err := c.identify()
 	if err == nil && principal != c.principal {
 		return reason.New(reason.Unauthenticated, "the credentials no longer belong to %q", c.principal)
 	}
 	return err
 }
 
+func (c *conn) identify() (auth.Principal, error) {
+	if c.scram != nil && c.login == loggedIn {
+		return c.scram.Identify()
+	}
+	return c.Guard.Identify(c.credentials)
+}
+
 func (c *conn) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
-	if c.tls != nil {
-		resp.SupportedMechanisms = []string{mechanism}
-	}
+	resp.SupportedMechanisms = mechanisms
 	refuse := func(code *kerr.Error, format string, args ...any) {
 		resp.ErrorCode = code.Code
 		c.hangUp(reason.New(reason.Unauthenticated, format, args...))
@@ -63,14 +69,13 @@ func (c *conn) saslHandshake(_ context.Context, req *kmsg.SASLHandshakeRequest) 
 	switch {
 	case c.login != notBegun:
 		refuse(kerr.IllegalSaslState, "the client has begun SASL twice")
-	case c.tls == nil:
-		refuse(kerr.UnsupportedSaslMechanism, "SASL needs TLS, and this server has none: set security.protocol=PLAINTEXT")
-	case req.Mechanism != mechanism:
-		refuse(kerr.UnsupportedSaslMechanism, "the client wants the SASL mechanism %.40q, and the server has only PLAIN", req.Mechanism)
-	case req.Version == 0:
-		c.login = awaitsBareToken
+	case !slices.Contains(mechanisms, req.Mechanism):
+		refuse(kerr.UnsupportedSaslMechanism, "the client wants the SASL mechanism %.40q, and the server has only %v", req.Mechanism, mechanisms)
 	default:
-		c.login = awaitsToken
+		c.login, c.scram = awaitsToken, c.Guard.NewSCRAM(req.Mechanism, c.credentials.TLS)
+		if req.Version == 0 {
+			c.login = awaitsBareToken
+		}
 	}
 	return resp
 }
@@ -79,7 +84,7 @@ func (c *conn) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateReq
 	resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	code, err := kerr.SaslAuthenticationFailed, error(nil)
 	if c.login == awaitsToken {
-		err = c.authenticate(req.SASLAuthBytes)
+		resp.SASLAuthBytes, err = c.authenticate(req.SASLAuthBytes)
 	} else {
 		code, err = kerr.IllegalSaslState, reason.New(reason.Unauthenticated, "SaslAuthenticate must follow a SaslHandshake")
 	}
@@ -90,33 +95,54 @@ func (c *conn) saslAuthenticate(_ context.Context, req *kmsg.SASLAuthenticateReq
 	return resp
 }
 
-// bareToken answers a good token with an empty frame. A bad one can only end the connection.
-func (c *conn) bareToken(t *turn, secret []byte) kmsg.Response {
-	err := c.authenticate(secret)
+// bareToken answers a good message with a frame that has no header. A bad one can only end the connection.
+func (c *conn) bareToken(t *turn, message []byte) kmsg.Response {
+	var err error
+	t.challenge, err = c.authenticate(message)
 	if t.bare = err == nil; err != nil {
 		c.hangUp(err)
 	}
 	return nil
 }
 
-// authenticate checks a message of the mechanism PLAIN. The password is a token, and the user is the
-// name of that token.
-func (c *conn) authenticate(secret []byte) error {
-	parts := strings.SplitN(string(secret), "\x00", 4)
+// authenticate answers a message of the mechanism. After the last one, the client is logged in.
+func (c *conn) authenticate(message []byte) (answer []byte, err error) {
+	var principal auth.Principal
+	var done bool
+	if c.scram == nil {
+		principal, err = c.plain(message)
+	} else if answer, done, err = c.scram.Step(message); done {
+		principal, err = c.scram.Identify()
+	}
+	if err != nil {
+		return nil, err
+	} else if principal != "" {
+		c.endSession() // it belongs to the earlier principal
+		c.principal, c.login = principal, loggedIn
+		c.out.Caller = budget.CallerOf(principal, c.socket.RemoteAddr().String())
+	}
+	return answer, nil
+}
+
+// plain checks a message of RFC 4616, and keeps its token if it is good. The password is a token, and
+// the user is the name of that token.
+func (c *conn) plain(message []byte) (auth.Principal, error) {
+	if c.principal == auth.Anonymous {
+		return c.principal, nil // the server has nothing to check it against
+	}
+	parts := strings.SplitN(string(message), "\x00", 4)
 	if len(parts) != 3 || parts[2] == "" || parts[0] != "" && parts[0] != parts[1] {
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: want a user name, and its token as the password")
+		return "", reason.New(reason.Unauthenticated, "SASL PLAIN: want a user name, and its token as the password")
 	}
 	credentials := auth.Credentials{TLS: c.credentials.TLS, Token: parts[2]}
 	principal, err := c.Guard.Identify(credentials)
 	if err != nil {
-		return err
-	} else if principal != auth.Anonymous && string(principal) != "user:"+parts[1] {
+		return "", err
+	} else if string(principal) != "user:"+parts[1] {
 		// The name stays out of the log, since some clients put the token there too.
-		return reason.New(reason.Unauthenticated, "SASL PLAIN: want the user name %q, which is the name of the token",
+		return "", reason.New(reason.Unauthenticated, "SASL PLAIN: want the user name %q, which is the name of the token",
 			strings.TrimPrefix(string(principal), "user:"))
 	}
-	c.endSession() // it belongs to the earlier principal
-	c.credentials, c.principal, c.login = credentials, principal, loggedIn
-	c.out.Caller = budget.CallerOf(principal, c.socket.RemoteAddr().String())
-	return nil
+	c.credentials = credentials
+	return principal, nil
 }
