@@ -179,6 +179,12 @@ func (s *settings) suggestions(program string) string {
 	} else if s.auth.TokensFile != "" {
 		title = strings.TrimSuffix(title, ":") + ", with a token in TIDEMARK_TOKEN:"
 		curl += ` -H "Authorization: Bearer $TIDEMARK_TOKEN"`
+		if s.auth.CertFile == "" {
+			kcat += " -X security.protocol=sasl_plaintext"
+			if !s.address.IP.IsLoopback() {
+				flags += " --plain-token"
+			}
+		}
 		kcat = strings.Replace(kcat, "protocol=ssl", "protocol=sasl_ssl", 1) + ` -X sasl.mechanism=PLAIN -X sasl.username=NAME-OF-THE-TOKEN -X sasl.password="$TIDEMARK_TOKEN"`
 	}
 	if s.auth.ACLFile != "" {

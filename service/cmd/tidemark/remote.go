@@ -17,12 +17,13 @@ import (
 
 // remote are the flags of the commands that call a server.
 type remote struct {
-	Server    string        `group:"Server" short:"s" env:"TIDEMARK_SERVER" default:"127.0.0.1:8080" help:"The server: HOST:PORT, or a URL with http or https. For a cluster, list several members with commas."`
-	CA        string        `group:"Server" env:"TIDEMARK_CA" placeholder:"FILE" predictor:"file" help:"Use TLS, and trust these CAs instead of the system's."`
-	Cert      string        `group:"Server" env:"TIDEMARK_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS, and show this client certificate."`
-	CertKey   string        `group:"Server" env:"TIDEMARK_CERT_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate, if it has a file of its own."`
-	TokenFile string        `group:"Server" env:"TIDEMARK_TOKEN_FILE" placeholder:"FILE" predictor:"file" help:"Send the bearer token in this file, instead of the one in TIDEMARK_TOKEN."`
-	RetryFor  time.Duration `group:"Server" env:"TIDEMARK_RETRY_FOR" default:"30s" help:"How long to retry after the connection breaks; 0 for not at all."`
+	Server     string        `group:"Server" short:"s" env:"TIDEMARK_SERVER" default:"127.0.0.1:8080" help:"The server: HOST:PORT, or a URL with http or https. For a cluster, list several members with commas."`
+	CA         string        `group:"Server" env:"TIDEMARK_CA" placeholder:"FILE" predictor:"file" help:"Use TLS, and trust these CAs instead of the system's."`
+	Cert       string        `group:"Server" env:"TIDEMARK_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS, and show this client certificate."`
+	CertKey    string        `group:"Server" env:"TIDEMARK_CERT_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate, if it has a file of its own."`
+	TokenFile  string        `group:"Server" env:"TIDEMARK_TOKEN_FILE" placeholder:"FILE" predictor:"file" help:"Send the bearer token in this file, instead of the one in TIDEMARK_TOKEN."`
+	PlainToken bool          `group:"Server" env:"TIDEMARK_PLAIN_TOKEN" help:"Send the token without TLS even beyond loopback. Anyone on the network can then read it."`
+	RetryFor   time.Duration `group:"Server" env:"TIDEMARK_RETRY_FOR" default:"30s" help:"How long to retry after the connection breaks; 0 for not at all."`
 }
 
 // partitionFlags choose one partition.
@@ -47,7 +48,10 @@ func (r *remote) call(do func(*client.Client) error) error { return r.callAs("",
 
 // callAs is like call, and names the producer.
 func (r *remote) callAs(producer string, do func(*client.Client) error) (err error) {
-	options := &client.Options{Producer: producer, RetryFor: cmp.Or(r.RetryFor, -1)}
+	options := &client.Options{Producer: producer, RetryFor: cmp.Or(r.RetryFor, -1), PlainToken: client.Loopback}
+	if r.PlainToken {
+		options.PlainToken = client.Anywhere
+	}
 	if options.TLS, err = r.tlsConfig(); err != nil {
 		return err
 	}
@@ -55,7 +59,9 @@ func (r *remote) callAs(producer string, do func(*client.Client) error) (err err
 		return err
 	}
 	c, err := client.New(r.Server, options)
-	if err != nil {
+	if err != nil && strings.Contains(err.Error(), "a token needs TLS") {
+		return advise(err, "Use --ca or an https URL. If something else protects the network, set --plain-token.")
+	} else if err != nil {
 		return err
 	}
 	defer c.Close() // do has waited for its appends
@@ -120,13 +126,17 @@ func (r *remote) token() (string, error) {
 	if r.TokenFile == "" {
 		return strings.TrimSpace(os.Getenv("TIDEMARK_TOKEN")), nil
 	}
-	data, err := human.ReadFile(r.TokenFile)
+	return readToken("--token-file", r.TokenFile)
+}
+
+func readToken(flag, path string) (string, error) {
+	data, err := human.ReadFile(path)
 	if err != nil {
-		return "", fmt.Errorf("--token-file: %w", err)
+		return "", fmt.Errorf("%s: %w", flag, err)
 	}
 	words := strings.Fields(string(data))
 	if len(words) != 1 {
-		return "", fmt.Errorf("--token-file: %s has %d words, want only the token", r.TokenFile, len(words))
+		return "", fmt.Errorf("%s: %s has %d words, want only the token", flag, path, len(words))
 	}
 	return words[0], nil
 }

@@ -102,6 +102,29 @@ func TestANewerOrForeignDirectoryIsRefusedAndUnchanged(t *testing.T) {
 	}
 }
 
+func TestTokensWorkWithoutTLSWherePlainConnectionsDo(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "ann", tidemark("token", "ann", "--tokens=tokens").ok(t))
+	for _, beyond := range []string{"--listen=0.0.0.0:0", "--kafka-listen=0.0.0.0:0"} {
+		tidemark("config", "check", "--memory", "--tokens=tokens", beyond).fails(t, exitError, "tokens need TLS", "--insecure")
+		tidemark("config", "check", "--memory", "--tokens=tokens", beyond, "--insecure").ok(t)
+	}
+	banner, url, _ := serve(t, "--memory", "--tokens=tokens")
+	require.Contains(t, banner, "security.protocol=sasl_plaintext")
+	tidemark("append", "-s", url, "x").fails(t, exitError, "UNAUTHENTICATED")
+	tidemark("append", "-s", url, "x", "--token-file=ann").ok(t)
+}
+
+func TestTheLineOfATokenCanBeMadeAgain(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "ann", tidemark("token", "ann", "--tokens=tokens").ok(t))
+	line, err := os.ReadFile("tokens")
+	require.NoError(t, err)
+	require.Equal(t, string(line), tidemark("token", "ann", "--line-for=ann").ok(t))
+	tidemark("token", "ann", "--line-for=tokens").fails(t, exitError, "want only the token")
+	tidemark("token", "ann").fails(t, exitError, "--tokens=FILE")
+}
+
 func TestCertificatesAndTokensIdentifyCallers(t *testing.T) {
 	t.Chdir(t.TempDir())
 	tidemark("certs", "dev", ".").ok(t)

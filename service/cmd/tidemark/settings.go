@@ -110,16 +110,16 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	logger := f.logger(logs)
+	logger, loopback := f.logger(logs), address.IP.IsLoopback() && (kafka == nil || kafka.IP.IsLoopback())
 	s := &settings{
 		address: address, kafka: kafka, keys: f.Keys,
 		auth: auth.Config{
 			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
-			TokensFile: f.Tokens, ACLFile: f.ACL, Logger: logger,
+			TokensFile: f.Tokens, TokensWithoutTLS: loopback || f.Insecure, ACLFile: f.ACL, Logger: logger,
 		},
 		engine: engine.Options{Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions)},
 		server: server.Config{
-			AutoCreate: *cmp.Or(f.AutoCreate, new(address.IP.IsLoopback() && (kafka == nil || kafka.IP.IsLoopback()))),
+			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Metrics: metricsDetails[f.MetricsPer],
 			Limits: server.Limits{
@@ -180,6 +180,9 @@ func (f *serveFlags) load(logs io.Writer) (*settings, error) {
 		return nil, err
 	}
 	if s.server.Guard, err = auth.Load(s.auth); err != nil {
+		if f.Tokens != "" && f.TLSCert == "" && !s.auth.TokensWithoutTLS {
+			err = advise(err, "Without TLS, tokens work only on loopback. If something else protects the network, set --insecure.")
+		}
 		return nil, err
 	}
 	for _, user := range s.server.Guard.UsersWithoutToken() {

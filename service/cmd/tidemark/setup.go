@@ -122,17 +122,27 @@ func (c *certsCommand) writeMembers(files map[string]string) (string, error) {
 }
 
 type tokenCommand struct {
-	Name   string `arg:"" help:"The name of the caller. In an ACL it is user:NAME."`
-	Tokens string `required:"" env:"TIDEMARK_TOKENS" placeholder:"FILE" predictor:"file" help:"The file of \"serve --tokens\". It is created if there is none."`
+	Name    string `arg:"" help:"The name of the caller. In an ACL it is user:NAME."`
+	Tokens  string `env:"TIDEMARK_TOKENS" placeholder:"FILE" predictor:"file" help:"The file of \"serve --tokens\". It is created if there is none."`
+	LineFor string `placeholder:"FILE" predictor:"file" help:"Make no token, and change no file. Print the line for the existing token in this file."`
 }
 
 func (*tokenCommand) Help() string {
-	return `It prints the token, and adds its hash to the file. A running server accepts it within a second. To revoke it, remove its line.
+	return `It prints the token, and adds its hash and its SCRAM keys to the file of --tokens. A running server accepts it within a second. To revoke it, remove its line.
 
-	tidemark token ann --tokens tokens.txt > ann.token`
+	tidemark token ann --tokens tokens.txt > ann.token
+
+If the line of a token has no SCRAM keys, replace it with the output of:
+
+	tidemark token ann --line-for ann.token`
 }
 
 func (c *tokenCommand) Run(t *tool) error {
+	if c.LineFor != "" {
+		return c.printLine(t)
+	} else if c.Tokens == "" {
+		return errors.New("missing flags: --tokens=FILE")
+	}
 	token, line, err := auth.NewToken(c.Name)
 	if err != nil {
 		return err
@@ -141,6 +151,18 @@ func (c *tokenCommand) Run(t *tool) error {
 		return err
 	}
 	return t.put(map[string]string{"token": token, "principal": "user:" + c.Name}, "%s", token)
+}
+
+func (c *tokenCommand) printLine(t *tool) error {
+	token, err := readToken("--line-for", c.LineFor)
+	if err != nil {
+		return err
+	}
+	line, err := auth.TokenLine(c.Name, token)
+	if err != nil {
+		return err
+	}
+	return t.put(map[string]string{"line": line, "principal": "user:" + c.Name}, "%s", line)
 }
 
 type versionCommand struct{}
