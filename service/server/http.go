@@ -34,6 +34,7 @@ func (s *Server) mountHTTP() {
 	s.route("GET /v1/logs/{log}", (*exchange).getLog)
 	s.route("PUT /v1/logs/{log}", (*exchange).putLog)
 	s.route("DELETE /v1/logs/{log}", (*exchange).deleteLog)
+	s.mountGroups()
 	s.route("GET /v1/status", (*exchange).status)
 	s.route("GET /metrics", (*exchange).metrics)
 	s.mux.HandleFunc("GET /livez", s.livez)

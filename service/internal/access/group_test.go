@@ -26,13 +26,17 @@ var groupOffsets = map[string][]string{"audit": {"orders"}, "shop": {"orders"}, 
 var groupColumns = []string{"audit", "shop", "shop-all", "shop-new"}
 
 var groupOperations = []operation{
-	{request: request{method: adminService + "CommitOffsets", message: `{"group":"{group}","offsets":[{"log":"orders","offset":1}]}`}},
-	{request: request{method: adminService + "CommitOffsets", message: `{"group":"{group}","offsets":[{"log":"orders","offset":1},{"log":"secret"}]}`}},
-	{request: request{method: adminService + "CommitOffsets", message: `{"group":"{group}","offsets":[{"log":"ghost"}]}`}},
-	{request: request{method: adminService + "FetchOffsets", message: `{"group":"{group}"}`}},
-	{request: request{method: adminService + "DescribeGroup", message: `{"group":"{group}"}`}},
-	{request: request{method: adminService + "DeleteGroup", message: `{"group":"{group}"}`}},
-	{request: request{method: adminService + "ListGroups", message: `{"prefix":"{group}"}`}},
+	commit(`"offsets":[{"log":"orders","offset":1}]`),
+	commit(`"offsets":[{"log":"orders","offset":1},{"log":"secret","offset":0}]`),
+	commit(`"offsets":[{"log":"ghost","offset":0}]`),
+	{request: request{adminService + "FetchOffsets", `{"group":"{group}"}`, "GET /v1/groups/{group}/offsets", ""}},
+	{request: request{adminService + "DescribeGroup", `{"group":"{group}"}`, "GET /v1/groups/{group}", ""}},
+	{request: request{adminService + "DeleteGroup", `{"group":"{group}"}`, "DELETE /v1/groups/{group}", ""}},
+	{request: request{adminService + "ListGroups", `{"prefix":"{group}"}`, "GET /v1/groups?prefix={group}", ""}},
+}
+
+func commit(offsets string) operation {
+	return operation{request: request{adminService + "CommitOffsets", `{"group":"{group}",` + offsets + "}", "POST /v1/groups/{group}/offsets", "{" + offsets + "}"}}
 }
 
 // groupTable has, for each token, a line for each of groupOperations with a cell for each of
@@ -104,7 +108,7 @@ func TestGroupsNeedTheirOwnRightAndReadOnTheirLogs(t *testing.T) {
 				}
 				var cells []string
 				for _, group := range groupColumns {
-					r := request{method: o.method, message: strings.Replace(o.message, "{group}", group, 1)}
+					r := request{o.method, strings.Replace(o.message, "{group}", group, 1), strings.Replace(o.route, "{group}", group, 1), o.body}
 					cells = append(cells, s.groupCell(c, p, r))
 				}
 				require.Equal(t, lines[i], strings.Join(cells, " "), "%s over %s: %+v", token, p.name, o.request)

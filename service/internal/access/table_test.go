@@ -254,11 +254,13 @@ func TestTheTableHasEachMethodAndRoute(t *testing.T) {
 			}
 		}
 	}
-	source, err := os.ReadFile("../../server/http.go")
-	require.NoError(t, err)
-	routes := regexp.MustCompile(`s\.route\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
-	require.NotEmpty(t, routes)
-	for _, route := range routes {
-		require.Contains(t, have, route[1])
+	for _, file := range []string{"http.go", "httpgroups.go"} {
+		source, err := os.ReadFile("../../server/" + file)
+		require.NoError(t, err)
+		routes := regexp.MustCompile(`s\.route\("(.*?)"`).FindAllStringSubmatch(string(source), -1)
+		require.NotEmpty(t, routes)
+		for _, route := range routes {
+			require.Contains(t, have, route[1])
+		}
 	}
 }

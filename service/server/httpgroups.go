@@ -1,0 +1,191 @@
+package server
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/auth"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/plain"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+func (s *Server) mountGroups() {
+	s.route("GET /v1/groups", (*exchange).listGroups, "prefix", "stale")
+	s.route("GET /v1/groups/{group}", inGroup((*exchange).describeGroup), "name")
+	s.route("DELETE /v1/groups/{group}", inGroup((*exchange).deleteGroup), "name", "idle_ms")
+	s.route("GET /v1/groups/{group}/offsets", inGroup((*exchange).fetchOffsets), "name")
+	s.route("POST /v1/groups/{group}/offsets", inGroup((*exchange).commitOffsets), "name")
+}
+
+// inGroup passes the name of the group to serve. The name may be in the query, because clients,
+// proxies and the mux give ".", ".." and "/" a meaning in a path, even if they are escaped.
+func inGroup(serve func(x *exchange, name string) error) func(*exchange) error {
+	return func(x *exchange) error {
+		name := x.r.PathValue("group")
+		if !x.query.Has("name") {
+			return serve(x, name)
+		} else if name != "-" {
+			return reason.New(reason.Invalid, `the path has the group %.60q; with the parameter name, want "-" there`, name)
+		}
+		return serve(x, x.query.Get("name"))
+	}
+}
+
+func (x *exchange) listGroups() error {
+	prefix, stale := x.query.Get("prefix"), x.query.Get("stale")
+	if x.query.Has("stale") && stale != "true" && stale != "false" {
+		return reason.New(reason.Invalid, "stale is %.40q, want true or false", stale)
+	}
+	answer, err := x.api.ListGroups(x.r.Context(), &pb.ListGroupsRequest{Prefix: prefix})
+	if stale == "true" && reason.Of(err) == reason.NotLeader {
+		answer, err = x.savedGroups(prefix)
+	}
+	if err != nil {
+		return err
+	}
+	text := []byte(`{"groups":[`)
+	for _, g := range answer.Groups {
+		text = append(appendGroup(text, g), ',')
+	}
+	x.write(http.StatusOK, append(bytes.TrimSuffix(text, []byte(",")), "]}"...))
+	return nil
+}
+
+// savedGroups is ListGroups on a member that does not coordinate. It reads that member's copy of the
+// meta log, which has the consumers of each group's last complete rebalance.
+func (x *exchange) savedGroups(prefix string) (*pb.ListGroupsResponse, error) {
+	if err := x.api.refresh(x.r.Context()); err != nil {
+		return nil, err
+	}
+	answer, items := new(pb.ListGroupsResponse), 0
+	for _, saved := range x.api.config.Engine.Groups() {
+		m := saved.GetMembership()
+		if len(saved.Offsets)+len(m.GetMembers()) == 0 || !strings.HasPrefix(saved.Group, prefix) ||
+			x.api.config.Guard.Allow(x.call.principal, auth.Group, saved.Group) != nil {
+			continue
+		}
+		g := &pb.GroupInfo{Group: saved.Group, State: group.Empty, ProtocolType: m.GetProtocolType(), Generation: m.GetGeneration(), UsedMs: saved.UsedMs}
+		for _, member := range m.GetMembers() {
+			id := member.Member
+			g.State, g.Protocol = group.Stable, m.Protocol
+			g.Members = append(g.Members, &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost()})
+		}
+		for _, o := range saved.Offsets {
+			if log, err := x.api.config.Engine.Log(o.Log); err != nil || !x.api.mayRead(x.call, o.Log) {
+				continue
+			} else if p, err := log.Partition(o.Partition); err == nil {
+				bounds, _ := p.Bounds() // the offset of a damaged partition is still worth showing
+				g.Partitions = append(g.Partitions, &pb.GroupPartition{
+					Log: o.Log, Partition: o.Partition, Offset: new(o.Offset), Metadata: o.Metadata, HighWatermark: bounds.HighWatermark,
+				})
+			}
+		}
+		answer.Groups, items = append(answer.Groups, g), items+1+len(g.Members)+len(g.Partitions)
+	}
+	return answer, x.call.bookAnswer(proto.Size(answer) + itemCost*items)
+}
+
+// appendGroup appends the JSON of g, and takes its partitions. It adds a field "lag" to each
+// partition with a commit, and their sum to the group.
+func appendGroup(dst []byte, g *pb.GroupInfo) []byte {
+	const list = `,"partitions":[` // no string has it, since JSON escapes the quotes there
+	partitions := g.Partitions
+	g.Partitions = nil
+	head, rest, _ := bytes.Cut(plain.Marshal(g), []byte(list))
+	dst = append(append(dst, head...), list...)
+	sum, committed := uint64(0), false
+	for _, p := range partitions {
+		if dst = plain.Append(dst, p); p.Offset != nil {
+			lag := max(p.HighWatermark, *p.Offset) - *p.Offset
+			dst, sum, committed = withLag(dst, lag), sum+lag, true
+		}
+		dst = append(dst, ',')
+	}
+	if dst = append(bytes.TrimSuffix(dst, []byte(",")), rest...); committed {
+		return withLag(dst, sum)
+	}
+	return dst
+}
+
+// withLag adds a field to the object at the end of text.
+func withLag(text []byte, lag uint64) []byte {
+	return fmt.Appendf(text[:len(text)-1], `,"lag":%d}`, lag)
+}
+
+func (x *exchange) describeGroup(name string) error {
+	g, err := x.api.DescribeGroup(x.r.Context(), &pb.DescribeGroupRequest{Group: name})
+	if err == nil {
+		x.write(http.StatusOK, appendGroup(nil, g))
+	}
+	return err
+}
+
+func (x *exchange) deleteGroup(name string) error {
+	req := &pb.DeleteGroupRequest{Group: name, IdleMs: x.uint64("idle_ms")}
+	if x.err != nil {
+		return x.err
+	}
+	_, err := x.api.DeleteGroup(x.r.Context(), req)
+	if err == nil {
+		x.w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+func (x *exchange) fetchOffsets(name string) error {
+	return x.reply(x.api.FetchOffsets(x.r.Context(), &pb.FetchOffsetsRequest{Group: name}))
+}
+
+func (x *exchange) commitOffsets(name string) error {
+	if err := x.api.allowGroup(x.call, name); err != nil {
+		return err
+	}
+	body, err := x.body()
+	if err != nil {
+		return err
+	} else if err := x.call.bookDecoded(len(body), countJSON(body)); err != nil {
+		return err
+	}
+	offsets, err := parseOffsets(body)
+	if err != nil {
+		return reason.New(reason.Invalid, `the offsets: %.300v; want {"offsets": [{"log": "NAME", "partition": 0, "offset": 0}]}`, err)
+	}
+	if _, err = x.api.CommitOffsets(x.r.Context(), &pb.CommitOffsetsRequest{Group: name, Offsets: offsets}); err == nil {
+		x.w.WriteHeader(http.StatusNoContent)
+	}
+	return err
+}
+
+// parseOffsets takes what fetchOffsets answers. It refuses an item without an offset, which would
+// send the group back to 0.
+func parseOffsets(body []byte) ([]*pb.GroupOffset, error) {
+	body, err := plain.UTF8(body)
+	if err != nil {
+		return nil, err
+	}
+	var given struct {
+		Offsets []struct{ Offset *json.Number }
+	}
+	list := new(pb.FetchOffsetsResponse)
+	if err := cmp.Or(protojson.Unmarshal(body, list), json.Unmarshal(body, &given)); err != nil {
+		return nil, err
+	} else if len(list.Offsets) == 0 {
+		return nil, errors.New("there are none")
+	}
+	for i, o := range given.Offsets {
+		if o.Offset == nil {
+			return nil, fmt.Errorf("item %d has no offset", i)
+		}
+	}
+	return list.Offsets, nil
+}
