@@ -2,22 +2,41 @@ package server
 
 import (
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"io"
 	"net/http"
 	"strings"
 )
 
-//go:embed page.html
-var page string
+//go:embed page
+var pageFiles embed.FS
+
+// The page is one document, with its style and its script inside.
+var (
+	pageStyle  = pageText("style.css")
+	pageScript = `"use strict";` + "\n" + pageText("text.js", "requests.js", "members.js", "logs.js", "settings.js", "records.js", "tail.js", "jump.js", "groups.js", "main.js")
+	page       = strings.NewReplacer("<style>", "<style>"+pageStyle, "<script>", "<script>"+pageScript).Replace(pageText("index.html"))
+)
+
+func pageText(names ...string) (text string) {
+	for _, name := range names {
+		data, err := pageFiles.ReadFile("page/" + name)
+		if err != nil {
+			panic(err)
+		}
+		text += string(data)
+	}
+	// Git on Windows may change the line ends, and a browser changes them back before it hashes.
+	return strings.ReplaceAll(text, "\r\n", "\n")
+}
 
 // pagePolicy lets the page run its own script and style, and talk to its own server. Trusted types
 // make the browser refuse any assignment of HTML, so a record cannot become markup even by a bug.
 var pagePolicy = strings.Join([]string{
 	"default-src 'none'",
-	"script-src " + hashOfElement("script"),
-	"style-src " + hashOfElement("style"),
+	"script-src " + policyHash(pageScript),
+	"style-src " + policyHash(pageStyle),
 	"img-src data:",
 	"connect-src 'self'",
 	"base-uri 'none'",
@@ -26,12 +45,8 @@ var pagePolicy = strings.Join([]string{
 	"require-trusted-types-for 'script'",
 }, "; ")
 
-// hashOfElement returns the hash of the page's one element with that tag, as a policy writes it.
-func hashOfElement(tag string) string {
-	_, text, _ := strings.Cut(page, "<"+tag+">")
-	text, _, _ = strings.Cut(text, "</"+tag+">")
-	// Git on Windows may change the line ends, and a browser changes them back before it hashes.
-	hash := sha256.Sum256([]byte(strings.ReplaceAll(text, "\r\n", "\n")))
+func policyHash(text string) string {
+	hash := sha256.Sum256([]byte(text))
 	return "'sha256-" + base64.StdEncoding.EncodeToString(hash[:]) + "'"
 }
 

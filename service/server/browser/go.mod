@@ -16,6 +16,7 @@ require (
 	github.com/tidemark/tidemark v0.0.0
 	github.com/tidemark/tidemark/service v0.0.0
 	github.com/stretchr/testify v1.12.1
+	github.com/twmb/franz-go v1.22.3
 )
 
 require (
@@ -33,7 +34,6 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/tidemark/tidemark/adapter/etcdraft v0.0.0 // indirect
 	github.com/tidemark/tidemark/adapter/prometheus v0.0.0 // indirect
-	github.com/twmb/franz-go v1.22.3 // indirect
 	github.com/twmb/franz-go/pkg/kmsg v1.15.1 // indirect
 	go.etcd.io/raft/v3 v3.7.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect

@@ -27,7 +27,10 @@ import (
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
-var pagePicture = flag.String("page-picture", "", "write a screenshot of the page to this file, such as ../../page.png")
+var (
+	pagePicture = flag.String("page-picture", "", "write a screenshot of the page to this file, such as ../../page.png")
+	pageShots   = flag.String("page-shots", "", "write screenshots of all views to this directory")
+)
 
 func TestPageListsLogsAndTailsTheChosenOne(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
@@ -61,10 +64,14 @@ func TestPageListsAPartOfManyPartitionsAndFindsTheOthers(t *testing.T) {
 	tab.wait("#shown", "200 of 251 partitions")
 	tab.wait(".value", "a")
 	tab.do(chromedp.SendKeys(chromedp.CSS("#filter"), "e/249"))
-	tab.wait("td a", "wide / 240", "wide / 249")
-	tab.do(chromedp.SendKeys(chromedp.CSS(`a[href="#wide/249"]`), "\r"))
-	tab.wait(".value", "b")
 	tab.wait("td a", "wide / 249")
+	tab.wait("#shown", "1 partition found")
+	tab.wait(".value", "a")
+	tab.do(chromedp.KeyEvent("\r"))
+	tab.wait(".value", "b")
+	tab.shot("filter")
+	tab.enter("#filter", "WIDE 24")
+	tab.wait("#shown", "13 partitions found")
 	tab.requireQuiet()
 }
 
@@ -81,11 +88,11 @@ func TestPageShowsHostileRecordsAsText(t *testing.T) {
 	tab := pageOpen(t, s.URL)
 	tab.wait(".value", attack, `a\n\nevent: failure\u202e\u2028`, "/wA=", strings.Repeat("x", 1000))
 	tab.wait(".key", attack, "gone")
+	tab.wait("li:nth-child(2) .time", "-9223372036854775808 ms")
 	tab.wait(".mark", "base64", "tombstone", "empty value", "899,000 more characters")
 	tab.waitFor(`document.title == "Tidemark" && !document.querySelector("#records :is(img, script)")`)
-
-	tab.do(chromedp.EmulateViewport(340, 700))
-	tab.waitFor(`[document.documentElement, ...document.querySelectorAll(".card, ol")].every(e => e.scrollWidth <= e.clientWidth)`)
+	tab.shot("hostile")
+	tab.fitsPhone("hostile-phone")
 	tab.requireQuiet()
 }
 
@@ -158,6 +165,7 @@ func TestPageAsksForATokenAndKeepsItOutOfURLs(t *testing.T) {
 	require.NoError(t, os.WriteFile(files.TokensFile, []byte(line), 0o600))
 	s := servertest.Start(t, servertest.Options{Auth: files})
 	pageAppend(t, s, "default", 0, pageValues("secret")...)
+	pageCommit(t, s, "spies", "default", 0)
 
 	tab := pageOpen(t, s.URL)
 	tab.wait("h2", "This server needs a token")
@@ -165,24 +173,30 @@ func TestPageAsksForATokenAndKeepsItOutOfURLs(t *testing.T) {
 	tab.wait("#problem", "the token is unknown or revoked (UNAUTHENTICATED)")
 	tab.do(chromedp.KeyEvent(token + "\r"))
 	tab.wait(".value", "secret")
+	tab.wait("#readers a", "spies")
 	tab.waitFor(fmt.Sprintf(`!JSON.stringify([location, performance.getEntries(), localStorage, document.body.outerHTML]).includes(%q)`, token))
 
 	require.NoError(t, os.WriteFile(files.TokensFile, []byte("# none"), 0o600))
 	tab.wait("h2", "This server needs a token")
-	tab.waitFor(`!document.querySelector("#records li, td")`)
+	tab.waitFor(`!document.querySelector("#records li, td, dd, #readers a")`)
 	tab.requireQuiet("401")
 }
 
-func TestPageShowsTheMembers(t *testing.T) {
+func TestPageOfAFollowerShowsTheMembersAndTheGroups(t *testing.T) {
 	members := servertest.StartCluster(t, 3, servertest.Options{})
 	leader := members.Leader("default", 0)
 	require.NoError(t, leader.Engine.TransferLeadership(t.Context(), leader.Name()))
 	pageAppend(t, leader, "default", 0, pageValues("hello")...)
+	pageCommit(t, leader, "billing", "default", 0)
 	tab := pageOpen(t, members.Others(leader)[0].URL)
 	tab.wait(".value", "hello")
 	tab.wait("#roster a", "a", "b", "c")
 	members.Others(leader)[1].Stop()
 	tab.wait("#roster .bad", "no answer")
+	tab.do(chromedp.Click(chromedp.CSS("#readers a")))
+	tab.wait("#commits td", "default / 0", "", "", "0", "1", "1")
+	tab.shot("follower")
+	tab.fitsPhone("follower-phone")
 	tab.requireQuiet()
 }
 
@@ -203,6 +217,12 @@ func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
 	pageAppend(t, s, "default", 0, slices.Repeat([]*pb.Record{{Key: []byte("e")}}, 57)...)
 	tab.waitFor(`tail.paused = false, tail.connect(), true`)
 	tab.wait(".gap", "7 not shown")
+
+	tab.enter("#place", "5")
+	tab.wait("#remark", "Compaction has removed the record at offset 5.")
+	tab.wait("li:first-child .offset", "9")
+	tab.do(chromedp.Click(chromedp.CSS("#earlier")))
+	tab.wait("li:first-child .offset", "2")
 	tab.requireQuiet()
 }
 
@@ -234,6 +254,9 @@ func TestPageFitsOnOneScreen(t *testing.T) {
 	}
 	pageAppend(t, s, "orders", 0, &pb.Record{Key: []byte("order-4127")},
 		&pb.Record{Key: []byte("label-4131"), Value: []byte("\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, pageOrder(3203))
+	pageCommit(t, s, "billing", "orders", uint64(ticks*5-60))
+	pageCommit(t, s, "shipping", "orders", 12)
+	tab.wait("#readers a", "shipping", "billing")
 	tab.wait("li:last-child .key", "order-4203")
 	tab.waitFor(`document.querySelector("tr:last-child td:nth-child(3)").textContent.replace(",", "") - 1
 		== document.querySelector("li:last-child .offset").textContent`)
@@ -247,7 +270,8 @@ func TestPageFitsOnOneScreen(t *testing.T) {
 		require.NoError(t, os.WriteFile(*pagePicture, picture, 0o666))
 	}
 
-	tab.do(chromedp.EmulateViewport(380, 760))
+	tab.shot("logs")
+	tab.fitsPhone("logs-phone")
 	tab.waitFor(newestIsInView)
 
 	const background = `getComputedStyle(document.body).backgroundColor.match(/\d+/)[0]`
@@ -256,6 +280,8 @@ func TestPageFitsOnOneScreen(t *testing.T) {
 	_, err := chromedp.Call(tab.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: dark})
 	require.NoError(t, err)
 	tab.waitFor(background + " < 50")
+	tab.do(chromedp.EmulateViewport(1080, 828))
+	tab.shot("logs-dark")
 	tab.requireQuiet()
 }
 
@@ -295,6 +321,12 @@ func pageAppend(t *testing.T, s *servertest.Server, name string, n uint32, recor
 	require.NoError(t, ticket.Wait(t.Context()))
 }
 
+// pageCommit commits an offset in partition 0.
+func pageCommit(t *testing.T, s *servertest.Server, group, log string, offset uint64) {
+	t.Helper()
+	require.NoError(t, s.Engine.CommitOffsets(group, []*pb.GroupOffset{{Log: log, Offset: offset}}))
+}
+
 // pageTab is the page in a headless browser.
 type pageTab struct {
 	t   *testing.T
@@ -304,16 +336,27 @@ type pageTab struct {
 	console []chromedp.ConsoleMessage
 }
 
+// chromium is the context of the one browser, in which each test opens a tab.
+var chromium context.Context
+
+func TestMain(m *testing.M) {
+	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.DisableGPU,
+		chromedp.IgnoreCertErrors, chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-lcd-text", true),
+		chromedp.Env("TZ=Asia/Tokyo")) // UTC+9 in all seasons
+	ctx, stop := chromedp.NewExecAllocator(context.Background(), options...)
+	defer stop()
+	chromium, stop = chromedp.NewContext(ctx)
+	defer stop()
+	m.Run()
+}
+
 func pageOpen(t *testing.T, url string) *pageTab {
 	if scale.Of(t) < scale.CI {
 		t.Skip("opens a browser only with -scale ci")
 	}
 	need.Programs(t, "chromium")
-	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath("chromium"), chromedp.DisableGPU,
-		chromedp.IgnoreCertErrors, chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-lcd-text", true))
-	ctx, stop := context.WithTimeout(context.Background(), 2*time.Minute)
-	t.Cleanup(stop)
-	ctx, stop = chromedp.NewExecAllocator(ctx, options...)
+	require.NoError(t, chromedp.Do(chromium)) // starts it, the first time
+	ctx, stop := context.WithTimeout(chromium, 2*time.Minute)
 	t.Cleanup(stop)
 	ctx, stop = chromedp.NewContext(ctx)
 	t.Cleanup(stop)
@@ -336,6 +379,29 @@ func pageOpen(t *testing.T, url string) *pageTab {
 func (tab *pageTab) do(steps ...chromedp.Action[chromedp.Void]) {
 	tab.t.Helper()
 	require.NoError(tab.t, chromedp.Do(tab.ctx, steps...))
+}
+
+// enter replaces the text of a field, and presses Enter.
+func (tab *pageTab) enter(selector, text string) {
+	tab.t.Helper()
+	tab.waitFor(fmt.Sprintf(`(e => (e.focus(), e.value = %q, e.dispatchEvent(new Event("input")), e == document.activeElement))(document.querySelector(%q))`, text, selector))
+	tab.do(chromedp.KeyEvent("\r"))
+}
+
+// fitsPhone narrows the window, and wants nothing to scroll sideways.
+func (tab *pageTab) fitsPhone(shot string) {
+	tab.t.Helper()
+	tab.do(chromedp.EmulateViewport(340, 760))
+	tab.shot(shot)
+	tab.waitFor(`[document.documentElement, ...document.querySelectorAll(".card, .scroll")].every(e => e.scrollWidth <= e.clientWidth)`)
+}
+
+func (tab *pageTab) shot(name string) {
+	if *pageShots != "" {
+		picture, err := chromedp.Run(tab.ctx, chromedp.CaptureScreenshot())
+		require.NoError(tab.t, err)
+		require.NoError(tab.t, os.WriteFile(filepath.Join(*pageShots, name+".png"), picture, 0o666))
+	}
 }
 
 // wait waits until the visible elements that match selector have exactly these texts.
