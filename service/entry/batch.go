@@ -18,6 +18,18 @@ type Batch struct {
 	Untimed     bool   // a record has no timestamp, and takes the time of the append
 	MaxRecord   int    // the largest RecordSize
 	Payload     []byte
+
+	MinTime  int64 // the lowest timestamp that a record has; math.MaxInt64 if none has one
+	Expanded int   // bytes of the payload without its compression
+}
+
+// noteTime notes the timestamp of a record.
+func (b *Batch) noteTime(ms int64, untimed bool) {
+	if untimed {
+		b.Untimed = true
+	} else {
+		b.MinTime, b.MaxTime = min(b.MinTime, ms), max(b.MaxTime, ms)
+	}
 }
 
 // Pack encodes records and compresses them with c. If that saves nothing, the batch stays
@@ -29,16 +41,12 @@ func Pack(records []*pb.Record, c Compression) (Batch, error) {
 	if len(records) == 0 {
 		return Batch{}, reason.New(reason.Invalid, "the append has no records")
 	}
-	b := Batch{Codec: Protobuf, Count: uint32(len(records)), MaxTime: math.MinInt64}
+	b := Batch{Codec: Protobuf, Count: uint32(len(records)), MinTime: math.MaxInt64, MaxTime: math.MinInt64}
 	items := len(records)
 	for _, r := range records {
 		items += len(r.GetHeaders())
 		b.MaxRecord = max(b.MaxRecord, RecordSize(r))
-		if t := r.GetTimestampMs(); t == 0 {
-			b.Untimed = true
-		} else {
-			b.MaxTime = max(b.MaxTime, t)
-		}
+		b.noteTime(r.GetTimestampMs(), r.GetTimestampMs() == 0)
 	}
 	if items > MaxItems {
 		return Batch{}, TooManyItems(items)
@@ -47,8 +55,8 @@ func Pack(records []*pb.Record, c Compression) (Batch, error) {
 	if b.Payload, err = proto.Marshal(&pb.RecordBatch{Records: records}); err != nil {
 		return Batch{}, reason.New(reason.Invalid, "encode the records: %w", err)
 	}
-	if size := len(b.Payload); size > MaxPayload {
-		return Batch{}, tooManyBytes(size)
+	if b.Expanded = len(b.Payload); b.Expanded > MaxPayload {
+		return Batch{}, tooManyBytes(b.Expanded, MaxPayload)
 	}
 	if packed := c.compress(b.Payload); packed != nil {
 		b.Compression, b.Payload = c, packed
@@ -56,9 +64,9 @@ func Pack(records []*pb.Record, c Compression) (Batch, error) {
 	return b, nil
 }
 
-func tooManyBytes(size int) error {
+func tooManyBytes(size, limit int) error {
 	return reason.New(reason.TooLarge, "the batch has %d bytes, and the limit is %d",
-		size, MaxPayload).WithExpected(MaxPayload, uint64(size))
+		size, limit).WithExpected(uint64(limit), uint64(size))
 }
 
 // TooManyItems returns the error for a batch with more than MaxItems records and headers.

@@ -66,8 +66,8 @@
 //
 // # 4. Kafka batches
 //
-// The payload is one batch in Kafka's message format 2, exactly as the producer sent it. Its
-// integers are big-endian and signed.
+// The payload is one batch in Kafka's message format 2, as the producer sent it or as
+// [RestampKafka] has changed it. Its integers are big-endian and signed.
 //
 //	at  size  field
 //	 0     8  base offset; ignored
@@ -75,7 +75,7 @@
 //	12     4  leader epoch; ignored
 //	16     1  magic: 2
 //	17     4  CRC-32C of the bytes after this field
-//	21     2  attributes: the compression, numbered as in section 3
+//	21     2  attributes: the compression, numbered as in section 3; bit 3 append time
 //	23     4  last offset delta
 //	27     8  base timestamp
 //	35     8  max timestamp; ignored, since some producers do not set it
@@ -91,14 +91,15 @@
 // many bytes. The length -1 means null, which differs from empty.
 //
 // The timestamp is the base timestamp plus the delta. A timestamp of -1 means the time of the
-// append. [Records] puts "?" in place of each run of invalid UTF-8 bytes in the key of a header.
+// append. With the bit for append time, all records have that time. [Records] puts "?" in place of
+// each run of invalid UTF-8 bytes in the key of a header.
 //
 // [FromKafka] accepts a batch if and only if:
 //
 //  1. the magic is 2, and the length and the CRC are right;
-//  2. it has at most [MaxPayload] bytes, both compressed and expanded;
+//  2. it has at most [MaxKafkaBatch] bytes, and expands to at most [MaxKafkaExpanded];
 //  3. the attributes have only a compression. The other bits are for transactions or for the
-//     broker. With LogAppendTime, a consumer would see other timestamps than the log does;
+//     broker;
 //  4. it has at least one record, and the last offset delta is one less than their number;
 //  5. the producer is -1, or it is above 0 and neither epoch nor sequence is negative;
 //  6. it expands to exactly that many records, with the offset deltas 0, 1, 2 and so on;
@@ -107,6 +108,7 @@
 //
 // [Keep] copies the bytes of the records that stay. It changes only the length, the CRC, the max
 // timestamp and the number of records. If the compression no longer saves space, Keep removes it.
+// So a stored batch may have up to [MaxKafkaExpanded] bytes.
 //
 // # 5. Compression of Kafka batches
 //
@@ -118,7 +120,7 @@
 //	lz4     one frame of independent blocks, without a dictionary. Keep writes blocks of 64 KiB
 //	zstd    frames with windows of at most 128 MiB, without a dictionary. Keep writes one frame
 //
-// A reader stops when the output exceeds [MaxPayload]. Whatever the batch declares, it needs at
+// A reader stops when the output exceeds [MaxKafkaExpanded]. Whatever the batch declares, it needs at
 // most a buffer of about that size, and for LZ4 two blocks of up to 4 MiB.
 //
 // # 6. What a Kafka consumer gets
@@ -126,8 +128,9 @@
 // [AppendKafka] makes one batch of each entry. The base offset is base, the last offset delta is
 // count minus 1, and the leader epoch is -1. So a consumer also goes on at base plus count.
 //
-// A Kafka batch is otherwise unchanged. A protobuf batch becomes an uncompressed one with producer
-// -1. The empty entry becomes a batch without records.
+// With the bit for append time, the max timestamp is the time of the append. A Kafka batch is
+// otherwise unchanged. A protobuf batch becomes an uncompressed one with producer -1. The empty
+// entry becomes a batch without records.
 //
 // # 7. Valid entries
 //

@@ -9,10 +9,13 @@ import (
 
 // The limits of a batch.
 const (
-	MaxPayload  = 4 << 20   // bytes of a RecordBatch, before compression
+	MaxPayload  = 4 << 20   // bytes of a protobuf RecordBatch, before compression
 	MaxItems    = 1 << 16   // records and their headers together; for Kafka, the headers of one record
 	MaxCount    = 1<<31 - 1 // offsets that one entry takes
 	MaxSequence = 1<<31 - 1 // the sequence number after it is 0
+
+	MaxKafkaBatch    = 16 << 20 // bytes of a Kafka batch, as its producer sends it
+	MaxKafkaExpanded = 32 << 20 // bytes of that batch without its compression
 )
 
 // The errors of [Decode] and [Records]. Test them with errors.Is.

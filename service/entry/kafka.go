@@ -1,6 +1,7 @@
 package entry
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ const (
 	absent     = -1 // for a timestamp, a producer, or the length of a null
 
 	attributeCompression = 7
+	attributeAppendTime  = 1 << 3
 	attributeTransaction = 1<<4 | 1<<5 // transactional, control
 )
 
@@ -47,7 +49,7 @@ var (
 // the result is batch itself. FromKafka allocates nothing for a valid, uncompressed batch.
 //
 // The reason of an error is Unsupported for an older message format or a transaction, TooLarge
-// beyond MaxPayload or MaxItems, and otherwise Invalid. See also [ErrChecksum].
+// beyond MaxKafkaBatch, MaxKafkaExpanded or MaxItems, and otherwise Invalid. See also [ErrChecksum].
 func FromKafka(batch []byte) (Batch, Producer, error) {
 	if err := checkKafkaHeader(batch); err != nil {
 		return Batch{}, Producer{}, err
@@ -56,16 +58,12 @@ func FromKafka(batch []byte) (Batch, Producer, error) {
 	if err != nil {
 		return Batch{}, Producer{}, err
 	}
-	b := Batch{Codec: Kafka, Count: be.Uint32(batch[atRecordCount:]), MaxTime: math.MinInt64, Payload: batch}
+	b := Batch{Codec: Kafka, Count: be.Uint32(batch[atRecordCount:]), MinTime: math.MaxInt64, MaxTime: math.MinInt64, Payload: batch}
 	s := scan(Entry{Header{Kind: KindRecords, Codec: Kafka, Count: b.Count}, batch})
 	defer s.close()
-	for s.next() {
+	for b.Expanded = atRecords + len(s.rest); s.next(); {
 		b.MaxRecord = max(b.MaxRecord, s.size)
-		if s.untimed {
-			b.Untimed = true
-		} else {
-			b.MaxTime = max(b.MaxTime, s.time)
-		}
+		b.noteTime(s.time, s.untimed)
 	}
 	switch {
 	case reason.Of(s.cause) == reason.TooLarge:
@@ -74,6 +72,31 @@ func FromKafka(batch []byte) (Batch, Producer, error) {
 		return Batch{}, Producer{}, reason.New(reason.Invalid, "the Kafka batch is not valid: %v", s.cause)
 	}
 	return b, producer, nil
+}
+
+// RestampKafka returns a copy of a batch from [FromKafka] that has the compression c. With appendTime,
+// all its records take the time of the append.
+func RestampKafka(b Batch, c Compression, appendTime bool) Batch {
+	old := b.Payload
+	if KafkaCompression(old) == c {
+		b.Payload = bytes.Clone(old)
+	} else {
+		s := scan(Entry{Header{Kind: KindRecords, Codec: Kafka, Count: b.Count}, old})
+		defer s.close()
+		b.Payload = c.appendKafka(old[:atRecords:atRecords], s.rest)
+	}
+	attributes := uint16(c)
+	if appendTime {
+		attributes |= attributeAppendTime
+		b.MinTime, b.MaxTime, b.Untimed = math.MaxInt64, math.MinInt64, true
+	}
+	be.PutUint16(b.Payload[atAttributes:], attributes)
+	sealKafka(b.Payload)
+	return b
+}
+
+func hasAppendTime(batch []byte) bool {
+	return be.Uint16(batch[atAttributes:])&attributeAppendTime != 0
 }
 
 // checkKafkaHeader checks rules 1 to 4.
@@ -98,8 +121,8 @@ func checkKafkaHeader(batch []byte) error {
 	case size < uint64(len(batch)):
 		return reason.New(reason.Invalid, "%d bytes follow the Kafka batch; want one batch for each partition",
 			uint64(len(batch))-size)
-	case size > MaxPayload:
-		return tooManyBytes(len(batch))
+	case size > MaxKafkaBatch:
+		return tooManyBytes(len(batch), MaxKafkaBatch)
 	case attributes&attributeTransaction != 0:
 		return reason.New(reason.Unsupported, "the Kafka batch is part of a transaction, and this server has no transactions")
 	case attributes > uint16(Zstd):
@@ -159,7 +182,10 @@ func AppendKafka(dst []byte, e Entry) ([]byte, error) {
 	batch := out[len(dst):]
 	be.PutUint64(batch[atBaseOffset:], e.Base)
 	be.PutUint32(batch[atLeaderEpoch:], math.MaxUint32) // -1
-	if e.Codec != Kafka || be.Uint32(batch[atLastDelta:]) != e.Count-1 {
+	if hasAppendTime(batch) {
+		be.PutUint64(batch[atMaxTime:], uint64(e.Time))
+	}
+	if e.Codec != Kafka || be.Uint32(batch[atLastDelta:]) != e.Count-1 || hasAppendTime(batch) {
 		be.PutUint32(batch[atLastDelta:], e.Count-1)
 		sealKafka(batch)
 	}
@@ -203,11 +229,11 @@ func sealKafka(batch []byte) {
 
 // openKafka prepares s for the records of a Kafka batch.
 func (s *scanner) openKafka(batch []byte) (err error) {
-	if len(batch) < atRecords || len(batch) > MaxPayload {
-		return fmt.Errorf("a Kafka batch of %d bytes, want %d to %d", len(batch), atRecords, MaxPayload)
+	if len(batch) < atRecords || len(batch) > MaxKafkaExpanded {
+		return fmt.Errorf("a Kafka batch of %d bytes, want %d to %d", len(batch), atRecords, MaxKafkaExpanded)
 	}
 	s.left, s.baseTime = be.Uint32(batch[atRecordCount:]), int64(be.Uint64(batch[atBaseTime:]))
-	s.rest = batch[atRecords:]
+	s.rest, s.appendTime = batch[atRecords:], hasAppendTime(batch)
 	if c := KafkaCompression(batch); c != None {
 		s.scratch = scratches.Get().(*scratch)
 		s.rest, err = s.scratch.expandKafka(c, s.rest)
@@ -221,9 +247,9 @@ func repackKafka(old, records []byte, count int, maxTime int64) []byte {
 	c := KafkaCompression(old)
 	batch := append(make([]byte, 0, atRecords+len(records)), old[:atRecords]...)
 	if batch = c.appendKafka(batch, records); len(batch) > atRecords+len(records) {
-		c, batch = None, append(batch[:atRecords], records...) // which is sure to be within MaxPayload
+		c, batch = None, append(batch[:atRecords], records...) // which is sure to be within MaxKafkaExpanded
 	}
-	be.PutUint16(batch[atAttributes:], uint16(c))
+	be.PutUint16(batch[atAttributes:], be.Uint16(old[atAttributes:])&^attributeCompression|uint16(c))
 	be.PutUint64(batch[atMaxTime:], uint64(maxTime))
 	be.PutUint32(batch[atRecordCount:], uint32(count))
 	sealKafka(batch)

@@ -44,7 +44,8 @@ func TestFromKafkaBelievesTheRecordsAndNotTheHeader(t *testing.T) {
 		sent := slices.Clone(batch)
 		b, producer, err := FromKafka(batch)
 		require.NoError(t, err, f.name)
-		require.Equal(t, Batch{Codec: Kafka, Count: 4, MaxTime: baseTime + 1<<33, MaxRecord: 1 + len(long), Payload: sent}, b)
+		require.Equal(t, Batch{Codec: Kafka, Count: 4, MaxTime: baseTime + 1<<33, MaxRecord: 1 + len(long), Payload: sent,
+			MinTime: baseTime - 5, Expanded: len(plain.batch(sample...))}, b)
 		require.Equal(t, Producer{math.MaxInt64, math.MaxInt16, MaxSequence}, producer)
 		require.Equal(t, f.compression, KafkaCompression(batch))
 		requireReads(t, stored(b), sampled...)
@@ -120,7 +121,7 @@ func TestEachKafkaRuleRefuses(t *testing.T) {
 			"3 control":       with(func(b *B) { b.Attributes = 1 << 5 }),
 		},
 		reason.TooLarge: {
-			"2 bytes":   plain.batch(kmsg.Record{Value: make([]byte, MaxPayload)}),
+			"2 bytes":   plain.batch(kmsg.Record{Value: make([]byte, MaxKafkaBatch)}),
 			"7 headers": plain.batch(kmsg.Record{Headers: make([]kmsg.Header, MaxItems+1)}),
 		},
 		reason.Invalid: {
@@ -194,17 +195,44 @@ func TestCompressionThatAConsumerCannotReadIsRefused(t *testing.T) {
 	}
 }
 
-// largestValue fills a Kafka batch to its last byte.
+// largestValue fills a Kafka batch of MaxPayload bytes.
 const largestValue = MaxPayload - 61 - 13
 
-func TestKafkaBatchMayExpandToExactlyMaxPayload(t *testing.T) {
-	fits, exceeds := encoded(kmsg.Record{Value: make([]byte, largestValue)}), encoded(kmsg.Record{Value: make([]byte, largestValue+1)})
-	require.Len(t, plain.wrap(1, fits), MaxPayload)
-	for _, f := range framings {
+func TestKafkaBatchMayExpandToExactlyItsLimit(t *testing.T) {
+	for i, f := range framings {
+		limit := MaxKafkaExpanded
+		if i == 0 {
+			limit = MaxKafkaBatch
+		}
+		value := make([]byte, limit-MaxPayload+largestValue+1)
+		fits, exceeds := encoded(kmsg.Record{Value: value[1:]}), encoded(kmsg.Record{Value: value})
+		require.Equal(t, limit, atRecords+len(fits))
 		_, _, err := FromKafka(f.wrap(1, fits))
 		require.NoError(t, err, f.name)
 		_, _, err = FromKafka(f.wrap(1, exceeds))
 		require.Equal(t, reason.TooLarge, reason.Of(err), f.name)
+	}
+}
+
+func TestRestampedBatchKeepsItsRecordsAndTheTimeOfItsAppend(t *testing.T) {
+	for _, f := range framings {
+		for c := range Zstd + 1 {
+			sent := f.wrap(len(sample), encoded(sample...))
+			b, _, err := FromKafka(slices.Clone(sent))
+			require.NoError(t, err)
+			want, err := collect(stored(b))
+			require.NoError(t, err)
+			requireReads(t, stored(RestampKafka(b, c, false)), want...)
+
+			e := stored(RestampKafka(b, c, true))
+			require.Equal(t, sent, b.Payload)
+			require.Equal(t, c, KafkaCompression(e.Payload))
+			for _, r := range want {
+				r.TimestampMs = e.Time
+			}
+			requireReads(t, e, want...)
+			requireReads(t, kept(t, e, e.Base+1), want[1])
+		}
 	}
 }
 
@@ -215,11 +243,11 @@ func TestMaxItemsDoesNotLimitKafkaRecords(t *testing.T) {
 }
 
 // maxAllocated is the most that one walk over a batch allocates, in bytes, if all pools are empty:
-// a buffer that doubles up to MaxPayload, two blocks of LZ4, and some change.
-const maxAllocated = 4*MaxPayload + 1<<20
+// a buffer that doubles up to MaxKafkaExpanded, two blocks of LZ4, and some change.
+const maxAllocated = 3 * MaxKafkaExpanded
 
 func TestKafkaBombsAreRefusedWithLittleMemory(t *testing.T) {
-	huge := encoded(kmsg.Record{Value: make([]byte, 2*maxAllocated)})
+	huge := encoded(kmsg.Record{Value: make([]byte, maxAllocated)})
 	claim := framing{"snappy that claims 1 GiB", Snappy, func([]byte) []byte { return binary.AppendUvarint(nil, 1<<30) }}
 	for _, f := range append(slices.Clone(framings[1:]), claim) {
 		batch := f.wrap(1, huge)

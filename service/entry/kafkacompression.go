@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	maxKafkaRecords = MaxPayload - atRecords // bytes, after decompression
-	firstScratch    = 64 << 10               // bytes
-	zstdBlock       = 128 << 10              // bytes; the most that one block expands to
+	maxKafkaRecords = MaxKafkaExpanded - atRecords // bytes, after decompression
+	firstScratch    = 64 << 10                     // bytes
+	zstdBlock       = 128 << 10                    // bytes; the most that one block expands to
 
 	xerialMagic  = "\x82SNAPPY\x00"
 	xerialHeader = len(xerialMagic) + 8 // two versions follow
@@ -26,7 +26,7 @@ const (
 
 var (
 	errExpands = reason.New(reason.TooLarge, "the batch expands to more than the limit of %d bytes",
-		MaxPayload).WithExpected(MaxPayload, MaxPayload+1)
+		MaxKafkaExpanded).WithExpected(MaxKafkaExpanded, MaxKafkaExpanded+1)
 
 	lz4Readers = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	lz4Writers = sync.Pool{New: func() any {
@@ -83,7 +83,7 @@ func (s *scratch) expandKafka(c Compression, src []byte) (records []byte, err er
 // that a batch needs.
 func (s *scratch) reserve(size int) {
 	if size > cap(s.data) {
-		size = max(size, firstScratch, min(2*cap(s.data), MaxPayload))
+		size = max(size, firstScratch, min(2*cap(s.data), MaxKafkaExpanded))
 		s.data = append(make([]byte, 0, size), s.data...)
 	}
 }
@@ -192,15 +192,17 @@ func checkLZ4Frame(src []byte) error {
 }
 
 // expandZstd decodes straight into the buffer, so the window that a frame declares costs nothing. A
-// streamed frame does not say its size. If the buffer is too small for it, the second try uses the
-// largest buffer.
+// streamed frame does not say its size. If the buffer is too small for it, the next try uses a
+// larger one. An error may not tell that cause from others.
 func (s *scratch) expandZstd(src []byte) error {
-	const largest = MaxPayload + 2*zstdBlock // the block that exceeds the limit still fits
-	s.reserve(min(4*len(src), largest))
+	const largest = MaxKafkaExpanded + 2*zstdBlock // the block that exceeds the limit still fits
+	s.reserve(min(4*len(src), MaxPayload))
 	out, err := zstdReader().DecodeAll(src, s.data)
-	if err != nil && cap(s.data) < largest {
-		s.reserve(largest)
-		out, err = zstdReader().DecodeAll(src, s.data)
+	for _, size := range []int{MaxPayload, largest} {
+		if err != nil && cap(s.data) < size {
+			s.reserve(size)
+			out, err = zstdReader().DecodeAll(src, s.data)
+		}
 	}
 	if len(out) > maxKafkaRecords || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
 		return errExpands

@@ -32,15 +32,16 @@ var scratches = sync.Pool{New: func() any { return new(scratch) }}
 type scanner struct {
 	record // valid until next or close
 
-	header   Header
-	rest     []byte // the records after this one
-	left     uint32 // their number
-	index    int64  // of the next record in the batch
-	deltas   []byte // Protobuf: the rest of offset_delta, or nil if the batch has none
-	items    int    // Protobuf: all records, and the headers so far
-	baseTime int64  // Kafka
-	scratch  *scratch
-	cause    error // why the scan has stopped early
+	header     Header
+	rest       []byte // the records after this one
+	left       uint32 // their number
+	index      int64  // of the next record in the batch
+	deltas     []byte // Protobuf: the rest of offset_delta, or nil if the batch has none
+	items      int    // Protobuf: all records, and the headers so far
+	baseTime   int64  // Kafka
+	appendTime bool   // Kafka: the timestamps of the records do not count
+	scratch    *scratch
+	cause      error // why the scan has stopped early
 }
 
 // scan returns a scanner that is before the first record of e. The caller must close it.
@@ -93,7 +94,7 @@ func (s *scanner) next() bool {
 		}
 		return false
 	}
-	if s.untimed {
+	if s.untimed || s.appendTime {
 		s.time = s.header.Time
 	}
 	s.index++

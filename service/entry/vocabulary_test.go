@@ -209,12 +209,15 @@ func consume(t testing.TB, e Entry) (records []*pb.Record) {
 func timestamps(t testing.TB, batch []byte) (times []int64) {
 	var b kmsg.RecordBatch
 	require.NoError(t, b.ReadFrom(batch))
-	data, err := kgo.DefaultDecompressor().Decompress(b.Records, kgo.CompressionCodecType(b.Attributes))
+	data, err := kgo.DefaultDecompressor().Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
 	require.NoError(t, err)
 	for len(data) > 0 {
 		var r kmsg.Record
 		require.NoError(t, r.ReadFrom(data))
 		_, size := binary.Varint(data)
+		if b.Attributes&8 != 0 { // LogAppendTime
+			b.FirstTimestamp, r.TimestampDelta64 = b.MaxTimestamp, 0
+		}
 		times, data = append(times, b.FirstTimestamp+r.TimestampDelta64), data[size+int(r.Length):]
 	}
 	return times

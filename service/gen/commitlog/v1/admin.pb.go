@@ -22,19 +22,31 @@ const (
 
 type LogConfig struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
-	Partitions         uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`                                               // 0: 1; only ever raised
-	Delete             bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`                                                       // turns retention by age and bytes on
-	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                     // keep only the newest record of each key, and those without a key
-	RetentionMs        uint64                 `protobuf:"varint,4,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`                          // 0: for ever
-	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`                 // each partition keeps at least this much; 0: no limit
-	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                       // 0: 64 MiB; a change takes effect at the next start
-	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`               // 0: 1 MiB
-	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"`      // how long a tombstone stays after its first compaction; 0: 24 h
-	MinCompactionLagMs uint64                 `protobuf:"varint,9,opt,name=min_compaction_lag_ms,json=minCompactionLagMs,proto3" json:"min_compaction_lag_ms,omitempty"` // compaction leaves younger records alone
-	Compression        string                 `protobuf:"bytes,10,opt,name=compression,proto3" json:"compression,omitempty"`                                             // of stored batches: none, gzip, snappy, lz4 or zstd; "": none
-	IgnoreReserve      bool                   `protobuf:"varint,11,opt,name=ignore_reserve,json=ignoreReserve,proto3" json:"ignore_reserve,omitempty"`                   // appends go on when only the disk reserve is left
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	Partitions         uint32                 `protobuf:"varint,1,opt,name=partitions,proto3" json:"partitions,omitempty"`                                                      // 0: 1; only ever raised
+	Delete             bool                   `protobuf:"varint,2,opt,name=delete,proto3" json:"delete,omitempty"`                                                              // turns retention by age and bytes on
+	Compact            bool                   `protobuf:"varint,3,opt,name=compact,proto3" json:"compact,omitempty"`                                                            // keep only the newest record of each key, and those without a key
+	RetentionMs        uint64                 `protobuf:"varint,4,opt,name=retention_ms,json=retentionMs,proto3" json:"retention_ms,omitempty"`                                 // 0: for ever
+	RetentionBytes     uint64                 `protobuf:"varint,5,opt,name=retention_bytes,json=retentionBytes,proto3" json:"retention_bytes,omitempty"`                        // each partition keeps at least this much; 0: no limit
+	SegmentBytes       uint32                 `protobuf:"varint,6,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"`                              // 0: 64 MiB; a change takes effect at the next start
+	MaxRecordBytes     uint32                 `protobuf:"varint,7,opt,name=max_record_bytes,json=maxRecordBytes,proto3" json:"max_record_bytes,omitempty"`                      // 0: 1 MiB. Only Kafka clients can send more than 4 MiB
+	DeleteRetentionMs  uint64                 `protobuf:"varint,8,opt,name=delete_retention_ms,json=deleteRetentionMs,proto3" json:"delete_retention_ms,omitempty"`             // how long a tombstone stays after its first compaction; 0: 24 h
+	MinCompactionLagMs uint64                 `protobuf:"varint,9,opt,name=min_compaction_lag_ms,json=minCompactionLagMs,proto3" json:"min_compaction_lag_ms,omitempty"`        // compaction leaves younger records alone
+	Compression        string                 `protobuf:"bytes,10,opt,name=compression,proto3" json:"compression,omitempty"`                                                    // of stored batches: none, gzip, snappy, lz4 or zstd; "": none
+	IgnoreReserve      bool                   `protobuf:"varint,11,opt,name=ignore_reserve,json=ignoreReserve,proto3" json:"ignore_reserve,omitempty"`                          // appends go on when only the disk reserve is left
+	SegmentMs          *uint64                `protobuf:"varint,12,opt,name=segment_ms,json=segmentMs,proto3,oneof" json:"segment_ms,omitempty"`                                // a segment ends once its first record is that old, and compaction waits no longer
+	MaxCompactionLagMs *uint64                `protobuf:"varint,13,opt,name=max_compaction_lag_ms,json=maxCompactionLagMs,proto3,oneof" json:"max_compaction_lag_ms,omitempty"` // compaction covers older records, whatever min_dirty_ratio says
+	MinDirtyRatio      *float64               `protobuf:"fixed64,14,opt,name=min_dirty_ratio,json=minDirtyRatio,proto3,oneof" json:"min_dirty_ratio,omitempty"`                 // compaction waits until this share of the bytes is new; 0 to 1
+	AppendTime         *bool                  `protobuf:"varint,15,opt,name=append_time,json=appendTime,proto3,oneof" json:"append_time,omitempty"`                             // the time of the append replaces the timestamps of clients
+	MaxAheadMs         *uint64                `protobuf:"varint,16,opt,name=max_ahead_ms,json=maxAheadMs,proto3,oneof" json:"max_ahead_ms,omitempty"`                           // how far a timestamp may be in the future; absent: a day
+	MaxBehindMs        *uint64                `protobuf:"varint,17,opt,name=max_behind_ms,json=maxBehindMs,proto3,oneof" json:"max_behind_ms,omitempty"`                        // how far it may be in the past; absent: no limit
+	// These are for the batches of Kafka clients.
+	Recompress             *bool   `protobuf:"varint,18,opt,name=recompress,proto3,oneof" json:"recompress,omitempty"`                                                           // they get the compression of the log too
+	LimitBatches           *bool   `protobuf:"varint,19,opt,name=limit_batches,json=limitBatches,proto3,oneof" json:"limit_batches,omitempty"`                                   // max_record_bytes limits each batch as it is stored, not each record
+	MaxExpandedRecordBytes *uint32 `protobuf:"varint,20,opt,name=max_expanded_record_bytes,json=maxExpandedRecordBytes,proto3,oneof" json:"max_expanded_record_bytes,omitempty"` // limits each record of a compressed batch
+	// The topic configs that Kafka clients have set. They have no effect of their own: the fields above do.
+	KafkaConfigs  map[string]string `protobuf:"bytes,21,rep,name=kafka_configs,json=kafkaConfigs,proto3" json:"kafka_configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *LogConfig) Reset() {
@@ -142,6 +154,76 @@ func (x *LogConfig) GetIgnoreReserve() bool {
 		return x.IgnoreReserve
 	}
 	return false
+}
+
+func (x *LogConfig) GetSegmentMs() uint64 {
+	if x != nil && x.SegmentMs != nil {
+		return *x.SegmentMs
+	}
+	return 0
+}
+
+func (x *LogConfig) GetMaxCompactionLagMs() uint64 {
+	if x != nil && x.MaxCompactionLagMs != nil {
+		return *x.MaxCompactionLagMs
+	}
+	return 0
+}
+
+func (x *LogConfig) GetMinDirtyRatio() float64 {
+	if x != nil && x.MinDirtyRatio != nil {
+		return *x.MinDirtyRatio
+	}
+	return 0
+}
+
+func (x *LogConfig) GetAppendTime() bool {
+	if x != nil && x.AppendTime != nil {
+		return *x.AppendTime
+	}
+	return false
+}
+
+func (x *LogConfig) GetMaxAheadMs() uint64 {
+	if x != nil && x.MaxAheadMs != nil {
+		return *x.MaxAheadMs
+	}
+	return 0
+}
+
+func (x *LogConfig) GetMaxBehindMs() uint64 {
+	if x != nil && x.MaxBehindMs != nil {
+		return *x.MaxBehindMs
+	}
+	return 0
+}
+
+func (x *LogConfig) GetRecompress() bool {
+	if x != nil && x.Recompress != nil {
+		return *x.Recompress
+	}
+	return false
+}
+
+func (x *LogConfig) GetLimitBatches() bool {
+	if x != nil && x.LimitBatches != nil {
+		return *x.LimitBatches
+	}
+	return false
+}
+
+func (x *LogConfig) GetMaxExpandedRecordBytes() uint32 {
+	if x != nil && x.MaxExpandedRecordBytes != nil {
+		return *x.MaxExpandedRecordBytes
+	}
+	return 0
+}
+
+func (x *LogConfig) GetKafkaConfigs() map[string]string {
+	if x != nil {
+		return x.KafkaConfigs
+	}
+	return nil
 }
 
 type LogInfo struct {
@@ -782,11 +864,14 @@ func (x *ListLogsResponse) GetLogs() []*LogInfo {
 
 // GroupOffset is the offset of the next record that a group reads in a partition.
 type GroupOffset struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offset        uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	Metadata      string                 `protobuf:"bytes,4,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Log       string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset    uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Metadata  string                 `protobuf:"bytes,4,opt,name=metadata,proto3" json:"metadata,omitempty"`
+	// Only Kafka clients set and get these.
+	LeaderEpoch   *int32 `protobuf:"varint,5,opt,name=leader_epoch,json=leaderEpoch,proto3,oneof" json:"leader_epoch,omitempty"`
+	Negative      *int64 `protobuf:"zigzag64,6,opt,name=negative,proto3,oneof" json:"negative,omitempty"` // stands in for offset. The other protocols see no offset then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -847,6 +932,20 @@ func (x *GroupOffset) GetMetadata() string {
 		return x.Metadata
 	}
 	return ""
+}
+
+func (x *GroupOffset) GetLeaderEpoch() int32 {
+	if x != nil && x.LeaderEpoch != nil {
+		return *x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *GroupOffset) GetNegative() int64 {
+	if x != nil && x.Negative != nil {
+		return *x.Negative
+	}
+	return 0
 }
 
 type CommitOffsetsRequest struct {
@@ -2376,7 +2475,7 @@ var File_commitlog_v1_admin_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/admin.proto\x12\fcommitlog.v1\"\xa4\x03\n" +
+	"\x18commitlog/v1/admin.proto\x12\fcommitlog.v1\"\xf2\b\n" +
 	"\tLogConfig\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\rR\n" +
@@ -2391,7 +2490,34 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x15min_compaction_lag_ms\x18\t \x01(\x04R\x12minCompactionLagMs\x12 \n" +
 	"\vcompression\x18\n" +
 	" \x01(\tR\vcompression\x12%\n" +
-	"\x0eignore_reserve\x18\v \x01(\bR\rignoreReserve\"\x89\x01\n" +
+	"\x0eignore_reserve\x18\v \x01(\bR\rignoreReserve\x12\"\n" +
+	"\n" +
+	"segment_ms\x18\f \x01(\x04H\x00R\tsegmentMs\x88\x01\x01\x126\n" +
+	"\x15max_compaction_lag_ms\x18\r \x01(\x04H\x01R\x12maxCompactionLagMs\x88\x01\x01\x12+\n" +
+	"\x0fmin_dirty_ratio\x18\x0e \x01(\x01H\x02R\rminDirtyRatio\x88\x01\x01\x12$\n" +
+	"\vappend_time\x18\x0f \x01(\bH\x03R\n" +
+	"appendTime\x88\x01\x01\x12%\n" +
+	"\fmax_ahead_ms\x18\x10 \x01(\x04H\x04R\n" +
+	"maxAheadMs\x88\x01\x01\x12'\n" +
+	"\rmax_behind_ms\x18\x11 \x01(\x04H\x05R\vmaxBehindMs\x88\x01\x01\x12#\n" +
+	"\n" +
+	"recompress\x18\x12 \x01(\bH\x06R\n" +
+	"recompress\x88\x01\x01\x12(\n" +
+	"\rlimit_batches\x18\x13 \x01(\bH\aR\flimitBatches\x88\x01\x01\x12>\n" +
+	"\x19max_expanded_record_bytes\x18\x14 \x01(\rH\bR\x16maxExpandedRecordBytes\x88\x01\x01\x12N\n" +
+	"\rkafka_configs\x18\x15 \x03(\v2).commitlog.v1.LogConfig.KafkaConfigsEntryR\fkafkaConfigs\x1a?\n" +
+	"\x11KafkaConfigsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
+	"\v_segment_msB\x18\n" +
+	"\x16_max_compaction_lag_msB\x12\n" +
+	"\x10_min_dirty_ratioB\x0e\n" +
+	"\f_append_timeB\x0f\n" +
+	"\r_max_ahead_msB\x10\n" +
+	"\x0e_max_behind_msB\r\n" +
+	"\v_recompressB\x10\n" +
+	"\x0e_limit_batchesB\x1c\n" +
+	"\x1a_max_expanded_record_bytes\"\x89\x01\n" +
 	"\aLogInfo\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12/\n" +
 	"\x06config\x18\x02 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x12;\n" +
@@ -2437,12 +2563,16 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0fListLogsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"=\n" +
 	"\x10ListLogsResponse\x12)\n" +
-	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"q\n" +
+	"\x04logs\x18\x01 \x03(\v2\x15.commitlog.v1.LogInfoR\x04logs\"\xd8\x01\n" +
 	"\vGroupOffset\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x1a\n" +
-	"\bmetadata\x18\x04 \x01(\tR\bmetadata\"a\n" +
+	"\bmetadata\x18\x04 \x01(\tR\bmetadata\x12&\n" +
+	"\fleader_epoch\x18\x05 \x01(\x05H\x00R\vleaderEpoch\x88\x01\x01\x12\x1f\n" +
+	"\bnegative\x18\x06 \x01(\x12H\x01R\bnegative\x88\x01\x01B\x0f\n" +
+	"\r_leader_epochB\v\n" +
+	"\t_negative\"a\n" +
 	"\x14CommitOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
 	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"\x17\n" +
@@ -2593,7 +2723,7 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 38)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
@@ -2633,65 +2763,67 @@ var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*PromoteRequest)(nil),            // 35: commitlog.v1.PromoteRequest
 	(*PromoteResponse)(nil),           // 36: commitlog.v1.PromoteResponse
 	(*Loss)(nil),                      // 37: commitlog.v1.Loss
+	nil,                               // 38: commitlog.v1.LogConfig.KafkaConfigsEntry
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
-	0,  // 0: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
-	2,  // 1: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
-	3,  // 2: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
-	4,  // 3: commitlog.v1.CompactionInfo.dropped:type_name -> commitlog.v1.OffsetRange
-	0,  // 4: commitlog.v1.CreateLogRequest.config:type_name -> commitlog.v1.LogConfig
-	0,  // 5: commitlog.v1.UpdateLogRequest.config:type_name -> commitlog.v1.LogConfig
-	1,  // 6: commitlog.v1.ListLogsResponse.logs:type_name -> commitlog.v1.LogInfo
-	12, // 7: commitlog.v1.CommitOffsetsRequest.offsets:type_name -> commitlog.v1.GroupOffset
-	12, // 8: commitlog.v1.FetchOffsetsResponse.offsets:type_name -> commitlog.v1.GroupOffset
-	22, // 9: commitlog.v1.ListGroupsResponse.groups:type_name -> commitlog.v1.GroupInfo
-	23, // 10: commitlog.v1.GroupInfo.members:type_name -> commitlog.v1.GroupMember
-	24, // 11: commitlog.v1.GroupInfo.partitions:type_name -> commitlog.v1.GroupPartition
-	27, // 12: commitlog.v1.ProducerList.producers:type_name -> commitlog.v1.ProducerInfo
-	30, // 13: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
-	29, // 14: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
-	37, // 15: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
-	5,  // 16: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	6,  // 17: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	7,  // 18: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	10, // 19: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	9,  // 20: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
-	13, // 21: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	15, // 22: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	17, // 23: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	19, // 24: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
-	21, // 25: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
-	28, // 26: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	31, // 27: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	32, // 28: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
-	33, // 29: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	34, // 30: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	35, // 31: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	25, // 32: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
-	25, // 33: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
-	1,  // 34: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 35: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	8,  // 36: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	11, // 37: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	1,  // 38: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
-	14, // 39: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	16, // 40: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	18, // 41: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	20, // 42: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
-	22, // 43: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
-	29, // 44: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	29, // 45: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	29, // 46: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
-	29, // 47: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	29, // 48: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	36, // 49: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
-	26, // 50: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
-	26, // 51: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
-	34, // [34:52] is the sub-list for method output_type
-	16, // [16:34] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	38, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
+	0,  // 1: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
+	2,  // 2: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
+	3,  // 3: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
+	4,  // 4: commitlog.v1.CompactionInfo.dropped:type_name -> commitlog.v1.OffsetRange
+	0,  // 5: commitlog.v1.CreateLogRequest.config:type_name -> commitlog.v1.LogConfig
+	0,  // 6: commitlog.v1.UpdateLogRequest.config:type_name -> commitlog.v1.LogConfig
+	1,  // 7: commitlog.v1.ListLogsResponse.logs:type_name -> commitlog.v1.LogInfo
+	12, // 8: commitlog.v1.CommitOffsetsRequest.offsets:type_name -> commitlog.v1.GroupOffset
+	12, // 9: commitlog.v1.FetchOffsetsResponse.offsets:type_name -> commitlog.v1.GroupOffset
+	22, // 10: commitlog.v1.ListGroupsResponse.groups:type_name -> commitlog.v1.GroupInfo
+	23, // 11: commitlog.v1.GroupInfo.members:type_name -> commitlog.v1.GroupMember
+	24, // 12: commitlog.v1.GroupInfo.partitions:type_name -> commitlog.v1.GroupPartition
+	27, // 13: commitlog.v1.ProducerList.producers:type_name -> commitlog.v1.ProducerInfo
+	30, // 14: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
+	29, // 15: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
+	37, // 16: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
+	5,  // 17: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	6,  // 18: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	7,  // 19: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	10, // 20: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	9,  // 21: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	13, // 22: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	15, // 23: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	17, // 24: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	19, // 25: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	21, // 26: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	28, // 27: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	31, // 28: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	32, // 29: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
+	33, // 30: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	34, // 31: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	35, // 32: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	25, // 33: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
+	25, // 34: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
+	1,  // 35: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 36: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	8,  // 37: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	11, // 38: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 39: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	14, // 40: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	16, // 41: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	18, // 42: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	20, // 43: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	22, // 44: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	29, // 45: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	29, // 46: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	29, // 47: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
+	29, // 48: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	29, // 49: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	36, // 50: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
+	26, // 51: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
+	26, // 52: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
+	35, // [35:53] is the sub-list for method output_type
+	17, // [17:35] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -2699,6 +2831,8 @@ func file_commitlog_v1_admin_proto_init() {
 	if File_commitlog_v1_admin_proto != nil {
 		return
 	}
+	file_commitlog_v1_admin_proto_msgTypes[0].OneofWrappers = []any{}
+	file_commitlog_v1_admin_proto_msgTypes[12].OneofWrappers = []any{}
 	file_commitlog_v1_admin_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2706,7 +2840,7 @@ func file_commitlog_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   38,
+			NumMessages:   39,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -90,6 +90,7 @@ type Hello struct {
 	// the receiver can no longer rely on earlier heartbeats. 0: the sender wants a heartbeat in each group.
 	Bond           uint64 `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
 	ManyPartitions bool   `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"` // the sender can have more than 1,000 partitions
+	Kafka4         bool   `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -232,6 +233,13 @@ func (x *Hello) GetBond() uint64 {
 func (x *Hello) GetManyPartitions() bool {
 	if x != nil {
 		return x.ManyPartitions
+	}
+	return false
+}
+
+func (x *Hello) GetKafka4() bool {
+	if x != nil {
+		return x.Kafka4
 	}
 	return false
 }
@@ -1000,7 +1008,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\xfe\x03\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\x96\x04\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1021,7 +1029,8 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\vfrees_names\x18\x14 \x01(\bR\n" +
 	"freesNames\x12\x12\n" +
 	"\x04bond\x18\x15 \x01(\x06R\x04bond\x12'\n" +
-	"\x0fmany_partitions\x18\x1e \x01(\bR\x0emanyPartitions\"\xbe\x01\n" +
+	"\x0fmany_partitions\x18\x1e \x01(\bR\x0emanyPartitions\x12\x16\n" +
+	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\"\xbe\x01\n" +
 	"\x04Room\x12+\n" +
 	"\x04disk\x18\x01 \x01(\x0e2\x17.commitlog.v1.Room.DiskR\x04disk\x12%\n" +
 	"\x0enew_partitions\x18\x02 \x01(\rR\rnewPartitions\x12 \n" +

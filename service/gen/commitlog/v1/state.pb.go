@@ -66,7 +66,7 @@ func (x Peer_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Peer_Role.Descriptor instead.
 func (Peer_Role) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7, 0}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Command is an entry of the meta log, which keeps the logs, the groups and the named producers.
@@ -327,6 +327,8 @@ type LogCommand struct {
 	Log           string                 `protobuf:"bytes,2,opt,name=log,proto3" json:"log,omitempty"`
 	Config        *LogConfig             `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
 	Foundings     []*Founding            `protobuf:"bytes,4,rep,name=foundings,proto3" json:"foundings,omitempty"` // by partition. A log from before the cluster has fewer
+	Uuid          []byte                 `protobuf:"bytes,5,opt,name=uuid,proto3" json:"uuid,omitempty"`           // of a restored log; that of any other log is computed
+	Restores      []*Restore             `protobuf:"bytes,6,rep,name=restores,proto3" json:"restores,omitempty"`   // the last few, oldest first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -389,6 +391,73 @@ func (x *LogCommand) GetFoundings() []*Founding {
 	return nil
 }
 
+func (x *LogCommand) GetUuid() []byte {
+	if x != nil {
+		return x.Uuid
+	}
+	return nil
+}
+
+func (x *LogCommand) GetRestores() []*Restore {
+	if x != nil {
+		return x.Restores
+	}
+	return nil
+}
+
+// Restore is where a log went on after a restore from a backup.
+type Restore struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstEpoch    int32                  `protobuf:"varint,1,opt,name=first_epoch,json=firstEpoch,proto3" json:"first_epoch,omitempty"` // the leader epoch of Kafka's protocol
+	Ends          []uint64               `protobuf:"varint,2,rep,packed,name=ends,proto3" json:"ends,omitempty"`                        // by partition: the offset after the last restored record
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Restore) Reset() {
+	*x = Restore{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Restore) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Restore) ProtoMessage() {}
+
+func (x *Restore) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Restore.ProtoReflect.Descriptor instead.
+func (*Restore) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Restore) GetFirstEpoch() int32 {
+	if x != nil {
+		return x.FirstEpoch
+	}
+	return 0
+}
+
+func (x *Restore) GetEnds() []uint64 {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
 // Founding is how the raft group of a partition begins.
 type Founding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -401,7 +470,7 @@ type Founding struct {
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -413,7 +482,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -426,7 +495,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Founding) GetVersion() uint64 {
@@ -462,7 +531,7 @@ type NamedProducer struct {
 
 func (x *NamedProducer) Reset() {
 	*x = NamedProducer{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -474,7 +543,7 @@ func (x *NamedProducer) String() string {
 func (*NamedProducer) ProtoMessage() {}
 
 func (x *NamedProducer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -487,7 +556,7 @@ func (x *NamedProducer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedProducer.ProtoReflect.Descriptor instead.
 func (*NamedProducer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NamedProducer) GetName() string {
@@ -527,7 +596,7 @@ type ProducerNames struct {
 
 func (x *ProducerNames) Reset() {
 	*x = ProducerNames{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -539,7 +608,7 @@ func (x *ProducerNames) String() string {
 func (*ProducerNames) ProtoMessage() {}
 
 func (x *ProducerNames) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -552,7 +621,7 @@ func (x *ProducerNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerNames.ProtoReflect.Descriptor instead.
 func (*ProducerNames) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ProducerNames) GetNames() []string {
@@ -577,7 +646,7 @@ type MetaState struct {
 
 func (x *MetaState) Reset() {
 	*x = MetaState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -589,7 +658,7 @@ func (x *MetaState) String() string {
 func (*MetaState) ProtoMessage() {}
 
 func (x *MetaState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -602,7 +671,7 @@ func (x *MetaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaState.ProtoReflect.Descriptor instead.
 func (*MetaState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MetaState) GetLogs() []*LogCommand {
@@ -662,13 +731,14 @@ type Roster struct {
 	Members       []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`          // by id; removed ones stay
 	Promoted      uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`       // with manual elections, this member leads
 	Incarnation   uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the last takeover
+	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`           // all members have had Hello.kafka4 at one time
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +750,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +763,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Roster) GetVersion() uint64 {
@@ -724,6 +794,13 @@ func (x *Roster) GetIncarnation() uint32 {
 	return 0
 }
 
+func (x *Roster) GetKafka4() bool {
+	if x != nil {
+		return x.Kafka4
+	}
+	return false
+}
+
 type Peer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // in raft; the first server has 1
@@ -739,7 +816,7 @@ type Peer struct {
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -751,7 +828,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -764,7 +841,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -829,7 +906,7 @@ type Takeover struct {
 
 func (x *Takeover) Reset() {
 	*x = Takeover{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +918,7 @@ func (x *Takeover) String() string {
 func (*Takeover) ProtoMessage() {}
 
 func (x *Takeover) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +931,7 @@ func (x *Takeover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Takeover.ProtoReflect.Descriptor instead.
 func (*Takeover) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Takeover) GetIncarnation() uint32 {
@@ -898,7 +975,7 @@ type Fork struct {
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -910,7 +987,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -923,7 +1000,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Fork) GetGroup() uint64 {
@@ -967,7 +1044,7 @@ type Seats struct {
 
 func (x *Seats) Reset() {
 	*x = Seats{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1056,7 @@ func (x *Seats) String() string {
 func (*Seats) ProtoMessage() {}
 
 func (x *Seats) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1069,7 @@ func (x *Seats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seats.ProtoReflect.Descriptor instead.
 func (*Seats) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Seats) GetVoters() []uint64 {
@@ -1037,7 +1114,7 @@ type ReplicaState struct {
 
 func (x *ReplicaState) Reset() {
 	*x = ReplicaState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1049,7 +1126,7 @@ func (x *ReplicaState) String() string {
 func (*ReplicaState) ProtoMessage() {}
 
 func (x *ReplicaState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1062,7 +1139,7 @@ func (x *ReplicaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaState.ProtoReflect.Descriptor instead.
 func (*ReplicaState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplicaState) GetOwner() string {
@@ -1113,7 +1190,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[12]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1125,7 +1202,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[12]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1138,7 +1215,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *History) GetAfter() uint64 {
@@ -1179,7 +1256,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[13]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1191,7 +1268,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[13]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1204,7 +1281,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SnapshotHistory) GetHistory() *History {
@@ -1225,7 +1302,7 @@ type GroupSnapshot struct {
 
 func (x *GroupSnapshot) Reset() {
 	*x = GroupSnapshot{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[14]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1237,7 +1314,7 @@ func (x *GroupSnapshot) String() string {
 func (*GroupSnapshot) ProtoMessage() {}
 
 func (x *GroupSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[14]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1250,7 +1327,7 @@ func (x *GroupSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSnapshot.ProtoReflect.Descriptor instead.
 func (*GroupSnapshot) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GroupSnapshot) GetSeats() *Seats {
@@ -1279,7 +1356,7 @@ type GroupState struct {
 
 func (x *GroupState) Reset() {
 	*x = GroupState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[15]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1291,7 +1368,7 @@ func (x *GroupState) String() string {
 func (*GroupState) ProtoMessage() {}
 
 func (x *GroupState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[15]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1304,7 +1381,7 @@ func (x *GroupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
 func (*GroupState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GroupState) GetGroup() string {
@@ -1349,7 +1426,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[16]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1438,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[16]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1451,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Membership) GetGeneration() int32 {
@@ -1425,7 +1502,7 @@ type MemberState struct {
 
 func (x *MemberState) Reset() {
 	*x = MemberState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[17]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1514,7 @@ func (x *MemberState) String() string {
 func (*MemberState) ProtoMessage() {}
 
 func (x *MemberState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[17]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1527,7 @@ func (x *MemberState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberState.ProtoReflect.Descriptor instead.
 func (*MemberState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{17}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MemberState) GetMember() *GroupMember {
@@ -1498,7 +1575,7 @@ type MemberProtocol struct {
 
 func (x *MemberProtocol) Reset() {
 	*x = MemberProtocol{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[18]
+	mi := &file_commitlog_v1_state_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1587,7 @@ func (x *MemberProtocol) String() string {
 func (*MemberProtocol) ProtoMessage() {}
 
 func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[18]
+	mi := &file_commitlog_v1_state_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1600,7 @@ func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProtocol.ProtoReflect.Descriptor instead.
 func (*MemberProtocol) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{18}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MemberProtocol) GetName() string {
@@ -1560,7 +1637,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[19]
+	mi := &file_commitlog_v1_state_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1572,7 +1649,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[19]
+	mi := &file_commitlog_v1_state_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1585,7 +1662,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{19}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -1669,7 +1746,7 @@ type ProducerState struct {
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[20]
+	mi := &file_commitlog_v1_state_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1681,7 +1758,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[20]
+	mi := &file_commitlog_v1_state_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1694,7 +1771,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{20}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -1730,7 +1807,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[21]
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1819,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[21]
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1832,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{21}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -1812,13 +1889,19 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x0e \x01(\x06R\x05nonce\x12\x17\n" +
 	"\atime_ms\x18\x0f \x01(\x12R\x06timeMsB\t\n" +
-	"\acommand\"\x9c\x01\n" +
+	"\acommand\"\xe3\x01\n" +
 	"\n" +
 	"LogCommand\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x10\n" +
 	"\x03log\x18\x02 \x01(\tR\x03log\x12/\n" +
 	"\x06config\x18\x03 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x124\n" +
-	"\tfoundings\x18\x04 \x03(\v2\x16.commitlog.v1.FoundingR\tfoundings\"^\n" +
+	"\tfoundings\x18\x04 \x03(\v2\x16.commitlog.v1.FoundingR\tfoundings\x12\x12\n" +
+	"\x04uuid\x18\x05 \x01(\fR\x04uuid\x121\n" +
+	"\brestores\x18\x06 \x03(\v2\x15.commitlog.v1.RestoreR\brestores\">\n" +
+	"\aRestore\x12\x1f\n" +
+	"\vfirst_epoch\x18\x01 \x01(\x05R\n" +
+	"firstEpoch\x12\x12\n" +
+	"\x04ends\x18\x02 \x03(\x04R\x04ends\"^\n" +
 	"\bFounding\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06voters\x18\x02 \x03(\x04R\x06voters\x12 \n" +
@@ -1837,12 +1920,13 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
-	"\tfreed_ids\x18\b \x03(\x06R\bfreedIdsJ\x04\bd\x10e\"\x8e\x01\n" +
+	"\tfreed_ids\x18\b \x03(\x06R\bfreedIdsJ\x04\bd\x10e\"\xa6\x01\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
 	"\bpromoted\x18\x03 \x01(\x04R\bpromoted\x12 \n" +
-	"\vincarnation\x18\x04 \x01(\rR\vincarnation\"\x90\x02\n" +
+	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x16\n" +
+	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\"\x90\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -1952,73 +2036,75 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_commitlog_v1_state_proto_goTypes = []any{
 	(Peer_Role)(0),               // 0: commitlog.v1.Peer.Role
 	(*Command)(nil),              // 1: commitlog.v1.Command
 	(*LogCommand)(nil),           // 2: commitlog.v1.LogCommand
-	(*Founding)(nil),             // 3: commitlog.v1.Founding
-	(*NamedProducer)(nil),        // 4: commitlog.v1.NamedProducer
-	(*ProducerNames)(nil),        // 5: commitlog.v1.ProducerNames
-	(*MetaState)(nil),            // 6: commitlog.v1.MetaState
-	(*Roster)(nil),               // 7: commitlog.v1.Roster
-	(*Peer)(nil),                 // 8: commitlog.v1.Peer
-	(*Takeover)(nil),             // 9: commitlog.v1.Takeover
-	(*Fork)(nil),                 // 10: commitlog.v1.Fork
-	(*Seats)(nil),                // 11: commitlog.v1.Seats
-	(*ReplicaState)(nil),         // 12: commitlog.v1.ReplicaState
-	(*History)(nil),              // 13: commitlog.v1.History
-	(*SnapshotHistory)(nil),      // 14: commitlog.v1.SnapshotHistory
-	(*GroupSnapshot)(nil),        // 15: commitlog.v1.GroupSnapshot
-	(*GroupState)(nil),           // 16: commitlog.v1.GroupState
-	(*Membership)(nil),           // 17: commitlog.v1.Membership
-	(*MemberState)(nil),          // 18: commitlog.v1.MemberState
-	(*MemberProtocol)(nil),       // 19: commitlog.v1.MemberProtocol
-	(*Checkpoint)(nil),           // 20: commitlog.v1.Checkpoint
-	(*ProducerState)(nil),        // 21: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil),        // 22: commitlog.v1.ProducedBatch
-	(*CommitOffsetsRequest)(nil), // 23: commitlog.v1.CommitOffsetsRequest
-	(*DeleteGroupRequest)(nil),   // 24: commitlog.v1.DeleteGroupRequest
-	(*LogConfig)(nil),            // 25: commitlog.v1.LogConfig
-	(*GroupOffset)(nil),          // 26: commitlog.v1.GroupOffset
-	(*GroupMember)(nil),          // 27: commitlog.v1.GroupMember
+	(*Restore)(nil),              // 3: commitlog.v1.Restore
+	(*Founding)(nil),             // 4: commitlog.v1.Founding
+	(*NamedProducer)(nil),        // 5: commitlog.v1.NamedProducer
+	(*ProducerNames)(nil),        // 6: commitlog.v1.ProducerNames
+	(*MetaState)(nil),            // 7: commitlog.v1.MetaState
+	(*Roster)(nil),               // 8: commitlog.v1.Roster
+	(*Peer)(nil),                 // 9: commitlog.v1.Peer
+	(*Takeover)(nil),             // 10: commitlog.v1.Takeover
+	(*Fork)(nil),                 // 11: commitlog.v1.Fork
+	(*Seats)(nil),                // 12: commitlog.v1.Seats
+	(*ReplicaState)(nil),         // 13: commitlog.v1.ReplicaState
+	(*History)(nil),              // 14: commitlog.v1.History
+	(*SnapshotHistory)(nil),      // 15: commitlog.v1.SnapshotHistory
+	(*GroupSnapshot)(nil),        // 16: commitlog.v1.GroupSnapshot
+	(*GroupState)(nil),           // 17: commitlog.v1.GroupState
+	(*Membership)(nil),           // 18: commitlog.v1.Membership
+	(*MemberState)(nil),          // 19: commitlog.v1.MemberState
+	(*MemberProtocol)(nil),       // 20: commitlog.v1.MemberProtocol
+	(*Checkpoint)(nil),           // 21: commitlog.v1.Checkpoint
+	(*ProducerState)(nil),        // 22: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 23: commitlog.v1.ProducedBatch
+	(*CommitOffsetsRequest)(nil), // 24: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 25: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 26: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 27: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 28: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
 	2,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
 	2,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
 	2,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	23, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	24, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
-	4,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
-	6,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	23, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	16, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
-	7,  // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
-	5,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
-	25, // 11: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	3,  // 12: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
-	2,  // 13: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	16, // 14: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
-	4,  // 15: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	7,  // 16: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
-	8,  // 17: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
-	0,  // 18: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
-	10, // 19: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
-	11, // 20: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
-	13, // 21: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
-	11, // 22: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
-	26, // 23: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
-	17, // 24: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
-	18, // 25: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
-	27, // 26: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
-	19, // 27: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
-	21, // 28: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	22, // 29: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	24, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	25, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	5,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
+	7,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
+	24, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	17, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
+	8,  // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
+	6,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
+	26, // 11: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	4,  // 12: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
+	3,  // 13: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
+	2,  // 14: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	17, // 15: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	5,  // 16: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	8,  // 17: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
+	9,  // 18: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
+	0,  // 19: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
+	11, // 20: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
+	12, // 21: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
+	14, // 22: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
+	12, // 23: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
+	27, // 24: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	18, // 25: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	19, // 26: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	28, // 27: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	20, // 28: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	22, // 29: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	23, // 30: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	31, // [31:31] is the sub-list for method output_type
+	31, // [31:31] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -2046,7 +2132,7 @@ func file_commitlog_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
