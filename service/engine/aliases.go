@@ -27,6 +27,8 @@ const (
 	MaxGroupName      = catalog.MaxGroupName      // bytes in the name of a consumer group
 	MaxOffsetMetadata = catalog.MaxOffsetMetadata // bytes in the metadata of a committed offset
 	DefaultMaxRecord  = logset.DefaultMaxRecord   // bytes in the key, the value and the headers of a record
+	DefaultMaxBatch   = logset.DefaultMaxBatch    // bytes of a Kafka batch whose records may be larger than that
+	DefaultMaxAhead   = logset.DefaultMaxAhead    // how far a timestamp may be in the future
 )
 
 // The methods and fields of these types are documented where they are declared.
@@ -69,7 +71,7 @@ const (
 var (
 	ErrMember    = storage.ErrMember   // a member's directory is opened without Options.Cluster
 	ErrRemoved   = peers.ErrRemoved    // the cluster has removed this member
-	ErrTimestamp = logset.ErrTimestamp // a timestamp is more than a day in the future; the reason is Invalid
+	ErrTimestamp = logset.ErrTimestamp // a timestamp is too far from now; the reason is Invalid
 
 	// ErrDiverged is in the errors of a partition whose committed records differ from those of another
 	// member. Their reason is NotLeader, so that clients ask the other members. If the meta log differs,

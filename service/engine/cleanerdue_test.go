@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -59,4 +61,45 @@ func TestCompactionFreesSpaceBeforeItHasRoomForAllSurvivors(t *testing.T) {
 	r.restart()
 	p = r.a()
 	r.compactTo("300a")
+}
+
+func TestTheSettingsOfALogDecideWhenCompactionIsDue(t *testing.T) {
+	const never = time.Hour
+	for name, c := range map[string]struct {
+		config *pb.LogConfig
+		due    time.Duration
+	}{
+		"by default":        {&pb.LogConfig{}, minPatience},
+		"below the ratio":   {&pb.LogConfig{MinDirtyRatio: new(0.9), SegmentMs: new(uint64(1000))}, never},
+		"above the ratio":   {&pb.LogConfig{MinDirtyRatio: new(0.0001)}, minPatience},
+		"with segment_ms":   {&pb.LogConfig{MinDirtyRatio: new(0.0001), SegmentMs: new(uint64(3000))}, 3 * time.Second},
+		"and the lower lag": {&pb.LogConfig{MinDirtyRatio: new(0.0001), SegmentMs: new(uint64(3000)), MinCompactionLagMs: 4000}, 7 * time.Second},
+		"at the upper lag":  {&pb.LogConfig{MinDirtyRatio: new(0.9), MaxCompactionLagMs: new(uint64(9000))}, 9 * time.Second},
+	} {
+		inBubble(t, func(r *rig) {
+			r.put(pack(&pb.Record{Key: []byte("large"), Value: make([]byte, 30_000)}), Conditions{})
+			require.NoError(r.t, r.CompactLog(ctx, "a"))
+			r.reconfigure(func(config *pb.LogConfig) { proto.Merge(config, c.config) })
+			r.set("a a")
+			time.Sleep(c.due - time.Millisecond)
+			r.logs.Clean(ctx)
+			require.Equal(r.t, "0large 1a 2a", r.words(), name)
+			time.Sleep(2 * time.Millisecond)
+			r.logs.Clean(ctx)
+			require.Equal(r.t, c.due != never, r.words() == "0large 2a", name)
+		})
+	}
+}
+
+func TestASegmentEndsAtItsAge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, &pb.LogConfig{SegmentMs: new(uint64(10_000))})
+		for _, want := range []int{1, 1, 1, 2, 2, 2, 3} {
+			r.fill(1, 1)
+			require.Equal(t, want, r.a().Stats().Segments)
+			time.Sleep(4 * time.Second)
+			require.NoError(t, r.Maintain(ctx))
+		}
+		r.holds(0, 7)
+	})
 }

@@ -87,7 +87,7 @@ const (
 // Usage returns the present usage. It does no I/O.
 func (e *Engine) Usage() Usage {
 	u := e.meta.Usage()
-	u.PartitionLimit = e.options.PartitionLimit
+	u.PartitionLimit, u.ExpireGroups = e.options.PartitionLimit, e.options.ExpireGroups
 	return u
 }
 
@@ -114,12 +114,12 @@ func (t *tidying) tidy(e *Engine) error {
 	t.Unlock()
 
 	if idle := e.options.ExpireGroups; idle > 0 && running >= min(idle, expiryGrace) && e.Coordinator().Here {
-		return e.expireGroups(idle)
+		return expireGroups(e, idle)
 	}
 	return nil
 }
 
-func (e *Engine) expireGroups(idle time.Duration) error {
+func expireGroups(e *Engine, idle time.Duration) error {
 	var deletions errgroup.Group
 	room := expiredAtOnce
 	for _, g := range e.meta.Groups() {

@@ -14,6 +14,9 @@ import (
 // Log returns the log with that name. The reason of an error is NoSuchLog or Invalid.
 func (e *Engine) Log(name string) (*Log, error) { return e.logs.Get(name) }
 
+// LogByUUID returns the log with that Log.UUID, or nil.
+func (e *Engine) LogByUUID(id [16]byte) *Log { return e.logs.ByUUID(id) }
+
 // Logs returns all logs, sorted by name.
 func (e *Engine) Logs() []*Log { return e.logs.All() }
 

@@ -38,7 +38,7 @@ func appendMessage(dst []byte, m protoreflect.Message) []byte {
 	case *pb.ErrorInfo: // most of its fields belong to other reasons
 		return appendFields(dst, m.ProtoReflect(), func(f protoreflect.FieldDescriptor) bool { return errorHas(m, f) })
 	}
-	return appendFields(dst, m, func(f protoreflect.FieldDescriptor) bool { return !f.HasPresence() || m.Has(f) })
+	return appendFields(dst, m, func(f protoreflect.FieldDescriptor) bool { return !f.HasPresence() && !f.IsMap() || m.Has(f) })
 }
 
 // errorHas reports whether a field of the error means something. Both numbers of a pair do if one
@@ -62,7 +62,14 @@ func appendFields(dst []byte, m protoreflect.Message, wanted func(protoreflect.F
 			continue
 		}
 		dst = append(append(append(separate(dst), '"'), f.Name()...), `":`...) // a name needs no escapes
-		if !f.IsList() {
+		if f.IsMap() { // all maps have strings
+			pairs := map[string]string{}
+			for key, value := range m.Get(f).Map().Range {
+				pairs[key.String()] = value.String()
+			}
+			dst = appendJSON(dst, pairs)
+			continue
+		} else if !f.IsList() {
 			dst = appendValue(dst, f, m.Get(f))
 			continue
 		}

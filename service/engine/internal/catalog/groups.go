@@ -70,7 +70,7 @@ func (m *State) CommitOffsets(group string, offsets []*pb.GroupOffset) (*GroupCh
 				log.Log, o.Partition, size, MaxOffsetMetadata).WithExpected(MaxOffsetMetadata, uint64(size))
 		}
 		logs[log.Log] = cmp.Or(logs[log.Log], log.LogId)
-		kept = append(kept, &pb.GroupOffset{Log: log.Log, Partition: o.Partition, Offset: o.Offset, Metadata: metadata})
+		kept = append(kept, &pb.GroupOffset{Log: log.Log, Partition: o.Partition, Offset: o.Offset, Metadata: metadata, LeaderEpoch: o.LeaderEpoch, Negative: o.Negative})
 	}
 	commit := &pb.CommitOffsetsRequest{Group: group, Offsets: lastOfEach(kept)}
 	return &GroupChange{group: group, command: &pb.Command{Command: &pb.Command_CommitOffsets{CommitOffsets: commit}}, logs: logs}, nil
@@ -373,7 +373,7 @@ func nextState(old *pb.GroupState, c *pb.Command) *pb.GroupState {
 		for _, o := range c.CommitOffsets.Offsets {
 			if i, found := slices.BinarySearchFunc(offsets, o, byPartition); !found {
 				offsets = slices.Insert(offsets, i, o)
-			} else if offsets[i].Offset != o.Offset || offsets[i].Metadata != o.Metadata {
+			} else if !sameOffset(offsets[i], o) {
 				offsets[i] = o
 			}
 		}
@@ -389,6 +389,11 @@ func nextState(old *pb.GroupState, c *pb.Command) *pb.GroupState {
 		return old
 	}
 	return newState(name, offsets, old.GetMembership(), now)
+}
+
+func sameOffset(a, b *pb.GroupOffset) bool {
+	return a.Offset == b.Offset && a.Metadata == b.Metadata && a.GetNegative() == b.GetNegative() &&
+		a.GetLeaderEpoch() == b.GetLeaderEpoch() && (a.LeaderEpoch == nil) == (b.LeaderEpoch == nil)
 }
 
 func newState(name string, offsets []*pb.GroupOffset, m *pb.Membership, used int64) *pb.GroupState {

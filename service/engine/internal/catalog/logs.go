@@ -21,6 +21,20 @@ const (
 	OldPartitionLimit     = 1000    // of a member without Hello.many_partitions. It stops at a wider log
 )
 
+// The limits for Kafka's configs of one log, and for all logs in a snapshot.
+const (
+	maxConfigBytes = 32 << 10
+	maxLogsBytes   = 32 << 20
+)
+
+// sizeOf is an upper bound on the bytes of a log in a snapshot, with its foundings and restores.
+func sizeOf(c *pb.LogCommand) int {
+	if c == nil {
+		return 0
+	}
+	return 64 + len(c.Log) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
+}
+
 // View is the logs of the catalog at one moment.
 type View struct {
 	Logs      []*pb.LogCommand // by id; do not change it
@@ -45,6 +59,7 @@ func (all *Catalog) setLog(c *pb.LogCommand) {
 	}
 	all.Logs[c.Log], all.byID = c, slices.Insert(all.byID, i, c)
 	all.partitions += uint64(c.GetConfig().GetPartitions())
+	all.size += sizeOf(c)
 }
 
 func (all *Catalog) dropLog(name string) {
@@ -52,6 +67,7 @@ func (all *Catalog) dropLog(name string) {
 		i := slices.Index(all.byID, old)
 		all.byID = slices.Concat(all.byID[:i], all.byID[i+1:])
 		all.partitions -= uint64(old.GetConfig().GetPartitions())
+		all.size -= sizeOf(old)
 		delete(all.Logs, name)
 	}
 }
@@ -100,7 +116,7 @@ func UpdateLog(name string, config *pb.LogConfig, limit int) Plan {
 			return nil, NoSuchLog(name)
 		}
 		have := old.Config.Partitions
-		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have)}
+		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have), Uuid: old.Uuid, Restores: old.Restores}
 		if c.Config.Partitions < have {
 			return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
 		}
@@ -131,6 +147,10 @@ func (all *Catalog) check(c *pb.LogCommand, limit uint64) error {
 	if added, total := all.Growth(c); err == nil && added > 0 && total > limit {
 		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d; delete a log, or raise --max-partitions",
 			c.Log, total, limit).WithExpected(limit, total)
+	}
+	if growth := sizeOf(c) - sizeOf(all.Logs[c.Log]); err == nil && growth > 0 && all.size+growth > maxLogsBytes {
+		return reason.New(reason.TooLarge, "log %s: the settings of all logs would take more than %d MiB; delete a log, or some of Kafka's configs",
+			c.Log, maxLogsBytes>>20)
 	}
 	return err
 }
@@ -180,8 +200,16 @@ func CheckConfig(c *pb.LogConfig) error {
 		return reason.New(reason.Invalid, "delete_retention_ms and min_compaction_lag_ms must be below 2^63")
 	case c.SegmentBytes != 0 && c.SegmentBytes < wal.MinSegmentSize:
 		return reason.New(reason.Invalid, "segment_bytes is %d, want at least %d", c.SegmentBytes, wal.MinSegmentSize)
-	case c.MaxRecordBytes > entry.MaxPayload:
-		return reason.New(reason.Invalid, "max_record_bytes is %d, want at most %d", c.MaxRecordBytes, entry.MaxPayload)
+	case c.MaxRecordBytes > entry.MaxKafkaBatch:
+		return reason.New(reason.Invalid, "max_record_bytes is %d, want at most %d", c.MaxRecordBytes, entry.MaxKafkaBatch)
+	case max(c.GetSegmentMs(), c.GetMaxCompactionLagMs(), c.GetMaxAheadMs(), c.GetMaxBehindMs()) > math.MaxInt64:
+		return reason.New(reason.Invalid, "segment_ms, max_compaction_lag_ms, max_ahead_ms and max_behind_ms must be below 2^63")
+	case c.MaxCompactionLagMs != nil && *c.MaxCompactionLagMs < c.MinCompactionLagMs:
+		return reason.New(reason.Invalid, "max_compaction_lag_ms is %d, want at least min_compaction_lag_ms, %d", *c.MaxCompactionLagMs, c.MinCompactionLagMs)
+	case !(c.GetMinDirtyRatio() >= 0 && c.GetMinDirtyRatio() <= 1):
+		return reason.New(reason.Invalid, "min_dirty_ratio is %v, want 0 to 1", c.GetMinDirtyRatio())
+	case len(c.KafkaConfigs) > 0 && proto.Size(&pb.LogConfig{KafkaConfigs: c.KafkaConfigs}) > maxConfigBytes:
+		return reason.New(reason.Invalid, "the configs that Kafka clients have set take more than %d bytes", maxConfigBytes)
 	}
 	return nil
 }

@@ -80,7 +80,8 @@ func CheckRoster(r *pb.Roster) error {
 
 // Amendment returns the command that brings a roster up to date, or nil if there is nothing to do.
 // A roster needs one after the member self has founded the cluster, has forced a takeover, or has got new addresses.
-func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command {
+// It also needs one once all members are upgraded.
+func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover, upgraded bool) *pb.Command {
 	listed := PeerByID(old, self.Id)
 	moved := listed != nil && listed.ServerId == self.ServerId &&
 		(listed.PeerAddress != self.PeerAddress || listed.ClientAddress != self.ClientAddress || listed.KafkaAddress != self.KafkaAddress)
@@ -88,11 +89,15 @@ func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command
 	case old.GetIncarnation() < takeover.GetIncarnation():
 		return SetRoster(afterTakeover(old, takeover))
 	case old == nil:
-		return SetRoster(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id})
+		return SetRoster(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true})
 	case moved:
 		r := proto.CloneOf(old)
 		p := PeerByID(r, self.Id)
 		p.PeerAddress, p.ClientAddress, p.KafkaAddress = self.PeerAddress, self.ClientAddress, self.KafkaAddress
+		return SetRoster(r)
+	case upgraded && !old.Kafka4:
+		r := proto.CloneOf(old)
+		r.Kafka4 = true
 		return SetRoster(r)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -59,6 +60,7 @@ type Catalog struct {
 	Logs       map[string]*pb.LogCommand
 	byID       []*pb.LogCommand // the same logs. Views share it, so only its end may change in place
 	partitions uint64           // of all logs
+	size       int              // the sum of their sizeOf
 	nextLogID  uint64
 	named      map[string]*pb.NamedProducer
 	freed      []uint64   // see pb.MetaState
@@ -280,6 +282,8 @@ type Usage struct {
 	GroupBytes, GroupBytesLimit       int // at the limit, new groups are refused
 	ProducerNames, ProducerNamesLimit int // see Engine.InitProducer
 	Partitions, PartitionLimit        int // of all logs together
+
+	ExpireGroups time.Duration // see Options.ExpireGroups
 }
 
 // Warnings returns an error for each limit that is used to 80 % or more.

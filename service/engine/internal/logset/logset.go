@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -23,14 +23,15 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-const DefaultMaxRecord = 1 << 20
-
 // Log is a named log as it was at one moment. UpdateLog makes a new Log with the same partitions.
 type Log struct {
 	Name   string
 	ID     string        // tells it from earlier logs of that name, also on other servers
 	Config *pb.LogConfig // do not change it
+	UUID   [16]byte      // is like ID, but a restore keeps it. It is Kafka's topic id
 
+	set         *Set
+	command     *pb.LogCommand
 	compression entry.Compression
 	partitions  []partition.Managed
 }
@@ -52,45 +53,29 @@ func (l *Log) Stats() []partition.Stats {
 	return stats
 }
 
-// maxAhead is how far a timestamp may be in the future. A future timestamp raises MaxTime in all
-// later entries, even after a trim drops its record. FindTime must then scan those entries.
-const maxAhead = 24 * time.Hour
-
-var ErrTimestamp = errors.New("more than a day ahead; want milliseconds since 1970")
-
-// Pack is [entry.Pack] with the compression and the limit on records that the log has. It refuses a
-// timestamp that is more than a day in the future.
-func (l *Log) Pack(records []*pb.Record) (entry.Batch, error) {
-	limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord)
-	latest := time.Now().Add(maxAhead).UnixMilli()
-	for i, r := range records {
-		if r.GetTimestampMs() > latest {
-			return entry.Batch{}, reason.New(reason.Invalid, "log %s: record %d of the batch has the timestamp %d, which is %w",
-				l.Name, i, r.TimestampMs, ErrTimestamp)
-		}
-		if size := entry.RecordSize(r); size > limit {
-			return entry.Batch{}, reason.New(reason.TooLarge, "log %s: record %d of the batch has %d bytes, and max_record_bytes is %d",
-				l.Name, i, size, limit).WithExpected(uint64(limit), uint64(size))
-		}
+// LeaderEpoch returns the epoch of Kafka's protocol for the Epoch of a leader, or the Term of an entry.
+// It is -1 while a member may have a version without epochs.
+func (l *Log) LeaderEpoch(term uint64) int32 {
+	if l.set.older() != "" {
+		return -1
 	}
-	return entry.Pack(records, l.compression)
+	return catalog.LeaderEpoch(l.command, term)
 }
 
-// AdmitKafka is [entry.FromKafka] with the limits that Pack has. The batch keeps the compression that the producer chose.
-func (l *Log) AdmitKafka(batch []byte) (entry.Batch, entry.Producer, error) {
-	b, producer, err := entry.FromKafka(batch)
-	switch limit := cmp.Or(int(l.Config.MaxRecordBytes), DefaultMaxRecord); {
-	case err != nil:
-	case b.MaxTime > time.Now().Add(maxAhead).UnixMilli():
-		err = reason.New(reason.Invalid, "log %s: a record of the batch has the timestamp %d, which is %w",
-			l.Name, b.MaxTime, ErrTimestamp)
-	case b.MaxRecord > limit:
-		err = reason.New(reason.TooLarge, "log %s: a record of the batch has %d bytes, and max_record_bytes is %d",
-			l.Name, b.MaxRecord, limit).WithExpected(uint64(limit), uint64(b.MaxRecord))
-	default:
-		return b, producer, nil
+// EndOfEpoch returns the offset up to which partition n still has the records that it had in a
+// leader epoch. A consumer that has read further in that epoch must go back.
+func (l *Log) EndOfEpoch(n uint32, epoch int32) (uint64, error) {
+	if _, err := l.Partition(n); err != nil {
+		return 0, err
 	}
-	return entry.Batch{}, entry.Producer{}, err
+	p, err := l.partitions[n].Opened()
+	if err != nil {
+		return 0, err
+	}
+	if end, restored := catalog.RestoredEnd(l.command, n, epoch); restored {
+		return max(end, p.Committed().Start), nil
+	}
+	return partition.FirstOfTerm(p, func(term uint64) bool { return catalog.LeaderEpoch(l.command, term) > epoch })
 }
 
 // Set is the logs that callers can find. A [Reconciler] fills it. Its methods are safe for concurrent use.
@@ -100,12 +85,39 @@ type Set struct {
 	Cleaner         *partition.Cleaner
 	CheckpointEvery int64 // bytes
 
-	logs atomic.Pointer[map[string]*Log] // replaced, never changed
+	// Older returns the name of a member that may lack Hello.kafka4, or "". It is nil on a single server.
+	Older func() string
+
+	logs atomic.Pointer[index] // replaced, never changed
+}
+
+// index finds the logs of one moment.
+type index struct {
+	byName map[string]*Log
+	byUUID func() map[[16]byte]*Log // builds the map at its first call
+}
+
+func newIndex(logs map[string]*Log) *index {
+	return &index{logs, sync.OnceValue(func() map[[16]byte]*Log {
+		all := make(map[[16]byte]*Log, len(logs))
+		for _, log := range logs {
+			all[log.UUID] = log
+		}
+		return all
+	})}
 }
 
 func (s *Set) byName() map[string]*Log {
 	if logs := s.logs.Load(); logs != nil {
-		return *logs
+		return logs.byName
+	}
+	return nil
+}
+
+// ByUUID returns the log with that UUID, or nil.
+func (s *Set) ByUUID(id [16]byte) *Log {
+	if logs := s.logs.Load(); logs != nil {
+		return logs.byUUID()[id]
 	}
 	return nil
 }
@@ -124,8 +136,10 @@ func (s *Set) Get(name string) (*Log, error) {
 
 // IDOf returns the Log.ID of a log in the catalog.
 func (s *Set) IDOf(c *pb.LogCommand) string {
-	return fmt.Sprintf("%.8s-%d", cmp.Or(s.Dir.Identity().ClusterID, s.Dir.Identity().ServerID), c.LogId)
+	return fmt.Sprintf("%.8s-%d", s.cluster(), c.LogId)
 }
+
+func (s *Set) cluster() string { return cmp.Or(s.Dir.Identity().ClusterID, s.Dir.Identity().ServerID) }
 
 // All returns the logs, sorted by name.
 func (s *Set) All() []*Log {
@@ -317,7 +331,7 @@ func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, unopened er
 		}
 		logs[c.Log], published = l.log, append(published, l.partitions...)
 	}
-	r.set.logs.Store(&logs)
+	r.set.logs.Store(newIndex(logs))
 	r.published.Store(&published)
 	for _, id := range stale {
 		r.Remove(id)
@@ -327,7 +341,7 @@ func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, unopened er
 
 func (r *Reconciler[P]) newLog(c *pb.LogCommand, unopened error) *Log {
 	dir := r.set.Dir
-	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config}
+	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config, UUID: catalog.UUID(r.set.cluster(), c), set: r.set, command: c}
 	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
 	for _, p := range r.Of(c.LogId) {
 		if p, err := p.Opened(); err == nil {

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -35,11 +37,11 @@ func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error
 			}
 			command, err := p(c)
 			if command.GetFreeNames() != nil {
-				err = m.Peers.CheckAllFreeNames(c.Roster)
+				err = m.versions().CheckAllFreeNames(c.Roster)
 			} else if log := catalog.ChangedLog(command); log != nil && err == nil {
 				added, total := c.Growth(log)
 				m.found(c, log, l.Group.State().Seats.Voters)
-				err = m.Peers.CheckFit(log, int(added), int(total))
+				err = cmp.Or(m.set.CheckVersions(log), m.Peers.CheckFit(log, int(added), int(total)))
 			}
 			return command, err
 		})
@@ -129,5 +131,7 @@ func (m *Member) found(all *catalog.Catalog, c *pb.LogCommand, seated []uint64) 
 }
 
 func (m *Member) amendment(old *pb.Roster) *pb.Command {
-	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover)
+	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, m.versions().AreUpgraded(old))
 }
+
+func (m *Member) versions() peers.Versions { return peers.Versions{Table: m.Peers} }

@@ -59,6 +59,7 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 		return nil, err
 	}
 	m := &Member{Host: replica.NewHost(dir, set.Catalog, o), Mutex: gate.New(), set: set}
+	set.Older = m.versions().Older
 	g := &m.groups
 	g.Host, g.changing, g.held, g.logs, g.mu.progress = m.Host, gate.New(), held, logset.NewReconciler[*replica.Replica](set), make(chan struct{})
 	m.Env, m.ChunkSize, m.OnCatalog, m.OnBarrier = set.Env(m.Peers.AdmitBytes), chunkSize, g.noteCatalog, g.awaitPublished

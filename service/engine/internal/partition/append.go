@@ -41,6 +41,9 @@ type Committer interface {
 	KeepsLastEntry() bool
 }
 
+// deliveryTime is how long Kafka's producer tries to deliver a batch by default.
+const deliveryTime = 2 * time.Minute
+
 // ErrMoved says that earlier proposals have failed, so an entry must get other offsets.
 var ErrMoved = errors.New("the end of the partition has moved")
 
@@ -131,7 +134,7 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 		Kind: entry.KindRecords, Codec: b.Codec, Compression: b.Compression, Count: b.Count, Producer: c.Producer,
 	}}
 	return p.submit(func(at Position, now int64) (entry.Entry, *ticket, error) {
-		if repeated, err := p.admit(e, c.Expect, at); repeated != nil || err != nil {
+		if repeated, err := p.admit(e, c, at); repeated != nil || err != nil {
 			return e, repeated, err
 		}
 		e.MaxTime = max(at.maxTime, b.MaxTime)
@@ -144,9 +147,9 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 
 // admit decides whether batch e may follow position at. For a repeated batch it returns the ticket
 // of the original. It checks that first, because an error would tell the caller that the batch is not in the log.
-func (p *Log) admit(e entry.Entry, expect *uint64, at Position) (*ticket, error) {
+func (p *Log) admit(e entry.Entry, c Conditions, at Position) (*ticket, error) {
 	if e.Producer.ID != 0 {
-		repeated, err := p.recognize(e.Header)
+		repeated, err := p.recognize(e.Header, c.Resume)
 		if repeated != nil {
 			return repeated, nil
 		}
@@ -154,17 +157,21 @@ func (p *Log) admit(e entry.Entry, expect *uint64, at Position) (*ticket, error)
 			return nil, err
 		}
 	}
-	if expect != nil && *expect != at.Next {
+	if expect := c.Expect; expect != nil && *expect != at.Next {
 		return nil, reason.New(reason.Conflict, "%s: the append expects offset %d, but the next one is %d",
 			p.Name, *expect, at.Next).WithExpected(*expect, at.Next)
 	}
 	return nil, p.env.Admit(p.Name, int64(e.Size()), p.config.Load())
 }
 
-func (p *Log) recognize(h entry.Header) (*ticket, error) {
+func (p *Log) recognize(h entry.Header, resume bool) (*ticket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	original, err := p.mu.proposals.producer(&p.mu.committed, h.Producer.ID).Check(p.Name, h.Producer, h.Count)
+	known := p.mu.proposals.producer(&p.mu.committed, h.Producer.ID)
+	if resume && known == (dedup.Producer{}) && time.Since(p.mu.handover) > deliveryTime {
+		return nil, nil
+	}
+	original, err := known.Check(p.Name, h.Producer, h.Count)
 	if original == nil {
 		return nil, err
 	}

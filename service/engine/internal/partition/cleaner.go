@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/tidemark/tidemark/service/compact"
@@ -95,21 +96,30 @@ func (p cleaning) olderThan(age time.Duration) (end wal.LSN, dirty bool, err err
 // due returns the function that prepares a pass, or nil if a pass is not worth the work yet.
 func (p cleaning) due() (cover func() (wal.LSN, error)) {
 	config, m := p.config.Load(), p.Manifest()
-	lag := millis(config.MinCompactionLagMs)
+	lag, haste := millis(config.MinCompactionLagMs), min(p.patience(), millis(cmp.Or(config.GetSegmentMs(), math.MaxInt64)))
 	end, dirty, err := p.olderThan(lag)
 	if err != nil {
 		return p.coverAll // it reports the error
 	}
 	if dirty {
 		// A busy log ends its segments by itself.
-		if before, size := p.sealedBelow(end); size > 0 && size >= m.Bytes() {
+		ratio := *cmp.Or(config.MinDirtyRatio, new(0.5))
+		enough := func(size int64) bool { return float64(size) >= ratio*float64(size+m.Bytes()) }
+		if before, size := p.sealedBelow(end); size > 0 && enough(size) {
 			return func() (wal.LSN, error) { return before, nil }
 		}
-		if _, waiting, _ := p.olderThan(lag + p.patience()); waiting {
+		wait := millis(*cmp.Or(config.MaxCompactionLagMs, new(uint64(math.MaxInt64))))
+		if config.MinDirtyRatio == nil {
+			wait = min(wait, lag+p.patience())
+		}
+		if (config.MinDirtyRatio != nil || config.GetSegmentMs() > 0) && enough(p.Stats().Bytes-m.Bytes()) {
+			wait = min(wait, lag+haste)
+		}
+		if _, waiting, _ := p.olderThan(wait); waiting {
 			return p.coverAll
 		}
 	}
-	if at, ok := m.Expiry(millis(config.DeleteRetentionMs)); ok && time.Since(at) >= p.patience() {
+	if at, ok := m.Expiry(millis(config.DeleteRetentionMs)); ok && time.Since(at) >= haste {
 		return p.coverAll
 	}
 	return nil

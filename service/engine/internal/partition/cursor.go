@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -248,6 +249,23 @@ func (p *Log) find(offset uint64) (hit, error) {
 		err = found.damage
 	}
 	return found, err
+}
+
+// FirstOfTerm returns the offset of the first remaining batch with a term that matches, or the high
+// watermark. Once match is true, it must stay true for higher terms.
+func FirstOfTerm(p *Log, match func(term uint64) bool) (uint64, error) {
+	found, err := p.searchAll(func(h entry.Header) bool { return match(h.Term) })
+	if err = cmp.Or(err, found.damage); err != nil {
+		return 0, err
+	}
+	c := &cursor{partition: p, lsn: found.lsn, offset: max(found.base, p.Committed().Start)}
+	for e, err := range c.Entries() { // in the runs, a gap may come first, and a consumer may have read into it
+		if err != nil || e.Codec != entry.NoCodec && match(e.Term) {
+			return c.offset, err
+		}
+		c.Advance(e.Next())
+	}
+	return c.offset, nil
 }
 
 func (p *Log) FindTime(ctx context.Context, ms int64) (uint64, error) {

@@ -50,6 +50,7 @@ type Log struct {
 		proposals proposals // the entries after committed
 		lead      Leadership
 		epoch     uint64
+		handover  time.Time     // when it last lost a leader
 		unsaved   int64         // work for a replay, in bytes, since the last checkpoint
 		changed   chan struct{} // nil if no reader waits
 		watchers  watchers
@@ -130,6 +131,9 @@ func (p *Log) Snapshot(lsn wal.LSN) ([]byte, error) {
 func (p *Log) SetLeader(l Leadership) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if old := p.mu.lead.Leader; old != 0 && old != l.Leader {
+		p.mu.handover = time.Now()
+	}
 	p.mu.lead, p.mu.epoch = l, l.Term
 	p.wake()
 }

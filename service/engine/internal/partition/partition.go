@@ -62,6 +62,10 @@ type Conditions struct {
 
 	// Expect is the offset that the first record must get. Earlier appends count even if they are not durable yet.
 	Expect *uint64
+
+	// Resume lets a producer that the partition does not know begin at any sequence. It does not
+	// count for two minutes after a change of the leader, since an earlier batch may still be on its way.
+	Resume bool
 }
 
 // Ticket is an append that has its offsets, and may not be durable yet. The caller may ignore it.

@@ -122,9 +122,9 @@ func (p *Log) tryDropBelow(start uint64) error {
 
 // Maintain implements [Managed].
 func (p *Log) Maintain(ctx context.Context) error {
-	if p.committer.Err() != nil {
+	if config := p.config.Load(); p.committer.Err() != nil {
 		return nil
-	} else if bounds, _, err := p.view(); err == nil && bounds.Start == 0 && !p.config.Load().GetDelete() {
+	} else if bounds, _, err := p.view(); err == nil && bounds.Start == 0 && !config.GetDelete() && config.GetSegmentMs() == 0 {
 		return p.checkpointIfDue() // nothing can be dropped, and thousands of partitions may be like this
 	}
 	ctx, cancel := context.WithTimeout(ctx, retentionTimeout)
@@ -135,11 +135,28 @@ func (p *Log) Maintain(ctx context.Context) error {
 			err = nil
 		}
 	}
-	return errors.Join(err, retention{p}.retire(ctx), retention{p}.reclaim(), p.checkpointIfDue())
+	return errors.Join(err, retention{p}.roll(), retention{p}.retire(ctx), retention{p}.reclaim(), p.checkpointIfDue())
 }
 
 // retention finds what a partition no longer keeps.
 type retention struct{ *Log }
+
+// roll ends the active segment once its first entry is older than segment_ms.
+func (p retention) roll() error {
+	age, segments := millis(p.config.Load().GetSegmentMs()), p.WAL.Segments()
+	bounds, last, err := p.view()
+	if err != nil || age == 0 || len(segments) == 0 || segments[len(segments)-1].First > last {
+		return err
+	}
+	first, err := p.Header(segments[len(segments)-1].First, new([]byte))
+	if err != nil || first.Base == bounds.HighWatermark || time.Since(time.UnixMilli(first.Time)) < age {
+		return nil // readers report damage
+	}
+	if err = storage.Translate(p.Name, p.WAL.Rotate()); reason.Of(err) == reason.NoSpace {
+		return nil
+	}
+	return err
+}
 
 // retire ends the active segment of a partition that has only trimmed records, so that reclaim can
 // drop it. Otherwise an idle log would keep them, and its space, for ever.

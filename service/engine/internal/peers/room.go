@@ -26,6 +26,7 @@ const handOverTicks = 20 // a leader hands over once its disk has been full so l
 type outlook struct {
 	short, full string // if no majority has room, the voters that are short of space, or full
 	spareSelf   bool   // a majority has room without this member
+	older       string // see Versions.Older
 }
 
 // measureRoom notes the room of this member, and adds the room of all to the policy of a tick. The caller holds mu.
@@ -44,6 +45,7 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 		t.mu.fullFor = 0
 	}
 	v, ballast := t.judge(p), &t.dir.Space.Ballast
+	v.older = older(t)
 	t.outlook.Store(v)
 	if free := g.Free + ballast.Missing(); known && v.spareSelf {
 		p.Room = cmp.Or(g.Free-g.Floor/2, -1)
@@ -176,19 +178,4 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 			c.Log, total, weakest, fit).WithExpected(uint64(fit), uint64(total))
 	}
 	return noSpace
-}
-
-// checkVersions refuses a number of partitions that might stop an older member. Once the cluster has
-// passed the old limit, all members have agreed, and a silent one is no obstacle. The caller holds t.mu.
-func checkVersions(t *Table, log string, before, after int) error {
-	const limit = catalog.OldPartitionLimit
-	for _, p := range t.mu.roster.GetMembers() {
-		c := t.contact(p.Id)
-		able := p.Id == t.Self().Id || c.gone || c.heard.GetManyPartitions() || c.heard == nil && before > limit
-		if after > limit && !able {
-			return reason.New(reason.Unsupported, "log %s: the cluster cannot have more than %d partitions while member %s "+
-				"has an older version, or has not answered: upgrade it, or start it", log, limit, p.Name)
-		}
-	}
-	return nil
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/reason"
 )
 
 const (
@@ -298,16 +297,6 @@ func (t *Table) isNeeded() bool {
 		last = max(last, c.beatAt)
 	}
 	return t.mu.ticks-last < leaveTicks
-}
-
-// CheckAllFreeNames returns an error if the command for freed names might stop a member.
-func (t *Table) CheckAllFreeNames(roster *pb.Roster) error {
-	for _, p := range roster.GetMembers() {
-		if hello, gone := t.Heard(p.Id); p.Id != t.Self().Id && !gone && !hello.GetFreesNames() {
-			return reason.New(reason.Unsupported, "names cannot be freed while member %s has an older version, or has not answered: upgrade it, or start it", p.Name)
-		}
-	}
-	return nil
 }
 
 // Prune drops the oldest members that have left all groups. The highest id always stays, so no id is used twice.

@@ -303,6 +303,11 @@ func (r *restoring) settleCatalog() {
 	s, ids := r.catalog, map[string]uint64{}
 	s.Roster, s.Version = nil, 0
 	for _, c := range s.Logs {
+		ends := make([]uint64, c.Config.Partitions)
+		for n := range ends {
+			ends[n] = r.targets[backup.Partition{Log: c.LogId, N: uint32(n)}].next
+		}
+		catalog.NoteRestore(c, r.point.ClusterId, r.point.Incarnation, ends, time.Now())
 		if c.Foundings = nil; r.NoRetention {
 			c.Config.RetentionMs = 0
 		}
@@ -318,7 +323,9 @@ func (r *restoring) settleCatalog() {
 			if t == nil || t.at == nil { // the offset is of a deleted log
 				return true
 			}
-			o.Offset = min(o.Offset, t.next)
+			if o.Offset > t.next {
+				o.Offset, o.LeaderEpoch = t.next, nil
+			}
 			return false
 		})
 		return len(g.Offsets) == 0

@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine/raft"
+	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -25,8 +26,11 @@ const (
 	growTo = 1 << 20 // bytes
 
 	// MaxMetaRecord has room for the largest snapshot: 20 MiB of groups, 10.6 MiB of named
-	// producers and freed ids, and 32 MiB for the logs, at 512 bytes a partition.
+	// producers and freed ids, and 32 MiB for the logs.
 	MaxMetaRecord = 64 << 20 // bytes
+
+	// maxEntry has room for the largest batch, its header, and the state that raft writes beside it.
+	maxEntry = entry.MaxKafkaExpanded + 1<<20 // bytes
 )
 
 func (d *Dir) metaOptions() wal.Options {
@@ -38,7 +42,7 @@ func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	g, _ := d.Space.Gauge()
 	return wal.Options{
 		FS: d.logFS(), SegmentSize: int64(config.GetSegmentBytes()), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
-		Headroom: g.Reserve, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
+		MaxRecordSize: maxEntry, Headroom: g.Reserve, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
 	}
 }
 
