@@ -61,6 +61,7 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 			return nil, e
 		}
 		o.Log = log.Name // it may have been empty
+		o.LeaderEpoch, o.Negative = nil, nil
 	}
 	if err := a.groups.Commit(req.Group, req.Offsets); err != nil {
 		return nil, err
@@ -75,8 +76,8 @@ func (a api) FetchOffsets(ctx context.Context, req *pb.FetchOffsetsRequest) (*pb
 	}
 	answer := new(pb.FetchOffsetsResponse)
 	for _, o := range a.config.Engine.Group(req.Group).GetOffsets() {
-		if a.mayRead(c, o.Log) {
-			answer.Offsets = append(answer.Offsets, o)
+		if a.mayRead(c, o.Log) && o.Negative == nil {
+			answer.Offsets = append(answer.Offsets, &pb.GroupOffset{Log: o.Log, Partition: o.Partition, Offset: o.Offset, Metadata: o.Metadata})
 		}
 	}
 	return answer, c.bookAnswer(proto.Size(answer))

@@ -38,7 +38,7 @@ func (s *Server) serveKafka(ctx context.Context) error {
 	}
 	return kafka.Serve(ctx, listener, kafka.Config{
 		Engine: c.Engine, Groups: s.groups, Guard: c.Guard, Logger: c.Logger, Metrics: s.metrics,
-		Advertise: advertised, AutoCreate: c.AutoCreate, Requests: &s.requests, Answers: &s.answers,
+		Advertise: advertised, AutoCreate: c.AutoCreate, NumPartitions: max(c.NumPartitions, 1), Requests: &s.requests, Answers: &s.answers,
 		AppendRate: s.appendRate, ReadRate: s.readRate,
 		Stall: c.Limits.Stall, Idle: 2 * c.Limits.Idle, Shutdown: c.Limits.Shutdown,
 	})

@@ -47,7 +47,7 @@ func (l lags) Collect(ch chan<- prometheus.Metric) {
 					stats[o.Log] = log.Stats()
 				}
 			}
-			if partitions := stats[o.Log]; int(o.Partition) < len(partitions) { // the log may have been deleted just now
+			if partitions := stats[o.Log]; int(o.Partition) < len(partitions) && o.Negative == nil { // the log may have been deleted just now
 				all[len(all)-1].offsets += max(partitions[o.Partition].HighWatermark, o.Offset) - o.Offset
 			}
 		}

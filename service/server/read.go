@@ -79,26 +79,38 @@ func (r *reading) collect(room *budget.Room) error {
 		if err != nil {
 			return err
 		}
-		for record, err := range entry.RecordsFrom(e, r.cursor.Offset()) {
-			if err != nil {
-				return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
-			} else if record.Offset >= r.stopAt {
-				break
-			}
-			size := entry.RecordSize(record)
-			cost := size + itemCost*(1+len(record.Headers))
-			r.full = len(r.records) > 0 && (r.size+size > maxBytes || r.cost+cost > largestAnswer) || !room.Take(int64(cost)*(1+encodingCost))
-			if r.full {
-				return nil
-			}
-			r.records, r.size, r.cost = append(r.records, record), r.size+size, r.cost+cost
-			r.cursor.Advance(record.Offset + 1)
-			if r.full = uint32(len(r.records)) == r.maxRecords; r.full {
-				return nil
-			}
+		if err := r.add(e, maxBytes, room); err != nil || r.full {
+			return err
 		}
 		r.cursor.Advance(min(e.Next(), r.stopAt))
 		if r.full = r.cursor.Offset() >= r.stopAt; r.full {
+			return nil
+		}
+	}
+	return nil
+}
+
+// add adds records of e until the answer is full.
+func (r *reading) add(e entry.Entry, maxBytes int, room *budget.Room) error {
+	if e.Codec == entry.Kafka && entry.KafkaCompression(e.Payload) != entry.None {
+		r.call.server.expanding <- struct{}{}
+		defer func() { <-r.call.server.expanding }()
+	}
+	for record, err := range entry.RecordsFrom(e, r.cursor.Offset()) {
+		if err != nil {
+			return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
+		} else if record.Offset >= r.stopAt {
+			break
+		}
+		size := entry.RecordSize(record)
+		cost := size + itemCost*(1+len(record.Headers))
+		r.full = len(r.records) > 0 && (r.size+size > maxBytes || r.cost+cost > largestAnswer) || !room.Take(int64(cost)*(1+encodingCost))
+		if r.full {
+			return nil
+		}
+		r.records, r.size, r.cost = append(r.records, record), r.size+size, r.cost+cost
+		r.cursor.Advance(record.Offset + 1)
+		if r.full = uint32(len(r.records)) == r.maxRecords; r.full {
 			return nil
 		}
 	}
@@ -148,7 +160,11 @@ func (r *reading) debt() time.Duration { return r.call.server.readRate.Debt(r.ca
 // search runs find within the caller's share. To find an offset or a time, the engine reads whole
 // batches, so many searches at once would take much memory.
 func search[T any](c *call, find func() (T, error)) (found T, err error) {
-	refusal := c.out.Fill(c.ctx, func(*budget.Room) { found, err = find() })
+	refusal := c.out.Fill(c.ctx, func(*budget.Room) {
+		c.server.searching <- struct{}{}
+		defer func() { <-c.server.searching }()
+		found, err = find()
+	})
 	return found, cmp.Or(refusal, err)
 }
 

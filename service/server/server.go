@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,9 @@ type Config struct {
 	// KafkaAdvertise is the host:port that Kafka clients connect to after their first request. If it is
 	// empty, each client gets the address that it has connected to. Set it if a port is forwarded.
 	KafkaAdvertise string
+
+	// NumPartitions is the number of partitions of a topic whose Kafka client names none. 0 means 1.
+	NumPartitions int
 
 	AutoCreate bool   // the first append to an unknown log creates it
 	Reflection bool   // serve gRPC's server reflection
@@ -113,6 +117,9 @@ type Server struct {
 
 	appendRate, readRate *budget.Rate // set by New; nil: no limit
 
+	// A batch may expand to far more than a read has booked. These bound the reads that expand one.
+	expanding, searching chan struct{}
+
 	// Set by attach, with config.Engine. Use them only once attached is closed.
 	groups *group.Coordinator // closed by Serve
 
@@ -156,6 +163,7 @@ func New(config Config) *Server {
 	s.answers = budget.Budget{Name: "answers", Limit: limits.AnswerBytes, Patience: limits.Stall / 6}
 	s.appendRate, s.readRate = budget.NewRate("appends", limits.AppendRate), budget.NewRate("reads", limits.ReadRate)
 	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
+	s.expanding, s.searching = make(chan struct{}, runtime.GOMAXPROCS(0)), make(chan struct{}, 4*runtime.GOMAXPROCS(0))
 	s.mu.idle = map[net.Conn]idleness{}
 	s.slots.limit, s.slots.logger = limits.Connections, config.Logger
 	s.opened, s.attached, s.stopped = make(chan *engine.Engine, 1), make(chan struct{}), make(chan struct{})

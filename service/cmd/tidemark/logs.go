@@ -154,6 +154,9 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 		return errors.New("--segment-size and --max-record must be below 4GiB")
 	}
 	c.SegmentBytes, c.MaxRecordBytes = uint32(segment), uint32(record)
+	if f.MaxRecord != nil {
+		c.LimitBatches = nil
+	}
 	c.Compression = *cmp.Or(f.Compression, &c.Compression)
 	c.IgnoreReserve = *cmp.Or(f.IgnoreReserve, &c.IgnoreReserve)
 	return nil

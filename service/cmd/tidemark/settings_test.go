@@ -37,6 +37,7 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"listen":           {`"127.0.0.2:9"`, "127.0.0.2:9", func(s *settings) any { return s.address }},
 		"kafka-listen":     {`"127.0.0.2:7"`, "127.0.0.2:7", func(s *settings) any { return s.kafka }},
 		"kafka-advertise":  {`"k:7"`, "k:7", func(s *settings) any { return s.server.KafkaAdvertise }},
+		"num-partitions":   {`4`, "4", func(s *settings) any { return s.server.NumPartitions }},
 		"auto-create":      {`false`, "false", func(s *settings) any { return s.server.AutoCreate }},
 		"reflection":       {`true`, "true", func(s *settings) any { return s.server.Reflection }},
 		"log-level":        {`"debug"`, "true", func(s *settings) any { return s.server.Logger.Enabled(context.Background(), slog.LevelDebug) }},

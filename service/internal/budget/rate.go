@@ -42,6 +42,14 @@ func NewRate(name string, perSecond int64) *Rate {
 	return r
 }
 
+// PerSecond returns the limit in bytes, or 0 if there is none.
+func (r *Rate) PerSecond() int {
+	if r == nil {
+		return 0
+	}
+	return r.perSecond
+}
+
 // Exceeded returns the number of messages that have left their caller in debt.
 func (r *Rate) Exceeded() int64 {
 	if r == nil {

@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	initialDelay = 100 * time.Millisecond // lets consumers that start together share a rebalance
-	minSession   = time.Second
-	maxSession   = 30 * time.Minute
+	InitialDelay = 100 * time.Millisecond // lets consumers that start together share a rebalance
+	MinSession   = time.Second
+	MaxSession   = 30 * time.Minute
 	maxRebalance = 24 * time.Hour // a longer timeout is lowered, since some clients send 2^31-1 ms
 
 	maxProtocols = 32  // of one member
@@ -65,13 +65,14 @@ type Coordinator struct {
 	running   sync.WaitGroup // the writes and watch
 
 	// mu guards these fields, and all groups and members.
-	mu     sync.Mutex
-	groups map[string]*group // only those with members, pending members or a write in flight
-	size   int               // the sum of their sizes
-	warned time.Time         // of the last line about a limit
-	leads  bool              // the groups are loaded
-	epoch  uint64            // of the meta log when they were loaded
-	closed bool
+	mu      sync.Mutex
+	groups  map[string]*group // only those with members, pending members or a write in flight
+	size    int               // the sum of their sizes
+	emptied emptied
+	warned  time.Time // of the last line about a limit
+	leads   bool      // the groups are loaded
+	epoch   uint64    // of the meta log when they were loaded
+	closed  bool
 }
 
 // New returns a coordinator with the members that e has saved. Close it before e. If logger is nil,

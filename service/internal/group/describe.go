@@ -19,6 +19,9 @@ type View struct {
 	UsedMs     int64 // see pb.GroupInfo
 }
 
+// Unused reports whether the group has neither members nor offsets. Only Kafka's clients see such a group.
+func (v View) Unused() bool { return v.State == Empty && len(v.Offsets) == 0 }
+
 // View returns the group with that name. The reason of an error is NoSuchGroup, Invalid or
 // NotLeader.
 func (c *Coordinator) View(name string) (View, error) {
@@ -31,23 +34,26 @@ func (c *Coordinator) View(name string) (View, error) {
 	} else {
 		v.Membership = &pb.Membership{Generation: saved.GetMembership().GetGeneration(), ProtocolType: saved.GetMembership().GetProtocolType()}
 	}
+	left, emptied := c.emptied.get(name)
 	c.mu.Unlock()
 	if err != nil {
 		return View{}, err
-	} else if v.State == Empty && len(v.Offsets) == 0 {
+	} else if v.Unused() && emptied {
+		v.Membership.ProtocolType = left.protocolType
+	} else if v.Unused() {
 		return View{}, cmp.Or(engine.CheckGroupName(name), noSuchGroup(name))
 	}
 	return v, nil
 }
 
-// Views returns all groups that have members or offsets, sorted by name. The reason of an error is
+// Views returns all groups, sorted by name. The reason of an error is
 // NotLeader.
 func (c *Coordinator) Views() (views []View, _ error) {
 	if err := c.Err(); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
-	names := slices.Collect(maps.Keys(c.groups))
+	names := slices.AppendSeq(slices.Collect(maps.Keys(c.groups)), maps.Keys(c.emptied.groups))
 	c.mu.Unlock()
 	for _, saved := range c.store.Groups() {
 		names = append(names, saved.Group)
@@ -69,6 +75,8 @@ func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {
 	v, err := c.View(name)
 	if err != nil {
 		return nil, err
+	} else if v.Unused() {
+		return nil, noSuchGroup(name)
 	}
 	return c.info(v), nil
 }
@@ -78,7 +86,7 @@ func (c *Coordinator) info(v View) *pb.GroupInfo {
 	info := &pb.GroupInfo{Group: v.Name, State: v.State, ProtocolType: s.ProtocolType, Protocol: s.Protocol, Generation: s.Generation, UsedMs: v.UsedMs}
 	rows := partitionRows{}
 	for _, o := range v.Offsets {
-		if row := rows.get(c.store, o.Log, o.Partition); row != nil {
+		if row := rows.get(c.store, o.Log, o.Partition); row != nil && o.Negative == nil {
 			row.Offset, row.Metadata = new(o.Offset), o.Metadata
 		}
 	}

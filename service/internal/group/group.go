@@ -110,7 +110,7 @@ func (g *group) rebalance() {
 	g.gathering = g.state == Empty
 	g.state, g.unsaved = PreparingRebalance, false
 	if g.gathering {
-		g.phase.set(g, initialDelay, g.awaitJoins)
+		g.phase.set(g, InitialDelay, g.awaitJoins)
 	} else {
 		g.awaitJoins()
 	}
@@ -157,6 +157,7 @@ func (g *group) beginGeneration() {
 	if len(g.members) == 0 {
 		g.state, g.protocol, g.unsaved = Empty, "", true
 		g.phase.stop()
+		g.c.emptied.add(g, g.c.limits.groups)
 		return
 	}
 	if g.leader == nil || g.leader.join == nil {

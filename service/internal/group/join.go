@@ -43,7 +43,7 @@ func checkJoin(req *kmsg.JoinGroupRequest) *kerr.Error {
 	switch session := milliseconds(req.SessionTimeoutMillis); {
 	case engine.CheckGroupName(req.Group) != nil:
 		return kerr.InvalidGroupID
-	case session < minSession || session > maxSession:
+	case session < MinSession || session > MaxSession:
 		return kerr.InvalidSessionTimeout
 	case text(req.InstanceID) != "" && illegal(*req.InstanceID):
 		return kerr.InvalidRequest

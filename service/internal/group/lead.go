@@ -51,7 +51,7 @@ func (c *Coordinator) watch(ctx context.Context) {
 func (c *Coordinator) follow() error {
 	leader := c.store.Coordinator()
 	if c.leads && (!leader.Here || leader.Epoch != c.epoch) {
-		c.leads = false
+		c.leads, c.emptied = false, emptied{}
 		for _, g := range c.groups {
 			g.drop()
 		}

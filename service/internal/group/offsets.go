@@ -16,10 +16,10 @@ func (c *Coordinator) Commit(name string, offsets []*pb.GroupOffset) error {
 	return c.write(name, (*group).checkEmpty, func() error { return c.store.CommitOffsets(name, offsets) })
 }
 
-// CommitAs stores offsets and deletes others for an OffsetCommit, and returns once that is durable.
+// CommitAs stores offsets for an OffsetCommit, and returns once that is durable.
 // A member of the present generation may commit, except in CompletingRebalance. Any other caller
 // may commit while the group is empty.
-func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset) error {
+func (c *Coordinator) CommitAs(caller Caller, offsets []*pb.GroupOffset) error {
 	var committer *member
 	check := func(g *group) error {
 		if caller.Generation < 0 && g.state == Empty {
@@ -44,12 +44,7 @@ func (c *Coordinator) CommitAs(caller Caller, offsets, deleted []*pb.GroupOffset
 				committer.writes--
 			}()
 		}
-		if len(offsets) > 0 {
-			if err := c.store.CommitOffsets(caller.Group, offsets); err != nil {
-				return err
-			}
-		}
-		return c.deleteOffsets(caller.Group, deleted)
+		return c.store.CommitOffsets(caller.Group, offsets)
 	})
 }
 
@@ -92,9 +87,15 @@ func (c *Coordinator) Delete(name string) error {
 		if err := g.checkEmpty(); err != nil {
 			return err
 		}
+		defer delete(c.emptied.groups, name)
 		return g.checkExists()
 	}
-	return c.write(name, check, func() error { return c.store.DeleteGroup(name) })
+	return c.write(name, check, func() error {
+		if err := c.store.DeleteGroup(name); reason.Of(err) != reason.NoSuchGroup { // it may only have been emptied
+			return err
+		}
+		return nil
+	})
 }
 
 // write runs check under mu. If that succeeds, it runs change without mu. Until change returns, no
@@ -145,7 +146,7 @@ func (g *group) checkEmpty() error {
 }
 
 func (g *group) checkExists() error {
-	if len(g.members) == 0 && len(g.c.store.Group(g.name).GetOffsets()) == 0 {
+	if _, emptied := g.c.emptied.get(g.name); !emptied && len(g.members) == 0 && len(g.c.store.Group(g.name).GetOffsets()) == 0 {
 		return noSuchGroup(g.name)
 	}
 	return nil

@@ -63,7 +63,7 @@ func TestTheNextGenerationWaitsForCommitsInFlight(t *testing.T) {
 		b.leave()
 		c := r.consumer()
 		joining := c.join()
-		r.pass(initialDelay)
+		r.pass(InitialDelay)
 		joining.answer()
 		syncing := c.sync(c).waits()
 		resume(nil)

@@ -17,7 +17,7 @@ func TestConsumersThatStartTogetherShareAGeneration(t *testing.T) {
 		a, b := r.consumer(), r.consumer()
 		first, second := a.join().waits(), b.join().waits()
 		r.is(PreparingRebalance, a, b)
-		r.pass(initialDelay)
+		r.pass(InitialDelay)
 		leader, follower := first.answer(), second.answer()
 		require.Equal(t, []kmsg.JoinGroupResponseMember{
 			{MemberID: a.id, ProtocolMetadata: subscription("range", "a")}, {MemberID: b.id, ProtocolMetadata: subscription("range", "a")},

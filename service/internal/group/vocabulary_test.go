@@ -175,7 +175,7 @@ func (r *rig) settle(consumers ...*consumer) {
 			joins = append(joins, c.join())
 		}
 	}
-	r.pass(initialDelay)
+	r.pass(InitialDelay)
 	for _, join := range joins {
 		r.has(nil, join.answer().ErrorCode)
 	}
@@ -311,7 +311,7 @@ func (c *consumer) leave() int16 {
 
 func (c *consumer) commit(offset uint64) call[error] {
 	caller, coordinator := Caller{c.req.Group, c.generation, c.id, c.req.InstanceID}, c.r.Coordinator
-	return begin(c.r.t, func() error { return coordinator.CommitAs(caller, at("a", offset), nil) }, nil)
+	return begin(c.r.t, func() error { return coordinator.CommitAs(caller, at("a", offset)) }, nil)
 }
 
 // at returns an offset for partition 0.

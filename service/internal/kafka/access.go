@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/base64"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -32,6 +33,23 @@ func (c *conn) visible(name string) (*engine.Log, error) {
 		denied = reason.New(reason.Denied, "%s has no right to the log %s", c.principal, name)
 	}
 	return c.find(name, 0, denied)
+}
+
+// nameOf returns the name of the topic with that id. The caller checks the client's rights.
+func (c *conn) nameOf(id [16]byte) (string, error) {
+	log := c.Engine.LogByUUID(id)
+	if log == nil {
+		if err := c.catchUp(); err != nil {
+			return "", err
+		} else if log = c.Engine.LogByUUID(id); log == nil {
+			return "", unknownID(id)
+		}
+	}
+	return log.Name, nil
+}
+
+func unknownID(id [16]byte) error {
+	return as(kerr.UnknownTopicID, reason.New(reason.NoSuchLog, "there is no topic with the id %s", base64.RawURLEncoding.EncodeToString(id[:])))
 }
 
 // find returns a log, unless its name is invalid or denied is not nil. If the log or its partition

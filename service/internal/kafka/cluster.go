@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -111,15 +112,27 @@ func (c *conn) nodeOf(peer *pb.Peer) (node, bool) {
 	return node{int32(peer.GetId()), c.self}, peer != nil && peer.Id == c.Engine.Self().Id
 }
 
-// majority returns the number of members that have a record before its append succeeds.
-func (c *conn) majority() int {
-	voters := 0
+// voters returns the number of voters, and of those that have a record before its append succeeds.
+func (c *conn) voters() (all, majority int) {
 	for _, m := range c.Engine.Members() {
 		if m.Role == pb.Peer_VOTER {
-			voters++
+			all++
 		}
 	}
-	return voters/2 + 1
+	return all, all/2 + 1
+}
+
+// checkCopies refuses a value of min.insync.replicas that asks for more than a majority. As in Kafka,
+// a value above the number of replicas means all of them.
+func (c *conn) checkCopies(value string) error {
+	if value == "" || value == "1" || value == "2" { // any majority meets these
+		return nil
+	}
+	n, _ := strconv.Atoi(value)
+	if all, majority := c.voters(); min(n, all) > majority {
+		return reason.New(reason.Unsupported, "%s is %d, but an append waits only for a majority, %d of %d members", minInSync, n, majority, all)
+	}
+	return nil
 }
 
 // layout is the cluster as one answer describes it.

@@ -132,7 +132,7 @@ func TestAdminClientInACluster(t *testing.T) {
 		created, err := admin.CreateTopic(c.ctx, 1, factor, map[string]*string{"min.insync.replicas": new("1")}, fmt.Sprint("t", factor))
 		require.NoError(t, err)
 		require.EqualValues(t, 3, created.ReplicationFactor)
-		require.Equal(t, "2", *created.Configs["min.insync.replicas"].Value)
+		require.Equal(t, "1", *created.Configs["min.insync.replicas"].Value)
 	}
 	_, err := admin.CreateTopic(c.ctx, 1, 4, nil, "many")
 	require.ErrorIs(t, err, kerr.InvalidReplicationFactor)

@@ -50,18 +50,19 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 		return resp
 	}
 
-	var offsets, deleted []*pb.GroupOffset
+	var offsets []*pb.GroupOffset
 	for at, p := range accepted {
-		o := &pb.GroupOffset{Log: at.topic, Partition: uint32(at.partition)}
-		if p.Offset < 0 { // Kafka stores it, and clients read it back as "none"
-			deleted = append(deleted, o)
-			continue
+		o := &pb.GroupOffset{Log: at.topic, Partition: uint32(at.partition), Offset: uint64(max(p.Offset, 0)), Metadata: metadataOf(p.Metadata)}
+		if p.Offset < 0 { // KafkaJS commits -2 for "earliest"
+			o.Negative = new(p.Offset)
 		}
-		o.Offset, o.Metadata = uint64(p.Offset), metadataOf(p.Metadata)
+		if p.LeaderEpoch >= 0 {
+			o.LeaderEpoch = new(p.LeaderEpoch)
+		}
 		offsets = append(offsets, o)
 	}
 	caller := group.Caller{Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
-	code := c.groupCode(c.Groups.CommitAs(caller, offsets, deleted))
+	code := c.groupCode(c.Groups.CommitAs(caller, offsets))
 	for _, topic := range resp.Topics {
 		for i, p := range topic.Partitions {
 			topic.Partitions[i].ErrorCode = cmp.Or(p.ErrorCode, code)
@@ -80,12 +81,7 @@ func (c *conn) allowOffset(topic string, partition int32) error {
 	return err
 }
 
-func metadataOf(metadata *string) string {
-	if metadata == nil {
-		return ""
-	}
-	return reason.Text(*metadata)
-}
+func metadataOf(metadata *string) string { return reason.Text(textOf(metadata)) }
 
 func checkMetadata(metadata *string) error {
 	if size := len(metadataOf(metadata)); size > engine.MaxOffsetMetadata {
@@ -154,7 +150,9 @@ func (c *conn) committed(g kmsg.OffsetFetchRequestGroup, refusal int16) (topics 
 			}
 			p := kmsg.OffsetFetchResponseGroupTopicPartition{Partition: n, Offset: noOffset, LeaderEpoch: noEpoch, Metadata: new(""), ErrorCode: code}
 			if i, found := slices.BinarySearchFunc(offsets, at, compareOffset); found && code == 0 {
-				p.Offset, p.Metadata = int64(min(offsets[i].Offset, math.MaxInt64)), &offsets[i].Metadata
+				o := offsets[i]
+				p.Offset, p.Metadata = cmp.Or(o.GetNegative(), int64(min(o.Offset, math.MaxInt64))), &o.Metadata
+				p.LeaderEpoch = *cmp.Or(o.LeaderEpoch, &p.LeaderEpoch)
 			}
 			results.Partitions = append(results.Partitions, p)
 		}

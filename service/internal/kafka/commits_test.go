@@ -110,13 +110,13 @@ func TestEachPartitionOfACommitHasItsOwnResult(t *testing.T) {
 	require.Equal(t, []error{nil, kerr.OffsetMetadataTooLarge, nil, kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition}, s.commit("g",
 		kadm.Offset{Topic: "orders", At: 5, Metadata: " note\xff"},
 		kadm.Offset{Topic: "orders", Partition: 1, Metadata: strings.Repeat("m", engine.MaxOffsetMetadata+1)},
-		kadm.Offset{Topic: "orders", Partition: 2, At: -1},
+		kadm.Offset{Topic: "orders", Partition: 2, At: -2},
 		kadm.Offset{Topic: "orders", Partition: 4},
 		kadm.Offset{Topic: "no such topic"},
 	))
 	for _, version := range []int16{2, 8} {
 		send := s.inVersion(version)
-		require.Equal(t, []string{"audit 0: 1", "orders 0: 5 note\uFFFD"}, fetchedOffsets(send(offsetFetch(""))))
+		require.Equal(t, []string{"audit 0: 1", "orders 0: 5 note\uFFFD", "orders 2: -2"}, fetchedOffsets(send(offsetFetch(""))))
 		require.Equal(t, []string{"none -1: -1"}, fetchedOffsets(send(offsetFetch("none", -1))))
 	}
 }

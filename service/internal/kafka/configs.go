@@ -4,9 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"math"
+	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,230 +16,206 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// setting is one of Kafka's topic configs, as a view of a LogConfig.
-type setting struct {
-	name     string
-	kind     kmsg.ConfigType
-	standard string // the default
-	get      func(*pb.LogConfig) string
-	set      func(*pb.LogConfig, string) error // nil: it has only its default
-	implied  []string                          // weaker than the default; accepted and ignored
-}
+const maxValue = 32<<10 - 1 // bytes of a config
 
-var logSettings = []setting{
-	{"cleanup.policy", kmsg.ConfigTypeList, "delete", getPolicy, setPolicy, nil},
-	number("retention.ms", -1, func(c *pb.LogConfig) *uint64 { return &c.RetentionMs }),
-	number("retention.bytes", -1, func(c *pb.LogConfig) *uint64 { return &c.RetentionBytes }),
-	number("segment.bytes", 64<<20, func(c *pb.LogConfig) *uint32 { return &c.SegmentBytes }),
-	number("max.message.bytes", engine.DefaultMaxRecord, func(c *pb.LogConfig) *uint32 { return &c.MaxRecordBytes }),
-	number("delete.retention.ms", 24*3600*1000, func(c *pb.LogConfig) *uint64 { return &c.DeleteRetentionMs }),
-	number("min.compaction.lag.ms", 0, func(c *pb.LogConfig) *uint64 { return &c.MinCompactionLagMs }),
+type description = kmsg.DescribeConfigsResponseResourceConfig
 
-	// Kafka Streams and many deployment tools spell these out.
-	constant("compression.type", kmsg.ConfigTypeString, "producer"),
-	constant("message.timestamp.type", kmsg.ConfigTypeString, "CreateTime"),
-}
-
-// settings returns the configs of a topic.
-func (c *conn) settings() []setting {
-	majority := c.majority()
-	inSync := constant("min.insync.replicas", kmsg.ConfigTypeInt, fmt.Sprint(majority))
-	for n := 1; n < majority; n++ {
-		inSync.implied = append(inSync.implied, fmt.Sprint(n))
-	}
-	return append(slices.Clip(logSettings), inSync)
-}
-
-func constant(name string, kind kmsg.ConfigType, value string) setting {
-	return setting{name: name, kind: kind, standard: value, get: func(*pb.LogConfig) string { return value }}
-}
-
-// number is a setting whose field is 0 for the default. In Kafka, 0 may mean "at once". The field
-// then gets the value 1.
-func number[T uint32 | uint64](name string, standard int64, field func(*pb.LogConfig) *T) setting {
-	kind, highest := kmsg.ConfigTypeLong, int64(math.MaxInt64)
-	if uint64(^T(0)) == math.MaxUint32 {
-		kind, highest = kmsg.ConfigTypeInt, math.MaxInt32
-	}
-	get := func(c *pb.LogConfig) string { return fmt.Sprint(cmp.Or(int64(*field(c)), standard)) }
-	return setting{name: name, kind: kind, standard: fmt.Sprint(standard), get: get, set: func(c *pb.LogConfig, text string) error {
-		switch n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64); {
-		case err != nil || n < min(standard, 0) || n > highest:
-			return fmt.Errorf("want a number from %d to %d", min(standard, 0), highest)
-		case n == standard:
-			*field(c) = 0
-		default:
-			*field(c) = T(max(n, 1))
-		}
-		return nil
-	}}
-}
-
-func getPolicy(c *pb.LogConfig) string {
-	switch {
-	case !c.Compact:
-		return "delete" // without limits it deletes nothing
-	case c.Delete:
-		return "compact,delete"
-	}
-	return "compact"
-}
-
-func setPolicy(c *pb.LogConfig, text string) error {
-	c.Compact, c.Delete = false, false
-	for _, word := range list(text) {
-		switch word {
-		case "compact":
-			c.Compact = true
-		case "delete":
-			c.Delete = true
-		default:
-			return fmt.Errorf("want compact, delete, or both")
-		}
-	}
-	return nil
-}
-
-func list(text string) []string {
-	words := strings.Split(text, ",")
-	for i := range words {
-		words[i] = strings.TrimSpace(words[i])
-	}
-	return words
-}
-
-func (s setting) describe(c *pb.LogConfig) kmsg.DescribeConfigsResponseResourceConfig {
-	d := kmsg.DescribeConfigsResponseResourceConfig{
-		Name: s.name, Value: new(s.get(c)), ReadOnly: s.set == nil, ConfigType: s.kind, Source: kmsg.ConfigSourceDefaultConfig,
-	}
-	if *d.Value != s.standard {
-		d.Source = kmsg.ConfigSourceDynamicTopicConfig
-	}
-	return d
-}
-
-type change = kmsg.IncrementalAlterConfigsRequestResourceConfig
-
-// configure applies changes to config, and checks the result.
-func (c *conn) configure(config *pb.LogConfig, changes []change) error {
-	settings := c.settings()
-	for _, ch := range changes {
-		i := slices.IndexFunc(settings, func(s setting) bool { return s.name == ch.Name })
-		if i < 0 {
-			var known []string
-			for _, s := range settings {
-				known = append(known, s.name)
-			}
-			return invalid(kerr.InvalidConfig, "Tidemark has no config %.60q; it has %s", ch.Name, strings.Join(known, ", "))
-		}
-		if err := settings[i].apply(config, ch); err != nil {
-			return invalid(kerr.InvalidConfig, "%s: %w", ch.Name, err)
-		}
-	}
-	if !config.Compact && (config.RetentionMs != 0 || config.RetentionBytes != 0) {
-		config.Delete = true // getPolicy has already reported "delete"
-	}
-	return as(kerr.InvalidConfig, engine.CheckConfig(config))
-}
-
-func (s setting) apply(c *pb.LogConfig, ch change) error {
-	var value string
-	switch isList := s.kind == kmsg.ConfigTypeList; {
-	case ch.Op == kmsg.IncrementalAlterConfigOpDelete:
-		value = s.standard
-	case ch.Value == nil || len(*ch.Value) > 100:
-		return fmt.Errorf("want a value of up to 100 bytes")
-	case ch.Op == kmsg.IncrementalAlterConfigOpSet:
-		value = *ch.Value
-	case ch.Op == kmsg.IncrementalAlterConfigOpAppend && isList:
-		value = s.get(c) + "," + *ch.Value
-	case ch.Op == kmsg.IncrementalAlterConfigOpSubtract && isList:
-		value = strings.Join(slices.DeleteFunc(list(s.get(c)), func(word string) bool { return slices.Contains(list(*ch.Value), word) }), ",")
-	default:
-		return fmt.Errorf("the operation %v does not apply to it", ch.Op)
-	}
-	var err error
-	if s.set != nil {
-		err = s.set(c, value)
-	} else if value != s.standard && !slices.Contains(s.implied, value) {
-		err = fmt.Errorf("it is always %s", s.standard)
-	}
-	if err != nil {
-		return fmt.Errorf("got %q; %w", value, err)
-	}
-	return nil
+func resourceKey(kind kmsg.ConfigResourceType, name string) string {
+	return fmt.Sprint(int8(kind), " ", name)
 }
 
 func (c *conn) describeConfigs(_ context.Context, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
-	seen := map[string]bool{}
-	for _, resource := range req.Resources {
-		known, config, err := c.settingsOf(resource.ResourceType, resource.ResourceName)
-		id := fmt.Sprint(resource.ResourceType, " ", resource.ResourceName)
-		if seen[id] {
-			continue
+	for _, r := range distinct(req.Resources, func(r kmsg.DescribeConfigsRequestResource) string { return resourceKey(r.ResourceType, r.ResourceName) }) {
+		all, err := c.describeResource(r.ResourceType, r.ResourceName)
+		if len(r.ConfigNames) > 0 {
+			all = slices.Clone(slices.DeleteFunc(all, func(d description) bool { return !slices.Contains(r.ConfigNames, d.Name) }))
 		}
-		seen[id] = true
-		result := kmsg.DescribeConfigsResponseResource{
-			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: c.code(err), ErrorMessage: message(err),
+		for i := range all {
+			c.explain(&all[i], r.ResourceType, req)
 		}
-		for _, s := range known {
-			if len(resource.ConfigNames) == 0 || slices.Contains(resource.ConfigNames, s.name) {
-				result.Configs = append(result.Configs, s.describe(config))
-			}
-		}
-		resp.Resources = append(resp.Resources, result)
-	}
-	return resp
-}
-
-func (c *conn) settingsOf(kind kmsg.ConfigResourceType, name string) ([]setting, *pb.LogConfig, error) {
-	switch kind {
-	case kmsg.ConfigResourceTypeTopic:
-		c.catchUp() // the client may have changed them on another broker
-		log, err := c.visible(name)
-		if err != nil {
-			return nil, nil, err
-		}
-		return c.settings(), log.Config, nil
-	case kmsg.ConfigResourceTypeBroker:
-		if id := c.Engine.Self().Id; name != "" && name != fmt.Sprint(id) {
-			return nil, nil, invalid(kerr.InvalidRequest, "the client has asked broker %d for the configs of broker %.60q", id, name)
-		}
-		return []setting{
-			constant("auto.create.topics.enable", kmsg.ConfigTypeBoolean, fmt.Sprint(c.AutoCreate)),
-			constant("delete.topic.enable", kmsg.ConfigTypeBoolean, "true"),
-			constant("default.replication.factor", kmsg.ConfigTypeInt, fmt.Sprint(len(c.Engine.Members()))),
-			constant("num.partitions", kmsg.ConfigTypeInt, "1"),
-		}, nil, nil
-	}
-	return nil, nil, invalid(kerr.InvalidRequest, "only topics and brokers have configs, and the client has asked for %v", kind)
-}
-
-func (c *conn) alterConfigs(_ context.Context, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
-	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-	c.altering.Lock()
-	defer c.altering.Unlock()
-	for _, resource := range req.Resources {
-		config, err := c.planConfig(resource)
-		if err == nil && !req.ValidateOnly {
-			err = c.update(resource.ResourceName, config)
-		}
-		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
-			ResourceType: resource.ResourceType, ResourceName: resource.ResourceName, ErrorCode: c.adminCode(err), ErrorMessage: message(err),
+		resp.Resources = append(resp.Resources, kmsg.DescribeConfigsResponseResource{
+			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: c.code(err), ErrorMessage: message(err), Configs: all,
 		})
 	}
 	return resp
 }
 
-func (c *conn) planConfig(resource kmsg.IncrementalAlterConfigsRequestResource) (*pb.LogConfig, error) {
-	if resource.ResourceType != kmsg.ConfigResourceTypeTopic {
-		return nil, invalid(kerr.InvalidRequest, "only the configs of topics can be changed; the server has flags instead")
+func (c *conn) describeResource(kind kmsg.ConfigResourceType, name string) ([]description, error) {
+	switch kind {
+	case kmsg.ConfigResourceTypeTopic:
+		c.catchUp() // the client may have changed them on another broker
+		log, err := c.visible(name)
+		if err != nil {
+			return nil, err
+		}
+		return c.describeTopic(log.Config), nil
+	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
+		if id := c.Engine.Self().Id; name != "" && name != fmt.Sprint(id) {
+			return nil, invalid(kerr.InvalidRequest, "the client has asked broker %d for the configs of broker %.60q", id, name)
+		} else if kind == kmsg.ConfigResourceTypeBrokerLogger {
+			return c.describeLogger(), nil
+		}
+		return c.describeBroker(), nil
 	}
-	log, err := c.topic(resource.ResourceName)
+	return nil, invalid(kerr.InvalidRequest, "only topics and brokers have configs, and the client has asked for %v", kind)
+}
+
+func (c *conn) describeTopic(config *pb.LogConfig) []description {
+	set, all := configsOf(config), make([]description, 0, len(settings))
+	for i := range settings {
+		s := &settings[i]
+		if value := set[s.name]; value != nil {
+			all = append(all, description{Name: s.name, Value: value, ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDynamicTopicConfig})
+		} else if s.name != testSegment {
+			all = append(all, description{Name: s.name, Value: c.standard(s), ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDefaultConfig})
+		}
+	}
+	return all
+}
+
+// standard returns the default of a topic config.
+func (c *conn) standard(s *setting) *string {
+	if s.name == minInSync {
+		_, majority := c.voters()
+		return new(fmt.Sprint(majority))
+	}
+	return &s.standard
+}
+
+// explain adds the synonyms and the documentation of a config, if req asks for them.
+func (c *conn) explain(d *description, kind kmsg.ConfigResourceType, req *kmsg.DescribeConfigsRequest) {
+	type synonym = kmsg.DescribeConfigsResponseResourceConfigConfigSynonym
+	var s *setting
+	if kind == kmsg.ConfigResourceTypeTopic {
+		s = findSetting(d.Name)
+	}
+	if req.IncludeSynonyms && (s == nil || d.Source != kmsg.ConfigSourceDefaultConfig) {
+		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: d.Name, Value: d.Value, Source: d.Source})
+	}
+	if req.IncludeSynonyms && s != nil && s.broker != "" {
+		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: s.broker, Value: c.standard(s), Source: kmsg.ConfigSourceDefaultConfig})
+	}
+	if req.IncludeDocumentation && s != nil {
+		if d.Documentation = &s.note; s.effect.set == nil {
+			d.Documentation = new("no effect: " + s.note)
+		}
+	}
+}
+
+// configure replaces the topic configs in config by those of set. An unchanged config has its pointer from old.
+func (c *conn) configure(config *pb.LogConfig, old, set map[string]*string) error {
+	for _, name := range slices.Sorted(maps.Keys(set)) {
+		s, text := findSetting(name), set[name]
+		switch {
+		case s == nil:
+			return invalid(kerr.InvalidConfig, "Kafka 4.4 has no topic config %.60q", name)
+		case text == nil || len(*text) > maxValue:
+			return invalid(kerr.InvalidConfig, "%s: want a value of up to %d bytes", name, maxValue)
+		case text == old[name]:
+			continue
+		}
+		value, err := s.syntax.parse(strings.TrimSpace(*text))
+		if err == nil && name == minInSync {
+			err = c.checkCopies(value)
+		}
+		if set[name] = &value; err != nil {
+			return invalid(kerr.InvalidConfig, "%s: got %.100q; %v", name, *text, err)
+		}
+	}
+	replaceConfigs(config, old, set)
+	return as(kerr.InvalidConfig, engine.CheckConfig(config))
+}
+
+// alter changes the configs of a topic. edit gets those that are set. The caller holds altering.
+func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit func(set map[string]*string) error) error {
+	if kind != kmsg.ConfigResourceTypeTopic {
+		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed; the server has flags instead")
+	}
+	log, err := c.topic(name)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	config := proto.CloneOf(log.Config)
-	return config, c.configure(config, resource.Configs)
+	config, old := proto.CloneOf(log.Config), configsOf(log.Config)
+	set := maps.Clone(old)
+	if err = edit(set); err == nil {
+		err = c.configure(config, old, set)
+	}
+	if err != nil || validateOnly || proto.Equal(config, log.Config) { // MirrorMaker sends the same configs again and again
+		return err
+	}
+	return c.update(name, config)
+}
+
+// alterConfigs replaces all configs of each topic.
+func (c *conn) alterConfigs(_ context.Context, req *kmsg.AlterConfigsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
+	c.altering.Lock()
+	defer c.altering.Unlock()
+	for r, err := range once(req.Resources, func(r kmsg.AlterConfigsRequestResource) string { return resourceKey(r.ResourceType, r.ResourceName) }) {
+		if err == nil {
+			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) error {
+				clear(set)
+				for config, repeated := range once(r.Configs, func(c kmsg.AlterConfigsRequestResourceConfig) string { return c.Name }) {
+					if set[config.Name] = config.Value; repeated != nil {
+						return repeated
+					}
+				}
+				return nil
+			})
+		}
+		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource{
+			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: c.adminCode(err), ErrorMessage: message(err),
+		})
+	}
+	return resp
+}
+
+func (c *conn) incrementalAlterConfigs(_ context.Context, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
+	c.altering.Lock()
+	defer c.altering.Unlock()
+	for r, err := range once(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) string {
+		return resourceKey(r.ResourceType, r.ResourceName)
+	}) {
+		if err == nil {
+			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) (err error) {
+				for ch, repeated := range once(r.Configs, func(ch change) string { return ch.Name }) {
+					err = cmp.Or(repeated, err, apply(set, ch))
+				}
+				return err
+			})
+		}
+		resp.Resources = append(resp.Resources, kmsg.IncrementalAlterConfigsResponseResource{
+			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ErrorCode: c.adminCode(err), ErrorMessage: message(err),
+		})
+	}
+	return resp
+}
+
+type change = kmsg.IncrementalAlterConfigsRequestResourceConfig
+
+// apply applies a change to the configs that are set. It leaves the check of the result to configure.
+func apply(set map[string]*string, ch change) error {
+	s := findSetting(ch.Name)
+	switch {
+	case ch.Op == kmsg.IncrementalAlterConfigOpDelete: // also of a config that only another version of Kafka has
+		delete(set, ch.Name)
+	case ch.Value == nil || ch.Op < 0 || ch.Op > kmsg.IncrementalAlterConfigOpSubtract:
+		return invalid(kerr.InvalidRequest, "%.60q: want a known operation with a value", ch.Name)
+	case ch.Op == kmsg.IncrementalAlterConfigOpSet || len(*ch.Value) > maxValue:
+		set[ch.Name] = ch.Value
+	case s == nil || s.syntax.kind != kmsg.ConfigTypeList:
+		return invalid(kerr.InvalidConfig, "%.60q is no list, so the operation %v does not apply to it", ch.Name, ch.Op)
+	default:
+		words, given := list(*cmp.Or(set[ch.Name], &s.standard)), list(*ch.Value)
+		if ch.Op == kmsg.IncrementalAlterConfigOpAppend {
+			words = append(words, given...)
+		} else {
+			slices.Sort(given)
+			words = slices.DeleteFunc(words, func(word string) bool { _, found := slices.BinarySearch(given, word); return found })
+		}
+		set[ch.Name] = new(strings.Join(words, ","))
+	}
+	return nil
 }

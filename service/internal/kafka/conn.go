@@ -17,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/auth"
-	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -58,12 +57,11 @@ type conn struct {
 	pipeline pipeline
 
 	// Owned by the writer.
-	out       budget.Booking            // of the present answer; its Caller changes with principal
-	batches   *buffer                   // of the present answer, if it is to a Fetch
-	session   *session                  // of its fetches, or nil
-	lastFetch int                       // bytes of the batches in the last answer that had some
-	failing   map[engine.Partition]bool // the last batch for it has failed
-	served    bool                      // it has had a request other than ApiVersions
+	out       budget.Booking // of the present answer; its Caller changes with principal
+	batches   *buffer        // of the present answer, if it is to a Fetch
+	session   *session       // of its fetches, or nil
+	lastFetch int            // bytes of the batches in the last answer that had some
+	served    bool           // it has had a request other than ApiVersions
 
 	fetchedLogs, groupLogs marks // the logs that it has fetched from, and those of its group's offsets
 
@@ -84,7 +82,7 @@ type turn struct {
 func (b *broker) serve(ctx context.Context, socket net.Conn) {
 	b.Metrics.KafkaConnections(1)
 	defer b.Metrics.KafkaConnections(-1)
-	c := &conn{broker: b, socket: socket, self: b.Advertise, failing: map[engine.Partition]bool{}}
+	c := &conn{broker: b, socket: socket, self: b.Advertise}
 	c.out.Budget = b.Answers
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.ctx, c.hangUp = context.WithCancelCause(ctx)

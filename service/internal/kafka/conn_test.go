@@ -26,18 +26,17 @@ import (
 func TestWhatIsNotSupportedGetsKafkasOwnError(t *testing.T) {
 	r := simulate(t)
 	w := r.dial()
-	w.send(&kmsg.ApiVersionsRequest{Version: 4})
+	w.send(&kmsg.ApiVersionsRequest{Version: 5})
 	versions := w.receive(&kmsg.ApiVersionsRequest{}).(*kmsg.ApiVersionsResponse)
 	requireCode(t, kerr.UnsupportedVersion, versions.ErrorCode)
-	require.Len(t, versions.ApiKeys, 26)
+	require.Equal(t, w.ask(new(kmsg.ApiVersionsRequest)).(*kmsg.ApiVersionsResponse).ApiKeys, versions.ApiKeys)
 
 	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.ConsumerGroupHeartbeatRequest)).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, "KIP-848")
-	requireCode(t, kerr.UnsupportedVersion, w.ask(&kmsg.FetchRequest{Version: 13}).(*kmsg.FetchResponse).ErrorCode, "topic ids")
 	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.EndTxnRequest)).(*kmsg.EndTxnResponse).ErrorCode)
 	requireCode(t, kerr.TransactionalIDAuthorizationFailed, w.ask(&kmsg.InitProducerIDRequest{TransactionalID: new("t")}).(*kmsg.InitProducerIDResponse).ErrorCode)
 	require.ErrorIs(t, r.franz(kgo.TransactionalID("t")).BeginTransaction(), kerr.TransactionalIDAuthorizationFailed)
 
-	w.send(&kmsg.MetadataRequest{Version: 12}) // its response has no field for an error
+	w.send(&kmsg.ProduceRequest{Version: 13}) // its response has no field for an error
 	w.requireClosed()
 }
 

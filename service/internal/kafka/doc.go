@@ -35,8 +35,13 @@
 //	errors.go    from a reason to Kafka's code
 //	produce.go   Produce and InitProducerId; pipeline.go keeps the order when the leader changes
 //	fetch.go     Fetch; session.go has its sessions, and offsets.go ListOffsets and DeleteRecords
+//	epochs.go    leader epochs, and OffsetForLeaderEpoch
 //	recreated.go keeps the offsets of a deleted log out of a new log with its name
 //	metadata.go  Metadata, DescribeCluster and FindCoordinator
-//	topics.go    creates, grows and deletes topics; configs.go has their settings
+//	topics.go    creates, grows and deletes topics
+//	configs.go   describes and alters configs; settings.go has those of a topic, values.go their
+//	             syntax, and brokerconfigs.go those of the broker
 //	groups.go    consumer groups, on package group; commits.go has their offsets
+//
+// Tools and consoles also ask for the subjects of acls.go, quotas.go, logdirs.go, replicas.go and transactions.go.
 package kafka

@@ -86,6 +86,14 @@ func message(err error) *string {
 	return new(fmt.Sprintf("%.1000s", err))
 }
 
+// textOf returns "" for null.
+func textOf(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
 func (c *conn) logger() *slog.Logger {
 	return c.Logger.With("principal", string(c.principal), "peer", c.socket.RemoteAddr().String())
 }

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"time"
 
@@ -20,12 +21,15 @@ const (
 	copies        = 3       // bytes of memory for each byte of a batch: a buffer that grows, and the frame
 
 	maxWait = time.Minute
+
+	fetchByID = 13 // the first version that names topics by their ids
 )
 
 // fetching is one Fetch request. Each round adds the batches that have come since the last one.
 type fetching struct {
 	*conn
 	session *session
+	byID    bool
 	sources []*source
 	spare   []source // so that many sources take one allocation
 
@@ -52,7 +56,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 	} else if session.ranks == 0 { // a client without any right could otherwise hold memory while it waits
 		return resp
 	}
-	f := &fetching{conn: c, session: session, maxBytes: c.ReadRate.Trim(min(int(req.MaxBytes), largestAnswer))}
+	f := &fetching{conn: c, session: session, byID: req.Version >= fetchByID, maxBytes: c.ReadRate.Trim(min(int(req.MaxBytes), largestAnswer))}
 
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait)
 	timeout := time.NewTimer(wait)
@@ -77,8 +81,8 @@ func (f *fetching) topics() (topics []kmsg.FetchResponseTopic) {
 		if !s.answer() {
 			continue
 		}
-		if len(topics) == 0 || topics[len(topics)-1].Topic != s.topic {
-			topics, first = append(topics, kmsg.FetchResponseTopic{Topic: s.topic}), len(results)
+		if len(topics) == 0 || topics[len(topics)-1].Topic != s.topic || topics[len(topics)-1].TopicID != s.id {
+			topics, first = append(topics, kmsg.FetchResponseTopic{Topic: s.topic, TopicID: s.id}), len(results)
 		}
 		results = append(results, s.result)
 		topics[len(topics)-1].Partitions = results[first:]
@@ -132,27 +136,32 @@ func (f *fetching) begin(in *interest, n int) {
 
 func (f *fetching) fill(ctx context.Context, s *source) error {
 	s.settled = false
-	log, p, err := f.led(ctx, auth.Read, s.topic, s.partition)
+	log, p, err := f.resolve(ctx, s)
 	if err != nil {
 		return err
 	}
 	s.watch(p)
 	if leader := p.Leader(); !leader.Here { // it has changed just now, and the watch will not tell
-		return leader.Err("log " + s.topic)
+		return leader.Err("log " + log.Name)
+	} else if _, err := checkEpoch(log, leader, s.epoch); err != nil {
+		return err
 	}
 	bounds, err := p.Bounds()
 	if err == nil {
 		err = f.checkFetch(s, log)
 	}
+	if err == nil && s.lastEpoch != noEpoch {
+		err = f.checkLastEpoch(ctx, s, log)
+	}
 	if err != nil {
 		return err
 	}
-	if s.offset != int64(bounds.HighWatermark) && !f.starved {
-		err = f.read(ctx, s, p)
+	if s.offset != int64(bounds.HighWatermark) && !f.starved && s.result.DivergingEpoch.EndOffset < 0 {
+		err = f.read(ctx, s, log, p)
 	}
 	end := int64(bounds.HighWatermark)
-	if err == nil && !f.starved {
-		f.reached.raise(s.topicPartition, mark{log.ID, s.offset})
+	if err == nil && !f.starved && s.result.DivergingEpoch.EndOffset < 0 {
+		f.reached.raise(topicPartition{log.Name, s.partition}, mark{log.ID, s.offset})
 		end = max(end, s.offset) // the cursor may have seen later appends
 		s.settled = s.from == end
 	}
@@ -160,15 +169,42 @@ func (f *fetching) fill(ctx context.Context, s *source) error {
 	return err
 }
 
+// resolve returns the partition of s, which this server must lead.
+func (f *fetching) resolve(ctx context.Context, s *source) (*engine.Log, engine.Partition, error) {
+	if !f.byID {
+		return f.led(ctx, auth.Read, s.topic, s.partition)
+	}
+	name, err := f.nameOf(s.id)
+	if err != nil {
+		return nil, nil, err
+	}
+	log, p, err := f.led(ctx, auth.Read, name, s.partition)
+	if err == nil && log.UUID != s.id { // another log has just taken the name
+		err = unknownID(s.id)
+	}
+	return log, p, err
+}
+
+// checkLastEpoch tells a client if records before its offset have been replaced.
+func (f *fetching) checkLastEpoch(ctx context.Context, s *source, log *engine.Log) error {
+	end, err := f.endOfEpoch(ctx, log, s.partition, s.lastEpoch)
+	if err == nil && end < 0 {
+		return invalid(kerr.OffsetOutOfRange, "log %s, partition %d has not had the leader epoch %d", log.Name, s.partition, s.lastEpoch)
+	} else if err == nil && end < s.from {
+		s.result.DivergingEpoch.Epoch, s.result.DivergingEpoch.EndOffset, f.ready = s.lastEpoch, end, true
+	}
+	return err
+}
+
 // read adds batches of p to the result. The first batch of an answer may exceed any limit, so that a
 // consumer never gets stuck (KIP-74).
-func (f *fetching) read(ctx context.Context, s *source, p engine.Partition) error {
+func (f *fetching) read(ctx context.Context, s *source, log *engine.Log, p engine.Partition) error {
 	if f.size > 0 && f.left(s) <= 0 {
 		f.ready = true
 		return nil
 	}
 	var err error
-	refusal := f.out.Fill(ctx, func(room *budget.Room) { err = f.add(s, p, room) })
+	refusal := f.out.Fill(ctx, func(room *budget.Room) { err = f.add(s, log, p, room) })
 	if f.batches != nil { // a reused buffer may be larger than its batches
 		f.out.Add(max(int64(cap(f.batches.bytes))-f.out.Size(), 0))
 	}
@@ -185,7 +221,7 @@ func (f *fetching) left(s *source) int {
 	return min(s.maxBytes-len(s.result.RecordBatches), f.maxBytes-f.size)
 }
 
-func (f *fetching) add(s *source, p engine.Partition, room *budget.Room) error {
+func (f *fetching) add(s *source, log *engine.Log, p engine.Partition, room *budget.Room) error {
 	cursor, err := p.Cursor(uint64(s.offset))
 	if err != nil {
 		return err
@@ -195,7 +231,7 @@ func (f *fetching) add(s *source, p engine.Partition, room *budget.Room) error {
 		f.batches = newBuffer(min(f.lastFetch, max(f.maxBytes, 0)))
 	}
 	from := f.size
-	if err = f.collect(cursor, f.left(s), room); f.size == 0 { // a fetch that waits must hold no memory
+	if err = f.collect(log, cursor, f.left(s), room); f.size == 0 { // a fetch that waits must hold no memory
 		f.batches.recycle()
 		f.batches, s.offset = nil, int64(cursor.Offset())
 		return err
@@ -212,12 +248,12 @@ func (f *fetching) add(s *source, p engine.Partition, room *budget.Room) error {
 }
 
 // collect appends up to left bytes of batches to f.batches.
-func (f *fetching) collect(cursor engine.Cursor, left int, room *budget.Room) error {
+func (f *fetching) collect(log *engine.Log, cursor engine.Cursor, left int, room *budget.Room) error {
 	for e, err := range cursor.Entries() {
 		if err != nil {
 			return err
 		}
-		if e.Compacted && !hasRecord(e, cursor.Offset()) {
+		if e.Compacted && !f.hasRecord(e, cursor.Offset()) {
 			cursor.Advance(e.Next())
 			continue
 		}
@@ -234,6 +270,7 @@ func (f *fetching) collect(cursor engine.Cursor, left int, room *budget.Room) er
 			f.ready = f.ready || f.size > 0
 			return nil
 		}
+		binary.BigEndian.PutUint32(batches[len(f.batches.bytes)+atLeaderEpoch:], uint32(log.LeaderEpoch(e.Term)))
 		f.Metrics.Read(entry.KafkaRecords(batches[len(f.batches.bytes):]))
 		f.batches.bytes, f.size, left = batches, f.size+size, left-size
 		cursor.Advance(e.Next())
@@ -248,10 +285,12 @@ func (f *fetching) collect(cursor engine.Cursor, left int, room *budget.Room) er
 // hasRecord reports whether e has a record at offset from or later. Several clients mishandle a
 // batch without one: kafka-go rewinds, and sarama crosses the gap very slowly. Compaction keeps the
 // last record of a partition, so a consumer reaches the end without such a batch.
-func hasRecord(e entry.Entry, from uint64) bool {
+func (f *fetching) hasRecord(e entry.Entry, from uint64) bool {
 	if from <= e.Base {
 		return e.Codec != entry.NoCodec
 	}
+	f.expanding.Acquire(context.Background(), 1)
+	defer f.expanding.Release(1)
 	for key, err := range entry.Keys(e) {
 		if err != nil || key.Offset >= from {
 			return true

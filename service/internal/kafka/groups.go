@@ -133,6 +133,10 @@ func (c *conn) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg
 	if resp.ErrorCode = c.groupCode(c.out.Wait(ctx)); resp.ErrorCode != 0 {
 		return resp
 	}
+	const classic = "classic" // the type of all groups, without KIP-848
+	if len(req.TypesFilter) > 0 && !slices.ContainsFunc(req.TypesFilter, func(kind string) bool { return strings.EqualFold(kind, classic) }) {
+		return resp
+	}
 	wanted := map[string]bool{}
 	for _, state := range req.StatesFilter {
 		wanted[strings.ToLower(state)] = true
@@ -144,7 +148,7 @@ func (c *conn) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg
 	}
 	for _, v := range views {
 		if (len(wanted) == 0 || wanted[strings.ToLower(v.State)]) && c.allow(auth.Group, v.Name) == nil {
-			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: v.Name, ProtocolType: v.Membership.ProtocolType, GroupState: v.State})
+			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{Group: v.Name, ProtocolType: v.Membership.ProtocolType, GroupState: v.State, GroupType: classic})
 		}
 	}
 	return resp

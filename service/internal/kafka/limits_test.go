@@ -61,7 +61,7 @@ func TestAfterItsConnectionARequestDoesNoWorkButACommit(t *testing.T) {
 	require.Equal(t, kerr.NotLeaderForPartition.Code, fetchOften(c, 1, 1)[0].ErrorCode)
 	require.Equal(t, kerr.NotLeaderForPartition.Code, searchTime(c))
 	require.Equal(t, reads, p.Stats().Reads)
-	require.ErrorIs(t, c.order(&ordered{at: topicPartition{"abc", 0}}, 9, nil), context.Canceled)
+	require.ErrorIs(t, c.order(&ordered{at: topicPartition{"abc", 0}}, &kmsg.ProduceRequest{Version: 9}, nil), context.Canceled)
 	require.ErrorIs(t, c.update("abc", nil), context.Canceled)
 	require.NoError(t, c.allowOffset("abc", 0))
 }
@@ -95,9 +95,9 @@ func TestDecompressionAndSearchesTakeTurns(t *testing.T) {
 		c.ctx, stop = context.WithTimeout(t.Context(), time.Second)
 		defer stop()
 		batch := make([]byte, 100)
-		require.Equal(t, reason.Unsupported, reason.Of(c.order(&ordered{at: topicPartition{"abc", 0}}, 9, batch)))
+		require.Equal(t, reason.Unsupported, reason.Of(c.order(&ordered{at: topicPartition{"abc", 0}}, &kmsg.ProduceRequest{Version: 9}, batch)))
 		batch[22] = byte(entry.Zstd)
-		require.ErrorIs(t, c.order(&ordered{at: topicPartition{"abc", 0}}, 9, batch), context.DeadlineExceeded)
+		require.ErrorIs(t, c.order(&ordered{at: topicPartition{"abc", 0}}, &kmsg.ProduceRequest{Version: 9}, batch), context.DeadlineExceeded)
 
 		c.ctx, stop = context.WithTimeout(t.Context(), time.Second)
 		defer stop()

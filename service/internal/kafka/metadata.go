@@ -9,28 +9,28 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// noEpoch tells clients not to check for truncation (KIP-320). They read only committed records,
-// and no election takes those back.
-const noEpoch = -1
+// noID stands for no topic.
+var noID [16]byte
 
 func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
 	wanted := len(req.Topics) > 0 && (req.Version < 4 || req.AllowAutoTopicCreation)
 	var logs []*engine.Log
 	var places []int // of the logs in resp.Topics
-	for _, name := range c.topicNames(req) {
-		log, err := c.visible(name)
-		if reason.Of(err) == reason.NoSuchLog && wanted && c.AutoCreate && c.allow(auth.Append, name) == nil {
-			log, err = c.autoCreate(name)
-		}
-		if err == nil {
-			logs, places = append(logs, log), append(places, len(resp.Topics))
-		}
+	for _, asked := range c.askedTopics(req) {
 		topic := kmsg.NewMetadataResponseTopic()
-		topic.Topic, topic.ErrorCode = &name, c.code(noLeaderAs(kerr.LeaderNotAvailable, err))
+		topic.Topic, topic.TopicID = asked.Topic, asked.TopicID
+		log, err := c.lookUp(asked, wanted)
+		if topic.ErrorCode = c.code(noLeaderAs(kerr.LeaderNotAvailable, err)); err == nil {
+			topic.Topic, topic.TopicID = &log.Name, log.UUID
+			logs, places = append(logs, log), append(places, len(resp.Topics))
+		} else if topic.Topic == nil && req.Version < 12 { // the name cannot be null yet
+			topic.Topic = new("")
+		}
 		resp.Topics = append(resp.Topics, topic)
 	}
 	if c.Engine.Clustered() {
@@ -49,30 +49,52 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 	}
 	if req.IncludeTopicAuthorizedOperations {
 		for i, topic := range resp.Topics {
-			resp.Topics[i].AuthorizedOperations = c.topicOperations(*topic.Topic)
+			resp.Topics[i].AuthorizedOperations = c.topicOperations(textOf(topic.Topic))
 		}
 	}
 	return resp
 }
 
-// topicNames returns the topics that req asks for, each of them once.
-func (c *conn) topicNames(req *kmsg.MetadataRequest) (names []string) {
+// askedTopics returns the topics that req asks for, each of them once. Each has a name, or else an id.
+func (c *conn) askedTopics(req *kmsg.MetadataRequest) (asked []kmsg.MetadataRequestTopic) {
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 { // version 0 has no null
-		c.catchUp() // without a majority, the list is the best that this server has
-		for _, log := range c.Engine.Logs() {
-			if c.Guard.Sees(c.principal, log.Name) {
-				names = append(names, log.Name)
-			}
+		for _, log := range c.visibleLogs() {
+			asked = append(asked, kmsg.MetadataRequestTopic{Topic: &log.Name})
+		}
+		return asked
+	}
+	for i, topic := range req.Topics {
+		if topic.TopicID != noID {
+			req.Topics[i].Topic = nil
 		}
 	}
-	for _, topic := range req.Topics {
-		names = append(names, *topic.Topic) // null only from version 10 on
+	return distinct(req.Topics, func(t kmsg.MetadataRequestTopic) string { return string(t.TopicID[:]) + textOf(t.Topic) })
+}
+
+// visibleLogs returns the logs to which the client has any right.
+func (c *conn) visibleLogs() []*engine.Log {
+	c.catchUp() // without a majority, the list is the best that this server has
+	return slices.DeleteFunc(c.Engine.Logs(), func(log *engine.Log) bool { return !c.Guard.Sees(c.principal, log.Name) })
+}
+
+// lookUp returns the log of a topic. If the client wants that, it may create the log.
+func (c *conn) lookUp(asked kmsg.MetadataRequestTopic, wanted bool) (*engine.Log, error) {
+	if asked.Topic == nil {
+		name, err := c.nameOf(asked.TopicID)
+		if err != nil {
+			return nil, err
+		}
+		return c.visible(name)
 	}
-	return distinct(names, itself)
+	log, err := c.visible(*asked.Topic)
+	if reason.Of(err) == reason.NoSuchLog && wanted && c.AutoCreate && c.allow(auth.Append, *asked.Topic) == nil {
+		return c.autoCreate(*asked.Topic)
+	}
+	return log, err
 }
 
 func (c *conn) autoCreate(name string) (*engine.Log, error) {
-	log, err := c.create(name, nil)
+	log, err := c.create(name, &pb.LogConfig{Partitions: uint32(c.NumPartitions)})
 	switch reason.Of(err) {
 	case reason.LogExists:
 		return c.Engine.Log(name)
@@ -90,8 +112,8 @@ func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartiti
 			Partition: int32(n), Leader: -1, LeaderEpoch: noEpoch, Replicas: l.replicas, ISR: l.inSync, OfflineReplicas: l.offline,
 		}
 		p, _ := log.Partition(uint32(n))
-		if leader := p.Leader().Peer; l.list(leader) {
-			d.Leader = int32(leader.Id)
+		if leader := p.Leader(); l.list(leader.Peer) {
+			d.Leader, d.LeaderEpoch = int32(leader.Peer.Id), log.LeaderEpoch(leader.Epoch)
 			if !slices.Contains(d.ISR, d.Leader) && !slices.Contains(l.offline, d.Leader) { // it lags only in other partitions
 				d.ISR = slices.Concat(d.ISR, []int32{d.Leader})
 			}
@@ -105,6 +127,12 @@ func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartiti
 
 func (c *conn) describeCluster(_ context.Context, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
+	const ofBrokers = 1
+	if resp.EndpointType = ofBrokers; req.Version > 0 && req.EndpointType != ofBrokers {
+		err := invalid(kerr.MismatchedEndpointType, "the server has only brokers: use bootstrap.servers")
+		resp.ErrorCode, resp.ErrorMessage = c.code(err), message(err)
+		return resp
+	}
 	l := c.layout()
 	for _, b := range l.brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port})

@@ -19,6 +19,11 @@ const (
 	latest       = -1
 	earliest     = -2
 	maxTimestamp = -3 // KIP-734
+
+	// With tiered storage, these may differ from the ends of a partition.
+	earliestLocal   = -4
+	latestTiered    = -5
+	earliestPending = -6
 )
 
 // place is an offset, and the timestamp of its record. Either is -1 if there is none.
@@ -31,13 +36,19 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 	for _, topic := range req.Topics {
 		results := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, asked := range topic.Partitions {
-			found := nowhere
-			p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
+			found, epoch := nowhere, int32(noEpoch)
+			log, p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
+			if err == nil { // the present epoch has all records, whichever leader has appended them
+				epoch, err = checkEpoch(log, p.Leader(), asked.CurrentLeaderEpoch)
+			}
 			for again := err == nil; again; again = reason.Of(err) == reason.Trimmed { // a trim has overtaken the search
 				found, err = c.locate(ctx, p, asked.Timestamp)
 			}
+			if found == nowhere {
+				epoch = noEpoch
+			}
 			results.Partitions = append(results.Partitions, kmsg.ListOffsetsResponseTopicPartition{
-				Partition: asked.Partition, ErrorCode: c.code(err), Offset: found.offset, Timestamp: found.time, LeaderEpoch: noEpoch,
+				Partition: asked.Partition, ErrorCode: c.code(err), Offset: found.offset, Timestamp: found.time, LeaderEpoch: epoch,
 			})
 		}
 		resp.Topics = append(resp.Topics, results)
@@ -46,12 +57,12 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 }
 
 // current is like led, but also makes sure that no newer leader has a higher end.
-func (c *conn) current(ctx context.Context, action auth.Action, topic string, n int32) (engine.Partition, error) {
-	_, p, err := c.led(ctx, action, topic, n)
+func (c *conn) current(ctx context.Context, action auth.Action, topic string, n int32) (*engine.Log, engine.Partition, error) {
+	log, p, err := c.led(ctx, action, topic, n)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return p, p.ReadBarrier(ctx)
+	return log, p, p.ReadBarrier(ctx)
 }
 
 func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
@@ -61,10 +72,12 @@ func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place,
 		return nowhere, err
 	case ms == latest:
 		return place{int64(bounds.HighWatermark), -1}, nil
-	case ms == earliest:
+	case ms == earliest, ms == earliestLocal:
 		return place{int64(bounds.Start), -1}, nil
+	case ms == latestTiered, ms == earliestPending:
+		return nowhere, nil
 	case ms < maxTimestamp:
-		return nowhere, reason.New(reason.Unsupported, "ListOffsets: got the timestamp %d, want a time in ms, or -1, -2 or -3", ms)
+		return nowhere, reason.New(reason.Unsupported, "ListOffsets: got the timestamp %d, want a time in ms, or -1 to -6", ms)
 	}
 	if err := c.searching.Acquire(ctx, 1); err != nil {
 		return nowhere, err
@@ -167,9 +180,11 @@ func (c *conn) deleteRecords(ctx context.Context, req *kmsg.DeleteRecordsRequest
 }
 
 func (c *conn) trim(ctx context.Context, topic string, req kmsg.DeleteRecordsRequestTopicPartition) (int64, error) {
-	p, err := c.current(ctx, auth.Trim, topic, req.Partition)
+	log, p, err := c.current(ctx, auth.Trim, topic, req.Partition)
 	if err != nil {
 		return -1, err
+	} else if log.Config.Compact && !log.Config.Delete {
+		return -1, invalid(kerr.PolicyViolation, "log %s is a table: add delete to its cleanup.policy, or use tidemark trim", topic)
 	}
 	before := uint64(req.Offset)
 	if req.Offset == latest {

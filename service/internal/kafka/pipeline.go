@@ -1,6 +1,12 @@
 package kafka
 
-import "sync"
+import (
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/tidemark/tidemark/service/engine"
+)
 
 // noLeader is the epoch of a batch that this server has refused because it does not lead.
 const noLeader = 0
@@ -13,6 +19,25 @@ const noLeader = 0
 type pipeline struct {
 	mu    sync.Mutex
 	lanes map[topicPartition]lane
+
+	failed   map[topicPartition]sequence // the batch that the client must send first, after a failure
+	failedAt time.Time                   // of the last failure
+}
+
+// retryTime is how long a client may take to send a failed batch again.
+const retryTime = 2 * time.Minute
+
+// sequence is the place of a batch among those of its producer.
+type sequence struct {
+	producer int64 // -1: there is none
+	first    uint32
+}
+
+func sequenceOf(batch []byte) sequence {
+	if len(batch) < atSequence+4 {
+		return sequence{producer: -1}
+	}
+	return sequence{int64(binary.BigEndian.Uint64(batch[atProducer:])), binary.BigEndian.Uint32(batch[atSequence:])}
 }
 
 // lane is the batches of one partition that wait for their answers.
@@ -50,5 +75,28 @@ func (p *pipeline) leave(at topicPartition) {
 		p.lanes[at] = lane{l.batches - 1, l.epoch}
 	} else {
 		delete(p.lanes, at)
+	}
+}
+
+// isFirst reports whether no earlier batch of this connection may still come before s.
+func (p *pipeline) isFirst(at topicPartition, s sequence) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	failed, ok := p.failed[at]
+	return p.lanes[at].batches == 0 && (!ok || failed.producer != s.producer || failed == s || time.Since(p.failedAt) > retryTime)
+}
+
+// settle notes the outcome of a batch.
+func (p *pipeline) settle(at topicPartition, s sequence, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err == nil || s.producer < 0 {
+		delete(p.failed, at)
+		return
+	} else if time.Since(p.failedAt) > retryTime {
+		p.failed = map[topicPartition]sequence{}
+	}
+	if old, ok := p.failed[at]; (!ok || old.producer != s.producer || s.first <= old.first) && len(p.failed) < engine.MaxPartitionLimit {
+		p.failed[at], p.failedAt = s, time.Now()
 	}
 }

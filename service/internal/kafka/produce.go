@@ -19,6 +19,13 @@ const (
 	zstdProduce   = 7 // the first version with zstd (KIP-110)
 )
 
+// Places in the header of a batch: see package entry.
+const (
+	atLeaderEpoch = 12
+	atProducer    = 43
+	atSequence    = 53
+)
+
 // ordered is a batch that has its offsets, or was refused.
 type ordered struct {
 	at        topicPartition
@@ -26,6 +33,9 @@ type ordered struct {
 	ticket    engine.Ticket
 	err       error
 	entered   bool // it is in conn.pipeline
+	sequence  sequence
+	resume    bool // see engine.Conditions
+	stamped   bool // its records get the time of the append
 	count     uint32
 	size      int
 	result    *kmsg.ProduceResponseTopicPartition
@@ -46,7 +56,7 @@ func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 		for i, p := range topic.Partitions {
 			o := ordered{at: topicPartition{topic.Topic, p.Partition}, err: refusal}
 			if refusal == nil {
-				o.err = c.order(&o, req.Version, p.Records)
+				o.err = c.order(&o, req, p.Records)
 			}
 			o.result = &results[i]
 			o.result.Default()
@@ -61,7 +71,7 @@ func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 				if o.err == nil { // the first wait starts the syncs of all partitions
 					o.err = o.ticket.Wait(context.Background())
 				}
-				o.err = c.explainGap(o)
+				o.err = explainGap(o)
 				c.report(o, began)
 			}
 			resp.ThrottleMillis = int32(c.AppendRate.Debt(c.out.Caller).Milliseconds())
@@ -90,16 +100,15 @@ func checkProduce(req *kmsg.ProduceRequest) error {
 	return nil
 }
 
-func noTransactions() error {
-	return as(kerr.TransactionalIDAuthorizationFailed,
-		reason.New(reason.Unsupported, "Tidemark has no transactions: remove transactional.id; enable.idempotence works"))
-}
-
 // order appends a batch, and sets the fields of o that describe the append.
-func (c *conn) order(o *ordered, version int16, records []byte) error {
+func (c *conn) order(o *ordered, req *kmsg.ProduceRequest, records []byte) error {
 	log, p, err := c.led(c.ctx, auth.Append, o.at.topic, o.at.partition)
-	if err == nil || reason.Of(err) == reason.NotLeader {
+	if r := reason.Of(err); err == nil || r == reason.NotLeader || r == reason.NoSuchLog {
+		o.sequence = sequenceOf(records)
 		err = c.enter(o, p, err)
+	}
+	if err == nil && req.Acks == -1 {
+		err = as(kerr.NotEnoughReplicas, c.checkCopies(log.Config.KafkaConfigs[minInSync]))
 	}
 	if err != nil {
 		return err
@@ -108,33 +117,34 @@ func (c *conn) order(o *ordered, version int16, records []byte) error {
 	switch {
 	case err != nil:
 		return refusedBatch(err)
-	case version < zstdProduce && entry.KafkaCompression(batch.Payload) == entry.Zstd:
-		return invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, version)
+	case req.Version < zstdProduce && entry.KafkaCompression(records) == entry.Zstd:
+		return invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, req.Version)
 	case producer.ID != 0:
 		producer.ID = c.principal.ScopeProducer(producer.ID)
 	}
-	o.partition, o.count, o.size = p, batch.Count, len(batch.Payload)
-	if o.ticket, err = p.Append(batch, engine.Conditions{Producer: producer}); reason.Of(err) == reason.NotLeader {
+	o.partition, o.count, o.size, o.stamped = p, batch.Count, len(batch.Payload), log.Config.GetAppendTime()
+	if o.ticket, err = p.Append(batch, engine.Conditions{Producer: producer, Resume: o.resume}); reason.Of(err) == reason.NotLeader {
 		c.pipeline.fail(o.at)
 	}
 	return err
 }
 
-// enter adds o to the pipeline. It returns notLeader, or an error if o must not pass an earlier
+// enter adds o to the pipeline. It returns refusal, or an error if o must not pass an earlier
 // batch.
-func (c *conn) enter(o *ordered, p engine.Partition, notLeader error) error {
+func (c *conn) enter(o *ordered, p engine.Partition, refusal error) error {
 	epoch := uint64(noLeader)
-	if notLeader == nil {
+	if refusal == nil {
 		epoch = p.Leader().Epoch
 	}
-	if o.entered = true; !c.pipeline.enter(o.at, epoch) && notLeader == nil {
+	o.entered, o.resume = true, c.pipeline.isFirst(o.at, o.sequence)
+	if !c.pipeline.enter(o.at, epoch) && refusal == nil {
 		return reason.New(reason.NotLeader, "log %s, partition %d: the leader has changed since an earlier batch, which must come first", o.at.topic, o.at.partition)
 	}
-	return notLeader
+	return refusal
 }
 
 func (c *conn) admitBatch(log *engine.Log, batch []byte) (entry.Batch, entry.Producer, error) {
-	if entry.KafkaCompression(batch) != entry.None {
+	if entry.KafkaCompression(batch) != entry.None || log.Config.GetRecompress() {
 		if err := c.expanding.Acquire(c.ctx, 1); err != nil {
 			return entry.Batch{}, entry.Producer{}, err
 		}
@@ -158,19 +168,11 @@ func refusedBatch(err error) error {
 	return err
 }
 
-// explainGap returns the error of o. A partition that expects sequence 0 may have forgotten the
-// producer. UNKNOWN_PRODUCER_ID lets the client begin again. After the usual error for a gap,
-// librdkafka would give up. But if the first batch has just failed, the client must send that again
-// instead.
-func (c *conn) explainGap(o ordered) error {
-	switch info := reason.InfoOf(o.err); {
-	case o.err == nil:
-		delete(c.failing, o.partition)
-	case info.GetReason() != reason.SequenceGap:
-		if o.partition != nil && len(c.failing) < engine.MaxPartitionLimit {
-			c.failing[o.partition] = true
-		}
-	case info.Expected == 0 && !c.failing[o.partition]:
+// explainGap returns the error of o. After a change of its leader, a partition refuses an unknown
+// producer above sequence 0. UNKNOWN_PRODUCER_ID lets the client begin again. After the usual error for
+// a gap, librdkafka would give up. But if an earlier batch has failed, the client must send that again instead.
+func explainGap(o ordered) error {
+	if info := reason.InfoOf(o.err); info.GetReason() == reason.SequenceGap && info.Expected == 0 && o.resume {
 		return as(kerr.UnknownProducerID, o.err)
 	}
 	return o.err
@@ -178,6 +180,7 @@ func (c *conn) explainGap(o ordered) error {
 
 func (c *conn) report(o ordered, began time.Time) {
 	if o.entered {
+		c.pipeline.settle(o.at, o.sequence, o.err)
 		c.pipeline.leave(o.at)
 	}
 	if o.partition != nil {
@@ -187,7 +190,9 @@ func (c *conn) report(o ordered, began time.Time) {
 	}
 	if o.result.ErrorCode, o.result.ErrorMessage = c.code(o.err), message(o.err); o.err == nil {
 		r := o.ticket.Result()
-		o.result.BaseOffset = int64(r.Base)
+		if o.result.BaseOffset = int64(r.Base); o.stamped {
+			o.result.LogAppendTime = r.Time
+		}
 		c.Metrics.Appended(o.count, o.size, r, began)
 	}
 }

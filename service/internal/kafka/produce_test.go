@@ -50,7 +50,7 @@ func TestABatchIsStoredAsItWasSent(t *testing.T) {
 	stored, err := r.stats("default").WAL.Read(2, nil)
 	require.NoError(t, err)
 	require.True(t, strings.HasSuffix(string(stored), string(sealed(batch))))
-	batch.FirstOffset, batch.PartitionLeaderEpoch = 1, -1
+	batch.FirstOffset, batch.PartitionLeaderEpoch = 1, 0
 	require.Equal(t, sealed(batch), fetched(w.ask(fetching("default", 2)))[0].RecordBatches)
 }
 
@@ -131,7 +131,6 @@ func TestEachRefusedBatchHasKafkasError(t *testing.T) {
 		want    *kerr.Error
 		request *kmsg.ProduceRequest
 	}{
-		{kerr.UnknownProducerID, producing("default", from(8, 0, 3, batchOf("a")))},
 		{kerr.OutOfOrderSequenceNumber, producing("default", from(7, 1, 2, batchOf("a")))},
 		{kerr.InvalidProducerEpoch, producing("default", from(7, 0, 1, batchOf("a")))},
 		{kerr.UnknownTopicOrPartition, producing("nowhere", batchOf("a"))},
@@ -165,6 +164,19 @@ func TestAfterAFullDiskTheProducerRepeatsItsFirstBatch(t *testing.T) {
 	requireCode(t, kerr.OutOfOrderSequenceNumber, produced(w.ask(second)).ErrorCode)
 	require.Eventually(t, func() bool { return produced(w.ask(first)).ErrorCode == 0 }, forever, time.Millisecond)
 	require.EqualValues(t, 1, produced(w.ask(second)).BaseOffset)
+}
+
+func TestAnUnknownProducerBeginsAtAnySequenceButNotAfterItsFailedBatch(t *testing.T) {
+	r := simulate(t)
+	w := r.dial()
+	first, second := producing("late", from(7, 0, 40, batchOf("a"))), producing("late", from(7, 0, 41, batchOf("b")))
+	requireCode(t, kerr.UnknownTopicOrPartition, produced(w.ask(first)).ErrorCode)
+	r.create("late", nil)
+	requireCode(t, kerr.OutOfOrderSequenceNumber, produced(w.ask(second)).ErrorCode)
+	for want, request := range []kmsg.Request{first, second} {
+		require.EqualValues(t, want, produced(w.ask(request)).BaseOffset)
+	}
+	require.Zero(t, produced(w.ask(first)).BaseOffset, "it is a repetition")
 }
 
 func TestAFailedSyncHasAnUnknownOutcome(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// A consumer knows a topic only by its name. If another log takes that name, the consumer would use
-// its old offsets there, and skip records. So each connection remembers which logs it has used.
+// Many consumers keep their offsets by the name of a topic, even if they fetch by its id. If another
+// log takes that name, they would skip records there. So each connection remembers which logs it has used.
 
 // maxMarks leaves room for all partitions, and for deleted ones that may come back.
 const maxMarks = 2 * engine.MaxPartitionLimit
@@ -65,7 +65,7 @@ func errReplaced(code *kerr.Error, at topicPartition, offset int64) error {
 // checkFetch refuses the first fetch from a log that has replaced another. The consumer then resets
 // its offset.
 func (c *conn) checkFetch(s *source, log *engine.Log) error {
-	at := s.topicPartition
+	at := topicPartition{log.Name, s.partition}
 	replaced := c.fetchedLogs.replaced(at, log)
 	if len(s.result.RecordBatches) == 0 { // otherwise the answer has the old batches, and no error
 		c.fetchedLogs.raise(at, mark{logID: log.ID})

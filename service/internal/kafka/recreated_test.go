@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/tidemark/tidemark/internal/need"
 )
@@ -64,12 +65,20 @@ func TestAMembersOffsetOfADeletedLogStaysOutOfTheNewOne(t *testing.T) {
 	requireCode(t, nil, commit(3))
 }
 
-func TestFranzReadsARecreatedLogFromItsStart(t *testing.T) {
+func TestFranzReportsARecreatedLog(t *testing.T) {
+	r := withOldLog(t)
+	c := r.franz(kgo.ConsumeTopics("default"), kgo.KeepRetryableFetchErrors(), kgo.MetadataMinAge(10*time.Millisecond))
+	require.Len(t, c.PollFetches(r.ctx).Records(), len(oldValues))
+	r.recreate()
+	require.ErrorIs(t, c.PollFetches(r.ctx).Err(), kerr.UnknownTopicID)
+}
+
+func TestFranzWithoutTopicIDsReadsARecreatedLogFromItsStart(t *testing.T) {
 	t.Parallel()
 	for name, group := range map[string][]kgo.Opt{"alone": nil, "in a group": {kgo.ConsumerGroup("g")}} {
 		t.Run(name, func(t *testing.T) {
 			r := withOldLog(t)
-			c := r.franz(append(group, kgo.ConsumeTopics("default"), kgo.FetchMaxWait(50*time.Millisecond), kgo.MetadataMinAge(10*time.Millisecond))...)
+			c := r.franz(append(group, kgo.MaxVersions(kversion.V2_7_0()), kgo.ConsumeTopics("default"), kgo.FetchMaxWait(50*time.Millisecond), kgo.MetadataMinAge(10*time.Millisecond))...)
 			until := func(last string) (values []string) {
 				for len(values) == 0 || values[len(values)-1] != last {
 					c.PollFetches(r.ctx).EachRecord(func(record *kgo.Record) { values = append(values, string(record.Value)) })

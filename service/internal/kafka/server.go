@@ -33,6 +33,8 @@ type Config struct {
 	Advertise  Address
 	AutoCreate bool // a Metadata request may create a topic
 
+	NumPartitions int // of a topic whose client names none
+
 	Requests, Answers    *budget.Budget
 	AppendRate, ReadRate *budget.Rate
 

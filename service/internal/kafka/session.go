@@ -21,7 +21,7 @@ const (
 	noSession    = -1
 )
 
-const interestCost = 256 // bytes that a partition of a session takes, without the name of its topic
+const interestCost = 288 // bytes that a partition of a session takes, without the name of its topic
 
 // session is the partitions that a consumer fetches (KIP-227). A request looks only at those that
 // are due, so an idle partition costs it nothing.
@@ -30,11 +30,12 @@ const interestCost = 256 // bytes that a partition of a session takes, without t
 // A request without a session gets one with the id 0, which ends with its answer.
 type session struct {
 	// Owned by the connection's writer.
-	id, epoch int32                        // the epoch is that of the next request
-	interests map[topicPartition]*interest // nil if the id is 0
-	size      int64                        // of the interests, in bytes
-	memory    budget.Booking               // the largest size so far, since a map does not shrink
-	ranks     uint64                       // that it has given out; 0 if it has no partition
+	id, epoch int32                  // the epoch is that of the next request
+	interests map[fetchKey]*interest // nil if the id is 0
+	byID      bool
+	size      int64          // of the interests, in bytes
+	memory    budget.Booking // the largest size so far, since a map does not shrink
+	ranks     uint64         // that it has given out; 0 if it has no partition
 
 	woken chan struct{} // gets a value when mu.due stops being empty
 	mu    struct {
@@ -43,15 +44,23 @@ type session struct {
 	}
 }
 
+// fetchKey is a partition as a request names it: by the name of its topic, or from version 13 on by the id.
+type fetchKey struct {
+	topicPartition
+	id [16]byte
+}
+
 // interest is one partition of a session. Between two requests it is due, or else the consumer is at
 // the end of the partition, knows its bounds, and the partition will call Wake.
 type interest struct {
-	topicPartition
+	fetchKey
 	session *session
 	due     bool // under session.mu
 
 	from      int64 // the consumer's offset; only a request moves it
 	maxBytes  int
+	epoch     int32  // of the leader, as the consumer knows it
+	lastEpoch int32  // of the record before from; consumers leave it at noEpoch
 	end       int64  // the high watermark in the last answer; -1 before the first, and after an error
 	start     int64  // the start offset in the last answer
 	rank      uint64 // the lowest is read first
@@ -69,11 +78,11 @@ type watchable interface {
 
 // sessionFor returns the session of req, with the changes of req applied.
 func (c *conn) sessionFor(req *kmsg.FetchRequest) (*session, *kerr.Error) {
-	named := c.session != nil && c.session.id == req.SessionID
+	named, byID := c.session != nil && c.session.id == req.SessionID, req.Version >= fetchByID
 	switch {
 	case req.SessionEpoch == beginSession:
 		c.endSession()
-		c.session = &session{id: 1 + rand.Int32N(math.MaxInt32), interests: map[topicPartition]*interest{}, woken: make(chan struct{}, 1)}
+		c.session = &session{id: 1 + rand.Int32N(math.MaxInt32), byID: byID, interests: map[fetchKey]*interest{}, woken: make(chan struct{}, 1)}
 		c.session.memory.Budget, c.session.memory.Caller = c.sessions, c.out.Caller
 		if c.session.update(req) {
 			return c.session, nil
@@ -87,6 +96,8 @@ func (c *conn) sessionFor(req *kmsg.FetchRequest) (*session, *kerr.Error) {
 		return nil, kerr.FetchSessionIDNotFound
 	case req.SessionEpoch != c.session.epoch:
 		return nil, kerr.InvalidFetchSessionEpoch
+	case byID != c.session.byID:
+		return nil, kerr.FetchSessionTopicIDError
 	case c.session.update(req):
 		return c.session, nil
 	case len(c.session.interests) == 0:
@@ -107,7 +118,8 @@ func sessionless(topics []kmsg.FetchRequestTopic) *session {
 		all := make([]interest, len(topic.Partitions))
 		s.mu.due = slices.Grow(s.mu.due, len(all))
 		for i, p := range topic.Partitions {
-			all[i] = interest{topicPartition: topicPartition{topic.Topic, p.Partition}, session: s, due: true, from: p.FetchOffset, maxBytes: int(p.PartitionMaxBytes)}
+			all[i] = interest{fetchKey: fetchKey{topicPartition{topic.Topic, p.Partition}, topic.TopicID}, session: s, due: true}
+			all[i].set(&p)
 			all[i].moveBack()
 			s.mu.due = append(s.mu.due, &all[i])
 		}
@@ -133,10 +145,10 @@ func (s *session) update(req *kmsg.FetchRequest) bool {
 	s.want(req.Topics)
 	for _, topic := range req.ForgottenTopics {
 		for _, n := range topic.Partitions {
-			if in := s.interests[topicPartition{topic.Topic, n}]; in != nil {
+			if in := s.interests[fetchKey{topicPartition{topic.Topic, n}, topic.TopicID}]; in != nil {
 				in.unwatch()
 				in.forgotten = true
-				delete(s.interests, in.topicPartition)
+				delete(s.interests, in.fetchKey)
 				s.size -= in.cost()
 			}
 		}
@@ -149,15 +161,15 @@ func (s *session) update(req *kmsg.FetchRequest) bool {
 func (s *session) want(topics []kmsg.FetchRequestTopic) {
 	for _, topic := range topics {
 		for _, p := range topic.Partitions {
-			at := topicPartition{topic.Topic, p.Partition}
+			at := fetchKey{topicPartition{topic.Topic, p.Partition}, topic.TopicID}
 			in := s.interests[at]
 			if in == nil {
-				in = &interest{topicPartition: at, session: s, end: -1}
+				in = &interest{fetchKey: at, session: s, end: -1}
 				in.moveBack()
 				s.interests[at] = in
 				s.size += in.cost()
 			}
-			in.from, in.maxBytes = p.FetchOffset, int(p.PartitionMaxBytes)
+			in.set(&p)
 			in.Wake()
 		}
 	}
@@ -179,6 +191,10 @@ func (s *session) takeDue() []*interest {
 	due = slices.DeleteFunc(due, func(in *interest) bool { return in.forgotten })
 	slices.SortFunc(due, func(a, b *interest) int { return cmp.Compare(a.rank, b.rank) })
 	return due
+}
+
+func (in *interest) set(p *kmsg.FetchRequestTopicPartition) {
+	in.from, in.maxBytes, in.epoch, in.lastEpoch = p.FetchOffset, int(p.PartitionMaxBytes), p.CurrentLeaderEpoch, p.LastFetchedEpoch
 }
 
 // Wake makes the interest due.
@@ -226,7 +242,7 @@ func (in *interest) answer() bool {
 	if len(r.RecordBatches) > 0 { // so a busy partition cannot fill every answer
 		in.moveBack()
 	}
-	news := len(r.RecordBatches) > 0 || r.ErrorCode != 0 || r.HighWatermark != in.end || r.LogStartOffset != in.start
+	news := len(r.RecordBatches) > 0 || r.ErrorCode != 0 || r.DivergingEpoch.EndOffset >= 0 || r.HighWatermark != in.end || r.LogStartOffset != in.start
 	if in.end, in.start = r.HighWatermark, r.LogStartOffset; r.ErrorCode != 0 {
 		in.end = -1 // the end of the error is news too
 	}

@@ -1,7 +1,9 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,23 +18,45 @@ import (
 
 func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
-	for _, topic := range req.Topics {
-		config, err := c.planTopic(topic)
-		if err == nil && !req.ValidateOnly {
-			_, err = c.create(topic.Topic, config)
-		}
+	for topic, repeated := range once(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		result := kmsg.NewCreateTopicsResponseTopic()
+		config, err := c.planTopic(topic)
+		if err = cmp.Or(repeated, err); err == nil && !req.ValidateOnly {
+			var log *engine.Log
+			if log, err = c.create(topic.Topic, config); err == nil {
+				result.TopicID = log.UUID
+			}
+		}
 		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
 			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.Engine.Members()))
-			for _, s := range c.settings() {
-				d := s.describe(config)
+			for _, d := range c.describeTopic(config) {
 				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
 			}
 		}
 		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
+}
+
+// once yields each item with a new name, and an error if the name comes again. Kafka changes nothing
+// that a request names twice.
+func once[T any](items []T, name func(T) string) iter.Seq2[T, error] {
+	count := map[string]int{}
+	for _, item := range items {
+		count[name(item)]++
+	}
+	return func(yield func(T, error) bool) {
+		for _, item := range distinct(items, name) {
+			var err error
+			if count[name(item)] > 1 {
+				err = invalid(kerr.InvalidRequest, "the request names it twice")
+			}
+			if !yield(item, err) {
+				return
+			}
+		}
+	}
 }
 
 // planTopic checks a new topic, and returns its configuration.
@@ -47,17 +71,17 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, er
 	case topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 || int(topic.ReplicationFactor) > len(c.Engine.Members()):
 		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", topic.ReplicationFactor, len(c.Engine.Members()))
 	}
-	config := &pb.LogConfig{Partitions: uint32(max(int(topic.NumPartitions), len(topic.ReplicaAssignment), 1))}
+	config := &pb.LogConfig{Partitions: uint32(cmp.Or(max(int(topic.NumPartitions), len(topic.ReplicaAssignment)), c.NumPartitions))}
 	for _, assigned := range topic.ReplicaAssignment {
 		if err := c.checkReplicas(assigned.Replicas); err != nil {
 			return nil, err
 		}
 	}
-	changes := make([]change, len(topic.Configs))
-	for i, setting := range topic.Configs {
-		changes[i] = change{Name: setting.Name, Op: kmsg.IncrementalAlterConfigOpSet, Value: setting.Value}
+	set := map[string]*string{}
+	for _, c := range topic.Configs {
+		set[c.Name] = c.Value
 	}
-	return config, c.configure(config, changes)
+	return config, c.configure(config, nil, set)
 }
 
 // checkReplicas accepts any set of members, since all members get the partition.
@@ -92,25 +116,50 @@ func tooManyPartitions(err error) error {
 func (c *conn) deleteTopics(_ context.Context, req *kmsg.DeleteTopicsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	for _, name := range req.TopicNames {
-		_, err := c.topic(name)
+		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{Topic: &name})
+	}
+	for topic, err := range once(req.Topics, func(t kmsg.DeleteTopicsRequestTopic) string { return string(t.TopicID[:]) + textOf(t.Topic) }) {
+		result := kmsg.DeleteTopicsResponseTopic{Topic: topic.Topic, TopicID: topic.TopicID}
 		if err == nil {
-			err = c.Engine.DeleteLog(name)
+			err = c.deleteTopic(&result)
 		}
-		if err == nil {
-			c.logger().Info("log deleted", "log", name)
-		}
-		resp.Topics = append(resp.Topics, kmsg.DeleteTopicsResponseTopic{Topic: &name, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})
+		result.ErrorCode, result.ErrorMessage = c.adminCode(err), message(err)
+		resp.Topics = append(resp.Topics, result)
 	}
 	return resp
+}
+
+// deleteTopic deletes the topic with the name or the id in t, and then sets the other.
+func (c *conn) deleteTopic(t *kmsg.DeleteTopicsResponseTopic) (err error) {
+	name := textOf(t.Topic)
+	if (t.Topic == nil) == (t.TopicID == noID) {
+		return invalid(kerr.InvalidRequest, "DeleteTopics: want either the name or the id of a topic")
+	} else if t.Topic == nil {
+		c.catchUp() // the name may belong to a newer log by now
+		if name, err = c.nameOf(t.TopicID); err != nil {
+			return err
+		} else if !c.Guard.Sees(c.principal, name) {
+			return reason.New(reason.Denied, "%s has no right to the log with that id", c.principal)
+		}
+	}
+	log, err := c.topic(name)
+	if err == nil {
+		err = c.Engine.DeleteLog(name)
+	}
+	if err == nil {
+		t.Topic, t.TopicID = &log.Name, log.UUID
+		c.logger().Info("log deleted", "log", name)
+	}
+	return err
 }
 
 func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	c.altering.Lock()
 	defer c.altering.Unlock()
-	for _, topic := range req.Topics {
+	for topic, repeated := range once(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
 		config, err := c.planPartitions(topic)
-		if err == nil && !req.ValidateOnly {
+		if err = cmp.Or(repeated, err); err == nil && !req.ValidateOnly {
 			err = c.update(topic.Topic, config)
 		}
 		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})

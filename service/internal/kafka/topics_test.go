@@ -76,7 +76,9 @@ func TestConfigsMeanWhatTheyMeanInKafka(t *testing.T) {
 		return values
 	}
 	require.NoError(t, alter(kadm.SetConfig, "retention.ms", "-1"))
-	require.Empty(t, changed())
+	require.NoError(t, alter(kadm.DeleteConfig, "message.timestamp.type", ""))
+	require.NoError(t, alter(kadm.DeleteConfig, "message.format.version", ""))
+	require.Equal(t, map[string]string{"retention.ms": "-1"}, changed())
 	want := map[string]string{
 		"cleanup.policy": "compact", "retention.ms": "5000", "retention.bytes": "6000", "segment.bytes": "7000000",
 		"max.message.bytes": "8000", "delete.retention.ms": "9000", "min.compaction.lag.ms": "100",
@@ -92,10 +94,11 @@ func TestConfigsMeanWhatTheyMeanInKafka(t *testing.T) {
 	require.Equal(t, "compact,delete", changed()["cleanup.policy"])
 	require.NoError(t, alter(kadm.SubtractConfig, "cleanup.policy", "compact"))
 	require.NoError(t, alter(kadm.DeleteConfig, "segment.bytes", ""))
-	require.Len(t, changed(), len(want)-2)
+	require.Len(t, changed(), len(want)-1)
 
 	for name, value := range map[string]string{
-		"flush.ms": "1", "cleanup.policy": "shred", "retention.ms": "-2", "segment.bytes": "1", "max.message.bytes": "many", "min.insync.replicas": "2",
+		"flush": "1", "cleanup.policy": "shred", "retention.ms": "-2", "segment.bytes": "1", "max.message.bytes": "many", "remote.storage.enable": "TRUE",
+		"max.compaction.lag.ms": "99", "min.cleanable.dirty.ratio": "NaN", "compression.gzip.level": "0",
 	} {
 		require.ErrorIs(t, alter(kadm.SetConfig, name, value), kerr.InvalidConfig, name)
 	}
@@ -119,10 +122,14 @@ func TestMetadataCreatesATopicOnlyIfBothSidesWantIt(t *testing.T) {
 	request := describing("new", "new")
 	request.AllowAutoTopicCreation = true
 	requireCode(t, kerr.UnknownTopicOrPartition, code(request))
-	r.Options.Server.AutoCreate = true
+	r.Options.Server.AutoCreate, r.Options.Server.NumPartitions = true, 3
 	r.Restart()
 	requireCode(t, kerr.UnknownTopicOrPartition, code(describing("new")))
 	requireCode(t, nil, code(request))
+	require.Len(t, r.dial().metadata("new").Topics[0].Partitions, 3)
+	created, err := kadm.NewClient(r.franz()).CreateTopic(r.ctx, -1, -1, nil, "other")
+	require.NoError(t, err)
+	require.EqualValues(t, 3, created.NumPartitions)
 }
 
 func TestMetadataWithoutTopicsListsAllOnlyInVersion0(t *testing.T) {
@@ -139,4 +146,15 @@ func TestClientsGetTheAdvertisedAddress(t *testing.T) {
 	require.Equal(t, []kmsg.MetadataResponseBroker{{NodeID: 1, Host: "logs.example", Port: 19092}}, w.ask(describing()).(*kmsg.MetadataResponse).Brokers)
 	require.Equal(t, "logs.example", w.ask(new(kmsg.DescribeClusterRequest)).(*kmsg.DescribeClusterResponse).Brokers[0].Host)
 	require.Equal(t, "logs.example", w.ask(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"}).(*kmsg.FindCoordinatorResponse).Host)
+}
+
+func TestARequestThatNamesATopicTwiceDoesNotChangeIt(t *testing.T) {
+	r := simulate(t)
+	twice := kmsg.CreateTopicsRequestTopic{Topic: "twice", NumPartitions: 1, ReplicationFactor: 1}
+	created := r.dial().ask(&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{twice, twice}}).(*kmsg.CreateTopicsResponse)
+	require.Len(t, created.Topics, 1)
+	requireCode(t, kerr.InvalidRequest, created.Topics[0].ErrorCode)
+	deleted := r.dial().ask(&kmsg.DeleteTopicsRequest{Version: 5, TopicNames: []string{"default", "default"}}).(*kmsg.DeleteTopicsResponse)
+	requireCode(t, kerr.InvalidRequest, deleted.Topics[0].ErrorCode)
+	require.Len(t, r.Engine.Logs(), 1)
 }

@@ -1,0 +1,58 @@
+package kafka
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/group"
+)
+
+// describeBroker returns those of a broker's configs that have a true value here.
+func (c *conn) describeBroker() (all []description) {
+	put := func(name string, kind kmsg.ConfigType, value string) {
+		all = append(all, description{Name: name, Value: &value, ReadOnly: true, ConfigType: kind, Source: kmsg.ConfigSourceDefaultConfig})
+	}
+	for i := range settings {
+		if s := &settings[i]; s.broker != "" {
+			put(s.broker, s.syntax.kind, *c.standard(s))
+		}
+	}
+	for name, value := range map[string]int64{
+		"broker.id":                        int64(c.Engine.Self().Id),
+		"node.id":                          int64(c.Engine.Self().Id),
+		"num.partitions":                   int64(c.NumPartitions),
+		"default.replication.factor":       int64(len(c.Engine.Members())),
+		"log.retention.hours":              -1,
+		"offsets.retention.minutes":        cmp.Or(int64(c.Engine.Usage().ExpireGroups.Minutes()), math.MaxInt32),
+		"offset.metadata.max.bytes":        engine.MaxOffsetMetadata,
+		"group.initial.rebalance.delay.ms": group.InitialDelay.Milliseconds(),
+		"group.min.session.timeout.ms":     group.MinSession.Milliseconds(),
+		"group.max.session.timeout.ms":     group.MaxSession.Milliseconds(),
+		"socket.request.max.bytes":         min(maxProduce, c.Requests.Limit/2),
+		"fetch.max.bytes":                  largestAnswer,
+	} {
+		put(name, kmsg.ConfigTypeInt, fmt.Sprint(value))
+	}
+	put("connections.max.idle.ms", kmsg.ConfigTypeLong, fmt.Sprint(c.Idle.Milliseconds()))
+	put("auto.create.topics.enable", kmsg.ConfigTypeBoolean, fmt.Sprint(c.AutoCreate))
+	put("delete.topic.enable", kmsg.ConfigTypeBoolean, "true")
+	put("group.coordinator.rebalance.protocols", kmsg.ConfigTypeList, "classic")
+	put("log.dirs", kmsg.ConfigTypeList, logDir)
+	slices.SortFunc(all, func(a, b description) int { return cmp.Compare(a.Name, b.Name) })
+	return all
+}
+
+// describeLogger returns the level of the server's only logger.
+func (c *conn) describeLogger() []description {
+	level := slog.LevelDebug
+	for level < slog.LevelError && !c.Logger.Enabled(c.ctx, level) {
+		level += slog.LevelInfo - slog.LevelDebug
+	}
+	return []description{{Name: "root", Value: new(level.String()), ReadOnly: true, Source: kmsg.ConfigSourceDynamicBrokerLoggerConfig}}
+}

@@ -1,0 +1,43 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// describeClientQuotas lists the limits in bytes a second. They hold for each caller, as the quotas of Kafka's default user do.
+func (c *conn) describeClientQuotas(_ context.Context, req *kmsg.DescribeClientQuotasRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
+	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is for errors
+	matches := len(req.Components) > 0 || !req.Strict
+	for _, filter := range req.Components {
+		matches = matches && filter.EntityType == "user" && filter.MatchType != kmsg.QuotasMatchTypeExact
+	}
+	quotas := kmsg.DescribeClientQuotasResponseEntry{Entity: []kmsg.DescribeClientQuotasResponseEntryEntity{{Type: "user"}}}
+	put := func(key string, perSecond int) {
+		if perSecond > 0 {
+			quotas.Values = append(quotas.Values, kmsg.DescribeClientQuotasResponseEntryValue{Key: key, Value: float64(perSecond)})
+		}
+	}
+	put("consumer_byte_rate", c.ReadRate.PerSecond())
+	put("producer_byte_rate", c.AppendRate.PerSecond())
+	if matches && len(quotas.Values) > 0 {
+		resp.Entries = append(resp.Entries, quotas)
+	}
+	return resp
+}
+
+func (c *conn) alterClientQuotas(_ context.Context, req *kmsg.AlterClientQuotasRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.AlterClientQuotasResponse)
+	err := invalid(kerr.InvalidRequest, "Tidemark's quotas are the flags --append-rate and --read-rate")
+	for _, asked := range req.Entries {
+		result := kmsg.AlterClientQuotasResponseEntry{ErrorCode: c.code(err), ErrorMessage: message(err)}
+		for _, entity := range asked.Entity {
+			result.Entity = append(result.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: entity.Type, Name: entity.Name})
+		}
+		resp.Entries = append(resp.Entries, result)
+	}
+	return resp
+}

@@ -1,0 +1,113 @@
+package kafka
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/manual"
+)
+
+var update = flag.Bool("update", false, "write the tables of kafka-configs.md")
+
+func TestTheManualHasEachConfig(t *testing.T) {
+	require.True(t, slices.IsSortedFunc(settings, func(a, b setting) int { return cmp.Compare(a.name, b.name) }))
+	acting, idle := "\n## With an effect\n\n| config | default | notes |\n|---|---|---|\n", "\n## Without an effect\n\n| config | default | why |\n|---|---|---|\n"
+	for _, s := range settings {
+		row := fmt.Sprintf("| `%s` | %s | %s |\n", s.name, strings.Replace(cmp.Or(s.standard, "none"), never, "no limit", 1), s.note)
+		if s.effect.set != nil {
+			acting += row
+		} else {
+			idle += row
+		}
+	}
+	const mark = "writes the rest. -->\n"
+	intro, tables, _ := strings.Cut(manual.Page(t, "kafka-configs.md"), mark)
+	if *update {
+		require.NoError(t, os.WriteFile("../../../docs/server/kafka-configs.md", []byte(intro+mark+acting+idle), 0o644))
+		return
+	}
+	require.Equal(t, acting+idle, tables)
+}
+
+func textsOf(set map[string]*string) map[string]string {
+	texts := map[string]string{}
+	for name, value := range set {
+		texts[name] = *value
+	}
+	return texts
+}
+
+var sampleValues = strings.Split("0 1 -1 -2 -7 65536 +070000 9223372036854775807 0.25 1e-5 TRUE false  compact delete delete,compact "+
+	"producer uncompressed zstd CreateTime LogAppendTime * 0:1,1:1", " ")
+
+func TestConfigsReadBackAsTheyWereSetAndDeletingThemLeavesNothing(t *testing.T) {
+	random, config, want := rand.New(rand.NewPCG(1, 0)), new(pb.LogConfig), map[string]string{}
+	for range 20_000 {
+		s := settings[random.IntN(len(settings))]
+		old := configsOf(config)
+		next := maps.Clone(old)
+		if value, err := s.syntax.parse(sampleValues[random.IntN(len(sampleValues))]); err == nil {
+			next[s.name], want[s.name] = &value, value
+		} else if random.IntN(4) == 0 {
+			delete(next, s.name)
+			delete(want, s.name)
+		}
+		replaceConfigs(config, old, next)
+		require.Equal(t, want, textsOf(configsOf(config)))
+		require.True(t, config.Delete || config.Compact || config.RetentionMs == 0, "CheckConfig would refuse it")
+	}
+	replaceConfigs(config, configsOf(config), nil)
+	config.Delete = false
+	require.Empty(t, config.String())
+}
+
+func TestAnotherProtocolOverridesOnlyWhatItChanges(t *testing.T) {
+	config := &pb.LogConfig{Compression: "zstd", MaxRecordBytes: 5000}
+	old := configsOf(config)
+	next := maps.Clone(old)
+	next["retention.ms"], next["retention.bytes"], next["segment.ms"], next["compression.type"] = new("0"), new("-1"), new("9"), new("producer")
+	replaceConfigs(config, old, next)
+	require.Equal(t, "zstd", config.Compression)
+	require.False(t, config.GetLimitBatches())
+
+	config.RetentionMs, config.SegmentMs, config.KafkaConfigs["flush.ms"], config.KafkaConfigs["mine"] = 77, nil, "soon", "1"
+	require.Equal(t, map[string]string{"retention.ms": "77", "retention.bytes": "-1", "max.message.bytes": "5000", "compression.type": "producer"},
+		textsOf(configsOf(config)))
+}
+
+func TestRatiosLookAsInJava(t *testing.T) {
+	for x, want := range map[float64]string{0: "0.0", 1: "1.0", 0.001: "0.001", 0.0001: "1.0E-4", 1.25e-10: "1.25E-10"} {
+		require.Equal(t, want, formatRatio(x))
+	}
+}
+
+func FuzzConfigValue(f *testing.F) {
+	for _, value := range sampleValues {
+		f.Add(value)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, s := range settings {
+			value, err := s.syntax.parse(text)
+			if err != nil {
+				continue
+			}
+			config := new(pb.LogConfig)
+			replaceConfigs(config, nil, map[string]*string{s.name: &value})
+			require.Equal(t, map[string]string{s.name: value}, textsOf(configsOf(config)))
+			if s.name != "segment.bytes" && len(value) < 1000 {
+				require.NoError(t, engine.CheckConfig(config), s.name)
+			}
+		}
+	})
+}
