@@ -85,9 +85,11 @@ func (x *exchange) savedGroups(prefix string) (*pb.ListGroupsResponse, error) {
 				continue
 			} else if p, err := log.Partition(o.Partition); err == nil {
 				bounds, _ := p.Bounds() // the offset of a damaged partition is still worth showing
-				g.Partitions = append(g.Partitions, &pb.GroupPartition{
-					Log: o.Log, Partition: o.Partition, Offset: new(o.Offset), Metadata: o.Metadata, HighWatermark: bounds.HighWatermark,
-				})
+				row := &pb.GroupPartition{Log: o.Log, Partition: o.Partition, HighWatermark: bounds.HighWatermark}
+				if o.Negative == nil {
+					row.Offset, row.Metadata = new(o.Offset), o.Metadata
+				}
+				g.Partitions = append(g.Partitions, row)
 			}
 		}
 		answer.Groups, items = append(answer.Groups, g), items+1+len(g.Members)+len(g.Partitions)

@@ -104,6 +104,7 @@ func TestAFollowerSendsGroupRequestsOnOrListsItsCopy(t *testing.T) {
 	follower := &rig{Server: members.Others(leader.Server)[0], t: t}
 	_, err := leader.Engine.CreateLog("secret", nil)
 	require.NoError(t, err)
+	require.NoError(t, leader.Engine.CommitOffsets("a-negative", []*pb.GroupOffset{{Log: "default", Negative: new(int64(-2))}}))
 	for _, name := range []string{"a/b", "a-hidden", "b"} {
 		require.NoError(t, leader.Engine.CommitOffsets(name, []*pb.GroupOffset{{Log: "default", Metadata: "m"}, {Log: "secret"}}))
 	}

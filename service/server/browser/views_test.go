@@ -116,12 +116,18 @@ func TestPageShowsGroupsWithTheirLag(t *testing.T) {
 
 func TestPageShowsTheSettingsOfALog(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
-	_, err := s.Engine.UpdateLog("default", &pb.LogConfig{Delete: true, RetentionMs: 36 * 3600_000, RetentionBytes: 1<<63 - 1, Compression: "zstd"})
+	_, err := s.Engine.UpdateLog("default", &pb.LogConfig{
+		Delete: true, RetentionMs: 36 * 3600_000, RetentionBytes: 1<<63 - 1, Compression: "zstd",
+		SegmentMs: new(uint64(600_000)), MinDirtyRatio: new(0.07), AppendTime: new(true), MaxAheadMs: new(uint64(0)),
+		KafkaConfigs: map[string]string{"segment.ms": "600000", "retention.bytes": "-1", "cleanup.policy": "<b>delete", "min.cleanable.dirty.ratio": "0.07"},
+	})
 	require.NoError(t, err)
 	tab := pageOpen(t, s.URL)
 	tab.do(chromedp.SendKeys(chromedp.CSS("#configure"), " "))
 	for key, want := range map[string]string{
 		"delete": "on", "compact": "off", "retention_ms": "1 d 12 h", "retention_bytes": "no limit", "segment_bytes": "64.0 MiB", "compression": "zstd",
+		"segment_ms": "10 min", "min_dirty_ratio": "7 %", "append_time": "on", "max_ahead_ms": "0 ms",
+		"segment.ms": "10 min", "retention.bytes": "no limit", "cleanup.policy": "<b>delete",
 	} {
 		tab.waitFor(fmt.Sprintf(`[...document.querySelectorAll("dt")].find(e => e.checkVisibility() && e.textContent == %q)?.nextSibling.lastChild.textContent == %q`, key, want))
 	}
