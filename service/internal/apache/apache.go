@@ -4,6 +4,7 @@ package apache
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
@@ -31,11 +32,15 @@ func Need(t testing.TB) (classpath string) {
 // standard error, and is killed at the end of the test. The flags make the JVM start quickly.
 func Java(t testing.TB, class string, args ...string) *exec.Cmd {
 	t.Helper()
+	return javaWith(t, Need(t), class, args...)
+}
+
+func javaWith(t testing.TB, classpath, class string, args ...string) *exec.Cmd {
 	return exec.CommandContext(t.Context(), "java", append([]string{
 		"-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData",
 		"-XX:-PrintWarnings", "-XX:+UnlockDiagnosticVMOptions", "-XX:-BytecodeVerificationRemote",
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-Dorg.slf4j.simpleLogger.showDateTime=true",
-		"-cp", Need(t), "Child", class,
+		"-cp", classpath, "Child", class,
 	}, args...)...)
 }
 
@@ -91,13 +96,18 @@ func (p *Process) Await(t testing.TB, check func() error) {
 	}
 }
 
-// FreeAddress returns an address of loopback with a port that is free now.
+// FreeAddress returns an address of loopback that is free now. Its port is below those that the kernel
+// gives to connections, which could take it before a slow program listens.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer listener.Close()
-	return listener.Addr().String()
+	for tries := 1; ; tries++ {
+		listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(22_000)))
+		if err == nil {
+			listener.Close()
+			return listener.Addr().String()
+		}
+		require.Less(t, tries, 100, err)
+	}
 }
 
 // StartBroker starts an empty Kafka, and returns its address once it serves. Its id is 1. Each

@@ -29,10 +29,13 @@ trap 'rm -rf "$work"' EXIT
 jars=$cache/$(cksum <testdata/pom.xml | cut -d' ' -f1)
 if [ ! -d "$jars" ]; then
 	echo "installing Apache Kafka in $jars"
-	MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -B -q -f testdata/pom.xml dependency:copy-dependencies \
-		-DoutputDirectory="$work/${jars##*/}" -DmarkersDirectory="$work"
+	for profile in kafka connectors; do
+		MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -B -q -f testdata/pom.xml -P $profile dependency:copy-dependencies \
+			-DoutputDirectory="$work/${jars##*/}/$profile" -DmarkersDirectory="$work"
+	done
 	mv "$work/${jars##*/}" "$cache" || [ -d "$jars" ]
 fi
 
-javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$jars/*" -d "$work" testdata/*.java
-APACHE_CLASSPATH="$work:$jars/*" go test ./... -count=1 "$@"
+javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$jars/kafka/*" -d "$work" testdata/*.java
+# The tests often wait for timers, so more of them run at once than there are processors.
+APACHE_CLASSPATH="$work:$jars/kafka/*" APACHE_CONNECTORS="$work:$jars/connectors/*" go test ./... -count=1 -parallel 8 "$@"
