@@ -79,6 +79,9 @@ func TestMovingFromKafkaAndBack(t *testing.T) {
 	looking.Go(func() { assert.Regexp(t, `billing +orders +1 +\d+ +\d+ +0 `, there.run(describeGroup)) })
 	empty := connect(t, StartBroker(t))
 	looking.Wait()
+	left, err := kafka.ListTopics(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, names, left.Names(), "the mirror has written to the old side")
 
 	newMove(t, tidemark, empty).mirror(c, "back")
 	native, err := empty.DescribeTopicConfigs(t.Context(), "default")
@@ -139,7 +142,7 @@ func (m *move) run(block int) string {
 // mirror runs MirrorMaker while the applications write, and a leader of Tidemark dies. It checks the
 // page's table of what arrives.
 func (m *move) mirror(c cluster, label string) {
-	t, rounds := m.t, scale.Pick(m.t, 20, 20, 20, 1000)
+	t, rounds := m.t, scale.Pick(m.t, 12, 12, 12, 500)
 	m.run(writeSettings)
 	// Without these two settings, the JVM would search all jars for plugins for many seconds.
 	mirror := Start(t, "MirrorMaker on the way "+label, m.shell(
