@@ -318,7 +318,7 @@ func TestBadMessagesAreRefused(t *testing.T) {
 		got := r.post(rpc.LogServiceAppendProcedure, "application/grpc", bytes.NewReader(body), "Grpc-Encoding", "gzip")
 		require.Regexp(t, "grpc-status: 3 .*"+want, got)
 	}
-	require.Contains(t, r.post(rpc.AdminServiceCreateLogProcedure, "application/proto", strings.NewReader("\x0a\x01a\x12\x02\x78\x01")), "no field 15 of LogConfig")
+	require.Contains(t, r.post(rpc.AdminServiceCreateLogProcedure, "application/proto", strings.NewReader("\x0a\x01a\x12\x03\x98\x06\x01")), "no field 99 of LogConfig")
 	require.Contains(t, r.post(rpc.LogServiceReadProcedure, "application/json", strings.NewReader(`{"ofset":1}`)), `unknown field \"ofset\"`)
 	require.Contains(t, r.post("/commitlog.v1.LogService/Rewind", "application/json", strings.NewReader(`{}`)), "UNSUPPORTED")
 	require.Zero(t, r.stats().Next)
