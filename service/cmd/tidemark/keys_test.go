@@ -4,6 +4,8 @@ package main
 
 import (
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,9 +22,20 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 	t.Setenv("TIDEMARK_SERVER", url)
 	tidemark("logs", "create", planted+"log", "--compact", "--segment-size=64KiB").ok(t)
 	t.Setenv("TIDEMARK_LOG", planted+"log")
+	var seen []os.FileInfo
+	reused := false // a segment is in the file of an earlier one
 	churn := func() {
 		for range 30 { // each compaction frees segments, which later appends reuse
 			tidemark("append", "--key", planted+"key", strings.Repeat(planted, 1000)).ok(t)
+		}
+		segments, _ := filepath.Glob("data/logs/*/0/wal/*.seg")
+		for _, name := range segments {
+			if file, err := os.Open(name); err == nil { // while it is open, no other file gets its inode
+				t.Cleanup(func() { file.Close() })
+				info, _ := file.Stat()
+				reused = reused || slices.ContainsFunc(seen, func(old os.FileInfo) bool { return os.SameFile(old, info) && old.Name() != info.Name() })
+				seen = append(seen, info)
+			}
 		}
 		tidemark("groups", "reset", planted+"group", "--log", planted+"log", "--to", "earliest").ok(t)
 		tidemark("backup", "backup").ok(t)
@@ -39,8 +52,9 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 	until(t, stderr, "encrypts="+strings.Fields(added)[2])
 	tidemark("status").ok(t)
 	churn()
-	require.NoError(t, process.Process.Kill())
-	process.Wait()
+	require.True(t, reused)
+	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, process.Wait())
 
 	old := write(t, "old", string(first))
 	require.Contains(t, tidemark("verify", "data").ok(t), "only the checksums are checked")

@@ -106,10 +106,10 @@ func (p *Point) Series() uint64 { return p.series.id }
 // Older returns the end of an older series that has had a whole point, if this series has had none. That
 // series may have the records that have been damaged since. The time is zero if Older finds none.
 func (p *Point) Older(ctx context.Context) time.Time {
+	if p.Cursor.FirstWholeMs != 0 {
+		return time.Time{}
+	}
 	for _, s := range slices.Backward(p.older) {
-		if p.Cursor.FirstWholeMs != 0 {
-			break
-		}
 		last, err := s.get(ctx, s.last)
 		if c := last.Cursor; err == nil && c.ClusterId == p.Cursor.ClusterId && c.FirstWholeMs != 0 {
 			return time.UnixMilli(c.TimeMs).UTC()
