@@ -164,11 +164,15 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 
 func (t *tool) putLog(verb string, log *client.LogInfo) error {
 	c := log.Config
+	largest := "record"
+	if c.GetLimitBatches() {
+		largest = "record or Kafka batch"
+	}
 	rows := []string{
 		fmt.Sprintf("  Partitions\t%d", len(log.Partitions)),
 		"  Retention\t" + retention(c),
 		"  Segment size\t" + size(cmp.Or(c.GetSegmentBytes(), 64<<20)).String(),
-		"  Largest record\t" + size(cmp.Or(c.GetMaxRecordBytes(), engine.DefaultMaxRecord)).String(),
+		"  Largest " + largest + "\t" + size(cmp.Or(c.GetMaxRecordBytes(), engine.DefaultMaxRecord)).String(),
 		"  Compression\t" + cmp.Or(c.GetCompression(), "none"),
 	}
 	if c.GetCompact() {
@@ -176,6 +180,9 @@ func (t *tool) putLog(verb string, log *client.LogInfo) error {
 	}
 	if c.GetIgnoreReserve() {
 		rows = append(rows, "  Disk reserve\tignored")
+	}
+	if c.GetAppendTime() {
+		rows = append(rows, "  Timestamps\tthe time of the append")
 	}
 	return t.put(log, "%s the log %s.\n%s", verb, log.Log, columns(rows...))
 }
