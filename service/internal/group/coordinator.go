@@ -113,6 +113,9 @@ func (c *Coordinator) open(name string) *group {
 			c: c, name: name, state: Empty, generation: saved.GetGeneration(), protocolType: saved.GetProtocolType(),
 			byID: map[string]*member{}, byInstance: map[string]*member{}, pending: map[string]*alarm{},
 		}
+		if left, ok := c.emptied.get(name); ok && saved == nil {
+			g.generation, g.protocolType = left.generation, left.protocolType
+		}
 		c.groups[name] = g
 	}
 	return g

@@ -38,8 +38,8 @@ func (c *Coordinator) View(name string) (View, error) {
 	c.mu.Unlock()
 	if err != nil {
 		return View{}, err
-	} else if v.Unused() && emptied {
-		v.Membership.ProtocolType = left.protocolType
+	} else if emptied {
+		v.Membership.ProtocolType = cmp.Or(v.Membership.ProtocolType, left.protocolType)
 	} else if v.Unused() {
 		return View{}, cmp.Or(engine.CheckGroupName(name), noSuchGroup(name))
 	}

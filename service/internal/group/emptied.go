@@ -8,7 +8,7 @@ import (
 // emptiedLife is the time between two passes in which Kafka drops groups without members and offsets.
 const emptiedLife = 10 * time.Minute
 
-// emptied has the groups that have lately lost their last member. The engine stores no group without
+// emptied has the groups that have lately been in use without members. The engine stores no group without
 // members and offsets, but Kafka's clients expect to describe and delete one. The zero value is empty.
 type emptied struct {
 	groups map[string]remains
@@ -17,6 +17,7 @@ type emptied struct {
 
 type remains struct {
 	protocolType string
+	generation   int32
 	since        time.Time
 }
 
@@ -29,8 +30,8 @@ func (e *emptied) add(g *group, limit int) {
 		e.swept = time.Now()
 		maps.DeleteFunc(e.groups, func(_ string, r remains) bool { return time.Since(r.since) > emptiedLife })
 	}
-	if len(e.groups) < limit {
-		e.groups[g.name] = remains{g.protocolType, time.Now()}
+	if _, known := e.groups[g.name]; known || len(e.groups) < limit {
+		e.groups[g.name] = remains{g.protocolType, g.generation, time.Now()}
 	}
 }
 

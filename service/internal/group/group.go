@@ -92,6 +92,9 @@ func (g *group) maySave() bool {
 	return g.writes == 0
 }
 
+// keep makes g exist for a while, even if it has no members and offsets.
+func (g *group) keep() { g.c.emptied.add(g, g.c.limits.groups) }
+
 func (g *group) allJoined() bool {
 	return !g.gathering && len(g.pending) == 0 && !slices.ContainsFunc(g.members, func(m *member) bool { return m.join == nil })
 }
@@ -102,6 +105,9 @@ func (g *group) rebalance() {
 		return
 	}
 	for _, m := range g.members {
+		if g.state == CompletingRebalance {
+			m.assign(nil)
+		}
 		if m.sync != nil {
 			m.release(kerr.RebalanceInProgress)
 			g.renew(m)
@@ -157,7 +163,7 @@ func (g *group) beginGeneration() {
 	if len(g.members) == 0 {
 		g.state, g.protocol, g.unsaved = Empty, "", true
 		g.phase.stop()
-		g.c.emptied.add(g, g.c.limits.groups)
+		g.keep()
 		return
 	}
 	if g.leader == nil || g.leader.join == nil {
@@ -167,7 +173,6 @@ func (g *group) beginGeneration() {
 	g.phase.set(g, g.rebalanceTimeout(), g.endSyncs)
 	for _, m := range g.members {
 		m.synced = false
-		m.assign(nil)
 		g.answerJoin(m)
 	}
 }

@@ -47,7 +47,7 @@ func checkJoin(req *kmsg.JoinGroupRequest) *kerr.Error {
 		return kerr.InvalidSessionTimeout
 	case text(req.InstanceID) != "" && illegal(*req.InstanceID):
 		return kerr.InvalidRequest
-	case illegal(req.ProtocolType), len(req.Protocols) == 0, len(req.Protocols) > maxProtocols,
+	case req.ProtocolType != "" && illegal(req.ProtocolType), len(req.Protocols) > maxProtocols,
 		slices.ContainsFunc(req.Protocols, func(p kmsg.JoinGroupRequestProtocol) bool { return illegal(p.Name) }):
 		return kerr.InconsistentGroupProtocol
 	}
@@ -89,17 +89,21 @@ func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberS
 
 	id, instance := s.Member.Id, s.Member.InstanceId
 	m := g.byInstance[instance] // the member that s follows, if any
-	if w.memberID != "" && (instance != "" || g.pending[id] == nil) {
-		var refusal *kerr.Error
-		if m, refusal = g.member(id, instance); refusal != nil {
-			return refusal
-		}
+	var stranger *kerr.Error
+	if w.memberID == "" {
+		g.keep()
+	} else if g.checkExists() != nil && len(g.pending) == 0 {
+		return kerr.UnknownMemberID
+	} else if instance != "" || g.pending[id] == nil {
+		m, stranger = g.member(id, instance)
 	}
-	if len(g.members) > 0 && protocolType != g.protocolType ||
+	if protocolType == "" || len(g.members) > 0 && protocolType != g.protocolType ||
 		!slices.ContainsFunc(s.Protocols, func(p *pb.MemberProtocol) bool { return g.allSupport(p.Name, m) }) {
 		return kerr.InconsistentGroupProtocol
 	}
 	switch {
+	case stranger != nil:
+		return stranger
 	case m != nil && m.refused:
 		g.remove(m, "no room")
 		return kerr.GroupMaxSizeReached

@@ -23,6 +23,7 @@ func (c *Coordinator) CommitAs(caller Caller, offsets []*pb.GroupOffset) error {
 	var committer *member
 	check := func(g *group) error {
 		if caller.Generation < 0 && g.state == Empty {
+			g.keep()
 			return nil
 		}
 		m, refusal := g.identify(caller)
@@ -44,6 +45,9 @@ func (c *Coordinator) CommitAs(caller Caller, offsets []*pb.GroupOffset) error {
 				committer.writes--
 			}()
 		}
+		if len(offsets) == 0 {
+			return nil
+		}
 		return c.store.CommitOffsets(caller.Group, offsets)
 	})
 }
@@ -58,7 +62,11 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (sub
 	var inUse error
 	check := func(g *group) error {
 		present, inUse = g.membership(), g.checkEmpty()
-		return g.checkExists()
+		if err := g.checkExists(); err != nil {
+			return err
+		}
+		g.keep()
+		return nil
 	}
 	err = c.write(name, check, func() error {
 		for _, m := range present.Members { // up to 4 MiB, so not under mu

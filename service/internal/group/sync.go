@@ -64,6 +64,10 @@ func (g *group) assign(assignments []kmsg.SyncGroupRequestGroupAssignment) *kerr
 	for _, a := range assignments {
 		size += len(a.MemberAssignment)
 	}
+	for _, m := range g.members {
+		size -= len(m.state.Assignment)
+		m.assign(nil)
+	}
 	if refusal := g.admit(0, size); refusal != nil {
 		return refusal
 	}
@@ -126,6 +130,9 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupRespons
 
 func (g *group) leave(id, instance string) *kerr.Error {
 	if g.dropPending(id) {
+		if len(g.members) > 0 { // as in Kafka
+			g.rebalance()
+		}
 		return nil
 	}
 	if m := g.byInstance[instance]; m != nil && id == "" { // an operator knows only the instance id
