@@ -79,6 +79,17 @@ func (c *conn) partition(ctx context.Context, action auth.Action, name string, n
 	}
 	if log, err = c.find(name, n, c.allow(action, name)); err == nil {
 		p, err = log.Partition(uint32(n))
+	} else if action != auth.Append { // a producer would try again until its timeout
+		err = unknownIfIllegal(err)
 	}
 	return log, p, err
+}
+
+// unknownIfIllegal reports a topic with an illegal name as unknown. Kafka checks a name only where it
+// may create or describe the topic, and clients do not expect INVALID_TOPIC_EXCEPTION elsewhere.
+func unknownIfIllegal(err error) error {
+	if reason.Of(err) == reason.Invalid {
+		return as(kerr.UnknownTopicOrPartition, err)
+	}
+	return err
 }

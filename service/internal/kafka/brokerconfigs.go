@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"net"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,10 +14,16 @@ import (
 	"github.com/tidemark/tidemark/service/internal/group"
 )
 
+const advertised = "advertised.listeners"
+
 // describeBroker returns those of a broker's configs that have a true value here.
 func (c *conn) describeBroker() (all []description) {
 	put := func(name string, kind kmsg.ConfigType, value string) {
-		all = append(all, description{Name: name, Value: &value, ReadOnly: true, ConfigType: kind, Source: kmsg.ConfigSourceDefaultConfig})
+		d := description{Name: name, Value: &value, ReadOnly: true, ConfigType: kind, Source: kmsg.ConfigSourceDefaultConfig}
+		if name == "broker.id" || name == "node.id" || name == advertised {
+			d.Source = kmsg.ConfigSourceStaticBrokerConfig
+		}
+		all = append(all, d)
 	}
 	for i := range settings {
 		if s := &settings[i]; s.broker != "" {
@@ -44,8 +51,23 @@ func (c *conn) describeBroker() (all []description) {
 	put("delete.topic.enable", kmsg.ConfigTypeBoolean, "true")
 	put("group.coordinator.rebalance.protocols", kmsg.ConfigTypeList, "classic")
 	put("log.dirs", kmsg.ConfigTypeList, logDir)
+	protocol := "PLAINTEXT"
+	if c.tls != nil {
+		protocol = "SSL"
+	}
+	put(advertised, kmsg.ConfigTypeList, protocol+"://"+net.JoinHostPort(c.self.Host, fmt.Sprint(c.self.Port)))
 	slices.SortFunc(all, func(a, b description) int { return cmp.Compare(a.Name, b.Name) })
 	return all
+}
+
+// brokerNote returns the documentation of a broker's config.
+func brokerNote(name string) string {
+	if i := slices.IndexFunc(settings, func(s setting) bool { return s.broker == name }); i >= 0 {
+		return "the default of " + settings[i].name + ": " + settings[i].documentation()
+	} else if name == advertised {
+		return "the address at which clients reach this server: see --kafka-advertise"
+	}
+	return "it is fixed, or follows from the flags of tidemark serve"
 }
 
 // describeLogger returns the level of the server's only logger.

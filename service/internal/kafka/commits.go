@@ -29,12 +29,16 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
 	denied := cmp.Or(c.allowGroup(req.Group), c.Groups.Err())
 	accepted := map[topicPartition]kmsg.OffsetCommitRequestTopicPartition{} // the last of each counts
+	known := false
 	for _, topic := range req.Topics {
 		results := kmsg.OffsetCommitResponseTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
 			err := denied
 			if err == nil {
-				err = cmp.Or(c.allowOffset(topic.Topic, p.Partition), checkMetadata(p.Metadata))
+				err = c.allowOffset(topic.Topic, p.Partition)
+			}
+			if known = known || err == nil; err == nil {
+				err = checkMetadata(p.Metadata)
 			}
 			if err == nil {
 				err = c.checkCommit(req.Generation, topicPartition{topic.Topic, p.Partition}, p.Offset)
@@ -46,7 +50,7 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 		}
 		resp.Topics = append(resp.Topics, results)
 	}
-	if len(accepted) == 0 {
+	if !known {
 		return resp
 	}
 
@@ -56,16 +60,25 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 		if p.Offset < 0 { // KafkaJS commits -2 for "earliest"
 			o.Negative = new(p.Offset)
 		}
-		if p.LeaderEpoch >= 0 {
+		if p.LeaderEpoch != noEpoch {
 			o.LeaderEpoch = new(p.LeaderEpoch)
 		}
 		offsets = append(offsets, o)
 	}
 	caller := group.Caller{Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
 	code := c.groupCode(c.Groups.CommitAs(caller, offsets))
+	if code == kerr.UnknownMemberID.Code {
+		if _, err := c.Groups.View(req.Group); reason.Of(err) == reason.NoSuchGroup && req.Version < 9 {
+			code = kerr.IllegalGeneration.Code
+		} else if reason.Of(err) == reason.NoSuchGroup {
+			code = kerr.GroupIDNotFound.Code
+		}
+	}
 	for _, topic := range resp.Topics {
 		for i, p := range topic.Partitions {
-			topic.Partitions[i].ErrorCode = cmp.Or(p.ErrorCode, code)
+			if code != 0 && (p.ErrorCode == 0 || p.ErrorCode == kerr.OffsetMetadataTooLarge.Code) { // Kafka checks the member first
+				topic.Partitions[i].ErrorCode = code
+			}
 		}
 	}
 	return resp
@@ -75,9 +88,6 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 func (c *conn) allowOffset(topic string, partition int32) error {
 	// A consumer may send its last commit, and leave before the answer.
 	_, _, err := c.partition(context.Background(), auth.Read, topic, partition)
-	if reason.Of(err) == reason.Invalid { // clients do not expect INVALID_TOPIC_EXCEPTION here
-		return as(kerr.UnknownTopicOrPartition, err)
-	}
 	return err
 }
 

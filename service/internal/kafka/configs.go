@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 const maxValue = 32<<10 - 1 // bytes of a config
@@ -26,8 +27,12 @@ func resourceKey(kind kmsg.ConfigResourceType, name string) string {
 
 func (c *conn) describeConfigs(_ context.Context, req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeConfigsResponse)
+	unknownType := slices.ContainsFunc(req.Resources, func(r kmsg.DescribeConfigsRequestResource) bool { return r.ResourceType.String() == "UNKNOWN" })
 	for _, r := range distinct(req.Resources, func(r kmsg.DescribeConfigsRequestResource) string { return resourceKey(r.ResourceType, r.ResourceName) }) {
 		all, err := c.describeResource(r.ResourceType, r.ResourceName)
+		if unknownType { // Kafka refuses the whole request
+			all, err = nil, invalid(kerr.InvalidRequest, "the request has a resource of an unknown type")
+		}
 		if len(r.ConfigNames) > 0 {
 			all = slices.Clone(slices.DeleteFunc(all, func(d description) bool { return !slices.Contains(r.ConfigNames, d.Name) }))
 		}
@@ -97,10 +102,17 @@ func (c *conn) explain(d *description, kind kmsg.ConfigResourceType, req *kmsg.D
 		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: s.broker, Value: c.standard(s), Source: kmsg.ConfigSourceDefaultConfig})
 	}
 	if req.IncludeDocumentation && s != nil {
-		if d.Documentation = &s.note; s.effect.set == nil {
-			d.Documentation = new("no effect: " + s.note)
-		}
+		d.Documentation = new(s.documentation())
+	} else if req.IncludeDocumentation && kind == kmsg.ConfigResourceTypeBroker {
+		d.Documentation = new(brokerNote(d.Name))
 	}
+}
+
+func (s *setting) documentation() string {
+	if s.effect.set == nil {
+		return "no effect: " + s.note
+	}
+	return s.note
 }
 
 // configure replaces the topic configs in config by those of set. An unchanged config has its pointer from old.
@@ -133,8 +145,13 @@ func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly boo
 		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed; the server has flags instead")
 	}
 	log, err := c.topic(name)
-	if err != nil {
-		return err
+	switch set := map[string]*string{}; { // Kafka checks the changes, the name, the values, and then the topic
+	case name == "":
+		return cmp.Or(edit(set), invalid(kerr.InvalidRequest, "the topic has no name"))
+	case reason.Of(err) == reason.NoSuchLog:
+		return cmp.Or(edit(set), c.configure(&pb.LogConfig{Partitions: 1}, nil, set), err)
+	case err != nil:
+		return cmp.Or(edit(set), err)
 	}
 	config, old := proto.CloneOf(log.Config), configsOf(log.Config)
 	set := maps.Clone(old)
@@ -157,8 +174,8 @@ func (c *conn) alterConfigs(_ context.Context, req *kmsg.AlterConfigsRequest) km
 			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) error {
 				clear(set)
 				for config, repeated := range once(r.Configs, func(c kmsg.AlterConfigsRequestResourceConfig) string { return c.Name }) {
-					if set[config.Name] = config.Value; repeated != nil {
-						return repeated
+					if set[config.Name] = config.Value; repeated != nil || config.Value == nil {
+						return cmp.Or(repeated, invalid(kerr.InvalidRequest, "%.60q: want a value", config.Name))
 					}
 				}
 				return nil

@@ -62,6 +62,8 @@ func TestAnIDNamesOneTopicForEver(t *testing.T) {
 
 	r.recreate()
 	request.SessionID, request.SessionEpoch, request.Topics = answer.SessionID, 1, nil
+	requireCode(t, kerr.InconsistentTopicID, fetched(w.ask(request))[0].ErrorCode)
+	request.SessionEpoch, request.Topics = 0, []kmsg.FetchRequestTopic{{TopicID: byID.TopicID, Partitions: fetching("", 0).Topics[0].Partitions}}
 	requireCode(t, kerr.UnknownTopicID, fetched(w.ask(request))[0].ErrorCode)
 	requireCode(t, kerr.UnknownTopicID, describe(byID).ErrorCode)
 	remove := func(id [16]byte) int16 {

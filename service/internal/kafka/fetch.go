@@ -30,6 +30,7 @@ type fetching struct {
 	*conn
 	session *session
 	byID    bool
+	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // empty for read_committed, otherwise null
 	sources []*source
 	spare   []source // so that many sources take one allocation
 
@@ -57,6 +58,9 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 		return resp
 	}
 	f := &fetching{conn: c, session: session, byID: req.Version >= fetchByID, maxBytes: c.ReadRate.Trim(min(int(req.MaxBytes), largestAnswer))}
+	if req.IsolationLevel == 1 {
+		f.aborted = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+	}
 
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait)
 	timeout := time.NewTimer(wait)
@@ -156,11 +160,16 @@ func (f *fetching) fill(ctx context.Context, s *source) error {
 	if err != nil {
 		return err
 	}
-	if s.offset != int64(bounds.HighWatermark) && !f.starved && s.result.DivergingEpoch.EndOffset < 0 {
+	switch at := uint64(s.offset); {
+	case at == bounds.HighWatermark || f.starved || s.result.DivergingEpoch.EndOffset >= 0:
+	case f.size > 0 && f.left(s) <= 0 && at >= bounds.Start && at < bounds.HighWatermark: // otherwise read reports the error
+		f.ready = true
+	default:
 		err = f.read(ctx, s, log, p)
 	}
 	end := int64(bounds.HighWatermark)
 	if err == nil && !f.starved && s.result.DivergingEpoch.EndOffset < 0 {
+		s.result.AbortedTransactions = f.aborted
 		f.reached.raise(topicPartition{log.Name, s.partition}, mark{log.ID, s.offset})
 		end = max(end, s.offset) // the cursor may have seen later appends
 		s.settled = s.from == end
@@ -174,13 +183,15 @@ func (f *fetching) resolve(ctx context.Context, s *source) (*engine.Log, engine.
 	if !f.byID {
 		return f.led(ctx, auth.Read, s.topic, s.partition)
 	}
-	name, err := f.nameOf(s.id)
-	if err != nil {
-		return nil, nil, err
+	if s.name == "" {
+		var err error
+		if s.name, err = f.nameOf(s.id); err != nil {
+			return nil, nil, err
+		}
 	}
-	log, p, err := f.led(ctx, auth.Read, name, s.partition)
-	if err == nil && log.UUID != s.id { // another log has just taken the name
-		err = unknownID(s.id)
+	log, p, err := f.led(ctx, auth.Read, s.name, s.partition)
+	if err == nil && log.UUID != s.id { // another log has taken the name
+		err = as(kerr.InconsistentTopicID, reason.New(reason.NoSuchLog, "log %s has been deleted and created again", s.name))
 	}
 	return log, p, err
 }
@@ -199,10 +210,6 @@ func (f *fetching) checkLastEpoch(ctx context.Context, s *source, log *engine.Lo
 // read adds batches of p to the result. The first batch of an answer may exceed any limit, so that a
 // consumer never gets stuck (KIP-74).
 func (f *fetching) read(ctx context.Context, s *source, log *engine.Log, p engine.Partition) error {
-	if f.size > 0 && f.left(s) <= 0 {
-		f.ready = true
-		return nil
-	}
 	var err error
 	refusal := f.out.Fill(ctx, func(room *budget.Room) { err = f.add(s, log, p, room) })
 	if f.batches != nil { // a reused buffer may be larger than its batches

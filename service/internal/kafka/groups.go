@@ -120,8 +120,8 @@ func (c *conn) describeGroup(g *kmsg.DescribeGroupsResponseGroup) error {
 			MemberID: s.Member.GetId(), InstanceID: group.Nullable(s.Member.GetInstanceId()),
 			ClientID: s.Member.GetClientId(), ClientHost: s.Member.GetHost(),
 		}
-		if v.State == group.Stable {
-			m.ProtocolMetadata, m.MemberAssignment = group.Metadata(s, g.Protocol), s.Assignment
+		if m.MemberAssignment = s.Assignment; v.State == group.Stable {
+			m.ProtocolMetadata = group.Metadata(s, g.Protocol)
 		}
 		g.Members = append(g.Members, m)
 	}
@@ -139,7 +139,7 @@ func (c *conn) listGroups(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg
 	}
 	wanted := map[string]bool{}
 	for _, state := range req.StatesFilter {
-		wanted[strings.ToLower(state)] = true
+		wanted[strings.ToLower(strings.TrimSpace(state))] = true
 	}
 	// A client asks all brokers, and joins their lists. So only the lack of a coordinator is an error.
 	views, err := c.Groups.Views()

@@ -18,6 +18,9 @@ var noID [16]byte
 
 func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.MetadataResponse)
+	if req.Version < 12 && slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != noID }) {
+		return c.refuseIDs(req)
+	}
 	wanted := len(req.Topics) > 0 && (req.Version < 4 || req.AllowAutoTopicCreation)
 	var logs []*engine.Log
 	var places []int // of the logs in resp.Topics
@@ -28,8 +31,6 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 		if topic.ErrorCode = c.code(noLeaderAs(kerr.LeaderNotAvailable, err)); err == nil {
 			topic.Topic, topic.TopicID = &log.Name, log.UUID
 			logs, places = append(logs, log), append(places, len(resp.Topics))
-		} else if topic.Topic == nil && req.Version < 12 { // the name cannot be null yet
-			topic.Topic = new("")
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
@@ -49,13 +50,27 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 	}
 	if req.IncludeTopicAuthorizedOperations {
 		for i, topic := range resp.Topics {
-			resp.Topics[i].AuthorizedOperations = c.topicOperations(textOf(topic.Topic))
+			if topic.Topic != nil {
+				resp.Topics[i].AuthorizedOperations = c.topicOperations(*topic.Topic)
+			}
 		}
 	}
 	return resp
 }
 
-// askedTopics returns the topics that req asks for, each of them once. Each has a name, or else an id.
+// refuseIDs answers a request of version 10 or 11. Those have a field for ids, but no answer for an unknown one.
+func (c *conn) refuseIDs(req *kmsg.MetadataRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.MetadataResponse)
+	code := c.code(invalid(kerr.InvalidRequest, "Metadata takes the ids of topics from version 12 on, and the client has sent %d", req.Version))
+	for _, asked := range req.Topics {
+		topic := kmsg.NewMetadataResponseTopic()
+		topic.ErrorCode, topic.Topic, topic.TopicID = code, new(textOf(asked.Topic)), asked.TopicID
+		resp.Topics = append(resp.Topics, topic)
+	}
+	return resp
+}
+
+// askedTopics returns the topics that req asks for, each of them once. If it has any id, names do not count.
 func (c *conn) askedTopics(req *kmsg.MetadataRequest) (asked []kmsg.MetadataRequestTopic) {
 	if req.Topics == nil || req.Version == 0 && len(req.Topics) == 0 { // version 0 has no null
 		for _, log := range c.visibleLogs() {
@@ -63,10 +78,13 @@ func (c *conn) askedTopics(req *kmsg.MetadataRequest) (asked []kmsg.MetadataRequ
 		}
 		return asked
 	}
-	for i, topic := range req.Topics {
+	for _, topic := range req.Topics {
 		if topic.TopicID != noID {
-			req.Topics[i].Topic = nil
+			asked = append(asked, kmsg.MetadataRequestTopic{TopicID: topic.TopicID})
 		}
+	}
+	if asked != nil {
+		req.Topics = asked
 	}
 	return distinct(req.Topics, func(t kmsg.MetadataRequestTopic) string { return string(t.TopicID[:]) + textOf(t.Topic) })
 }
@@ -127,9 +145,12 @@ func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartiti
 
 func (c *conn) describeCluster(_ context.Context, req *kmsg.DescribeClusterRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
-	const ofBrokers = 1
+	const ofBrokers, ofControllers = 1, 2
 	if resp.EndpointType = ofBrokers; req.Version > 0 && req.EndpointType != ofBrokers {
 		err := invalid(kerr.MismatchedEndpointType, "the server has only brokers: use bootstrap.servers")
+		if req.EndpointType != ofControllers {
+			err = invalid(kerr.UnsupportedEndpointType, "got the endpoint type %d, want 1", req.EndpointType)
+		}
 		resp.ErrorCode, resp.ErrorMessage = c.code(err), message(err)
 		return resp
 	}

@@ -26,6 +26,9 @@ const (
 	earliestPending = -6
 )
 
+// timestampSince has the first version with each of those. Kafka wants 7 for maxTimestamp, and releases of Tidemark took any.
+var timestampSince = map[int64]int16{latest: 0, earliest: 0, maxTimestamp: 0, earliestLocal: 8, latestTiered: 9, earliestPending: 11}
+
 // place is an offset, and the timestamp of its record. Either is -1 if there is none.
 type place struct{ offset, time int64 }
 
@@ -33,11 +36,25 @@ var nowhere = place{-1, -1}
 
 func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ListOffsetsResponse)
+	times := map[topicPartition]int{}
+	for _, topic := range req.Topics {
+		for _, asked := range topic.Partitions {
+			times[topicPartition{topic.Topic, asked.Partition}]++
+		}
+	}
 	for _, topic := range req.Topics {
 		results := kmsg.ListOffsetsResponseTopic{Topic: topic.Topic}
 		for _, asked := range topic.Partitions {
-			found, epoch := nowhere, int32(noEpoch)
+			found, epoch, at := nowhere, int32(noEpoch), topicPartition{topic.Topic, asked.Partition}
+			if times[at] == 0 {
+				continue
+			}
 			log, p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
+			if times[at] > 1 {
+				times[at], err = 0, invalid(kerr.InvalidRequest, "ListOffsets: the request names a partition twice")
+			} else if oldest, known := timestampSince[asked.Timestamp]; asked.Timestamp < 0 && (!known || req.Version < oldest) {
+				err = reason.New(reason.Unsupported, "version %d of ListOffsets has no timestamp %d", req.Version, asked.Timestamp)
+			}
 			if err == nil { // the present epoch has all records, whichever leader has appended them
 				epoch, err = checkEpoch(log, p.Leader(), asked.CurrentLeaderEpoch)
 			}
@@ -76,8 +93,6 @@ func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place,
 		return place{int64(bounds.Start), -1}, nil
 	case ms == latestTiered, ms == earliestPending:
 		return nowhere, nil
-	case ms < maxTimestamp:
-		return nowhere, reason.New(reason.Unsupported, "ListOffsets: got the timestamp %d, want a time in ms, or -1 to -6", ms)
 	}
 	if err := c.searching.Acquire(ctx, 1); err != nil {
 		return nowhere, err

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"time"
 
@@ -21,6 +22,7 @@ const (
 
 // Places in the header of a batch: see package entry.
 const (
+	atLength      = 8
 	atLeaderEpoch = 12
 	atProducer    = 43
 	atSequence    = 53
@@ -94,8 +96,6 @@ func checkProduce(req *kmsg.ProduceRequest) error {
 		return reason.New(reason.Unsupported, "the client has sent Produce in version %d, want %d or later: it must use the protocol of Kafka 0.11 or later", req.Version, oldestProduce)
 	case req.TransactionID != nil:
 		return noTransactions()
-	case req.Acks < -1 || req.Acks > 1:
-		return invalid(kerr.InvalidRequiredAcks, "acks is %d, want 0, 1 or all", req.Acks)
 	}
 	return nil
 }
@@ -107,19 +107,25 @@ func (c *conn) order(o *ordered, req *kmsg.ProduceRequest, records []byte) error
 		o.sequence = sequenceOf(records)
 		err = c.enter(o, p, err)
 	}
-	if err == nil && req.Acks == -1 {
+	switch {
+	case err != nil:
+	case req.Version < zstdProduce && entry.KafkaCompression(records) == entry.Zstd:
+		err = invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, req.Version)
+	case req.Acks < -1 || req.Acks > 1:
+		err = invalid(kerr.InvalidRequiredAcks, "acks is %d, want 0, 1 or all", req.Acks)
+	case req.Acks == -1:
 		err = as(kerr.NotEnoughReplicas, c.checkCopies(log.Config.KafkaConfigs[minInSync]))
 	}
 	if err != nil {
 		return err
 	}
 	batch, producer, err := c.admitBatch(log, records)
-	switch {
-	case err != nil:
-		return refusedBatch(err)
-	case req.Version < zstdProduce && entry.KafkaCompression(records) == entry.Zstd:
-		return invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, req.Version)
-	case producer.ID != 0:
+	if err != nil {
+		if reason.Of(err) == reason.Invalid && !errors.Is(err, entry.ErrChecksum) {
+			o.partition = p // Kafka then reports its start offset
+		}
+		return refusedBatch(err, records)
+	} else if producer.ID != 0 {
 		producer.ID = c.principal.ScopeProducer(producer.ID)
 	}
 	o.partition, o.count, o.size, o.stamped = p, batch.Count, len(batch.Payload), log.Config.GetAppendTime()
@@ -154,8 +160,10 @@ func (c *conn) admitBatch(log *engine.Log, batch []byte) (entry.Batch, entry.Pro
 }
 
 // refusedBatch gives an error of AdmitKafka its code.
-func refusedBatch(err error) error {
+func refusedBatch(err error, batch []byte) error {
 	switch {
+	case len(batch) < atLeaderEpoch || len(batch)-atLeaderEpoch < int(int32(binary.BigEndian.Uint32(batch[atLength:]))): // Kafka finds no batch
+		return as(kerr.InvalidRecord, err)
 	case errors.Is(err, entry.ErrChecksum):
 		return as(kerr.CorruptMessage, err)
 	case errors.Is(err, engine.ErrTimestamp):
@@ -204,6 +212,8 @@ func (c *conn) initProducerID(_ context.Context, req *kmsg.InitProducerIDRequest
 	err := as(kerr.ClusterAuthorizationFailed, c.Guard.AllowSome(c.principal, auth.Append))
 	if req.TransactionalID != nil {
 		err = noTransactions()
+	} else if err == nil && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
+		err = invalid(kerr.InvalidRequest, "InitProducerId: got the producer %d with the epoch %d, want both or neither", req.ProducerID, req.ProducerEpoch)
 	} else if err == nil {
 		producer, err = c.Engine.InitProducer("")
 	}

@@ -5,11 +5,17 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // describeClientQuotas lists the limits in bytes a second. They hold for each caller, as the quotas of Kafka's default user do.
 func (c *conn) describeClientQuotas(_ context.Context, req *kmsg.DescribeClientQuotasRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeClientQuotasResponse)
+	if err := checkFilters(req.Components); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = c.code(err), message(err)
+		return resp
+	}
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{} // null is for errors
 	matches := len(req.Components) > 0 || !req.Strict
 	for _, filter := range req.Components {
@@ -27,6 +33,25 @@ func (c *conn) describeClientQuotas(_ context.Context, req *kmsg.DescribeClientQ
 		resp.Entries = append(resp.Entries, quotas)
 	}
 	return resp
+}
+
+func checkFilters(filters []kmsg.DescribeClientQuotasRequestComponent) error {
+	seen := map[string]bool{}
+	for _, f := range filters {
+		switch kind := f.EntityType; {
+		case kind == "" || seen[kind]:
+			return invalid(kerr.InvalidRequest, "each filter of quotas needs an entity type of its own")
+		case kind != "user" && kind != "client-id" && kind != "ip":
+			return reason.New(reason.Unsupported, "got the entity type %.60q, want user, client-id or ip", kind)
+		case f.MatchType < 0 || f.MatchType > kmsg.QuotasMatchTypeAny || (f.MatchType == kmsg.QuotasMatchTypeExact) != (f.Match != nil):
+			return invalid(kerr.InvalidRequest, "a filter of quotas needs a known match type, and a name only for an exact match")
+		}
+		seen[f.EntityType] = true
+	}
+	if seen["ip"] && len(seen) > 1 {
+		return invalid(kerr.InvalidRequest, "a filter of quotas by ip cannot have other entity types")
+	}
+	return nil
 }
 
 func (c *conn) alterClientQuotas(_ context.Context, req *kmsg.AlterClientQuotasRequest) kmsg.Response {

@@ -2,6 +2,7 @@ package kafka_test
 
 import (
 	"bufio"
+	"errors"
 	"os"
 	"os/exec"
 	"strings"
@@ -70,7 +71,9 @@ func TestFranzReportsARecreatedLog(t *testing.T) {
 	c := r.franz(kgo.ConsumeTopics("default"), kgo.KeepRetryableFetchErrors(), kgo.MetadataMinAge(10*time.Millisecond))
 	require.Len(t, c.PollFetches(r.ctx).Records(), len(oldValues))
 	r.recreate()
-	require.ErrorIs(t, c.PollFetches(r.ctx).Err(), kerr.UnknownTopicID)
+	for !errors.Is(c.PollFetches(r.ctx).Err(), kerr.UnknownTopicID) { // its session gets other errors first
+		require.NoError(t, r.ctx.Err())
+	}
 }
 
 func TestFranzWithoutTopicIDsReadsARecreatedLogFromItsStart(t *testing.T) {

@@ -15,11 +15,15 @@ func (c *conn) listPartitionReassignments(_ context.Context, req *kmsg.ListParti
 	return req.ResponseKind()
 }
 
+const preferred, unclean = 0, 1 // types of elections
+
 // electLeaders moves no leader. It says for each partition whether an election would have changed it.
 func (c *conn) electLeaders(ctx context.Context, req *kmsg.ElectLeadersRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	all := req.Topics == nil
-	if all {
+	if req.ElectionType != preferred && req.ElectionType != unclean {
+		resp.ErrorCode = c.code(invalid(kerr.InvalidRequest, "got the election type %d, want 0 (preferred) or 1 (unclean)", req.ElectionType))
+	} else if all {
 		for _, log := range c.visibleLogs() {
 			topic := kmsg.ElectLeadersRequestTopic{Topic: log.Name}
 			for n := range int32(log.Config.Partitions) {
@@ -33,7 +37,9 @@ func (c *conn) electLeaders(ctx context.Context, req *kmsg.ElectLeadersRequest) 
 		for _, n := range topic.Partitions {
 			_, p, err := c.partition(ctx, auth.Admin, topic.Topic, n)
 			result := kmsg.ElectLeadersResponseTopicPartition{Partition: n, ErrorCode: c.adminCode(err), ErrorMessage: message(err)}
-			if err == nil {
+			if resp.ErrorCode != 0 {
+				result.ErrorCode = resp.ErrorCode
+			} else if err == nil {
 				code, why := c.noElection(p.Leader(), req.ElectionType)
 				result.ErrorCode, result.ErrorMessage = code.Code, &why
 			}
@@ -48,7 +54,6 @@ func (c *conn) electLeaders(ctx context.Context, req *kmsg.ElectLeadersRequest) 
 
 // noElection says why a partition keeps its leader.
 func (c *conn) noElection(leader engine.Leader, kind int8) (*kerr.Error, string) {
-	const unclean = 1
 	switch members := c.Engine.Members(); {
 	case leader.Peer != nil && (kind == unclean || len(members) > 0 && leader.Peer.Id == members[0].Id):
 		return kerr.ElectionNotNeeded, "the partition has that leader already"

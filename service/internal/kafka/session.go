@@ -21,7 +21,7 @@ const (
 	noSession    = -1
 )
 
-const interestCost = 288 // bytes that a partition of a session takes, without the name of its topic
+const interestCost = 304 // bytes that a partition of a session takes, without the name of its topic
 
 // session is the partitions that a consumer fetches (KIP-227). A request looks only at those that
 // are due, so an idle partition costs it nothing.
@@ -65,6 +65,7 @@ type interest struct {
 	start     int64  // the start offset in the last answer
 	rank      uint64 // the lowest is read first
 	forgotten bool
+	name      string // of the topic, once its id has been found
 	watched   watchable
 	source    *source // nil unless the present request has looked at the partition
 }
@@ -102,7 +103,7 @@ func (c *conn) sessionFor(req *kmsg.FetchRequest) (*session, *kerr.Error) {
 		return c.session, nil
 	case len(c.session.interests) == 0:
 		c.endSession()
-		return sessionless(nil), nil
+		return sessionless(req.Topics), nil
 	default:
 		c.endSession()
 		return nil, kerr.FetchSessionIDNotFound
@@ -194,7 +195,7 @@ func (s *session) takeDue() []*interest {
 }
 
 func (in *interest) set(p *kmsg.FetchRequestTopicPartition) {
-	in.from, in.maxBytes, in.epoch, in.lastEpoch = p.FetchOffset, int(p.PartitionMaxBytes), p.CurrentLeaderEpoch, p.LastFetchedEpoch
+	in.from, in.maxBytes, in.epoch, in.lastEpoch = p.FetchOffset, int(p.PartitionMaxBytes), max(p.CurrentLeaderEpoch, noEpoch), max(p.LastFetchedEpoch, noEpoch)
 }
 
 // Wake makes the interest due.

@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"iter"
 	"slices"
 
@@ -26,11 +27,15 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 			if log, err = c.create(topic.Topic, config); err == nil {
 				result.TopicID = log.UUID
 			}
+		} else if err == nil {
+			rand.Read(result.TopicID[:]) // as in Kafka, it is the id of no topic
 		}
 		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
 			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.Engine.Members()))
+			given := givenConfigs(topic)
 			for _, d := range c.describeTopic(config) {
+				d.Value = cmp.Or(given[d.Name], d.Value) // here Kafka does not normalize it
 				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
 			}
 		}
@@ -66,22 +71,47 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, er
 		return nil, reason.New(reason.LogExists, "log %s exists already", topic.Topic)
 	case reason.Of(err) != reason.NoSuchLog:
 		return nil, err
-	case topic.NumPartitions == 0 || topic.NumPartitions < -1 || topic.NumPartitions > int32(c.Engine.Usage().PartitionLimit):
-		return nil, invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", topic.NumPartitions, c.Engine.Usage().PartitionLimit)
-	case topic.ReplicationFactor == 0 || topic.ReplicationFactor < -1 || int(topic.ReplicationFactor) > len(c.Engine.Members()):
-		return nil, invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", topic.ReplicationFactor, len(c.Engine.Members()))
 	}
-	config := &pb.LogConfig{Partitions: uint32(cmp.Or(max(int(topic.NumPartitions), len(topic.ReplicaAssignment)), c.NumPartitions))}
-	for _, assigned := range topic.ReplicaAssignment {
-		if err := c.checkReplicas(assigned.Replicas); err != nil {
-			return nil, err
-		}
+	config := &pb.LogConfig{Partitions: 1}
+	if err := cmp.Or(c.configure(config, nil, givenConfigs(topic)), c.checkLayout(topic)); err != nil {
+		return nil, err
 	}
+	config.Partitions = uint32(cmp.Or(max(int(topic.NumPartitions), len(topic.ReplicaAssignment)), c.NumPartitions))
+	return config, nil
+}
+
+func givenConfigs(topic kmsg.CreateTopicsRequestTopic) map[string]*string {
 	set := map[string]*string{}
 	for _, c := range topic.Configs {
 		set[c.Name] = c.Value
 	}
-	return config, c.configure(config, nil, set)
+	return set
+}
+
+// checkLayout checks the partitions and replicas of a new topic, in the order in which Kafka does.
+func (c *conn) checkLayout(topic kmsg.CreateTopicsRequestTopic) error {
+	partitions, factor, limit, servers := int(topic.NumPartitions), int(topic.ReplicationFactor), c.Engine.Usage().PartitionLimit, len(c.Engine.Members())
+	badFactor := invalid(kerr.InvalidReplicationFactor, "got the replication factor %d, want -1, or at most the number of servers, %d", factor, servers)
+	switch {
+	case len(topic.ReplicaAssignment) > 0 && (partitions != -1 || factor != -1):
+		return invalid(kerr.InvalidRequest, "with an assignment of replicas, the number of partitions and the replication factor must be -1")
+	case factor == 0 || factor < -1:
+		return badFactor
+	case partitions == 0 || partitions < -1 || max(partitions, len(topic.ReplicaAssignment)) > limit:
+		return invalid(kerr.InvalidPartitions, "got %d partitions, want 1 to %d", max(partitions, len(topic.ReplicaAssignment)), limit)
+	case factor > servers:
+		return badFactor
+	}
+	seen := make([]bool, len(topic.ReplicaAssignment))
+	for _, assigned := range topic.ReplicaAssignment {
+		if n := int(assigned.Partition); n < 0 || n >= len(seen) || seen[n] {
+			return invalid(kerr.InvalidReplicaAssignment, "the assignment has partition %d, want each of 0 to %d once", n, len(seen)-1)
+		} else if err := c.checkReplicas(assigned.Replicas); err != nil {
+			return err
+		}
+		seen[assigned.Partition] = true
+	}
+	return nil
 }
 
 // checkReplicas accepts any set of members, since all members get the partition.
@@ -143,7 +173,7 @@ func (c *conn) deleteTopic(t *kmsg.DeleteTopicsResponseTopic) (err error) {
 		}
 	}
 	log, err := c.topic(name)
-	if err == nil {
+	if err = unknownIfIllegal(err); err == nil {
 		err = c.Engine.DeleteLog(name)
 	}
 	if err == nil {
@@ -170,10 +200,12 @@ func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsReq
 func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogConfig, error) {
 	log, err := c.topic(topic.Topic)
 	if err != nil {
-		return nil, err
+		return nil, unknownIfIllegal(err)
 	}
 	if have := int32(log.Config.Partitions); topic.Count <= have || topic.Count > int32(c.Engine.Usage().PartitionLimit) {
 		return nil, invalid(kerr.InvalidPartitions, "log %s: got %d partitions, want more than %d and at most %d", log.Name, topic.Count, have, c.Engine.Usage().PartitionLimit)
+	} else if topic.Assignment != nil && len(topic.Assignment) != int(topic.Count-have) {
+		return nil, invalid(kerr.InvalidReplicaAssignment, "log %s: got the replicas of %d partitions, want those of the %d new ones", log.Name, len(topic.Assignment), topic.Count-have)
 	}
 	for _, assigned := range topic.Assignment {
 		if err := c.checkReplicas(assigned.Replicas); err != nil {

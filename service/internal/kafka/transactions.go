@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,15 +22,22 @@ func noTransactions() error {
 		reason.New(reason.Unsupported, "Tidemark has no transactions: remove transactional.id; enable.idempotence works"))
 }
 
+var transactionStates = []string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"}
+
 func (c *conn) listTransactions(_ context.Context, req *kmsg.ListTransactionsRequest) kmsg.Response {
-	return req.ResponseKind()
+	resp := req.ResponseKind().(*kmsg.ListTransactionsResponse)
+	resp.UnknownStateFilters = slices.DeleteFunc(distinct(req.StateFilters, itself), func(state string) bool { return slices.Contains(transactionStates, state) })
+	return resp
 }
 
 func (c *conn) describeTransactions(_ context.Context, req *kmsg.DescribeTransactionsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeTransactionsResponse)
 	for _, id := range req.TransactionalIDs {
-		resp.TransactionStates = append(resp.TransactionStates,
-			kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, ErrorCode: kerr.TransactionalIDNotFound.Code})
+		state := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, ErrorCode: kerr.TransactionalIDNotFound.Code}
+		if id == "" {
+			state.ErrorCode = kerr.InvalidRequest.Code
+		}
+		resp.TransactionStates = append(resp.TransactionStates, state)
 	}
 	return resp
 }
@@ -43,7 +51,9 @@ func (c *conn) describeProducers(ctx context.Context, req *kmsg.DescribeProducer
 		for _, n := range topic.Partitions {
 			var active []activeProducer
 			_, p, err := c.partition(ctx, auth.Read, topic.Topic, n)
-			if err == nil {
+			if reason.Of(err) == reason.Invalid {
+				err = as(kerr.InvalidTopicException, err)
+			} else if err == nil {
 				active, err = c.producersOf(p)
 			}
 			results.Partitions = append(results.Partitions, kmsg.DescribeProducersResponseTopicPartition{
