@@ -139,8 +139,13 @@ func (a api) describeGroup(c *call, name string) (*pb.GroupInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+	return info, a.showGroup(c, info)
+}
+
+// showGroup drops the partitions that the caller may not read, and books the rest.
+func (a api) showGroup(c *call, info *pb.GroupInfo) error {
 	info.Partitions = slices.DeleteFunc(info.Partitions, func(p *pb.GroupPartition) bool { return !a.mayRead(c, p.Log) })
-	return info, c.bookAnswer(proto.Size(info) + itemCost*(1+len(info.Members)+len(info.Partitions)))
+	return c.bookAnswer(proto.Size(info) + itemCost*(1+len(info.Members)+len(info.Partitions)))
 }
 
 // bookAnswer books size more bytes until the call ends. A call that is alone may exceed the budget.

@@ -10,11 +10,9 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protojson"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/auth"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/internal/plain"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -67,34 +65,17 @@ func (x *exchange) savedGroups(prefix string) (*pb.ListGroupsResponse, error) {
 	if err := x.api.refresh(x.r.Context()); err != nil {
 		return nil, err
 	}
-	answer, items := new(pb.ListGroupsResponse), 0
+	answer := new(pb.ListGroupsResponse)
 	for _, saved := range x.api.config.Engine.Groups() {
-		m := saved.GetMembership()
-		if len(saved.Offsets)+len(m.GetMembers()) == 0 || !strings.HasPrefix(saved.Group, prefix) ||
-			x.api.config.Guard.Allow(x.call.principal, auth.Group, saved.Group) != nil {
-			continue
-		}
-		g := &pb.GroupInfo{Group: saved.Group, State: group.Empty, ProtocolType: m.GetProtocolType(), Generation: m.GetGeneration(), UsedMs: saved.UsedMs}
-		for _, member := range m.GetMembers() {
-			id := member.Member
-			g.State, g.Protocol = group.Stable, m.Protocol
-			g.Members = append(g.Members, &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost()})
-		}
-		for _, o := range saved.Offsets {
-			if log, err := x.api.config.Engine.Log(o.Log); err != nil || !x.api.mayRead(x.call, o.Log) {
-				continue
-			} else if p, err := log.Partition(o.Partition); err == nil {
-				bounds, _ := p.Bounds() // the offset of a damaged partition is still worth showing
-				row := &pb.GroupPartition{Log: o.Log, Partition: o.Partition, HighWatermark: bounds.HighWatermark}
-				if o.Negative == nil {
-					row.Offset, row.Metadata = new(o.Offset), o.Metadata
-				}
-				g.Partitions = append(g.Partitions, row)
+		if strings.HasPrefix(saved.Group, prefix) && x.api.config.Guard.Allow(x.call.principal, auth.Group, saved.Group) == nil {
+			info := x.api.groups.DescribeSaved(saved)
+			if err := x.api.showGroup(x.call, info); err != nil {
+				return nil, err
 			}
+			answer.Groups = append(answer.Groups, info)
 		}
-		answer.Groups, items = append(answer.Groups, g), items+1+len(g.Members)+len(g.Partitions)
 	}
-	return answer, x.call.bookAnswer(proto.Size(answer) + itemCost*items)
+	return answer, nil
 }
 
 // appendGroup appends the JSON of g, and takes its partitions. It adds a field "lag" to each

@@ -81,6 +81,15 @@ func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {
 	return c.info(v), nil
 }
 
+// DescribeSaved describes a group as it was after its last complete rebalance. It works on any member.
+func (c *Coordinator) DescribeSaved(saved *pb.GroupState) *pb.GroupInfo {
+	v := View{Name: saved.Group, State: Empty, Membership: cmp.Or(saved.Membership, new(pb.Membership)), Offsets: saved.Offsets, UsedMs: saved.UsedMs}
+	if len(v.Membership.Members) > 0 {
+		v.State = Stable
+	}
+	return c.info(v)
+}
+
 func (c *Coordinator) info(v View) *pb.GroupInfo {
 	s := v.Membership
 	info := &pb.GroupInfo{Group: v.Name, State: v.State, ProtocolType: s.ProtocolType, Protocol: s.Protocol, Generation: s.Generation, UsedMs: v.UsedMs}
