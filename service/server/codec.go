@@ -180,7 +180,7 @@ func checkKnown(m protoreflect.Message) error {
 	err := checkOwnFields(m.Interface())
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
-		case err != nil || f.Message() == nil: // no request has a map
+		case err != nil || f.Message() == nil || f.IsMap(): // all maps have strings
 		case f.IsList():
 			for i := 0; i < v.List().Len() && err == nil; i++ {
 				err = checkKnown(v.List().Get(i).Message())

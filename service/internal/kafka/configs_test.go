@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/entry"
 )
 
@@ -132,4 +133,27 @@ func TestTheBrokerHasTheDefaultsThatATopicNames(t *testing.T) {
 	}
 	require.Greater(t, named, 25)
 	require.Equal(t, "-1", defaults["log.retention.ms"])
+}
+
+func TestAnUpdateOverGRPCKeepsTheConfigsThatItDoesNotChange(t *testing.T) {
+	r := simulate(t)
+	admin := r.topicWith("retention.ms=1000", "flush.ms=5", "segment.ms=7")
+	native, err := client.New(r.URL, nil)
+	require.NoError(t, err)
+	defer native.Close()
+	logs, err := native.ListLogs(r.ctx, "t")
+	require.NoError(t, err)
+	logs[0].Config.RetentionMs = 2000
+	_, err = native.UpdateLog(r.ctx, "t", logs[0].Config)
+	require.NoError(t, err)
+
+	described, err := admin.DescribeTopicConfigs(r.ctx, "t")
+	require.NoError(t, err)
+	var set []string
+	for _, c := range described[0].Configs {
+		if c.Source == kmsg.ConfigSourceDynamicTopicConfig {
+			set = append(set, c.Key+"="+*c.Value)
+		}
+	}
+	require.Equal(t, []string{"flush.ms=5", "retention.ms=2000", "segment.ms=7"}, set)
 }
