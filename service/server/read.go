@@ -38,6 +38,8 @@ type reading struct {
 	cursor    engine.Cursor
 	stopAt    uint64
 
+	largeBatches bool // a stored batch may exceed the buffers that a read books
+
 	// The limits of an answer.
 	maxBytes   int
 	maxRecords uint32 // 0: none
@@ -58,6 +60,10 @@ func (r *reading) fill() error {
 	}
 	c := r.call
 	refusal := c.out.Fill(c.ctx, func(room *budget.Room) {
+		if r.largeBatches {
+			c.server.searching <- struct{}{}
+			defer func() { <-c.server.searching }()
+		}
 		size, cost := r.size, r.cost
 		err = r.collect(room)
 		c.encoding.Add(int64(encodingCost * (r.cost - cost)))
@@ -196,7 +202,7 @@ func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.
 	if wait > maxWait {
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
-	r := &reading{call: c, logID: log.ID, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords}
+	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords}
 	if r.cursor, err = search(c, func() (engine.Cursor, error) { return p.Cursor(req.Offset) }); err != nil {
 		return nil, err
 	}
@@ -232,7 +238,7 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 	if err != nil {
 		return err
 	}
-	r := &reading{call: c, logID: log.ID, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
+	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
 	if r.cursor, err = search(c, func() (engine.Cursor, error) { return startOfTail(ctx, p, req) }); err != nil {
 		return err
 	}

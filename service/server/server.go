@@ -117,7 +117,7 @@ type Server struct {
 
 	appendRate, readRate *budget.Rate // set by New; nil: no limit
 
-	// A batch may expand to far more than a read has booked. These bound the reads that expand one.
+	// A batch may take far more than a read has booked. These bound the reads that expand one, and those that may meet one.
 	expanding, searching chan struct{}
 
 	// Set by attach, with config.Engine. Use them only once attached is closed.

@@ -49,7 +49,7 @@ func (b *Booking) Fill(ctx context.Context, read func(*Room)) error {
 		room.glance(read)
 	}
 	for room.refused > 0 && b.Size() == 0 {
-		room = Room{booking: b, spare: min(room.refused, b.Budget.Limit/4), granted: room.refused > unknown}
+		room = Room{booking: b, spare: min(room.refused, b.Budget.Limit/2), granted: room.refused > unknown}
 		if err := b.Reserve(ctx, buffers+room.spare, TwoThirds); err != nil {
 			return err
 		}

@@ -23,6 +23,7 @@ type waits struct {
 	election, handover deadline
 	caughtUp           bool
 	barrier            error
+	ends               map[epochOf]int64 // a request may ask for one search many times
 }
 
 // deadline bounds several waits together. The first one sets it.

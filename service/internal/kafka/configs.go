@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -36,6 +37,9 @@ func (c *conn) describeConfigs(_ context.Context, req *kmsg.DescribeConfigsReque
 		if len(r.ConfigNames) > 0 {
 			all = slices.Clone(slices.DeleteFunc(all, func(d description) bool { return !slices.Contains(r.ConfigNames, d.Name) }))
 		}
+		if short := c.bookConfigs(len(all)); short != nil {
+			all, err = nil, short
+		}
 		for i := range all {
 			c.explain(&all[i], r.ResourceType, req)
 		}
@@ -44,6 +48,17 @@ func (c *conn) describeConfigs(_ context.Context, req *kmsg.DescribeConfigsReque
 		})
 	}
 	return resp
+}
+
+// bookConfigs books the memory for n configs of an answer. They take far more than the request that asks for them.
+func (c *conn) bookConfigs(n int) error {
+	const configCost = 160 // bytes
+	size := int64(n) * configCost
+	if size > 0 && c.out.Size()+size > smallAnswer {
+		return c.out.Grow(size, budget.TwoThirds)
+	}
+	c.out.Add(size)
+	return nil
 }
 
 func (c *conn) describeResource(kind kmsg.ConfigResourceType, name string) ([]description, error) {

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +17,11 @@ import (
 // replaced records, and the consumer goes back (KIP-320).
 
 const noEpoch = -1
+
+type epochOf struct {
+	topicPartition
+	epoch int32
+}
 
 // checkEpoch returns the leader epoch of a partition. It refuses a client that knows another one.
 func checkEpoch(log *engine.Log, leader engine.Leader, known int32) (int32, error) {
@@ -34,7 +40,7 @@ func (c *conn) offsetForLeaderEpoch(ctx context.Context, req *kmsg.OffsetForLead
 		results := kmsg.OffsetForLeaderEpochResponseTopic{Topic: topic.Topic}
 		for _, asked := range topic.Partitions {
 			result := kmsg.OffsetForLeaderEpochResponseTopicPartition{Partition: asked.Partition, LeaderEpoch: noEpoch, EndOffset: -1}
-			log, p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
+			log, p, err := c.led(ctx, auth.Read, topic.Topic, asked.Partition)
 			if err == nil {
 				_, err = checkEpoch(log, p.Leader(), asked.CurrentLeaderEpoch)
 			}
@@ -56,10 +62,20 @@ func (c *conn) endOfEpoch(ctx context.Context, log *engine.Log, n, epoch int32) 
 	p, _ := log.Partition(uint32(n))
 	bounds, err := p.Bounds()
 	switch present := log.LeaderEpoch(bounds.Epoch); {
-	case err != nil || epoch == noEpoch || epoch > present && present != noEpoch:
+	case err != nil || epoch == noEpoch:
 		return -1, err
+	case epoch > present: // a deposed leader must not answer that. It does know the ends of its own epochs
+		if err := p.ReadBarrier(ctx); err != nil || present != noEpoch {
+			return -1, cmp.Or(err, p.Leader().Err("log "+log.Name))
+		}
 	case epoch == present:
 		return int64(bounds.HighWatermark), nil
+	}
+	at := epochOf{topicPartition{log.Name, n}, epoch}
+	if end, known := c.waits.ends[at]; known {
+		return end, nil
+	} else if c.waits.ends == nil {
+		c.waits.ends = map[epochOf]int64{}
 	}
 	if err := c.searching.Acquire(ctx, 1); err != nil {
 		return -1, err
@@ -67,6 +83,7 @@ func (c *conn) endOfEpoch(ctx context.Context, log *engine.Log, n, epoch int32) 
 	defer c.searching.Release(1)
 	for {
 		if end, err := log.EndOfEpoch(uint32(n), epoch); err == nil {
+			c.waits.ends[at] = int64(end)
 			return int64(end), nil
 		} else if reason.Of(err) != reason.Trimmed { // otherwise a trim has overtaken the search
 			return -1, err

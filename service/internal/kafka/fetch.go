@@ -229,6 +229,10 @@ func (f *fetching) left(s *source) int {
 }
 
 func (f *fetching) add(s *source, log *engine.Log, p engine.Partition, room *budget.Room) error {
+	if log.Config.MaxRecordBytes > entry.MaxPayload { // a batch may exceed the buffers that a read books
+		f.searching.Acquire(context.Background(), 1)
+		defer f.searching.Release(1)
+	}
 	cursor, err := p.Cursor(uint64(s.offset))
 	if err != nil {
 		return err

@@ -204,3 +204,17 @@ func TestAPartitionAtItsEndIsNotDueUntilItChanges(t *testing.T) {
 	inSession(c, 0, 0)
 	require.EqualValues(t, 1, c.session.epoch, "the epoch after the last")
 }
+
+func TestWithoutMemoryOnlyASmallListOfConfigsIsBuilt(t *testing.T) {
+	c, _ := bareConn(t)
+	other := budget.Booking{Budget: c.Answers, Caller: "other"}
+	other.Add(c.Answers.Limit)
+	request := &kmsg.CreateTopicsRequest{ValidateOnly: true}
+	for _, name := range []string{"a", "b", "c"} {
+		request.Topics = append(request.Topics, kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: 1, ReplicationFactor: 1})
+	}
+	topics := c.createTopics(c.ctx, request).(*kmsg.CreateTopicsResponse).Topics
+	require.NotEmpty(t, topics[0].Configs)
+	require.Empty(t, topics[2].Configs)
+	require.NotZero(t, topics[2].ConfigErrorCode)
+}

@@ -33,6 +33,9 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
 			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.Engine.Members()))
+			result.ConfigErrorCode = c.code(c.bookConfigs(len(settings)))
+		}
+		if err == nil && result.ConfigErrorCode == 0 {
 			given := givenConfigs(topic)
 			for _, d := range c.describeTopic(config) {
 				d.Value = cmp.Or(given[d.Name], d.Value) // here Kafka does not normalize it

@@ -62,7 +62,7 @@ func appendFields(dst []byte, m protoreflect.Message, wanted func(protoreflect.F
 			continue
 		}
 		dst = append(append(append(separate(dst), '"'), f.Name()...), `":`...) // a name needs no escapes
-		if f.IsMap() { // all maps have strings
+		if f.IsMap() {                                                         // all maps have strings
 			pairs := map[string]string{}
 			for key, value := range m.Get(f).Map().Range {
 				pairs[key.String()] = value.String()
