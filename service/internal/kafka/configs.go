@@ -213,7 +213,10 @@ func (c *conn) incrementalAlterConfigs(_ context.Context, req *kmsg.IncrementalA
 		if err == nil {
 			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) (err error) {
 				for ch, repeated := range once(r.Configs, func(ch change) string { return ch.Name }) {
-					err = cmp.Or(repeated, err, apply(set, ch))
+					if repeated != nil || ch.Value == nil && ch.Op != kmsg.IncrementalAlterConfigOpDelete { // Kafka checks these first
+						return cmp.Or(repeated, invalid(kerr.InvalidRequest, "%.60q: want a value", ch.Name))
+					}
+					err = cmp.Or(err, apply(set, ch))
 				}
 				return err
 			})
@@ -233,8 +236,8 @@ func apply(set map[string]*string, ch change) error {
 	switch {
 	case ch.Op == kmsg.IncrementalAlterConfigOpDelete: // also of a config that only another version of Kafka has
 		delete(set, ch.Name)
-	case ch.Value == nil || ch.Op < 0 || ch.Op > kmsg.IncrementalAlterConfigOpSubtract:
-		return invalid(kerr.InvalidRequest, "%.60q: want a known operation with a value", ch.Name)
+	case ch.Op < 0 || ch.Op > kmsg.IncrementalAlterConfigOpSubtract:
+		return invalid(kerr.InvalidRequest, "%.60q: got the operation %d, want 0 to 3", ch.Name, ch.Op)
 	case ch.Op == kmsg.IncrementalAlterConfigOpSet || len(*ch.Value) > maxValue:
 		set[ch.Name] = ch.Value
 	case s == nil || s.syntax.kind != kmsg.ConfigTypeList:

@@ -45,6 +45,9 @@ func TestConfigsAreCheckedBeforeTheirTopic(t *testing.T) {
 	requireCode(t, kerr.InvalidTopicException, alter("a b", new("tea")))
 	requireCode(t, kerr.InvalidConfig, alter("missing", new("tea")))
 	requireCode(t, kerr.UnknownTopicOrPartition, alter("missing", new("1")))
+	change := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "default",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "retention.ms", Op: kmsg.IncrementalAlterConfigOpAppend, Value: new("1")}, {Name: "segment.ms"}}}}}
+	requireCode(t, kerr.InvalidRequest, w.ask(change).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
 	describe := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "default"}, {ResourceType: 99}}}
 	requireCode(t, kerr.InvalidRequest, w.ask(describe).(*kmsg.DescribeConfigsResponse).Resources[0].ErrorCode)
 }
