@@ -1,0 +1,92 @@
+package conformance
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// exception is a difference that may remain. It applies to the APIs that it names, or else to all.
+// Its pattern must match the whole rest of the line of a difference:
+//
+//	API vVERSION [traits of the request] path: Kafka's value | Tidemark's value
+type exception struct{ apis, pattern, why string }
+
+var accepted = []exception{
+	{"", `.*: UNKNOWN_SERVER_ERROR \| .*`, "Kafka has thrown an exception"},
+	{"Metadata", `.*crash.* \.(Brokers\S*|ClusterID|ControllerID|Topics\S+): .*`, "after an exception, Kafka describes nothing"},
+	{"IncrementalAlterConfigs", `.*nonsense.*ErrorCode: \w+ \| INVALID_(REQUEST|CONFIG)`, "Kafka does not check the operation, and fails later"},
+
+	// Tidemark has no transactions, no KIP-848, and no controller.
+	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},
+	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only feature is the metadata.version of Kafka 4.0"},
+	{"Produce InitProducerID FindCoordinator", `.*transaction\b.*\.ErrorCode: \w+ \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED`, "it refuses any transactional id"},
+	{"Metadata DescribeCluster DescribeGroups", `.*AuthorizedOperations: (8096 \| 5408|3400 \| 328)`, "nobody may alter the cluster, and groups have no configs"},
+	{"ListTransactions", `.* \.ErrorCode: INVALID_REGULAR_EXPRESSION \| NONE`, "it has nothing to match with a pattern"},
+	{"AlterClientQuotas", `.*ErrorCode: \w+ \| INVALID_REQUEST`, "its quotas are flags"},
+	{"AlterUserSCRAMCredentials", `.*ErrorCode: \w+ \| POLICY_VIOLATION`, "its users are in the tokens file"},
+	{"CreateTopics DescribeConfigs", `.*\.Configs\[min.insync.replicas\]\.(Source: (3|DYNAMIC_DEFAULT_BROKER_CONFIG) \| .*|ConfigSynonyms.*)`, "Kafka's controller sets a default for the cluster"},
+
+	// Releases of Tidemark have behaved so.
+	{"CreateTopics DescribeConfigs", `.*\.Configs\[(retention.ms|segment.ms|segment.bytes|message.timestamp.after.max.ms)\]\S*\.Value: "(604800000|1073741824|3600000)" \| .*`, "it has other defaults"},
+	{"DescribeConfigs", `.*\.ConfigSynonyms\[log\.(retention|roll|roll.jitter|flush.interval)\.ms\]: absent \| .*`, "Kafka has these defaults under other names"},
+	{"DescribeConfigs", `.* \.Resources\[BROKER\]\.Configs\S+: absent \| .*`, "the broker without a name has the configs of any broker"},
+	{"IncrementalAlterConfigs DescribeGroups DeleteGroups OffsetFetch", `.*twice.*'\S*: .* \| absent`, "a repeated name gets one answer, so a small request cannot take much memory"},
+	{"Produce Fetch DeleteRecords", `.*twice.*`, "it serves each mention of a partition; Kafka drops all but the last, even a batch"},
+	{"DeleteTopics", `v6 .*twice.*`, "a request may have both the name and the id of a topic"},
+	{"", `.*none.* \.Topics\[[^\]]*\]'*: absent \| \{(Topic=[^{]*)?Partitions=\{\}\}`, "it repeats a topic that has no partitions in the request"},
+	{"", `.*illegal.*ErrorCode: \w+ \| INVALID_GROUP_ID`, "the name of a group must be printable, and not empty"},
+	{"DescribeGroups", `.*\.ClientHost: "/127.0.0.1" \| "127.0.0.1"`, "the slash is Java's way to print an address"},
+	{"Metadata", `.*creates.*\.ErrorCode: UNKNOWN_TOPIC_OR_PARTITION \| NONE`, "it creates a topic before it answers"},
+	{"Produce", `v[012] .* : closed \| .*`, "it answers the versions that it lists"},
+	{"Produce", `.*ErrorCode: UNKNOWN_TOPIC_OR_PARTITION \| INVALID_TOPIC_EXCEPTION`, "a producer with an illegal name gives up at once"},
+	{"Produce", `.*\.ErrorRecords\S+: .* \| absent`, "its message names the bad record"},
+	{"Produce", `.*keyless.*ErrorCode: INVALID_RECORD \| NONE`, "a compacted log takes records without a key"},
+	{"Fetch", `.*\.(HighWatermark|LastStableOffset|LogStartOffset): -1 \| \d+`, "OFFSET_OUT_OF_RANGE comes with the range"},
+	{"Fetch", `.*maxtime.*\.MaxTimestamp: .*`, "it stores a batch as the client has sent it"},
+	{"ListOffsets", `v[1-6] .*newest.*ErrorCode: UNSUPPORTED_VERSION \| \w+`, "any version takes the timestamp -3"},
+	{"DescribeProducers", `.*\.LastTimestamp: \d+ \| now`, "it keeps the time of a producer's last append"},
+	{"OffsetFetch DescribeConfigs", `.*twice.* \.(Groups|Resources).*`, "a repeated group or resource gets the answer to its first mention"},
+	{"ApiVersions", `.* \.ErrorCode: INVALID_REQUEST \| NONE`, "it ignores the name of the client's software"},
+	{"Fetch", `.*none.* \.SessionID: 1 \| 0`, "it begins no session without a partition"},
+	{"Fetch", `.*deleted.*ErrorCode: NONE \| OFFSET_OUT_OF_RANGE`, "it tells a connection once that a topic of that name is new"},
+	{"ListOffsets", `.*trimmed.*newest.*\.(Offset|Timestamp|LeaderEpoch): .*`, "the newest timestamp is never that of a deleted record"},
+	{"Produce", `.*idempotent.*\.LogAppendTime: (\d+|now) \| -1`, "for a repeated batch, Kafka reports a timestamp of its records as that of the append"},
+	{"Produce", `.*\b(magic|control|transactional)\b.*ErrorCode: \w+_\w+ \| \w+_\w+`, "an old format or a transaction gets UNSUPPORTED_FOR_MESSAGE_FORMAT, and only for its partition"},
+	{"Produce", `.*\b(epoch|zero|stamp|offsets)\b.*ErrorCode: \w+ \| INVALID_RECORD`, "a batch may not have the epoch -1, the producer 0, the attribute LogAppendTime, or gaps in its offsets"},
+	{"Produce", `.*\b(short|two)\b.*ErrorCode: INVALID_RECORD \| (UNSUPPORTED_COMPRESSION_TYPE|INVALID_REQUIRED_ACKS|MESSAGE_TOO_LARGE)`, "of two mistakes, it reports the one that is cheaper to find"},
+	{"Produce", `.*refused.*ErrorCode: NONE \| OUT_OF_ORDER_SEQUENCE_NUMBER`, "if a producer's first batch fails, no later one may overtake it"},
+	{"Produce", `.*\bbase\b.*ErrorCode: INVALID_RECORD \| \w+`, "it ignores the base offset of a batch"},
+	{"Produce", `.*\btwo\b.*\.LogStartOffset: -1 \| \d+`, "it reports the start offset with any invalid batch"},
+	{"OffsetCommit", `.*deleted.*ErrorCode: \w+ \| UNKNOWN_TOPIC_OR_PARTITION`, "it refuses a member's offset that may be from a deleted topic of that name"},
+	{"OffsetDelete", `.*PreparingRebalance.*ErrorCode: GROUP_SUBSCRIBED_TO_TOPIC \| NONE`, "the topics of a member that has left no longer count"},
+	{"SyncGroup", `v5 .*unnamed.* \.ErrorCode: INCONSISTENT_GROUP_PROTOCOL \| \w+`, "version 5 need not name the protocol"},
+	{"Produce", `.*bumped.*ErrorCode: OUT_OF_ORDER_SEQUENCE_NUMBER \| UNKNOWN_PRODUCER_ID`, "if it wants sequence 0, it lets the producer begin again"},
+	{"OffsetDelete", `.*garbage.* \.ErrorCode: NONE \| NON_EMPTY_GROUP`, "if it cannot read a member's topics, it refuses the whole request"},
+	{"JoinGroup", `.*brief.* \.ErrorCode: INVALID_SESSION_TIMEOUT \| \w+`, "a session may be as short as 1 s"},
+	{"JoinGroup", `.*switched.* \.ErrorCode: INCONSISTENT_GROUP_PROTOCOL \| NONE`, "a member need not support its own earlier protocols"},
+	{"JoinGroup", `.*resubscribed.* \.(Generation|LeaderID|SkipAssignment|Members\S+): .*`, "a static member with other topics causes a rebalance"},
+	{"CreateTopics", `.*\[x[._]y\]\.ErrorCode: INVALID_TOPIC_EXCEPTION \| \w+`, "two names may differ only in . and _"},
+	{"SASLAuthenticate", `.*early.* : closed \| \{ErrorCode=ILLEGAL_SASL_STATE.*`, "it says why it closes the connection"},
+}
+
+// neverSucceed has the APIs that Tidemark always answers with an error.
+var neverSucceed = []kmsg.Key{kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterClientQuotas, kmsg.AlterUserSCRAMCredentials, kmsg.DescribeTransactions}
+
+var patterns = func() (all []*regexp.Regexp) {
+	for _, a := range accepted {
+		all = append(all, regexp.MustCompile("^(?s:"+a.pattern+")$"))
+	}
+	return all
+}()
+
+// acceptance returns the exception for a difference, or nil.
+func acceptance(api, rest string) *exception {
+	for i, a := range accepted {
+		if (a.apis == "" || strings.Contains(" "+a.apis+" ", " "+api+" ")) && patterns[i].MatchString(rest) {
+			return &accepted[i]
+		}
+	}
+	return nil
+}
