@@ -34,5 +34,5 @@
 //
 // The first rebalance of a group waits 100 ms for more members, not 3 s. A session may be as short
 // as 1 s. A static member that comes back with other topics causes a rebalance. A group without
-// members and offsets is gone at once.
+// members and offsets exists only in memory, for 10 minutes after its last use.
 package group

@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -145,4 +146,39 @@ func TestAGroupOutlivesItsMembersAndOffsets(t *testing.T) {
 	require.Equal(t, "x", string(describe().Members[0].MemberAssignment), "it holds until the next one")
 	w.ask(&kmsg.LeaveGroupRequest{Group: "g", MemberID: id})
 	require.EqualValues(t, 4, join("").Generation)
+}
+
+func TestOddRequestsOfMembers(t *testing.T) {
+	w := simulate(t).dial()
+	join := func(version int16, id, kind string) *kmsg.JoinGroupResponse {
+		return w.ask(&kmsg.JoinGroupRequest{Version: version, Group: "g", MemberID: id, SessionTimeoutMillis: 60_000, ProtocolType: kind,
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "n"}}}).(*kmsg.JoinGroupResponse)
+	}
+	commit := func(id string, p kmsg.OffsetCommitRequestTopicPartition) int16 {
+		return w.ask(&kmsg.OffsetCommitRequest{Version: 8, Group: "g", MemberID: id, Generation: 1, Topics: []kmsg.OffsetCommitRequestTopic{
+			{Topic: "default", Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}}).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode
+	}
+	requireCode(t, kerr.UnknownMemberID, join(0, "stranger", "").ErrorCode)
+	id := join(0, "", "p").MemberID
+	requireCode(t, kerr.InconsistentGroupProtocol, join(0, "stranger", "other").ErrorCode)
+	w.ask(&kmsg.SyncGroupRequest{Group: "g", Generation: 1, MemberID: id})
+
+	large := kmsg.OffsetCommitRequestTopicPartition{Metadata: new(strings.Repeat("m", 5000))}
+	requireCode(t, kerr.UnknownMemberID, commit("stranger", large))
+	requireCode(t, kerr.OffsetMetadataTooLarge, commit(id, large))
+	requireCode(t, nil, commit(id, kmsg.OffsetCommitRequestTopicPartition{LeaderEpoch: -2}))
+	require.EqualValues(t, -2, w.ask(&kmsg.OffsetFetchRequest{Version: 7, Group: "g"}).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0].LeaderEpoch)
+
+	w.ask(&kmsg.LeaveGroupRequest{Group: "g", MemberID: join(4, "", "p").MemberID}) // it has only got its id
+	requireCode(t, kerr.RebalanceInProgress, w.ask(&kmsg.HeartbeatRequest{Group: "g", Generation: 1, MemberID: id}).(*kmsg.HeartbeatResponse).ErrorCode)
+}
+
+func TestAFetchThatEmptiesItsSessionIsServed(t *testing.T) {
+	w, request := simulate(t).dial(), fetching("default", 0)
+	w.put("default", batchOf("a"))
+	request.SessionEpoch = 0
+	request.SessionID = w.ask(request).(*kmsg.FetchResponse).SessionID
+	request.SessionEpoch = 1
+	request.ForgottenTopics = []kmsg.FetchRequestForgottenTopic{{Topic: "default", Partitions: []int32{0}}}
+	require.Equal(t, []string{"a"}, valuesIn(t, fetched(w.ask(request))[0]))
 }
