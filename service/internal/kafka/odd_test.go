@@ -105,6 +105,7 @@ func TestOddRequestsOfConsoles(t *testing.T) {
 	requireCode(t, kerr.InvalidRequest, quotas(of("user"), of("ip")))
 	requireCode(t, kerr.InvalidRequest, quotas(kmsg.DescribeClientQuotasRequestComponent{EntityType: "user"}))
 	requireCode(t, kerr.InvalidRequest, w.ask(&kmsg.ElectLeadersRequest{Version: 2, ElectionType: 9}).(*kmsg.ElectLeadersResponse).ErrorCode)
+	requireCode(t, nil, w.ask(&kmsg.ElectLeadersRequest{Version: 2, ElectionType: 9, Topics: []kmsg.ElectLeadersRequestTopic{}}).(*kmsg.ElectLeadersResponse).ErrorCode)
 	requireCode(t, kerr.UnsupportedEndpointType, w.ask(&kmsg.DescribeClusterRequest{Version: 1}).(*kmsg.DescribeClusterResponse).ErrorCode)
 	require.Equal(t, []string{"tea"}, w.ask(&kmsg.ListTransactionsRequest{StateFilters: []string{"Ongoing", "tea"}}).(*kmsg.ListTransactionsResponse).UnknownStateFilters)
 }

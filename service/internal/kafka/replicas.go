@@ -21,7 +21,7 @@ const preferred, unclean = 0, 1 // types of elections
 func (c *conn) electLeaders(ctx context.Context, req *kmsg.ElectLeadersRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	all := req.Topics == nil
-	if req.ElectionType != preferred && req.ElectionType != unclean {
+	if req.ElectionType != preferred && req.ElectionType != unclean && (all || len(req.Topics) > 0) {
 		resp.ErrorCode = c.code(invalid(kerr.InvalidRequest, "got the election type %d, want 0 (preferred) or 1 (unclean)", req.ElectionType))
 	} else if all {
 		for _, log := range c.visibleLogs() {

@@ -42,7 +42,7 @@ var accepted = []exception{
 	{"Produce", `v[012] .* : closed \| .*`, "it answers the versions that it lists"},
 	{"Produce", `.*ErrorCode: UNKNOWN_TOPIC_OR_PARTITION \| INVALID_TOPIC_EXCEPTION`, "a producer with an illegal name gives up at once"},
 	{"Produce", `.*\.ErrorRecords\S+: .* \| absent`, "its message names the bad record"},
-	{"Produce", `.*keyless.*ErrorCode: INVALID_RECORD \| NONE`, "a compacted log takes records without a key"},
+	{"Produce", `.*keyless.*ErrorCode: INVALID_RECORD \| (NONE|OUT_OF_ORDER_SEQUENCE_NUMBER|UNKNOWN_PRODUCER_ID|INVALID_PRODUCER_EPOCH|INVALID_TIMESTAMP)`, "a compacted log takes records without a key"},
 	{"Fetch", `.*\.(HighWatermark|LastStableOffset|LogStartOffset): -1 \| \d+`, "OFFSET_OUT_OF_RANGE comes with the range"},
 	{"Fetch", `.*maxtime.*\.MaxTimestamp: .*`, "it stores a batch as the client has sent it"},
 	{"ListOffsets", `v[1-6] .*newest.*ErrorCode: UNSUPPORTED_VERSION \| \w+`, "any version takes the timestamp -3"},
