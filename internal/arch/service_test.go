@@ -63,11 +63,12 @@ var serviceDiagram = []row{
 	{"internal/descriptors", ""},
 	{"internal/gate", ""},
 	{"internal/gather", ""},
-	{"internal/access", ""},   // for tests
-	{"internal/apache", ""},   // for tests
-	{"internal/kill", ""},     // for tests
-	{"internal/manual", ""},   // for tests
-	{"internal/pressure", ""}, // for tests
+	{"internal/access", ""},             // for tests
+	{"internal/apache", ""},             // for tests
+	{"internal/apache/conformance", ""}, // only tests
+	{"internal/kill", ""},               // for tests
+	{"internal/manual", ""},             // for tests
+	{"internal/pressure", ""},           // for tests
 	{"gen/commitlog/v1/commitlogv1connect", "gen/commitlog/v1"},
 	{"entry", "reason gen/commitlog/v1"},
 	{"reason", "gen/commitlog/v1"},
