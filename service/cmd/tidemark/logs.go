@@ -114,7 +114,7 @@ type logFlags struct {
 	Retention     *period `placeholder:"AGE" help:"Drop records that are older, such as 12h or 7d. The default, 0, keeps them."`
 	RetentionSize *size   `placeholder:"SIZE" help:"Drop the oldest segments of a partition above this size. The default, 0, keeps them."`
 	SegmentSize   *size   `placeholder:"SIZE" help:"The size of a file. A change counts from the next start of the server. The default is 64MiB."`
-	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record. The default is 1MiB."`
+	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record. The default is 1MiB. Only Kafka clients can send more than 4MiB."`
 	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
 	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
 
@@ -154,9 +154,6 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 		return errors.New("--segment-size and --max-record must be below 4GiB")
 	}
 	c.SegmentBytes, c.MaxRecordBytes = uint32(segment), uint32(record)
-	if f.MaxRecord != nil {
-		c.LimitBatches = nil
-	}
 	c.Compression = *cmp.Or(f.Compression, &c.Compression)
 	c.IgnoreReserve = *cmp.Or(f.IgnoreReserve, &c.IgnoreReserve)
 	return nil
@@ -181,8 +178,19 @@ func (t *tool) putLog(verb string, log *client.LogInfo) error {
 	if c.GetIgnoreReserve() {
 		rows = append(rows, "  Disk reserve\tignored")
 	}
-	if c.GetAppendTime() {
-		rows = append(rows, "  Timestamps\tthe time of the append")
+	for _, optional := range []struct {
+		set bool
+		row string
+	}{
+		{c.GetRecompress(), "Kafka's batches\tget that compression too"},
+		{c.GetAppendTime(), "Timestamps\tthe time of the append"},
+		{c.SegmentMs != nil, fmt.Sprintf("Segment age\t%d ms", c.GetSegmentMs())},
+		{c.MinDirtyRatio != nil, fmt.Sprintf("Dirty ratio\t%v", c.GetMinDirtyRatio())},
+		{c.MaxCompactionLagMs != nil, fmt.Sprintf("Compacted within\t%d ms", c.GetMaxCompactionLagMs())},
+	} {
+		if optional.set {
+			rows = append(rows, "  "+optional.row)
+		}
 	}
 	return t.put(log, "%s the log %s.\n%s", verb, log.Log, columns(rows...))
 }

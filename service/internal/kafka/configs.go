@@ -157,7 +157,7 @@ func (c *conn) configure(config *pb.LogConfig, old, set map[string]*string) erro
 // alter changes the configs of a topic. edit gets those that are set. The caller holds altering.
 func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit func(set map[string]*string) error) error {
 	if kind != kmsg.ConfigResourceTypeTopic {
-		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed; the server has flags instead")
+		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
 	}
 	log, err := c.topic(name)
 	switch set := map[string]*string{}; { // Kafka checks the changes, the name, the values, and then the topic

@@ -31,7 +31,9 @@ func (c *conn) admit(t *turn, key kmsg.Key, version int16) error {
 		return nil
 	}
 	err := c.identified()
-	if err == nil && c.login == awaitsToken {
+	if err != nil && c.login == notBegun && c.principal == "" {
+		err = reason.New(reason.Unauthenticated, "%w; a Kafka client sends a token with security.protocol=SASL_SSL or SASL_PLAINTEXT", err)
+	} else if err == nil && c.login == awaitsToken {
 		err = reason.New(reason.Unauthenticated, "the client has sent %s in the middle of SASL", key.Name())
 	}
 	if err != nil {

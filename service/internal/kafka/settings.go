@@ -84,7 +84,7 @@ var settings = []setting{
 		"if it is not set, an idle partition is compacted below that ratio too"},
 	{"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", "0", longFrom(0), field(0, func(c *pb.LogConfig) *uint64 { return &c.MinCompactionLagMs }),
 		"counts from the append"},
-	{minInSync, minInSync, "a majority", intFrom(1), none, "an append waits for a majority. A value that asks for more is refused"},
+	{minInSync, minInSync, "a majority", intFrom(1), none, "an append waits for a majority, and a value that asks for more is refused. As in Kafka, a value above the number of members means all of them. So one server accepts any value"},
 	{"preallocate", "log.preallocate", "false", boolean, none, "the log decides that itself"},
 	{"remote.copy.lag.bytes", "log.remote.copy.lag.bytes", "-1", longFrom(-1), none, noTiers},
 	{"remote.copy.lag.ms", "log.remote.copy.lag.ms", "0", longFrom(-1), none, noTiers},

@@ -205,7 +205,7 @@ func CheckConfig(c *pb.LogConfig) error {
 	case max(c.GetSegmentMs(), c.GetMaxCompactionLagMs(), c.GetMaxAheadMs(), c.GetMaxBehindMs()) > math.MaxInt64:
 		return reason.New(reason.Invalid, "segment_ms, max_compaction_lag_ms, max_ahead_ms and max_behind_ms must be below 2^63")
 	case c.MaxCompactionLagMs != nil && *c.MaxCompactionLagMs < c.MinCompactionLagMs:
-		return reason.New(reason.Invalid, "max_compaction_lag_ms is %d, want at least min_compaction_lag_ms, %d", *c.MaxCompactionLagMs, c.MinCompactionLagMs)
+		return reason.New(reason.Invalid, "max_compaction_lag_ms (Kafka's max.compaction.lag.ms) is %d, want at least min_compaction_lag_ms, %d", *c.MaxCompactionLagMs, c.MinCompactionLagMs)
 	case !(c.GetMinDirtyRatio() >= 0 && c.GetMinDirtyRatio() <= 1):
 		return reason.New(reason.Invalid, "min_dirty_ratio is %v, want 0 to 1", c.GetMinDirtyRatio())
 	case len(c.KafkaConfigs) > 0 && proto.Size(&pb.LogConfig{KafkaConfigs: c.KafkaConfigs}) > maxConfigBytes:
