@@ -16,7 +16,6 @@ type exception struct{ apis, pattern, why string }
 var accepted = []exception{
 	{"", `.*: UNKNOWN_SERVER_ERROR \| .*`, "Kafka has thrown an exception"},
 	{"Metadata", `.*crash.* \.(Brokers\S*|ClusterID|ControllerID|Topics\S+): .*`, "after an exception, Kafka describes nothing"},
-	{"IncrementalAlterConfigs", `.*nonsense.*ErrorCode: \w+ \| INVALID_(REQUEST|CONFIG)`, "Kafka does not check the operation, and fails later"},
 
 	// Tidemark has no transactions, no KIP-848, and no controller.
 	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},

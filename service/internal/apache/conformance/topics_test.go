@@ -231,10 +231,7 @@ func init() {
 			r.ResourceType, r.ResourceName = e.resource()
 			r.Configs, names = some(e, func() kmsg.IncrementalAlterConfigsRequestResourceConfig {
 				c := e.config(r.ResourceName)
-				op := mostly(e, pick[kmsg.IncrementalAlterConfigOp](e, 0, 0, 0, 1), 2, 3, 9)
-				if op == 9 {
-					e.trait("nonsense")
-				}
+				op := mostly(e, pick[kmsg.IncrementalAlterConfigOp](e, 0, 0, 0, 1), 2, 3, 2) // an unknown one makes Kafka's controller resign
 				return kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: op, Value: c.Value}
 			}), append(names, r.ResourceName)
 			return r
