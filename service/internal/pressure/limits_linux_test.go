@@ -113,7 +113,7 @@ func kafkaExcesses(huge int) []excess {
 		{"Kafka: session timeout", "INVALID_SESSION_TIMEOUT", func(c *caller) string { return c.join("g", 30*time.Minute+time.Millisecond) }},
 	}
 	sized, _ := zstd.NewWriter(nil)
-	for _, size := range []int{entry.MaxPayload - 60, huge} { // the header of a batch has 61 bytes
+	for _, size := range []int{entry.MaxKafkaExpanded - 60, huge} { // the header of a batch has 61 bytes
 		add := func(name string, c entry.Compression, data []byte) {
 			all = append(all, overKafka(fmt.Sprintf("%s to %d bytes", name, size), tooLarge+"expands", producing("default", c, 1, data)))
 		}
@@ -164,7 +164,7 @@ func TestJustPastEachLimitIsAClearRefusal(t *testing.T) {
 	for _, name := range []string{"snappy", "lz4", "zstd"} {
 		c.must("PUT /v1/logs/"+name, fmt.Appendf(nil, `{"compression":%q}`, name))
 	}
-	for _, e := range slices.Concat(webExcesses(), kafkaExcesses(scale.Pick(t, 8<<20, 8<<20, 8<<20, 64<<20))) {
+	for _, e := range slices.Concat(webExcesses(), kafkaExcesses(scale.Pick(t, 34<<20, 34<<20, 34<<20, 64<<20))) {
 		c.exceed(e)
 	}
 	if scale.Of(t) == scale.Long {

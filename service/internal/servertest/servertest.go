@@ -99,8 +99,8 @@ func (s *Server) Restart() {
 }
 
 // anyPort returns an address below the ports that kernels give to connections and to port 0. One of
-// those could be taken while a test restarts its server.
-func anyPort() string { return fmt.Sprintf("127.0.0.1:%d", 10_000+rand.IntN(22_000)) }
+// those could be taken while a test restarts its server. Chromium refuses port 10080.
+func anyPort() string { return fmt.Sprintf("127.0.0.1:%d", 10_100+rand.IntN(22_000)) }
 
 // listen listens at *address. If that is empty, it picks a port and sets it.
 func (s *Server) listen(address *string) net.Listener {
