@@ -34,7 +34,7 @@ const (
 	blocks
 )
 
-// scripts are the main classes behind the scripts of Kafka's distribution, which Maven Central lacks.
+// scripts has the main class of each script of Kafka's distribution. Maven Central lacks the scripts.
 var scripts = map[string]string{
 	"connect-mirror-maker.sh":   "connect.mirror.MirrorMaker",
 	"kafka-configs.sh":          "tools.ConfigCommand",

@@ -40,7 +40,7 @@ func (e *episode) look(group string) groupState {
 	return g
 }
 
-// caller returns what a request says about its sender, who is mostly a member.
+// caller returns what a request says about its sender. Most senders are members.
 func (e *episode) caller(g groupState) (id string, instance *string, generation int32) {
 	if generation = -1; len(g.Members) > 0 {
 		m := pick(e, g.Members...)
