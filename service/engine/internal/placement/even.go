@@ -2,7 +2,6 @@ package placement
 
 import (
 	"math"
-	"math/rand/v2"
 	"slices"
 )
 
@@ -15,18 +14,27 @@ func isFree(pt *part, from, to int) bool {
 	return returns(pt, from, to) || !slices.Contains(pt.home, from)
 }
 
-// keepsLog holds if the log of pt gets no less even.
-func (p *plan) keepsLog(r role, pt *part, from, to int) bool {
-	return pt.log == p.none || pt.log[r][from] > pt.log[r][to]
+// keepsRacks holds if pt gets no less even over the racks.
+func (p *plan) keepsRacks(pt *part, from, to int) bool {
+	a, b := p.members[from].rack, p.members[to].rack
+	return a == b || p.crowd(pt, b) < p.crowd(pt, a)
+}
+
+// keepsLog holds if the log of the part gets no less even.
+func (p *plan) keepsLog(r role) rule {
+	return func(pt *part, from, to int) bool { return pt.log == p.none || pt.log[r][from] > pt.log[r][to] }
 }
 
 // evenForFree revises the choices of resize and spread, which saw one partition at a time. It adds no copy.
 func (p *plan) evenForFree() {
-	changed := p.changed()
-	p.levelLogs(replicas, changed, oneOfLog+2, isFree)
-	p.level(replicas, changed, p.none, 2, func(pt *part, from, to int) bool {
-		return isFree(pt, from, to) && p.keepsLog(replicas, pt, from, to)
-	})
+	changed, keepsLog := p.changed(), p.keepsLog(replicas)
+	p.levelLogs(replicas, changed, isFree)
+	if len(changed) > 0 && changed[0].log == changed[len(changed)-1].log {
+		// keepsLog rules out a chain that harms a log in one link and makes up for it in another.
+		p.level(replicas, changed, changed[0].log, oneOfLog+2, isFree)
+	}
+	p.levelTotals(replicas, changed, func(pt *part, from, to int) bool { return keepsLog(pt, from, to) && isFree(pt, from, to) })
+	p.levelTotals(replicas, slices.DeleteFunc(changed, func(pt *part) bool { return len(pt.home) == 0 }), isFree)
 }
 
 func (p *plan) changed() []*part {
@@ -37,18 +45,14 @@ func (p *plan) changed() []*part {
 // The last steps may undo the first, so a round counts only if it gains something. A round depends on
 // nothing but the placement at its start. This guarantees that a second Balance finds nothing to do.
 func (p *plan) even(r role) {
-	for {
+	for gained := true; gained; {
 		for _, pt := range p.parts {
 			pt.home = append(pt.home[:0], pt.at...)
 		}
 		before := p.unevenness(r)
-		p.levelLogs(r, p.parts, oneOfLog*3/2, always)
-		p.level(r, p.parts, p.none, 2, func(pt *part, from, to int) bool { return p.keepsLog(r, pt, from, to) })
-		p.level(r, p.changed(), p.none, 2, returns)
-		p.level(r, p.parts, p.none, 2, always)
-		if slices.Compare(p.unevenness(r), before) >= 0 {
-			break
-		}
+		p.levelLogs(r, p.parts, always)
+		p.levelTotals(r, p.parts, p.keepsLog(r), returns, always)
+		gained = slices.Compare(p.unevenness(r), before) < 0
 	}
 	for _, pt := range p.changed() {
 		p.count(pt, -1)
@@ -74,40 +78,49 @@ func (p *plan) unevenness(r role) []int64 {
 	return sums
 }
 
-func (p *plan) levelLogs(r role, parts []*part, gap int64, may rule) {
+func (p *plan) levelLogs(r role, parts []*part, may rule) {
 	first := 0
 	for i, pt := range parts {
 		if i+1 == len(parts) || parts[i+1].log != pt.log {
 			if pt.log != p.none {
-				p.level(r, parts[first:i+1], pt.log, gap, may)
+				p.level(r, parts[first:i+1], pt.log, oneOfLog*3/2, may)
 			}
 			first = i + 1
 		}
 	}
 }
 
+// levelTotals tries the rules in turn, while anything is left to gain. A search that fails under a rule is slow.
+func (p *plan) levelTotals(r role, parts []*part, rules ...rule) {
+	for _, may := range rules {
+		if !p.level(r, parts, p.none, 2, nil) {
+			return
+		}
+		p.level(r, parts, p.none, 2, may)
+	}
+}
+
 // level passes a role from the member with the most load to one whose load is at least gap less, until none is in reach.
 // If no partition allows that directly, it looks for the shortest chain of members that each take one and give one.
-func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) {
-	var active, reached []int
-	var giver []int // by member: who reached it, or -1
-	for active = p.open; ; {
+// Without a rule it changes nothing, and reports whether there is a chain.
+func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) bool {
+	load, giver := p.loads, p.giver
+	active := append(p.active[:0], p.open...)
+	for _, m := range active {
+		load[m] = p.load(r, log, m)
+	}
+	var reached []int
+	for step := uint64(0); ; step++ {
 		top, most, least := -1, int64(math.MinInt64), int64(math.MaxInt64)
 		for _, m := range active {
-			load := p.load(r, log, m)
-			if least = min(least, load); load > most {
-				top, most = m, load
+			if giver[m], least = -1, min(least, load[m]); load[m] > most && (reached == nil || len(p.held[m]) > 0) {
+				top, most = m, load[m]
 			}
 		}
 		if top < 0 || most-least < gap {
-			return
-		}
-		if giver == nil {
-			active, giver = slices.Clone(active), make([]int, len(p.members))
+			return false
+		} else if reached == nil {
 			p.deal(r, parts)
-		}
-		for _, m := range active {
-			giver[m] = -1
 		}
 		reached, giver[top] = append(reached[:0], top), top
 		end := -1
@@ -117,8 +130,8 @@ func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) {
 				continue
 			}
 			for _, to := range active {
-				if load := p.load(r, log, to); load <= limit && p.offer(r, from, to, may) != nil {
-					end, limit, giver[to] = to, load-1, from
+				if load[to] <= limit && p.offer(r, from, to, may) != nil {
+					end, limit, giver[to] = to, load[to]-1, from
 				}
 			}
 			for _, to := range active {
@@ -129,37 +142,78 @@ func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) {
 				}
 			}
 		}
-		// One step may rule out another. From the end backwards, half a chain does no harm.
-		for end >= 0 && end != top && p.pass(r, giver[end], end, may) {
-			end = giver[end]
+		if end < 0 {
+			active = slices.DeleteFunc(active, func(m int) bool { return giver[m] >= 0 })
+			continue
+		} else if may == nil {
+			return true
 		}
-		if end != top {
-			active = slices.DeleteFunc(active, func(m int) bool { return m == top || end < 0 && giver[m] >= 0 })
+		// Ties go by the order of active. With a fixed order, pairs would form that never share a partition.
+		i, j := slices.Index(active, end), mix(step)>>32%uint64(len(active))
+		active[i], active[j] = active[j], active[i]
+		// A wide gap is worth several uses of the chain. These few cannot overshoot the final level.
+		for use := range 1 + (most-load[end])/gap/int64(len(active)) {
+			// One step may rule out another. From the end backwards, half a chain does no harm.
+			m := end
+			for m != top && p.pass(r, giver[m], m, may) {
+				m = giver[m]
+			}
+			load[m], load[end] = p.load(r, log, m), p.load(r, log, end)
+			if m != top {
+				if use == 0 {
+					active = slices.DeleteFunc(active, func(m int) bool { return m == top })
+				}
+				break
+			}
 		}
 	}
 }
 
-// deal lists the parts that each member has the role in. Their order is shuffled, to keep the sets of replicas varied.
+// A holding says that a member has, or had, the role in a part.
+type holding struct {
+	*part
+	barred uint64 // a filter that saves most looks at the part: the role cannot pass to a member whose bit is set
+}
+
+func (p *plan) bit(r role, m int) uint64 {
+	if r == leaders {
+		return 1 << (uint(m) % 64)
+	}
+	return 1 << uint(p.members[m].rack) // zero from the 65th rack on
+}
+
+// deal lists the holdings of each member. Their order is shuffled, to keep the sets of replicas varied.
 func (p *plan) deal(r role, parts []*part) {
 	for m := range p.held {
 		p.held[m] = p.held[m][:0]
 	}
 	for _, pt := range parts {
 		for _, m := range pt.holders(r) {
-			p.hold(m, pt)
+			p.hold(r, m, pt)
 		}
 	}
-	random := rand.New(rand.NewPCG(0, 0))
-	for _, held := range p.held {
-		random.Shuffle(len(held), func(i, j int) { held[i], held[j] = held[j], held[i] })
+	for m, held := range p.held {
+		for i := range held {
+			j := mix(uint64(m<<32+i)) >> 32 * uint64(i+1) >> 32
+			held[i], held[j] = held[j], held[i]
+		}
 	}
 }
 
-func (p *plan) hold(m int, pt *part) {
+func (p *plan) hold(r role, m int, pt *part) {
 	if len(p.held[m]) == 0 {
-		p.cursor[m] = append(p.cursor[m][:0], p.none[replicas]...)
+		p.cursor[m] = append(p.cursor[m][:0], p.none[r]...)
 	}
-	p.held[m] = append(p.held[m], pt)
+	var barred uint64
+	for _, o := range pt.at {
+		if r == leaders || !p.keepsRacks(pt, m, o) {
+			barred |= p.bit(r, o)
+		}
+	}
+	if r == leaders {
+		barred = ^barred
+	}
+	p.held[m] = append(p.held[m], holding{pt, barred})
 }
 
 func (pt *part) holders(r role) []int {
@@ -169,34 +223,33 @@ func (pt *part) holders(r role) []int {
 	return pt.at
 }
 
-// offer returns a part whose role can pass between two members, or nil.
-// It never looks again at a part that it has refused for this pair. That bounds the work of level.
-func (p *plan) offer(r role, from, to int, may rule) *part {
-	for i := &p.cursor[from][to]; int(*i) < len(p.held[from]); *i++ {
-		pt := p.held[from][*i]
-		if slices.Contains(pt.at, to) != (r == leaders) || !slices.Contains(pt.holders(r), from) {
-			continue
-		}
-		keepsRacks := r == leaders || p.members[from].rack == p.members[to].rack || p.crowd(pt, to) < p.crowd(pt, from)
-		if keepsRacks && may(pt, from, to) {
-			return pt
+// offer returns a holding that can pass between two members, or nil.
+// It never looks again at one that it has refused for this pair. That bounds the work of level.
+func (p *plan) offer(r role, from, to int, may rule) *holding {
+	held, bit := p.held[from], p.bit(r, to)
+	for i := int(p.cursor[from][to]); i < len(held); i++ {
+		if h := &held[i]; h.barred&bit == 0 && slices.Contains(h.holders(r), from) && slices.Contains(h.at, to) == (r == leaders) &&
+			(r == leaders || p.keepsRacks(h.part, from, to)) && (may == nil || may(h.part, from, to)) {
+			p.cursor[from][to] = int32(i)
+			return h
 		}
 	}
+	p.cursor[from][to] = int32(len(held))
 	return nil
 }
 
 func (p *plan) pass(r role, from, to int, may rule) bool {
-	pt := p.offer(r, from, to, may)
-	if pt == nil {
+	h := p.offer(r, from, to, may)
+	if h == nil {
 		return false
 	}
-	p.count(pt, -1)
-	i := slices.Index(pt.at, from)
+	p.count(h.part, -1)
+	i := slices.Index(h.at, from)
 	if r == leaders {
-		pt.at[slices.Index(pt.at, to)] = from
+		h.at[slices.Index(h.at, to)] = from
 	}
-	pt.at[i] = to
-	p.count(pt, 1)
-	p.hold(to, pt)
+	h.at[i], h.barred = to, math.MaxUint64
+	p.count(h.part, 1)
+	p.hold(r, to, h.part)
 	return true
 }

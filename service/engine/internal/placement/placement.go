@@ -9,9 +9,12 @@
 //  6. The sets of replicas vary, so that many members take the load of one that fails.
 package placement
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
-// Member is a member of the cluster. A replica on an id that is no Member counts as not open, in a rack of its own.
+// Member is a member of the cluster, with an id of its own. A replica on an id that is no Member counts as not open, in a rack of its own.
 type Member struct {
 	ID    uint64
 	Rack  string // "" is a rack like any other
@@ -23,7 +26,7 @@ type Member struct {
 type Partition struct {
 	Log      uint64   // partitions of one log are adjacent in the slice
 	Replicas []uint64 // member ids; the first is the preferred leader; empty for a new partition
-	Factor   int      // how many replicas it should have
+	Factor   int      // how many replicas it should have; below 1, as many as it has
 }
 
 // Move gives a partition new Replicas. Moves are sorted by partition, and each partition has at most one.
@@ -36,10 +39,12 @@ type Move struct {
 // It chooses the preferred leaders of these partitions, and changes no others.
 //
 // Fill puts goal 3 before goal 2: a new log does not pile up on an empty member, from where Balance would have to copy it.
+// It is greedy: a run of calls can leave a difference of two where Balance would leave one.
 // It drops a replica of a member that is not open only if the partition has no other to drop.
 func Fill(members []Member, partitions []Partition) []Move {
 	p := newPlan(members, partitions, func(pt *Partition) bool { return len(pt.Replicas) != pt.Factor })
-	p.parts = slices.DeleteFunc(p.parts, func(pt *part) bool { return !p.resize(pt, partitions[pt.index].Factor) })
+	p.resizeAll()
+	p.parts = p.changed()
 	p.evenForFree()
 	p.even(leaders)
 	return p.moves(partitions)
@@ -49,8 +54,8 @@ func Fill(members []Member, partitions []Partition) []Move {
 // A Move may only reorder. Balance of its own result returns no move.
 func Balance(members []Member, partitions []Partition) []Move {
 	p := newPlan(members, partitions, func(*Partition) bool { return true })
+	p.resizeAll()
 	for _, pt := range p.parts {
-		p.resize(pt, partitions[pt.index].Factor)
 		p.spread(pt)
 	}
 	p.evenForFree()
@@ -73,22 +78,33 @@ type tally [2][]int32
 // A part is a partition that may change. Its members are indexes of plan.members.
 type part struct {
 	index    int
+	factor   int
 	seed     uint64 // breaks ties
 	at, home []int  // its members now, and before the present round
 	log      *tally // of its log; plan.none if the log has no other partition
 }
 
+type guess struct {
+	id     uint64
+	member int
+}
+
+const guesses = 1024
+
 type plan struct {
 	members []member
-	open    []int
+	guess   [guesses]guess // the member that find returned last, by the low bits of its id. A map is too slow for a small Fill
+	open    []int          // shuffled, so that any stretch is a fair sample
 	racks   []rack
 	parts   []*part
 	total   tally
 	none    *tally // all zero
 
 	// Scratch space of level.
-	held   [][]*part
-	cursor [][]int32
+	held          [][]holding
+	loads         []int64
+	active, giver []int
+	cursor        [][]int32
 }
 
 type member struct {
@@ -97,46 +113,19 @@ type member struct {
 	open bool
 }
 
-type rack struct {
-	members, replicas int // of its open members
-	crowd             int // scratch space of best
-}
+// A rack counts its open members and their replicas.
+type rack struct{ members, replicas int }
 
 func newPlan(members []Member, partitions []Partition, mayChange func(*Partition) bool) *plan {
-	p := &plan{}
-	var small [1024]int // index+1 by id. A map alone would take most of the time of a small Fill
-	large := map[uint64]int{}
-	join := func(m member, leads int) int {
-		p.members, p.racks = append(p.members, m), append(p.racks, rack{})
-		p.total = tally{append(p.total[replicas], 0), append(p.total[leaders], int32(leads))}
-		if large[m.id] = len(p.members) - 1; m.id < uint64(len(small)) {
-			small[m.id] = len(p.members)
-		}
-		return large[m.id]
-	}
-	find := func(id uint64) int {
-		if id < uint64(len(small)) && small[id] > 0 {
-			return small[id] - 1
-		} else if m, ok := large[id]; ok {
-			return m
-		}
-		return join(member{id: id, rack: len(p.racks)}, 0)
-	}
+	p := &plan{guess: [guesses]guess{{id: 1}}} // or id 0 would seem known
+	racks := map[string]int{}
 	for _, m := range members {
-		join(member{m.ID, slices.IndexFunc(members, func(o Member) bool { return o.Rack == m.Rack }), m.Open}, m.Leads)
-	}
-	count := func(t *tally, partitions []Partition) {
-		for i := range partitions {
-			for j, id := range partitions[i].Replicas {
-				m := find(id)
-				if t[replicas][m]++; j == 0 {
-					t[leaders][m]++
-				}
-			}
+		if _, ok := racks[m.Rack]; !ok {
+			racks[m.Rack], p.racks = len(p.racks), append(p.racks, rack{})
 		}
+		p.join(member{m.ID, racks[m.Rack], m.Open}, m.Leads)
 	}
-	count(&p.total, partitions)
-	n := len(p.members)
+	p.countAll(&p.total, partitions)
 	for i, m := range p.members {
 		if m.open {
 			p.open = append(p.open, i)
@@ -144,7 +133,10 @@ func newPlan(members []Member, partitions []Partition, mayChange func(*Partition
 			p.racks[m.rack].replicas += int(p.total[replicas][i])
 		}
 	}
-	p.none, p.held, p.cursor = &tally{make([]int32, n), make([]int32, n)}, make([][]*part, n), make([][]int32, n)
+	slices.SortFunc(p.open, func(a, b int) int { return cmp.Compare(mix(uint64(a)), mix(uint64(b))) })
+	n := len(p.members)
+	p.none, p.held, p.cursor = &tally{make([]int32, n), make([]int32, n)}, make([][]holding, n), make([][]int32, n)
+	p.loads, p.active, p.giver = make([]int64, n), make([]int, n), make([]int, n)
 
 	var log *tally
 	first, end := 0, 0 // of the partitions that log counts
@@ -160,17 +152,52 @@ func newPlan(members []Member, partitions []Partition, mayChange func(*Partition
 			}
 			if log = p.none; end-first > 1 {
 				log = &tally{make([]int32, n), make([]int32, n)}
-				count(log, partitions[first:end])
+				p.countAll(log, partitions[first:end])
 			}
 		}
-		pt := &part{index: i, seed: mix(mix(id) + uint64(i)), log: log, at: make([]int, 0, len(partitions[i].Replicas))}
+		pt := &part{index: i, factor: partitions[i].Factor, seed: mix(mix(id) + uint64(i)), log: log, at: make([]int, 0, 3)}
 		for _, id := range partitions[i].Replicas {
-			pt.at = append(pt.at, find(id))
+			pt.at = append(pt.at, p.find(id))
 		}
 		pt.home = slices.Clone(pt.at)
 		p.parts = append(p.parts, pt)
 	}
 	return p
+}
+
+func (p *plan) join(m member, leads int) {
+	p.members = append(p.members, m)
+	p.total = tally{append(p.total[replicas], 0), append(p.total[leaders], int32(leads))}
+}
+
+// find returns the index of a member. An unknown id joins as a member that is not open.
+func (p *plan) find(id uint64) int {
+	if g := p.guess[id%guesses]; g.id == id {
+		return g.member
+	}
+	return p.search(id)
+}
+
+func (p *plan) search(id uint64) int {
+	m := slices.IndexFunc(p.members, func(m member) bool { return m.id == id })
+	if m < 0 {
+		m = len(p.members)
+		p.join(member{id: id, rack: len(p.racks)}, 0)
+		p.racks = append(p.racks, rack{})
+	}
+	p.guess[id%guesses] = guess{id, m}
+	return m
+}
+
+func (p *plan) countAll(t *tally, partitions []Partition) {
+	for i := range partitions {
+		for j, id := range partitions[i].Replicas {
+			m := p.find(id)
+			if t[replicas][m]++; j == 0 {
+				t[leaders][m]++
+			}
+		}
+	}
 }
 
 // count adds pt to the tallies, or takes it out if n is -1. Each change of pt.at stands between two calls.
