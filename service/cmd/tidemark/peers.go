@@ -11,14 +11,16 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/seeds"
 )
 
 // clusterFlags are the flags of "serve" that make it a member of a cluster.
 type clusterFlags struct {
 	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name."`
-	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is that of --peer-listen."`
+	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is its address in --seeds, or that of --peer-listen."`
 	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen."`
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
+	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
 	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Start without checking all records. A damaged member may then vote and lead, until a read meets the damage."`
 	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
@@ -32,6 +34,8 @@ type peerSettings struct {
 	host    string // at which the others reach this machine
 
 	advertise, clientAdvertise string // the flags; they may be empty
+
+	seeds seeds.List // nil: only a command changes the members
 
 	auth auth.PeerConfig
 	tls  *auth.PeerTLS // set by load; nil: no TLS
@@ -50,6 +54,8 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 		return errors.New("--peer-listen needs --name, such as --name a")
 	case (f.PeerCert == "") != (f.PeerKey == "") || (f.PeerCert == "") != (f.PeerCA == ""):
 		return errors.New("want all of --peer-cert, --peer-key and --peer-ca, or none")
+	case f.Bootstrap && f.Seeds != "":
+		return errors.New("got --bootstrap and --seeds, want one of them: with both, each server would found a cluster")
 	}
 	p := &peerSettings{
 		advertise: f.PeerAdvertise,
@@ -58,8 +64,14 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 	if p.address, err = net.ResolveTCPAddr("tcp", f.PeerListen); err != nil {
 		return fmt.Errorf("--peer-listen: %w; want an address such as 127.0.0.1:7070", err)
 	}
-	if f.PeerAdvertise != "" {
-		if p.host, err = reachableHost(f.PeerAdvertise); err != nil {
+	if f.Seeds != "" {
+		if p.seeds, err = parseSeeds(f.Seeds); err != nil {
+			return fmt.Errorf("--seeds: %w", err)
+		}
+		p.advertise = cmp.Or(p.advertise, p.seeds.Address(f.Name))
+	}
+	if p.advertise != "" {
+		if p.host, err = reachableHost(p.advertise); err != nil {
 			return fmt.Errorf("--peer-advertise: %w", err)
 		}
 	} else if p.host, _, _ = net.SplitHostPort(f.PeerListen); isWildcard(p.host) {
@@ -68,6 +80,22 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 	s.peers = p
 	s.engine.Cluster = &engine.Cluster{Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual", SkipScan: f.SkipScan}
 	return f.addClientAddresses(s)
+}
+
+func parseSeeds(text string) (list seeds.List, err error) {
+	for seed := range strings.SplitSeq(text, ",") {
+		name, address, _ := strings.Cut(strings.TrimSpace(seed), "=")
+		if _, err := reachableHost(address); err != nil || !memberName.MatchString(name) {
+			return nil, fmt.Errorf("got %q, want a name and a peer address, such as a=a.example:7070", seed)
+		} else if list.Address(name) != "" {
+			return nil, fmt.Errorf("got the name %s twice", name)
+		}
+		list = append(list, seeds.Seed{Name: name, Address: address})
+	}
+	if len(list) < seeds.Min {
+		return nil, fmt.Errorf("got %s, want %d or more", count(uint64(len(list)), "server"), seeds.Min)
+	}
+	return list, nil
 }
 
 // addClientAddresses refuses addresses to which the other members could not send a client.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/seeds"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -133,7 +134,9 @@ func (s *settings) openUnlessInterrupted(ctx context.Context, peers net.Listener
 	opened := make(chan error, 1)
 	go func() {
 		var err error
-		closeAll, err = s.openEngine(peers)
+		if closeAll, err = s.openEngine(ctx, peers); err == ctx.Err() {
+			err = nil
+		}
 		opened <- err
 	}()
 	select {
@@ -150,15 +153,17 @@ func (s *settings) openUnlessInterrupted(ctx context.Context, peers net.Listener
 	}
 }
 
-// openEngine sets s.server.Engine, and connects a member with the others.
-func (s *settings) openEngine(peers net.Listener) (closeAll func() error, err error) {
+// openEngine sets s.server.Engine, and connects a member with the others. With seeds, it waits for
+// their cluster until ctx ends.
+func (s *settings) openEngine(ctx context.Context, peers net.Listener) (closeAll func() error, err error) {
 	var network *cluster.Transport
+	var list seeds.List
 	disconnect := func() {}
 	if s.peers != nil {
 		network = cluster.New(cluster.Config{Listener: peers, TLS: s.peers.tls, Logger: s.engine.Logger})
-		s.engine.Cluster.Network, disconnect = network, network.Close
+		s.engine.Cluster.Network, disconnect, list = network, network.Close, s.peers.seeds
 	}
-	logs, err := engine.Open(s.engine)
+	logs, err := seeds.Open(ctx, list, s.engine)
 	if err != nil {
 		disconnect()
 		return nil, explainOpen(err)
@@ -170,12 +175,16 @@ func (s *settings) openEngine(peers net.Listener) (closeAll func() error, err er
 	if network != nil {
 		network.Start(logs)
 	}
-	if founder := s.peers == nil || s.engine.Cluster.Bootstrap && logs.Self().Id == 1; founder && logs.IsNew() {
-		if _, err := logs.CreateLog(server.DefaultLog, nil); err != nil {
-			return nil, errors.Join(err, closeAll())
-		}
+	if list != nil {
+		err = logs.Await(ctx, server.DefaultLog)
+	} else if founder := s.peers == nil || s.engine.Cluster.Bootstrap && logs.Self().Id == 1; founder && logs.IsNew() {
+		_, err = logs.CreateLog(server.DefaultLog, nil)
 	}
-	s.server.Engine = logs
+	if err != nil {
+		closeAll() // err is the cause
+		return nil, err
+	}
+	s.server.Engine = logs.Engine
 	return closeAll, nil
 }
 

@@ -59,6 +59,7 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"peer-advertise":   {`"p:6"`, "p:6", func(s *settings) any { return s.peers.advertise }},
 		"advertise":        {`"https://c:5"`, "https://c:5", func(s *settings) any { return s.peers.clientAdvertise }},
 		"bootstrap":        {`true`, "true", func(s *settings) any { return s.engine.Cluster.Bootstrap }},
+		"seeds":            {`"a=h:1,n=h:2,c=h:3"`, "[{a h:1} {n h:2} {c h:3}]", func(s *settings) any { return s.peers.seeds }},
 		"elect":            {`"manual"`, "true", func(s *settings) any { return s.engine.Cluster.Manual }},
 		"skip-scan":        {`true`, "true", func(s *settings) any { return s.engine.Cluster.SkipScan }},
 		"peer-cert":        {`"c"`, "c", func(s *settings) any { return s.peers.auth.CertFile }},

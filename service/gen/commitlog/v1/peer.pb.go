@@ -323,6 +323,7 @@ type PeerRequest struct {
 	//	*PeerRequest_Report
 	//	*PeerRequest_CopyRuns
 	//	*PeerRequest_Histories
+	//	*PeerRequest_Join
 	Request       isPeerRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -408,6 +409,15 @@ func (x *PeerRequest) GetHistories() *Histories {
 	return nil
 }
 
+func (x *PeerRequest) GetJoin() *Join {
+	if x != nil {
+		if x, ok := x.Request.(*PeerRequest_Join); ok {
+			return x.Join
+		}
+	}
+	return nil
+}
+
 type isPeerRequest_Request interface {
 	isPeerRequest_Request()
 }
@@ -428,6 +438,10 @@ type PeerRequest_Histories struct {
 	Histories *Histories `protobuf:"bytes,5,opt,name=histories,proto3,oneof"` // has at most a digest
 }
 
+type PeerRequest_Join struct {
+	Join *Join `protobuf:"bytes,40,opt,name=join,proto3,oneof"` // the hello has only the sender
+}
+
 func (*PeerRequest_Identify) isPeerRequest_Request() {}
 
 func (*PeerRequest_Report) isPeerRequest_Request() {}
@@ -435,6 +449,8 @@ func (*PeerRequest_Report) isPeerRequest_Request() {}
 func (*PeerRequest_CopyRuns) isPeerRequest_Request() {}
 
 func (*PeerRequest_Histories) isPeerRequest_Request() {}
+
+func (*PeerRequest_Join) isPeerRequest_Request() {}
 
 type PeerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -565,6 +581,43 @@ func (x *Identify) GetClusterId() string {
 	return ""
 }
 
+// Join asks a member with seeds to add the sender, which is empty.
+type Join struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Join) Reset() {
+	*x = Join{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Join) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Join) ProtoMessage() {}
+
+func (x *Join) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Join.ProtoReflect.Descriptor instead.
+func (*Join) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+}
+
 // Report says how far a member is in each raft group.
 type Report struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -576,7 +629,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -588,7 +641,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -601,7 +654,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -630,7 +683,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +695,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +708,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -698,7 +751,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +763,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +776,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -759,7 +812,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +824,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +837,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -827,7 +880,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +892,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +905,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -888,7 +941,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +953,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +966,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -955,7 +1008,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1020,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1033,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1039,13 +1092,14 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04Disk\x12\t\n" +
 	"\x05ROOMY\x10\x00\x12\t\n" +
 	"\x05SHORT\x10\x01\x12\b\n" +
-	"\x04FULL\x10\x02\"\x99\x02\n" +
+	"\x04FULL\x10\x02\"\xc3\x02\n" +
 	"\vPeerRequest\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.commitlog.v1.HelloR\x05hello\x124\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyH\x00R\bidentify\x12.\n" +
 	"\x06report\x18\x03 \x01(\v2\x14.commitlog.v1.ReportH\x00R\x06report\x125\n" +
 	"\tcopy_runs\x18\x04 \x01(\v2\x16.commitlog.v1.CopyRunsH\x00R\bcopyRuns\x127\n" +
-	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesH\x00R\thistoriesB\t\n" +
+	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesH\x00R\thistories\x12(\n" +
+	"\x04join\x18( \x01(\v2\x12.commitlog.v1.JoinH\x00R\x04joinB\t\n" +
 	"\arequest\"\xf8\x01\n" +
 	"\fPeerResponse\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x122\n" +
@@ -1057,7 +1111,8 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"S\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x06\n" +
+	"\x04Join\"S\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\bR\x06behind\"i\n" +
@@ -1103,7 +1158,7 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
 	(*Hello)(nil),        // 1: commitlog.v1.Hello
@@ -1111,42 +1166,44 @@ var file_commitlog_v1_peer_proto_goTypes = []any{
 	(*PeerRequest)(nil),  // 3: commitlog.v1.PeerRequest
 	(*PeerResponse)(nil), // 4: commitlog.v1.PeerResponse
 	(*Identify)(nil),     // 5: commitlog.v1.Identify
-	(*Report)(nil),       // 6: commitlog.v1.Report
-	(*GroupReport)(nil),  // 7: commitlog.v1.GroupReport
-	(*Histories)(nil),    // 8: commitlog.v1.Histories
-	(*GroupHistory)(nil), // 9: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),     // 10: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),   // 11: commitlog.v1.RunRecords
-	(*RunRecord)(nil),    // 12: commitlog.v1.RunRecord
-	(*Peer)(nil),         // 13: commitlog.v1.Peer
-	(*Takeover)(nil),     // 14: commitlog.v1.Takeover
-	(*History)(nil),      // 15: commitlog.v1.History
+	(*Join)(nil),         // 6: commitlog.v1.Join
+	(*Report)(nil),       // 7: commitlog.v1.Report
+	(*GroupReport)(nil),  // 8: commitlog.v1.GroupReport
+	(*Histories)(nil),    // 9: commitlog.v1.Histories
+	(*GroupHistory)(nil), // 10: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),     // 11: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),   // 12: commitlog.v1.RunRecords
+	(*RunRecord)(nil),    // 13: commitlog.v1.RunRecord
+	(*Peer)(nil),         // 14: commitlog.v1.Peer
+	(*Takeover)(nil),     // 15: commitlog.v1.Takeover
+	(*History)(nil),      // 16: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	13, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	14, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	13, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	14, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	15, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	14, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
 	2,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
 	0,  // 4: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
 	1,  // 5: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
 	5,  // 6: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	6,  // 7: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	10, // 8: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	8,  // 9: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	5,  // 10: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	6,  // 11: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	11, // 12: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	8,  // 13: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	13, // 14: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	7,  // 15: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	9,  // 16: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	15, // 17: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	12, // 18: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	7,  // 7: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	11, // 8: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	9,  // 9: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	6,  // 10: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	5,  // 11: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	7,  // 12: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	12, // 13: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	9,  // 14: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	14, // 15: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	8,  // 16: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	10, // 17: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	16, // 18: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	13, // 19: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	20, // [20:20] is the sub-list for method output_type
+	20, // [20:20] is the sub-list for method input_type
+	20, // [20:20] is the sub-list for extension type_name
+	20, // [20:20] is the sub-list for extension extendee
+	0,  // [0:20] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1160,6 +1217,7 @@ func file_commitlog_v1_peer_proto_init() {
 		(*PeerRequest_Report)(nil),
 		(*PeerRequest_CopyRuns)(nil),
 		(*PeerRequest_Histories)(nil),
+		(*PeerRequest_Join)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1167,7 +1225,7 @@ func file_commitlog_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
