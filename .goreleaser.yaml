@@ -59,6 +59,14 @@ nfpms:
     description: Commit log server for gRPC, HTTP and Kafka clients
     contents:
       - {src: LICENSE, dst: /usr/share/doc/tidemark/copyright}
+      - {src: service/deploy/systemd/tidemark.service, dst: /usr/lib/systemd/system/tidemark.service}
+      - {src: service/deploy/systemd/config.json, dst: /etc/tidemark/config.json, type: config|noreplace}
+    scripts:
+      postinstall: service/deploy/systemd/postinstall.sh
+      preremove: service/deploy/systemd/preremove.sh
+    overrides: # for useradd
+      deb: {dependencies: [passwd]}
+      rpm: {dependencies: [/usr/sbin/useradd]}
 
 changelog:
   disable: true # CHANGELOG.md has it

@@ -27,7 +27,7 @@ const (
 // may pair a library with a newer core.
 var serviceDiagram = []row{
 	{".", ""},
-	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/backup internal/plain /internal/human " + messages},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/backup internal/plain internal/seeds /internal/human " + messages},
 	{"faults", "client engine internal/check " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
@@ -37,6 +37,7 @@ var serviceDiagram = []row{
 	{"internal/kafka", "internal/group engine internal/budget auth internal/plain " + messages},
 	{"internal/group", "engine " + messages},
 	{"cluster", "engine auth " + messages},
+	{"internal/seeds", "engine " + messages},
 
 	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},
 	{"engine/internal/export", ofEngine("logset partition storage") + "internal/backup " + messages},
@@ -64,6 +65,7 @@ var serviceDiagram = []row{
 	{"internal/descriptors", ""},
 	{"internal/gate", ""},
 	{"internal/gather", ""},
+	{"deploy", ""},                      // only tests
 	{"internal/access", ""},             // for tests
 	{"internal/apache", ""},             // for tests
 	{"internal/apache/conformance", ""}, // only tests

@@ -1,0 +1,18 @@
+# Build it at the top of a clone:
+#
+#	docker build -f service/deploy/Dockerfile -t tidemark .
+FROM golang:1.26 AS build
+WORKDIR /src
+COPY . .
+RUN CGO_ENABLED=0 go build -C service -ldflags '-s -w' -o /out/usr/local/bin/tidemark ./cmd/tidemark && mkdir /out/data
+
+FROM scratch
+# For backups to S3, and for the command as a client.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /out/usr /usr
+COPY --from=build --chown=65532:65532 /out/data /data
+USER 65532:65532
+ENV PATH=/usr/local/bin TIDEMARK_DATA=/data
+EXPOSE 7070 8080 9092
+ENTRYPOINT ["tidemark"]
+CMD ["serve"]

@@ -1,0 +1,47 @@
+{{- define "tidemark.labels" -}}
+app.kubernetes.io/name: tidemark
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- /* A pod's host name is its own name, a dot, and this. */}}
+{{- define "tidemark.domain" -}}
+{{ .Release.Name }}-members.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{- define "tidemark.scheme" -}}
+{{ if .Values.tlsSecret }}https{{ else }}http{{ end }}
+{{- end }}
+
+{{- /* The settings that may use $(TIDEMARK_NAME), and that the value env overrides. */}}
+{{- define "tidemark.env" -}}
+{{- $scheme := include "tidemark.scheme" . }}
+{{- $pod := print "$(TIDEMARK_NAME)." (include "tidemark.domain" .) }}
+{{- with .Values }}
+TIDEMARK_DATA: /data
+TIDEMARK_LOG_FORMAT: json
+TIDEMARK_PEER_ADVERTISE: {{ $pod }}:7070
+TIDEMARK_ADVERTISE: {{ $scheme }}://{{ .advertisedHost | default $pod }}:8080
+TIDEMARK_KAFKA_ADVERTISE: {{ .advertisedHost | default $pod }}:9092
+TIDEMARK_SERVER: {{ $scheme }}://{{ $pod }}:8080 # for kubectl exec, like TIDEMARK_CA
+{{- if .tlsSecret }}
+TIDEMARK_CA: /etc/tidemark/tls/ca.crt
+TIDEMARK_TLS_CERT: /etc/tidemark/tls/tls.crt
+TIDEMARK_TLS_KEY: /etc/tidemark/tls/tls.key
+{{- end }}
+{{- if .peerSecret }}
+TIDEMARK_PEER_CA: /etc/tidemark/peer/ca.crt
+TIDEMARK_PEER_CERT: /etc/tidemark/peer/{{ .peerCert }}
+TIDEMARK_PEER_KEY: /etc/tidemark/peer/{{ .peerKey }}
+{{- end }}
+{{- if .authSecret }}
+TIDEMARK_TOKENS: /etc/tidemark/auth/tokens
+TIDEMARK_ACL: /etc/tidemark/auth/acl.json
+{{- end }}
+{{- if .insecure }}
+TIDEMARK_INSECURE: true
+{{- end }}
+{{- if .replicationFactor }}
+TIDEMARK_REPLICATION_FACTOR: {{ .replicationFactor }}
+{{- end }}
+{{- end }}
+{{- end }}

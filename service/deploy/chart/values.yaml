@@ -1,0 +1,38 @@
+# docs/cluster/deploy.md shows an installation.
+
+image: "" # required: build it from service/deploy/Dockerfile, and push it to your registry
+imagePullSecrets: []
+replicas: 3
+
+# The names of three secrets in the release's namespace. The members follow changes without a restart.
+tlsSecret: "" # for clients: tls.crt, tls.key and ca.crt
+peerSecret: "" # between the members, from a CA of their own: ca.crt, and the next two keys
+peerCert: tls.crt # has each pod's name as a DNS name. For one certificate a pod, use $(TIDEMARK_NAME) in these two
+peerKey: tls.key
+authSecret: "" # tokens and acl.json
+insecure: false # true lets you leave secrets out. Anyone on the network may then read and change the logs
+
+clusterDomain: cluster.local
+# The host to which the members send clients, such as $(TIDEMARK_NAME).log.example. The default is the
+# pod's name in the headless service.
+advertisedHost: ""
+replicationFactor: 0 # --replication-factor; 0 leaves the server's default
+rackLabel: "" # the pod's label that has its --rack, such as topology.kubernetes.io/zone
+env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override those of the chart
+
+storage:
+  size: 10Gi
+  className: ""
+resources:
+  requests: {cpu: 500m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+antiAffinity: kubernetes.io/hostname # no two pods share a value of this label of the nodes; "" lets them
+nodeSelector: {}
+tolerations: []
+podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+
+serviceMonitor:
+  enabled: false
+  labels: {}
+  tokenSecret: "" # required with authSecret: its key "token" has a token with the action monitor

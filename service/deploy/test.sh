@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# Tests the files in this directory without a container engine:
+#
+#	service/deploy/test.sh [arguments of go test]
+#
+# It installs helm and docker-compose with micromamba, into the user's cache. It runs kube-linter only if
+# that is in the PATH, since it takes minutes to compile. If anything else is missing, it says NOT TESTED.
+# With CI=true it then fails.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")"
+
+missing() {
+	echo "NOT TESTED: service/deploy: $1" >&2
+	[ "${CI:-}" != true ] || exit 1
+}
+have() { command -v "$1" >/dev/null; }
+
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-helm-4.2.0-compose-5.5.1
+PATH+=:$tools/bin
+if ! { have helm && have docker-compose; } && have micromamba; then
+	micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1
+fi
+image=$(mktemp -d)
+trap 'rm -rf "$image"' EXIT
+
+echo '== the build command of the Dockerfile'
+(cd ../.. && sh -ec "$(sed -n "/^RUN /{s/^RUN //; s|/out|$image|g; p;}" service/deploy/Dockerfile)")
+if ! have ldd; then
+	missing 'without ldd, that the program is static'
+elif ldd "$image/usr/local/bin/tidemark" 2>/dev/null; then
+	echo 'the program needs these libraries, and the image has none' >&2
+	exit 1
+fi
+
+echo '== the unit'
+if have systemd-analyze; then
+	sed "s|=/usr/bin/|=$image/usr/local/bin/|" systemd/tidemark.service >"$image/tidemark.service"
+	# It reports a misspelled setting, but exits with 0.
+	warnings=$(systemd-analyze verify "$image/tidemark.service" 2>&1) && [[ $warnings != *tidemark.service* ]] || { echo "$warnings" >&2 && exit 1; }
+	systemd-analyze security --offline=true --threshold=20 systemd/tidemark.service | tail -n 1
+else
+	missing 'without systemd-analyze, the unit'
+fi
+
+echo '== the chart'
+have helm && have docker-compose || { missing 'without helm and docker-compose, the chart and the Compose file' && exit; }
+helm lint --strict --quiet chart --values testdata/values.yaml
+if have kube-linter; then
+	helm template tidemark chart --values testdata/values.yaml | kube-linter lint -
+else
+	echo 'NOT TESTED: service/deploy: there is no kube-linter' >&2
+fi
+
+echo '== the chart, the Compose file and the unit, as processes'
+isolated='unshare --net --mount-proc --pid --kill-child'
+have ip && $isolated true || { missing 'without root and iproute2, the processes' && exit; }
+DEPLOY_IMAGE=$image go test -count=1 -exec "$isolated" . "$@"
