@@ -50,7 +50,7 @@ var serviceDiagram = []row{
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
 	{"engine/internal/partition", ofEngine("dedup catalog storage") + "compact internal/gate " + messages},
 	{"engine/internal/dedup", ofEngine("catalog") + messages},
-	{"engine/internal/catalog", messages},
+	{"engine/internal/catalog", ofEngine("placement") + "engine/raft " + messages},
 	{"engine/internal/placement", ""},
 	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate " + messages},
 	{"engine/raft", "internal/gather " + messages},

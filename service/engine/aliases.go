@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/member"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
@@ -24,6 +25,7 @@ const (
 	MaxPartitions         = catalog.OldPartitionLimit     // the limit of a cluster while a member has a version without Options.PartitionLimit
 
 	MaxMembers        = catalog.MaxMembers        // voters and learners of a cluster together
+	MaxReplicas       = catalog.MaxReplicas       // the highest replication factor
 	MaxGroupName      = catalog.MaxGroupName      // bytes in the name of a consumer group
 	MaxOffsetMetadata = catalog.MaxOffsetMetadata // bytes in the metadata of a committed offset
 	DefaultMaxRecord  = logset.DefaultMaxRecord   // bytes in the key, the value and the headers of a record
@@ -43,6 +45,9 @@ type (
 	Stats      = partition.Stats      // describe a partition
 	Compaction = partition.Compaction // describes its compaction
 	Leader     = partition.Leader     // says who leads a partition or the meta log
+
+	Replicas   = catalog.Replicas  // names the members of a partition
+	Assignment = member.Assignment // asks for the members of a partition
 
 	Identity     = storage.Identity     // the content of server.json
 	ProducerName = catalog.ProducerName // describes the name of a producer
@@ -71,6 +76,7 @@ const (
 var (
 	ErrMember    = storage.ErrMember   // a member's directory is opened without Options.Cluster
 	ErrRemoved   = peers.ErrRemoved    // the cluster has removed this member
+	ErrNoMove    = member.ErrNoMove    // a partition has no move that can be cancelled; the reason is Conflict
 	ErrTimestamp = logset.ErrTimestamp // a timestamp is too far from now; the reason is Invalid
 
 	// ErrDiverged is in the errors of a partition whose committed records differ from those of another

@@ -29,13 +29,24 @@ type Cluster struct {
 	// Manual turns elections off: see [Engine.Promote]. Set it on all members alike.
 	Manual bool
 
-	// With SkipScan, Open does not read all entries. A damaged member may then vote and lead, until
-	// a read finds the damage.
+	// Open reads all entries of a partition that an older version or a single server has closed last.
+	// With SkipScan it does not. The members then cannot compare those entries.
 	SkipScan bool
 
 	// Stepped is for simulations. The engine then does no work by itself. The caller calls
 	// [Engine.Step], [Engine.Tick] and [Engine.Maintain].
 	Stepped bool
+
+	// Rack names the members that may fail together. The replicas of a partition go to different racks.
+	Rack string
+
+	// ReplicationFactor is the default for the logs that this member creates. 0 means all members. While
+	// the cluster has fewer voters, a new log is on all members, until the next [Placement.Rebalance].
+	ReplicationFactor int
+
+	// ScrubRate is the bytes a second at which the member reads its replicas to find damage. 0 means
+	// 8 MiB, and none with Stepped. A negative value means none.
+	ScrubRate int64
 }
 
 // roster is what a server knows of its cluster.
@@ -82,8 +93,8 @@ func (e *Engine) Coordinator() Leader { return e.mode.Coordinator() }
 // before the call. If no majority answers within a few seconds, the reason is NotLeader.
 func (e *Engine) Barrier(ctx context.Context) error { return e.mode.Barrier(ctx) }
 
-// Down returns a channel that is closed when a member has stopped for good: its disk has failed or
-// is damaged, or it was removed. [Engine.Err] has the cause. Close the engine, and end the process.
+// Down returns a channel that is closed when a member has stopped for good: its disk has failed, its meta
+// log or journal is damaged, or it was removed. [Engine.Err] has the cause. Close the engine, and end the process.
 func (e *Engine) Down() <-chan struct{} { return e.mode.Down() }
 
 // Receive takes a packet from another member, and never blocks. It needs Options.Cluster.
@@ -140,12 +151,15 @@ func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error 
 
 // SetRole makes a member a voter or a learner, or removes it. It returns once the roster is
 // durable. A group keeps a voter until most of its other voters are live.
+//
+// A member that no longer votes gives its placed partitions to the other voters. If those have them
+// already, the partitions have fewer replicas until the next [Placement.Rebalance].
 func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
 	return e.admin.SetRole(ctx, name, role)
 }
 
-// TransferLeadership makes a voter the leader of all raft groups, and returns when it leads them.
-// Later elections may move the leaders again. Appends pause for about a round trip.
+// TransferLeadership makes a voter the leader of all raft groups in which it votes, and returns when it leads them.
+// They return to their preferred leaders after an election, a change of the roster, or a rebalance. Appends pause for about a round trip.
 func (e *Engine) TransferLeadership(ctx context.Context, name string) error {
 	return e.admin.TransferLeadership(ctx, name)
 }
@@ -162,6 +176,7 @@ func (e *Engine) Resign(ctx context.Context) { e.admin.Resign(ctx) }
 // member is a learner, it swaps roles with the promoted one.
 //
 // With Force it needs no majority, and returns what may be lost. It refuses if it has a majority.
+// A Loss with Uncovered is a partition that the promotion leaves as it is.
 func (e *Engine) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
 	return e.admin.Promote(ctx, req)
 }

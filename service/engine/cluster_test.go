@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -72,13 +73,19 @@ func newFleet(t *testing.T) *fleet {
 // grow founds a cluster of n voters, and creates the log "a". The founder leads it.
 func (f *fleet) grow(n int, config *pb.LogConfig) *fleet {
 	f.t.Helper()
+	_, err := f.found(n).nodes[0].CreateLog("a", config)
+	require.NoError(f.t, err)
+	f.settle()
+	return f
+}
+
+// found is grow without a log.
+func (f *fleet) found(n int) *fleet {
+	f.t.Helper()
 	f.spare(waltest.New(512))
 	for range n - 1 {
 		f.add(f.spare(waltest.New(512)))
 	}
-	_, err := f.nodes[0].CreateLog("a", config)
-	require.NoError(f.t, err)
-	f.settle()
 	return f
 }
 
@@ -277,10 +284,18 @@ func (n *node) roles() (roles []string) {
 }
 
 func TestMemberPastTheLimitIsRefused(t *testing.T) {
-	withFleet(t, MaxMembers, func(f *fleet) {
-		extra := f.spare(waltest.New(512))
-		err := f.nodes[0].AddMember(ctx, &pb.AddMemberRequest{Id: extra.name, PeerAddress: extra.name})
-		require.Contains(f.t, requireReason(f.t, reason.TooLarge, err).Message, "15")
+	withFleet(t, 1, func(f *fleet) {
+		a, extra := f.nodes[0], f.spare(waltest.New(512))
+		_, err := a.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
+			r := proto.CloneOf(c.Roster)
+			for id := uint64(2); id <= MaxMembers; id++ {
+				r.Members = append(r.Members, &pb.Peer{Id: id, Name: fmt.Sprint("x", id), Role: pb.Peer_LEARNER})
+			}
+			return catalog.SetRoster(r), catalog.CheckRoster(r)
+		})
+		require.NoError(t, err)
+		err = a.AddMember(ctx, &pb.AddMemberRequest{Id: extra.name, PeerAddress: extra.name})
+		require.Contains(f.t, requireReason(f.t, reason.TooLarge, err).Message, "100")
 	})
 }
 

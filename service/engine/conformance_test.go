@@ -227,6 +227,9 @@ var conformance = map[string]func(*testing.T, *rig){
 		require.NoError(t, err)
 		last, err := log.Partition(2)
 		require.NoError(t, err)
+		if r.Clustered() {
+			require.NoError(t, r.TransferLeadership(ctx, r.Self().Name))
+		}
 		result, err := try(last, batchAt(0, 1), Conditions{})
 		require.NoError(t, err)
 		require.Zero(t, result.Base)

@@ -13,8 +13,10 @@
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
+//	logs/<id>/<partition>.<generation>/  the same for a replica that a move or a repair has brought to a member
+//	logs/<id>/<partition>.damaged     that replica has met damage, and must not run again; also with a generation
 //	ballast                           space that a member frees when its disk is full
-//	damaged                           a member has met damage, and must not start again
+//	damaged                           a member has met damage in its meta log or its journal, and must not start again
 //	restoring                         a restore has not ended, so Open refuses the directory
 //	*.diverged                        records that the leader lacks, as lines of JSON
 //
@@ -23,7 +25,7 @@
 // Until the first append on a single server, the name of an empty file there has the owner instead.
 //
 // [Options.Codec] encrypts all of these except server.json, the checkpoints, the manifests of the runs
-// and the file "damaged". Those have ids, offsets and times, and no record.
+// and the marks of damage. Those have ids, offsets and times, and no record.
 //
 // # What a crash can leave
 //
@@ -44,8 +46,8 @@
 //
 // # In a cluster
 //
-// With [Options.Cluster], the meta log and each partition are raft groups, and every member has all
-// of them. The files and the entries stay as they are, so a single server becomes a member in
+// With [Options.Cluster], the meta log and each partition are raft groups. Every member has the meta log, and each
+// partition that is not placed: see [Placement]. The files and the entries stay as they are, so a single server becomes a member in
 // place. These things differ:
 //
 //   - An entry is committed once a majority of the voters has synced it. A member shows it to
@@ -54,8 +56,8 @@
 //     consumer groups.
 //   - Any member changes logs and members. Its command names the version of the catalog that it has
 //     seen, and does nothing if another came first. The files follow the command.
-//   - A member whose disk fails, or that finds damage, stops as a whole: see [Engine.Down]. The others
-//     rely on its entries, so it must not drop the damaged ones and continue.
+//   - A member whose disk fails stops as a whole: see [Engine.Down]. Damage stops only one replica. The
+//     others rely on its entries, so the member copies the partition again, under another raft id.
 //   - A member that lacks space or descriptors keeps running, and tries again.
 //   - The roster ties each raft id to the id in server.json. So a server that has lost its disk
 //     cannot act under its old raft id.

@@ -124,7 +124,7 @@ type mode interface {
 //
 // It refuses a directory that another engine has open, that has other files, that belongs to
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
-// stop a single server: see [Stats]. It does stop a member of a cluster, which must not vote without its entries.
+// stop a server: see [Stats]. A member of a cluster copies it again from the others.
 func Open(options Options) (*Engine, error) { return open(options, tuning{}) }
 
 // tuning has the limits that tests lower. 0 means the default.

@@ -42,6 +42,7 @@ func TestCommitTakesFewSyncs(t *testing.T) {
 func TestLeaderHoldsProposalsBackOnlyWhileOnePartitionIsBusy(t *testing.T) {
 	withTunedFleet(t, 3, tuning{}, &pb.LogConfig{Partitions: 2}, func(f *fleet) {
 		a := f.leader()
+		require.NoError(f.t, a.TransferLeadership(ctx, "a"))
 		partitions := allPartitions(a.Engine)
 		var sent atomic.Int64
 		f.drop(func(to string, m Message) bool {

@@ -57,6 +57,9 @@ func (e *Engine) CompactLog(ctx context.Context, name string) error {
 		return err
 	}
 	for _, p := range logset.PartitionsOf(log) {
+		if p.Stats().Remote {
+			continue
+		}
 		p, failed := p.Opened()
 		if failed == nil {
 			failed = e.logs.Cleaner.Compact(ctx, p, nil)
@@ -78,7 +81,7 @@ func (e *Engine) DropDamaged(ctx context.Context, name string) (dropped [][]Span
 		return nil, err
 	} else if e.Clustered() {
 		return nil, reason.New(reason.Invalid, "a member of a cluster drops no damaged records, since the others have good copies: "+
-			"run tidemark verify on its directory, and follow the advice")
+			"it copies the partition again by itself; see tidemark status")
 	}
 	for _, p := range logset.PartitionsOf(log) {
 		var spans []Span

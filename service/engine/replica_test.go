@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -259,46 +258,6 @@ func TestAnyMemberChangesLogsAndOnlyOneCreatesEach(t *testing.T) {
 		require.EqualValues(f.t, commandsPerSnapshot-1, c.Group("g").Offsets[0].Offset)
 		require.Equal(f.t, []string{"2"}, c.names("data/logs"))
 	})
-}
-
-func TestDamagedMemberDoesNotStart(t *testing.T) {
-	for name, spoil := range map[string]func(*node){
-		"flipped bit": func(n *node) {
-			// A follower's first segment may hold only raft's entries.
-			for _, path := range n.segments() {
-				data, _ := n.disk.ReadFile(path)
-				if i := strings.Index(string(data), "record 3 "); i >= 0 {
-					data[i] ^= 1
-					replaceFile(n.t, n.disk, path, data)
-				}
-			}
-		},
-		"lost segment":   func(n *node) { require.NoError(n.t, n.disk.Remove(n.segments()[1])) },
-		"lost partition": func(n *node) { require.NoError(n.t, n.disk.RemoveAll(n.path())) },
-		"lost meta log":  func(n *node) { require.NoError(n.t, n.disk.RemoveAll("data/meta")) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			withFleet(t, 3, func(f *fleet) {
-				f.leader().fill(900, 1)
-				f.settle()
-				b := f.nodes[1]
-				b.crash()
-				spoil(b)
-				err := b.tryStart()
-				requireReason(f.t, reason.Corrupt, err)
-				require.ErrorContains(f.t, err, "tidemark members replace b")
-			})
-		})
-	}
-}
-
-func (n *node) segments() (paths []string) {
-	for _, name := range n.names(n.path("wal")) {
-		if strings.HasSuffix(name, ".seg") {
-			paths = append(paths, n.path("wal", name))
-		}
-	}
-	return paths
 }
 
 func TestMemberOnAnOlderCopyStopsAndStaysDown(t *testing.T) {

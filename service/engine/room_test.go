@@ -66,7 +66,7 @@ func (m *machine) stuff() {
 	require.NoError(m.t, file.Close())
 }
 
-func (m *machine) warns(text string) bool {
+func (m *node) warns(text string) bool {
 	return slices.ContainsFunc(m.Status(ctx).Warnings, func(w string) bool { return strings.Contains(w, text) })
 }
 
@@ -223,6 +223,7 @@ func TestAppendsNeedRoomOnAMajority(t *testing.T) {
 	withMachines(t, []int64{1 << 30, smallDisk / 2, smallDisk / 2}, func(f *fleet, all []*machine) {
 		_, err := all[0].CreateLog("big", nil)
 		require.NoError(f.t, err)
+		require.NoError(f.t, all[0].TransferLeadership(ctx, "a"))
 		require.Contains(f.t, requireReason(f.t, reason.NoSpace, f.flood("big", 1, smallDisk)).Message, "b, c")
 		require.NoError(f.t, all[0].DeleteLog("big"))
 		f.resumes(0)
@@ -296,7 +297,9 @@ func TestMemberWithTooFewDescriptorsTakesTheDelete(t *testing.T) {
 					require.NoError(f.t, c.Barrier(ctx))
 					time.Sleep(2 * maxLag)
 					f.requireBehind("c")
-					_, err := partitionOf(f.t, c.Engine, "later").Bounds()
+					wide, _ := c.Log("wide")
+					locked, _ := wide.Partition(5)
+					_, err := locked.Bounds()
 					requireReason(f.t, reason.NotLeader, err)
 					require.NoError(f.t, c.DeleteLog(fmt.Sprint("x", i))) // that must not make the missing files count as damage
 				}

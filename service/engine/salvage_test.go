@@ -78,22 +78,10 @@ func TestAdviceForAMemberNamesTheRepairFirstAndKeepsTheMajority(t *testing.T) {
 
 		options := a.options
 		options.Dir, options.Disk = files.options.Dir, nil
+		note := "log a: " + filepath.Join(files.path("wal"), "0000000000000001.seg") + ": checksum mismatch\n" // as an older version has left it
+		require.NoError(t, os.WriteFile(filepath.Join(options.Dir, damagedName), []byte(note), 0o600))
 		_, err := Open(options)
 		check(requireReason(t, reason.Corrupt, err).Message)
-
-		options.Cluster.SkipScan = true
-		e, err := Open(options)
-		require.NoError(t, err)
-		defer e.Close()
-		f.await("a read meets the damage", func() bool {
-			read(partitionOf(t, e, "a"), 0, 100)
-			return e.Err() != nil
-		})
-		<-e.Down()
-		check(e.Err().Error())
-		note, err := os.ReadFile(filepath.Join(options.Dir, damagedName))
-		require.NoError(t, err)
-		check(string(note))
 		check(CheckDirectory(options).Error())
 
 		// A repair cannot bring back entries that the member has forgotten.

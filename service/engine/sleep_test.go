@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,15 @@ import (
 
 // withSleepers runs a test on three members with 6 idle partitions, which a leads.
 func withSleepers(t *testing.T, test func(f *fleet, a, b, c *node)) {
-	withTunedFleet(t, 3, tuning{}, &pb.LogConfig{Partitions: 6}, func(f *fleet) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t).found(3)
+		for _, name := range []string{"b", "c"} { // so no partition prefers them
+			_, err := PlacementOf(f.nodes[0].Engine).Rebalance(ctx, &pb.RebalanceRequest{Drain: name})
+			require.NoError(t, err)
+		}
+		time.Sleep(TickEvery)
+		_, err := f.nodes[0].CreateLog("a", &pb.LogConfig{Partitions: 6})
+		require.NoError(t, err)
 		f.requireSleep()
 		test(f, f.nodes[0], f.nodes[1], f.nodes[2])
 	})

@@ -15,8 +15,8 @@
 // # Seats
 //
 // The seats are the voters and learners of one group: raft calls them the configuration. The roster
-// lists the members that the operator wants. The leader changes the seats until they match the
-// roster, one member at a time. It ignores a roster that is older than the one of the last change.
+// lists the members that the operator wants, and a [Target] may choose some of them. The leader changes
+// the seats until they match. It ignores a roster or a target that is older than the one of the last change.
 //
 // A snapshot may be far older than the seats, since it marks the start of the log. So a snapshot is
 // sent with the present seats, and with the index of their last change. The receiver skips the
@@ -44,5 +44,8 @@
 //	reads.go    barriers for linearizable reads
 //	lead.go     campaigns, transfers, and the watchdog for slow disks
 //	sleep.go    how one ping stands for the heartbeats of all groups, and idle groups get no ticks
-//	seats.go    changes of members
+//	seats.go    the ids of replicas, and how a group applies a change of its seats
+//	target.go   how a leader chooses the next change of the seats
+//	prefer.go   how the leadership returns to the preferred member
+//	pace.go     the limit on the bytes that joining replicas take
 package raft

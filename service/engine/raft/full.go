@@ -104,9 +104,11 @@ func (l *Loop) Stall() error {
 	return nil
 }
 
+func (g *Group) isFull(id uint64) bool { return slices.Contains(g.loop.policy.Full, MemberOf(id)) }
+
 // tickShortage retries a stalled write, and lets a member with a full disk hand over.
 func (g *Group) tickShortage() {
-	if policy := &g.loop.policy; policy.Favorite == 0 && slices.Contains(policy.Full, g.Self) {
+	if g.loop.policy.Favorite == 0 && g.isFull(g.Self) {
 		g.transfer(g.successor())
 	}
 	if g.Stall() == nil {
@@ -125,7 +127,7 @@ func (g *Group) lacksRoomFor(m *raftpb.Message) bool {
 	l := g.loop
 	switch m.GetType() {
 	case raftpb.MsgHeartbeatResp: // it would make the leader read and send the same entries again
-		return slices.Contains(l.policy.Full, m.GetFrom()) && g.ID != 0 && g.ticks%fullProbeTicks >= heartbeatTicks &&
+		return g.isFull(m.GetFrom()) && g.ID != 0 && g.ticks%fullProbeTicks >= heartbeatTicks &&
 			g.progress(m.GetFrom()).State == tracker.StateProbe
 	case raftpb.MsgApp:
 		room := l.policy.Room

@@ -54,7 +54,7 @@ type Machine interface {
 // Leadership says who leads a group, as far as this member knows.
 type Leadership struct {
 	Term   uint64
-	Leader uint64 // 0: there is none, or it is transferring the leadership
+	Leader uint64 // the id of a member; 0: there is none, or it is transferring the leadership
 
 	// Here is true if this member leads, and has applied all entries of earlier terms. While it is
 	// true, raft takes each proposal for this term, in order.
@@ -63,13 +63,16 @@ type Leadership struct {
 
 // Config describes a group.
 type Config struct {
-	ID, Self uint64
+	ID, Self uint64 // Self is the id of this replica: see [MemberOf]
 	Name     string // for errors and log lines
 	Logger   *slog.Logger
 	Forward  bool    // followers pass proposals on to the leader
 	Gather   bool    // proposals may wait for others, by the clock: see rounds
 	Guard    Guard   // nil: the group trusts its leader
 	Ballast  Ballast // nil: a write without space only waits
+
+	// Isolator may take an error that would stop all groups. nil: it always does.
+	Isolator Isolator
 }
 
 // Group is one raft group on this member. Its exported methods are safe for concurrent use.
@@ -79,6 +82,7 @@ type Group struct {
 	storage *etcdraft.Storage
 	stall   stall
 	current atomic.Bool // see Current
+	joining atomic.Bool // see Joining
 	woken   bool        // guarded by Loop.mu
 
 	// Guarded by Loop.turn.
@@ -100,6 +104,10 @@ type Group struct {
 	writes        []write         // oldest first
 	reads         []*read
 	leadership    Leadership
+	leader        uint64 // the id of its replica
+	target        Target
+	claims        claims
+	backlog       backlog
 	asLeader      leaderState
 	trust         trust
 	orphan        orphan
@@ -165,6 +173,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.check(err)
 		g.machine, g.seats, g.applied = m, g.State().Seats, position{index, term, at}
 		g.shown, g.durableSeats = index, g.seats
+		g.joining.Store(GenerationOf(g.Self) != 0 && seatOf(g.seats, g.Self) != pb.Peer_VOTER)
 		g.node, err = etcd.NewRawNode(&etcd.Config{
 			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
 			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
@@ -211,7 +220,7 @@ func (g *Group) stop() {
 	g.mu.Lock()
 	g.mu.stopped, g.mu.proposals = true, nil
 	g.mu.Unlock()
-	g.running = false
+	g.running, g.backlog = false, backlog{}
 	g.current.Store(false)
 	g.stall.tryAgain()
 	g.failReads()
@@ -241,7 +250,7 @@ func (g *Group) Propose(term uint64, entries ...[]byte) {
 	g.loop.schedule(g)
 }
 
-// check stops all groups if there is an error.
+// check stops this group or all groups if there is an error: see try.
 func (g *Group) check(err error) {
 	if err != nil {
 		panic(fatal{fmt.Errorf("%s: %w", g.Name, err)})
@@ -262,7 +271,9 @@ func (g *Group) receive(m *raftpb.Message) {
 			return
 		}
 	case raftpb.MsgTransferLeader:
-		g.transfer(m.GetFrom())
+		if len(m.GetContext()) == 0 || !g.isPinned() {
+			g.transfer(m.GetFrom())
+		}
 		return
 	case raftpb.MsgReadIndex:
 		if !g.mayRead() {
@@ -319,6 +330,7 @@ func (g *Group) advance() {
 	}
 	g.observe()
 	g.current.Store(g.leadership.Here || g.hasAll())
+	g.noteJoined()
 	g.finishReads()
 	if g.node.HasReady() {
 		g.loop.schedule(g)

@@ -131,6 +131,22 @@ func historyIn(state []byte) History {
 	return HistoryOf(found.History)
 }
 
+// Recall is instead of Scan if the caller has stored the result of [Group.HistoryUpTo] for the index
+// that Load gets. It reports whether the group now has its history up to there.
+func (g *Group) Recall(stored []byte, applied uint64) bool {
+	if h := historyIn(stored); h.last == applied && h.last > g.history.last {
+		g.history = h
+	}
+	return g.history.last >= applied
+}
+
+// HistoryUpTo returns the history up to an applied entry, as a [pb.SnapshotHistory].
+func (g *Group) HistoryUpTo(index uint64) []byte {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	return withHistory(nil, g.history.within(0, index))
+}
+
 // Scan reads all entries, and returns an error if one is damaged. Call it before Load, with the
 // index that Load gets. Otherwise the group's history may lack the entries up to there.
 func (g *Group) Scan(applied uint64) error {
@@ -156,6 +172,7 @@ type Account struct {
 	Leads         bool
 	Last          uint64   // the index of its last entry
 	Voters        []uint64 // do not change them
+	Placement     *pb.Placement
 }
 
 // Accounts returns the accounts of all groups, by id.
@@ -164,7 +181,7 @@ func (l *Loop) Accounts() []Account {
 	defer l.turn.Unlock()
 	all := make([]Account, len(l.groups))
 	for i, g := range l.groups {
-		all[i] = Account{g.ID, g.history, g.node.BasicStatus().GetTerm(), g.applied.index, g.leadership.Here, g.last, g.seats.Voters}
+		all[i] = Account{g.ID, g.history, g.node.BasicStatus().GetTerm(), g.applied.index, g.leadership.Here, g.last, g.seats.Voters, g.target.Placement}
 	}
 	return all
 }

@@ -47,9 +47,9 @@ type leaderState struct {
 	backed  bool              // in the last tick
 	stalled int               // ticks since the commit index has moved
 
-	roster    uint64   // the version that it follows
-	rosterAt  int      // since this tick
-	witnesses []uint64 // the members that have answered since
+	roster    [2]uint64 // the versions of the roster and of the placement that it follows
+	rosterAt  int       // since this tick
+	witnesses []uint64  // the members that have answered since
 }
 
 // Hurry lets the member campaign at once. The member that has created a group does that.
@@ -108,8 +108,7 @@ func (g *Group) noteLeader(m *raftpb.Message) {
 // askLeaderToHandOver asks for the leadership if the roster no longer lists the leader as a voter.
 // That leader may never learn the roster, since the meta log may have removed that member already.
 func (g *Group) askLeaderToHandOver(leader uint64) {
-	current := g.loop.policy.Roster.GetVersion() >= g.seats.Roster
-	if leader != 0 && g.ticks%transferTicks == 0 && current && !g.staysVoter(leader) && g.staysVoter(g.Self) {
+	if leader != 0 && g.ticks%transferTicks == 0 && !g.isPlaced() && g.knowsTarget() && !g.staysVoter(leader) && g.staysVoter(g.Self) {
 		g.node.TransferLeader(g.Self)
 	}
 }
@@ -139,7 +138,7 @@ func (g *Group) tickLeader(status etcd.BasicStatus) {
 	l.commit = status.GetCommit()
 	if l.resend != 0 && g.ticks >= l.resend {
 		l.resend = 0
-		for _, id := range slices.Concat(g.seats.Voters, g.seats.Learners) {
+		for _, id := range seated(g.seats) {
 			g.node.ReportSnapshot(id, etcd.SnapshotFailure) // raft ignores it unless one is under way
 		}
 	}
@@ -149,15 +148,17 @@ func (g *Group) tickLeader(status etcd.BasicStatus) {
 		bits.OnesCount64(l.late<<(64-lateWindow)) >= lateLimit
 	switch {
 	case policy.Favorite != 0:
-		g.transfer(policy.Favorite)
+		g.transfer(g.voterOn(policy.Favorite))
 	case policy.Resign:
 		g.transfer(g.successor())
-	case slow && g.transfer(g.successor()) && g.loop.ticks >= g.loop.quiet:
-		g.loop.quiet = g.loop.ticks + stuckTicks
-		g.Logger.Warn("the disk is slow; handing the leadership over")
+	case slow && g.transfer(g.successor()):
+		if g.loop.shy = g.loop.ticks + shyTicks; g.loop.ticks >= g.loop.quiet {
+			g.loop.quiet = g.loop.ticks + stuckTicks
+			g.Logger.Warn("the disk is slow; handing the leadership over")
+		}
 	}
 	if g.leadership.Here && !l.changing {
-		g.followRoster()
+		g.followTarget()
 	}
 }
 
@@ -193,13 +194,15 @@ func (g *Group) postpones(m *raftpb.Message) bool {
 
 func (g *Group) caughtUp(id uint64) bool {
 	p := g.progress(id)
-	return p.State == tracker.StateReplicate && p.Match >= g.asLeader.mark && slices.Contains(g.loop.policy.Live, id)
+	return p.State == tracker.StateReplicate && p.Match >= g.asLeader.mark && g.isLive(id)
 }
+
+func (g *Group) isLive(id uint64) bool { return slices.Contains(g.loop.policy.Live, MemberOf(id)) }
 
 // successor returns the other voter that is best suited to lead, or 0.
 func (g *Group) successor() (best uint64) {
 	for _, id := range g.seats.Voters {
-		if id != g.Self && g.caughtUp(id) && g.staysVoter(id) && !slices.Contains(g.loop.policy.Full, id) && (best == 0 || g.progress(id).Match > g.progress(best).Match) {
+		if id != g.Self && g.caughtUp(id) && g.staysVoter(id) && !g.isFull(id) && (best == 0 || g.progress(id).Match > g.progress(best).Match) {
 			best = id
 		}
 	}
@@ -207,7 +210,7 @@ func (g *Group) successor() (best uint64) {
 }
 
 func (g *Group) requestTransfer(to uint64) {
-	if g.leadership.Leader == g.Self {
+	if g.leader == g.Self {
 		g.transfer(to)
 	} else {
 		g.node.TransferLeader(to) // raft passes it on to the leader
@@ -235,6 +238,7 @@ func (g *Group) observe() {
 	l := Leadership{Term: status.GetTerm(), Leader: status.Lead}
 	if status.RaftState == etcd.StateLeader {
 		g.asLeader.left = max(g.ticks, 1)
+		g.pinIfClaimed(l.Term)
 		if l.Here = status.LeadTransferee == 0 && g.applied.term == l.Term; !l.Here {
 			l.Leader = 0
 		}
@@ -242,13 +246,17 @@ func (g *Group) observe() {
 	g.announce(l)
 }
 
+// announce gets the leader as the id of a replica.
 func (g *Group) announce(l Leadership) {
-	if l == g.leadership {
+	if g.leader, l.Leader = l.Leader, MemberOf(l.Leader); l == g.leadership {
 		return
 	}
 	level := slog.LevelDebug // thousands of groups may change at once: see Loop.Count
 	if g.ID == 0 {
 		level = slog.LevelInfo
+	}
+	if g.leadership.Here || l.Here {
+		g.loop.elected++
 	}
 	if g.leadership.Here {
 		g.loop.leads--

@@ -65,6 +65,11 @@ type Policy struct {
 
 	// The bytes that followers may take in this tick; 0: any; negative: none. CommandRoom is for group 0.
 	Room, CommandRoom int64
+
+	MetaRoster *pb.Roster // replaces Roster for group 0; may be nil
+	Rotation   []uint64   // the members that take turns as preferred leaders; nil: no group has one
+	Willing    bool       // this member asks for the groups that prefer it
+	CopyRoom   int64      // the bytes that joining replicas may take in each tick; 0: any
 }
 
 // Loop steps the groups of one server. It has no goroutine. One caller calls Tick at a fixed
@@ -91,6 +96,12 @@ type Loop struct {
 	read   int   // bytes, in this tick: see maxReadPerTick
 	taken  int64 // bytes, in this tick: see Policy.Room
 	failed bool
+
+	elected uint64   // counts the changes of the groups that this member leads
+	swept   int      // an index of groups: see reclaim
+	shy     int      // it asks for no group before this tick
+	copying []*Group // have a backlog, oldest first
+	owed    int64    // bytes that joining replicas have taken, less Policy.CopyRoom for each tick
 
 	mu struct {
 		sync.Mutex
@@ -180,8 +191,10 @@ func (l *Loop) Step() (worked bool) {
 		}
 		for _, m := range inbox {
 			if i, ok := l.find(m.Group); ok {
-				l.touch(l.groups[i])
-				l.groups[i].receive(m.Message) // may take the group out of the loop
+				g := l.groups[i]
+				if l.touch(g); !g.defers(m.Message) {
+					g.try(func() { g.receive(m.Message) }) // may take the group out of the loop
+				}
 			}
 		}
 	})
@@ -198,6 +211,7 @@ func (l *Loop) Tick(policy Policy) {
 			l.skips = 0
 		}
 		l.policy, l.read, l.taken = policy, 0, 0
+		l.feedCopies()
 		if l.skips > 0 {
 			l.skips--
 			return
@@ -205,20 +219,23 @@ func (l *Loop) Tick(policy Policy) {
 		l.awake = slices.DeleteFunc(l.awake, func(g *Group) bool { return !g.running || g.fallAsleep() })
 		l.ticks, l.skips = l.ticks+1, min(len(l.awake)/l.crowd, maxSkipped)
 		for _, g := range l.awake {
-			g.tickShortage()
-			g.tick()
+			g.try(func() {
+				g.tickShortage()
+				g.tick()
+			})
 			l.touch(g)
 		}
+		l.reclaim()
 	})
 }
 
 // Transfer asks the leaders of all groups to hand over to a member.
 func (l *Loop) Transfer(to uint64) {
 	l.run(func() {
-		for _, g := range l.groups {
-			if g.leadership.Leader != to {
+		for _, g := range slices.Clone(l.groups) {
+			if voter := g.voterOn(to); voter != 0 && g.leadership.Leader != to {
 				l.touch(g)
-				g.requestTransfer(to)
+				g.try(func() { g.requestTransfer(voter) })
 			}
 		}
 	})
@@ -249,7 +266,7 @@ func (l *Loop) run(work func()) {
 		work()
 		for i, g := range l.busy {
 			g.busy = false
-			if g.advance(); (i+1)%sendEvery == 0 {
+			if g.try(g.advance); (i+1)%sendEvery == 0 {
 				l.flush()
 			}
 		}
@@ -273,9 +290,10 @@ func (l *Loop) flush() {
 }
 
 func (l *Loop) post(m Message) {
-	i := slices.IndexFunc(l.outbox, func(p batch) bool { return p.to == m.GetTo() })
+	to := MemberOf(m.GetTo())
+	i := slices.IndexFunc(l.outbox, func(p batch) bool { return p.to == to })
 	if i < 0 {
-		i, l.outbox = len(l.outbox), append(l.outbox, batch{to: m.GetTo()})
+		i, l.outbox = len(l.outbox), append(l.outbox, batch{to: to})
 	}
 	l.outbox[i].messages = append(l.outbox[i].messages, m)
 }
@@ -298,6 +316,22 @@ func catch(work func()) (err error) {
 	return nil
 }
 
+// An Isolator decides whether an error concerns only its group. The loop calls it as it calls a [Machine].
+type Isolator interface {
+	// Isolate reports whether only this group stops.
+	Isolate(error) bool
+}
+
+// try runs a part of a step. After an error, the state of the group is undefined.
+func (g *Group) try(work func()) {
+	err := catch(work)
+	if err != nil && (g.Isolator == nil || !g.Isolator.Isolate(err)) {
+		panic(fatal{err})
+	} else if err != nil {
+		g.leave()
+	}
+}
+
 // Count returns the numbers of groups that this member leads, and that get ticks.
 func (l *Loop) Count() (leads, awake int) {
 	l.turn.Lock()
@@ -311,6 +345,8 @@ type Standing struct {
 	Leadership
 	Applied uint64
 	Seats   *pb.Seats // as they are on the disk; do not change them
+	Placed  bool      // the seats do not follow the roster
+	Joining bool      // see Group.Joining
 }
 
 // Survey returns the standing of all groups, by id.
@@ -319,7 +355,23 @@ func (l *Loop) Survey() []Standing {
 	defer l.turn.Unlock()
 	all := make([]Standing, len(l.groups))
 	for i, g := range l.groups {
-		all[i] = Standing{g.ID, g.leadership, g.shown, g.durableSeats}
+		all[i] = Standing{g.ID, g.leadership, g.shown, g.durableSeats, g.isPlaced(), g.Joining()}
 	}
 	return all
+}
+
+// Leads returns the partitions that this member leads, and a stamp. If the stamp is still since, it returns nil.
+func (l *Loop) Leads(since uint64) (leads *pb.Leads, stamp uint64) {
+	l.turn.Lock()
+	defer l.turn.Unlock()
+	if since == l.elected {
+		return nil, since
+	}
+	leads = new(pb.Leads)
+	for _, g := range l.groups {
+		if g.leadership.Here && g.ID != 0 {
+			leads.Groups, leads.Terms = append(leads.Groups, g.ID), append(leads.Terms, g.leadership.Term)
+		}
+	}
+	return leads, l.elected
 }

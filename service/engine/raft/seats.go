@@ -12,102 +12,72 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
+// A replica has the id of its member, plus its generation in the higher bits. So a member that gets a
+// group again is another node to raft, and meets no message or vote of the earlier one.
+const memberBits = 20
+
+// MaxMemberID is the highest id of a member.
+const MaxMemberID = 1<<memberBits - 1
+
+// ReplicaID returns the id of a replica in raft.
+func ReplicaID(member, generation uint64) uint64 { return generation<<memberBits | member }
+
+// MemberOf returns the member that has a replica.
+func MemberOf(replica uint64) uint64 { return replica & MaxMemberID }
+
+// GenerationOf returns the generation of a replica.
+func GenerationOf(replica uint64) uint64 { return replica >> memberBits }
+
 func confState(s *pb.Seats) *raftpb.ConfState {
-	return raftpb.EnsureConfState(&raftpb.ConfState{Voters: slices.Clone(s.GetVoters()), Learners: slices.Clone(s.GetLearners())})
+	return raftpb.EnsureConfState(&raftpb.ConfState{
+		Voters: slices.Clone(s.GetVoters()), Learners: slices.Clone(s.GetLearners()),
+		VotersOutgoing: slices.Clone(s.GetOutgoing()), LearnersNext: without(s.GetOutgoing(), s.GetVoters()),
+	})
+}
+
+// without returns the ids that are not among the others.
+func without(ids, others []uint64) (rest []uint64) {
+	for _, id := range ids {
+		if !slices.Contains(others, id) {
+			rest = append(rest, id)
+		}
+	}
+	return rest
+}
+
+// seated returns all replicas that have a seat.
+func seated(s *pb.Seats) []uint64 {
+	return slices.Concat(s.Voters, s.Learners, without(s.Outgoing, s.Voters))
 }
 
 // Seat returns the role that a member has in a group.
 func Seat(s *pb.Seats, id uint64) pb.Peer_Role {
+	return roleIn(s, func(replica uint64) bool { return MemberOf(replica) == id })
+}
+
+// seatOf is Seat for one replica.
+func seatOf(s *pb.Seats, id uint64) pb.Peer_Role {
+	return roleIn(s, func(replica uint64) bool { return replica == id })
+}
+
+func roleIn(s *pb.Seats, is func(replica uint64) bool) pb.Peer_Role {
 	switch {
-	case slices.Contains(s.Voters, id):
+	case slices.ContainsFunc(s.Voters, is), slices.ContainsFunc(s.Outgoing, is):
 		return pb.Peer_VOTER
-	case slices.Contains(s.Learners, id):
+	case slices.ContainsFunc(s.Learners, is):
 		return pb.Peer_LEARNER
 	}
 	return pb.Peer_REMOVED
 }
 
-// staysVoter reports whether the roster leaves a voter as it is.
-func (g *Group) staysVoter(id uint64) bool {
-	return !slices.ContainsFunc(g.loop.policy.Roster.GetMembers(), func(p *pb.Peer) bool {
-		return p.Id == id && p.Role != pb.Peer_VOTER
-	})
-}
-
-// followRoster takes the next step from the seats towards the roster. A new member first copies the
-// log as a learner. The leader's own seat comes last: it hands over, and its successor changes it.
-func (g *Group) followRoster() {
-	roster := g.loop.policy.Roster
-	if roster == nil || roster.Version < g.seats.Roster {
-		return
-	}
-	if l := &g.asLeader; l.roster != roster.Version {
-		l.roster, l.rosterAt, l.witnesses = roster.Version, g.ticks, nil
-	}
-	for _, p := range roster.Members {
-		if change, ok := g.stepFor(p); ok {
-			g.asLeader.changing = g.node.ProposeConfChange(&raftpb.ConfChangeV2{
-				Changes: []*raftpb.ConfChangeSingle{{Type: &change, NodeId: new(p.Id)}},
-				Context: binary.AppendUvarint(nil, roster.Version),
-			}) == nil
-			return
-		}
-	}
-	if !g.staysVoter(g.Self) {
-		g.transfer(g.successor())
-	}
-}
-
-// isSeated reports whether followRoster has nothing to do.
-func (g *Group) isSeated() bool {
-	roster := g.loop.policy.Roster
-	return roster.GetVersion() < g.seats.Roster ||
-		!slices.ContainsFunc(roster.GetMembers(), func(p *pb.Peer) bool { return Seat(g.seats, p.Id) != p.Role })
-}
-
-// stepFor returns the change that brings a member closer to its role, if one is possible now.
-//
-// A voter becomes a learner before it is removed. A removed member stops, and the voters that have
-// not learned of the commit would wait for its vote. The second change proves that a majority of
-// them knows the first.
-func (g *Group) stepFor(p *pb.Peer) (change raftpb.ConfChangeType, ok bool) {
-	switch seat := Seat(g.seats, p.Id); {
-	case seat == p.Role, p.Id == g.Self:
-		return 0, false
-	case seat == pb.Peer_REMOVED:
-		return raftpb.ConfChangeAddLearnerNode, true
-	case p.Role == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddNode, g.caughtUp(p.Id)
-	case seat == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddLearnerNode, g.majorityWithout(p.Id)
-	default:
-		return raftpb.ConfChangeRemoveNode, g.majorityWithout(p.Id)
-	}
-}
-
-// majorityWithout reports whether a majority of the other voters is live. A voter that has failed
-// just before the operator's command still looks live. So a voter counts only if it has answered
-// since the roster changed.
-func (g *Group) majorityWithout(leaving uint64) bool {
-	balance := 0
+// voterOn returns the newest voter on a member, or 0.
+func (g *Group) voterOn(member uint64) (newest uint64) {
 	for _, id := range g.seats.Voters {
-		switch {
-		case id == leaving:
-		case id == g.Self, slices.Contains(g.loop.policy.Live, id) && slices.Contains(g.asLeader.witnesses, id):
-			balance++
-		default:
-			balance--
+		if MemberOf(id) == member {
+			newest = max(newest, id)
 		}
 	}
-	return balance > 0
-}
-
-// witness notes that a member has answered since the roster changed. It ignores the first answers,
-// because they may have been sent before the change.
-func (g *Group) witness(id uint64) {
-	if l := &g.asLeader; g.ticks > l.rosterAt && !slices.Contains(l.witnesses, id) {
-		l.witnesses = append(l.witnesses, id)
-	}
+	return newest
 }
 
 // changeSeats applies a committed change of members, unless the seats have it already.
@@ -119,9 +89,13 @@ func (g *Group) changeSeats(e *raftpb.Entry) {
 	change := new(raftpb.ConfChangeV2)
 	g.check(proto.Unmarshal(e.GetData(), change))
 	members := g.node.ApplyConfChange(change)
-	roster, _ := binary.Uvarint(change.GetContext())
-	g.seats = &pb.Seats{Voters: members.GetVoters(), Learners: members.GetLearners(), Index: e.GetIndex(), Roster: roster}
-	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners)
+	roster, size := binary.Uvarint(change.GetContext())
+	epoch, _ := binary.Uvarint(change.GetContext()[max(size, 0):])
+	g.seats = &pb.Seats{
+		Voters: members.GetVoters(), Learners: members.GetLearners(), Outgoing: members.GetVotersOutgoing(),
+		Index: e.GetIndex(), Roster: roster, Epoch: epoch,
+	}
+	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners, "outgoing", g.seats.Outgoing)
 
 	// Each later acknowledgement of this member comes after this write. A leader's messages do not,
 	// so it may announce a commit that it then forgets. See seatNews.

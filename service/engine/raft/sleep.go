@@ -76,12 +76,12 @@ func (g *Group) fallAsleep() bool {
 }
 
 func (g *Group) followerRests() bool {
-	return g.hasAll() && g.asLeader.left == 0 && g.staysVoter(g.leadership.Leader)
+	return g.hasAll() && g.asLeader.left == 0 && g.staysVoter(g.leader)
 }
 
 func (g *Group) leaderRests() bool {
 	p := &g.loop.policy
-	if g.hears(p.Favorite) || p.Resign || slices.Contains(p.Full, g.Self) || !g.leadership.Here || !g.isBacked() || !g.isSeated() {
+	if g.hears(g.voterOn(p.Favorite)) || p.Resign || g.isFull(g.Self) || !g.leadership.Here || !g.isBacked() || !g.isSeated() {
 		return false
 	}
 	rests := true
@@ -97,21 +97,23 @@ func (g *Group) Current() bool { return g.current.Load() }
 
 // follows reports whether g.trust is about the present leader.
 func (g *Group) follows() bool {
-	return g.trust.bond != 0 && g.trust.term == g.leadership.Term && g.trust.leader == g.leadership.Leader
+	return g.trust.bond != 0 && g.trust.term == g.leadership.Term && g.trust.leader == g.leader
 }
 
 func (g *Group) trusts() bool {
-	return g.follows() && g.trust.bond == g.loop.policy.Bonds[g.trust.leader]
+	return g.follows() && g.trust.bond == g.bondWith(g.trust.leader)
 }
 func (g *Group) hasAll() bool { return g.trusts() && g.shown >= g.trust.last }
 
+func (g *Group) bondWith(id uint64) uint64 { return g.loop.policy.Bonds[MemberOf(id)] }
+
 func (g *Group) backs(id uint64) bool {
-	bond := g.loop.policy.Bonds[id]
+	bond := g.bondWith(id)
 	return bond != 0 && g.asLeader.backers[id] == bond
 }
 
 func (g *Group) hears(id uint64) bool {
-	_, heard := g.loop.policy.Bonds[id]
+	_, heard := g.loop.policy.Bonds[MemberOf(id)]
 	return heard
 }
 
@@ -122,13 +124,17 @@ func (g *Group) isBacked() bool {
 
 // isMajority reports whether this member and those that count are a majority of the voters.
 func (g *Group) isMajority(counts func(id uint64) bool) bool {
+	return g.isMajorityOf(g.seats.Voters, counts) && (len(g.seats.Outgoing) == 0 || g.isMajorityOf(g.seats.Outgoing, counts))
+}
+
+func (g *Group) isMajorityOf(voters []uint64, counts func(id uint64) bool) bool {
 	n := 0
-	for _, id := range g.seats.Voters {
+	for _, id := range voters {
 		if id == g.Self || counts(id) {
 			n++
 		}
 	}
-	return 2*n > len(g.seats.Voters)
+	return 2*n > len(voters)
 }
 
 // followers visits the other seats of a leader, except for silent members. Those would keep all groups awake.
@@ -158,6 +164,7 @@ func (g *Group) tickRaft() {
 		}
 	case g.follows() && !g.hears(g.trust.leader):
 		g.giveUpLeader()
+	case status.GetTerm() == g.claims.founded && g.ticks < g.claims.yield: // see Found
 	case status.Lead != 0 || len(g.writes) == 0: // a member that gave up before its vote is durable might end each election
 		g.node.Tick()
 	}
@@ -190,7 +197,7 @@ func (g *Group) beat(to, commit uint64) {
 func (g *Group) nameBond(m *raftpb.Message) {
 	switch m.GetType() {
 	case raftpb.MsgHeartbeat:
-		m.Index, m.LogTerm = new(g.loop.policy.Bonds[m.GetTo()]), new(g.last)
+		m.Index, m.LogTerm = new(g.bondWith(m.GetTo())), new(g.last)
 	case raftpb.MsgHeartbeatResp:
 		if g.trust.term == m.GetTerm() {
 			m.Index = new(g.trust.bond)
@@ -202,7 +209,7 @@ func (g *Group) nameBond(m *raftpb.Message) {
 func (g *Group) noteBond(m *raftpb.Message) {
 	from, bond, l := m.GetFrom(), m.GetIndex(), &g.asLeader
 	switch {
-	case bond == 0 || bond != g.loop.policy.Bonds[from]:
+	case bond == 0 || bond != g.bondWith(from):
 	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= g.trust.term:
 		g.trust = trust{term: m.GetTerm(), leader: from, bond: bond, last: m.GetLogTerm()}
 	case m.GetType() == raftpb.MsgHeartbeatResp && m.GetTerm() == l.term && l.backers != nil:
@@ -226,14 +233,14 @@ func (g *Group) repeatsAck(m *raftpb.Message) bool {
 // queryIfDue is called in each tick of a member that does not lead.
 func (g *Group) queryIfDue(status etcd.BasicStatus) {
 	query := func(to uint64) {
-		if g.loop.policy.Bonds[to] != 0 {
+		if g.bondWith(to) != 0 {
 			g.send(&raftpb.Message{Type: msgQuery.Enum(), From: &g.Self, To: &to, Term: new(status.GetTerm())})
 		}
 	}
 	switch l := &g.asLeader; {
 	case status.RaftState == etcd.StateCandidate: // it may lead in this term when the query arrives
 	case l.left != 0 && g.ticks == l.left+1, status.Lead == 0 && g.ticks%electionTicks == 2*heartbeatTicks: // a start takes two pings
-		for _, id := range slices.Concat(g.seats.Voters, g.seats.Learners) {
+		for _, id := range seated(g.seats) {
 			query(id)
 		}
 	case g.ticks > l.led && (g.ticks-l.led)%repairTicks == 0:

@@ -2,7 +2,6 @@ package raft
 
 import (
 	"math"
-	"slices"
 
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -45,9 +44,11 @@ func (g *Group) takeTurn(work func()) error {
 	g.loop.run(func() {
 		if g.running {
 			g.loop.rouse(g)
-			work()
-			g.advance()
-			err = nil
+			g.try(func() {
+				work()
+				g.advance()
+				err = nil
+			})
 		}
 	})
 	return err
@@ -92,7 +93,7 @@ func (g *Group) Needed() uint64 {
 	needed := uint64(math.MaxUint64)
 	if g.running && g.node.BasicStatus().RaftState == etcd.StateLeader {
 		g.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
-			if id != g.Self && slices.Contains(g.loop.policy.Live, id) {
+			if id != g.Self && g.isLive(id) {
 				needed = min(needed, p.Match+1)
 			}
 		})

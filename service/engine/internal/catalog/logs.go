@@ -27,12 +27,16 @@ const (
 	maxLogsBytes   = 32 << 20
 )
 
-// sizeOf is an upper bound on the bytes of a log in a snapshot, with its foundings and restores.
+// sizeOf is an upper bound on the bytes of a log in a snapshot, with its foundings, restores and placements.
 func sizeOf(c *pb.LogCommand) int {
 	if c == nil {
 		return 0
 	}
-	return 64 + len(c.Log) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
+	size := 64 + len(c.Log) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
+	for _, p := range c.Placements {
+		size += sizeOfPlacement(p)
+	}
+	return size
 }
 
 // View is the logs of the catalog at one moment.
@@ -45,8 +49,10 @@ type View struct {
 func (m *State) View() View {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return View{slices.Clip(m.byID), m.nextLogID, m.Version}
+	return m.view()
 }
+
+func (all *Catalog) view() View { return View{slices.Clip(all.byID), all.nextLogID, all.Version} }
 
 func compareID(c *pb.LogCommand, id uint64) int { return cmp.Compare(c.LogId, id) }
 
@@ -116,7 +122,10 @@ func UpdateLog(name string, config *pb.LogConfig, limit int) Plan {
 			return nil, NoSuchLog(name)
 		}
 		have := old.Config.Partitions
-		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have), Uuid: old.Uuid, Restores: old.Restores}
+		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have), Uuid: old.Uuid, Restores: old.Restores, Placements: old.Placements}
+		if c.Config.GetReplicationFactor() == 0 {
+			c.Config.ReplicationFactor = old.Config.ReplicationFactor
+		}
 		if c.Config.Partitions < have {
 			return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
 		}
@@ -148,11 +157,16 @@ func (all *Catalog) check(c *pb.LogCommand, limit uint64) error {
 		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d; delete a log, or raise --max-partitions",
 			c.Log, total, limit).WithExpected(limit, total)
 	}
-	if growth := sizeOf(c) - sizeOf(all.Logs[c.Log]); err == nil && growth > 0 && all.size+growth > maxLogsBytes {
+	return cmp.Or(err, all.CheckSize(c))
+}
+
+// CheckSize refuses a log for which a snapshot has no room.
+func (all *Catalog) CheckSize(c *pb.LogCommand) error {
+	if growth := sizeOf(c) - sizeOf(all.Logs[c.Log]); growth > 0 && all.size+growth > maxLogsBytes {
 		return reason.New(reason.TooLarge, "log %s: the settings of all logs would take more than %d MiB; delete a log, or some of Kafka's configs",
 			c.Log, maxLogsBytes>>20)
 	}
-	return err
+	return nil
 }
 
 // NoSuchLog returns the error for an unknown name. Its reason is Invalid if no log may have that name.
@@ -206,10 +220,32 @@ func CheckConfig(c *pb.LogConfig) error {
 		return reason.New(reason.Invalid, "segment_ms, max_compaction_lag_ms, max_ahead_ms and max_behind_ms must be below 2^63")
 	case c.MaxCompactionLagMs != nil && *c.MaxCompactionLagMs < c.MinCompactionLagMs:
 		return reason.New(reason.Invalid, "max_compaction_lag_ms (Kafka's max.compaction.lag.ms) is %d, want at least min_compaction_lag_ms, %d", *c.MaxCompactionLagMs, c.MinCompactionLagMs)
+	case c.GetReplicationFactor() > MaxReplicas:
+		return reason.New(reason.Invalid, "replication_factor is %d, want at most %d", c.GetReplicationFactor(), MaxReplicas)
 	case !(c.GetMinDirtyRatio() >= 0 && c.GetMinDirtyRatio() <= 1):
 		return reason.New(reason.Invalid, "min_dirty_ratio is %v, want 0 to 1", c.GetMinDirtyRatio())
 	case len(c.KafkaConfigs) > 0 && proto.Size(&pb.LogConfig{KafkaConfigs: c.KafkaConfigs}) > maxConfigBytes:
 		return reason.New(reason.Invalid, "the configs that Kafka clients have set take more than %d bytes", maxConfigBytes)
 	}
 	return nil
+}
+
+// WithMembers makes a plan for a log ask for the members of each new partition.
+func WithMembers(p Plan, members [][]uint64) Plan {
+	return func(all *Catalog) (*pb.Command, error) {
+		command, err := p(all)
+		if err != nil {
+			return nil, err
+		}
+		c := ChangedLog(command)
+		added, _ := all.Growth(c)
+		if int(added) != len(members) {
+			return nil, reason.New(reason.Invalid, "log %s gets %d partitions, and the assignment has %d", c.Log, added, len(members))
+		}
+		c.Placements = withPlacements(c).Placements[:int(c.Config.Partitions)-len(members)]
+		for _, ids := range members {
+			c.Placements = append(c.Placements, &pb.Placement{Next: ids})
+		}
+		return command, nil
+	}
 }

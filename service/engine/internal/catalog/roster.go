@@ -7,13 +7,21 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 const (
-	MaxMembers = 15 // voters and learners together
-	FounderID  = 1  // of the first member
+	MaxMembers    = 100 // voters and learners together
+	oldMaxMembers = 15  // without Roster.places
+	MaxReplicas   = 15  // of a placed partition
+	maxMetaVoters = 5
+	FounderID     = 1 // of the first member
+
+	// A takeover may lose versions of the catalog and of the roster. The next ones are far above those,
+	// so no replica gets the generation of a lost one.
+	versionsPerIncarnation = 1 << 32
 
 	// termsPerIncarnation keeps the terms of two incarnations apart. So an index and a term still name one entry.
 	termsPerIncarnation = 1_000_000_000
@@ -74,30 +82,76 @@ func CheckRoster(r *pb.Roster) error {
 		return reason.New(reason.Invalid, "the cluster would have no voter")
 	case len(r.Members)-count[pb.Peer_REMOVED] > MaxMembers:
 		return reason.New(reason.TooLarge, "a cluster has at most %d members", MaxMembers)
+	case len(r.Members)-count[pb.Peer_REMOVED] > oldMaxMembers && !r.Places:
+		return reason.New(reason.TooLarge, "a cluster has at most %d members until all of them are upgraded", oldMaxMembers)
+	case r.Members[len(r.Members)-1].Id > raft.MaxMemberID:
+		return reason.New(reason.TooLarge, "the cluster has used all %d ids of members", raft.MaxMemberID)
 	}
 	return nil
 }
 
+func idsOf(r *pb.Roster, match func(*pb.Peer) bool) (ids []uint64) {
+	for _, m := range r.GetMembers() {
+		if match(m) {
+			ids = append(ids, m.Id)
+		}
+	}
+	return ids
+}
+
+func isVoter(m *pb.Peer) bool       { return m.Role == pb.Peer_VOTER }
+func takesReplicas(m *pb.Peer) bool { return isVoter(m) && !m.Draining }
+
+// Rotation returns the members that may get placed partitions, and that take turns as the preferred
+// leaders of the others. There are none until all members are upgraded.
+func Rotation(r *pb.Roster) []uint64 {
+	return idsOf(r, func(m *pb.Peer) bool { return r.Places && takesReplicas(m) })
+}
+
+// MetaRoster returns the roster for the meta log, in which at most five members vote. Each command
+// waits for a majority of those. They are the promoted member, and then the oldest ones of the racks in turn.
+func MetaRoster(r *pb.Roster) *pb.Roster {
+	if !r.GetPlaces() || len(idsOf(r, isVoter)) <= maxMetaVoters {
+		return r
+	}
+	r = proto.CloneOf(r)
+	voters := slices.DeleteFunc(slices.Clone(r.Members), func(m *pb.Peer) bool { return !isVoter(m) })
+	if i := slices.IndexFunc(voters, func(m *pb.Peer) bool { return m.Id == r.Promoted }); i > 0 {
+		voters = slices.Concat(voters[i:i+1], voters[:i], voters[i+1:])
+	}
+	inRack, rank := map[string]int{}, map[uint64]int{}
+	for _, m := range voters {
+		rank[m.Id] = inRack[m.Rack]
+		inRack[m.Rack]++
+	}
+	slices.SortStableFunc(voters, func(a, b *pb.Peer) int { return cmp.Compare(rank[a.Id], rank[b.Id]) })
+	for _, m := range voters[maxMetaVoters:] {
+		m.Role = pb.Peer_LEARNER
+	}
+	return r
+}
+
 // Amendment returns the command that brings a roster up to date, or nil if there is nothing to do.
-// A roster needs one after the member self has founded the cluster, has forced a takeover, or has got new addresses.
+// A roster needs one after the member self has founded the cluster, has forced a takeover, or has got new addresses or another rack.
 // It also needs one once all members are upgraded.
 func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover, upgraded bool) *pb.Command {
 	listed := PeerByID(old, self.Id)
 	moved := listed != nil && listed.ServerId == self.ServerId &&
-		(listed.PeerAddress != self.PeerAddress || listed.ClientAddress != self.ClientAddress || listed.KafkaAddress != self.KafkaAddress)
+		(listed.PeerAddress != self.PeerAddress || listed.ClientAddress != self.ClientAddress || listed.KafkaAddress != self.KafkaAddress ||
+			listed.Rack != self.Rack)
 	switch {
 	case old.GetIncarnation() < takeover.GetIncarnation():
 		return SetRoster(afterTakeover(old, takeover))
 	case old == nil:
-		return SetRoster(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true})
+		return SetRoster(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true, Places: true})
 	case moved:
 		r := proto.CloneOf(old)
 		p := PeerByID(r, self.Id)
-		p.PeerAddress, p.ClientAddress, p.KafkaAddress = self.PeerAddress, self.ClientAddress, self.KafkaAddress
+		p.PeerAddress, p.ClientAddress, p.KafkaAddress, p.Rack = self.PeerAddress, self.ClientAddress, self.KafkaAddress, self.Rack
 		return SetRoster(r)
-	case upgraded && !old.Kafka4:
+	case upgraded && !old.Places:
 		r := proto.CloneOf(old)
-		r.Kafka4 = true
+		r.Kafka4, r.Places = true, true
 		return SetRoster(r)
 	}
 	return nil
@@ -109,12 +163,14 @@ func afterTakeover(old *pb.Roster, t *pb.Takeover) *pb.Roster {
 	proto.Merge(r, old)
 	for _, p := range r.Members {
 		if p.Id == t.By {
-			p.Role = pb.Peer_VOTER
+			p.Role, p.Draining = pb.Peer_VOTER, false
 		} else if p.Role == pb.Peer_VOTER {
 			p.Role = pb.Peer_LEARNER
 		}
 	}
-	r.Promoted, r.Incarnation = t.By, t.Incarnation
+	if r.Promoted, r.Incarnation = t.By, t.Incarnation; r.Places {
+		r.Version = max(r.Version, uint64(t.Incarnation)*versionsPerIncarnation)
+	}
 	return r
 }
 
@@ -124,7 +180,7 @@ func CompareTakeovers(a, b *pb.Takeover) int {
 }
 
 // FirstTerm returns the term with which an incarnation begins.
-func FirstTerm(t *pb.Takeover) uint64 { return uint64(t.GetIncarnation()) * termsPerIncarnation }
+func FirstTerm(incarnation uint32) uint64 { return uint64(incarnation) * termsPerIncarnation }
 
 // ForkOf returns nil if the new leader did not have the group.
 func ForkOf(t *pb.Takeover, group uint64) *pb.Fork {
@@ -140,8 +196,10 @@ func FoundingOf(c *pb.LogCommand, partition int) *pb.Founding {
 	if partition < len(c.GetFoundings()) {
 		return c.Foundings[partition]
 	}
-	return &pb.Founding{Voters: []uint64{FounderID}}
+	return byFounder
 }
+
+var byFounder = &pb.Founding{Voters: []uint64{FounderID}}
 
 // AddMember adds the server that a request names to r, and reports whether it has.
 func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *pb.Identify) (bool, error) {

@@ -1,5 +1,6 @@
 // Package catalog is the state of the meta log, and the rules for its changes: logs and their
-// settings, consumer groups, named producers, and the roster of members. It does no I/O.
+// settings, consumer groups, named producers, the roster of members, and the placement
+// of partitions. It does no I/O.
 //
 // A new kind of change needs a pb.Command, a [Plan] that checks it, and a case in State.apply.
 package catalog
@@ -178,7 +179,11 @@ func (m *State) apply(command *pb.Command) error {
 	case *pb.Command_FreeNames:
 		m.freeNames(c.FreeNames.Names)
 	case *pb.Command_SetRoster:
-		m.Roster = c.SetRoster
+		if m.Roster = c.SetRoster; m.Roster.Places {
+			m.Version = max(m.Version, uint64(m.Roster.Incarnation)*versionsPerIncarnation)
+		}
+	case *pb.Command_SetPlacements:
+		m.setPlacements(c.SetPlacements)
 	case *pb.Command_Snapshot:
 		m.restore(c.Snapshot)
 	default:

@@ -13,8 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -53,6 +51,19 @@ func (l *Log) Stats() []partition.Stats {
 	return stats
 }
 
+// Replicas says for each partition which members have it.
+func (l *Log) Replicas() []catalog.Replicas {
+	_, roster := l.set.Catalog.Current()
+	if roster == nil {
+		roster = &pb.Roster{Members: []*pb.Peer{{Id: catalog.FounderID}}}
+	}
+	all := make([]catalog.Replicas, len(l.partitions))
+	for n := range all {
+		all[n] = catalog.Slot{Log: l.command, N: n}.Replicas(roster)
+	}
+	return all
+}
+
 // LeaderEpoch returns the epoch of Kafka's protocol for the Epoch of a leader, or the Term of an entry.
 // It is -1 while a member may have a version without epochs.
 func (l *Log) LeaderEpoch(term uint64) int32 {
@@ -88,6 +99,9 @@ type Set struct {
 	// Older returns the name of a member that may lack Hello.kafka4, or "". It is nil on a single server.
 	Older func() string
 
+	// Elsewhere is NoteAppends for the partitions of the other members. It is nil on a single server.
+	Elsewhere func(last map[uint64]int64)
+
 	logs atomic.Pointer[index] // replaced, never changed
 }
 
@@ -95,16 +109,17 @@ type Set struct {
 type index struct {
 	byName map[string]*Log
 	byUUID func() map[[16]byte]*Log // builds the map at its first call
+	open   int                      // partitions
 }
 
-func newIndex(logs map[string]*Log) *index {
+func newIndex(logs map[string]*Log, open int) *index {
 	return &index{logs, sync.OnceValue(func() map[[16]byte]*Log {
 		all := make(map[[16]byte]*Log, len(logs))
 		for _, log := range logs {
 			all[log.UUID] = log
 		}
 		return all
-	})}
+	}), open}
 }
 
 func (s *Set) byName() map[string]*Log {
@@ -149,6 +164,9 @@ func (s *Set) All() []*Log {
 // PartitionsOf is a function, because the methods of Log are public.
 func PartitionsOf(l *Log) []partition.Managed { return l.partitions }
 
+// SlotOf is a function for the same reason.
+func SlotOf(l *Log, n int) catalog.Slot { return catalog.Slot{Log: l.command, N: n} }
+
 // Opened yields the partitions that could be opened.
 func (s *Set) Opened(yield func(*partition.Log) bool) {
 	for _, log := range s.All() {
@@ -162,6 +180,13 @@ func (s *Set) Opened(yield func(*partition.Log) bool) {
 
 // NoteAppends sets the time of the last append for each producer in last.
 func (s *Set) NoteAppends(last map[uint64]int64) {
+	if s.NoteOwnAppends(last); s.Elsewhere != nil {
+		s.Elsewhere(last)
+	}
+}
+
+// NoteOwnAppends is NoteAppends for the partitions of this server.
+func (s *Set) NoteOwnAppends(last map[uint64]int64) {
 	for p := range s.Opened {
 		p.NoteAppends(last)
 	}
@@ -169,8 +194,8 @@ func (s *Set) NoteAppends(last map[uint64]int64) {
 
 // Partitions implements storage.Load.
 func (s *Set) Partitions() (n int) {
-	for _, log := range s.byName() {
-		n += len(log.partitions)
+	if logs := s.logs.Load(); logs != nil {
+		n = logs.open
 	}
 	return n
 }
@@ -202,189 +227,4 @@ func (s *Set) Clean(ctx context.Context) {
 			s.Cleaner.CompactIfDue(ctx, p)
 		}
 	}
-}
-
-// A Reconciler has the open partitions of a server, and makes a [Set] follow the catalog. P is the
-// partition of one way to commit. Only Published is safe beside other calls.
-//
-// The caller orders the steps, since a crash must leave different things. A single server opens
-// new partitions before it commits their command, and a member after that.
-type Reconciler[P partition.Managed] struct {
-	set       *Set
-	open      map[uint64]*openLog[P] // by id
-	published atomic.Pointer[[]P]
-	complete  []*pb.LogCommand // the logs of the last Reconcile, unless a partition was missing
-}
-
-type openLog[P partition.Managed] struct {
-	name       string
-	partitions []P  // the first ones
-	shown      int  // how many of them log has
-	log        *Log // nil until it is published
-}
-
-func NewReconciler[P partition.Managed](set *Set) *Reconciler[P] {
-	r := &Reconciler[P]{set: set, open: map[uint64]*openLog[P]{}}
-	r.Withdraw()
-	return r
-}
-
-// Of returns the open partitions of a log.
-func (r *Reconciler[P]) Of(id uint64) []P {
-	if l := r.open[id]; l != nil {
-		return l.partitions
-	}
-	return nil
-}
-
-// All returns the open partitions, by the id of their log.
-func (r *Reconciler[P]) All() (all []P) {
-	for _, id := range slices.Sorted(maps.Keys(r.open)) {
-		all = append(all, r.Of(id)...)
-	}
-	return all
-}
-
-// Published returns All as it was at the last Reconcile.
-func (r *Reconciler[P]) Published() []P { return *r.published.Load() }
-
-func (r *Reconciler[P]) entry(c *pb.LogCommand) *openLog[P] {
-	if r.open[c.LogId] == nil {
-		r.open[c.LogId] = &openLog[P]{name: c.Log}
-	}
-	return r.open[c.LogId]
-}
-
-// Open opens the partitions of the logs that are not open yet, up to the first error. If wanted is
-// not nil, it ends each log at the first partition that is not wanted. It calls open concurrently.
-// undo closes the partitions that Open has opened, and leaves their files.
-func (r *Reconciler[P]) Open(logs []*pb.LogCommand, wanted func(*pb.LogCommand, int) bool,
-	open func(c *pb.LogCommand, n int) (P, error)) (opened []P, undo func(cause error), err error) {
-	type job struct {
-		log       *pb.LogCommand
-		n         int
-		partition P
-		ok        bool
-	}
-	var jobs []job
-	for _, c := range logs {
-		for n := len(r.Of(c.LogId)); n < int(c.Config.Partitions) && (wanted == nil || wanted(c, n)); n++ {
-			jobs = append(jobs, job{log: c, n: n})
-		}
-	}
-	workers, failed := errgroup.WithContext(context.Background())
-	workers.SetLimit(r.set.Dir.Workers(len(jobs)))
-	for i := range jobs {
-		workers.Go(func() (err error) {
-			if j := &jobs[i]; failed.Err() == nil {
-				j.partition, err = open(j.log, j.n)
-				j.ok = err == nil
-			}
-			return err
-		})
-	}
-	err = workers.Wait()
-	for i, j := range jobs {
-		if j.ok && i > len(opened) { // it follows one that has failed
-			j.partition.Close(storage.ErrStopping)
-		} else if j.ok {
-			l := r.entry(j.log)
-			l.partitions, opened = append(l.partitions, j.partition), append(opened, j.partition)
-		}
-	}
-	return opened, func(cause error) {
-		r.closeAll(opened, cause) // the next attempt finds what is wrong with the files
-		for _, j := range slices.Backward(jobs[:len(opened)]) {
-			l := r.open[j.log.LogId]
-			if l.partitions = l.partitions[:j.n]; j.n == 0 && l.log == nil {
-				delete(r.open, j.log.LogId)
-			}
-		}
-	}, err
-}
-
-// Stale returns the ids of the deleted logs that are open or have files. It leaves out ids that the
-// catalog has not reached: a member that rejoins keeps the files of newer logs.
-func (r *Reconciler[P]) Stale(view catalog.View) ([]uint64, error) {
-	ids, _, err := r.set.Dir.LogIDs()
-	ids = slices.DeleteFunc(ids, func(id uint64) bool { return id >= view.NextLogID || r.open[id] != nil })
-	ids = slices.DeleteFunc(slices.AppendSeq(ids, maps.Keys(r.open)), func(id uint64) bool { return view.ByID(id) != nil })
-	slices.Sort(ids)
-	return ids, err
-}
-
-// Reconcile publishes the logs of view in one step, and then removes the stale ones. A partition
-// that is not open sends its callers to other members, with the text of unopened.
-func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, unopened error) {
-	logs, published, rest := map[string]*Log{}, []P(nil), view.Logs
-	if n := len(r.complete); n > 0 && n <= len(rest) && slices.Equal(r.complete, rest[:n]) { // logs were only added
-		logs, published, rest = maps.Clone(r.set.byName()), r.Published(), rest[n:]
-	}
-	r.complete = view.Logs
-	for _, c := range rest {
-		l := r.entry(c)
-		if len(l.partitions) != int(c.Config.Partitions) {
-			r.complete = nil
-		}
-		if l.log == nil || l.log.Config != c.Config || l.shown != len(l.partitions) {
-			l.log, l.shown = r.newLog(c, unopened), len(l.partitions)
-		}
-		logs[c.Log], published = l.log, append(published, l.partitions...)
-	}
-	r.set.logs.Store(newIndex(logs))
-	r.published.Store(&published)
-	for _, id := range stale {
-		r.Remove(id)
-		delete(r.open, id)
-	}
-}
-
-func (r *Reconciler[P]) newLog(c *pb.LogCommand, unopened error) *Log {
-	dir := r.set.Dir
-	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config, UUID: catalog.UUID(r.set.cluster(), c), set: r.set, command: c}
-	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
-	for _, p := range r.Of(c.LogId) {
-		if p, err := p.Opened(); err == nil {
-			p.Configure(c.Config)
-		}
-		log.partitions = append(log.partitions, p)
-	}
-	for n := len(log.partitions); n < int(c.Config.Partitions); n++ {
-		cause := reason.New(reason.NotLeader, "%s: on %s, %w", dir.Locate(c, n).Name, dir.Name, unopened)
-		log.partitions = append(log.partitions, partition.Broken{Cause: cause})
-	}
-	return log
-}
-
-// Remove closes the partitions of a log, and removes its files. Callers still find the log.
-func (r *Reconciler[P]) Remove(id uint64) {
-	if l := r.open[id]; l != nil {
-		r.CloseLog(id, catalog.WasDeleted(l.name))
-	}
-	r.set.Dir.RemoveLog(id)
-}
-
-// Close closes and forgets all partitions. They stay published, and their calls return cause.
-func (r *Reconciler[P]) Close(cause error) error {
-	r.complete = nil
-	defer clear(r.open)
-	return r.closeAll(r.All(), cause)
-}
-
-// Withdraw empties the set, after Close.
-func (r *Reconciler[P]) Withdraw() {
-	r.set.logs.Store(nil)
-	r.published.Store(new([]P))
-}
-
-// CloseLog closes the partitions of a log. Their later calls return cause.
-func (r *Reconciler[P]) CloseLog(id uint64, cause error) { r.closeAll(r.Of(id), cause) }
-
-func (r *Reconciler[P]) closeAll(partitions []P, cause error) error {
-	var workers errgroup.Group
-	workers.SetLimit(r.set.Dir.Workers(len(partitions)))
-	for _, p := range partitions {
-		workers.Go(func() error { return p.Close(cause) })
-	}
-	return workers.Wait()
 }

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
-	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -27,15 +25,27 @@ const (
 // Admin has the calls of an operator. The methods of engine.Engine describe them.
 type Admin struct{ *Member }
 
-// changeRoster calls change on a copy of the roster, and commits the result.
+// changeRoster calls change on a copy of the roster, and commits the result. A member that no longer
+// votes gives up its placed partitions in the same step: to the member that replaces it, or else to the others.
 func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) error {
 	_, err := m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
-		r := proto.CloneOf(c.Roster)
-		if err := change(r); err != nil || proto.Equal(r, c.Roster) {
+		e := m.edit(c)
+		if err := change(e.Roster); err != nil || proto.Equal(e.Roster, c.Roster) {
 			return nil, err
+		} else if !e.Roster.Places && c.Roster.Places && c.HasPlacements() {
+			return nil, reason.New(reason.Unsupported, "the server has an older version, which cannot read the placements of this cluster: upgrade it")
 		}
-		m.Peers.Prune(r)
-		return catalog.SetRoster(r), nil
+		for i, was := range c.Roster.Members {
+			if now := e.Roster.Members[i]; now.Role != was.Role && now.Role != pb.Peer_VOTER {
+				heir, _ := catalog.PeerByName(e.Roster, now.Name)
+				if heir.GetRole() != pb.Peer_VOTER {
+					heir = nil
+				}
+				e.Vacate(now.Id, heir.GetId())
+			}
+		}
+		m.Peers.Prune(e.Roster)
+		return e.Command(), nil
 	})
 	return err
 }
@@ -51,6 +61,7 @@ func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 		if added, err := catalog.AddMember(r, req, newcomer); !added {
 			return err
 		}
+		r.Places = r.Places && newcomer.Places
 		return m.checkRoster(r)
 	})
 }
@@ -121,7 +132,8 @@ func (m Admin) TransferLeadership(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
 	err = m.Await(ctx, func() bool {
-		m.Loop.Transfer(to.Id)
+		m.ask(ctx, to.Id, &pb.PeerRequest{Request: &pb.PeerRequest_Claim{Claim: new(pb.Claim)}})
+		m.Loop.Transfer(to.Id) // an older version knows no claim
 		return m.leadsAll(to.Id)
 	})
 	if err != nil && err != storage.ErrStopping {
@@ -140,10 +152,10 @@ func (m Admin) Resign(ctx context.Context) {
 	defer cancel()
 	m.Await(ctx, func() bool {
 		live := m.Peers.Live() // the others may be stopping too
-		successor := func(id uint64) bool { return id != self && slices.Contains(live, id) }
+		successor := func(id uint64) bool { return raft.MemberOf(id) != self && slices.Contains(live, raft.MemberOf(id)) }
 		// A successor may need this member's vote, and its first entry ends this member's appends.
 		return !slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool {
-			return (g.Leader == self || g.Leader == 0) && slices.ContainsFunc(g.Seats.Voters, successor)
+			return (g.Leader == self || g.Leader == 0 && !g.Joining) && slices.ContainsFunc(g.Seats.Voters, successor)
 		})
 	})
 }
@@ -167,7 +179,7 @@ func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss,
 	if req.DryRun {
 		m.groups.changing.Lock()
 		defer m.groups.changing.Unlock()
-		_, losses, err := m.groups.ends()
+		_, losses, err := m.groups.ends(m.groups.uncovered())
 		return losses, err
 	}
 
@@ -189,10 +201,14 @@ func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss,
 	return losses, nil
 }
 
-// leadsAll reports whether a member leads all groups.
+// leadsAll reports whether a member leads all groups in which it should vote.
 func (m Admin) leadsAll(id uint64) bool {
 	groups, complete := m.groups.survey()
-	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return g.Leader != id })
+	roster, _ := m.Peers.Roster()
+	meta := catalog.PeerByID(catalog.MetaRoster(roster), id).GetRole() == pb.Peer_VOTER
+	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool {
+		return g.Leader != id && (g.Group != 0 || meta) && (!g.Placed || raft.Seat(g.Seats, id) == pb.Peer_VOTER)
+	})
 }
 
 // designate notes in the roster that this member is meant to lead.
@@ -215,85 +231,4 @@ func (m Admin) designate(ctx context.Context) error {
 			"If they are lost, see what tidemark promote %[1]s --force --dry-run says", self.Name)
 	}
 	return err
-}
-
-// applied asks the live members how far they are. It returns the index of each group by member, and
-// the members that have not caught up.
-func (m Admin) applied(ctx context.Context, live []uint64) (all map[uint64]map[uint64]uint64, behind map[uint64]bool) {
-	ctx, cancel := context.WithTimeout(ctx, replica.ReportTimeout)
-	defer cancel()
-	reports := make([]*pb.Report, len(live))
-	var calls sync.WaitGroup
-	for i, id := range live {
-		calls.Go(func() {
-			if id == m.Peers.Self().Id {
-				reports[i] = m.report()
-			} else if response, err := m.Peers.Call(ctx, id, &pb.PeerRequest{Request: &pb.PeerRequest_Report{Report: new(pb.Report)}}); err == nil {
-				reports[i] = response.GetReport()
-			}
-		})
-	}
-	calls.Wait()
-	all, behind = map[uint64]map[uint64]uint64{}, map[uint64]bool{}
-	for i, report := range reports {
-		if report != nil {
-			all[live[i]], behind[live[i]] = map[uint64]uint64{}, report.Behind
-		}
-		for _, g := range report.GetGroups() {
-			all[live[i]][g.Group] = g.Applied
-		}
-	}
-	return all, behind
-}
-
-// Describe adds the members and the warnings to a status.
-func (m Admin) Describe(ctx context.Context, status *pb.Status) {
-	if status.Replication = "raft"; m.Options.Manual {
-		status.Replication = "manual"
-	}
-	applied, behind := m.applied(ctx, m.Peers.Live())
-	roster, _ := m.Peers.Roster()
-	groups, complete := m.groups.survey()
-	leads, furthest := map[uint64]uint32{}, map[uint64]uint64{}
-	for _, g := range groups {
-		if g.Group != 0 {
-			leads[g.Leader]++
-		}
-	}
-	for _, indexes := range applied {
-		for group, index := range indexes {
-			furthest[group] = max(furthest[group], index)
-		}
-	}
-	status.Leaderless = leads[0]
-
-	status.Warnings = m.Peers.Shortages()
-	for _, listed := range roster.GetMembers() {
-		p := cmp.Or(m.Peers.Peer(listed.Id), listed)
-		hello, gone := m.Peers.Heard(listed.Id)
-		member := &pb.Member{
-			Id: p.Name, Number: p.Id, Address: p.ClientAddress, PeerAddress: p.PeerAddress, KafkaAddress: p.KafkaAddress,
-			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED,
-			Promoted: m.Options.Manual && roster.Promoted == p.Id,
-			Live:     applied[p.Id] != nil, Behind: behind[p.Id], Leads: leads[p.Id], Version: hello.GetVersion(),
-			Settled: complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool { return raft.Seat(g.Seats, p.Id) != listed.Role }),
-		}
-		if member.Leaving && p != m.Peers.Self() {
-			member.Settled = complete && m.Peers.HasLeft(p.Id, groups)
-		}
-		if p == m.Peers.Self() {
-			member.Version = cmp.Or(member.Version, m.Options.Version)
-		} else if member.Live && hello != nil && hello.Manual != m.Options.Manual {
-			status.Warnings = append(status.Warnings, p.Name+" runs with another value of --elect")
-		}
-		for group, index := range furthest {
-			if member.Live {
-				member.LagEntries += index - applied[p.Id][group]
-			}
-		}
-		if !member.Leaving || !member.Settled && !gone {
-			status.Members = append(status.Members, member)
-		}
-	}
-	status.Warnings = append(status.Warnings, m.auditor.Warnings()...)
 }

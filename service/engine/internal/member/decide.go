@@ -39,9 +39,7 @@ func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error
 			if command.GetFreeNames() != nil {
 				err = m.versions().CheckAllFreeNames(c.Roster)
 			} else if log := catalog.ChangedLog(command); log != nil && err == nil {
-				added, total := c.Growth(log)
-				m.found(c, log, l.Group.State().Seats.Voters)
-				err = cmp.Or(m.set.CheckVersions(log), m.Peers.CheckFit(log, int(added), int(total)))
+				err = m.place(c, log, l.Group.State().Seats)
 			}
 			return command, err
 		})
@@ -81,7 +79,7 @@ func (m *Member) GroupWriter() (func([][]byte) error, uint64, error) {
 		for _, payload := range payloads {
 			size += len(payload)
 		}
-		if err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}); err != nil { // keep room for a deletion
+		if err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}, nil); err != nil { // keep room for a deletion
 			return err
 		}
 		return l.Propose(context.Background(), lead.Term, version, payloads...)
@@ -112,26 +110,71 @@ func (m *Member) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*
 	return log, nil
 }
 
-// found names the first voters of the new partitions of log c. They are the voters that the meta log
+var errManual = reason.New(reason.Invalid, "with --elect manual, one member leads all partitions, so all members have all of them")
+
+// place gives a log that is being created or updated its placements, and checks that its members can
+// take it. Until then, a Placement.next in the command asks for those members.
+func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats) error {
+	old, voters := all.Logs[c.Log], len(catalog.Rotation(all.Roster))
+	have := int(old.GetConfig().GetPartitions())
+	var assigned [][]uint64
+	for _, p := range c.Placements[min(have, len(c.Placements)):] {
+		assigned = append(assigned, p.Next)
+	}
+	c.Placements = old.GetPlacements()
+	switch factor := c.Config.GetReplicationFactor(); {
+	case assigned == nil && (factor == 0 || factor == old.GetConfig().GetReplicationFactor()):
+		if old == nil && c.Config.ReplicationFactor == nil && m.Options.ReplicationFactor > 0 {
+			c.Config.ReplicationFactor = new(uint32(m.Options.ReplicationFactor))
+		}
+	case m.mayPlace(all.Roster) != nil:
+		return m.mayPlace(all.Roster)
+	case int(factor) > voters:
+		return reason.New(reason.Invalid, "log %s: replication_factor is %d, and the cluster has %d voters that take partitions", c.Log, factor, voters)
+	}
+	added, total := all.Growth(c)
+	if err := m.edit(all).PlaceLog(c, m.founders(all.Roster, meta), assigned); err != nil {
+		return err
+	}
+	return cmp.Or(m.set.CheckVersions(c), all.CheckSize(c), m.Peers.CheckFit(c, int(added), int(total)))
+}
+
+// mayPlace returns nil if a partition may be on only some members.
+func (m *Member) mayPlace(r *pb.Roster) error {
+	if m.Options.Manual {
+		return errManual
+	} else if !r.GetPlaces() {
+		return reason.New(reason.Unsupported, "all members have all partitions until all of them are upgraded, and have answered")
+	}
+	return nil
+}
+
+func (m *Member) edit(all *catalog.Catalog) *catalog.Editor {
+	fit := m.Peers.Fit()
+	return all.Edit(func(member uint64) bool { return slices.Contains(fit, member) })
+}
+
+// founders returns the first voters of a new partition on all members. They are the voters that the meta log
 // has seated. A member that is still catching up joins later, so it cannot hold up the new groups.
-func (m *Member) found(all *catalog.Catalog, c *pb.LogCommand, seated []uint64) {
-	voters := slices.DeleteFunc(slices.Clone(seated), func(id uint64) bool { return catalog.PeerByID(all.Roster, id).GetRole() != pb.Peer_VOTER })
+func (m *Member) founders(r *pb.Roster, meta *pb.Seats) []uint64 {
+	voters := slices.DeleteFunc(slices.Clone(meta.Voters), func(id uint64) bool { return catalog.PeerByID(r, id).GetRole() != pb.Peer_VOTER })
 	live := slices.DeleteFunc(m.Peers.Live(), func(id uint64) bool { return !slices.Contains(voters, id) })
 	if 2*len(live) <= len(voters) { // the meta log still needs a voter that is leaving
-		voters = seated
+		return meta.Voters
 	}
-	founding := &pb.Founding{Version: all.Version + 1, Voters: voters, Incarnation: all.Roster.Incarnation}
-	for n := range int(c.Config.Partitions) {
-		if old := all.Logs[c.Log]; n < int(old.GetConfig().GetPartitions()) {
-			c.Foundings = append(c.Foundings, catalog.FoundingOf(old, n))
-		} else {
-			c.Foundings = append(c.Foundings, founding)
+	if capped := catalog.MetaRoster(r); capped != r {
+		for _, p := range m.Peers.InSync() {
+			if !slices.Contains(voters, p.Id) && catalog.PeerByID(r, p.Id).GetRole() == pb.Peer_VOTER && slices.Contains(meta.Learners, p.Id) {
+				voters = append(voters, p.Id)
+			}
 		}
 	}
+	return voters
 }
 
 func (m *Member) amendment(old *pb.Roster) *pb.Command {
-	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, m.versions().AreUpgraded(old))
+	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, !old.GetPlaces() && m.versions().AreUpgraded(old))
 }
 
 func (m *Member) versions() peers.Versions { return peers.Versions{Table: m.Peers} }
+func (m *Member) leaders() peers.Leaders   { return peers.Leaders{Table: m.Peers} }

@@ -6,15 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"path/filepath"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/gate"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -27,6 +33,9 @@ import (
 //
 // A member that lacks space or descriptors leaves partitions closed, and tries again later. It starts
 // the new ones all together or not at all, since made cannot tell them apart.
+//
+// A replica that a move or a repair brings here is new in the same way. The files of one that has left
+// go only when the catalog says that its group is whole without them.
 type groups struct {
 	*replica.Host
 
@@ -34,6 +43,7 @@ type groups struct {
 	changing gate.Mutex
 	held     *wal.Log // the meta log of a server that has not joined yet, for its lock
 	logs     *logset.Reconciler[*replica.Replica]
+	followed map[uint64]*pb.LogCommand // by id: the logs whose placements the replicas and the files match
 
 	mu struct {
 		sync.Mutex
@@ -42,6 +52,8 @@ type groups struct {
 		version, published uint64        // of the catalog; of the logs that callers find
 		progress           chan struct{} // is closed when published changes
 		unopened           error         // why some partitions are not open
+		moving             []*replica.Replica
+		queued             bool // some move waits for its turn
 	}
 }
 
@@ -64,15 +76,31 @@ func (g *groups) unopened() error {
 	return g.mu.unopened
 }
 
-// survey returns the groups that run, and reports whether these are all that the catalog has. It reads
+// survey returns the groups, and reports whether these are all that the catalog has. It reads
 // the roster before the version, so the roster is never the newer one.
+//
+// The seats of a placed partition are those that the catalog names, since this member may not have it.
 func (g *groups) survey() (all []raft.Standing, complete bool) {
 	_, complete = g.Peers.Roster()
 	g.mu.Lock()
 	complete = complete && g.mu.published == g.mu.version && g.mu.unopened == nil
 	g.mu.Unlock()
 	all = g.Loop.Survey()
-	return all, complete && len(all) > 0
+	running := len(all)
+	for s := range g.Catalog.View().Slots {
+		if !s.IsPlaced() && g.Damages.Of(s.Group()) == nil {
+			continue
+		}
+		i, found := slices.BinarySearchFunc(all[:running], s.Group(), func(g raft.Standing, id uint64) int { return cmp.Compare(g.Group, id) })
+		if !found {
+			i, all = len(all), append(all, raft.Standing{Group: s.Group()})
+		}
+		p := s.Placement()
+		if all[i].Placed, all[i].Seats = true, (&pb.Seats{Voters: p.Replicas, Learners: p.Leaving}); all[i].Leader == 0 {
+			all[i].Leadership = peers.Leaders{Table: g.Peers}.Of(s.Group(), p)
+		}
+	}
+	return all, complete && running > 0
 }
 
 // reconcileIfDue starts the goroutine if there is work, and reports whether it has done so.
@@ -155,6 +183,7 @@ func (g *groups) reconcile(l *replica.Meta) error {
 		return err
 	}
 	made := l.Group.State().Made
+	changed := g.follow(view)
 	opened, created, unopened := g.open(view.Logs, made)
 	if unopened != nil && !raft.IsShortage(unopened) {
 		return unopened
@@ -171,46 +200,125 @@ func (g *groups) reconcile(l *replica.Meta) error {
 		return storage.Translate(storage.MetaName, err)
 	}
 
-	for _, p := range append(opened, created...) {
-		if l.Leadership().Here { // it is the first to have the files
+	for _, p := range created {
+		if !p.Group.Found() && l.Leadership().Here { // it is the first to have the files
 			p.Group.Hurry()
 		}
+	}
+	for _, p := range append(opened, created...) {
 		p.Group.Start()
 	}
-	g.logs.Reconcile(view, stale, unopened)
+	g.logs.Reconcile(view, stale, func(s catalog.Slot) partition.Managed {
+		if unopened == nil || !g.wants(s) {
+			return g.Remote(s)
+		}
+		return partition.Broken{Cause: reason.New(reason.NotLeader, "%s: on %s, %w", storage.PartitionName(s.Log, s.N), g.Dir.Name, unopened)}
+	})
+	g.publish(view, unopened)
+	for _, c := range changed {
+		g.sweep(c)
+	}
+	return nil
+}
+
+// publish wakes the callers that wait for a version of the catalog, and notes the moves in it.
+func (g *groups) publish(view catalog.View, unopened error) {
+	var moving []*replica.Replica
+	var placed, queued bool
+	for s := range view.Slots {
+		p := s.Placement()
+		placed, queued = placed || len(p.Replicas) > 0, queued || len(p.Next) > 0
+		if p.Moving && g.logs.At(s) != nil {
+			moving = append(moving, g.logs.At(s))
+		}
+	}
+	g.Peers.Placed.Store(placed)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if unopened != nil && g.mu.unopened == nil {
 		g.Dir.Logger.Error("this member lacks space or descriptors; trying again", "error", unopened)
 	}
 	close(g.mu.progress)
-	g.mu.published, g.mu.progress, g.mu.unopened = view.Version, make(chan struct{}), unopened
-	return nil
+	g.mu.published, g.mu.progress, g.mu.unopened, g.mu.moving, g.mu.queued = view.Version, make(chan struct{}), unopened, moving, queued
 }
 
-// open opens the partitions that have files, as far as it can. It then creates all others, or none.
+// assigned returns the id of the replica that this member should run, or 0.
+func (g *groups) assigned(s catalog.Slot) uint64 { return s.ReplicaOn(g.Peers.Self().Id) }
+
+func (g *groups) wants(s catalog.Slot) bool {
+	return g.assigned(s) != 0 && g.Damages.Of(s.Group()) == nil
+}
+
+// follow closes the replicas that are damaged or have left, and gives the others their placements. It
+// returns the logs whose placements have changed.
+func (g *groups) follow(view catalog.View) (changed []*pb.LogCommand) {
+	drop := func(s catalog.Slot, p *replica.Replica) {
+		if err := p.Close(g.Remote(s).Refusal()); err != nil {
+			p.Logger.Debug("a replica has closed with an error", "error", err) // its files are not needed again
+		}
+		g.logs.Put(s, nil)
+	}
+	followed := map[uint64]*pb.LogCommand{}
+	for _, c := range view.Logs {
+		if len(c.Placements) == 0 {
+			continue
+		} else if followed[c.LogId] = c; g.followed[c.LogId] == c {
+			continue
+		}
+		changed = append(changed, c)
+		for n := range int(c.Config.Partitions) {
+			s := catalog.Slot{Log: c, N: n}
+			if p := g.logs.At(s); p != nil && p.Group.Self != g.assigned(s) {
+				drop(s, p)
+			} else if p != nil {
+				p.Follow(s)
+			}
+		}
+	}
+	g.followed = followed
+	for _, d := range g.Damages.All() {
+		if p := g.logs.At(d.Slot); p != nil && p.Group.Self == d.Replica {
+			drop(d.Slot, p)
+		}
+	}
+	g.Damages.Keep(func(d *replica.Damage) bool {
+		s, found := view.Slot(d.Group())
+		return found && g.assigned(s) == d.Replica
+	})
+	return changed
+}
+
+// open opens the replicas that have files, as far as it can. It then creates all others, or none.
 func (g *groups) open(logs []*pb.LogCommand, made uint64) (opened, created []*replica.Replica, err error) {
-	open := func(c *pb.LogCommand, n int) (p *replica.Replica, err error) {
+	mustExist := func(s catalog.Slot) bool { return s.MustExist(g.assigned(s), made, g.Dir.Identity().Takeover) }
+	open := func(s catalog.Slot) (p *replica.Replica, err error) {
 		if g.Life.Err() != nil {
 			return nil, storage.ErrStopping
 		}
 		err = g.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() (err error) {
-			p, err = g.OpenReplica(c, n, made)
+			p, err = g.OpenReplica(s, g.assigned(s), mustExist(s))
 			return err
 		})
+		if g.IsDamage(err) {
+			g.Mark(g.NoteDamage(s, g.assigned(s), err))
+			return nil, nil
+		}
 		return p, err
 	}
-	opened, _, err = g.logs.Open(logs, func(c *pb.LogCommand, n int) bool { return catalog.FoundingOf(c, n).Version < made }, open)
-	missing := 0
-	for _, c := range logs {
-		missing += int(c.Config.Partitions) - len(g.logs.Of(c.LogId))
+	var old, fresh []catalog.Slot
+	for _, s := range g.logs.Closed(logs...) {
+		if g.wants(s) && mustExist(s) {
+			old = append(old, s)
+		} else if g.wants(s) {
+			fresh = append(fresh, s)
+		}
 	}
-	if err != nil || missing <= 0 {
+	if opened, _, err = g.logs.Open(old, open); err != nil || fresh == nil {
 		return opened, nil, err
-	} else if err := g.Dir.Space.MayCreate(missing); err != nil {
+	} else if err := g.Dir.Space.MayCreate(len(fresh)); err != nil {
 		return opened, nil, err
 	}
-	created, undo, err := g.logs.Open(logs, nil, open)
+	created, undo, err := g.logs.Open(fresh, open)
 	if err != nil {
 		undo(storage.ErrStopping)
 		return opened, nil, err
@@ -218,9 +326,31 @@ func (g *groups) open(logs []*pb.LogCommand, made uint64) (opened, created []*re
 	return opened, created, nil
 }
 
+// sweep removes the files of the replicas that a log no longer needs here. The catalog is durable by then.
+func (g *groups) sweep(c *pb.LogCommand) {
+	copies, others, err := g.Dir.Copies(c.LogId)
+	for _, name := range others {
+		if strings.HasSuffix(name, storage.GoneSuffix) {
+			err = errors.Join(err, g.Dir.Remove(filepath.Join(g.Dir.LogDir(c.LogId), name)))
+		}
+	}
+	for _, held := range copies {
+		if (catalog.Slot{Log: c, N: held.Partition}).IsObsolete(raft.ReplicaID(g.Peers.Self().Id, held.Generation)) {
+			at := g.Dir.LocateCopy(c, held)
+			g.Dir.Logger.Info("removing a replica that its partition no longer needs", "partition", at.Name, "path", at.Dir)
+			err = errors.Join(err, at.Remove(g.Dir))
+		}
+	}
+	if err != nil {
+		g.Dir.Logger.Warn("the files of a former replica stay until the next start", "error", err)
+	}
+}
+
 // close closes all groups. The logs stay published, and their calls return cause. The caller holds changing.
 func (g *groups) close(cause error) error {
 	err := g.logs.Close(cause)
+	g.followed = nil
+	g.Damages.Keep(func(*replica.Damage) bool { return false }) // they have marks
 	if l := g.Meta.Swap(nil); l != nil {
 		err = errors.Join(err, storage.Translate(storage.MetaName, l.Group.Close()))
 	}

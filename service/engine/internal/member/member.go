@@ -1,6 +1,6 @@
 // Package member runs a member of a cluster. It opens and closes the raft groups as the catalog
 // changes, proposes changes of the catalog, and serves the operator: the roster, the leaders,
-// the status, and a takeover, which is a forced promotion.
+// moves, repairs, the status, and a takeover, which is a forced promotion.
 package member
 
 import (
@@ -37,12 +37,14 @@ type Member struct {
 	*replica.Host
 	gate.Mutex // is held while consumer groups change, and during Close
 
-	set               *logset.Set
-	groups            groups
-	auditor           replica.Auditor
-	amending, tending atomic.Bool
-	leads             int  // in the last line about them; only Tick uses it
-	closed            bool // under the lock
+	set                  *logset.Set
+	groups               groups
+	auditor              replica.Auditor
+	amending, tending    atomic.Bool
+	advancing, repairing atomic.Bool
+	elected              uint64 // see raft.Loop.Leads; only Tick uses it
+	leads                int    // in the last line about them; only Tick uses it
+	closed               bool   // under the lock
 }
 
 // Open opens the directory of set, and starts its groups. chunkSize is Host.ChunkSize.
@@ -52,6 +54,8 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 		return nil, reason.New(reason.Invalid, "engine: a member needs Options.Dir, Cluster.Network and Cluster.PeerAddress")
 	} else if err := catalog.CheckMemberName(dir.Name); err != nil {
 		return nil, err
+	} else if err := checkOptions(o); err != nil {
+		return nil, err
 	}
 	dir.Space.ForMember()
 	held, err := readDirectory(dir, o)
@@ -59,10 +63,11 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 		return nil, err
 	}
 	m := &Member{Host: replica.NewHost(dir, set.Catalog, o), Mutex: gate.New(), set: set}
-	set.Older = m.versions().Older
+	set.Older, set.Elsewhere = m.versions().Older, m.noteAppendsElsewhere
 	g := &m.groups
 	g.Host, g.changing, g.held, g.logs, g.mu.progress = m.Host, gate.New(), held, logset.NewReconciler[*replica.Replica](set), make(chan struct{})
-	m.Env, m.ChunkSize, m.OnCatalog, m.OnBarrier = set.Env(m.Peers.AdmitBytes), chunkSize, g.noteCatalog, g.awaitPublished
+	m.Env, m.ChunkSize, m.OnCatalog, m.OnBarrier = set.Env(nil), chunkSize, g.noteCatalog, g.awaitPublished
+	m.OnDamage = func() { g.request(nil) }
 	m.auditor.Host, m.auditor.Replicas = m.Host, g.logs.Published
 	if dir.Identity().MemberID != 0 {
 		if err := g.start(); err != nil {
@@ -75,8 +80,24 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 	if !o.Stepped {
 		m.Go(m.run)
 		m.Go(m.watchLag)
+		o.ScrubRate = cmp.Or(o.ScrubRate, replica.DefaultScrubRate)
+	}
+	if o.ScrubRate > 0 {
+		m.Go(func() { m.Scrub(o.ScrubRate, g.logs.Published) })
 	}
 	return m, nil
+}
+
+func checkOptions(o peers.Options) error {
+	switch {
+	case o.Rack != "" && catalog.CheckMemberName(o.Rack) != nil:
+		return reason.New(reason.Invalid, `%.60q is not the name of a rack: want a letter or digit, and then letters, digits, ".", "_" and "-"`, o.Rack)
+	case o.ReplicationFactor < 0 || o.ReplicationFactor > catalog.MaxReplicas:
+		return reason.New(reason.Invalid, "the default replication factor is %d, want 0 to %d", o.ReplicationFactor, catalog.MaxReplicas)
+	case o.ReplicationFactor > 0 && o.Manual:
+		return errManual
+	}
+	return nil
 }
 
 // readDirectory reads server.json. In the directory of a single server, it founds a cluster or waits for
@@ -135,7 +156,7 @@ func (m *Member) Tick() {
 	if m.Life.Err() != nil {
 		return
 	}
-	if err := m.Dir.JournalErr(); err != nil && !raft.IsShortage(err) { // a write that was put off has failed
+	if err := m.Dir.JournalErr(); err != nil && !raft.IsShortage(err) && !m.Dir.IsLoss(err) { // a write that was put off has failed
 		m.Fail(err)
 		return
 	}
@@ -155,12 +176,20 @@ func (m *Member) Tick() {
 		m.leads = leads
 		m.Dir.Logger.Info("the leaders have changed", "leads", leads, "awake", awake)
 	}
+	if leads, stamp := m.Loop.Leads(m.elected); leads != nil {
+		m.elected = stamp
+		m.leaders().Announce(leads)
+	}
 	m.Peers.SeekIfDue(m.Once)
 	m.Peers.Ping(m.groups.survey)
 	m.groups.reconcileIfDue()
 	if roster, _ := m.Peers.Roster(); m.Meta.Load().Leadership().Leader != 0 && m.amendment(roster) != nil {
 		// decide commits the amendment. After an error, the next tick tries again.
 		m.Once(&m.amending, func() { m.decide(m.Life, func(*catalog.Catalog) (*pb.Command, error) { return nil, nil }) })
+	}
+	m.advanceIfDue(now)
+	if now%tendTicks == 0 && len(m.Damages.All()) > 0 {
+		m.Once(&m.repairing, m.repair)
 	}
 	m.auditor.Tick(now)
 }
@@ -176,7 +205,7 @@ func (m *Member) Receive(p peers.Packet) {
 
 func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
 	if req.GetIdentify() != nil {
-		return &pb.PeerResponse{Identify: &pb.Identify{Peer: m.Peers.Self(), ClusterId: m.Peers.ClusterID()}}, nil
+		return &pb.PeerResponse{Identify: &pb.Identify{Peer: m.Peers.Self(), ClusterId: m.Peers.ClusterID(), Places: true}}, nil
 	}
 	switch err := m.Peers.Admit(req.GetHello()); {
 	case err == peers.ErrInvited:
@@ -184,13 +213,14 @@ func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
 		return nil, err
 	case err != nil:
 		return nil, err
-	case req.GetReport() != nil:
-		return &pb.PeerResponse{Report: m.report()}, nil
 	case req.GetHistories() != nil:
 		return m.auditor.Answer(req.Hello, req.GetHistories().Digest)
 	case req.GetCopyRuns() != nil:
 		records, err := replica.CopyRuns(m.groups.logs.Published(), req.GetCopyRuns())
 		return &pb.PeerResponse{RunRecords: records}, err
+	}
+	if report := m.reportFor(req); report != nil {
+		return &pb.PeerResponse{Report: report}, nil
 	}
 	return nil, errors.New("this version does not know the request")
 }
@@ -278,7 +308,9 @@ func (m *Member) checkLag() error {
 			return err
 		}
 		self := m.Peers.Self().Id
-		if slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool { return raft.Seat(g.Seats, self) == pb.Peer_REMOVED }) {
+		if slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool {
+			return !g.Placed && !g.Joining && raft.Seat(g.Seats, self) == pb.Peer_REMOVED
+		}) {
 			return errNoSeat
 		}
 	}
@@ -286,7 +318,7 @@ func (m *Member) checkLag() error {
 	barriers.SetLimit(maxLagChecks)
 	var orphans atomic.Bool
 	for _, p := range m.groups.logs.Published() {
-		if orphans.Load() && p.Leader().Peer == nil {
+		if orphans.Load() && p.Leader().Peer == nil || p.Group.Joining() || slices.Contains(p.Slot().Placement().Leaving, p.Group.Self) {
 			continue
 		}
 		if !p.Group.Current() && checking.Err() == nil {
@@ -308,12 +340,4 @@ func (m *Member) checkLagOf(p *replica.Replica, orphans *atomic.Bool) error {
 		_, err = m.Confirm(m.Life) // the member itself may be cut off
 	}
 	return err
-}
-
-func (m *Member) report() *pb.Report {
-	report := &pb.Report{Behind: m.staysBehind()}
-	for _, g := range m.Loop.Survey() {
-		report.Groups = append(report.Groups, &pb.GroupReport{Group: g.Group, Term: g.Term, Leader: g.Leader, Applied: g.Applied})
-	}
-	return report
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,13 +25,29 @@ import (
 // When a member hears of a newer one, it rejoins. It saves the records that the new leader lacks,
 // and cuts its logs where they fork. Its meta log starts again from nothing.
 //
+// A takeover covers only the partitions of which the member has a whole replica. It also leaves out a
+// placed partition that has a leader. Those groups go on as they were.
+//
 // For a takeover and for a rejoin, the write of server.json is the commit point. The other steps
 // can be repeated, and Open finishes them.
 
 var errTakeover = reason.New(reason.Stopping, "the server opens its logs again, after a forced promotion")
 
+// uncovered returns the partitions that a takeover would leave out, by group. The caller holds changing.
+func (g *groups) uncovered() map[uint64]catalog.Slot {
+	all := map[uint64]catalog.Slot{}
+	for s := range g.Catalog.View().Slots {
+		p := g.logs.At(s)
+		if g.Damages.Of(s.Group()) != nil || p != nil && p.Group.Joining() ||
+			s.IsPlaced() && (p == nil || p.Log.Leader().Peer != nil || raft.Seat(p.Group.State().Seats, g.Peers.Self().Id) != pb.Peer_VOTER) {
+			all[s.Group()] = s
+		}
+	}
+	return all
+}
+
 // ends returns where the logs of this member end, and what a takeover there may lose. The caller holds changing.
-func (g *groups) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
+func (g *groups) ends(uncovered map[uint64]catalog.Slot) (forks []*pb.Fork, losses []*pb.Loss, err error) {
 	l := g.Meta.Load()
 	if l == nil || g.Life.Err() != nil {
 		return nil, nil, storage.ErrStopping
@@ -38,9 +55,17 @@ func (g *groups) ends() (forks []*pb.Fork, losses []*pb.Loss, err error) {
 	end, err := l.Group.End()
 	forks = append(forks, end.Fork)
 	for _, p := range g.logs.All() {
-		fork, loss, failed := p.End()
-		forks, losses, err = append(forks, fork), append(losses, loss), cmp.Or(err, failed)
+		if _, skip := uncovered[p.Group.ID]; !skip {
+			fork, loss, failed := p.End()
+			forks, losses, err = append(forks, fork), append(losses, loss), cmp.Or(err, failed)
+		}
 	}
+	for _, group := range slices.Sorted(maps.Keys(uncovered)) {
+		s := uncovered[group]
+		forks = append(forks, s.Absent(g.Dir.Identity().Takeover))
+		losses = append(losses, &pb.Loss{Log: s.Log.Log, Partition: uint32(s.N), Uncovered: true})
+	}
+	slices.SortFunc(forks, func(a, b *pb.Fork) int { return cmp.Compare(a.GetGroup(), b.GetGroup()) })
 	return forks, losses, err
 }
 
@@ -50,7 +75,7 @@ func (m Admin) force(ctx context.Context) ([]*pb.Loss, error) {
 	wait, cancel := context.WithTimeout(ctx, electionTimeout)
 	defer cancel()
 	allLed := func() bool {
-		return !slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool { return g.Leader == 0 })
+		return !slices.ContainsFunc(m.Loop.Survey(), func(g raft.Standing) bool { return g.Leader == 0 && !g.Joining })
 	}
 	_, err := m.Confirm(wait)
 	if err == nil && len(m.auditor.Stopped()) == 0 && m.Await(wait, allLed) == nil {
@@ -67,6 +92,8 @@ func (m Admin) force(ctx context.Context) ([]*pb.Loss, error) {
 		return nil, storage.ErrStopping
 	} else if unopened != nil { // their records would count as lost
 		return nil, reason.New(reason.Conflict, "%s cannot be promoted by force while %w", m.Peers.Self().Name, unopened)
+	} else if !roster.GetPlaces() && len(m.Damages.All()) > 0 { // an older member would drop its copies of those
+		return nil, reason.New(reason.Conflict, "%s has damaged partitions, and not all members are upgraded: repair them, or promote another member", m.Peers.Self().Name)
 	} else if m.Dir.Identity().Takeover != known || !listed {
 		// This member may have rejoined, with an empty meta log.
 		return nil, reason.New(reason.Conflict, "%s has just learned of another forced promotion: see tidemark status", m.Peers.Self().Name)
@@ -81,6 +108,7 @@ func (m Admin) force(ctx context.Context) ([]*pb.Loss, error) {
 
 // takeOver begins a new incarnation. The caller holds changing.
 func (g *groups) takeOver() ([]*pb.Loss, error) {
+	uncovered := g.uncovered()
 	g.goOffline()
 	all := []*raft.Group{g.Meta.Load().Group}
 	for _, p := range g.logs.All() {
@@ -88,17 +116,20 @@ func (g *groups) takeOver() ([]*pb.Loss, error) {
 	}
 	for _, group := range all {
 		group.Stop()
-		if err := group.Storage().Sync(); err != nil {
+		if err := group.Storage().Sync(); err != nil && g.Damages.Of(group.ID) == nil {
 			return nil, err
 		}
 	}
-	forks, losses, err := g.ends()
+	forks, losses, err := g.ends(uncovered)
 	if err != nil {
 		return nil, err
 	}
 	id := *g.Dir.Identity()
 	id.Takeover = &pb.Takeover{Incarnation: id.Takeover.GetIncarnation() + 1, By: id.MemberID, PreviousBy: id.Takeover.GetBy(), Forks: forks}
 	for _, loss := range losses {
+		if loss.Uncovered {
+			continue
+		}
 		g.Dir.Logger.Warn("forced promotion: later records may be lost", "log", loss.Log, "partition", loss.Partition,
 			"first_lost", loss.FirstLost, "first_doubtful", loss.FirstDoubtful)
 	}
@@ -108,9 +139,9 @@ func (g *groups) takeOver() ([]*pb.Loss, error) {
 	if err := g.restart(id); err != nil {
 		return nil, err
 	}
-	for _, p := range g.logs.All() { // the meta log may have had commands that were not applied yet
-		if catalog.ForkOf(id.Takeover, p.Group.ID) == nil {
-			losses = append(losses, p.TotalLoss())
+	for s := range g.Catalog.View().Slots { // the meta log may have had commands that were not applied yet
+		if catalog.ForkOf(id.Takeover, s.Group()) == nil {
+			losses = append(losses, &pb.Loss{Log: s.Log.Log, Partition: uint32(s.N)})
 		}
 	}
 	return losses, nil
@@ -191,15 +222,24 @@ func (g *groups) rewindClosed(id *storage.Identity) error {
 	for _, name := range names {
 		logID, _ := strconv.ParseUint(name, 10, 64)
 		c := cmp.Or(view.ByID(logID), &pb.LogCommand{LogId: logID, Log: "@" + name, Config: new(pb.LogConfig)})
-		numbers, _ := g.Dir.List(filepath.Join(root, name)) // it may be a file
-		for _, number := range numbers {
-			switch n, other := strconv.ParseUint(number, 10, 16); {
+		if logID == 0 {
+			continue
+		}
+		copies, others, _ := g.Dir.Copies(logID) // it may be a file
+		for _, other := range others {
+			if err = cmp.Or(err, g.Dir.RemoveAtOnce(filepath.Join(root, name, other))); err != nil {
+				return err
+			}
+		}
+		for _, held := range copies {
+			s := catalog.Slot{Log: c, N: held.Partition}
+			switch p := g.logs.At(s); {
 			case err != nil:
 				return err
-			case other != nil || c.Config.Partitions == 0 && logID < view.NextLogID: // left from a deletion
-				err = g.Dir.RemoveAtOnce(filepath.Join(root, name, number))
-			case int(n) >= len(g.logs.Of(logID)):
-				err = g.Rewind(c, int(n), id)
+			case c.Config.Partitions == 0 && logID < view.NextLogID: // left from a deletion
+				err = g.Dir.LocateCopy(c, held).Remove(g.Dir)
+			case p == nil || raft.GenerationOf(p.Group.Self) != held.Generation:
+				err = g.Rewind(s, held.Generation, id)
 			}
 		}
 	}

@@ -96,8 +96,7 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 			err = c.scan(yield)
 		}
 		if err != nil {
-			c.partition.committer.NoteDamage(err)
-			yield(entry.Entry{}, err)
+			yield(entry.Entry{}, c.partition.Explain(err))
 		}
 	}
 }
@@ -346,12 +345,12 @@ func (c *cursor) scanRuns(end uint64, yield func(entry.Entry, error) bool) (more
 	return skipTo(end)
 }
 
-// Explain gives an error of the runs its reason.
+// Explain gives the error of a read its reason. Damage stops a replica, which then sends the caller to another member.
 func (p *Log) Explain(err error) error {
+	p.committer.NoteDamage(err)
 	if _, _, closed := p.view(); closed != nil && err != nil {
 		return closed
 	}
-	p.committer.NoteDamage(err)
 	return storage.Translate(p.Name, err)
 }
 

@@ -25,6 +25,7 @@ type Env struct {
 
 	CheckEpoch func(entry.Producer) error                            // refuses a producer that is fenced
 	Admit      func(where string, size int64, c *pb.LogConfig) error // books the bytes of an append
+	Annex      func(wal.LSN) []byte                                  // more fields for a checkpoint; may be nil
 }
 
 // Leadership says who leads a partition, as raft.Leadership does.
@@ -239,6 +240,9 @@ func (p *Log) checkpoint() error {
 	if err := p.committer.Sync(); err != nil {
 		return err
 	}
+	if s.Annex = nil; p.env.Annex != nil {
+		s.Annex = p.env.Annex(s.LSN)
+	}
 	if err := p.dir.Replace(p.CheckpointFile(), encodeCheckpoint(s, p.Owner)); err != nil {
 		return err
 	}
@@ -253,7 +257,7 @@ func (p *Log) checkpoint() error {
 func (p *Log) Shut(cause error, closeWAL func() error) error {
 	p.Refuse(cause)
 	p.CloseRuns()
-	if reason.Of(cause) != reason.NoSuchLog {
+	if r := reason.Of(cause); r != reason.NoSuchLog && r != reason.NotLeader { // the files are not needed again
 		if err := p.checkpoint(); err != nil {
 			p.Logger.Warn("no checkpoint written; the next start reads more entries", "error", err)
 		}

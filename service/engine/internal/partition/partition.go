@@ -15,6 +15,9 @@ import (
 
 // Partition is a sequence of records with offsets from 0 on. Its methods are safe for concurrent
 // use. They return NoSuchLog once its log is deleted, and Stopping once the engine is closed.
+//
+// On a member without a whole replica, only Leader, Changed and Stats work. The other methods return
+// NotLeader. After a move or a repair, get the partition from its log again.
 type Partition interface {
 	// Append assigns the next offsets to the batch, and returns before it is durable. It copies the
 	// payload. It blocks only while more than 4 MiB wait for the disk.
@@ -128,6 +131,10 @@ type Stats struct {
 	Err       error    // why it takes no appends until the next Open; nil if it does
 	WAL       *wal.Log // only for metrics; nil if the partition could not be opened
 	Journal   *wal.Log // only for metrics; all partitions have the same one, which may be nil
+
+	// Remote says that this member does not serve the partition. Bounds, Bytes and Segments are then those
+	// that Placement.Refresh has got from another member. Unknown says that it has got none.
+	Remote, Unknown bool
 
 	Compaction *Compaction // nil if it has no runs, and is not set to compact
 }

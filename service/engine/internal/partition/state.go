@@ -43,6 +43,8 @@ type State struct {
 	// above that of the position. A snapshot carries the latest producers, because trimmed entries cannot be replayed.
 	Covered     wal.LSN
 	coveredTerm uint64
+
+	Annex []byte // the fields of its checkpoint that Env.Annex has added
 }
 
 // apply adds the next entry. start is its [entry.Entry.Start].
@@ -108,7 +110,11 @@ const checkpointHeader = 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func encodeCheckpoint(s State, owner string) []byte { return CheckpointFile(s.message(), owner) }
+func encodeCheckpoint(s State, owner string) []byte {
+	c := s.message()
+	c.ProtoReflect().SetUnknown(s.Annex)
+	return CheckpointFile(c, owner)
+}
 
 // CheckpointFile sets the owner of c, and returns the content of its file.
 func CheckpointFile(c *pb.Checkpoint, owner string) []byte {
@@ -156,5 +162,5 @@ func stateOf(c *pb.Checkpoint) (State, error) {
 		return State{}, errors.New("its offsets are out of order")
 	}
 	at := Position{wal.LSN(c.Lsn), c.NextOffset, c.TimeMs, c.MaxTimeMs}
-	return State{at, c.StartOffset, dedup.Decode(c.Producers), wal.LSN(max(c.Lsn, c.Covered)), c.Term}, nil
+	return State{at, c.StartOffset, dedup.Decode(c.Producers), wal.LSN(max(c.Lsn, c.Covered)), c.Term, c.ProtoReflect().GetUnknown()}, nil
 }

@@ -37,11 +37,11 @@ func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 	c, id, self := t.contact(to.Id), t.dir.Identity(), t.Self()
 	moved, half := t.moved(), t.Bonds.half(c)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
-		h.Room != t.mu.room || h.Bond != half || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
+		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
 		c.hello = &pb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
-			FreesNames: true, ManyPartitions: true, Kafka4: true, Room: t.mu.room, Bond: half,
+			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads,
 		}
 	}
 	return c.hello
@@ -190,6 +190,10 @@ func (t *Table) Receive(p Packet) error {
 
 // hear takes an admitted packet. The caller holds mu, so no message is queued after a takeover has begun.
 func (t *Table) hear(c *contact, p Packet) {
+	if t.mu.heardLead != nil && c.heard.GetLeads() != p.Hello.Leads {
+		close(t.mu.heardLead)
+		t.mu.heardLead = nil
+	}
 	c.heard, c.heardAt, c.found = p.Hello, t.mu.ticks, nil
 	if slices.ContainsFunc(p.Messages, isHeartbeat) {
 		c.beatAt = t.mu.ticks

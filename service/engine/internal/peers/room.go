@@ -17,7 +17,7 @@ import (
 )
 
 // Each member tells the others in its hello what it can still hold. So a request is refused before
-// its commit. New partitions need room on all members. An append needs it on the leader and on a
+// its commit. New partitions need room on all their members. An append needs it on the leader and on a
 // majority: a full follower falls behind, and stops no other member.
 
 const handOverTicks = 20 // a leader hands over once its disk has been full so long
@@ -26,6 +26,7 @@ const handOverTicks = 20 // a leader hands over once its disk has been full so l
 type outlook struct {
 	short, full string // if no majority has room, the voters that are short of space, or full
 	spareSelf   bool   // a majority has room without this member
+	tight       bool   // some live voter is short of space
 	older       string // see Versions.Older
 }
 
@@ -44,10 +45,24 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	if t.mu.fullFor++; own.Disk != pb.Room_FULL {
 		t.mu.fullFor = 0
 	}
-	v, ballast := t.judge(p), &t.dir.Space.Ballast
+	var voters []uint64
+	for _, peer := range t.mu.roster.GetMembers() {
+		if peer.Role == pb.Peer_VOTER {
+			voters = append(voters, peer.Id)
+		}
+	}
+	v, ballast, self := t.judge(voters, p.Live), &t.dir.Space.Ballast, t.Self().Id
 	v.older = older(t)
 	t.outlook.Store(v)
-	if free := g.Free + ballast.Missing(); known && v.spareSelf {
+	for _, id := range p.Live {
+		if v.short == "" && t.roomOf(id).GetDisk() == pb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
+			p.Full = append(p.Full, id)
+		}
+	}
+	needed := t.Placed.Load() && slices.ContainsFunc(voters, func(id uint64) bool { // some partition may have few others
+		return id != self && (!slices.Contains(p.Live, id) || t.roomOf(id).GetDisk() != pb.Room_ROOMY)
+	})
+	if free := g.Free + ballast.Missing(); known && v.spareSelf && !needed {
 		p.Room = cmp.Or(g.Free-g.Floor/2, -1)
 		p.CommandRoom = cmp.Or(free+ballast.Above(storage.ForMaintenance), -1) // the rest is for a snapshot
 	} else if known { // a trim cannot be committed before the records that the leader has accepted
@@ -72,49 +87,44 @@ func (t *Table) roomOf(id uint64) *pb.Room {
 	return nil
 }
 
-// judge counts the live voters with room, and sets p.Full. The caller holds mu.
-func (t *Table) judge(p *raft.Policy) *outlook {
-	var voters, live int
+// judge counts the live voters with room. The caller holds mu.
+func (t *Table) judge(voters, live []uint64) *outlook {
+	var up, roomySelf int
 	var short, full []string
-	self := t.Self().Id
-	for _, peer := range t.mu.roster.GetMembers() {
-		if peer.Role == pb.Peer_VOTER {
-			voters++
-		}
-	}
-	roomySelf := 0
-	for _, id := range p.Live {
-		disk, peer := t.roomOf(id).GetDisk(), catalog.PeerByID(t.mu.roster, id)
-		if disk == pb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
-			p.Full = append(p.Full, id)
-		}
-		if peer == nil || peer.Role != pb.Peer_VOTER {
+	for _, id := range voters {
+		if !slices.Contains(live, id) {
 			continue
 		}
-		if live++; disk != pb.Room_ROOMY {
-			short = append(short, peer.Name)
-		} else if id == self {
+		disk := t.roomOf(id).GetDisk()
+		if up++; disk != pb.Room_ROOMY {
+			short = append(short, t.peer(id).GetName())
+		} else if id == t.Self().Id {
 			roomySelf = 1
 		}
 		if disk == pb.Room_FULL {
-			full = append(full, peer.Name)
+			full = append(full, t.peer(id).GetName())
 		}
 	}
-	majority := voters/2 + 1
-	v := &outlook{spareSelf: live-len(short)-roomySelf >= majority}
-	if live-len(short) < majority {
-		v.short, p.Full = strings.Join(short, ", "), nil
+	majority := len(voters)/2 + 1
+	v := &outlook{spareSelf: up-len(short)-roomySelf >= majority, tight: short != nil}
+	if up-len(short) < majority {
+		v.short = strings.Join(short, ", ")
 	}
-	if live-len(full) < majority {
+	if up-len(full) < majority {
 		v.full = strings.Join(full, ", ")
 	}
 	return v
 }
 
-// AdmitBytes books size bytes for an append, or refuses it.
-func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig) error {
-	err := t.dir.Space.Take(where, size, config)
-	switch v := t.outlook.Load(); {
+// AdmitBytes books size bytes for an append, or refuses it. replicas are those of a placed partition, or nil.
+func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, replicas []uint64) error {
+	v, err := t.outlook.Load(), t.dir.Space.Take(where, size, config)
+	if v != nil && len(replicas) > 0 && (v.tight || err != nil) {
+		t.mu.Lock()
+		v = t.judge(catalog.MembersOf(replicas), t.live())
+		t.mu.Unlock()
+	}
+	switch {
 	case v == nil:
 	case err != nil && v.spareSelf && !t.options.Manual:
 		if g, known := t.dir.Space.Gauge(); known && g.Level() == pb.Room_FULL {
@@ -157,11 +167,19 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 	if err := checkVersions(t, c.Log, total-added, total); err != nil {
 		return err
 	}
-	weakest, limit, live := "", 0, t.live()
+	weakest, limit, live, gets := "", 0, t.live(), map[uint64]int{}
+	for n := max(int(c.Config.Partitions)-added, 0); n < len(c.Placements); n++ {
+		for _, id := range c.Placements[n].Replicas {
+			gets[id]++
+		}
+	}
 	var noSpace error
 	for _, p := range t.mu.roster.GetMembers() {
 		room := t.roomOf(p.Id)
-		if room == nil || p.Role == pb.Peer_REMOVED || p.Id == t.Self().Id {
+		if len(gets) > 0 {
+			added = gets[p.Id]
+		}
+		if room == nil || p.Role == pb.Peer_REMOVED || p.Id == t.Self().Id || added == 0 {
 			continue
 		}
 		if n := int(room.Descriptors); n != 0 && (limit == 0 || n < limit) {
@@ -178,4 +196,11 @@ func (t *Table) CheckFit(c *pb.LogCommand, added, total int) error {
 			c.Log, total, weakest, fit).WithExpected(uint64(fit), uint64(total))
 	}
 	return noSpace
+}
+
+// Fit returns the live members that have room, and so should get new partitions.
+func (t *Table) Fit() []uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.DeleteFunc(t.live(), func(id uint64) bool { return t.roomOf(id).GetDisk() != pb.Room_ROOMY })
 }

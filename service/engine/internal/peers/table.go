@@ -35,6 +35,7 @@ const (
 	bondTicks  = 15 // a bond ends this long after the last packet
 	claimTicks = 5  // below the election timeout: a dead promoted member starts no election
 	eagerTicks = 10
+	calmTicks  = 100  // after its start, a member asks for no leadership
 	leaveTicks = 30   // a removed member stops this long after the last heartbeat
 	warnTicks  = 1200 // between two lines about one sender
 )
@@ -47,11 +48,15 @@ type Options struct {
 	PeerAddress, ClientAddress, KafkaAddress string
 	Version                                  string
 	Bootstrap, Manual, SkipScan, Stepped     bool
+	Rack                                     string
+	ReplicationFactor                        int
+	ScrubRate                                int64
 }
 
 // Table is what a member knows of itself and of the others. Its methods are safe for concurrent use.
 type Table struct {
 	Resigned atomic.Bool // this member hands over all groups, and never campaigns again
+	Placed   atomic.Bool // some partition is placed
 	Bonds    Bonds
 
 	options  Options
@@ -66,7 +71,11 @@ type Table struct {
 	mu struct {
 		sync.Mutex
 		ticks     int
-		roster    *pb.Roster // copied from the catalog
+		roster    *pb.Roster    // copied from the catalog
+		meta      *pb.Roster    // its catalog.MetaRoster
+		rotation  []uint64      // and its catalog.Rotation
+		leads     *pb.Leads     // of this member
+		heardLead chan struct{} // is closed when those of another one change; may be nil
 		contacts  map[uint64]*contact
 		room      *pb.Room // of this member; replaced, never changed
 		fullFor   int      // ticks
@@ -154,7 +163,9 @@ func (t *Table) Heard(id uint64) (last *pb.Hello, gone bool) {
 func (t *Table) SetRoster(r *pb.Roster) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.roster = r
+	if r != t.mu.roster {
+		t.mu.roster, t.mu.meta, t.mu.rotation = r, catalog.MetaRoster(r), catalog.Rotation(r)
+	}
 }
 
 // Roster returns the last roster. It reports whether that is of this incarnation, and in use.
@@ -266,6 +277,14 @@ func (t *Table) Tick(trouble error) (now int, p raft.Policy) {
 		}
 	}
 	t.measureRoom(&p, g, known, trouble)
+	if p.Roster != nil {
+		p.MetaRoster = t.mu.meta
+		p.CopyRoom = int64(cmp.Or(p.Roster.MoveRate, catalog.DefaultMoveRate) / uint64(time.Second/TickEvery))
+	}
+	if p.Roster != nil && !t.options.Manual {
+		p.Rotation = t.mu.rotation
+		p.Willing = !p.Resign && t.mu.ticks >= calmTicks && !t.Behind() && t.mu.room.Disk == pb.Room_ROOMY && trouble == nil
+	}
 	return t.mu.ticks, p
 }
 
@@ -285,7 +304,8 @@ func (t *Table) noteDepartures(leaving []uint64, survey func() ([]raft.Standing,
 func (t *Table) HasLeft(id uint64, groups []raft.Standing) bool {
 	self := t.Self().Id
 	return !slices.ContainsFunc(groups, func(g raft.Standing) bool {
-		return g.Leader == 0 || g.Leader == id || raft.Seat(g.Seats, id) != pb.Peer_REMOVED || raft.Seat(g.Seats, self) == pb.Peer_REMOVED
+		return g.Leader == id || raft.Seat(g.Seats, id) != pb.Peer_REMOVED ||
+			!g.Placed && (g.Leader == 0 || raft.Seat(g.Seats, self) == pb.Peer_REMOVED)
 	})
 }
 
@@ -315,7 +335,7 @@ func (t *Table) Prune(r *pb.Roster) {
 func (t *Table) ReadSelf() {
 	o, id := t.options, t.dir.Identity()
 	t.self.Store(&pb.Peer{
-		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID,
+		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID, Rack: o.Rack,
 		PeerAddress: o.PeerAddress, ClientAddress: o.ClientAddress, KafkaAddress: o.KafkaAddress,
 	})
 }

@@ -60,10 +60,11 @@ func older(t *Table) string {
 	return ""
 }
 
-// AreUpgraded reports whether all other members of a roster were last heard with Hello.kafka4.
+// AreUpgraded reports whether all other members of a roster were last heard with Hello.kafka4 and
+// Hello.places. A removed one counts until it has left, since it may still lead.
 func (t Versions) AreUpgraded(r *pb.Roster) bool {
 	return !slices.ContainsFunc(r.GetMembers(), func(p *pb.Peer) bool {
-		hello, _ := t.Heard(p.Id)
-		return p.Id != t.Self().Id && p.Role != pb.Peer_REMOVED && !hello.GetKafka4()
+		hello, gone := t.Heard(p.Id)
+		return p.Id != t.Self().Id && !gone && !(hello.GetKafka4() && hello.GetPlaces())
 	})
 }

@@ -92,7 +92,7 @@ func (a *Auditor) compareHistories() (warnings []string, marks int) {
 		replicas[p.Group.ID] = p
 	}
 	accounts := a.Loop.Accounts()
-	answers := a.askHistories(digestOf(accounts))
+	answers := a.askHistories(accounts)
 	complete := !slices.ContainsFunc(answers, func(peer testimony) bool { return peer.late })
 	for _, account := range accounts {
 		marks += 1 + len(account.History.Message().Indexes)
@@ -144,10 +144,11 @@ const (
 func judge(self uint64, a raft.Account, answers []testimony) (fork uint64, others []string, v verdict) {
 	var against int
 	var agreeing []raft.History
+	voters := catalog.MembersOf(a.Voters)
 	for _, peer := range answers {
 		g := peer.groups[a.Group]
-		theirs, votes := raft.HistoryOf(g.GetHistory()), slices.Contains(a.Voters, peer.id)
-		if peer.same {
+		theirs, votes := raft.HistoryOf(g.GetHistory()), slices.Contains(voters, peer.id)
+		if peer.same && isShared(a, peer.id) {
 			theirs = a.History
 		}
 		index := a.History.Fork(theirs)
@@ -162,7 +163,7 @@ func judge(self uint64, a raft.Account, answers []testimony) (fork uint64, other
 			}
 		}
 	}
-	if slices.Contains(a.Voters, self) {
+	if slices.Contains(voters, self) {
 		agreeing = append(agreeing, a.History)
 	}
 	agreeing = slices.DeleteFunc(agreeing, func(h raft.History) bool { return !h.Covers(fork) })
@@ -175,8 +176,14 @@ func judge(self uint64, a raft.Account, answers []testimony) (fork uint64, other
 	return fork, others, undecided
 }
 
-// digestOf returns a number that idle members agree on, so that they need not send their histories. It is never 0.
-func digestOf(accounts []raft.Account) uint64 {
+// isShared reports whether a member should have the group too.
+func isShared(a raft.Account, member uint64) bool {
+	replicas := a.Placement.GetReplicas()
+	return len(replicas) == 0 || slices.ContainsFunc(replicas, func(id uint64) bool { return raft.MemberOf(id) == member })
+}
+
+// digestOf returns a number that two idle members agree on, so that they need not send their histories. It is never 0.
+func digestOf(accounts []raft.Account, other uint64) uint64 {
 	var sum uint64
 	mix := func(numbers ...uint64) {
 		for _, n := range numbers {
@@ -185,6 +192,9 @@ func digestOf(accounts []raft.Account) uint64 {
 		}
 	}
 	for _, a := range accounts {
+		if !isShared(a, other) {
+			continue
+		}
 		h := a.History.Message()
 		mix(a.Group, a.Applied, h.After, h.Last, uint64(len(h.Indexes)))
 		mix(h.Indexes...)
@@ -193,11 +203,16 @@ func digestOf(accounts []raft.Account) uint64 {
 	return sum | 1
 }
 
-// askHistories returns the answers of the live members. An older release gives none. digest may be 0.
-func (h *Host) askHistories(digest uint64) (answers []testimony) {
+// askHistories returns the answers of the live members. An older release gives none. With own accounts, a
+// member that has the same ones only says so.
+func (h *Host) askHistories(own []raft.Account) (answers []testimony) {
 	for _, p := range h.Peers.LivePeers() {
 		if p.Id == h.Peers.Self().Id {
 			continue
+		}
+		var digest uint64
+		if own != nil {
+			digest = digestOf(own, p.Id)
 		}
 		ctx, cancel := context.WithTimeout(h.Life, ReportTimeout)
 		response, _ := h.Peers.Call(ctx, p.Id, &pb.PeerRequest{Request: &pb.PeerRequest_Histories{Histories: &pb.Histories{Digest: digest}}})
@@ -213,8 +228,9 @@ func (h *Host) askHistories(digest uint64) (answers []testimony) {
 
 // Answer answers the audit of another member.
 func (a *Auditor) Answer(h *pb.Hello, digest uint64) (*pb.PeerResponse, error) {
-	all, accounts := new(pb.Histories), a.Loop.Accounts()
-	if digestOf(accounts) == digest {
+	all := new(pb.Histories)
+	accounts := slices.DeleteFunc(a.Loop.Accounts(), func(a raft.Account) bool { return !isShared(a, h.From.Id) })
+	if digestOf(accounts, h.From.Id) == digest {
 		all.Digest, accounts = digest, nil
 	}
 	for _, account := range accounts {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -56,7 +58,7 @@ func (p *Replica) install(o raft.Offer) error {
 	if runs == nil {
 		return err
 	}
-	if err := p.stage(runs, o.From, s); err != nil {
+	if err := p.stage(runs, raft.MemberOf(o.From), s); err != nil {
 		return err
 	}
 	if err := o.Install(); err != nil {
@@ -66,7 +68,7 @@ func (p *Replica) install(o raft.Offer) error {
 		err = p.host.Dir.Space.Ballast.Lend(storage.ForMaintenance, runs.Settle)
 		return !raft.IsShortage(err)
 	})
-	if err != nil && !errors.Is(err, wal.ErrClosed) {
+	if err != nil && !errors.Is(err, wal.ErrClosed) && !p.Isolate(err) {
 		p.host.Fail(storage.Translate(p.Name, err))
 	}
 	return err
@@ -77,7 +79,7 @@ func (p *Replica) install(o raft.Offer) error {
 func (p *Replica) installOrOpenRuns(o raft.Offer, s partition.State) (*compact.Log, error) {
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
-	_, err := p.Bounds()
+	_, err := p.Log.Bounds()
 	switch {
 	case err != nil:
 	case s.Start < s.Next:
@@ -116,6 +118,9 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		chunk := compact.Chunk{Next: got.GetNext(), Start: got.GetStart()}
 		for _, r := range got.GetRecords() {
 			chunk.Records = append(chunk.Records, compact.Record{First: r.First, End: r.End, Data: r.Data})
+		}
+		if p.Group.Joining() {
+			h.Await(h.Life, func() bool { return h.Loop.MayCopy(proto.Size(got)) })
 		}
 		return chunk, err
 	})
@@ -166,7 +171,7 @@ func (p *Replica) spare(first wal.LSN) wal.LSN {
 // Maintain also drops the entries that spare has kept. It skips retention while a write waits for
 // space, since the retention of other partitions may free that.
 func (p *Replica) Maintain(ctx context.Context) error {
-	if p.isDiverged() {
+	if !p.isOpen() {
 		return nil
 	}
 	var err error

@@ -34,7 +34,7 @@ const (
 func (p *Replica) refuse(cause error) bool {
 	p.own.Lock()
 	defer p.own.Unlock()
-	if p.own.stopped || p.own.closed || (cause == nil) == p.isOpen() {
+	if p.own.stopped || p.own.damaged || p.own.closed || (cause == nil) == p.isOpen() {
 		return false
 	}
 	p.Refuse(cause)
@@ -43,7 +43,7 @@ func (p *Replica) refuse(cause error) bool {
 
 // isDiverged reports whether the partition has stopped, or waits for a majority to confirm its copy.
 func (p *Replica) isDiverged() bool {
-	_, err := p.Bounds()
+	_, err := p.Log.Bounds()
 	return errors.Is(err, ErrDiverged)
 }
 
@@ -80,7 +80,7 @@ func (p *Replica) Diverged(index uint64) {
 // rescue copies the records that differ into a file. The entry with that index differs, and the
 // histories of the other members may show an earlier one.
 func (p *Replica) rescue(index uint64) error {
-	for _, peer := range p.host.askHistories(0) {
+	for _, peer := range p.host.askHistories(nil) {
 		fork, err := p.Group.Fork(raft.HistoryOf(peer.groups[p.Group.ID].GetHistory()))
 		if err == nil && fork != 0 {
 			index = min(index, fork)
@@ -150,7 +150,7 @@ func (l *Meta) Keep(entries []entry.Entry, saved func()) {
 }
 
 func (p *Replica) isOpen() bool {
-	_, err := p.Bounds()
+	_, err := p.Log.Bounds()
 	return err == nil
 }
 

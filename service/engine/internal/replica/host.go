@@ -1,6 +1,7 @@
 // Package replica commits by raft. A [Replica] does that for a partition, and [Meta] for the meta
 // log. Their [Host] has the raft loop, and ends the member after a failure. The package also
-// brings a replica that is behind up to date, and finds and stops one that differs.
+// brings a replica that is behind up to date, and finds and stops one that differs or is damaged.
+// A [Remote] stands for a partition of which this member has no whole replica.
 package replica
 
 import (
@@ -35,8 +36,10 @@ type Host struct {
 	Env       partition.Env
 	ChunkSize int                             // bytes, in a copy of runs; 0 means chunkSize
 	OnCatalog func(version uint64)            // is called for each new version, and must not wait
+	OnDamage  func()                          // is called when a replica has stopped for damage, and must not wait
 	OnBarrier func(ctx context.Context) error // returns once the logs of that version are published
 
+	Damages    Damages
 	hasStopped atomic.Bool // some partition has diverged since the start
 
 	end     context.CancelFunc

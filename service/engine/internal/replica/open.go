@@ -17,22 +17,26 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// OpenReplica opens a partition, and creates its files unless its founding version is below made.
-// It does not start the group.
-func (h *Host) OpenReplica(c *pb.LogCommand, n int, made uint64) (*Replica, error) {
+// OpenReplica opens the replica with that id, and creates its files unless they must exist. It does not start the group.
+func (h *Host) OpenReplica(s catalog.Slot, id uint64, mustExist bool) (*Replica, error) {
+	c, at, env := s.Log, h.locate(s, id), h.Env
 	p := &Replica{host: h, log: c}
-	p.Log = partition.New(h.Env, h.Dir.Locate(c, n), c.Config, &committer{Replica: p, Mutex: gate.New()})
+	env.Annex = func(lsn wal.LSN) []byte { return p.Group.HistoryUpTo(uint64(lsn)) }
+	env.Admit = func(where string, size int64, c *pb.LogConfig) error {
+		return h.Peers.AdmitBytes(where, size, c, p.Slot().Placement().Replicas)
+	}
+	p.Log = partition.New(env, at, c.Config, &committer{Replica: p, Mutex: gate.New()})
 	saved, err := p.LoadCheckpoint()
-	if err != nil {
+	if err = cmp.Or(at.CheckMark(h.Dir), err); err != nil {
 		return nil, err
 	}
-	founding := catalog.FoundingOf(c, n)
-	options := storage.GroupOptions{At: p.Location, Config: c.Config, MustExist: founding.Version < made, ExpectLSN: saved.LSN}
+	options := storage.GroupOptions{At: at, Config: c.Config, MustExist: mustExist, ExpectLSN: saved.LSN}
 	options.Adopt = func(log *wal.Log) (etcdraft.Adoption, error) { return p.adopt(log, saved) }
-	config := raft.Config{ID: groupID(c.LogId, n), Logger: p.Logger, Gather: !h.Options.Stepped, Guard: p}
-	if p.Group, err = h.openGroup(config, options, founding); err != nil {
+	config := raft.Config{ID: s.Group(), Self: id, Logger: p.Logger, Gather: !h.Options.Stepped, Guard: p, Isolator: p}
+	if p.Group, err = h.openGroup(config, options, s.Founding()); err != nil {
 		return nil, err
 	}
+	p.Follow(s)
 	p.WAL = p.Group.Storage().Log()
 	if err = p.load(saved); err != nil {
 		p.CloseRuns()
@@ -42,7 +46,14 @@ func (h *Host) OpenReplica(c *pb.LogCommand, n int, made uint64) (*Replica, erro
 	if p.Group.State().Diverged {
 		p.markStopped()
 	}
+	p.own.Lock()
+	defer p.own.Unlock()
+	p.own.opened = true
 	return p, nil
+}
+
+func (h *Host) locate(s catalog.Slot, id uint64) storage.Location {
+	return h.Dir.LocateCopy(s.Log, storage.Copy{Partition: s.N, Generation: raft.GenerationOf(id)})
 }
 
 // load builds the committed state from the checkpoint or the snapshot, and the entries after it.
@@ -62,8 +73,10 @@ func (p *Replica) load(s partition.State) error {
 			return reason.New(reason.Corrupt, "%s: the checkpoint is of another copy of the log", p.Name)
 		}
 	}
+	recalled := p.Group.Recall(s.Annex, uint64(s.LSN))
+	s.Annex = nil
 	p.Reset(s)
-	if !p.host.Options.SkipScan {
+	if !recalled && !p.host.Options.SkipScan { // the checkpoint is of an older version, or of a single server
 		if err := p.Group.Scan(uint64(s.LSN)); err != nil {
 			return err
 		}
@@ -71,10 +84,7 @@ func (p *Replica) load(s partition.State) error {
 	if err := p.Group.Load(p, uint64(s.LSN), s.Header()); err != nil {
 		return err
 	}
-	if err := p.LoadRuns(p.Group.State().Owner); err != nil || p.host.Options.SkipScan {
-		return err
-	}
-	return p.ScanRuns()
+	return p.LoadRuns(p.Group.State().Owner)
 }
 
 // adopt takes over the write-ahead log of a single server, in place.
@@ -105,7 +115,7 @@ func adoptedSnapshot(lsn wal.LSN, data []byte) *raftpb.Snapshot {
 
 // openGroup opens the storage of a raft group, and gives a new one its owner and its seats.
 func (h *Host) openGroup(c raft.Config, o storage.GroupOptions, f *pb.Founding) (*raft.Group, error) {
-	c.Self, c.Name = h.Peers.Self().Id, o.At.Name
+	c.Self, c.Name = cmp.Or(c.Self, h.Peers.Self().Id), o.At.Name
 	g, err := h.Dir.OpenGroup(h.Loop, c, o)
 	if err != nil {
 		return nil, err
@@ -128,30 +138,40 @@ func (h *Host) seat(g *raft.Group, owner string, f *pb.Founding) error {
 	if err != nil {
 		return err
 	}
-	switch t := id.Takeover; {
-	case seats == nil && f.Incarnation >= t.GetIncarnation():
-		seats = &pb.Seats{Voters: f.Voters}
-	case seats == nil, hard.GetTerm() < catalog.FirstTerm(t) && t.By == id.MemberID:
-		seats = seatsAfter(t, g.ID)
-	default:
+	t := id.Takeover
+	origin, incarnation := catalog.Origin(t, g.ID, f)
+	if seats != nil && (hard.GetTerm() >= catalog.FirstTerm(incarnation) || t.By != id.MemberID || catalog.ForkOf(t, g.ID).GetAbsent()) {
 		return nil
 	}
-	hard = &raftpb.HardState{Term: new(catalog.FirstTerm(id.Takeover)), Commit: &last}
+	hard, seats = &raftpb.HardState{Term: new(catalog.FirstTerm(incarnation)), Commit: &last}, origin
 	return g.Save(hard, func(s *pb.ReplicaState) { s.Owner, s.Seats, s.Diverged = cmp.Or(s.Owner, owner), seats, false })
 }
 
-func seatsAfter(t *pb.Takeover, group uint64) *pb.Seats {
-	return &pb.Seats{Voters: []uint64{t.By}, Index: catalog.ForkOf(t, group).GetIndex()}
+// Rewind saves the records of a replica that the new leader lacks, and cuts them off. If a
+// snapshot or the runs may depend on them, it removes the replica instead, and the leader sends all of it.
+//
+// If the takeover does not cover the partition, the replica stays as it is, unless it has missed an earlier one that did.
+func (h *Host) Rewind(s catalog.Slot, generation uint64, id *storage.Identity) error {
+	replica := raft.ReplicaID(id.MemberID, generation)
+	err := h.rewind(s, replica, id)
+	if reason.Of(err) == reason.Corrupt { // it must never run with its old seats
+		return h.locate(s, replica).Mark(h.Dir, err)
+	}
+	return err
 }
 
-// Rewind saves the records of a partition that the new leader lacks, and cuts them off. If a
-// snapshot or the runs may depend on them, it removes the partition instead, and the leader sends all of it.
-func (h *Host) Rewind(c *pb.LogCommand, n int, id *storage.Identity) error {
-	p, err := h.OpenReplica(c, n, 0)
+func (h *Host) rewind(s catalog.Slot, replica uint64, id *storage.Identity) error {
+	t := id.Takeover
+	fork := catalog.ForkOf(t, s.Group())
+	p, err := h.OpenReplica(s, replica, fork.GetAbsent())
 	if err != nil {
 		return err
 	}
-	t, stored := id.Takeover, p.Group.Storage()
+	stored := p.Group.Storage()
+	if hard, _, err := stored.InitialState(); err != nil ||
+		fork.GetAbsent() && hard.GetTerm() >= catalog.FirstTerm(fork.Incarnation) && hard.GetTerm() < catalog.FirstTerm(fork.Incarnation+1) {
+		return cmp.Or(err, p.Close(storage.ErrStopping))
+	}
 	common, err := p.commonPrefix(id)
 	if err == nil {
 		err = p.saveRecords(p.RecordsAfter(common))
@@ -162,12 +182,12 @@ func (h *Host) Rewind(c *pb.LogCommand, n int, id *storage.Identity) error {
 	}
 	if cut && err == nil {
 		state := proto.CloneOf(p.Group.State())
-		state.Seats = seatsAfter(t, p.Group.ID)
+		state.Seats, _ = catalog.Origin(t, p.Group.ID, s.Founding())
 		app, _ := proto.Marshal(state) // it was encoded before
 		commit := min(common, uint64(p.Committed().LSN))
-		err = stored.Rewind(common, &raftpb.HardState{Term: new(catalog.FirstTerm(t)), Commit: &commit}, app)
+		err = stored.Rewind(common, &raftpb.HardState{Term: new(catalog.FirstTerm(t.Incarnation)), Commit: &commit}, app)
 	}
-	if err = cmp.Or(err, p.Close(catalog.WasDeleted(c.Log))); err != nil || cut { // that cause writes no checkpoint
+	if err = cmp.Or(err, p.Close(catalog.WasDeleted(s.Log.Log))); err != nil || cut { // that cause writes no checkpoint
 		return storage.Translate(p.Name, err)
 	}
 	return h.Dir.RemoveAtOnce(p.Dir)
@@ -177,7 +197,7 @@ func (h *Host) Rewind(c *pb.LogCommand, n int, id *storage.Identity) error {
 func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
 	stored := p.Group.Storage()
 	fork := catalog.ForkOf(id.Takeover, p.Group.ID)
-	if fork == nil || id.Unrelated || p.isDiverged() {
+	if fork == nil || fork.Absent || id.Unrelated || p.isDiverged() {
 		return 0, nil
 	}
 	last, err := stored.LastIndex()
@@ -204,18 +224,16 @@ func (p *Replica) mayCutAt(index uint64) bool {
 // End returns where the log ends, and what a takeover there may lose.
 func (p *Replica) End() (*pb.Fork, *pb.Loss, error) {
 	end, err := p.Group.End()
-	loss := p.TotalLoss()
+	loss := &pb.Loss{Log: p.log.Log, Partition: uint32(p.Slot().N)}
 	loss.FirstLost, loss.FirstDoubtful = end.Next, end.Committed // even a lone voter sends an entry before it has synced it
 	if p.seen() > end.Fork.GetIndex() {
 		loss.FirstDoubtful = min(p.Committed().Start, end.Committed)
 	}
 	if err == nil && p.isDiverged() { // the other members must not rely on terms or commits
-		end.Fork.Term, end.Fork.Commit, loss.FirstDoubtful = 0, 0, p.Stats().Start
+		end.Fork.Term, end.Fork.Commit, loss.FirstDoubtful = 0, 0, p.Log.Stats().Start
+	}
+	if err == nil && raft.GenerationOf(p.Group.Self) != 0 {
+		end.Fork.Replica = p.Group.Self
 	}
 	return end.Fork, loss, err
-}
-
-// TotalLoss returns the loss of a partition that the new leader did not have.
-func (p *Replica) TotalLoss() *pb.Loss {
-	return &pb.Loss{Log: p.log.Log, Partition: uint32(uint16(p.Group.ID))}
 }

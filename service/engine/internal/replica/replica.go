@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -19,9 +20,6 @@ import (
 
 const maxInFlight = 4 << 20 // bytes that may wait for their commit before Append blocks
 
-// groupID returns the id of a partition's raft group. The meta log has 0.
-func groupID(logID uint64, partition int) uint64 { return logID<<16 | uint64(partition) }
-
 // Replica is a partition in a cluster, and the machine of its raft group. An entry is committed once raft says so.
 //
 // A leader takes appends only after it has applied all entries of earlier terms. From then on, its
@@ -29,7 +27,8 @@ func groupID(logID uint64, partition int) uint64 { return logID<<16 | uint64(par
 type Replica struct {
 	*partition.Log
 	host       *Host
-	log        *pb.LogCommand // as it was when the partition was opened
+	log        *pb.LogCommand         // as it was when the partition was opened
+	remote     atomic.Pointer[Remote] // has the present slot, and answers while the replica is joining
 	Group      *raft.Group
 	installing atomic.Bool // a snapshot of the leader
 
@@ -37,6 +36,8 @@ type Replica struct {
 		sync.Mutex
 		spared  spared
 		stopped bool // it has diverged: see diverged.go
+		opened  bool // OpenReplica has returned it
+		damaged bool // see damage.go
 		closed  bool // the partition may also refuse calls for a difference between the copies
 	}
 }
@@ -90,13 +91,60 @@ func (p *committer) SetOwner(owner string) error {
 	return p.Group.Save(nil, func(s *pb.ReplicaState) { s.Owner = owner })
 }
 
-func (p *committer) NoteDamage(err error) {
-	if errors.Is(err, wal.ErrCorrupt) {
-		p.host.Fail(storage.Translate(p.Name, err))
+func (p *committer) NoteDamage(err error) { p.Isolate(err) }
+
+// Slot returns the partition as the catalog had it at the last Follow.
+func (p *Replica) Slot() catalog.Slot { return p.remote.Load().slot }
+
+// Follow takes over the present placement.
+func (p *Replica) Follow(s catalog.Slot) {
+	if old := p.remote.Swap(p.host.Remote(s)); old == nil || old.slot.Placement() != s.Placement() {
+		p.Group.SetTarget(s.Target())
 	}
 }
 
+// Remote returns the stand-in of a replica that is joining, or nil. Readers would take such a replica for a short log.
+func (p *Replica) Remote() *Remote {
+	if p.Group.Joining() {
+		return p.remote.Load()
+	}
+	return nil
+}
+
+func (p *Replica) Bounds() (partition.Bounds, error) {
+	if r := p.Remote(); r != nil {
+		return r.Bounds()
+	}
+	return p.Log.Bounds()
+}
+
+func (p *Replica) Leader() partition.Leader {
+	l := p.Log.Leader()
+	if l.Peer == nil && p.Slot().Placement().Moving { // it may not have its seat yet, or not any more
+		return p.remote.Load().Leader()
+	}
+	return l
+}
+
+func (p *Replica) Stats() partition.Stats {
+	if r := p.Remote(); r != nil {
+		return r.Stats()
+	}
+	return p.Log.Stats()
+}
+
+func (p *Replica) FindTime(ctx context.Context, ms int64) (uint64, error) {
+	if _, err := p.Bounds(); err != nil {
+		return 0, err
+	}
+	offset, err := p.Log.FindTime(ctx, ms)
+	return offset, p.Explain(err)
+}
+
 func (p *Replica) ReadBarrier(ctx context.Context) error {
+	if r := p.Remote(); r != nil {
+		return r.ReadBarrier(ctx)
+	}
 	err := p.Group.Barrier(ctx)
 	if _, closed := p.Bounds(); closed != nil {
 		return closed
@@ -138,9 +186,12 @@ func (p *Replica) confirmRefusal(epoch uint64) error {
 
 // Cursor says BeyondEnd only after a barrier, since the caller may have read further on another member.
 func (p *Replica) Cursor(offset uint64) (partition.Cursor, error) {
+	if r := p.Remote(); r != nil {
+		return r.Cursor(offset)
+	}
 	c, err := p.Log.Cursor(offset)
 	if reason.Of(err) != reason.BeyondEnd {
-		return c, err
+		return c, p.Explain(err)
 	}
 	if err := p.ReadBarrier(context.Background()); err != nil {
 		return nil, err

@@ -308,7 +308,7 @@ func (r *restoring) settleCatalog() {
 			ends[n] = r.targets[backup.Partition{Log: c.LogId, N: uint32(n)}].next
 		}
 		catalog.NoteRestore(c, r.point.ClusterId, r.point.Incarnation, ends, time.Now())
-		if c.Foundings = nil; r.NoRetention {
+		if c.Foundings, c.Placements = nil, nil; r.NoRetention {
 			c.Config.RetentionMs = 0
 		}
 		ids[c.Log] = c.LogId

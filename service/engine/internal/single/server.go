@@ -48,7 +48,7 @@ func Open(set *logset.Set) (_ *Server, err error) {
 		s.MetaLog.Close()
 		return nil, err
 	}
-	if _, _, err := s.logs.Open(view.Logs, nil, s.openOrBreak); err != nil {
+	if _, _, err := s.logs.Open(s.logs.Closed(view.Logs...), s.openOrBreak); err != nil {
 		s.Close() // err is the cause
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func (s *Server) sweep(view catalog.View) error {
 }
 
 // openOrBreak fails only for a missing key. With the wrong keys, no partition should take records.
-func (s *Server) openOrBreak(c *pb.LogCommand, n int) (partition.Managed, error) {
-	p := s.newLocal(c, n)
+func (s *Server) openOrBreak(at catalog.Slot) (partition.Managed, error) {
+	p := s.newLocal(at.Log, at.N)
 	if err := p.open(s.dir); errors.Is(err, wal.ErrKey) {
 		return nil, err
 	} else if err != nil {
@@ -102,9 +102,12 @@ func (s *Server) Decide(p catalog.Plan) (*pb.Command, error) {
 }
 
 // ChangeLog is Decide for the plan that creates or updates a log.
-func (s *Server) ChangeLog(name string, _ *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
+func (s *Server) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
 	s.Lock()
 	defer s.Unlock()
+	if n := config.GetReplicationFactor(); n > 1 && n != s.set.Catalog.Find(name).GetConfig().GetReplicationFactor() {
+		return nil, reason.New(reason.Invalid, "log %s: replication_factor is %d, and this server is not in a cluster", name, n)
+	}
 	if _, err := s.decide(p); err != nil {
 		return nil, err
 	}
@@ -134,8 +137,8 @@ func (s *Server) commitLog(c *pb.LogCommand, commit func() error) (err error) {
 	if err := s.refusal(); err != nil {
 		return err
 	}
-	_, undo, err := s.logs.Open([]*pb.LogCommand{c}, nil, func(c *pb.LogCommand, n int) (_ partition.Managed, err error) {
-		p := s.newLocal(c, n)
+	_, undo, err := s.logs.Open(s.logs.Closed(c), func(at catalog.Slot) (_ partition.Managed, err error) {
+		p := s.newLocal(c, at.N)
 		p.WAL, err = s.dir.CreatePartition(p.Location, c.Config)
 		return p, err
 	})
@@ -267,13 +270,11 @@ func (a Alone) InSync() []*pb.Peer                                  { return a.M
 func (Alone) CaughtUp() (once, lately bool)                         { return true, true }
 func (Alone) Describe(_ context.Context, s *pb.Status)              { s.Replication = "none" }
 func (Alone) Resign(context.Context)                                {}
-func (Alone) AddMember(context.Context, *pb.AddMemberRequest) error { return noCluster() }
-func (Alone) SetRole(context.Context, string, pb.Peer_Role) error   { return noCluster() }
-func (Alone) TransferLeadership(context.Context, string) error      { return noCluster() }
+func (Alone) AddMember(context.Context, *pb.AddMemberRequest) error { return ErrAlone }
+func (Alone) SetRole(context.Context, string, pb.Peer_Role) error   { return ErrAlone }
+func (Alone) TransferLeadership(context.Context, string) error      { return ErrAlone }
 func (Alone) Promote(context.Context, *pb.PromoteRequest) ([]*pb.Loss, error) {
-	return nil, noCluster()
+	return nil, ErrAlone
 }
 
-func noCluster() error {
-	return reason.New(reason.Unsupported, "this server is not in a cluster: start it with --peer-listen")
-}
+var ErrAlone = reason.New(reason.Unsupported, "this server is not in a cluster: start it with --peer-listen")

@@ -86,16 +86,19 @@ func (d *Dir) RemoveLog(id uint64) {
 	}
 }
 
+// GoneSuffix ends the name of a directory that RemoveAtOnce has begun to remove.
+const GoneSuffix = ".gone"
+
 // RemoveAtOnce removes a directory on a disk, so that a crash leaves all of it or nothing.
 func (d *Dir) RemoveAtOnce(dir string) error {
-	gone := dir + ".gone"
+	gone := dir + GoneSuffix
 	if err := errors.Join(d.dropJournaled(dir), d.Remove(gone)); err != nil {
 		return err
 	}
 	if err := d.disk.Files.Rename(dir, gone); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := d.SyncDir(filepath.Dir(dir)); err != nil {
+	if err := d.SyncDir(filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return d.Remove(gone)

@@ -61,7 +61,7 @@ const damagedFile = "damaged" // has the error that a member has met
 
 // damagedSegment finds the write-ahead log of a segment that a message names. The advice starts from
 // the message, because the file "damaged" has nothing else.
-var damagedSegment = regexp.MustCompile(`\b(meta|journal|logs[/\\]\d+[/\\]\d+[/\\](?:wal|runs[/\\][0-9a-z-]+))[/\\][0-9a-f]+\.seg\b`)
+var damagedSegment = regexp.MustCompile(`\b(meta|journal|logs[/\\]\d+[/\\][\d.]+[/\\](?:wal|runs[/\\][0-9a-z-]+))[/\\][0-9a-f]+\.seg\b`)
 
 // MemberAdvice returns the steps for a problem of a member, one a line.
 //
@@ -83,6 +83,16 @@ func (d *Dir) MemberAdvice(problem string) string {
 		"Only then move its directory away, start it on an empty one without --bootstrap, and run: tidemark members replace "+name,
 		"Without a majority, discard no directory. Start or repair the other members. The last resort is: tidemark promote --force",
 	), "\n")
+}
+
+// CopyAdvice returns the steps for a damaged replica whose partition has no sound majority.
+func (d *Dir) CopyAdvice(at Location, problem string) string {
+	repair := "put its own lost files back"
+	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !strings.Contains(problem, "is gone") {
+		repair = fmt.Sprintf("run walctl repair %q without -accept-loss", filepath.Join(d.Path, found[1]))
+	}
+	return fmt.Sprintf("Start the members that are down. If that is not enough, stop this member, %s, remove %q, and start it. "+
+		"The last resort is tidemark promote --force for a member with a whole copy", repair, at.DamageMark())
 }
 
 // AdviseMember adds the remedy to an error about a damaged member.

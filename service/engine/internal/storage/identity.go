@@ -199,16 +199,27 @@ type Location struct {
 	Owner  string // in the meta of that log, and in its checkpoint
 }
 
+// Locate is LocateCopy for the generation 0.
 func (d *Dir) Locate(log *pb.LogCommand, partition int) Location {
+	return d.LocateCopy(log, Copy{Partition: partition})
+}
+
+func (d *Dir) LocateCopy(log *pb.LogCommand, c Copy) Location {
 	p := Location{
-		Name:  "log " + log.Log,
-		Dir:   filepath.Join(d.LogDir(log.LogId), fmt.Sprint(partition)),
-		Owner: fmt.Sprintf("%s%s log %d partition %d", ownerPrefix, d.Identity().ServerID, log.LogId, partition),
+		Name:  PartitionName(log, c.Partition),
+		Dir:   filepath.Join(d.LogDir(log.LogId), c.String()),
+		Owner: fmt.Sprintf("%s%s log %d partition %v", ownerPrefix, d.Identity().ServerID, log.LogId, c),
 	}
-	if p.WALDir = filepath.Join(p.Dir, walDir); partition > 0 {
-		p.Name += fmt.Sprint(", partition ", partition)
-	}
+	p.WALDir = filepath.Join(p.Dir, walDir)
 	return p
+}
+
+// PartitionName returns Location.Name.
+func PartitionName(log *pb.LogCommand, partition int) string {
+	if partition > 0 {
+		return fmt.Sprint("log ", log.Log, ", partition ", partition)
+	}
+	return "log " + log.Log
 }
 
 func (d *Dir) Meta() Location {

@@ -44,9 +44,12 @@ type LogConfig struct {
 	LimitBatches           *bool   `protobuf:"varint,19,opt,name=limit_batches,json=limitBatches,proto3,oneof" json:"limit_batches,omitempty"`                                   // max_record_bytes limits each batch as it is stored, not each record
 	MaxExpandedRecordBytes *uint32 `protobuf:"varint,20,opt,name=max_expanded_record_bytes,json=maxExpandedRecordBytes,proto3,oneof" json:"max_expanded_record_bytes,omitempty"` // limits each record of a compressed batch
 	// The topic configs that Kafka clients have set. They have no effect of their own: the fields above do.
-	KafkaConfigs  map[string]string `protobuf:"bytes,21,rep,name=kafka_configs,json=kafkaConfigs,proto3" json:"kafka_configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KafkaConfigs map[string]string `protobuf:"bytes,21,rep,name=kafka_configs,json=kafkaConfigs,proto3" json:"kafka_configs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// How many members have each partition; 0: all. If it is absent, a new log gets the default of the
+	// server. In an update, 0 keeps the number, and another one moves the partitions.
+	ReplicationFactor *uint32 `protobuf:"varint,22,opt,name=replication_factor,json=replicationFactor,proto3,oneof" json:"replication_factor,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *LogConfig) Reset() {
@@ -226,6 +229,13 @@ func (x *LogConfig) GetKafkaConfigs() map[string]string {
 	return nil
 }
 
+func (x *LogConfig) GetReplicationFactor() uint32 {
+	if x != nil && x.ReplicationFactor != nil {
+		return *x.ReplicationFactor
+	}
+	return 0
+}
+
 type LogInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
@@ -297,6 +307,7 @@ type PartitionInfo struct {
 	Epoch         uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`           // why the partition takes no appends; "": it does
 	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log is not set to compact, and was never compacted
+	Replicas      []string               `protobuf:"bytes,10,rep,name=replicas,proto3" json:"replicas,omitempty"`    // the ids of its members, the preferred leader first. Empty if all members have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -390,6 +401,13 @@ func (x *PartitionInfo) GetError() string {
 func (x *PartitionInfo) GetCompaction() *CompactionInfo {
 	if x != nil {
 		return x.Compaction
+	}
+	return nil
+}
+
+func (x *PartitionInfo) GetReplicas() []string {
+	if x != nil {
+		return x.Replicas
 	}
 	return nil
 }
@@ -1818,6 +1836,7 @@ type Status struct {
 	Warnings      []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`                  // a full disk, a refused access file, damage that a read has met
 	MemberId      string                 `protobuf:"bytes,10,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the server that answers
 	Leaderless    uint32                 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`            // partitions without a leader
+	Moves         uint32                 `protobuf:"varint,12,opt,name=moves,proto3" json:"moves,omitempty"`                      // partitions that move, wait to move, or are being repaired
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1929,6 +1948,13 @@ func (x *Status) GetLeaderless() uint32 {
 	return 0
 }
 
+func (x *Status) GetMoves() uint32 {
+	if x != nil {
+		return x.Moves
+	}
+	return 0
+}
+
 // Member is a server of a cluster, as the server that answers sees it.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1946,6 +1972,9 @@ type Member struct {
 	Promoted      bool                   `protobuf:"varint,13,opt,name=promoted,proto3" json:"promoted,omitempty"` // with replication "manual": it is meant to lead
 	Version       string                 `protobuf:"bytes,14,opt,name=version,proto3" json:"version,omitempty"`
 	Behind        bool                   `protobuf:"varint,15,opt,name=behind,proto3" json:"behind,omitempty"` // it has not caught up since its start, or not in the last 10 s; false unless live
+	Rack          string                 `protobuf:"bytes,16,opt,name=rack,proto3" json:"rack,omitempty"`
+	Draining      bool                   `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"` // it gives up the partitions of the logs with a replication factor, and gets no new ones
+	Replicas      uint32                 `protobuf:"varint,18,opt,name=replicas,proto3" json:"replicas,omitempty"` // the partitions that it has, or is copying
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2076,6 +2105,27 @@ func (x *Member) GetBehind() bool {
 		return x.Behind
 	}
 	return false
+}
+
+func (x *Member) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
+func (x *Member) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
+func (x *Member) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
 }
 
 type AddMemberRequest struct {
@@ -2349,7 +2399,8 @@ func (x *PromoteRequest) GetDryRun() bool {
 type PromoteResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Status        *Status                `protobuf:"bytes,1,opt,name=status,proto3" json:"status,omitempty"`
-	Losses        []*Loss                `protobuf:"bytes,2,rep,name=losses,proto3" json:"losses,omitempty"` // with force: one for each partition
+	Losses        []*Loss                `protobuf:"bytes,2,rep,name=losses,proto3" json:"losses,omitempty"`       // with force: one for each partition that the member has
+	Uncovered     []*Loss                `protobuf:"bytes,3,rep,name=uncovered,proto3" json:"uncovered,omitempty"` // and one for each other partition, without offsets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2398,6 +2449,13 @@ func (x *PromoteResponse) GetLosses() []*Loss {
 	return nil
 }
 
+func (x *PromoteResponse) GetUncovered() []*Loss {
+	if x != nil {
+		return x.Uncovered
+	}
+	return nil
+}
+
 // Loss says which acknowledged records a forced promotion may lose in a partition.
 type Loss struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2409,6 +2467,7 @@ type Loss struct {
 	// If the new leader was still copying a compacted log, this is the start of the log. It may then
 	// lack the old value of a key, although the new value is lost too.
 	FirstDoubtful uint64 `protobuf:"varint,4,opt,name=first_doubtful,json=firstDoubtful,proto3" json:"first_doubtful,omitempty"`
+	Uncovered     bool   `protobuf:"varint,5,opt,name=uncovered,proto3" json:"uncovered,omitempty"` // the member has no whole replica. The partition loses nothing, and needs its own majority
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2471,11 +2530,311 @@ func (x *Loss) GetFirstDoubtful() uint64 {
 	return 0
 }
 
+func (x *Loss) GetUncovered() bool {
+	if x != nil {
+		return x.Uncovered
+	}
+	return false
+}
+
+type RebalanceRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	DryRun         bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                           // only return the moves
+	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"` // that each member takes for new replicas from now on; 0 keeps the limit
+	Drain          string                 `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`                                            // only move the partitions of this member, and give it no new ones
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *RebalanceRequest) Reset() {
+	*x = RebalanceRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RebalanceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RebalanceRequest) ProtoMessage() {}
+
+func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
+func (*RebalanceRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *RebalanceRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *RebalanceRequest) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *RebalanceRequest) GetDrain() string {
+	if x != nil {
+		return x.Drain
+	}
+	return ""
+}
+
+type ListMovesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListMovesRequest) Reset() {
+	*x = ListMovesRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListMovesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListMovesRequest) ProtoMessage() {}
+
+func (x *ListMovesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListMovesRequest.ProtoReflect.Descriptor instead.
+func (*ListMovesRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{39}
+}
+
+type CancelMovesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelMovesRequest) Reset() {
+	*x = CancelMovesRequest{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelMovesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelMovesRequest) ProtoMessage() {}
+
+func (x *CancelMovesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelMovesRequest.ProtoReflect.Descriptor instead.
+func (*CancelMovesRequest) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{40}
+}
+
+type MoveList struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Moves          []*Move                `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
+	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
+	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"` // in the answer to Rebalance: partitions that only get another preferred leader
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *MoveList) Reset() {
+	*x = MoveList{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveList) ProtoMessage() {}
+
+func (x *MoveList) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveList.ProtoReflect.Descriptor instead.
+func (*MoveList) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *MoveList) GetMoves() []*Move {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
+func (x *MoveList) GetBytesPerSecond() uint64 {
+	if x != nil {
+		return x.BytesPerSecond
+	}
+	return 0
+}
+
+func (x *MoveList) GetReordered() uint32 {
+	if x != nil {
+		return x.Reordered
+	}
+	return 0
+}
+
+// Move is a partition on its way to other members.
+type Move struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	From          []string               `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`        // ids of members; empty: all
+	To            []string               `protobuf:"bytes,4,rep,name=to,proto3" json:"to,omitempty"`            // the same
+	Copying       []string               `protobuf:"bytes,5,rep,name=copying,proto3" json:"copying,omitempty"`  // those of to that need a copy. In a repair, such a member is in from too
+	Waiting       bool                   `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"` // it has not begun
+	Bytes         uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`     // of all copies together; 0 if no member tells the size
+	CopiedBytes   uint64                 `protobuf:"varint,8,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Move) Reset() {
+	*x = Move{}
+	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Move) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Move) ProtoMessage() {}
+
+func (x *Move) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_admin_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Move.ProtoReflect.Descriptor instead.
+func (*Move) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_admin_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *Move) GetLog() string {
+	if x != nil {
+		return x.Log
+	}
+	return ""
+}
+
+func (x *Move) GetPartition() uint32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Move) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *Move) GetTo() []string {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *Move) GetCopying() []string {
+	if x != nil {
+		return x.Copying
+	}
+	return nil
+}
+
+func (x *Move) GetWaiting() bool {
+	if x != nil {
+		return x.Waiting
+	}
+	return false
+}
+
+func (x *Move) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Move) GetCopiedBytes() uint64 {
+	if x != nil {
+		return x.CopiedBytes
+	}
+	return 0
+}
+
 var File_commitlog_v1_admin_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/admin.proto\x12\fcommitlog.v1\"\xf2\b\n" +
+	"\x18commitlog/v1/admin.proto\x12\fcommitlog.v1\"\xbd\t\n" +
 	"\tLogConfig\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x01(\rR\n" +
@@ -2505,7 +2864,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"recompress\x88\x01\x01\x12(\n" +
 	"\rlimit_batches\x18\x13 \x01(\bH\aR\flimitBatches\x88\x01\x01\x12>\n" +
 	"\x19max_expanded_record_bytes\x18\x14 \x01(\rH\bR\x16maxExpandedRecordBytes\x88\x01\x01\x12N\n" +
-	"\rkafka_configs\x18\x15 \x03(\v2).commitlog.v1.LogConfig.KafkaConfigsEntryR\fkafkaConfigs\x1a?\n" +
+	"\rkafka_configs\x18\x15 \x03(\v2).commitlog.v1.LogConfig.KafkaConfigsEntryR\fkafkaConfigs\x122\n" +
+	"\x12replication_factor\x18\x16 \x01(\rH\tR\x11replicationFactor\x88\x01\x01\x1a?\n" +
 	"\x11KafkaConfigsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\r\n" +
@@ -2517,13 +2877,14 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0e_max_behind_msB\r\n" +
 	"\v_recompressB\x10\n" +
 	"\x0e_limit_batchesB\x1c\n" +
-	"\x1a_max_expanded_record_bytes\"\x89\x01\n" +
+	"\x1a_max_expanded_record_bytesB\x15\n" +
+	"\x13_replication_factor\"\x89\x01\n" +
 	"\aLogInfo\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12/\n" +
 	"\x06config\x18\x02 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x12;\n" +
 	"\n" +
 	"partitions\x18\x03 \x03(\v2\x1b.commitlog.v1.PartitionInfoR\n" +
-	"partitions\"\xab\x02\n" +
+	"partitions\"\xc7\x02\n" +
 	"\rPartitionInfo\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12!\n" +
 	"\fstart_offset\x18\x02 \x01(\x04R\vstartOffset\x12%\n" +
@@ -2535,7 +2896,9 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x05error\x18\b \x01(\tR\x05error\x12<\n" +
 	"\n" +
 	"compaction\x18\t \x01(\v2\x1c.commitlog.v1.CompactionInfoR\n" +
-	"compaction\"\xfe\x01\n" +
+	"compaction\x12\x1a\n" +
+	"\breplicas\x18\n" +
+	" \x03(\tR\breplicas\"\xfe\x01\n" +
 	"\x0eCompactionInfo\x12!\n" +
 	"\fclean_offset\x18\x01 \x01(\x04R\vcleanOffset\x12\x1f\n" +
 	"\vdirty_bytes\x18\x02 \x01(\x04R\n" +
@@ -2629,7 +2992,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x17\n" +
 	"\aused_ms\x18\x04 \x01(\x12R\x06usedMs\"\x12\n" +
-	"\x10GetStatusRequest\"\xd4\x02\n" +
+	"\x10GetStatusRequest\"\xea\x02\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -2645,7 +3008,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	" \x01(\tR\bmemberId\x12\x1e\n" +
 	"\n" +
 	"leaderless\x18\v \x01(\rR\n" +
-	"leaderless\"\xff\x02\n" +
+	"leaderless\x12\x14\n" +
+	"\x05moves\x18\f \x01(\rR\x05moves\"\xcb\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -2662,7 +3026,10 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\aleaving\x18\f \x01(\bR\aleaving\x12\x1a\n" +
 	"\bpromoted\x18\r \x01(\bR\bpromoted\x12\x18\n" +
 	"\aversion\x18\x0e \x01(\tR\aversion\x12\x16\n" +
-	"\x06behind\x18\x0f \x01(\bR\x06behindJ\x04\b\x04\x10\x05\"y\n" +
+	"\x06behind\x18\x0f \x01(\bR\x06behind\x12\x12\n" +
+	"\x04rack\x18\x10 \x01(\tR\x04rack\x12\x1a\n" +
+	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x1a\n" +
+	"\breplicas\x18\x12 \x01(\rR\breplicasJ\x04\b\x04\x10\x05\"y\n" +
 	"\x10AddMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x18\n" +
@@ -2678,16 +3045,37 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0ePromoteRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRunJ\x04\b\x02\x10\x03\"k\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRunJ\x04\b\x02\x10\x03\"\x9d\x01\n" +
 	"\x0fPromoteResponse\x12,\n" +
 	"\x06status\x18\x01 \x01(\v2\x14.commitlog.v1.StatusR\x06status\x12*\n" +
-	"\x06losses\x18\x02 \x03(\v2\x12.commitlog.v1.LossR\x06losses\"|\n" +
+	"\x06losses\x18\x02 \x03(\v2\x12.commitlog.v1.LossR\x06losses\x120\n" +
+	"\tuncovered\x18\x03 \x03(\v2\x12.commitlog.v1.LossR\tuncovered\"\x9a\x01\n" +
 	"\x04Loss\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1d\n" +
 	"\n" +
 	"first_lost\x18\x03 \x01(\x04R\tfirstLost\x12%\n" +
-	"\x0efirst_doubtful\x18\x04 \x01(\x04R\rfirstDoubtful2\xe7\t\n" +
+	"\x0efirst_doubtful\x18\x04 \x01(\x04R\rfirstDoubtful\x12\x1c\n" +
+	"\tuncovered\x18\x05 \x01(\bR\tuncovered\"k\n" +
+	"\x10RebalanceRequest\x12\x17\n" +
+	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12(\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x14\n" +
+	"\x05drain\x18\x03 \x01(\tR\x05drain\"\x12\n" +
+	"\x10ListMovesRequest\"\x14\n" +
+	"\x12CancelMovesRequest\"|\n" +
+	"\bMoveList\x12(\n" +
+	"\x05moves\x18\x01 \x03(\v2\x12.commitlog.v1.MoveR\x05moves\x12(\n" +
+	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
+	"\treordered\x18\x03 \x01(\rR\treordered\"\xc7\x01\n" +
+	"\x04Move\x12\x10\n" +
+	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
+	"\x04from\x18\x03 \x03(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x04 \x03(\tR\x02to\x12\x18\n" +
+	"\acopying\x18\x05 \x03(\tR\acopying\x12\x18\n" +
+	"\awaiting\x18\x06 \x01(\bR\awaiting\x12\x14\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12!\n" +
+	"\fcopied_bytes\x18\b \x01(\x04R\vcopiedBytes2\xe7\t\n" +
 	"\fAdminService\x12B\n" +
 	"\tCreateLog\x12\x1e.commitlog.v1.CreateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12B\n" +
 	"\tUpdateLog\x12\x1e.commitlog.v1.UpdateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12L\n" +
@@ -2709,7 +3097,11 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\aPromote\x12\x1c.commitlog.v1.PromoteRequest\x1a\x1d.commitlog.v1.PromoteResponse2\xae\x01\n" +
 	"\x0fProducerService\x12N\n" +
 	"\rListProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerList\"\x03\x90\x02\x01\x12K\n" +
-	"\x0fDeleteProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerListBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
+	"\x0fDeleteProducers\x12\x1c.commitlog.v1.ProducerFilter\x1a\x1a.commitlog.v1.ProducerList2\xea\x01\n" +
+	"\x10PlacementService\x12C\n" +
+	"\tRebalance\x12\x1e.commitlog.v1.RebalanceRequest\x1a\x16.commitlog.v1.MoveList\x12H\n" +
+	"\tListMoves\x12\x1e.commitlog.v1.ListMovesRequest\x1a\x16.commitlog.v1.MoveList\"\x03\x90\x02\x01\x12G\n" +
+	"\vCancelMoves\x12 .commitlog.v1.CancelMovesRequest\x1a\x16.commitlog.v1.MoveListBGZEgithub.com/tidemark/tidemark/service/gen/commitlog/v1;commitlogv1b\x06proto3"
 
 var (
 	file_commitlog_v1_admin_proto_rawDescOnce sync.Once
@@ -2723,7 +3115,7 @@ func file_commitlog_v1_admin_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_admin_proto_rawDescData
 }
 
-var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_commitlog_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*LogConfig)(nil),                 // 0: commitlog.v1.LogConfig
 	(*LogInfo)(nil),                   // 1: commitlog.v1.LogInfo
@@ -2763,10 +3155,15 @@ var file_commitlog_v1_admin_proto_goTypes = []any{
 	(*PromoteRequest)(nil),            // 35: commitlog.v1.PromoteRequest
 	(*PromoteResponse)(nil),           // 36: commitlog.v1.PromoteResponse
 	(*Loss)(nil),                      // 37: commitlog.v1.Loss
-	nil,                               // 38: commitlog.v1.LogConfig.KafkaConfigsEntry
+	(*RebalanceRequest)(nil),          // 38: commitlog.v1.RebalanceRequest
+	(*ListMovesRequest)(nil),          // 39: commitlog.v1.ListMovesRequest
+	(*CancelMovesRequest)(nil),        // 40: commitlog.v1.CancelMovesRequest
+	(*MoveList)(nil),                  // 41: commitlog.v1.MoveList
+	(*Move)(nil),                      // 42: commitlog.v1.Move
+	nil,                               // 43: commitlog.v1.LogConfig.KafkaConfigsEntry
 }
 var file_commitlog_v1_admin_proto_depIdxs = []int32{
-	38, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
+	43, // 0: commitlog.v1.LogConfig.kafka_configs:type_name -> commitlog.v1.LogConfig.KafkaConfigsEntry
 	0,  // 1: commitlog.v1.LogInfo.config:type_name -> commitlog.v1.LogConfig
 	2,  // 2: commitlog.v1.LogInfo.partitions:type_name -> commitlog.v1.PartitionInfo
 	3,  // 3: commitlog.v1.PartitionInfo.compaction:type_name -> commitlog.v1.CompactionInfo
@@ -2783,47 +3180,55 @@ var file_commitlog_v1_admin_proto_depIdxs = []int32{
 	30, // 14: commitlog.v1.Status.members:type_name -> commitlog.v1.Member
 	29, // 15: commitlog.v1.PromoteResponse.status:type_name -> commitlog.v1.Status
 	37, // 16: commitlog.v1.PromoteResponse.losses:type_name -> commitlog.v1.Loss
-	5,  // 17: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
-	6,  // 18: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
-	7,  // 19: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
-	10, // 20: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
-	9,  // 21: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
-	13, // 22: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
-	15, // 23: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
-	17, // 24: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
-	19, // 25: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
-	21, // 26: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
-	28, // 27: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
-	31, // 28: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
-	32, // 29: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
-	33, // 30: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
-	34, // 31: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
-	35, // 32: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
-	25, // 33: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
-	25, // 34: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
-	1,  // 35: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
-	1,  // 36: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
-	8,  // 37: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
-	11, // 38: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
-	1,  // 39: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
-	14, // 40: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
-	16, // 41: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
-	18, // 42: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
-	20, // 43: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
-	22, // 44: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
-	29, // 45: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
-	29, // 46: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
-	29, // 47: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
-	29, // 48: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
-	29, // 49: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
-	36, // 50: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
-	26, // 51: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
-	26, // 52: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
-	35, // [35:53] is the sub-list for method output_type
-	17, // [17:35] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	37, // 17: commitlog.v1.PromoteResponse.uncovered:type_name -> commitlog.v1.Loss
+	42, // 18: commitlog.v1.MoveList.moves:type_name -> commitlog.v1.Move
+	5,  // 19: commitlog.v1.AdminService.CreateLog:input_type -> commitlog.v1.CreateLogRequest
+	6,  // 20: commitlog.v1.AdminService.UpdateLog:input_type -> commitlog.v1.UpdateLogRequest
+	7,  // 21: commitlog.v1.AdminService.DeleteLog:input_type -> commitlog.v1.DeleteLogRequest
+	10, // 22: commitlog.v1.AdminService.ListLogs:input_type -> commitlog.v1.ListLogsRequest
+	9,  // 23: commitlog.v1.AdminService.CompactLog:input_type -> commitlog.v1.CompactLogRequest
+	13, // 24: commitlog.v1.AdminService.CommitOffsets:input_type -> commitlog.v1.CommitOffsetsRequest
+	15, // 25: commitlog.v1.AdminService.FetchOffsets:input_type -> commitlog.v1.FetchOffsetsRequest
+	17, // 26: commitlog.v1.AdminService.DeleteGroup:input_type -> commitlog.v1.DeleteGroupRequest
+	19, // 27: commitlog.v1.AdminService.ListGroups:input_type -> commitlog.v1.ListGroupsRequest
+	21, // 28: commitlog.v1.AdminService.DescribeGroup:input_type -> commitlog.v1.DescribeGroupRequest
+	28, // 29: commitlog.v1.AdminService.GetStatus:input_type -> commitlog.v1.GetStatusRequest
+	31, // 30: commitlog.v1.AdminService.AddMember:input_type -> commitlog.v1.AddMemberRequest
+	32, // 31: commitlog.v1.AdminService.UpdateMember:input_type -> commitlog.v1.UpdateMemberRequest
+	33, // 32: commitlog.v1.AdminService.RemoveMember:input_type -> commitlog.v1.RemoveMemberRequest
+	34, // 33: commitlog.v1.AdminService.TransferLeadership:input_type -> commitlog.v1.TransferLeadershipRequest
+	35, // 34: commitlog.v1.AdminService.Promote:input_type -> commitlog.v1.PromoteRequest
+	25, // 35: commitlog.v1.ProducerService.ListProducers:input_type -> commitlog.v1.ProducerFilter
+	25, // 36: commitlog.v1.ProducerService.DeleteProducers:input_type -> commitlog.v1.ProducerFilter
+	38, // 37: commitlog.v1.PlacementService.Rebalance:input_type -> commitlog.v1.RebalanceRequest
+	39, // 38: commitlog.v1.PlacementService.ListMoves:input_type -> commitlog.v1.ListMovesRequest
+	40, // 39: commitlog.v1.PlacementService.CancelMoves:input_type -> commitlog.v1.CancelMovesRequest
+	1,  // 40: commitlog.v1.AdminService.CreateLog:output_type -> commitlog.v1.LogInfo
+	1,  // 41: commitlog.v1.AdminService.UpdateLog:output_type -> commitlog.v1.LogInfo
+	8,  // 42: commitlog.v1.AdminService.DeleteLog:output_type -> commitlog.v1.DeleteLogResponse
+	11, // 43: commitlog.v1.AdminService.ListLogs:output_type -> commitlog.v1.ListLogsResponse
+	1,  // 44: commitlog.v1.AdminService.CompactLog:output_type -> commitlog.v1.LogInfo
+	14, // 45: commitlog.v1.AdminService.CommitOffsets:output_type -> commitlog.v1.CommitOffsetsResponse
+	16, // 46: commitlog.v1.AdminService.FetchOffsets:output_type -> commitlog.v1.FetchOffsetsResponse
+	18, // 47: commitlog.v1.AdminService.DeleteGroup:output_type -> commitlog.v1.DeleteGroupResponse
+	20, // 48: commitlog.v1.AdminService.ListGroups:output_type -> commitlog.v1.ListGroupsResponse
+	22, // 49: commitlog.v1.AdminService.DescribeGroup:output_type -> commitlog.v1.GroupInfo
+	29, // 50: commitlog.v1.AdminService.GetStatus:output_type -> commitlog.v1.Status
+	29, // 51: commitlog.v1.AdminService.AddMember:output_type -> commitlog.v1.Status
+	29, // 52: commitlog.v1.AdminService.UpdateMember:output_type -> commitlog.v1.Status
+	29, // 53: commitlog.v1.AdminService.RemoveMember:output_type -> commitlog.v1.Status
+	29, // 54: commitlog.v1.AdminService.TransferLeadership:output_type -> commitlog.v1.Status
+	36, // 55: commitlog.v1.AdminService.Promote:output_type -> commitlog.v1.PromoteResponse
+	26, // 56: commitlog.v1.ProducerService.ListProducers:output_type -> commitlog.v1.ProducerList
+	26, // 57: commitlog.v1.ProducerService.DeleteProducers:output_type -> commitlog.v1.ProducerList
+	41, // 58: commitlog.v1.PlacementService.Rebalance:output_type -> commitlog.v1.MoveList
+	41, // 59: commitlog.v1.PlacementService.ListMoves:output_type -> commitlog.v1.MoveList
+	41, // 60: commitlog.v1.PlacementService.CancelMoves:output_type -> commitlog.v1.MoveList
+	40, // [40:61] is the sub-list for method output_type
+	19, // [19:40] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_admin_proto_init() }
@@ -2840,9 +3245,9 @@ func file_commitlog_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_admin_proto_rawDesc), len(file_commitlog_v1_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   44,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_commitlog_v1_admin_proto_goTypes,
 		DependencyIndexes: file_commitlog_v1_admin_proto_depIdxs,

@@ -66,7 +66,7 @@ func (x Room_Disk) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Room_Disk.Descriptor instead.
 func (Room_Disk) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1, 0}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2, 0}
 }
 
 // Hello says who sends a packet or a call, and whom it means.
@@ -91,6 +91,8 @@ type Hello struct {
 	Bond           uint64 `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
 	ManyPartitions bool   `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"` // the sender can have more than 1,000 partitions
 	Kafka4         bool   `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
+	Places         bool   `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`                                       // the sender knows placements, preferred leaders, and repairs
+	Leads          *Leads `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -244,6 +246,73 @@ func (x *Hello) GetKafka4() bool {
 	return false
 }
 
+func (x *Hello) GetPlaces() bool {
+	if x != nil {
+		return x.Places
+	}
+	return false
+}
+
+func (x *Hello) GetLeads() *Leads {
+	if x != nil {
+		return x.Leads
+	}
+	return nil
+}
+
+// Leads lists the partitions that a member leads. So a member without a replica knows the leader too.
+type Leads struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"` // rising
+	Terms         []uint64               `protobuf:"varint,2,rep,packed,name=terms,proto3" json:"terms,omitempty"`   // one for each group
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Leads) Reset() {
+	*x = Leads{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Leads) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Leads) ProtoMessage() {}
+
+func (x *Leads) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Leads.ProtoReflect.Descriptor instead.
+func (*Leads) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Leads) GetGroups() []uint64 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Leads) GetTerms() []uint64 {
+	if x != nil {
+		return x.Terms
+	}
+	return nil
+}
+
 // Room says what a member can still hold.
 type Room struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -257,7 +326,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -269,7 +338,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -282,7 +351,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Room) GetDisk() Room_Disk {
@@ -324,6 +393,8 @@ type PeerRequest struct {
 	//	*PeerRequest_CopyRuns
 	//	*PeerRequest_Histories
 	//	*PeerRequest_Join
+	//	*PeerRequest_Probe
+	//	*PeerRequest_Claim
 	Request       isPeerRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -331,7 +402,7 @@ type PeerRequest struct {
 
 func (x *PeerRequest) Reset() {
 	*x = PeerRequest{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +414,7 @@ func (x *PeerRequest) String() string {
 func (*PeerRequest) ProtoMessage() {}
 
 func (x *PeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +427,7 @@ func (x *PeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRequest.ProtoReflect.Descriptor instead.
 func (*PeerRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PeerRequest) GetHello() *Hello {
@@ -418,6 +489,24 @@ func (x *PeerRequest) GetJoin() *Join {
 	return nil
 }
 
+func (x *PeerRequest) GetProbe() *Probe {
+	if x != nil {
+		if x, ok := x.Request.(*PeerRequest_Probe); ok {
+			return x.Probe
+		}
+	}
+	return nil
+}
+
+func (x *PeerRequest) GetClaim() *Claim {
+	if x != nil {
+		if x, ok := x.Request.(*PeerRequest_Claim); ok {
+			return x.Claim
+		}
+	}
+	return nil
+}
+
 type isPeerRequest_Request interface {
 	isPeerRequest_Request()
 }
@@ -442,6 +531,14 @@ type PeerRequest_Join struct {
 	Join *Join `protobuf:"bytes,40,opt,name=join,proto3,oneof"` // the hello has only the sender
 }
 
+type PeerRequest_Probe struct {
+	Probe *Probe `protobuf:"bytes,6,opt,name=probe,proto3,oneof"`
+}
+
+type PeerRequest_Claim struct {
+	Claim *Claim `protobuf:"bytes,7,opt,name=claim,proto3,oneof"`
+}
+
 func (*PeerRequest_Identify) isPeerRequest_Request() {}
 
 func (*PeerRequest_Report) isPeerRequest_Request() {}
@@ -451,6 +548,10 @@ func (*PeerRequest_CopyRuns) isPeerRequest_Request() {}
 func (*PeerRequest_Histories) isPeerRequest_Request() {}
 
 func (*PeerRequest_Join) isPeerRequest_Request() {}
+
+func (*PeerRequest_Probe) isPeerRequest_Request() {}
+
+func (*PeerRequest_Claim) isPeerRequest_Request() {}
 
 type PeerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -465,7 +566,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -477,7 +578,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -490,7 +591,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PeerResponse) GetError() string {
@@ -528,18 +629,125 @@ func (x *PeerResponse) GetHistories() *Histories {
 	return nil
 }
 
+// Probe asks for a report on some partitions. It leaves out those that the member does not serve.
+type Probe struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"`
+	Barrier       bool                   `protobuf:"varint,2,opt,name=barrier,proto3" json:"barrier,omitempty"`             // and those for which no majority confirms a leader
+	Producers     []uint64               `protobuf:"fixed64,3,rep,packed,name=producers,proto3" json:"producers,omitempty"` // it also asks for their last appends
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Probe) Reset() {
+	*x = Probe{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Probe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Probe) ProtoMessage() {}
+
+func (x *Probe) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Probe.ProtoReflect.Descriptor instead.
+func (*Probe) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Probe) GetGroups() []uint64 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Probe) GetBarrier() bool {
+	if x != nil {
+		return x.Barrier
+	}
+	return false
+}
+
+func (x *Probe) GetProducers() []uint64 {
+	if x != nil {
+		return x.Producers
+	}
+	return nil
+}
+
+// Claim asks a member to take the lead where it votes. The answer is an empty report.
+type Claim struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"` // empty: all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Claim) Reset() {
+	*x = Claim{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Claim) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Claim) ProtoMessage() {}
+
+func (x *Claim) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Claim.ProtoReflect.Descriptor instead.
+func (*Claim) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Claim) GetGroups() []uint64 {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // Identify asks a server who it is, before it is added. The request is empty.
 type Identify struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Peer          *Peer                  `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
 	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty if it waits to be added
+	Places        bool                   `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`                       // see Hello
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -551,7 +759,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -564,7 +772,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Identify) GetPeer() *Peer {
@@ -581,6 +789,13 @@ func (x *Identify) GetClusterId() string {
 	return ""
 }
 
+func (x *Identify) GetPlaces() bool {
+	if x != nil {
+		return x.Places
+	}
+	return false
+}
+
 // Join asks a member with seeds to add the sender, which is empty.
 type Join struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -590,7 +805,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -602,7 +817,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -615,21 +830,23 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 // Report says how far a member is in each raft group.
 type Report struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Groups        []*GroupReport         `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	Behind        bool                   `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"` // it has not caught up
+	Behind        bool                   `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`                                                                                                         // it has not caught up
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                                      // about its damaged replicas
+	AppendedMs    map[uint64]int64       `protobuf:"bytes,4,rep,name=appended_ms,json=appendedMs,proto3" json:"appended_ms,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"zigzag64,2,opt,name=value"` // by the id of a producer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +858,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +871,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -671,19 +888,38 @@ func (x *Report) GetBehind() bool {
 	return false
 }
 
+func (x *Report) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *Report) GetAppendedMs() map[uint64]int64 {
+	if x != nil {
+		return x.AppendedMs
+	}
+	return nil
+}
+
 type GroupReport struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Leader        uint64                 `protobuf:"varint,3,opt,name=leader,proto3" json:"leader,omitempty"`
-	Applied       uint64                 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Term    uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Leader  uint64                 `protobuf:"varint,3,opt,name=leader,proto3" json:"leader,omitempty"`
+	Applied uint64                 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
+	// Only for a probe.
+	Start         uint64 `protobuf:"varint,5,opt,name=start,proto3" json:"start,omitempty"`
+	HighWatermark uint64 `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Segments      uint32 `protobuf:"varint,8,opt,name=segments,proto3" json:"segments,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -695,7 +931,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -708,7 +944,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -739,6 +975,34 @@ func (x *GroupReport) GetApplied() uint64 {
 	return 0
 }
 
+func (x *GroupReport) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *GroupReport) GetHighWatermark() uint64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *GroupReport) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *GroupReport) GetSegments() uint32 {
+	if x != nil {
+		return x.Segments
+	}
+	return 0
+}
+
 // Histories lets members compare their committed entries.
 type Histories struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -751,7 +1015,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -763,7 +1027,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -776,7 +1040,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -812,7 +1076,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +1088,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +1101,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -880,7 +1144,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1156,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1169,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -941,7 +1205,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1217,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1230,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -1008,7 +1272,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1284,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1297,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1061,7 +1325,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\x96\x04\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\xd9\x04\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1083,7 +1347,12 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"freesNames\x12\x12\n" +
 	"\x04bond\x18\x15 \x01(\x06R\x04bond\x12'\n" +
 	"\x0fmany_partitions\x18\x1e \x01(\bR\x0emanyPartitions\x12\x16\n" +
-	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\"\xbe\x01\n" +
+	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\x12\x16\n" +
+	"\x06places\x18  \x01(\bR\x06places\x12)\n" +
+	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\"5\n" +
+	"\x05Leads\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x14\n" +
+	"\x05terms\x18\x02 \x03(\x04R\x05terms\"\xbe\x01\n" +
 	"\x04Room\x12+\n" +
 	"\x04disk\x18\x01 \x01(\x0e2\x17.commitlog.v1.Room.DiskR\x04disk\x12%\n" +
 	"\x0enew_partitions\x18\x02 \x01(\rR\rnewPartitions\x12 \n" +
@@ -1092,14 +1361,16 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04Disk\x12\t\n" +
 	"\x05ROOMY\x10\x00\x12\t\n" +
 	"\x05SHORT\x10\x01\x12\b\n" +
-	"\x04FULL\x10\x02\"\xc3\x02\n" +
+	"\x04FULL\x10\x02\"\x9d\x03\n" +
 	"\vPeerRequest\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.commitlog.v1.HelloR\x05hello\x124\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyH\x00R\bidentify\x12.\n" +
 	"\x06report\x18\x03 \x01(\v2\x14.commitlog.v1.ReportH\x00R\x06report\x125\n" +
 	"\tcopy_runs\x18\x04 \x01(\v2\x16.commitlog.v1.CopyRunsH\x00R\bcopyRuns\x127\n" +
 	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesH\x00R\thistories\x12(\n" +
-	"\x04join\x18( \x01(\v2\x12.commitlog.v1.JoinH\x00R\x04joinB\t\n" +
+	"\x04join\x18( \x01(\v2\x12.commitlog.v1.JoinH\x00R\x04join\x12+\n" +
+	"\x05probe\x18\x06 \x01(\v2\x13.commitlog.v1.ProbeH\x00R\x05probe\x12+\n" +
+	"\x05claim\x18\a \x01(\v2\x13.commitlog.v1.ClaimH\x00R\x05claimB\t\n" +
 	"\arequest\"\xf8\x01\n" +
 	"\fPeerResponse\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x122\n" +
@@ -1107,20 +1378,37 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x06report\x18\x03 \x01(\v2\x14.commitlog.v1.ReportR\x06report\x129\n" +
 	"\vrun_records\x18\x04 \x01(\v2\x18.commitlog.v1.RunRecordsR\n" +
 	"runRecords\x125\n" +
-	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesR\thistories\"Q\n" +
+	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesR\thistories\"W\n" +
+	"\x05Probe\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x18\n" +
+	"\abarrier\x18\x02 \x01(\bR\abarrier\x12\x1c\n" +
+	"\tproducers\x18\x03 \x03(\x06R\tproducers\"\x1f\n" +
+	"\x05Claim\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\"i\n" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x06\n" +
-	"\x04Join\"S\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
+	"\x06places\x18\x03 \x01(\bR\x06places\"\x06\n" +
+	"\x04Join\"\xf5\x01\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +
-	"\x06behind\x18\x02 \x01(\bR\x06behind\"i\n" +
+	"\x06behind\x18\x02 \x01(\bR\x06behind\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12E\n" +
+	"\vappended_ms\x18\x04 \x03(\v2$.commitlog.v1.Report.AppendedMsEntryR\n" +
+	"appendedMs\x1a=\n" +
+	"\x0fAppendedMsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\"\xd8\x01\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06leader\x18\x03 \x01(\x04R\x06leader\x12\x18\n" +
-	"\aapplied\x18\x04 \x01(\x04R\aapplied\"q\n" +
+	"\aapplied\x18\x04 \x01(\x04R\aapplied\x12\x14\n" +
+	"\x05start\x18\x05 \x01(\x04R\x05start\x12%\n" +
+	"\x0ehigh_watermark\x18\x06 \x01(\x04R\rhighWatermark\x12\x14\n" +
+	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12\x1a\n" +
+	"\bsegments\x18\b \x01(\rR\bsegments\"q\n" +
 	"\tHistories\x122\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1a.commitlog.v1.GroupHistoryR\x06groups\x12\x18\n" +
 	"\astopped\x18\x02 \x03(\x04R\astopped\x12\x16\n" +
@@ -1158,52 +1446,60 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
 	(*Hello)(nil),        // 1: commitlog.v1.Hello
-	(*Room)(nil),         // 2: commitlog.v1.Room
-	(*PeerRequest)(nil),  // 3: commitlog.v1.PeerRequest
-	(*PeerResponse)(nil), // 4: commitlog.v1.PeerResponse
-	(*Identify)(nil),     // 5: commitlog.v1.Identify
-	(*Join)(nil),         // 6: commitlog.v1.Join
-	(*Report)(nil),       // 7: commitlog.v1.Report
-	(*GroupReport)(nil),  // 8: commitlog.v1.GroupReport
-	(*Histories)(nil),    // 9: commitlog.v1.Histories
-	(*GroupHistory)(nil), // 10: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),     // 11: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),   // 12: commitlog.v1.RunRecords
-	(*RunRecord)(nil),    // 13: commitlog.v1.RunRecord
-	(*Peer)(nil),         // 14: commitlog.v1.Peer
-	(*Takeover)(nil),     // 15: commitlog.v1.Takeover
-	(*History)(nil),      // 16: commitlog.v1.History
+	(*Leads)(nil),        // 2: commitlog.v1.Leads
+	(*Room)(nil),         // 3: commitlog.v1.Room
+	(*PeerRequest)(nil),  // 4: commitlog.v1.PeerRequest
+	(*PeerResponse)(nil), // 5: commitlog.v1.PeerResponse
+	(*Probe)(nil),        // 6: commitlog.v1.Probe
+	(*Claim)(nil),        // 7: commitlog.v1.Claim
+	(*Identify)(nil),     // 8: commitlog.v1.Identify
+	(*Join)(nil),         // 9: commitlog.v1.Join
+	(*Report)(nil),       // 10: commitlog.v1.Report
+	(*GroupReport)(nil),  // 11: commitlog.v1.GroupReport
+	(*Histories)(nil),    // 12: commitlog.v1.Histories
+	(*GroupHistory)(nil), // 13: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),     // 14: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),   // 15: commitlog.v1.RunRecords
+	(*RunRecord)(nil),    // 16: commitlog.v1.RunRecord
+	nil,                  // 17: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),         // 18: commitlog.v1.Peer
+	(*Takeover)(nil),     // 19: commitlog.v1.Takeover
+	(*History)(nil),      // 20: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	14, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	15, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	14, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
-	2,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
-	0,  // 4: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
-	1,  // 5: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	5,  // 6: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	7,  // 7: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	11, // 8: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	9,  // 9: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	6,  // 10: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	5,  // 11: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	7,  // 12: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	12, // 13: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	9,  // 14: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	14, // 15: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	8,  // 16: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	10, // 17: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	16, // 18: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	13, // 19: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	20, // [20:20] is the sub-list for method output_type
-	20, // [20:20] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	18, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	19, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	18, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	3,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
+	2,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
+	0,  // 5: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
+	1,  // 6: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
+	8,  // 7: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	10, // 8: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	14, // 9: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	12, // 10: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	9,  // 11: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	6,  // 12: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	7,  // 13: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	8,  // 14: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	10, // 15: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	15, // 16: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	12, // 17: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	18, // 18: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	11, // 19: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	17, // 20: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	13, // 21: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	20, // 22: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	16, // 23: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1212,12 +1508,14 @@ func file_commitlog_v1_peer_proto_init() {
 		return
 	}
 	file_commitlog_v1_state_proto_init()
-	file_commitlog_v1_peer_proto_msgTypes[2].OneofWrappers = []any{
+	file_commitlog_v1_peer_proto_msgTypes[3].OneofWrappers = []any{
 		(*PeerRequest_Identify)(nil),
 		(*PeerRequest_Report)(nil),
 		(*PeerRequest_CopyRuns)(nil),
 		(*PeerRequest_Histories)(nil),
 		(*PeerRequest_Join)(nil),
+		(*PeerRequest_Probe)(nil),
+		(*PeerRequest_Claim)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1225,7 +1523,7 @@ func file_commitlog_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   13,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -66,7 +66,7 @@ func (x Peer_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Peer_Role.Descriptor instead.
 func (Peer_Role) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8, 0}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10, 0}
 }
 
 // Command is an entry of the meta log, which keeps the logs, the groups and the named producers.
@@ -85,6 +85,7 @@ type Command struct {
 	//	*Command_SetMembership
 	//	*Command_SetRoster
 	//	*Command_FreeNames
+	//	*Command_SetPlacements
 	Command isCommand_Command `protobuf_oneof:"command"`
 	// In a cluster, a command takes effect only if MetaState.version is still this one.
 	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
@@ -230,6 +231,15 @@ func (x *Command) GetFreeNames() *ProducerNames {
 	return nil
 }
 
+func (x *Command) GetSetPlacements() *Placements {
+	if x != nil {
+		if x, ok := x.Command.(*Command_SetPlacements); ok {
+			return x.SetPlacements
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
@@ -299,6 +309,10 @@ type Command_FreeNames struct {
 	FreeNames *ProducerNames `protobuf:"bytes,16,opt,name=free_names,json=freeNames,proto3,oneof"` // only if all members know it: see Hello.frees_names
 }
 
+type Command_SetPlacements struct {
+	SetPlacements *Placements `protobuf:"bytes,17,opt,name=set_placements,json=setPlacements,proto3,oneof"` // only with Roster.places
+}
+
 func (*Command_CreateLog) isCommand_Command() {}
 
 func (*Command_UpdateLog) isCommand_Command() {}
@@ -321,14 +335,17 @@ func (*Command_SetRoster) isCommand_Command() {}
 
 func (*Command_FreeNames) isCommand_Command() {}
 
+func (*Command_SetPlacements) isCommand_Command() {}
+
 type LogCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LogId         uint64                 `protobuf:"varint,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"` // never used again
 	Log           string                 `protobuf:"bytes,2,opt,name=log,proto3" json:"log,omitempty"`
 	Config        *LogConfig             `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
-	Foundings     []*Founding            `protobuf:"bytes,4,rep,name=foundings,proto3" json:"foundings,omitempty"` // by partition. A log from before the cluster has fewer
-	Uuid          []byte                 `protobuf:"bytes,5,opt,name=uuid,proto3" json:"uuid,omitempty"`           // of a restored log; that of any other log is computed
-	Restores      []*Restore             `protobuf:"bytes,6,rep,name=restores,proto3" json:"restores,omitempty"`   // the last few, oldest first
+	Foundings     []*Founding            `protobuf:"bytes,4,rep,name=foundings,proto3" json:"foundings,omitempty"`   // by partition. A log from before the cluster has fewer
+	Uuid          []byte                 `protobuf:"bytes,5,opt,name=uuid,proto3" json:"uuid,omitempty"`             // of a restored log; that of any other log is computed
+	Restores      []*Restore             `protobuf:"bytes,6,rep,name=restores,proto3" json:"restores,omitempty"`     // the last few, oldest first
+	Placements    []*Placement           `protobuf:"bytes,7,rep,name=placements,proto3" json:"placements,omitempty"` // by partition. A missing one counts as empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -405,6 +422,169 @@ func (x *LogCommand) GetRestores() []*Restore {
 	return nil
 }
 
+func (x *LogCommand) GetPlacements() []*Placement {
+	if x != nil {
+		return x.Placements
+	}
+	return nil
+}
+
+// Placement says which members have a partition. It names each replica by its id in raft, which is
+// the id of the member plus its generation times 2^20. A replica that has been there since the founding has
+// the generation 0. Any other has the version of the catalog after the command that has assigned it.
+type Placement struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replicas      []uint64               `protobuf:"varint,1,rep,packed,name=replicas,proto3" json:"replicas,omitempty"` // that should vote. The first one should lead. Empty: all members have the partition
+	Renewed       []uint64               `protobuf:"varint,2,rep,packed,name=renewed,proto3" json:"renewed,omitempty"`   // if all members have it: the replicas with a generation
+	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`              // the version of the catalog after the last change of the replicas
+	Moving        bool                   `protobuf:"varint,4,opt,name=moving,proto3" json:"moving,omitempty"`            // the seats of the group may not have that change yet
+	Leaving       []uint64               `protobuf:"varint,5,rep,packed,name=leaving,proto3" json:"leaving,omitempty"`   // these run until they do
+	Origin        []uint64               `protobuf:"varint,6,rep,packed,name=origin,proto3" json:"origin,omitempty"`     // the replicas before the move, if it can be cancelled
+	Next          []uint64               `protobuf:"varint,7,rep,packed,name=next,proto3" json:"next,omitempty"`         // the ids of the members, if a move to them waits for its turn
+	Factor        uint32                 `protobuf:"varint,8,opt,name=factor,proto3" json:"factor,omitempty"`            // of an explicit assignment. It replaces LogConfig.replication_factor
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Placement) Reset() {
+	*x = Placement{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Placement) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Placement) ProtoMessage() {}
+
+func (x *Placement) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Placement.ProtoReflect.Descriptor instead.
+func (*Placement) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Placement) GetReplicas() []uint64 {
+	if x != nil {
+		return x.Replicas
+	}
+	return nil
+}
+
+func (x *Placement) GetRenewed() []uint64 {
+	if x != nil {
+		return x.Renewed
+	}
+	return nil
+}
+
+func (x *Placement) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Placement) GetMoving() bool {
+	if x != nil {
+		return x.Moving
+	}
+	return false
+}
+
+func (x *Placement) GetLeaving() []uint64 {
+	if x != nil {
+		return x.Leaving
+	}
+	return nil
+}
+
+func (x *Placement) GetOrigin() []uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *Placement) GetNext() []uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *Placement) GetFactor() uint32 {
+	if x != nil {
+		return x.Factor
+	}
+	return 0
+}
+
+// Placements changes some placements, and the roster in the same step.
+type Placements struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Changes       []*Placements_Change   `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"` // by group
+	Roster        *Roster                `protobuf:"bytes,2,opt,name=roster,proto3" json:"roster,omitempty"`   // absent: it stays
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Placements) Reset() {
+	*x = Placements{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Placements) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Placements) ProtoMessage() {}
+
+func (x *Placements) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Placements.ProtoReflect.Descriptor instead.
+func (*Placements) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Placements) GetChanges() []*Placements_Change {
+	if x != nil {
+		return x.Changes
+	}
+	return nil
+}
+
+func (x *Placements) GetRoster() *Roster {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
 // Restore is where a log went on after a restore from a backup.
 type Restore struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -416,7 +596,7 @@ type Restore struct {
 
 func (x *Restore) Reset() {
 	*x = Restore{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -428,7 +608,7 @@ func (x *Restore) String() string {
 func (*Restore) ProtoMessage() {}
 
 func (x *Restore) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[2]
+	mi := &file_commitlog_v1_state_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -441,7 +621,7 @@ func (x *Restore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Restore.ProtoReflect.Descriptor instead.
 func (*Restore) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Restore) GetFirstEpoch() int32 {
@@ -464,13 +644,15 @@ type Founding struct {
 	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"` // of the meta log, after the command that has made the partition
 	Voters        []uint64               `protobuf:"varint,2,rep,packed,name=voters,proto3" json:"voters,omitempty"`
 	Incarnation   uint32                 `protobuf:"varint,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Placed        bool                   `protobuf:"varint,4,opt,name=placed,proto3" json:"placed,omitempty"`   // only the voters had the partition
+	Turn          *uint32                `protobuf:"varint,5,opt,name=turn,proto3,oneof" json:"turn,omitempty"` // otherwise voter (turn + partition) of the roster should lead; absent: the id of the log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Founding) Reset() {
 	*x = Founding{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +664,7 @@ func (x *Founding) String() string {
 func (*Founding) ProtoMessage() {}
 
 func (x *Founding) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[3]
+	mi := &file_commitlog_v1_state_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +677,7 @@ func (x *Founding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Founding.ProtoReflect.Descriptor instead.
 func (*Founding) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Founding) GetVersion() uint64 {
@@ -519,6 +701,20 @@ func (x *Founding) GetIncarnation() uint32 {
 	return 0
 }
 
+func (x *Founding) GetPlaced() bool {
+	if x != nil {
+		return x.Placed
+	}
+	return false
+}
+
+func (x *Founding) GetTurn() uint32 {
+	if x != nil && x.Turn != nil {
+		return *x.Turn
+	}
+	return 0
+}
+
 type NamedProducer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -531,7 +727,7 @@ type NamedProducer struct {
 
 func (x *NamedProducer) Reset() {
 	*x = NamedProducer{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -543,7 +739,7 @@ func (x *NamedProducer) String() string {
 func (*NamedProducer) ProtoMessage() {}
 
 func (x *NamedProducer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[4]
+	mi := &file_commitlog_v1_state_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -556,7 +752,7 @@ func (x *NamedProducer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedProducer.ProtoReflect.Descriptor instead.
 func (*NamedProducer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NamedProducer) GetName() string {
@@ -596,7 +792,7 @@ type ProducerNames struct {
 
 func (x *ProducerNames) Reset() {
 	*x = ProducerNames{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +804,7 @@ func (x *ProducerNames) String() string {
 func (*ProducerNames) ProtoMessage() {}
 
 func (x *ProducerNames) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[5]
+	mi := &file_commitlog_v1_state_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +817,7 @@ func (x *ProducerNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerNames.ProtoReflect.Descriptor instead.
 func (*ProducerNames) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ProducerNames) GetNames() []string {
@@ -646,7 +842,7 @@ type MetaState struct {
 
 func (x *MetaState) Reset() {
 	*x = MetaState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -658,7 +854,7 @@ func (x *MetaState) String() string {
 func (*MetaState) ProtoMessage() {}
 
 func (x *MetaState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[6]
+	mi := &file_commitlog_v1_state_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -671,7 +867,7 @@ func (x *MetaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MetaState.ProtoReflect.Descriptor instead.
 func (*MetaState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MetaState) GetLogs() []*LogCommand {
@@ -727,18 +923,20 @@ func (x *MetaState) GetFreedIds() []uint64 {
 // seats to match.
 type Roster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`         // rises with each change
-	Members       []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`          // by id; removed ones stay
-	Promoted      uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`       // with manual elections, this member leads
-	Incarnation   uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the last takeover
-	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`           // all members have had Hello.kafka4 at one time
+	Version       uint64                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                   // rises with each change
+	Members       []*Peer                `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`                    // by id; removed ones stay
+	Promoted      uint64                 `protobuf:"varint,3,opt,name=promoted,proto3" json:"promoted,omitempty"`                 // with manual elections, this member leads
+	Incarnation   uint32                 `protobuf:"varint,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`           // of the last takeover
+	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                     // all members have had Hello.kafka4 at one time
+	Places        bool                   `protobuf:"varint,6,opt,name=places,proto3" json:"places,omitempty"`                     // all members have Hello.places
+	MoveRate      uint64                 `protobuf:"varint,7,opt,name=move_rate,json=moveRate,proto3" json:"move_rate,omitempty"` // the bytes a second that a member takes for new replicas; 0: the default
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Roster) Reset() {
 	*x = Roster{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -750,7 +948,7 @@ func (x *Roster) String() string {
 func (*Roster) ProtoMessage() {}
 
 func (x *Roster) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[7]
+	mi := &file_commitlog_v1_state_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -763,7 +961,7 @@ func (x *Roster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Roster.ProtoReflect.Descriptor instead.
 func (*Roster) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Roster) GetVersion() uint64 {
@@ -801,6 +999,20 @@ func (x *Roster) GetKafka4() bool {
 	return false
 }
 
+func (x *Roster) GetPlaces() bool {
+	if x != nil {
+		return x.Places
+	}
+	return false
+}
+
+func (x *Roster) GetMoveRate() uint64 {
+	if x != nil {
+		return x.MoveRate
+	}
+	return 0
+}
+
 type Peer struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // in raft; the first server has 1
@@ -810,13 +1022,15 @@ type Peer struct {
 	ClientAddress string                 `protobuf:"bytes,5,opt,name=client_address,json=clientAddress,proto3" json:"client_address,omitempty"`
 	KafkaAddress  string                 `protobuf:"bytes,6,opt,name=kafka_address,json=kafkaAddress,proto3" json:"kafka_address,omitempty"`
 	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
+	Rack          string                 `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
+	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Peer) Reset() {
 	*x = Peer{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -828,7 +1042,7 @@ func (x *Peer) String() string {
 func (*Peer) ProtoMessage() {}
 
 func (x *Peer) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[8]
+	mi := &file_commitlog_v1_state_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -841,7 +1055,7 @@ func (x *Peer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Peer.ProtoReflect.Descriptor instead.
 func (*Peer) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Peer) GetId() uint64 {
@@ -893,6 +1107,20 @@ func (x *Peer) GetRole() Peer_Role {
 	return Peer_VOTER
 }
 
+func (x *Peer) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
+func (x *Peer) GetDraining() bool {
+	if x != nil {
+		return x.Draining
+	}
+	return false
+}
+
 // Takeover is a forced promotion. It begins a new incarnation of the cluster.
 type Takeover struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -906,7 +1134,7 @@ type Takeover struct {
 
 func (x *Takeover) Reset() {
 	*x = Takeover{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1146,7 @@ func (x *Takeover) String() string {
 func (*Takeover) ProtoMessage() {}
 
 func (x *Takeover) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[9]
+	mi := &file_commitlog_v1_state_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1159,7 @@ func (x *Takeover) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Takeover.ProtoReflect.Descriptor instead.
 func (*Takeover) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Takeover) GetIncarnation() uint32 {
@@ -964,18 +1192,23 @@ func (x *Takeover) GetForks() []*Fork {
 
 // Fork is the end of the new leader's log in one raft group, at the takeover.
 type Fork struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	Commit        uint64                 `protobuf:"varint,4,opt,name=commit,proto3" json:"commit,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	Index   uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	Term    uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	Commit  uint64                 `protobuf:"varint,4,opt,name=commit,proto3" json:"commit,omitempty"`
+	Replica uint64                 `protobuf:"varint,5,opt,name=replica,proto3" json:"replica,omitempty"` // the only voter from there on; 0: Takeover.by
+	// The new leader had no whole replica, so the group goes on as it was. It had last begun in this
+	// incarnation: at index and with replica, or at its founding if replica is 0.
+	Absent        bool   `protobuf:"varint,6,opt,name=absent,proto3" json:"absent,omitempty"`
+	Incarnation   uint32 `protobuf:"varint,7,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Fork) Reset() {
 	*x = Fork{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -987,7 +1220,7 @@ func (x *Fork) String() string {
 func (*Fork) ProtoMessage() {}
 
 func (x *Fork) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[10]
+	mi := &file_commitlog_v1_state_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1000,7 +1233,7 @@ func (x *Fork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fork.ProtoReflect.Descriptor instead.
 func (*Fork) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Fork) GetGroup() uint64 {
@@ -1031,20 +1264,43 @@ func (x *Fork) GetCommit() uint64 {
 	return 0
 }
 
+func (x *Fork) GetReplica() uint64 {
+	if x != nil {
+		return x.Replica
+	}
+	return 0
+}
+
+func (x *Fork) GetAbsent() bool {
+	if x != nil {
+		return x.Absent
+	}
+	return false
+}
+
+func (x *Fork) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
 // Seats are the members of one raft group.
 type Seats struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Voters        []uint64               `protobuf:"varint,1,rep,packed,name=voters,proto3" json:"voters,omitempty"`
 	Learners      []uint64               `protobuf:"varint,2,rep,packed,name=learners,proto3" json:"learners,omitempty"`
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`   // they include all changes up to this entry
-	Roster        uint64                 `protobuf:"varint,4,opt,name=roster,proto3" json:"roster,omitempty"` // the version of the roster that the last change has followed
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`              // they include all changes up to this entry
+	Roster        uint64                 `protobuf:"varint,4,opt,name=roster,proto3" json:"roster,omitempty"`            // the version of the roster that the last change has followed
+	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`              // and that of the placement
+	Outgoing      []uint64               `protobuf:"varint,6,rep,packed,name=outgoing,proto3" json:"outgoing,omitempty"` // in a joint change: the voters before it. They need a majority too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Seats) Reset() {
 	*x = Seats{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1056,7 +1312,7 @@ func (x *Seats) String() string {
 func (*Seats) ProtoMessage() {}
 
 func (x *Seats) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[11]
+	mi := &file_commitlog_v1_state_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1069,7 +1325,7 @@ func (x *Seats) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seats.ProtoReflect.Descriptor instead.
 func (*Seats) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Seats) GetVoters() []uint64 {
@@ -1100,6 +1356,20 @@ func (x *Seats) GetRoster() uint64 {
 	return 0
 }
 
+func (x *Seats) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Seats) GetOutgoing() []uint64 {
+	if x != nil {
+		return x.Outgoing
+	}
+	return nil
+}
+
 // ReplicaState is in the meta of the write-ahead log of a raft group.
 type ReplicaState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1114,7 +1384,7 @@ type ReplicaState struct {
 
 func (x *ReplicaState) Reset() {
 	*x = ReplicaState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[12]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1396,7 @@ func (x *ReplicaState) String() string {
 func (*ReplicaState) ProtoMessage() {}
 
 func (x *ReplicaState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[12]
+	mi := &file_commitlog_v1_state_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1409,7 @@ func (x *ReplicaState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaState.ProtoReflect.Descriptor instead.
 func (*ReplicaState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplicaState) GetOwner() string {
@@ -1190,7 +1460,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[13]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1472,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[13]
+	mi := &file_commitlog_v1_state_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1485,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *History) GetAfter() uint64 {
@@ -1256,7 +1526,7 @@ type SnapshotHistory struct {
 
 func (x *SnapshotHistory) Reset() {
 	*x = SnapshotHistory{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[14]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1538,7 @@ func (x *SnapshotHistory) String() string {
 func (*SnapshotHistory) ProtoMessage() {}
 
 func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[14]
+	mi := &file_commitlog_v1_state_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1551,7 @@ func (x *SnapshotHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHistory.ProtoReflect.Descriptor instead.
 func (*SnapshotHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SnapshotHistory) GetHistory() *History {
@@ -1302,7 +1572,7 @@ type GroupSnapshot struct {
 
 func (x *GroupSnapshot) Reset() {
 	*x = GroupSnapshot{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[15]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1584,7 @@ func (x *GroupSnapshot) String() string {
 func (*GroupSnapshot) ProtoMessage() {}
 
 func (x *GroupSnapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[15]
+	mi := &file_commitlog_v1_state_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1597,7 @@ func (x *GroupSnapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSnapshot.ProtoReflect.Descriptor instead.
 func (*GroupSnapshot) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GroupSnapshot) GetSeats() *Seats {
@@ -1356,7 +1626,7 @@ type GroupState struct {
 
 func (x *GroupState) Reset() {
 	*x = GroupState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[16]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1638,7 @@ func (x *GroupState) String() string {
 func (*GroupState) ProtoMessage() {}
 
 func (x *GroupState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[16]
+	mi := &file_commitlog_v1_state_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1651,7 @@ func (x *GroupState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupState.ProtoReflect.Descriptor instead.
 func (*GroupState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GroupState) GetGroup() string {
@@ -1426,7 +1696,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[17]
+	mi := &file_commitlog_v1_state_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1708,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[17]
+	mi := &file_commitlog_v1_state_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1721,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{17}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Membership) GetGeneration() int32 {
@@ -1502,7 +1772,7 @@ type MemberState struct {
 
 func (x *MemberState) Reset() {
 	*x = MemberState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[18]
+	mi := &file_commitlog_v1_state_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1514,7 +1784,7 @@ func (x *MemberState) String() string {
 func (*MemberState) ProtoMessage() {}
 
 func (x *MemberState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[18]
+	mi := &file_commitlog_v1_state_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1527,7 +1797,7 @@ func (x *MemberState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberState.ProtoReflect.Descriptor instead.
 func (*MemberState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{18}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MemberState) GetMember() *GroupMember {
@@ -1575,7 +1845,7 @@ type MemberProtocol struct {
 
 func (x *MemberProtocol) Reset() {
 	*x = MemberProtocol{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[19]
+	mi := &file_commitlog_v1_state_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1587,7 +1857,7 @@ func (x *MemberProtocol) String() string {
 func (*MemberProtocol) ProtoMessage() {}
 
 func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[19]
+	mi := &file_commitlog_v1_state_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1600,7 +1870,7 @@ func (x *MemberProtocol) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProtocol.ProtoReflect.Descriptor instead.
 func (*MemberProtocol) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{19}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MemberProtocol) GetName() string {
@@ -1637,7 +1907,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[20]
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1919,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[20]
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1932,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{20}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -1746,7 +2016,7 @@ type ProducerState struct {
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[21]
+	mi := &file_commitlog_v1_state_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1758,7 +2028,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[21]
+	mi := &file_commitlog_v1_state_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1771,7 +2041,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{21}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -1807,7 +2077,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	mi := &file_commitlog_v1_state_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +2089,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	mi := &file_commitlog_v1_state_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +2102,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{22}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -1863,11 +2133,63 @@ func (x *ProducedBatch) GetTimeMs() int64 {
 	return 0
 }
 
+type Placements_Change struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
+	To            *Placement             `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Placements_Change) Reset() {
+	*x = Placements_Change{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Placements_Change) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Placements_Change) ProtoMessage() {}
+
+func (x *Placements_Change) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Placements_Change.ProtoReflect.Descriptor instead.
+func (*Placements_Change) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{3, 0}
+}
+
+func (x *Placements_Change) GetGroup() uint64 {
+	if x != nil {
+		return x.Group
+	}
+	return 0
+}
+
+func (x *Placements_Change) GetTo() *Placement {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
 var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xa4\x06\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xe7\x06\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
@@ -1885,11 +2207,12 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
 	"set_roster\x18\f \x01(\v2\x14.commitlog.v1.RosterH\x00R\tsetRoster\x12<\n" +
 	"\n" +
-	"free_names\x18\x10 \x01(\v2\x1b.commitlog.v1.ProducerNamesH\x00R\tfreeNames\x12\x18\n" +
+	"free_names\x18\x10 \x01(\v2\x1b.commitlog.v1.ProducerNamesH\x00R\tfreeNames\x12A\n" +
+	"\x0eset_placements\x18\x11 \x01(\v2\x18.commitlog.v1.PlacementsH\x00R\rsetPlacements\x12\x18\n" +
 	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x0e \x01(\x06R\x05nonce\x12\x17\n" +
 	"\atime_ms\x18\x0f \x01(\x12R\x06timeMsB\t\n" +
-	"\acommand\"\xe3\x01\n" +
+	"\acommand\"\x9c\x02\n" +
 	"\n" +
 	"LogCommand\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x10\n" +
@@ -1897,15 +2220,37 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x06config\x18\x03 \x01(\v2\x17.commitlog.v1.LogConfigR\x06config\x124\n" +
 	"\tfoundings\x18\x04 \x03(\v2\x16.commitlog.v1.FoundingR\tfoundings\x12\x12\n" +
 	"\x04uuid\x18\x05 \x01(\fR\x04uuid\x121\n" +
-	"\brestores\x18\x06 \x03(\v2\x15.commitlog.v1.RestoreR\brestores\">\n" +
+	"\brestores\x18\x06 \x03(\v2\x15.commitlog.v1.RestoreR\brestores\x127\n" +
+	"\n" +
+	"placements\x18\a \x03(\v2\x17.commitlog.v1.PlacementR\n" +
+	"placements\"\xcd\x01\n" +
+	"\tPlacement\x12\x1a\n" +
+	"\breplicas\x18\x01 \x03(\x04R\breplicas\x12\x18\n" +
+	"\arenewed\x18\x02 \x03(\x04R\arenewed\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06moving\x18\x04 \x01(\bR\x06moving\x12\x18\n" +
+	"\aleaving\x18\x05 \x03(\x04R\aleaving\x12\x16\n" +
+	"\x06origin\x18\x06 \x03(\x04R\x06origin\x12\x12\n" +
+	"\x04next\x18\a \x03(\x04R\x04next\x12\x16\n" +
+	"\x06factor\x18\b \x01(\rR\x06factor\"\xbe\x01\n" +
+	"\n" +
+	"Placements\x129\n" +
+	"\achanges\x18\x01 \x03(\v2\x1f.commitlog.v1.Placements.ChangeR\achanges\x12,\n" +
+	"\x06roster\x18\x02 \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x1aG\n" +
+	"\x06Change\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\x04R\x05group\x12'\n" +
+	"\x02to\x18\x02 \x01(\v2\x17.commitlog.v1.PlacementR\x02to\">\n" +
 	"\aRestore\x12\x1f\n" +
 	"\vfirst_epoch\x18\x01 \x01(\x05R\n" +
 	"firstEpoch\x12\x12\n" +
-	"\x04ends\x18\x02 \x03(\x04R\x04ends\"^\n" +
+	"\x04ends\x18\x02 \x03(\x04R\x04ends\"\x98\x01\n" +
 	"\bFounding\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x16\n" +
 	"\x06voters\x18\x02 \x03(\x04R\x06voters\x12 \n" +
-	"\vincarnation\x18\x03 \x01(\rR\vincarnation\"d\n" +
+	"\vincarnation\x18\x03 \x01(\rR\vincarnation\x12\x16\n" +
+	"\x06placed\x18\x04 \x01(\bR\x06placed\x12\x17\n" +
+	"\x04turn\x18\x05 \x01(\rH\x00R\x04turn\x88\x01\x01B\a\n" +
+	"\x05_turn\"d\n" +
 	"\rNamedProducer\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x14\n" +
@@ -1920,13 +2265,15 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
-	"\tfreed_ids\x18\b \x03(\x06R\bfreedIdsJ\x04\bd\x10e\"\xa6\x01\n" +
+	"\tfreed_ids\x18\b \x03(\x06R\bfreedIdsJ\x04\bd\x10e\"\xdb\x01\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
 	"\bpromoted\x18\x03 \x01(\x04R\bpromoted\x12 \n" +
 	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x16\n" +
-	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\"\x90\x02\n" +
+	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\x12\x16\n" +
+	"\x06places\x18\x06 \x01(\bR\x06places\x12\x1b\n" +
+	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\"\xc0\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -1934,7 +2281,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\fpeer_address\x18\x04 \x01(\tR\vpeerAddress\x12%\n" +
 	"\x0eclient_address\x18\x05 \x01(\tR\rclientAddress\x12#\n" +
 	"\rkafka_address\x18\x06 \x01(\tR\fkafkaAddress\x12+\n" +
-	"\x04role\x18\a \x01(\x0e2\x17.commitlog.v1.Peer.RoleR\x04role\"+\n" +
+	"\x04role\x18\a \x01(\x0e2\x17.commitlog.v1.Peer.RoleR\x04role\x12\x12\n" +
+	"\x04rack\x18\b \x01(\tR\x04rack\x12\x1a\n" +
+	"\bdraining\x18\t \x01(\bR\bdraining\"+\n" +
 	"\x04Role\x12\t\n" +
 	"\x05VOTER\x10\x00\x12\v\n" +
 	"\aLEARNER\x10\x01\x12\v\n" +
@@ -1944,17 +2293,22 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x02by\x18\x02 \x01(\x04R\x02by\x12\x1f\n" +
 	"\vprevious_by\x18\x03 \x01(\x04R\n" +
 	"previousBy\x12(\n" +
-	"\x05forks\x18\x04 \x03(\v2\x12.commitlog.v1.ForkR\x05forks\"^\n" +
+	"\x05forks\x18\x04 \x03(\v2\x12.commitlog.v1.ForkR\x05forks\"\xb2\x01\n" +
 	"\x04Fork\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x16\n" +
-	"\x06commit\x18\x04 \x01(\x04R\x06commit\"i\n" +
+	"\x06commit\x18\x04 \x01(\x04R\x06commit\x12\x18\n" +
+	"\areplica\x18\x05 \x01(\x04R\areplica\x12\x16\n" +
+	"\x06absent\x18\x06 \x01(\bR\x06absent\x12 \n" +
+	"\vincarnation\x18\a \x01(\rR\vincarnation\"\x9b\x01\n" +
 	"\x05Seats\x12\x16\n" +
 	"\x06voters\x18\x01 \x03(\x04R\x06voters\x12\x1a\n" +
 	"\blearners\x18\x02 \x03(\x04R\blearners\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
-	"\x06roster\x18\x04 \x01(\x04R\x06roster\"\x93\x01\n" +
+	"\x06roster\x18\x04 \x01(\x04R\x06roster\x12\x14\n" +
+	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x1a\n" +
+	"\boutgoing\x18\x06 \x03(\x04R\boutgoing\"\x93\x01\n" +
 	"\fReplicaState\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12)\n" +
 	"\x05seats\x18\x02 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x12\n" +
@@ -2036,75 +2390,83 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_commitlog_v1_state_proto_goTypes = []any{
 	(Peer_Role)(0),               // 0: commitlog.v1.Peer.Role
 	(*Command)(nil),              // 1: commitlog.v1.Command
 	(*LogCommand)(nil),           // 2: commitlog.v1.LogCommand
-	(*Restore)(nil),              // 3: commitlog.v1.Restore
-	(*Founding)(nil),             // 4: commitlog.v1.Founding
-	(*NamedProducer)(nil),        // 5: commitlog.v1.NamedProducer
-	(*ProducerNames)(nil),        // 6: commitlog.v1.ProducerNames
-	(*MetaState)(nil),            // 7: commitlog.v1.MetaState
-	(*Roster)(nil),               // 8: commitlog.v1.Roster
-	(*Peer)(nil),                 // 9: commitlog.v1.Peer
-	(*Takeover)(nil),             // 10: commitlog.v1.Takeover
-	(*Fork)(nil),                 // 11: commitlog.v1.Fork
-	(*Seats)(nil),                // 12: commitlog.v1.Seats
-	(*ReplicaState)(nil),         // 13: commitlog.v1.ReplicaState
-	(*History)(nil),              // 14: commitlog.v1.History
-	(*SnapshotHistory)(nil),      // 15: commitlog.v1.SnapshotHistory
-	(*GroupSnapshot)(nil),        // 16: commitlog.v1.GroupSnapshot
-	(*GroupState)(nil),           // 17: commitlog.v1.GroupState
-	(*Membership)(nil),           // 18: commitlog.v1.Membership
-	(*MemberState)(nil),          // 19: commitlog.v1.MemberState
-	(*MemberProtocol)(nil),       // 20: commitlog.v1.MemberProtocol
-	(*Checkpoint)(nil),           // 21: commitlog.v1.Checkpoint
-	(*ProducerState)(nil),        // 22: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil),        // 23: commitlog.v1.ProducedBatch
-	(*CommitOffsetsRequest)(nil), // 24: commitlog.v1.CommitOffsetsRequest
-	(*DeleteGroupRequest)(nil),   // 25: commitlog.v1.DeleteGroupRequest
-	(*LogConfig)(nil),            // 26: commitlog.v1.LogConfig
-	(*GroupOffset)(nil),          // 27: commitlog.v1.GroupOffset
-	(*GroupMember)(nil),          // 28: commitlog.v1.GroupMember
+	(*Placement)(nil),            // 3: commitlog.v1.Placement
+	(*Placements)(nil),           // 4: commitlog.v1.Placements
+	(*Restore)(nil),              // 5: commitlog.v1.Restore
+	(*Founding)(nil),             // 6: commitlog.v1.Founding
+	(*NamedProducer)(nil),        // 7: commitlog.v1.NamedProducer
+	(*ProducerNames)(nil),        // 8: commitlog.v1.ProducerNames
+	(*MetaState)(nil),            // 9: commitlog.v1.MetaState
+	(*Roster)(nil),               // 10: commitlog.v1.Roster
+	(*Peer)(nil),                 // 11: commitlog.v1.Peer
+	(*Takeover)(nil),             // 12: commitlog.v1.Takeover
+	(*Fork)(nil),                 // 13: commitlog.v1.Fork
+	(*Seats)(nil),                // 14: commitlog.v1.Seats
+	(*ReplicaState)(nil),         // 15: commitlog.v1.ReplicaState
+	(*History)(nil),              // 16: commitlog.v1.History
+	(*SnapshotHistory)(nil),      // 17: commitlog.v1.SnapshotHistory
+	(*GroupSnapshot)(nil),        // 18: commitlog.v1.GroupSnapshot
+	(*GroupState)(nil),           // 19: commitlog.v1.GroupState
+	(*Membership)(nil),           // 20: commitlog.v1.Membership
+	(*MemberState)(nil),          // 21: commitlog.v1.MemberState
+	(*MemberProtocol)(nil),       // 22: commitlog.v1.MemberProtocol
+	(*Checkpoint)(nil),           // 23: commitlog.v1.Checkpoint
+	(*ProducerState)(nil),        // 24: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 25: commitlog.v1.ProducedBatch
+	(*Placements_Change)(nil),    // 26: commitlog.v1.Placements.Change
+	(*CommitOffsetsRequest)(nil), // 27: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 28: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 29: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 30: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 31: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
 	2,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
 	2,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
 	2,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	24, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	25, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
-	5,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
-	7,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	24, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	17, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
-	8,  // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
-	6,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
-	26, // 11: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	4,  // 12: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
-	3,  // 13: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
-	2,  // 14: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	17, // 15: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
-	5,  // 16: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	8,  // 17: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
-	9,  // 18: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
-	0,  // 19: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
-	11, // 20: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
-	12, // 21: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
-	14, // 22: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
-	12, // 23: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
-	27, // 24: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
-	18, // 25: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
-	19, // 26: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
-	28, // 27: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
-	20, // 28: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
-	22, // 29: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	23, // 30: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	31, // [31:31] is the sub-list for method output_type
-	31, // [31:31] is the sub-list for method input_type
-	31, // [31:31] is the sub-list for extension type_name
-	31, // [31:31] is the sub-list for extension extendee
-	0,  // [0:31] is the sub-list for field type_name
+	27, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	28, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	7,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
+	9,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
+	27, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	19, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
+	10, // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
+	8,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
+	4,  // 11: commitlog.v1.Command.set_placements:type_name -> commitlog.v1.Placements
+	29, // 12: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	6,  // 13: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
+	5,  // 14: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
+	3,  // 15: commitlog.v1.LogCommand.placements:type_name -> commitlog.v1.Placement
+	26, // 16: commitlog.v1.Placements.changes:type_name -> commitlog.v1.Placements.Change
+	10, // 17: commitlog.v1.Placements.roster:type_name -> commitlog.v1.Roster
+	2,  // 18: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	19, // 19: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	7,  // 20: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	10, // 21: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
+	11, // 22: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
+	0,  // 23: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
+	13, // 24: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
+	14, // 25: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
+	16, // 26: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
+	14, // 27: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
+	30, // 28: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	20, // 29: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	21, // 30: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	31, // 31: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	22, // 32: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	24, // 33: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	25, // 34: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	3,  // 35: commitlog.v1.Placements.Change.to:type_name -> commitlog.v1.Placement
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -2125,14 +2487,16 @@ func file_commitlog_v1_state_proto_init() {
 		(*Command_SetMembership)(nil),
 		(*Command_SetRoster)(nil),
 		(*Command_FreeNames)(nil),
+		(*Command_SetPlacements)(nil),
 	}
+	file_commitlog_v1_state_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -16,6 +16,8 @@ const (
 	AdminServiceName = "commitlog.v1.AdminService"
 	// ProducerServiceName is the fully-qualified name of the ProducerService service.
 	ProducerServiceName = "commitlog.v1.ProducerService"
+	// PlacementServiceName is the fully-qualified name of the PlacementService service.
+	PlacementServiceName = "commitlog.v1.PlacementService"
 )
 
 // These constants are the procedure names of the RPCs defined in this package. They're exposed at
@@ -65,6 +67,13 @@ const (
 	// ProducerServiceDeleteProducersProcedure is the procedure name of the ProducerService's
 	// DeleteProducers RPC.
 	ProducerServiceDeleteProducersProcedure = "/commitlog.v1.ProducerService/DeleteProducers"
+	// PlacementServiceRebalanceProcedure is the procedure name of the PlacementService's Rebalance RPC.
+	PlacementServiceRebalanceProcedure = "/commitlog.v1.PlacementService/Rebalance"
+	// PlacementServiceListMovesProcedure is the procedure name of the PlacementService's ListMoves RPC.
+	PlacementServiceListMovesProcedure = "/commitlog.v1.PlacementService/ListMoves"
+	// PlacementServiceCancelMovesProcedure is the procedure name of the PlacementService's CancelMoves
+	// RPC.
+	PlacementServiceCancelMovesProcedure = "/commitlog.v1.PlacementService/CancelMoves"
 )
 
 var (
@@ -781,6 +790,149 @@ func (h producerServiceHandler) deleteProducers(ctx context.Context, _ connect.S
 		return err
 	}
 	res, err := h.svc.DeleteProducers(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+var (
+	placementServiceRebalanceSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("PlacementService").Methods().ByName("Rebalance"),
+			Procedure:  PlacementServiceRebalanceProcedure,
+		}
+	})
+	placementServiceListMovesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType:       connect.StreamTypeUnary,
+			Schema:           v1.File_commitlog_v1_admin_proto.Services().ByName("PlacementService").Methods().ByName("ListMoves"),
+			Procedure:        PlacementServiceListMovesProcedure,
+			IdempotencyLevel: connect.IdempotencyNoSideEffects,
+		}
+	})
+	placementServiceCancelMovesSpec = sync.OnceValue(func() connect.Spec {
+		return connect.Spec{
+			StreamType: connect.StreamTypeUnary,
+			Schema:     v1.File_commitlog_v1_admin_proto.Services().ByName("PlacementService").Methods().ByName("CancelMoves"),
+			Procedure:  PlacementServiceCancelMovesProcedure,
+		}
+	})
+)
+
+// PlacementServiceClient is a client for the commitlog.v1.PlacementService service.
+type PlacementServiceClient interface {
+	// Rebalance plans moves, and returns once the plan is durable. The cluster then carries it out: see ListMoves.
+	Rebalance(context.Context, *v1.RebalanceRequest) (*v1.MoveList, error)
+	ListMoves(context.Context, *v1.ListMovesRequest) (*v1.MoveList, error)
+	// CancelMoves sends all moving partitions back, ends each drain, and returns the moves that are left.
+	// Repairs go on, and so do moves away from a removed member.
+	CancelMoves(context.Context, *v1.CancelMovesRequest) (*v1.MoveList, error)
+}
+
+// NewPlacementServiceClient constructs a client for the commitlog.v1.PlacementService service.
+// Multiple service clients may share a single connect.Client.
+func NewPlacementServiceClient(client *connect.Client) PlacementServiceClient {
+	return &placementServiceClient{client: client}
+}
+
+// PlacementServiceHandler is an implementation of the commitlog.v1.PlacementService service.
+type PlacementServiceHandler interface {
+	// Rebalance plans moves, and returns once the plan is durable. The cluster then carries it out: see ListMoves.
+	Rebalance(context.Context, *v1.RebalanceRequest) (*v1.MoveList, error)
+	ListMoves(context.Context, *v1.ListMovesRequest) (*v1.MoveList, error)
+	// CancelMoves sends all moving partitions back, ends each drain, and returns the moves that are left.
+	// Repairs go on, and so do moves away from a removed member.
+	CancelMoves(context.Context, *v1.CancelMovesRequest) (*v1.MoveList, error)
+}
+
+// RegisterPlacementServiceHandler registers svc as the commitlog.v1.PlacementService implementation
+// on server.
+func RegisterPlacementServiceHandler(server *connect.Server, svc PlacementServiceHandler) {
+	adapter := placementServiceHandler{svc: svc}
+	server.Register(
+		connect.Method{Spec: placementServiceRebalanceSpec(), Handler: adapter.rebalance},
+		connect.Method{Spec: placementServiceListMovesSpec(), Handler: adapter.listMoves},
+		connect.Method{Spec: placementServiceCancelMovesSpec(), Handler: adapter.cancelMoves},
+	)
+}
+
+// UnimplementedPlacementServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedPlacementServiceHandler struct{}
+
+func (UnimplementedPlacementServiceHandler) Rebalance(context.Context, *v1.RebalanceRequest) (*v1.MoveList, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.PlacementService.Rebalance is not implemented")
+}
+
+func (UnimplementedPlacementServiceHandler) ListMoves(context.Context, *v1.ListMovesRequest) (*v1.MoveList, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.PlacementService.ListMoves is not implemented")
+}
+
+func (UnimplementedPlacementServiceHandler) CancelMoves(context.Context, *v1.CancelMovesRequest) (*v1.MoveList, error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, "commitlog.v1.PlacementService.CancelMoves is not implemented")
+}
+
+type placementServiceClient struct {
+	client *connect.Client
+}
+
+func (c *placementServiceClient) Rebalance(ctx context.Context, req *v1.RebalanceRequest) (*v1.MoveList, error) {
+	var res v1.MoveList
+	if err := c.client.CallUnary(ctx, placementServiceRebalanceSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *placementServiceClient) ListMoves(ctx context.Context, req *v1.ListMovesRequest) (*v1.MoveList, error) {
+	var res v1.MoveList
+	if err := c.client.CallUnary(ctx, placementServiceListMovesSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+func (c *placementServiceClient) CancelMoves(ctx context.Context, req *v1.CancelMovesRequest) (*v1.MoveList, error) {
+	var res v1.MoveList
+	if err := c.client.CallUnary(ctx, placementServiceCancelMovesSpec(), req, &res); err != nil {
+		return nil, err
+	}
+	return &res, nil
+}
+
+type placementServiceHandler struct{ svc PlacementServiceHandler }
+
+func (h placementServiceHandler) rebalance(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.RebalanceRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.Rebalance(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h placementServiceHandler) listMoves(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.ListMovesRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.ListMoves(ctx, &req)
+	if err != nil {
+		return err
+	}
+	return stream.Send(res)
+}
+
+func (h placementServiceHandler) cancelMoves(ctx context.Context, _ connect.Spec, stream connect.ServerStream) error {
+	var req v1.CancelMovesRequest
+	if err := stream.Receive(&req); err != nil {
+		return err
+	}
+	res, err := h.svc.CancelMoves(ctx, &req)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,375 @@
+package catalog
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/placement"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// A move waits in Placement.next, begins when its members have room for it, and ends when the leader of
+// its group has the new seats. Each of these steps is a command, so a plan outlasts any member.
+
+const (
+	MaxCopies       = 8        // that go to one member at a time
+	maxMoves        = 256      // that run at a time
+	DefaultMoveRate = 32 << 20 // bytes a second
+	MinMoveRate     = 1 << 10
+)
+
+// An Editor collects changes of placements and of the roster, for one command.
+type Editor struct {
+	Roster *pb.Roster               // a copy, which the caller may change
+	Usable func(member uint64) bool // it answers, and has room
+
+	all     *Catalog
+	view    View
+	changed map[uint64]*pb.Placement // by group
+}
+
+// Edit begins a command. The editor lives only as long as the call of its plan.
+func (all *Catalog) Edit(usable func(member uint64) bool) *Editor {
+	return &Editor{proto.CloneOf(all.Roster), usable, all, all.view(), map[uint64]*pb.Placement{}}
+}
+
+func (e *Editor) changes() *pb.Placements {
+	c := new(pb.Placements)
+	for _, group := range slices.Sorted(maps.Keys(e.changed)) {
+		c.Changes = append(c.Changes, &pb.Placements_Change{Group: group, To: e.changed[group]})
+	}
+	return c
+}
+
+// Command returns nil if nothing has changed.
+func (e *Editor) Command() *pb.Command {
+	c := e.changes()
+	if !proto.Equal(e.Roster, e.all.Roster) {
+		if command := SetRoster(e.Roster); c.Changes == nil { // older members know that command
+			return command
+		}
+		c.Roster = e.Roster
+	} else if c.Changes == nil {
+		return nil
+	}
+	return &pb.Command{Command: &pb.Command_SetPlacements{SetPlacements: c}}
+}
+
+// Preview returns the logs as they would be after the command.
+func (e *Editor) Preview() View {
+	after := Catalog{Logs: map[string]*pb.LogCommand{}, byID: e.view.Logs}
+	after.setPlacements(e.changes())
+	return after.view()
+}
+
+func (e *Editor) get(s Slot) *pb.Placement { return cmp.Or(e.changed[s.Group()], s.Placement()) }
+
+func (e *Editor) edit(s Slot) *pb.Placement {
+	if e.changed[s.Group()] == nil {
+		e.changed[s.Group()] = proto.CloneOf(s.Placement())
+	}
+	return e.changed[s.Group()]
+}
+
+func (e *Editor) epoch() uint64 { return e.all.Version + 1 }
+
+// queue makes some members the final ones of a partition. Another order alone needs no move.
+func (e *Editor) queue(s Slot, members []uint64) {
+	if slices.Equal(members, final(e.get(s))) {
+		return
+	}
+	p, replicas := e.edit(s), make([]uint64, len(members))
+	for i, member := range members {
+		replicas[i] = idOn(p.Replicas, member)
+	}
+	if p.Next = members; len(members) == len(p.Replicas) && !slices.Contains(replicas, 0) {
+		p.Replicas, p.Next = replicas, nil
+	}
+}
+
+// begin starts the move that waits. It may redirect one that runs.
+func (e *Editor) begin(s Slot) {
+	p := e.edit(s)
+	running := slices.Concat(p.Replicas, p.Leaving)
+	if len(p.Replicas) == 0 {
+		for _, m := range e.Roster.Members {
+			running = append(running, raft.ReplicaOn(p, m.Id))
+		}
+	} else if len(p.Origin) == 0 {
+		p.Origin = p.Replicas
+	}
+	replicas := make([]uint64, len(p.Next))
+	for i, member := range p.Next {
+		replicas[i] = cmp.Or(idOn(running, member), raft.ReplicaID(member, e.epoch()))
+	}
+	e.retarget(p, replicas, running)
+}
+
+func (e *Editor) retarget(p *pb.Placement, replicas, running []uint64) {
+	p.Replicas, p.Leaving = replicas, slices.DeleteFunc(running, func(id uint64) bool { return slices.Contains(replicas, id) })
+	p.Next, p.Renewed, p.Epoch, p.Moving = nil, nil, e.epoch(), true
+}
+
+// Advance ends the moves that have arrived, and begins those that have room. arrived has an epoch for
+// each of its groups. A partition without a leader makes no progress, so it takes no room.
+func (e *Editor) Advance(arrived map[uint64]uint64, isLed func(Slot) bool) {
+	moves, copies := 0, map[uint64]int{}
+	var waiting []Slot
+	for s := range e.view.Slots {
+		p := s.Placement()
+		if p.Moving && arrived[s.Group()] == p.Epoch {
+			p = e.edit(s)
+			p.Moving, p.Leaving, p.Origin = false, nil, nil
+		}
+		if p.Moving && isLed(s) {
+			for _, id := range p.Replicas {
+				if !slices.Contains(p.Origin, id) && len(p.Origin) > 0 {
+					copies[raft.MemberOf(id)]++
+				}
+			}
+			moves++
+		}
+		if len(p.Next) > 0 {
+			waiting = append(waiting, s)
+		}
+	}
+	for _, s := range waiting {
+		p := e.get(s)
+		gets := slices.DeleteFunc(slices.Clone(p.Next), func(member uint64) bool { return s.ReplicaOn(member) != 0 })
+		if p.Moving || moves < maxMoves && !slices.ContainsFunc(gets, func(member uint64) bool { return copies[member] >= MaxCopies }) {
+			e.begin(s)
+			for _, member := range gets {
+				copies[member]++
+			}
+			moves++
+		}
+	}
+}
+
+// Renew replaces a damaged replica by a new one on the same member. That waits for no other move.
+func (e *Editor) Renew(group, damaged uint64) {
+	member := raft.MemberOf(damaged)
+	s, found := e.view.Slot(group)
+	if !found || s.ReplicaOn(member) != damaged || slices.Contains(s.Placement().Leaving, damaged) {
+		return
+	}
+	p, fresh := e.edit(s), raft.ReplicaID(member, e.epoch())
+	if len(p.Replicas) == 0 {
+		p.Renewed = append(slices.DeleteFunc(p.Renewed, func(id uint64) bool { return id == damaged || PeerByID(e.Roster, raft.MemberOf(id)) == nil }), fresh)
+	}
+	for _, list := range [][]uint64{p.Replicas, p.Origin} {
+		if i := slices.Index(list, damaged); i >= 0 {
+			list[i] = fresh
+		}
+	}
+	p.Epoch, p.Moving = e.epoch(), true
+}
+
+// Cancel sends a partition back to the members that it had before its move, unless one of them is removed.
+// It reports whether it has done so.
+func (e *Editor) Cancel(s Slot) bool {
+	p := s.Placement()
+	back := p.Origin
+	if len(back) == 0 {
+		back = p.Replicas
+	}
+	if slices.Equal(MembersOf(back), final(p)) || slices.ContainsFunc(back, func(id uint64) bool { return IsRemoved(e.Roster, raft.MemberOf(id)) }) {
+		return false
+	}
+	if p = e.edit(s); len(p.Origin) > 0 {
+		e.retarget(p, slices.Clone(back), slices.Concat(p.Replicas, p.Leaving))
+	}
+	if p.Next = nil; p.Factor != 0 {
+		p.Factor = uint32(len(back))
+	}
+	return true
+}
+
+// CancelAll also ends each drain.
+func (e *Editor) CancelAll() {
+	for s := range e.view.Slots {
+		e.Cancel(s)
+	}
+	for _, m := range e.Roster.Members {
+		m.Draining = false
+	}
+}
+
+// Find returns a partition by the name of its log.
+func (e *Editor) Find(log string, n uint32) (Slot, error) {
+	c := e.all.Logs[log]
+	if c == nil {
+		return Slot{}, NoSuchLog(log)
+	} else if n >= c.Config.Partitions {
+		return Slot{}, NoSuchPartition(log, c.Config, n)
+	}
+	return Slot{c, int(n)}, nil
+}
+
+// Assign moves a partition to the members that the operator has chosen.
+func (e *Editor) Assign(s Slot, members []uint64) error {
+	for i, id := range members {
+		if m := PeerByID(e.Roster, id); m == nil || m.Role != pb.Peer_VOTER || slices.Contains(members[:i], id) {
+			return reason.New(reason.Invalid, "log %s, partition %d: the replicas must be different voters out of %v", s.Log.Log, s.N, idsOf(e.Roster, isVoter))
+		}
+	}
+	if len(members) == 0 || len(members) > MaxReplicas {
+		return reason.New(reason.Invalid, "log %s, partition %d: got %d replicas, want 1 to %d", s.Log.Log, s.N, len(members), MaxReplicas)
+	} else if len(members) != e.factor(s) {
+		e.edit(s).Factor = uint32(len(members))
+	}
+	e.queue(s, slices.Clone(members))
+	return nil
+}
+
+// factor returns how many replicas a partition should have; 0: one on each member.
+func (e *Editor) factor(s Slot) int {
+	p := e.get(s)
+	return cmp.Or(int(p.Factor), int(s.Log.Config.GetReplicationFactor()), len(final(p)))
+}
+
+// plan queues the moves of a planner. want gets the final state of each partition that has a factor, and may change it.
+func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []placement.Move, want func(Slot, *placement.Partition)) {
+	var slots []Slot
+	var partitions []placement.Partition
+	turns, leads, most := Rotation(e.Roster), map[uint64]int{}, 0
+	for s := range e.view.Slots {
+		members := final(e.get(s))
+		p := placement.Partition{Log: s.Log.LogId, Replicas: members, Factor: len(members)}
+		if want(s, &p); p.Factor > 0 {
+			slots, partitions = append(slots, s), append(partitions, p)
+		} else if len(turns) > 0 {
+			leads[turns[s.Target().Turn%uint64(len(turns))]]++
+		}
+		if p.Factor > len(p.Replicas) {
+			most = max(most, p.Factor)
+		}
+	}
+	open := idsOf(e.Roster, takesReplicas)
+	if usable := slices.DeleteFunc(slices.Clone(open), func(id uint64) bool { return !e.Usable(id) }); len(usable) >= most {
+		open = usable
+	}
+	var members []placement.Member
+	for _, m := range e.Roster.Members {
+		members = append(members, placement.Member{ID: m.Id, Rack: m.Rack, Open: slices.Contains(open, m.Id), Leads: leads[m.Id]})
+	}
+	for _, move := range planner(members, partitions) {
+		partitions[move.Partition].Replicas = move.To
+	}
+	for i, s := range slots {
+		if to := partitions[i].Replicas; len(to) > 0 {
+			e.queue(s, to)
+		}
+	}
+}
+
+// Rebalance gives each partition its factor, and evens the replicas and the preferred leaders out. It
+// returns the number of partitions that only get another preferred leader.
+func (e *Editor) Rebalance() (reordered int) {
+	gone := idsOf(e.Roster, func(m *pb.Peer) bool { return m.Draining || m.Role == pb.Peer_REMOVED })
+	voters := len(idsOf(e.Roster, takesReplicas))
+	e.plan(placement.Balance, func(s Slot, p *placement.Partition) {
+		if p.Factor = e.factor(s); p.Factor > voters { // it stays as it is
+			p.Factor = len(p.Replicas)
+		} else {
+			p.Replicas = slices.DeleteFunc(p.Replicas, func(id uint64) bool { return slices.Contains(gone, id) })
+		}
+	})
+	for _, p := range e.changed {
+		if len(p.Next) == 0 {
+			reordered++
+		}
+	}
+	return reordered
+}
+
+// Vacate moves the placed partitions of a member, which the roster no longer offers for them. If heir is
+// not 0, that member gets them. It returns a partition that ends with fewer replicas, or nil.
+func (e *Editor) Vacate(member, heir uint64) (short *Slot) {
+	had := map[Slot]int{}
+	e.plan(placement.Fill, func(s Slot, p *placement.Partition) {
+		if i := slices.Index(p.Replicas, member); i >= 0 && heir != 0 {
+			p.Replicas[i] = heir
+		} else if i >= 0 {
+			had[s], p.Replicas = p.Factor, slices.Delete(p.Replicas, i, i+1)
+		}
+	})
+	for s := range e.view.Slots {
+		if now := final(e.get(s)); had[s] > 0 && (len(now) < had[s] || slices.Contains(now, member)) {
+			return &s
+		}
+	}
+	return nil
+}
+
+// PlaceLog gives a log that is being created or updated its foundings and its placements. voters begin
+// each new partition that is on all members. assigned has the members of the new partitions, or is nil.
+func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64) error {
+	old := e.all.Logs[c.Log]
+	have, factor := int(old.GetConfig().GetPartitions()), int(c.Config.GetReplicationFactor())
+	changes := old != nil && factor != int(old.Config.GetReplicationFactor())
+	for n := range have {
+		c.Foundings = append(c.Foundings, FoundingOf(old, n))
+	}
+	founding := &pb.Founding{Version: e.epoch(), Voters: voters, Incarnation: e.Roster.Incarnation, Turn: e.turn(have, int(c.Config.Partitions))}
+	for range int(c.Config.Partitions) - have {
+		c.Foundings = append(c.Foundings, founding)
+	}
+	if factor == 0 && have > 0 {
+		factor = e.factor(Slot{old, 0})
+	}
+	if !e.Roster.Places || assigned == nil && (factor == 0 || factor > len(idsOf(e.Roster, takesReplicas))) {
+		return nil
+	}
+
+	e.view.Logs = append(slices.DeleteFunc(slices.Clone(e.view.Logs), func(log *pb.LogCommand) bool { return log == old }), c)
+	for i, members := range assigned {
+		if err := e.Assign(Slot{c, have + i}, members); err != nil {
+			return err
+		}
+	}
+	e.plan(placement.Fill, func(s Slot, p *placement.Partition) {
+		if s.Log == c && (s.N >= have && assigned == nil || s.N < have && changes) {
+			if p.Factor = factor; e.get(s).Factor != 0 {
+				e.edit(s).Factor = 0
+			}
+		}
+	})
+	c.Placements = withPlacements(c).Placements
+	for n := range c.Placements {
+		p := e.get(Slot{c, n})
+		if c.Placements[n] = p; n >= have {
+			p.Replicas, p.Next = p.Next, nil
+			c.Foundings[n] = &pb.Founding{Version: e.epoch(), Voters: p.Replicas, Incarnation: e.Roster.Incarnation, Placed: true}
+		}
+	}
+	return nil
+}
+
+// turn returns the Founding.turn with which the partitions from first to end prefer the members that lead least.
+func (e *Editor) turn(first, end int) *uint32 {
+	turns := Rotation(e.Roster)
+	if len(turns) == 0 || first == end {
+		return nil
+	}
+	leads := make([]int, len(turns))
+	for s := range e.view.Slots {
+		if p := s.Placement(); len(p.Replicas) == 0 {
+			leads[s.Target().Turn%uint64(len(turns))]++
+		} else if i := slices.Index(turns, final(p)[0]); i >= 0 {
+			leads[i]++
+		}
+	}
+	sums := make([]int, len(turns))
+	for turn := range sums {
+		for n := range (end - first) % len(turns) {
+			sums[turn] += leads[(turn+first+n)%len(turns)]
+		}
+	}
+	return new(uint32(slices.Index(sums, slices.Min(sums))))
+}

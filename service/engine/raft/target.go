@@ -1,0 +1,235 @@
+package raft
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Target says where a group belongs. The zero value follows the roster.
+type Target struct {
+	Placement *pb.Placement // may be nil; do not change it
+	Turn      uint64        // without replicas, it picks the preferred leader from Policy.Rotation
+}
+
+// SetTarget gives the group another target.
+func (g *Group) SetTarget(t Target) {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	g.target, g.claims.pause, g.claims.next = t, 0, 0
+	g.loop.schedule(g)
+}
+
+// Arrived reports whether this member leads, and the seats durably are those of the target with that
+// epoch. No leader goes back to an older target after that.
+func (g *Group) Arrived(epoch uint64) bool {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	return g.leadership.Here && g.seats == g.durableSeats && g.seats.Epoch == epoch &&
+		g.target.Placement.GetEpoch() == epoch && g.knowsTarget() && g.isSeated()
+}
+
+// ReplicaOn returns the replica that a member should have of a partition that is on all members.
+func ReplicaOn(p *pb.Placement, member uint64) uint64 {
+	for _, id := range p.GetRenewed() {
+		if MemberOf(id) == member {
+			return id
+		}
+	}
+	return member
+}
+
+func (g *Group) isPlaced() bool { return len(g.target.Placement.GetReplicas()) > 0 }
+
+func (g *Group) roster() *pb.Roster {
+	if p := &g.loop.policy; g.ID == 0 && p.MetaRoster != nil {
+		return p.MetaRoster
+	}
+	return g.loop.policy.Roster
+}
+
+// knowsTarget reports whether the last change of the seats has followed nothing newer than this member has.
+func (g *Group) knowsTarget() bool {
+	roster := g.roster()
+	return roster != nil && g.target.Placement.GetEpoch() >= g.seats.Epoch && (g.isPlaced() || roster.Version >= g.seats.Roster)
+}
+
+// staysVoter reports whether the target leaves a voter as it is.
+func (g *Group) staysVoter(id uint64) bool {
+	if g.isPlaced() {
+		return slices.Contains(g.target.Placement.Replicas, id)
+	}
+	return !g.isReplaced(id) && !slices.ContainsFunc(g.roster().GetMembers(), func(p *pb.Peer) bool {
+		return p.Id == MemberOf(id) && p.Role != pb.Peer_VOTER
+	})
+}
+
+// isReplaced reports whether a group on all members has a newer replica on the same member.
+func (g *Group) isReplaced(id uint64) bool { return id < ReplicaOn(g.target.Placement, MemberOf(id)) }
+
+// isSeated reports whether followTarget has nothing to do.
+func (g *Group) isSeated() bool {
+	s, p := g.seats, g.target.Placement
+	switch {
+	case len(s.Outgoing) > 0:
+		return false
+	case !g.knowsTarget():
+		return true
+	case s.Epoch != p.GetEpoch():
+		return false
+	case g.isPlaced():
+		return len(s.Learners) == 0 && len(s.Voters) == len(p.Replicas) && without(p.Replicas, s.Voters) == nil
+	}
+	for id, role := range g.roles {
+		if seatOf(s, id) != role {
+			return false
+		}
+	}
+	return true
+}
+
+// roles yields the role that the roster gives to each replica of a group on all members.
+func (g *Group) roles(yield func(id uint64, role pb.Peer_Role) bool) {
+	if len(g.target.Placement.GetRenewed()) > 0 {
+		for _, id := range seated(g.seats) {
+			if g.isReplaced(id) && !yield(id, pb.Peer_REMOVED) {
+				return
+			}
+		}
+	}
+	for _, p := range g.roster().GetMembers() {
+		if !yield(ReplicaOn(g.target.Placement, p.Id), p.Role) {
+			return
+		}
+	}
+}
+
+// followTarget takes the next step from the seats towards the target. A new replica first copies the log as a learner.
+func (g *Group) followTarget() {
+	if len(g.seats.Outgoing) > 0 {
+		g.endJointChange()
+		return
+	} else if !g.knowsTarget() {
+		return
+	}
+	epoch := g.target.Placement.GetEpoch()
+	if l, versions := &g.asLeader, [2]uint64{g.roster().Version, epoch}; l.roster != versions {
+		l.roster, l.rosterAt, l.witnesses = versions, g.ticks, nil
+	}
+	if g.isSeated() {
+		return
+	}
+	step := g.stepToRoster
+	if g.isPlaced() {
+		step = g.stepToPlacement
+	}
+	next := step()
+	if next == nil && g.seats.Epoch != epoch { // an older target may still have a change under way on another leader
+		next = changeOf(raftpb.ConfChangeAddNode, g.Self)
+	}
+	if next != nil {
+		g.proposeSeats(next, max(g.roster().Version, g.seats.Roster), epoch)
+	} else if !g.isPlaced() && !g.staysVoter(g.Self) { // its successor changes the leader's own seat
+		g.transfer(g.successor())
+	}
+}
+
+func changeOf(kind raftpb.ConfChangeType, ids ...uint64) *raftpb.ConfChangeV2 {
+	c := new(raftpb.ConfChangeV2)
+	for _, id := range ids {
+		c.Changes = append(c.Changes, &raftpb.ConfChangeSingle{Type: &kind, NodeId: &id})
+	}
+	return c
+}
+
+func (g *Group) proposeSeats(c *raftpb.ConfChangeV2, roster, epoch uint64) {
+	if c.Context = binary.AppendUvarint(nil, roster); epoch != 0 {
+		c.Context = binary.AppendUvarint(c.Context, epoch)
+	}
+	g.asLeader.changing = g.node.ProposeConfChange(c) == nil
+}
+
+// stepToRoster changes one seat at a time. It returns nil if no change is possible now.
+func (g *Group) stepToRoster() *raftpb.ConfChangeV2 {
+	for id, role := range g.roles {
+		if change, ok := g.stepFor(id, role); ok {
+			return changeOf(change, id)
+		}
+	}
+	return nil
+}
+
+// stepFor returns the change that brings a replica closer to its role, if one is possible now.
+//
+// A voter becomes a learner before it is removed. A removed member stops, and the voters that have
+// not learned of the commit would wait for its vote. The second change proves that a majority of
+// them knows the first.
+func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeType, ok bool) {
+	switch seat := seatOf(g.seats, id); {
+	case seat == role, id == g.Self:
+		return 0, false
+	case seat == pb.Peer_REMOVED:
+		return raftpb.ConfChangeAddLearnerNode, true
+	case role == pb.Peer_VOTER:
+		return raftpb.ConfChangeAddNode, g.caughtUp(id)
+	case seat == pb.Peer_VOTER:
+		return raftpb.ConfChangeAddLearnerNode, g.majorityWithout(id)
+	default:
+		return raftpb.ConfChangeRemoveNode, g.majorityWithout(id)
+	}
+}
+
+// stepToPlacement swaps all voters in one joint change, once the new ones have caught up. Single steps
+// would pass through four voters, and one rack could then have two of them. The old voters become learners, as in stepFor.
+func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
+	s, wanted := g.seats, g.target.Placement.Replicas
+	if unwanted := without(s.Learners, wanted); unwanted != nil {
+		return changeOf(raftpb.ConfChangeRemoveNode, unwanted[0])
+	} else if unseated := without(wanted, seated(s)); unseated != nil {
+		return changeOf(raftpb.ConfChangeAddLearnerNode, unseated[0])
+	}
+	leaving := without(s.Voters, wanted)
+	ready := slices.DeleteFunc(slices.Clone(s.Learners), func(id uint64) bool { return !g.caughtUp(id) })
+	if len(ready)+len(leaving) == 0 || leaving != nil && (len(ready) < len(s.Learners) || !g.isMajorityOf(wanted, g.answers)) {
+		return nil
+	}
+	swap := changeOf(raftpb.ConfChangeAddNode, ready...)
+	swap.Changes = append(swap.Changes, changeOf(raftpb.ConfChangeAddLearnerNode, leaving...).Changes...)
+	swap.Transition = raftpb.ConfChangeTransitionJointExplicit.Enum()
+	return swap
+}
+
+// endJointChange drops the outgoing voters. If the leader is one, it hands over first, so no election is needed.
+func (g *Group) endJointChange() {
+	if slices.Contains(g.seats.Voters, g.Self) {
+		g.proposeSeats(new(raftpb.ConfChangeV2), g.seats.Roster, g.seats.Epoch)
+		return
+	}
+	for _, id := range append([]uint64{g.preferred(), g.successor()}, g.seats.Voters...) {
+		if g.transfer(id) {
+			return
+		}
+	}
+}
+
+// majorityWithout reports whether a majority of the other voters answers.
+func (g *Group) majorityWithout(leaving uint64) bool {
+	return g.isMajorityOf(without(g.seats.Voters, []uint64{leaving}), g.answers)
+}
+
+// answers reports whether a replica has answered since the target changed. One that has failed just
+// before the operator's command still looks live.
+func (g *Group) answers(id uint64) bool {
+	return g.isLive(id) && slices.Contains(g.asLeader.witnesses, id)
+}
+
+// witness notes that a replica has answered since the target changed. It ignores the first answers,
+// because they may have been sent before the change.
+func (g *Group) witness(id uint64) {
+	if l := &g.asLeader; g.ticks > l.rosterAt && !slices.Contains(l.witnesses, id) {
+		l.witnesses = append(l.witnesses, id)
+	}
+}
