@@ -13,13 +13,18 @@ import (
 )
 
 // ReadBackup returns the next piece of a backup: see backup.proto. It changes nothing. A member first
-// asks a majority. If the cursor is of another cluster, or differs in its encryption, the reason is Conflict.
+// asks a majority, and gets the partitions that it lacks from other members.
+// If the cursor is of another cluster, or differs in its encryption, the reason is Conflict.
 func (e *Engine) ReadBackup(ctx context.Context, req *pb.ReadBackupRequest) (*pb.BackupPiece, error) {
 	began := time.Now()
 	if err := e.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	return export.Read(ctx, e.logs, req, began, cmp.Or(e.pieceSize, backup.PieceSize))
+	var others export.Members
+	if e.member != nil {
+		others = e.member
+	}
+	return export.Read(ctx, e.logs, others, req, began, cmp.Or(e.pieceSize, backup.PieceSize))
 }
 
 // The fields of these types are documented where they are declared.

@@ -2,7 +2,7 @@
 // and points, and backup.proto the messages.
 //
 // A run takes the catalog first, and then one partition after another. So no group in a point has
-// read a record that the point lacks.
+// read a record that the point lacks. Other members copy the partitions that this one lacks: see share.go.
 package export
 
 import (
@@ -29,6 +29,7 @@ const barriersAtOnce = 128
 // piece is a piece that is being made.
 type piece struct {
 	set    *logset.Set
+	others Members // nil on a single server
 	skip   bool
 	cursor *pb.BackupCursor
 	data   pb.BackupData
@@ -38,7 +39,7 @@ type piece struct {
 }
 
 // Read is engine.ReadBackup, after a barrier in the meta log. A piece ends once it has size bytes.
-func Read(ctx context.Context, set *logset.Set, req *pb.ReadBackupRequest, began time.Time, size int) (*pb.BackupPiece, error) {
+func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBackupRequest, began time.Time, size int) (*pb.BackupPiece, error) {
 	old, err := backup.DecodeCursor(req.Cursor)
 	if err != nil {
 		return nil, reason.New(reason.Invalid, "%w", err)
@@ -54,7 +55,7 @@ func Read(ctx context.Context, set *logset.Set, req *pb.ReadBackupRequest, began
 		}
 	}
 	c.Number++
-	p := &piece{set: set, skip: req.Skip, cursor: c, room: size}
+	p := &piece{set: set, others: others, skip: req.Skip, cursor: c, room: size}
 	if t := id.Takeover; t.GetIncarnation() != c.Incarnation || t.GetBy() != c.TakenBy { // offsets may have other records now
 		c.Incarnation, c.TakenBy, c.Positions, c.Catalog = t.GetIncarnation(), t.GetBy(), nil, 0
 	}
@@ -63,10 +64,10 @@ func Read(ctx context.Context, set *logset.Set, req *pb.ReadBackupRequest, began
 	} else if backup.IsPoint(old) {
 		return p.nothing(), nil
 	}
-	if err := p.copyPartitions(ctx); err != nil {
+	if err := p.copyShares(ctx); err != nil {
 		return nil, err
 	} else if set.Dir.Identity().Takeover != id.Takeover {
-		return nil, reason.New(reason.NotLeader, "a member was promoted by force during the call")
+		return nil, errTakeover
 	}
 	if backup.IsPoint(old) && p.data.Catalog == nil && len(p.data.Parts) == 0 && slices.EqualFunc(old.Positions, c.Positions, samePosition) {
 		return p.nothing(), nil
@@ -109,13 +110,13 @@ func (p *piece) beginRun(began time.Time) {
 	}
 }
 
-// copyPartitions goes on until the run ends, or the piece is full.
-func (p *piece) copyPartitions(ctx context.Context) error {
+// copyPartitions goes on until the positions end, or the piece is full. It gets the partitions from open.
+func (p *piece) copyPartitions(ctx context.Context, open opener) error {
 	c := p.cursor
 	var ready []source
 	for ; int(c.Pending) < len(c.Positions) && p.room > 0; c.Pending, c.End, c.Laps = c.Pending+1, nil, 0 {
 		if len(ready) == 0 {
-			ready = p.catchUp(ctx, c.Positions[c.Pending:min(len(c.Positions), int(c.Pending)+barriersAtOnce)])
+			ready = open(ctx, c.Positions[c.Pending:min(len(c.Positions), int(c.Pending)+barriersAtOnce)])
 		}
 		at, from := c.Positions[c.Pending], ready[0]
 		ready, at.State = ready[1:], pb.BackupPosition_WHOLE
@@ -140,7 +141,10 @@ func (p *piece) copyPartitions(ctx context.Context) error {
 	return nil
 }
 
-var errFull = errors.New("the piece is full")
+var (
+	errFull     = errors.New("the piece is full")
+	errTakeover = reason.New(reason.NotLeader, "a member was promoted by force during the call")
+)
 
 // source is a partition that has all records that were acknowledged before the call.
 type source struct {
@@ -148,6 +152,9 @@ type source struct {
 	barrier func(context.Context) error
 	err     error
 }
+
+// An opener returns a source for each position.
+type opener func(context.Context, []*pb.BackupPosition) []source
 
 func (p *piece) catchUp(ctx context.Context, positions []*pb.BackupPosition) []source {
 	var barriers errgroup.Group

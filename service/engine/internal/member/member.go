@@ -215,6 +215,8 @@ func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
 		return nil, err
 	case req.GetHistories() != nil:
 		return m.auditor.Answer(req.Hello, req.GetHistories().Digest)
+	case req.GetBackup() != nil:
+		return m.answerBackup(req.GetBackup())
 	case req.GetCopyRuns() != nil:
 		records, err := replica.CopyRuns(m.groups.logs.Published(), req.GetCopyRuns())
 		return &pb.PeerResponse{RunRecords: records}, err

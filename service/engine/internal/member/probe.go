@@ -120,11 +120,7 @@ func (m *Member) Refresh(ctx context.Context, logs []*logset.Log, want func(*log
 	remotes, groups := map[[2]uint64]*replica.Remote{}, map[uint64][]uint64{}
 	for _, log := range logs {
 		for n, p := range logset.PartitionsOf(log) {
-			r, _ := p.(*replica.Remote)
-			if own, ok := p.(*replica.Replica); ok {
-				r = own.Remote()
-			}
-			if r == nil || want != nil && !want(log, uint32(n)) {
+			if r := remoteOf(p); r == nil || want != nil && !want(log, uint32(n)) {
 				continue
 			} else if holder, group := r.Holder(), logset.SlotOf(log, n).Group(); holder != nil {
 				remotes[[2]uint64{holder.Id, group}], groups[holder.Id] = r, append(groups[holder.Id], group)

@@ -395,6 +395,7 @@ type PeerRequest struct {
 	//	*PeerRequest_Join
 	//	*PeerRequest_Probe
 	//	*PeerRequest_Claim
+	//	*PeerRequest_Backup
 	Request       isPeerRequest_Request `protobuf_oneof:"request"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -507,6 +508,15 @@ func (x *PeerRequest) GetClaim() *Claim {
 	return nil
 }
 
+func (x *PeerRequest) GetBackup() *BackupShare {
+	if x != nil {
+		if x, ok := x.Request.(*PeerRequest_Backup); ok {
+			return x.Backup
+		}
+	}
+	return nil
+}
+
 type isPeerRequest_Request interface {
 	isPeerRequest_Request()
 }
@@ -539,6 +549,10 @@ type PeerRequest_Claim struct {
 	Claim *Claim `protobuf:"bytes,7,opt,name=claim,proto3,oneof"`
 }
 
+type PeerRequest_Backup struct {
+	Backup *BackupShare `protobuf:"bytes,50,opt,name=backup,proto3,oneof"`
+}
+
 func (*PeerRequest_Identify) isPeerRequest_Request() {}
 
 func (*PeerRequest_Report) isPeerRequest_Request() {}
@@ -553,6 +567,8 @@ func (*PeerRequest_Probe) isPeerRequest_Request() {}
 
 func (*PeerRequest_Claim) isPeerRequest_Request() {}
 
+func (*PeerRequest_Backup) isPeerRequest_Request() {}
+
 type PeerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
@@ -560,6 +576,7 @@ type PeerResponse struct {
 	Report        *Report                `protobuf:"bytes,3,opt,name=report,proto3" json:"report,omitempty"`
 	RunRecords    *RunRecords            `protobuf:"bytes,4,opt,name=run_records,json=runRecords,proto3" json:"run_records,omitempty"`
 	Histories     *Histories             `protobuf:"bytes,5,opt,name=histories,proto3" json:"histories,omitempty"`
+	Backup        *BackupShare           `protobuf:"bytes,50,opt,name=backup,proto3" json:"backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -629,6 +646,91 @@ func (x *PeerResponse) GetHistories() *Histories {
 	return nil
 }
 
+func (x *PeerResponse) GetBackup() *BackupShare {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
+}
+
+// BackupShare asks a member to copy some partitions for a piece of a backup. The answer says how far it has come.
+type BackupShare struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Cursor *BackupCursor          `protobuf:"bytes,1,opt,name=cursor,proto3" json:"cursor,omitempty"` // has only the positions of these partitions
+	Room   int64                  `protobuf:"zigzag64,2,opt,name=room,proto3" json:"room,omitempty"`  // the bytes that are left in the piece
+	Skip   bool                   `protobuf:"varint,3,opt,name=skip,proto3" json:"skip,omitempty"`    // see ReadBackupRequest
+	// Only in the answer.
+	Parts         []*BackupPart `protobuf:"bytes,4,rep,name=parts,proto3" json:"parts,omitempty"`
+	Problems      []string      `protobuf:"bytes,5,rep,name=problems,proto3" json:"problems,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupShare) Reset() {
+	*x = BackupShare{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupShare) ProtoMessage() {}
+
+func (x *BackupShare) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupShare.ProtoReflect.Descriptor instead.
+func (*BackupShare) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *BackupShare) GetCursor() *BackupCursor {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *BackupShare) GetRoom() int64 {
+	if x != nil {
+		return x.Room
+	}
+	return 0
+}
+
+func (x *BackupShare) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
+}
+
+func (x *BackupShare) GetParts() []*BackupPart {
+	if x != nil {
+		return x.Parts
+	}
+	return nil
+}
+
+func (x *BackupShare) GetProblems() []string {
+	if x != nil {
+		return x.Problems
+	}
+	return nil
+}
+
 // Probe asks for a report on some partitions. It leaves out those that the member does not serve.
 type Probe struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -641,7 +743,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +755,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +768,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Probe) GetGroups() []uint64 {
@@ -700,7 +802,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -712,7 +814,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -725,7 +827,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Claim) GetGroups() []uint64 {
@@ -747,7 +849,7 @@ type Identify struct {
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -759,7 +861,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -772,7 +874,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Identify) GetPeer() *Peer {
@@ -805,7 +907,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +919,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +932,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 // Report says how far a member is in each raft group.
@@ -846,7 +948,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +960,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +973,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -919,7 +1021,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -931,7 +1033,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -944,7 +1046,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -1015,7 +1117,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1027,7 +1129,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1040,7 +1142,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -1076,7 +1178,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1088,7 +1190,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1101,7 +1203,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -1144,7 +1246,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1258,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1271,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -1205,7 +1307,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1217,7 +1319,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1230,7 +1332,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -1272,7 +1374,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1386,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1399,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1325,7 +1427,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/state.proto\"\xd9\x04\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\xd9\x04\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1361,7 +1463,7 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04Disk\x12\t\n" +
 	"\x05ROOMY\x10\x00\x12\t\n" +
 	"\x05SHORT\x10\x01\x12\b\n" +
-	"\x04FULL\x10\x02\"\x9d\x03\n" +
+	"\x04FULL\x10\x02\"\xd2\x03\n" +
 	"\vPeerRequest\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.commitlog.v1.HelloR\x05hello\x124\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyH\x00R\bidentify\x12.\n" +
@@ -1370,15 +1472,23 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesH\x00R\thistories\x12(\n" +
 	"\x04join\x18( \x01(\v2\x12.commitlog.v1.JoinH\x00R\x04join\x12+\n" +
 	"\x05probe\x18\x06 \x01(\v2\x13.commitlog.v1.ProbeH\x00R\x05probe\x12+\n" +
-	"\x05claim\x18\a \x01(\v2\x13.commitlog.v1.ClaimH\x00R\x05claimB\t\n" +
-	"\arequest\"\xf8\x01\n" +
+	"\x05claim\x18\a \x01(\v2\x13.commitlog.v1.ClaimH\x00R\x05claim\x123\n" +
+	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareH\x00R\x06backupB\t\n" +
+	"\arequest\"\xab\x02\n" +
 	"\fPeerResponse\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x122\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyR\bidentify\x12,\n" +
 	"\x06report\x18\x03 \x01(\v2\x14.commitlog.v1.ReportR\x06report\x129\n" +
 	"\vrun_records\x18\x04 \x01(\v2\x18.commitlog.v1.RunRecordsR\n" +
 	"runRecords\x125\n" +
-	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesR\thistories\"W\n" +
+	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesR\thistories\x121\n" +
+	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareR\x06backup\"\xb5\x01\n" +
+	"\vBackupShare\x122\n" +
+	"\x06cursor\x18\x01 \x01(\v2\x1a.commitlog.v1.BackupCursorR\x06cursor\x12\x12\n" +
+	"\x04room\x18\x02 \x01(\x12R\x04room\x12\x12\n" +
+	"\x04skip\x18\x03 \x01(\bR\x04skip\x12.\n" +
+	"\x05parts\x18\x04 \x03(\v2\x18.commitlog.v1.BackupPartR\x05parts\x12\x1a\n" +
+	"\bproblems\x18\x05 \x03(\tR\bproblems\"W\n" +
 	"\x05Probe\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x18\n" +
 	"\abarrier\x18\x02 \x01(\bR\abarrier\x12\x1c\n" +
@@ -1446,7 +1556,7 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
 	(*Hello)(nil),        // 1: commitlog.v1.Hello
@@ -1454,52 +1564,59 @@ var file_commitlog_v1_peer_proto_goTypes = []any{
 	(*Room)(nil),         // 3: commitlog.v1.Room
 	(*PeerRequest)(nil),  // 4: commitlog.v1.PeerRequest
 	(*PeerResponse)(nil), // 5: commitlog.v1.PeerResponse
-	(*Probe)(nil),        // 6: commitlog.v1.Probe
-	(*Claim)(nil),        // 7: commitlog.v1.Claim
-	(*Identify)(nil),     // 8: commitlog.v1.Identify
-	(*Join)(nil),         // 9: commitlog.v1.Join
-	(*Report)(nil),       // 10: commitlog.v1.Report
-	(*GroupReport)(nil),  // 11: commitlog.v1.GroupReport
-	(*Histories)(nil),    // 12: commitlog.v1.Histories
-	(*GroupHistory)(nil), // 13: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),     // 14: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),   // 15: commitlog.v1.RunRecords
-	(*RunRecord)(nil),    // 16: commitlog.v1.RunRecord
-	nil,                  // 17: commitlog.v1.Report.AppendedMsEntry
-	(*Peer)(nil),         // 18: commitlog.v1.Peer
-	(*Takeover)(nil),     // 19: commitlog.v1.Takeover
-	(*History)(nil),      // 20: commitlog.v1.History
+	(*BackupShare)(nil),  // 6: commitlog.v1.BackupShare
+	(*Probe)(nil),        // 7: commitlog.v1.Probe
+	(*Claim)(nil),        // 8: commitlog.v1.Claim
+	(*Identify)(nil),     // 9: commitlog.v1.Identify
+	(*Join)(nil),         // 10: commitlog.v1.Join
+	(*Report)(nil),       // 11: commitlog.v1.Report
+	(*GroupReport)(nil),  // 12: commitlog.v1.GroupReport
+	(*Histories)(nil),    // 13: commitlog.v1.Histories
+	(*GroupHistory)(nil), // 14: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),     // 15: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),   // 16: commitlog.v1.RunRecords
+	(*RunRecord)(nil),    // 17: commitlog.v1.RunRecord
+	nil,                  // 18: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),         // 19: commitlog.v1.Peer
+	(*Takeover)(nil),     // 20: commitlog.v1.Takeover
+	(*BackupCursor)(nil), // 21: commitlog.v1.BackupCursor
+	(*BackupPart)(nil),   // 22: commitlog.v1.BackupPart
+	(*History)(nil),      // 23: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	18, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	19, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	18, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	19, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	20, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	19, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
 	3,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
 	2,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
 	0,  // 5: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
 	1,  // 6: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	8,  // 7: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	10, // 8: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	14, // 9: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	12, // 10: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	9,  // 11: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	6,  // 12: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
-	7,  // 13: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
-	8,  // 14: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	10, // 15: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	15, // 16: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	12, // 17: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	18, // 18: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	11, // 19: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	17, // 20: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
-	13, // 21: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	20, // 22: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	16, // 23: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	9,  // 7: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	11, // 8: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	15, // 9: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	13, // 10: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	10, // 11: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	7,  // 12: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	8,  // 13: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	6,  // 14: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
+	9,  // 15: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	11, // 16: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	16, // 17: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	13, // 18: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	6,  // 19: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
+	21, // 20: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
+	22, // 21: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
+	19, // 22: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	12, // 23: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	18, // 24: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	14, // 25: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	23, // 26: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	17, // 27: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	28, // [28:28] is the sub-list for method output_type
+	28, // [28:28] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1507,6 +1624,7 @@ func file_commitlog_v1_peer_proto_init() {
 	if File_commitlog_v1_peer_proto != nil {
 		return
 	}
+	file_commitlog_v1_backup_proto_init()
 	file_commitlog_v1_state_proto_init()
 	file_commitlog_v1_peer_proto_msgTypes[3].OneofWrappers = []any{
 		(*PeerRequest_Identify)(nil),
@@ -1516,6 +1634,7 @@ func file_commitlog_v1_peer_proto_init() {
 		(*PeerRequest_Join)(nil),
 		(*PeerRequest_Probe)(nil),
 		(*PeerRequest_Claim)(nil),
+		(*PeerRequest_Backup)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -1523,7 +1642,7 @@ func file_commitlog_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

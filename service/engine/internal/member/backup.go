@@ -1,0 +1,45 @@
+package member
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/tidemark/tidemark/service/engine/internal/export"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/replica"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// remoteOf returns nil if this member serves the partition.
+func remoteOf(p partition.Managed) *replica.Remote {
+	if own, ok := p.(*replica.Replica); ok {
+		return own.Remote()
+	}
+	r, _ := p.(*replica.Remote)
+	return r
+}
+
+// HolderOf implements export.Members.
+func (m *Member) HolderOf(p partition.Managed) uint64 {
+	if r := remoteOf(p); r != nil {
+		return r.Holder().GetId()
+	}
+	return 0
+}
+
+// AskToCopy implements export.Members.
+func (m *Member) AskToCopy(ctx context.Context, holder uint64, share *pb.BackupShare) (*pb.BackupShare, error) {
+	response, err := m.Peers.Call(ctx, holder, &pb.PeerRequest{Request: &pb.PeerRequest_Backup{Backup: share}})
+	if err != nil {
+		return nil, fmt.Errorf("member %s: %w", m.Peers.Peer(holder).GetName(), err)
+	}
+	return response.Backup, nil
+}
+
+func (m *Member) answerBackup(share *pb.BackupShare) (*pb.PeerResponse, error) {
+	if err := m.Barrier(m.Life); err != nil { // it must know the logs of the caller
+		return nil, err
+	}
+	share, err := export.Answer(m.Life, m.set, share)
+	return &pb.PeerResponse{Backup: share}, err
+}
