@@ -216,7 +216,7 @@ func (c *Client) CreateLog(ctx context.Context, name string, config *LogConfig) 
 }
 
 // UpdateLog replaces the whole configuration of a log. A field that is 0 goes back to its default.
-// The exception is Partitions: 0 keeps the present number.
+// The exceptions are Partitions and ReplicationFactor: 0 keeps the present number.
 func (c *Client) UpdateLog(ctx context.Context, name string, config *LogConfig) (*LogInfo, error) {
 	return change(ctx, c, anyMember, (*server).UpdateLog, &pb.UpdateLogRequest{Log: name, Config: config})
 }
@@ -228,7 +228,7 @@ func (c *Client) DeleteLog(ctx context.Context, name string) error {
 }
 
 // CompactLog compacts a log now, and returns when that is done. The server also compacts by itself.
-// In a cluster, the call compacts only the copy of the member that answers.
+// In a cluster, the call compacts only the replicas of the member that answers.
 //
 // If the log is not set to compact, the reason is Invalid. The call is safe to repeat.
 func (c *Client) CompactLog(ctx context.Context, name string) (*LogInfo, error) {

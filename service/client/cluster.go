@@ -36,7 +36,7 @@ func (c *Client) RemoveMember(ctx context.Context, name string) (*Status, error)
 	return change(ctx, c, anyMember, (*server).RemoveMember, &pb.RemoveMemberRequest{Id: name})
 }
 
-// TransferLeadership moves all leaders to a member, and returns when it leads.
+// TransferLeadership makes a member the leader of all partitions that it has, and returns when it leads them.
 func (c *Client) TransferLeadership(ctx context.Context, name string) (*Status, error) {
 	return change(ctx, c, anyMember, (*server).TransferLeadership, &pb.TransferLeadershipRequest{To: name})
 }

@@ -27,6 +27,7 @@ type server struct {
 	commitlogv1connect.AdminServiceClient
 	commitlogv1connect.ProducerServiceClient
 	commitlogv1connect.BackupServiceClient
+	commitlogv1connect.PlacementServiceClient
 
 	client  *Client
 	url     string
@@ -58,6 +59,7 @@ func newServer(c *Client, url, member string) *server {
 	s.AdminServiceClient = commitlogv1connect.NewAdminServiceClient(rpc)
 	s.ProducerServiceClient = commitlogv1connect.NewProducerServiceClient(rpc)
 	s.BackupServiceClient = commitlogv1connect.NewBackupServiceClient(rpc)
+	s.PlacementServiceClient = commitlogv1connect.NewPlacementServiceClient(rpc)
 	return s
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -107,23 +108,46 @@ func (a api) ListLogs(ctx context.Context, req *pb.ListLogsRequest) (*pb.ListLog
 	if err := a.refresh(ctx); err != nil {
 		return nil, err
 	}
-	answer := new(pb.ListLogsResponse)
+	var logs []*engine.Log
 	for _, log := range a.config.Engine.Logs() {
 		if strings.HasPrefix(log.Name, req.Prefix) && a.config.Guard.Sees(callOf(ctx).principal, log.Name) {
-			answer.Logs = append(answer.Logs, a.describe(log))
+			logs = append(logs, log)
 		}
 	}
-	return answer, nil
+	return &pb.ListLogsResponse{Logs: a.describeAll(logs...)}, nil
 }
 
-func (a api) describe(log *engine.Log) *pb.LogInfo {
-	info := &pb.LogInfo{Log: log.Name, Config: log.Config}
+func (a api) describe(log *engine.Log) *pb.LogInfo { return a.describeAll(log)[0] }
+
+func (a api) describeAll(logs ...*engine.Log) (infos []*pb.LogInfo) {
+	askRemote(a.config.Engine, logs, nil, false)
+	names := map[uint64]string{}
+	for _, m := range a.config.Engine.Members() {
+		names[m.Id] = m.Name
+	}
+	for _, log := range logs {
+		infos = append(infos, describeLog(log, names))
+	}
+	return infos
+}
+
+func describeLog(log *engine.Log, names map[uint64]string) *pb.LogInfo {
+	info, replicas := &pb.LogInfo{Log: log.Name, Config: log.Config}, log.Replicas()
 	for n, s := range log.Stats() {
+		if s.Unknown && s.Err == nil {
+			s.Err = errNoHolder(log.Name, uint32(n))
+		}
+		var members []string
+		for _, id := range replicas[n].Members {
+			if replicas[n].Placed {
+				members = append(members, cmp.Or(names[id], "?")) // a removed member may have the only replica
+			}
+		}
 		info.Partitions = append(info.Partitions, &pb.PartitionInfo{
 			Partition: uint32(n), StartOffset: s.Start, HighWatermark: s.HighWatermark,
 			Bytes: uint64(s.Bytes), Segments: uint32(s.Segments),
 			Leader: s.Leader.Peer.GetName(), Epoch: s.Epoch, Error: errorText(s.Err),
-			Compaction: describeCompaction(s.Compaction),
+			Compaction: describeCompaction(s.Compaction), Replicas: members,
 		})
 	}
 	return info

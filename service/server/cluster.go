@@ -53,19 +53,25 @@ func (a api) laggards(status *pb.Status) (warnings []error) {
 	return warnings
 }
 
-// changeCluster checks the caller's right, makes a change, and returns the status after it. It logs
-// a failure too, because the change may have happened all the same.
+// changeCluster checks the caller's right, makes a change, and returns the status after it.
 func (a api) changeCluster(ctx context.Context, change func() error, what string, attrs ...any) (*pb.Status, error) {
 	c := callOf(ctx)
 	if err := c.allow(auth.Cluster, ""); err != nil {
 		return nil, err
 	}
-	if err := change(); err != nil {
-		c.logger().Info(what, append(attrs, "error", err)...)
+	err := change()
+	if c.logChange(err, what, attrs...); err != nil {
 		return nil, err
 	}
-	c.logger().Info(what, attrs...)
 	return a.status(ctx), nil
+}
+
+// logChange logs a failure too, because the change may have happened all the same.
+func (c *call) logChange(err error, what string, attrs ...any) {
+	if err != nil {
+		attrs = append(attrs, "error", err)
+	}
+	c.logger().Info(what, attrs...)
 }
 
 func (a api) AddMember(ctx context.Context, req *pb.AddMemberRequest) (*pb.Status, error) {
@@ -101,5 +107,13 @@ func (a api) Promote(ctx context.Context, req *pb.PromoteRequest) (*pb.PromoteRe
 	if err != nil {
 		return nil, err
 	}
-	return &pb.PromoteResponse{Status: status, Losses: losses}, nil
+	answer := &pb.PromoteResponse{Status: status}
+	for _, loss := range losses {
+		if loss.Uncovered { // an older client would print it as a loss from offset 0 on
+			answer.Uncovered = append(answer.Uncovered, loss)
+		} else {
+			answer.Losses = append(answer.Losses, loss)
+		}
+	}
+	return answer, nil
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -13,6 +14,9 @@ var (
 	leaderless  = prometheus.NewDesc("tidemark_leaderless_partitions", "Partitions for which this member is not in touch with a leader.", nil, nil)
 	coordinates = prometheus.NewDesc("tidemark_coordinator", "1 if this member leads the meta log, and so has the consumer groups.", nil, nil)
 	caughtUp    = prometheus.NewDesc("tidemark_caught_up", "1 if this member has applied all that was committed, in the last 10 s.", nil, nil)
+	replicas    = prometheus.NewDesc("tidemark_replicas", "Partitions that this member has and serves.", nil, nil)
+	incomplete  = prometheus.NewDesc("tidemark_incomplete_replicas", "Partitions that this member should have, but that are damaged here or not copied yet.", nil, nil)
+	moving      = prometheus.NewDesc("tidemark_moving_partitions", "Partitions of the cluster that move, wait to move, or are being repaired.", nil, nil)
 	leads       = perPartition("leader", "1 if this member leads the partition.")
 	diverged    = perPartition("diverged", "1 if this member does not serve the partition, because its copy differs from that of another member.")
 	epoch       = perPartition("epoch", "Epoch of the leader. It rises with each election.")
@@ -22,7 +26,7 @@ var (
 type clusterMetrics struct{ *Server }
 
 func (clusterMetrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{liveMembers, leaderless, coordinates, caughtUp, leads, diverged, epoch} {
+	for _, desc := range []*prometheus.Desc{liveMembers, leaderless, coordinates, caughtUp, replicas, incomplete, moving, leads, diverged, epoch} {
 		ch <- desc
 	}
 }
@@ -31,11 +35,18 @@ func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(desc *prometheus.Desc, value int64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...)
 	}
-	e, without := m.config.Engine, int64(0)
+	e := m.config.Engine
+	var without, served, missing, moves int64
 	for _, log := range e.Logs() {
+		placed := log.Replicas()
 		for n, s := range log.Stats() {
+			without += boolToInt(!m.inTouch(s.Leader)) // also if all members with a replica are down
+			if moves += boolToInt(placed[n].Moving); s.Remote {
+				missing += boolToInt(slices.Contains(placed[n].Members, e.Self().Id))
+				continue
+			}
+			served++
 			label, partition := m.config.Metrics.labels(log.Name, n)
-			without += boolToInt(!m.inTouch(s.Leader))
 			gauge(leads, boolToInt(s.Leader.Here), label, partition)
 			gauge(diverged, boolToInt(errors.Is(s.Err, engine.ErrDiverged)), label, partition)
 			gauge(epoch, int64(s.Leader.Epoch), label, partition)
@@ -44,6 +55,9 @@ func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	_, lately := e.CaughtUp()
 	gauge(caughtUp, boolToInt(lately))
 	gauge(leaderless, without)
+	gauge(replicas, served)
+	gauge(incomplete, missing)
+	gauge(moving, moves)
 	gauge(liveMembers, int64(len(e.Peers())))
 	gauge(coordinates, boolToInt(e.Coordinator().Here))
 }

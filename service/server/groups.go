@@ -41,29 +41,19 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 	if err := a.groups.Err(); err != nil {
 		return nil, err
 	}
+	var commits []commit
 	for _, o := range req.Offsets {
 		log, p, err := a.partition(c, auth.Read, o.Log, o.Partition)
 		if err != nil {
 			return nil, err
 		}
-		bounds, err := p.Bounds()
-		if err == nil && o.Offset > bounds.HighWatermark { // the caller may have read from another member
-			if err := p.ReadBarrier(ctx); err != nil {
-				return nil, err
-			}
-			bounds, err = p.Bounds()
-		}
-		if err != nil {
-			return nil, err
-		} else if o.Offset > bounds.HighWatermark {
-			e := reason.New(reason.BeyondEnd, "log %s, partition %d: offset %d is beyond the end, %d", log.Name, o.Partition, o.Offset, bounds.HighWatermark)
-			e.Info.StartOffset, e.Info.HighWatermark = bounds.Start, bounds.HighWatermark
-			return nil, e
-		}
 		o.Log = log.Name // it may have been empty
 		o.LeaderEpoch, o.Negative = nil, nil
+		commits = append(commits, commit{o, log, p})
 	}
-	if err := a.groups.Commit(req.Group, req.Offsets); err != nil {
+	if err := a.checkEnds(ctx, commits); err != nil {
+		return nil, err
+	} else if err := a.groups.Commit(req.Group, req.Offsets); err != nil {
 		return nil, err
 	}
 	return new(pb.CommitOffsetsResponse), nil
@@ -122,6 +112,7 @@ func (a api) ListGroups(ctx context.Context, req *pb.ListGroupsRequest) (*pb.Lis
 			return nil, err
 		}
 	}
+	a.addRemoteEnds(answer.Groups...)
 	return answer, nil
 }
 
@@ -130,7 +121,11 @@ func (a api) DescribeGroup(ctx context.Context, req *pb.DescribeGroupRequest) (*
 	if err := a.coordinate(ctx, req.Group); err != nil {
 		return nil, err
 	}
-	return a.describeGroup(c, req.Group)
+	info, err := a.describeGroup(c, req.Group)
+	if err == nil {
+		a.addRemoteEnds(info)
+	}
+	return info, err
 }
 
 // describeGroup leaves out the logs that the caller may not read.

@@ -108,6 +108,9 @@ func (x *exchange) refuse(err error) {
 	x.write(status, errorJSON(e))
 }
 
+// noRedirectHeader comes from the page. A browser shows a script neither the target nor the body of a redirect.
+const noRedirectHeader = "Tidemark-No-Redirect"
+
 // sendOn sets the headers that help a client to the leader, and returns the status.
 func (x *exchange) sendOn(e *reason.Error) int {
 	header, leader, shared := x.w.Header(), e.Info.LeaderAddress, x.api.sharesAddress(e)
@@ -116,7 +119,7 @@ func (x *exchange) sendOn(e *reason.Error) int {
 	}
 	known := shared || leader != "" && leader != x.api.config.Engine.Self().ClientAddress
 	// With --location-trusted, curl would send its token to the leader even without TLS.
-	if known && (x.r.TLS == nil || strings.HasPrefix(leader, "https://")) {
+	if known && x.r.Header.Get(noRedirectHeader) == "" && (x.r.TLS == nil || strings.HasPrefix(leader, "https://")) {
 		header.Set("Location", strings.TrimRight(leader, "/")+x.r.URL.RequestURI())
 		return http.StatusTemporaryRedirect
 	}

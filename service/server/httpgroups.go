@@ -75,11 +75,12 @@ func (x *exchange) savedGroups(prefix string) (*pb.ListGroupsResponse, error) {
 			answer.Groups = append(answer.Groups, info)
 		}
 	}
+	x.api.addRemoteEnds(answer.Groups...)
 	return answer, nil
 }
 
 // appendGroup appends the JSON of g, and takes its partitions. It adds a field "lag" to each
-// partition with a commit, and their sum to the group.
+// partition with a commit and a known end, and their sum to the group.
 func appendGroup(dst []byte, g *pb.GroupInfo) []byte {
 	const list = `,"partitions":[` // no string has it, since JSON escapes the quotes there
 	partitions := g.Partitions
@@ -88,7 +89,7 @@ func appendGroup(dst []byte, g *pb.GroupInfo) []byte {
 	dst = append(append(dst, head...), list...)
 	sum, committed := uint64(0), false
 	for _, p := range partitions {
-		if dst = plain.Append(dst, p); p.Offset != nil {
+		if dst = plain.Append(dst, p); p.Offset != nil && !p.GetEndUnknown() {
 			lag := max(p.HighWatermark, *p.Offset) - *p.Offset
 			dst, sum, committed = withLag(dst, lag), sum+lag, true
 		}

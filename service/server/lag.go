@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // maxLagSeries bounds a scrape, since clients choose the names of groups.
@@ -37,15 +38,12 @@ func (l lags) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	groups := l.engine.Groups()
-	stats := map[string][]engine.Stats{}
+	stats := l.stats(groups)
 	var all []lag
 	for _, g := range groups {
 		for i, o := range g.Offsets {
 			if i == 0 || o.Log != g.Offsets[i-1].Log { // they are sorted
 				all = append(all, lag{group: g.Group, log: o.Log})
-				if log, err := l.engine.Log(o.Log); err == nil && stats[o.Log] == nil {
-					stats[o.Log] = log.Stats()
-				}
 			}
 			if partitions := stats[o.Log]; int(o.Partition) < len(partitions) && o.Negative == nil { // the log may have been deleted just now
 				all[len(all)-1].offsets += max(partitions[o.Partition].HighWatermark, o.Offset) - o.Offset
@@ -58,4 +56,22 @@ func (l lags) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(groupLag, prometheus.GaugeValue, float64(lag.offsets), lag.group, lag.log)
 	}
 	ch <- prometheus.MustNewConstMetric(groupCount, prometheus.GaugeValue, float64(len(groups)))
+}
+
+// stats returns those of the logs in which the groups have offsets.
+func (l lags) stats(groups []*pb.GroupState) map[string][]engine.Stats {
+	read := partitionSet{}
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if log, err := l.engine.Log(o.Log); err == nil {
+				read.add(log, o.Partition)
+			}
+		}
+	}
+	read.askRemote(l.engine, false)
+	stats := map[string][]engine.Stats{}
+	for log := range read {
+		stats[log.Name] = log.Stats()
+	}
+	return stats
 }

@@ -28,7 +28,7 @@ func (s *Server) inTouch(l engine.Leader) bool {
 func (s *Server) awaitLeader(c *call, p engine.Partition) engine.Leader {
 	for timeout := time.After(leaderWait); ; {
 		changed, l := p.Changed(), p.Leader()
-		if _, closed := p.Bounds(); closed != nil || l.Here || s.inTouch(l) && l.Peer.Id != s.config.Engine.Self().Id {
+		if _, closed := p.Bounds(); closed != nil && !p.Stats().Remote || l.Here || s.inTouch(l) && l.Peer.Id != s.config.Engine.Self().Id {
 			return l
 		}
 		select {

@@ -210,6 +210,9 @@ func (p partitions) Collect(ch chan<- prometheus.Metric) {
 	var hasJournal bool
 	for _, log := range p.engine.Logs() {
 		for n, s := range log.Stats() {
+			if s.Remote && s.Err == nil { // an error means that its own replica is damaged, and nobody leads
+				continue
+			}
 			label, partition := p.detail.labels(log.Name, n)
 			ch <- prometheus.MustNewConstMetric(partitionOK, prometheus.GaugeValue, float64(boolToInt(s.Err == nil)), label, partition)
 			if s.WAL == nil {

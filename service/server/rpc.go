@@ -16,7 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-var services = []string{rpc.LogServiceName, rpc.AdminServiceName, rpc.ProducerServiceName, rpc.BackupServiceName}
+var services = []string{rpc.LogServiceName, rpc.AdminServiceName, rpc.ProducerServiceName, rpc.BackupServiceName, rpc.PlacementServiceName}
 
 // mountRPC serves api over gRPC, gRPC-Web and Connect.
 //
@@ -28,6 +28,7 @@ func (s *Server) mountRPC() {
 	rpc.RegisterAdminServiceHandler(methods, api{s})
 	rpc.RegisterProducerServiceHandler(methods, api{s})
 	rpc.RegisterBackupServiceHandler(methods, api{s})
+	rpc.RegisterPlacementServiceHandler(methods, api{s})
 	methods.Register(s.healthMethods()...)
 	methods.SetUnknownHandler(func(_ context.Context, spec connect.Spec, _ connect.ServerStream) error {
 		return reason.New(reason.Unsupported, "this version has no method %.200q", spec.Procedure)

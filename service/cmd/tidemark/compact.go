@@ -17,7 +17,8 @@ type compactCommand struct {
 }
 
 func (*compactCommand) Help() string {
-	return "Compaction has covered the offsets below CLEAN BELOW. DIRTY is the size of the later records. " +
+	return "In a cluster, it covers only the replicas on the member that answers. The other members compact theirs by themselves.\n\n" +
+		"Compaction has covered the offsets below CLEAN BELOW. DIRTY is the size of the later records. " +
 		"RECLAIMED counts from the start of the server. \"tidemark logs\" prints the same table."
 }
 
@@ -33,7 +34,11 @@ func (c *compactCommand) Run(t *tool) error {
 		} else if err != nil {
 			return err
 		}
-		return t.put(log, "Compacted the log %s.\n%s%s", log.Log, compactions(log), describeDropped(log))
+		scope := ""
+		if isPlaced(log) {
+			scope = ", as far as the member that answers has its partitions"
+		}
+		return t.put(log, "Compacted the log %s%s.\n%s%s", log.Log, scope, compactions(log), describeDropped(log))
 	})
 }
 

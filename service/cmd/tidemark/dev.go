@@ -105,7 +105,7 @@ func (t *tool) join(children []*child) error {
 	if err != nil {
 		return err
 	}
-	_, err = t.await(server, status, func(status *client.Status) string {
+	_, err = wait{advice: changeGoesOn, goal: func(status *client.Status) string {
 		for _, s := range children {
 			if m := findMember(status, s.Name); !m.GetLive() || !m.GetSettled() {
 				return s.Name + " is not ready"
@@ -115,7 +115,7 @@ func (t *tool) join(children []*child) error {
 			return "some partitions have no leader"
 		}
 		return ""
-	})
+	}}.run(t, server, status)
 	return err
 }
 

@@ -54,11 +54,11 @@ func (c *listGroupsCommand) Run(t *tool) error {
 	})
 }
 
-// lag returns the offsets between the commits and the ends, or nil if nothing is committed.
+// lag returns the offsets between the commits and the ends, or nil if it knows none.
 func lag(partitions ...*client.GroupPartition) *uint64 {
 	var sum *uint64
 	for _, p := range partitions {
-		if p.Offset != nil {
+		if p.Offset != nil && !p.GetEndUnknown() {
 			sum = cmp.Or(sum, new(uint64))
 			*sum += max(p.HighWatermark, *p.Offset) - *p.Offset
 		}
@@ -113,8 +113,12 @@ func describeGroup(g *client.GroupInfo) string {
 	}
 	partitions := []string{"LOG\tPARTITION\tCOMMITTED\tEND\tLAG\tMEMBER\tMETADATA"}
 	for _, p := range g.Partitions {
-		partitions = append(partitions, fmt.Sprintf("%s\t%d\t%s\t%d\t%s\t%s\t%s",
-			p.Log, p.Partition, number(p.Offset), p.HighWatermark, number(lag(p)), cell(p.MemberId), cell(p.Metadata)))
+		end := fmt.Sprint(p.HighWatermark)
+		if p.GetEndUnknown() {
+			end = "?"
+		}
+		partitions = append(partitions, fmt.Sprintf("%s\t%d\t%s\t%s\t%s\t%s\t%s",
+			p.Log, p.Partition, number(p.Offset), end, number(lag(p)), cell(p.MemberId), cell(p.Metadata)))
 	}
 	text := columns(head...)
 	for _, table := range [][]string{members, partitions} {

@@ -52,6 +52,10 @@ func (c *listCommand) Run(t *tool) error {
 		if clustered {
 			rows[0] += "\tLEADER"
 		}
+		placed := slices.ContainsFunc(logs, isPlaced)
+		if placed {
+			rows[0] += "\tREPLICAS"
+		}
 		for _, log := range logs {
 			for _, p := range log.Partitions {
 				figures := fmt.Sprintf("%d\t%d\t%s", p.StartOffset, p.HighWatermark, size(p.Bytes))
@@ -61,6 +65,9 @@ func (c *listCommand) Run(t *tool) error {
 				rows = append(rows, fmt.Sprintf("%s\t%d\t%s\t%s", log.Log, p.Partition, figures, retention(log.Config)))
 				if clustered {
 					rows[len(rows)-1] += "\t" + cmp.Or(p.Leader, "NONE")
+				}
+				if placed {
+					rows[len(rows)-1] += "\t" + memberList(p.Replicas)
 				}
 				if p.Error != "" {
 					problems = append(problems, p.Error)
@@ -73,6 +80,11 @@ func (c *listCommand) Run(t *tool) error {
 		}
 		return t.put(nil, "%s", strings.Join(append(parts, problems...), "\n\n"))
 	})
+}
+
+// isPlaced reports whether a partition of the log has a list of members.
+func isPlaced(log *client.LogInfo) bool {
+	return slices.ContainsFunc(log.Partitions, func(p *client.PartitionInfo) bool { return len(p.Replicas) > 0 })
 }
 
 // shortTable has a row for each log. OFFSETS includes those whose records compaction has removed.
@@ -118,6 +130,8 @@ type logFlags struct {
 	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
 	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
 
+	ReplicationFactor *uint32 `placeholder:"N" help:"How many members have each partition; 0 for all. The default is that of the server. A change moves the partitions."`
+
 	Compact        *bool   `negatable:"" help:"Keep only the newest record of each key. A record without a value deletes its key."`
 	KeepTombstones *period `placeholder:"AGE" help:"How long compaction keeps a record without a value. The default is 1d."`
 	CompactAfter   *period `placeholder:"AGE" help:"Compact only records that are older than this. The default is 0."`
@@ -127,6 +141,7 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 	if f.Partitions != nil {
 		c.Partitions = *f.Partitions
 	}
+	c.ReplicationFactor = cmp.Or(f.ReplicationFactor, c.ReplicationFactor)
 	if !c.Delete && (f.Retention != nil || f.RetentionSize != nil) {
 		c.RetentionMs, c.RetentionBytes = 0, 0 // one limit must not bring the other into effect
 	}
@@ -159,7 +174,7 @@ func (f logFlags) applyTo(c *client.LogConfig) error {
 	return nil
 }
 
-func (t *tool) putLog(verb string, log *client.LogInfo) error {
+func (t *tool) putLog(verb string, log *client.LogInfo, note string) error {
 	c := log.Config
 	largest := "record"
 	if c.GetLimitBatches() {
@@ -182,6 +197,7 @@ func (t *tool) putLog(verb string, log *client.LogInfo) error {
 		set bool
 		row string
 	}{
+		{c.GetReplicationFactor() > 0, fmt.Sprint("Replication factor\t", c.GetReplicationFactor())},
 		{c.GetRecompress(), "Kafka's batches\tget that compression too"},
 		{c.GetAppendTime(), "Timestamps\tthe time of the append"},
 		{c.SegmentMs != nil, fmt.Sprintf("Segment age\t%d ms", c.GetSegmentMs())},
@@ -192,7 +208,7 @@ func (t *tool) putLog(verb string, log *client.LogInfo) error {
 			rows = append(rows, "  "+optional.row)
 		}
 	}
-	return t.put(log, "%s the log %s.\n%s", verb, log.Log, columns(rows...))
+	return t.put(log, "%s the log %s.\n%s%s", verb, log.Log, columns(rows...), note)
 }
 
 // logName is the argument of the commands that change a log.
@@ -224,7 +240,7 @@ func (c *createCommand) Run(t *tool) error {
 		if err != nil {
 			return err
 		}
-		return t.putLog("Created", log)
+		return t.putLog("Created", log, "")
 	})
 }
 
@@ -248,14 +264,20 @@ func (c *updateCommand) Run(t *tool) error {
 			return err
 		}
 		config := cmp.Or(old.Config, new(client.LogConfig))
+		factor, note := config.GetReplicationFactor(), ""
 		if err := c.applyTo(config); err != nil {
 			return err
+		} else if config.GetReplicationFactor() == 0 && (factor > 0 || c.ReplicationFactor != nil && isPlaced(old)) { // the server would keep the number
+			return errors.New("--replication-factor is 0, but a log cannot go back to all members: give their number")
 		}
 		log, err := server.UpdateLog(t.ctx, c.Name, config)
 		if err != nil {
 			return err
 		}
-		return t.putLog("Updated", log)
+		if config.GetReplicationFactor() != factor && isPlaced(log) {
+			note = "\nThe partitions move now. \"tidemark rebalance --show\" shows how far they are."
+		}
+		return t.putLog("Updated", log, note)
 	})
 }
 

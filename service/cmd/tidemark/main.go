@@ -46,9 +46,10 @@ type commands struct {
 	Producers producersCommand `cmd:"" group:"Use a server" help:"List and delete the names of producers."`
 	Status    statusCommand    `cmd:"" group:"Use a server" help:"Print the health, and the members, leaders and lag."`
 
-	Members  membersCommand  `cmd:"" group:"Operate a cluster" help:"List, add, replace and remove members."`
-	Transfer transferCommand `cmd:"" group:"Operate a cluster" help:"Move all leaders to one member."`
-	Promote  promoteCommand  `cmd:"" group:"Operate a cluster" help:"Choose the leader of a cluster with --elect manual."`
+	Members   membersCommand   `cmd:"" group:"Operate a cluster" help:"List, add, replace, drain and remove members."`
+	Rebalance rebalanceCommand `cmd:"" group:"Operate a cluster" help:"Spread the partitions evenly over the members."`
+	Transfer  transferCommand  `cmd:"" group:"Operate a cluster" help:"Let one member lead all partitions that it has."`
+	Promote   promoteCommand   `cmd:"" group:"Operate a cluster" help:"Choose the leader of a cluster with --elect manual."`
 
 	Backup  backupCommand  `cmd:"" group:"Back up" help:"Copy a running server or cluster to a directory or to S3."`
 	Restore restoreCommand `cmd:"" group:"Back up" help:"Make the data directory of a new server from a backup."`

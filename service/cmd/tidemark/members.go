@@ -2,12 +2,10 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/tidemark/tidemark/service/client"
 )
@@ -17,6 +15,7 @@ type membersCommand struct {
 	Add     memberAddCommand     `cmd:"" help:"Add a server that runs on an empty directory, or give the new address of a member."`
 	Promote memberPromoteCommand `cmd:"" help:"Make a learner a voter."`
 	Demote  memberDemoteCommand  `cmd:"" help:"Make a voter a learner, which only copies the logs."`
+	Drain   memberDrainCommand   `cmd:"" help:"Move the partitions of a member to the others."`
 	Remove  memberRemoveCommand  `cmd:"" help:"Remove a member, for good."`
 	Replace memberReplaceCommand `cmd:"" help:"Let an empty server take the place of a member."`
 }
@@ -42,8 +41,19 @@ func (c *memberListCommand) Run(t *tool) error {
 			rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%d\t%s", m.Id, role(m), m.PeerAddress,
 				cmp.Or(m.Address, "?"), cmp.Or(m.KafkaAddress, "off"), m.Number, cmp.Or(m.Version, "?")))
 		}
+		addRacks(rows, status)
 		return t.put(nil, "%s", columns(rows...))
 	})
+}
+
+// addRacks adds a column to a table of the members, if one of them has a rack.
+func addRacks(rows []string, status *client.Status) {
+	if slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Rack != "" }) {
+		rows[0] += "\tRACK"
+		for i, m := range status.Members {
+			rows[1+i] += "\t" + cell(m.Rack)
+		}
+	}
 }
 
 func findMember(status *client.Status, name string) *client.Member {
@@ -70,6 +80,8 @@ func role(m *client.Member) string {
 		return "leaving"
 	case !m.Settled:
 		return "becoming a " + wantedRole(m)
+	case m.Draining:
+		return wantedRole(m) + ", draining"
 	case m.Promoted:
 		return wantedRole(m) + ", promoted"
 	}
@@ -78,10 +90,8 @@ func role(m *client.Member) string {
 
 // memberChange is the common part of the commands that change a member.
 type memberChange struct {
-	Name   string `arg:"" help:"The name of the member."`
-	NoWait bool   `help:"Return once the change is durable. The partitions follow later."`
-
-	Timeout time.Duration `default:"5m" help:"Stop waiting, and fail, if the member makes no progress for this long; 0 for never."`
+	Name string `arg:"" help:"The name of the member."`
+	waitFlags
 	remote
 }
 
@@ -105,7 +115,7 @@ func (c *memberChange) run(t *tool, until func(*client.Member) goal, change func
 			}
 			m = findMember(status, c.Name)
 		}
-		if c.NoWait && until(m)(status) != "" {
+		if c.NoWait && (until(m)(status) != "" || status.Moves > 0) {
 			return t.put(m, "%s is becoming a %s. \"tidemark status\" shows how far it is.", m.Id, wantedRole(m))
 		}
 		return t.put(m, "%s is a %s. %s", m.Id, wantedRole(m), tolerance(status))
@@ -127,9 +137,6 @@ func (c *memberChange) checkJoined(t *tool, server *client.Client) error {
 	}
 	return nil // the change may be allowed where the status is not
 }
-
-// A goal returns what the cluster still has to do, or "".
-type goal func(*client.Status) string
 
 func settling(want *client.Member) goal {
 	return func(status *client.Status) string {
@@ -164,51 +171,14 @@ func joining(want *client.Member) goal {
 	}
 }
 
-// await is tool.await with the timeout. Each fall of the member's lag counts as progress.
+// await waits for a goal, and for the moves that take a partition from the member or copy one to it.
 func (c *memberChange) await(t *tool, server *client.Client, status *client.Status, missing goal) (*client.Status, error) {
-	var lag uint64
-	progressAt := time.Now()
-	status, err := t.await(server, status, func(status *client.Status) string {
-		before := lag
-		if lag = findMember(status, c.Name).GetLagEntries(); lag < before {
-			progressAt = time.Now()
-		}
-		if c.Timeout > 0 && time.Since(progressAt) >= c.Timeout {
-			return ""
-		}
-		return missing(status)
-	})
-	if err == nil && missing(status) != "" {
-		err = advise(fmt.Errorf("no progress for %v (--timeout): %s", c.Timeout, missing(status)), changeGoesOn)
-	}
-	return status, err
+	moves := func(m *client.Move) bool { return leaves(c.Name)(m) || slices.Contains(m.Copying, c.Name) }
+	return wait{missing, moves, c.Name, c.Timeout, changeGoesOn}.run(t, server, status)
 }
 
-const changeGoesOn = "The cluster goes on with the change. \"tidemark status\" shows how far it is."
-
-// await asks for the status until the goal is reached. It starts with the given one. It reports the
-// progress on stderr, once a second at most.
-func (t *tool) await(server *client.Client, status *client.Status, missing goal) (_ *client.Status, err error) {
-	var said string
-	for saidAt := time.Now(); missing(status) != ""; {
-		if text := missing(status); text != said && time.Since(saidAt) >= time.Second && !t.json {
-			said, saidAt = text, time.Now()
-			fmt.Fprintf(t.stderr, "Waiting: %s.\n", harmless(text))
-		}
-		pause(t.ctx, 100*time.Millisecond)
-		if status, err = server.Status(t.ctx); err != nil {
-			return nil, advise(err, changeGoesOn)
-		}
-	}
-	return status, nil
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-}
+// maxMetaVoters is the number of voters that the meta log has at most.
+const maxMetaVoters = 5
 
 // tolerance says how many voters may fail.
 func tolerance(status *client.Status) string {
@@ -221,7 +191,20 @@ func tolerance(status *client.Status) string {
 	if voters < 3 {
 		return fmt.Sprintf("The cluster has %s, and stops if one fails.", count(voters, "voter"))
 	}
-	return fmt.Sprintf("The cluster has %d voters, and %d of them may fail.", voters, (voters-1)/2)
+	text := fmt.Sprintf("The cluster has %d voters, and %d of them may fail", voters, (min(voters, maxMetaVoters)-1)/2)
+	if hasPlacedLogs(status) {
+		return text + " as long as each partition keeps a majority of its replicas."
+	}
+	return text + "."
+}
+
+// hasPlacedLogs reports whether some member lacks a partition. An older server counts no replicas.
+func hasPlacedLogs(status *client.Status) bool {
+	partitions, most := status.Leaderless, uint32(0)
+	for _, m := range status.Members {
+		partitions, most = partitions+m.Leads, max(most, m.Replicas)
+	}
+	return most > 0 && slices.ContainsFunc(status.Members, func(m *client.Member) bool { return !m.Leaving && m.Replicas < partitions })
 }
 
 type memberAddCommand struct {
@@ -231,8 +214,8 @@ type memberAddCommand struct {
 }
 
 func (*memberAddCommand) Help() string {
-	return "Start the server first, with --name and --peer-listen, and without --bootstrap. It copies all logs, and votes once it has caught up. " +
-		"The command waits until it has the logs.\n\n" +
+	return "Start the server first, with --name and --peer-listen, and without --bootstrap. It copies the logs that are on all members, and votes once it has caught up. " +
+		"The command waits until it has them. \"tidemark rebalance\" then gives it a share of the logs with a replication factor.\n\n" +
 		"If the peer addresses of all members have changed, run it for each member, with the new address. That needs no majority."
 }
 
@@ -289,7 +272,7 @@ type memberReplaceCommand struct {
 }
 
 func (*memberReplaceCommand) Help() string {
-	return "Use it if the data of a member is lost or damaged. Start the new server first, with the same --name, on an empty directory, and without --bootstrap."
+	return "Use it if a member has lost its data, or stops for damage. Start the new server first, with the same --name, on an empty directory, and without --bootstrap."
 }
 
 func (c *memberReplaceCommand) Run(t *tool) error {
@@ -317,7 +300,8 @@ func (c *memberDemoteCommand) Run(t *tool) error {
 type memberRemoveCommand struct{ memberChange }
 
 func (*memberRemoveCommand) Help() string {
-	return "The member need not run. If it runs, it stops by itself. To add that server again, empty its directory first."
+	return "The member need not run. If it runs, it stops by itself. To add that server again, empty its directory first.\n\n" +
+		"Its partitions of logs with a replication factor move to the other members, and the command waits for that."
 }
 
 func (c *memberRemoveCommand) Run(t *tool) error {

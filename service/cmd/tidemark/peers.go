@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -22,10 +23,14 @@ type clusterFlags struct {
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
 	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
-	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Start without checking all records. A damaged member may then vote and lead, until a read meets the damage."`
+	SkipScan      bool   `group:"Cluster" env:"TIDEMARK_SKIP_SCAN" help:"Do not read the records of an older version or a single server at the first start. The members then cannot compare those records."`
 	PeerCert      string `group:"Cluster" env:"TIDEMARK_PEER_CERT" placeholder:"FILE" predictor:"file" help:"Use TLS between the members. The certificate must have --name as a DNS name."`
 	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
 	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. They must not issue certificates to clients."`
+
+	Rack              string `group:"Cluster" env:"TIDEMARK_RACK" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
+	ReplicationFactor uint32 `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike."`
+	ScrubRate         *limit `group:"Cluster" env:"TIDEMARK_SCRUB_RATE" placeholder:"SIZE" help:"The bytes a second at which the member reads its records to find damage; 0 or off for not at all. The default is 8MiB."`
 }
 
 // peerSettings are the settings of a member. The rest is in engine.Options.Cluster.
@@ -40,6 +45,8 @@ type peerSettings struct {
 	auth auth.PeerConfig
 	tls  *auth.PeerTLS // set by load; nil: no TLS
 }
+
+var rackName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]{0,252}$`)
 
 // addCluster checks the flags of a cluster, and adds them to s.
 func (f *serveFlags) addCluster(s *settings) (err error) {
@@ -56,6 +63,12 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 		return errors.New("want all of --peer-cert, --peer-key and --peer-ca, or none")
 	case f.Bootstrap && f.Seeds != "":
 		return errors.New("got --bootstrap and --seeds, want one of them: with both, each server would found a cluster")
+	case f.Rack != "" && !rackName.MatchString(f.Rack):
+		return fmt.Errorf(`--rack is %.60q, want a letter or digit, and then letters, digits, ".", "_" and "-"`, f.Rack)
+	case f.ReplicationFactor > engine.MaxReplicas:
+		return fmt.Errorf("--replication-factor is %d, want 0 to %d", f.ReplicationFactor, engine.MaxReplicas)
+	case f.ReplicationFactor > 0 && f.Elect == "manual":
+		return errors.New("got --replication-factor and --elect manual: one member then leads all partitions, so all members need all of them")
 	}
 	p := &peerSettings{
 		advertise: f.PeerAdvertise,
@@ -78,7 +91,13 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 		return fmt.Errorf("--peer-listen %s does not say where the other members reach this one: set --peer-advertise HOST:PORT", f.PeerListen)
 	}
 	s.peers = p
-	s.engine.Cluster = &engine.Cluster{Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual", SkipScan: f.SkipScan}
+	s.engine.Cluster = &engine.Cluster{
+		Version: version(), Bootstrap: f.Bootstrap, Manual: f.Elect == "manual", SkipScan: f.SkipScan,
+		Rack: f.Rack, ReplicationFactor: int(f.ReplicationFactor),
+	}
+	if f.ScrubRate != nil {
+		s.engine.Cluster.ScrubRate = cmp.Or(int64(*f.ScrubRate), -1) // for the engine, 0 is the default
+	}
 	return f.addClientAddresses(s)
 }
 

@@ -15,7 +15,8 @@ type transferCommand struct {
 }
 
 func (*transferCommand) Help() string {
-	return "It returns when the member leads all partitions, and loses no record. With --elect manual, use \"tidemark promote\"."
+	return "It returns when the member leads all partitions that it has, and loses no record. " +
+		"The leaders spread again after an election, a change of the members, or \"tidemark rebalance\". With --elect manual, use \"tidemark promote\"."
 }
 
 func (c *transferCommand) Run(t *tool) error {
@@ -24,6 +25,9 @@ func (c *transferCommand) Run(t *tool) error {
 		status, err := server.TransferLeadership(t.ctx, c.Name)
 		if done(); err != nil {
 			return err
+		}
+		if hasPlacedLogs(status) {
+			return t.put(status, "%s leads %s: all in which it votes.", c.Name, count(uint64(findMember(status, c.Name).GetLeads()), "partition"))
 		}
 		return t.put(status, "%s leads all partitions.", c.Name)
 	})
@@ -55,7 +59,8 @@ type promoteCommand struct {
 func (*promoteCommand) Help() string {
 	return "It is for clusters with --elect manual, and returns when the member leads. Without --force it needs a majority of the voters, and loses no record. " +
 		"A learner swaps roles with the present leader.\n\n" +
-		"Use --force only if a majority is lost. Stop the old leader first if you can: until it hears of the promotion, it may acknowledge records that are then lost."
+		"Use --force only if a majority is lost. Stop the old leader first if you can: until it hears of the promotion, it may acknowledge records that are then lost. " +
+		"It covers only the partitions that the member has, and lists the others."
 }
 
 func (c *promoteCommand) Run(t *tool) error {
@@ -70,12 +75,31 @@ func (c *promoteCommand) Run(t *tool) error {
 			return err
 		case c.DryRun:
 			return t.put(res, "Nothing has changed. If %s took over now:\n\n%s\n\nWithout --dry-run, %[1]s becomes the only voter, and all others become learners.",
-				c.Name, losses(res.Losses))
+				c.Name, c.coverage(res))
+		case c.Force && len(res.Uncovered) > 0:
+			return t.put(res, "%s leads %s, and is the only voter of those.\n\n%s%s", c.Name, count(uint64(len(res.Losses)), "partition"), c.coverage(res), c.nextSteps(res.Status))
 		case c.Force:
 			return t.put(res, "%s leads all partitions, and is the only voter.\n\n%s%s", c.Name, losses(res.Losses), c.nextSteps(res.Status))
 		}
 		return t.put(res, "%s leads all partitions. No record is lost.", c.Name)
 	})
+}
+
+// coverage lists the losses, and the partitions that a forced promotion leaves as they are.
+func (c *promoteCommand) coverage(res *client.PromoteResponse) (text string) {
+	if len(res.Uncovered) == 0 {
+		return losses(res.Losses)
+	} else if len(res.Losses) > 0 {
+		text = losses(res.Losses) + "\n\n"
+	}
+	rows := []string{"LOG\tPARTITION"}
+	for _, l := range res.Uncovered {
+		rows = append(rows, fmt.Sprintf("%s\t%d", l.Log, l.Partition))
+	}
+	return fmt.Sprintf("%sThe promotion does not cover these partitions. %s has no whole replica of them, or they still have a leader:\n\n%s\n\n"+
+		"They keep their records and their voters. If one stays without a leader, start its members; \"tidemark logs\" names them.\n"+
+		"If most of those are lost, run \"tidemark promote NAME --force\" for one that is left. If none is left, restore or delete the log.",
+		text, c.Name, columns(rows...))
 }
 
 func losses(list []*client.Loss) string {

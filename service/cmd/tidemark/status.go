@@ -13,7 +13,7 @@ type statusCommand struct{ remote }
 
 func (*statusCommand) Help() string {
 	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up and caught up, and a leader for each partition.\n\n" +
-		"LEADS counts partitions. LAG counts the batches that other members have applied, and this one has not."
+		"LEADS and REPLICAS count partitions. LAG counts the batches that other members have applied, and this one has not."
 }
 
 func (c *statusCommand) Run(t *tool) error {
@@ -39,6 +39,9 @@ func (c *statusCommand) Run(t *tool) error {
 				}
 			}
 			rows = append(rows, fmt.Sprintf("Logs\t%d, with %s", len(logs), size(bytes)))
+		}
+		if status.Moves > 0 {
+			rows = append(rows, fmt.Sprintf("Moves\t%d; \"tidemark rebalance --show\" lists them", status.Moves))
 		}
 		problems := slices.Concat(clusterProblems(status), status.Warnings)
 		if status.Failed != "" {
@@ -77,6 +80,8 @@ func clusterProblems(status *client.Status) (problems []string) {
 	}
 	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
 	switch {
+	case 2*up <= voters && status.LeaderId != "" && voters > maxMetaVoters:
+		problems = append(problems, fmt.Sprintf("%d of %d voters up, and the logs on all members need %d", up, voters, voters/2+1), "start the voters that are down")
 	case 2*up <= voters:
 		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1),
 			"start the voters that are down; if they run, read their logs",
@@ -85,6 +90,9 @@ func clusterProblems(status *client.Status) (problems []string) {
 		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")
 	case status.LeaderId == "":
 		problems = append(problems, "no coordinator, so logs, groups and members cannot change")
+		if voters-up > maxMetaVoters/2 && voters > maxMetaVoters {
+			problems = append(problems, fmt.Sprintf("only %d voters elect it: start those that are down", maxMetaVoters), adviceOnLostVoters(status))
+		}
 	}
 	return problems
 }
@@ -107,6 +115,12 @@ func memberTable(status *client.Status) string {
 			state = strings.Replace(state, "up", "BEHIND", 1)
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s", m.Id, role(m), state, cmp.Or(m.Address, "?")))
+	}
+	if addRacks(rows, status); hasPlacedLogs(status) {
+		rows[0] += "\tREPLICAS"
+		for i, m := range status.Members {
+			rows[1+i] += fmt.Sprint("\t", m.Replicas)
+		}
 	}
 	return columns(rows...)
 }

@@ -68,6 +68,16 @@ func (s *size) UnmarshalText(text []byte) error {
 
 func (s size) String() string { return humanize.IBytes(uint64(s)) }
 
+// limit is a size, or "off" for 0.
+type limit size
+
+func (l *limit) UnmarshalText(text []byte) error {
+	if *l = 0; string(text) == "off" {
+		return nil
+	}
+	return (*size)(l).UnmarshalText(text)
+}
+
 // space is a size, or a percentage of the disk.
 type space struct {
 	bytes   size

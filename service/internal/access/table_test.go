@@ -111,6 +111,9 @@ var serverOperations = []operation{
 	{request: request{method: "commitlog.v1.ProducerService/ListProducers", message: `{}`}, needs: "c"},
 	{request: request{method: "commitlog.v1.ProducerService/DeleteProducers", message: `{"name":"q"}`}, needs: "c"},
 	{request: request{method: "commitlog.v1.BackupService/ReadBackup", message: `{}`}, needs: "b"},
+	{request: request{method: "commitlog.v1.PlacementService/Rebalance", message: `{}`}, needs: "c", there: reason.Unsupported},
+	{request: request{method: "commitlog.v1.PlacementService/CancelMoves", message: `{}`}, needs: "c", there: reason.Unsupported},
+	{request: request{method: "commitlog.v1.PlacementService/ListMoves", message: `{}`}, needs: "m", there: reason.Unsupported},
 	unsupported("AddMember"), unsupported("UpdateMember"), unsupported("RemoveMember"), unsupported("TransferLeadership"), unsupported("Promote"),
 }
 

@@ -65,7 +65,7 @@ function commitRow(p) {
   const committed = p.offset === undefined ? "–" : Object.assign(link(`#${id}@${p.offset}`, number(p.offset)), {title: "Show the records from here"});
   return element("tr", "", cell("", link("#" + id, p.log, element("span", "faint", ` / ${p.partition}`))),
     cell("text wide", name(p.member_id, 24)), cell("text wide", name(p.metadata, 80)),
-    cell("", committed), cell("wide", number(p.high_watermark)), lagCell(p));
+    cell("", committed), cell("wide", p.end_unknown ? "–" : number(p.high_watermark)), lagCell(p));
 }
 
 // showReaders names the groups with the largest lag in a partition.

@@ -52,7 +52,7 @@ class Excerpt {
       this.catchUp();
     } catch (error) {
       if (signal.aborted) return;
-      showState("loading", explain(error));
+      showState("loading", explain(error), error);
       this.timer = setTimeout(() => this.fill(), 5000);
     }
   }

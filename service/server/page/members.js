@@ -19,7 +19,7 @@ function showMembers({members, member_id: self, leaderless}) {
   say($("leaderless"), leaderless ? `Partitions without a leader: ${number(leaderless)}. This member may lack their newest records.` : "");
   $("members").hidden = !members.length;
   patch($("roster"), members.map(m => {
-    const role = m.leaving ? "leaving" : !m.settled ? "changing" : m.learner ? "learner" : "voter";
+    const role = m.leaving ? "leaving" : !m.settled ? "changing" : m.draining ? "draining" : m.learner ? "learner" : "voter";
     return element("tr", "",
       cell("", /^https?:\/\//.test(m.address) ? link(m.address, m.id) : m.id, element("span", "faint", m.id === self ? " (this page)" : "")),
       cell("wide", m.address), cell("", role), cell("", number(m.leads)), m.live ? cell("", number(m.lag_entries)) : cell("bad", "no answer"));

@@ -16,9 +16,12 @@ function choose(partition, offset) {
   tail = partition && (offset === undefined ? new Tail(partition) : new Excerpt(partition, offset));
 }
 
-function showState(state, failure) {
+// showState links to the page of the member that a refusal names.
+function showState(state, failure, {member, address} = {}) {
   say($("state"), $("state").className = state);
-  say($("failure"), failure);
+  if (!/^https?:\/\//.test(address)) return say($("failure"), failure);
+  const fragment = known.has(location.hash.slice(1).split("@")[0]) ? location.hash : "#" + tail?.partition.id;
+  patch($("failure"), [element("span", "", "This member does not serve the partition. ", link(`${address}/${fragment}`, "Open it on " + member))]);
 }
 
 const firstShown = () => $("records").querySelector(".offset")?.textContent;

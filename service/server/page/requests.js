@@ -5,14 +5,13 @@ const maxSilence = 15000; // ms; a tail gets a heartbeat every 5 s
 let token = "";
 const clustered = "cluster" in document.documentElement.dataset;
 
-const refusal = info => Object.assign(new Error(`${info.message} (${info.reason})`), {reason: info.reason});
+const refusal = info => Object.assign(new Error(`${info.message} (${info.reason})`), {reason: info.reason, member: info.leader_id, address: info.leader_address});
 
 async function get(path, signal, headers = {}) {
   if (token) headers.Authorization = "Bearer " + token;
+  headers["Tidemark-No-Redirect"] = "1"; // a browser would not take the token along to another member
   const response = await fetch(path, {headers, signal, cache: "no-store", redirect: "manual"});
   if (response.ok) return response;
-  // A browser would not take the token along to another member.
-  if (response.type === "opaqueredirect") throw refusal({message: "open the page of another member", reason: "NOT_LEADER"});
   const body = await response.json().catch(() => null); // a proxy may answer with HTML
   throw refusal(body?.error ?? {message: "the request has failed", reason: "HTTP " + response.status});
 }

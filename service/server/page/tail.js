@@ -33,19 +33,19 @@ class Tail {
   }
 
   // A tail that is paused or hidden has no connection. It resumes as after any other interruption.
-  async connect(failure = "") {
+  async connect(failure = "", cause) {
     this.disconnect();
     say($("pause"), this.paused ? "Resume" : "Pause");
     if (this.paused || document.hidden) return showState("paused", "");
-    showState("connecting", failure);
+    showState("connecting", failure, cause);
     const connection = this.connection = new AbortController();
     const error = await this.receive(connection.signal).catch(e => e);
     if (this.connection !== connection) return;
     this.disconnect();
     if (["TRIMMED", "BEYOND_END", "NO_SUCH_LOG"].includes(error?.reason)) this.lastID = undefined;
     failure = error?.reason ? error.message : $("failure").textContent;
-    showState("connecting", failure);
-    this.timer = setTimeout(() => this.connect(failure), ["DENIED", "CORRUPT"].includes(error?.reason) ? 5000 : 1000);
+    showState("connecting", failure, error);
+    this.timer = setTimeout(() => this.connect(failure, error), ["DENIED", "CORRUPT"].includes(error?.reason) ? 5000 : 1000);
   }
 
   // receive uses fetch, since EventSource cannot send a token.

@@ -307,7 +307,7 @@ type PartitionInfo struct {
 	Epoch         uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Error         string                 `protobuf:"bytes,8,opt,name=error,proto3" json:"error,omitempty"`           // why the partition takes no appends; "": it does
 	Compaction    *CompactionInfo        `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"` // absent if the log is not set to compact, and was never compacted
-	Replicas      []string               `protobuf:"bytes,10,rep,name=replicas,proto3" json:"replicas,omitempty"`    // the ids of its members, the preferred leader first. Empty if all members have it
+	Replicas      []string               `protobuf:"bytes,10,rep,name=replicas,proto3" json:"replicas,omitempty"`    // the ids of its members after any move, the preferred leader first. Empty if all members have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1537,7 +1537,8 @@ type GroupPartition struct {
 	Offset        *uint64                `protobuf:"varint,3,opt,name=offset,proto3,oneof" json:"offset,omitempty"` // committed
 	Metadata      string                 `protobuf:"bytes,4,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	HighWatermark uint64                 `protobuf:"varint,5,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	MemberId      string                 `protobuf:"bytes,6,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the member that reads it
+	MemberId      string                 `protobuf:"bytes,6,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"`              // of the member that reads it
+	EndUnknown    *bool                  `protobuf:"varint,7,opt,name=end_unknown,json=endUnknown,proto3,oneof" json:"end_unknown,omitempty"` // no member that has the partition answers, so high_watermark is 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1612,6 +1613,13 @@ func (x *GroupPartition) GetMemberId() string {
 		return x.MemberId
 	}
 	return ""
+}
+
+func (x *GroupPartition) GetEndUnknown() bool {
+	if x != nil && x.EndUnknown != nil {
+		return *x.EndUnknown
+	}
+	return false
 }
 
 // ProducerFilter selects the names that match all of its fields. DeleteProducers refuses an empty one.
@@ -2732,7 +2740,7 @@ func (x *MoveList) GetReordered() uint32 {
 // Move is a partition on its way to other members.
 type Move struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"` // empty, like partition, if the caller has no right to the log
 	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	From          []string               `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`        // ids of members; empty: all
 	To            []string               `protobuf:"bytes,4,rep,name=to,proto3" json:"to,omitempty"`            // the same
@@ -2972,15 +2980,18 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
-	"\x04host\x18\x04 \x01(\tR\x04host\"\xc8\x01\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\"\xfe\x01\n" +
 	"\x0eGroupPartition\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +
 	"\x06offset\x18\x03 \x01(\x04H\x00R\x06offset\x88\x01\x01\x12\x1a\n" +
 	"\bmetadata\x18\x04 \x01(\tR\bmetadata\x12%\n" +
 	"\x0ehigh_watermark\x18\x05 \x01(\x04R\rhighWatermark\x12\x1b\n" +
-	"\tmember_id\x18\x06 \x01(\tR\bmemberIdB\t\n" +
-	"\a_offset\"U\n" +
+	"\tmember_id\x18\x06 \x01(\tR\bmemberId\x12$\n" +
+	"\vend_unknown\x18\a \x01(\bH\x01R\n" +
+	"endUnknown\x88\x01\x01B\t\n" +
+	"\a_offsetB\x0e\n" +
+	"\f_end_unknown\"U\n" +
 	"\x0eProducerFilter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x17\n" +

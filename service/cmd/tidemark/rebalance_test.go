@@ -1,0 +1,108 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"io"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/engine"
+)
+
+func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 2, engine.Cluster{Rack: "r1"})
+	d.note("logs", "create", "orders", "--partitions=3", "--replication-factor=2")
+	for n := range 3 {
+		d.run("append", "-l", "orders", "-p", fmt.Sprint(n), "kept").ok(t)
+	}
+	d.run("logs", "update", "orders", "--replication-factor=0").fails(t, exitError, "cannot go back to all members")
+	d.run("members", "drain", "a").fails(t, exitError, "no other member to go to")
+	d.run("members", "drain", "").fails(t, exitError, "want the name of a member")
+	d.run("rebalance", "--show", "--rate=1MiB").fails(t, exitError, "go neither")
+
+	third := c.StartSpare()
+	d.note("members", "add", "c", third.PeerAddr)
+	d.note("rebalance", "--dry-run")
+	d.note("rebalance", "--show")
+	d.note("rebalance")
+	d.note("members", "drain", "b", "--dry-run")
+	d.note("members", "drain", "b")
+	d.note("transfer", "b")
+	c.Settle()
+	d.note("status")
+	d.note("rebalance", "--cancel")
+	d.note("members", "remove", "a") // b gets the partitions back
+	d.server = third.URL
+	d.note("rebalance", "--show")
+	golden(t, "rebalance.txt", d.text)
+
+	require.Regexp(t, `LEADER +REPLICAS\ndefault .* all\n(orders .* (b,c|c,b)\n){3}$`, d.run("logs").ok(t))
+	for n := range 3 {
+		require.Equal(t, "kept\n", d.run("read", "--values", "-l", "orders", "-p", fmt.Sprint(n)).ok(t))
+	}
+}
+
+func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 2, engine.Cluster{})
+	d.run("logs", "create", "orders", "--replication-factor=1").ok(t)
+	for range 8 {
+		d.run("append", "-l", "orders", string(bytes.Repeat([]byte(rand.Text()), 20_000))).ok(t)
+	}
+	holder := c.Leader("orders", 0).Name()
+	d.run("members", "drain", holder, "--rate=1KiB", "--timeout=300ms").
+		fails(t, exitError, "no progress for 300ms (--timeout): there are still 1 move", "The cluster goes on with the moves.")
+	require.Contains(t, d.run("status").stdout, `1; "tidemark rebalance --show" lists them`)
+	require.Contains(t, d.run("rebalance", "--show", "--json").ok(t), `"from":["`+holder+`"]`)
+
+	ctx, interrupt := context.WithCancel(t.Context())
+	stderr := &interrupter{interrupt: interrupt}
+	require.Equal(t, exitInterrupted, (&tool{ctx: ctx, stdout: io.Discard, stderr: stderr}).run([]string{"rebalance", "-s", d.server}))
+	require.Regexp(t, `^Waiting: there are still 1 move(?s:.*)The cluster goes on with the moves`, stderr.text)
+
+	d.run("rebalance", "--cancel").ok(t)
+	d.run("rebalance").ok(t)
+	require.Regexp(t, " "+holder+"\n$", d.run("logs", "--prefix=orders").ok(t))
+}
+
+// interrupter is a user who presses Ctrl-C at the first line.
+type interrupter struct {
+	interrupt func()
+	text      string
+}
+
+func (i *interrupter) Write(p []byte) (int, error) {
+	i.text += string(p)
+	i.interrupt()
+	return len(p), nil
+}
+
+func TestToleranceCountsTheVotersOfTheMetaLogAndThePlacedLogs(t *testing.T) {
+	status := new(client.Status)
+	for range 7 {
+		status.Members = append(status.Members, &client.Member{Leads: 1, Replicas: 7})
+	}
+	require.Equal(t, "The cluster has 7 voters, and 2 of them may fail.", tolerance(status))
+	status.Members[3].Replicas--
+	require.Contains(t, tolerance(status), "as long as each partition keeps a majority")
+}
+
+func TestForcedPromotionSaysWhatItDoesNotCover(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 2, engine.Cluster{})
+	d.run("logs", "create", "orders", "--partitions=2", "--replication-factor=1").ok(t)
+	survivor := c.Leader("orders", 0)
+	c.Others(survivor)[0].Stop()
+	survivor.Options.Engine.Cluster.Manual = true
+	survivor.Restart()
+
+	out := tidemark("promote", survivor.Name(), "--force", "--dry-run", "-s", survivor.URL).ok(t)
+	require.Regexp(t, `(?s)does not cover these partitions.*\norders +1\n`, out)
+	require.NotRegexp(t, `orders +1 +offsets`, out)
+}
