@@ -153,7 +153,7 @@ func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error 
 // durable. A group keeps a voter until most of its other voters are live.
 //
 // A member that no longer votes gives its placed partitions to the other voters. If those have them
-// already, the partitions have fewer replicas until the next [Placement.Rebalance].
+// already, the partitions have fewer replicas until there is another voter.
 func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
 	return e.admin.SetRole(ctx, name, role)
 }

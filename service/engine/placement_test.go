@@ -293,6 +293,51 @@ func TestALogOnAllMembersGetsAFactorAndRemovedMembersGiveTheirReplicasUp(t *test
 	})
 }
 
+func TestARemovedMemberStillMovesThePartitionsThatItLeads(t *testing.T) {
+	withPlaced(t, 3, []uint64{3}, func(f *fleet) {
+		f.leader().fill(50, 1)
+		require.NoError(t, f.nodes[0].SetRole(ctx, "c", pb.Peer_REMOVED))
+		f.await("c to stop", func() bool { return f.nodes[2].Err() != nil })
+		f.nodes[2].disk = waltest.New(512)
+		f.isOn(50, f.leader().name)
+	})
+}
+
+func TestAPartitionKeepsItsLiveReplicasAndGetsItsFactorBack(t *testing.T) {
+	withPlaced(t, 4, []uint64{1, 2, 3, 4}, func(f *fleet) {
+		a := f.nodes[0]
+		require.NoError(t, a.SetRole(ctx, "d", pb.Peer_LEARNER))
+		f.isOn(0, "a", "b", "c")
+		require.NoError(t, a.SetRole(ctx, "d", pb.Peer_VOTER))
+		f.isOn(0, "a", "b", "c", "d")
+
+		f.nodes[2].crash()
+		time.Sleep(2 * time.Second)
+		log, err := a.UpdateLog("a", factor(1, 3))
+		require.NoError(t, err)
+		require.ElementsMatch(t, []uint64{1, 2, 4}, log.Replicas()[0].Members)
+	})
+}
+
+func TestACancelEndsASlowCopyOfRuns(t *testing.T) {
+	withPlaced(t, 2, []uint64{1}, func(f *fleet) {
+		a, placement := f.nodes[0], PlacementOf(f.nodes[0].Engine)
+		_, err := a.UpdateLog("a", compacting())
+		require.NoError(t, err)
+		for i := range 40 {
+			a.put(pack(&pb.Record{Key: fmt.Append(nil, i), Value: make([]byte, 100<<10)}), Conditions{})
+		}
+		time.Sleep(2 * time.Second)
+		require.NoError(t, a.CompactLog(ctx, "a"))
+		_, err = placement.Rebalance(ctx, &pb.RebalanceRequest{BytesPerSecond: 1 << 10})
+		require.NoError(t, err)
+		f.assign(2)
+		time.Sleep(time.Minute)
+		f.assign()
+		f.await("the copy to go", func() bool { return f.copies()["b"] == nil })
+	})
+}
+
 func TestAMemberWithoutAReplicaKnowsTheEndAndTheProducers(t *testing.T) {
 	withPlaced(t, 3, []uint64{2}, func(f *fleet) {
 		a := f.nodes[0]
@@ -326,29 +371,14 @@ func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 		for _, n := range f.nodes {
 			n.crash()
 		}
-		force := func(n *node) (uncovered []string) {
-			n.options.Cluster.Manual = true
-			n.start()
-			losses, err := n.Promote(ctx, &pb.PromoteRequest{Id: n.name, Force: true})
-			require.NoError(t, err)
-			for _, loss := range losses {
-				if loss.Uncovered {
-					uncovered = append(uncovered, loss.Log)
-				}
-			}
-			require.NoError(t, n.stop())
-			n.options.Cluster.Manual = false
-			n.start()
-			return uncovered
-		}
-		require.Equal(t, []string{"other"}, force(d))
+		require.Equal(t, []string{"other"}, d.forceOnce())
 		require.Equal(t, d, f.leader())
 		d.fill(1, 1)
 
 		a.start()
 		f.await("a to rejoin", func() bool { return a.Identity().Takeover != nil && a.Barrier(ctx) == nil })
 		require.NoError(t, a.stop())
-		require.Equal(t, []string{"a"}, force(a))
+		require.Equal(t, []string{"a"}, a.forceOnce())
 		for _, n := range []*node{f.nodes[1], f.nodes[2], f.nodes[4]} {
 			n.start()
 		}
@@ -358,5 +388,60 @@ func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 			require.NoError(t, checkValues(partitionOf(t, n.Engine, "other"), 0, 7))
 		}
 		require.Greater(t, raft.GenerationOf(f.nodes[1].member.Loop.Survey()[1].Seats.Voters[2]), uint64(1<<32))
+	})
+}
+
+// forceOnce starts a member, promotes it by force, and restarts it with elections. It returns the logs that are not covered.
+func (n *node) forceOnce() (uncovered []string) {
+	n.options.Cluster.Manual = true
+	n.start()
+	losses, err := n.Promote(ctx, &pb.PromoteRequest{Id: n.name, Force: true})
+	require.NoError(n.t, err)
+	for _, loss := range losses {
+		if loss.Uncovered {
+			uncovered = append(uncovered, loss.Log)
+		}
+	}
+	require.NoError(n.t, n.stop())
+	n.options.Cluster.Manual = false
+	n.start()
+	return uncovered
+}
+
+func TestForceForOnePartitionCutsNoLogThatHasALeader(t *testing.T) {
+	withFleet(t, 5, func(f *fleet) {
+		a, c := f.nodes[0], f.nodes[2]
+		_, err := PlacementOf(a.Engine).CreateLog("orphan", nil, [][]uint64{{3, 4, 5}})
+		require.NoError(t, err)
+		for _, n := range f.nodes[3:] {
+			n.crash()
+			require.NoError(t, a.SetRole(ctx, n.name, pb.Peer_REMOVED))
+		}
+		time.Sleep(10 * time.Second)
+		require.NoError(t, c.stop())
+		f.leader().fill(30, 1)
+		f.drop(func(to string, m Message) bool { return to == "c" && m.Group == 1<<16 && m.GetType() == raftpb.MsgApp })
+		require.Equal(t, []string{"a"}, c.forceOnce())
+		f.dropNothing()
+		f.rest()
+		f.hold(0, 30)
+	})
+}
+
+func TestACopyThatAForcedPromotionForgetsStaysAndIsNamed(t *testing.T) {
+	withPlaced(t, 3, []uint64{1}, func(f *fleet) {
+		a, b, c := f.nodes[0], f.nodes[1], f.nodes[2]
+		f.leader().fill(50, 1)
+		c.crash()
+		f.assign(2)
+		f.rest()
+		a.crash()
+		b.crash()
+		c.forceOnce()
+		a.start()
+		b.start()
+		time.Sleep(time.Minute)
+		require.True(t, c.warns("b has a copy of log a in "))
+		require.Nil(t, a.a().Leader().Peer, "an empty replica must not serve the log")
 	})
 }

@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/journal"
 )
@@ -130,6 +132,41 @@ func TestWithoutASoundMajorityNothingIsDeletedAndNoDamagedReplicaVotes(t *testin
 		b.start()
 		f.leader()
 		f.hold(0, 900)
+	})
+}
+
+func TestAStandbyKeepsItsFilesUntilItHasTheCopyAndCanThenBePromoted(t *testing.T) {
+	withManualFleet(t, 1, func(f *fleet) {
+		a, b := f.nodes[0], f.standby()
+		a.fill(900, 1)
+		f.settle()
+		f.drop(func(_ string, m Message) bool {
+			return raft.GenerationOf(m.GetTo()) != 0 && m.GetType() == raftpb.MsgApp
+		})
+		b.flipBit(3)
+		time.Sleep(time.Minute)
+		require.Len(t, f.copies()["b"], 3, "the old one, its mark, and the new one")
+		f.requireBehind("b")
+		f.dropNothing()
+		f.isOn(900, "a", "b")
+
+		a.crash()
+		b.crash()
+		require.Empty(t, b.forceOnce())
+		f.hold(0, 900)
+	})
+}
+
+func TestARepairDoesNotWaitForAMoveToADeadMember(t *testing.T) {
+	withPlaced(t, 4, []uint64{1, 2, 3}, func(f *fleet) {
+		f.leader().fill(900, 1)
+		f.nodes[3].crash()
+		f.assign(1, 2, 4)
+		time.Sleep(2 * time.Second)
+		f.nodes[1].flipBit(3)
+		time.Sleep(time.Minute)
+		f.nodes[2].crash()
+		f.leader().fill(1, 1)
 	})
 }
 

@@ -24,7 +24,6 @@ func withSleepers(t *testing.T, test func(f *fleet, a, b, c *node)) {
 			_, err := PlacementOf(f.nodes[0].Engine).Rebalance(ctx, &pb.RebalanceRequest{Drain: name})
 			require.NoError(t, err)
 		}
-		time.Sleep(TickEvery)
 		_, err := f.nodes[0].CreateLog("a", &pb.LogConfig{Partitions: 6})
 		require.NoError(t, err)
 		f.requireSleep()

@@ -173,7 +173,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.check(err)
 		g.machine, g.seats, g.applied = m, g.State().Seats, position{index, term, at}
 		g.shown, g.durableSeats = index, g.seats
-		g.joining.Store(GenerationOf(g.Self) != 0 && seatOf(g.seats, g.Self) != pb.Peer_VOTER)
+		g.joining.Store(GenerationOf(g.Self) != 0 && !g.State().Joined)
 		g.node, err = etcd.NewRawNode(&etcd.Config{
 			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
 			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
@@ -329,8 +329,8 @@ func (g *Group) advance() {
 		g.finishWrites()
 	}
 	g.observe()
-	g.current.Store(g.leadership.Here || g.hasAll())
 	g.noteJoined()
+	g.current.Store(g.leadership.Here || g.hasAll())
 	g.finishReads()
 	if g.node.HasReady() {
 		g.loop.schedule(g)

@@ -61,7 +61,9 @@ func (g *Group) Hurry() {
 
 func (g *Group) tick() {
 	g.ticks++
-	g.probed = g.probed[:0]
+	if g.probed = g.probed[:0]; g.claims.fresh {
+		g.beginFirstElection()
+	}
 	g.tickRaft()
 	g.retryReads()
 	if g.waiting() >= stuckTicks {

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/adapter/etcdraft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
@@ -27,6 +28,7 @@ func (g *Group) noteJoined() {
 	}
 	if seat := seatOf(g.seats, g.Self); seat == pb.Peer_VOTER || seat == pb.Peer_LEARNER && g.hasAll() {
 		g.joining.Store(false)
+		g.beginWrite(etcdraft.Update{}, func(s *pb.ReplicaState) { s.Joined = true }, nil)
 	}
 }
 

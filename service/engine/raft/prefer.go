@@ -31,6 +31,7 @@ type claims struct {
 	wanted int       // until this tick of the loop: see pinTicks
 	pinned [2]uint64 // a term, and a version of the roster
 
+	fresh   bool   // see Found
 	founded uint64 // the first term,
 	yield   int    // in which it does not campaign before this tick
 }
@@ -47,21 +48,23 @@ func (g *Group) preferred() uint64 {
 	}
 }
 
-// Found lets the preferred leader of a new group campaign first. It reports false if that member cannot.
-func (g *Group) Found() bool {
+// Found says that the group is new. Its preferred leader then campaigns first, whoever has called Hurry.
+func (g *Group) Found() {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()
+	g.claims.fresh = true
+}
+
+// beginFirstElection runs in the first tick of a new group, which has the latest policy.
+func (g *Group) beginFirstElection() {
+	g.claims.fresh = false
 	switch first := g.preferred(); {
 	case !slices.Contains(g.seats.Voters, first):
-		return false
 	case first == g.Self:
 		g.asLeader.hurry = 2 * foundTicks
 	case g.hears(first):
-		g.claims.founded, g.claims.yield = g.node.BasicStatus().GetTerm(), g.ticks+foundTicks
-	default:
-		return false
+		g.asLeader.hurry, g.claims.founded, g.claims.yield = 0, g.node.BasicStatus().GetTerm(), g.ticks+foundTicks
 	}
-	return true
 }
 
 // reclaim asks for some of the groups that prefer this member. It wakes no other group.

@@ -28,8 +28,17 @@ func (g *Group) SetTarget(t Target) {
 func (g *Group) Arrived(epoch uint64) bool {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()
-	return g.leadership.Here && g.seats == g.durableSeats && g.seats.Epoch == epoch &&
-		g.target.Placement.GetEpoch() == epoch && g.knowsTarget() && g.isSeated()
+	if !g.leadership.Here || g.seats != g.durableSeats || g.seats.Epoch != epoch || g.target.Placement.GetEpoch() != epoch || !g.knowsTarget() {
+		return false
+	} else if g.isPlaced() {
+		return g.isSeated()
+	}
+	for id, role := range g.roles { // only a repair moves a group on all members
+		if (GenerationOf(id) != 0 || g.isReplaced(id)) && (seatOf(g.seats, id) != role || role == pb.Peer_LEARNER && !g.caughtUp(id)) {
+			return false
+		}
+	}
+	return true
 }
 
 // ReplicaOn returns the replica that a member should have of a partition that is on all members.
@@ -193,7 +202,13 @@ func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
 	}
 	leaving := without(s.Voters, wanted)
 	ready := slices.DeleteFunc(slices.Clone(s.Learners), func(id uint64) bool { return !g.caughtUp(id) })
-	if len(ready)+len(leaving) == 0 || leaving != nil && (len(ready) < len(s.Learners) || !g.isMajorityOf(wanted, g.answers)) {
+	if leaving != nil && len(ready) < len(s.Learners) { // a repair does not wait for a move
+		ready = slices.DeleteFunc(ready, func(id uint64) bool { return g.voterOn(MemberOf(id)) == 0 })
+		leaving = slices.DeleteFunc(leaving, func(id uint64) bool {
+			return !slices.ContainsFunc(ready, func(fresh uint64) bool { return MemberOf(fresh) == MemberOf(id) })
+		})
+	}
+	if len(ready)+len(leaving) == 0 || len(leaving) > 0 && !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.answers) {
 		return nil
 	}
 	swap := changeOf(raftpb.ConfChangeAddNode, ready...)

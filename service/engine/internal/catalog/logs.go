@@ -65,7 +65,7 @@ func (all *Catalog) setLog(c *pb.LogCommand) {
 	}
 	all.Logs[c.Log], all.byID = c, slices.Insert(all.byID, i, c)
 	all.partitions += uint64(c.GetConfig().GetPartitions())
-	all.size += sizeOf(c)
+	all.size, all.Placed = all.size+sizeOf(c), all.Placed || len(c.Placements) > 0
 }
 
 func (all *Catalog) dropLog(name string) {

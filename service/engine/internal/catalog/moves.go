@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/placement"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -120,12 +119,14 @@ func (e *Editor) retarget(p *pb.Placement, replicas, running []uint64) {
 func (e *Editor) Advance(arrived map[uint64]uint64, isLed func(Slot) bool) {
 	moves, copies := 0, map[uint64]int{}
 	var waiting []Slot
+	emptied := idsOf(e.Roster, IsEmptying)
 	for s := range e.view.Slots {
 		p := s.Placement()
 		if p.Moving && arrived[s.Group()] == p.Epoch {
 			p = e.edit(s)
 			p.Moving, p.Leaving, p.Origin = false, nil, nil
 		}
+		emptied = slices.DeleteFunc(emptied, func(member uint64) bool { return idOn(p.Replicas, member)+idOn(p.Leaving, member) != 0 })
 		if p.Moving && isLed(s) {
 			for _, id := range p.Replicas {
 				if !slices.Contains(p.Origin, id) && len(p.Origin) > 0 {
@@ -137,6 +138,9 @@ func (e *Editor) Advance(arrived map[uint64]uint64, isLed func(Slot) bool) {
 		if len(p.Next) > 0 {
 			waiting = append(waiting, s)
 		}
+	}
+	for _, id := range emptied {
+		PeerByID(e.Roster, id).Draining = false
 	}
 	for _, s := range waiting {
 		p := e.get(s)
@@ -196,7 +200,7 @@ func (e *Editor) CancelAll() {
 		e.Cancel(s)
 	}
 	for _, m := range e.Roster.Members {
-		m.Draining = false
+		m.Draining = IsEmptying(m)
 	}
 }
 
@@ -220,8 +224,8 @@ func (e *Editor) Assign(s Slot, members []uint64) error {
 	}
 	if len(members) == 0 || len(members) > MaxReplicas {
 		return reason.New(reason.Invalid, "log %s, partition %d: got %d replicas, want 1 to %d", s.Log.Log, s.N, len(members), MaxReplicas)
-	} else if len(members) != e.factor(s) {
-		e.edit(s).Factor = uint32(len(members))
+	} else if n := uint32(len(members)); n != cmp.Or(e.get(s).Factor, s.Log.Config.GetReplicationFactor()) {
+		e.edit(s).Factor = n
 	}
 	e.queue(s, slices.Clone(members))
 	return nil
@@ -231,145 +235,4 @@ func (e *Editor) Assign(s Slot, members []uint64) error {
 func (e *Editor) factor(s Slot) int {
 	p := e.get(s)
 	return cmp.Or(int(p.Factor), int(s.Log.Config.GetReplicationFactor()), len(final(p)))
-}
-
-// plan queues the moves of a planner. want gets the final state of each partition that has a factor, and may change it.
-func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []placement.Move, want func(Slot, *placement.Partition)) {
-	var slots []Slot
-	var partitions []placement.Partition
-	turns, leads, most := Rotation(e.Roster), map[uint64]int{}, 0
-	for s := range e.view.Slots {
-		members := final(e.get(s))
-		p := placement.Partition{Log: s.Log.LogId, Replicas: members, Factor: len(members)}
-		if want(s, &p); p.Factor > 0 {
-			slots, partitions = append(slots, s), append(partitions, p)
-		} else if len(turns) > 0 {
-			leads[turns[s.Target().Turn%uint64(len(turns))]]++
-		}
-		if p.Factor > len(p.Replicas) {
-			most = max(most, p.Factor)
-		}
-	}
-	open := idsOf(e.Roster, takesReplicas)
-	if usable := slices.DeleteFunc(slices.Clone(open), func(id uint64) bool { return !e.Usable(id) }); len(usable) >= most {
-		open = usable
-	}
-	var members []placement.Member
-	for _, m := range e.Roster.Members {
-		members = append(members, placement.Member{ID: m.Id, Rack: m.Rack, Open: slices.Contains(open, m.Id), Leads: leads[m.Id]})
-	}
-	for _, move := range planner(members, partitions) {
-		partitions[move.Partition].Replicas = move.To
-	}
-	for i, s := range slots {
-		if to := partitions[i].Replicas; len(to) > 0 {
-			e.queue(s, to)
-		}
-	}
-}
-
-// Rebalance gives each partition its factor, and evens the replicas and the preferred leaders out. It
-// returns the number of partitions that only get another preferred leader.
-func (e *Editor) Rebalance() (reordered int) {
-	gone := idsOf(e.Roster, func(m *pb.Peer) bool { return m.Draining || m.Role == pb.Peer_REMOVED })
-	voters := len(idsOf(e.Roster, takesReplicas))
-	e.plan(placement.Balance, func(s Slot, p *placement.Partition) {
-		if p.Factor = e.factor(s); p.Factor > voters { // it stays as it is
-			p.Factor = len(p.Replicas)
-		} else {
-			p.Replicas = slices.DeleteFunc(p.Replicas, func(id uint64) bool { return slices.Contains(gone, id) })
-		}
-	})
-	for _, p := range e.changed {
-		if len(p.Next) == 0 {
-			reordered++
-		}
-	}
-	return reordered
-}
-
-// Vacate moves the placed partitions of a member, which the roster no longer offers for them. If heir is
-// not 0, that member gets them. It returns a partition that ends with fewer replicas, or nil.
-func (e *Editor) Vacate(member, heir uint64) (short *Slot) {
-	had := map[Slot]int{}
-	e.plan(placement.Fill, func(s Slot, p *placement.Partition) {
-		if i := slices.Index(p.Replicas, member); i >= 0 && heir != 0 {
-			p.Replicas[i] = heir
-		} else if i >= 0 {
-			had[s], p.Replicas = p.Factor, slices.Delete(p.Replicas, i, i+1)
-		}
-	})
-	for s := range e.view.Slots {
-		if now := final(e.get(s)); had[s] > 0 && (len(now) < had[s] || slices.Contains(now, member)) {
-			return &s
-		}
-	}
-	return nil
-}
-
-// PlaceLog gives a log that is being created or updated its foundings and its placements. voters begin
-// each new partition that is on all members. assigned has the members of the new partitions, or is nil.
-func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64) error {
-	old := e.all.Logs[c.Log]
-	have, factor := int(old.GetConfig().GetPartitions()), int(c.Config.GetReplicationFactor())
-	changes := old != nil && factor != int(old.Config.GetReplicationFactor())
-	for n := range have {
-		c.Foundings = append(c.Foundings, FoundingOf(old, n))
-	}
-	founding := &pb.Founding{Version: e.epoch(), Voters: voters, Incarnation: e.Roster.Incarnation, Turn: e.turn(have, int(c.Config.Partitions))}
-	for range int(c.Config.Partitions) - have {
-		c.Foundings = append(c.Foundings, founding)
-	}
-	if factor == 0 && have > 0 {
-		factor = e.factor(Slot{old, 0})
-	}
-	if !e.Roster.Places || assigned == nil && (factor == 0 || factor > len(idsOf(e.Roster, takesReplicas))) {
-		return nil
-	}
-
-	e.view.Logs = append(slices.DeleteFunc(slices.Clone(e.view.Logs), func(log *pb.LogCommand) bool { return log == old }), c)
-	for i, members := range assigned {
-		if err := e.Assign(Slot{c, have + i}, members); err != nil {
-			return err
-		}
-	}
-	e.plan(placement.Fill, func(s Slot, p *placement.Partition) {
-		if s.Log == c && (s.N >= have && assigned == nil || s.N < have && changes) {
-			if p.Factor = factor; e.get(s).Factor != 0 {
-				e.edit(s).Factor = 0
-			}
-		}
-	})
-	c.Placements = withPlacements(c).Placements
-	for n := range c.Placements {
-		p := e.get(Slot{c, n})
-		if c.Placements[n] = p; n >= have {
-			p.Replicas, p.Next = p.Next, nil
-			c.Foundings[n] = &pb.Founding{Version: e.epoch(), Voters: p.Replicas, Incarnation: e.Roster.Incarnation, Placed: true}
-		}
-	}
-	return nil
-}
-
-// turn returns the Founding.turn with which the partitions from first to end prefer the members that lead least.
-func (e *Editor) turn(first, end int) *uint32 {
-	turns := Rotation(e.Roster)
-	if len(turns) == 0 || first == end {
-		return nil
-	}
-	leads := make([]int, len(turns))
-	for s := range e.view.Slots {
-		if p := s.Placement(); len(p.Replicas) == 0 {
-			leads[s.Target().Turn%uint64(len(turns))]++
-		} else if i := slices.Index(turns, final(p)[0]); i >= 0 {
-			leads[i]++
-		}
-	}
-	sums := make([]int, len(turns))
-	for turn := range sums {
-		for n := range (end - first) % len(turns) {
-			sums[turn] += leads[(turn+first+n)%len(turns)]
-		}
-	}
-	return new(uint32(slices.Index(sums, slices.Min(sums))))
 }

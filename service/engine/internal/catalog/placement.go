@@ -89,6 +89,13 @@ func (s Slot) IsObsolete(replica uint64) bool {
 	return !p.Moving && p.Epoch > raft.GenerationOf(replica) && s.ReplicaOn(raft.MemberOf(replica)) != replica
 }
 
+// IsStray reports whether a replica that the catalog does not know may have the records of a partition.
+// A takeover has lost the command that assigned it, and has not covered the partition.
+func (s Slot) IsStray(replica uint64, t *pb.Takeover) bool {
+	generation := raft.GenerationOf(replica)
+	return generation > s.Placement().Epoch && generation < uint64(t.GetIncarnation())*versionsPerIncarnation && ForkOf(t, s.Group()).GetAbsent()
+}
+
 // MembersOf returns the members that have some replicas.
 func MembersOf(replicas []uint64) (members []uint64) {
 	for _, id := range replicas {
@@ -98,11 +105,16 @@ func MembersOf(replicas []uint64) (members []uint64) {
 }
 
 // final returns the members that have a placed partition once all moves have ended.
-func final(p *pb.Placement) []uint64 {
+func final(p *pb.Placement) []uint64 { return appendFinal(nil, p) }
+
+func appendFinal(members []uint64, p *pb.Placement) []uint64 {
 	if len(p.Next) > 0 {
-		return slices.Clone(p.Next)
+		return append(members, p.Next...)
 	}
-	return MembersOf(p.Replicas)
+	for _, id := range p.Replicas {
+		members = append(members, raft.MemberOf(id))
+	}
+	return members
 }
 
 // Before returns the members that had a placed partition before its move.
@@ -149,10 +161,8 @@ func (s Slot) Replicas(r *pb.Roster) Replicas {
 	return all
 }
 
-// HasPlacements reports whether a version without Hello.places would misread the catalog.
-func (all *Catalog) HasPlacements() bool {
-	return all.Version >= versionsPerIncarnation || slices.ContainsFunc(all.byID, func(c *pb.LogCommand) bool { return len(c.Placements) > 0 })
-}
+// NeedsPlaces reports whether a version without Hello.places would misread the meta log.
+func (all *Catalog) NeedsPlaces() bool { return all.Placed || all.Version >= versionsPerIncarnation }
 
 // setPlacements applies a command.
 func (all *Catalog) setPlacements(c *pb.Placements) {
@@ -171,7 +181,7 @@ func (all *Catalog) setPlacements(c *pb.Placements) {
 			log.Placements[n] = cmp.Or(change.To, everywhere)
 		}
 	}
-	all.Roster = cmp.Or(c.Roster, all.Roster)
+	all.Roster, all.Placed = cmp.Or(c.Roster, all.Roster), true
 }
 
 // withPlacements returns a copy of a log with a new list of placements, which has one for each partition.

@@ -102,6 +102,9 @@ func idsOf(r *pb.Roster, match func(*pb.Peer) bool) (ids []uint64) {
 func isVoter(m *pb.Peer) bool       { return m.Role == pb.Peer_VOTER }
 func takesReplicas(m *pb.Peer) bool { return isVoter(m) && !m.Draining }
 
+// IsEmptying reports whether a member is removed, and still has placed partitions.
+func IsEmptying(m *pb.Peer) bool { return m.Role == pb.Peer_REMOVED && m.Draining }
+
 // Rotation returns the members that may get placed partitions, and that take turns as the preferred
 // leaders of the others. There are none until all members are upgraded.
 func Rotation(r *pb.Roster) []uint64 {
@@ -110,11 +113,18 @@ func Rotation(r *pb.Roster) []uint64 {
 
 // MetaRoster returns the roster for the meta log, in which at most five members vote. Each command
 // waits for a majority of those. They are the promoted member, and then the oldest ones of the racks in turn.
+//
+// A removed member stays a learner there while it has placed partitions. It may lead them, and must learn of their moves.
 func MetaRoster(r *pb.Roster) *pb.Roster {
-	if !r.GetPlaces() || len(idsOf(r, isVoter)) <= maxMetaVoters {
+	if !r.GetPlaces() || len(idsOf(r, isVoter)) <= maxMetaVoters && !slices.ContainsFunc(r.Members, IsEmptying) {
 		return r
 	}
 	r = proto.CloneOf(r)
+	for _, m := range r.Members {
+		if IsEmptying(m) {
+			m.Role = pb.Peer_LEARNER
+		}
+	}
 	voters := slices.DeleteFunc(slices.Clone(r.Members), func(m *pb.Peer) bool { return !isVoter(m) })
 	if i := slices.IndexFunc(voters, func(m *pb.Peer) bool { return m.Id == r.Promoted }); i > 0 {
 		voters = slices.Concat(voters[i:i+1], voters[:i], voters[i+1:])
@@ -125,7 +135,7 @@ func MetaRoster(r *pb.Roster) *pb.Roster {
 		inRack[m.Rack]++
 	}
 	slices.SortStableFunc(voters, func(a, b *pb.Peer) int { return cmp.Compare(rank[a.Id], rank[b.Id]) })
-	for _, m := range voters[maxMetaVoters:] {
+	for _, m := range voters[min(maxMetaVoters, len(voters)):] {
 		m.Role = pb.Peer_LEARNER
 	}
 	return r

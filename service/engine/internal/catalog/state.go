@@ -67,6 +67,7 @@ type Catalog struct {
 	freed      []uint64   // see pb.MetaState
 	Version    uint64     // see pb.MetaState
 	Roster     *pb.Roster // nil on a single server
+	Placed     bool       // see pb.MetaState
 }
 
 // A Plan checks a change against the catalog, and returns its command. It does no I/O. A nil
@@ -196,7 +197,7 @@ func (m *State) apply(command *pb.Command) error {
 func (m *State) restore(s *pb.MetaState) {
 	m.Catalog = Catalog{
 		Logs: map[string]*pb.LogCommand{}, nextLogID: max(s.NextLogId, 1), named: map[string]*pb.NamedProducer{},
-		freed: s.FreedIds, Version: s.Version, Roster: s.Roster,
+		freed: s.FreedIds, Version: s.Version, Roster: s.Roster, Placed: s.Placed,
 	}
 	for _, log := range slices.SortedFunc(slices.Values(s.Logs), func(a, b *pb.LogCommand) int { return compareID(a, b.LogId) }) {
 		m.setLog(log)
@@ -210,7 +211,7 @@ func (m *State) Snapshot() (*pb.MetaState, uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &pb.MetaState{
-		NextLogId: m.nextLogID, Version: m.Version, Roster: m.Roster, FreedIds: m.freed,
+		NextLogId: m.nextLogID, Version: m.Version, Roster: m.Roster, FreedIds: m.freed, Placed: m.Placed,
 		Logs:      slices.Clone(m.byID),
 		Groups:    m.groups.all(),
 		Producers: slices.Collect(maps.Values(m.named)),

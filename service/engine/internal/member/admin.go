@@ -32,7 +32,7 @@ func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) 
 		e := m.edit(c)
 		if err := change(e.Roster); err != nil || proto.Equal(e.Roster, c.Roster) {
 			return nil, err
-		} else if !e.Roster.Places && c.Roster.Places && c.HasPlacements() {
+		} else if !e.Roster.Places && c.Roster.Places && c.NeedsPlaces() {
 			return nil, reason.New(reason.Unsupported, "the server has an older version, which cannot read the placements of this cluster: upgrade it")
 		}
 		for i, was := range c.Roster.Members {
@@ -43,6 +43,9 @@ func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) 
 				}
 				e.Vacate(now.Id, heir.GetId())
 			}
+		}
+		if len(catalog.Rotation(e.Roster)) > len(catalog.Rotation(c.Roster)) {
+			e.Refill()
 		}
 		m.Peers.Prune(e.Roster)
 		return e.Command(), nil

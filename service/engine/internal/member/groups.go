@@ -53,7 +53,8 @@ type groups struct {
 		progress           chan struct{} // is closed when published changes
 		unopened           error         // why some partitions are not open
 		moving             []*replica.Replica
-		queued             bool // some move waits for its turn
+		strays             map[uint64][]string // by the id of a log: see catalog.Slot.IsStray
+		queued             bool                // some move waits for its turn
 	}
 }
 
@@ -201,7 +202,7 @@ func (g *groups) reconcile(l *replica.Meta) error {
 	}
 
 	for _, p := range created {
-		if !p.Group.Found() && l.Leadership().Here { // it is the first to have the files
+		if p.Group.Found(); l.Leadership().Here { // it is the first to have the files
 			p.Group.Hurry()
 		}
 	}
@@ -334,15 +335,24 @@ func (g *groups) sweep(c *pb.LogCommand) {
 			err = errors.Join(err, g.Dir.Remove(filepath.Join(g.Dir.LogDir(c.LogId), name)))
 		}
 	}
+	var strays []string
 	for _, held := range copies {
-		if (catalog.Slot{Log: c, N: held.Partition}).IsObsolete(raft.ReplicaID(g.Peers.Self().Id, held.Generation)) {
-			at := g.Dir.LocateCopy(c, held)
+		s, id, at := catalog.Slot{Log: c, N: held.Partition}, raft.ReplicaID(g.Peers.Self().Id, held.Generation), g.Dir.LocateCopy(c, held)
+		if s.IsStray(id, g.Dir.Identity().Takeover) {
+			strays = append(strays, fmt.Sprintf("%s has a copy of %s in %s, and a forced promotion has lost the move that brought it there. "+
+				"If the partition has no leader, get its records with tidemark dump", g.Dir.Name, at.Name, at.Dir))
+		} else if s.IsObsolete(id) {
 			g.Dir.Logger.Info("removing a replica that its partition no longer needs", "partition", at.Name, "path", at.Dir)
 			err = errors.Join(err, at.Remove(g.Dir))
 		}
 	}
 	if err != nil {
 		g.Dir.Logger.Warn("the files of a former replica stay until the next start", "error", err)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if delete(g.mu.strays, c.LogId); strays != nil {
+		g.mu.strays[c.LogId] = strays
 	}
 }
 

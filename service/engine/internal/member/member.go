@@ -67,7 +67,7 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 	g := &m.groups
 	g.Host, g.changing, g.held, g.logs, g.mu.progress = m.Host, gate.New(), held, logset.NewReconciler[*replica.Replica](set), make(chan struct{})
 	m.Env, m.ChunkSize, m.OnCatalog, m.OnBarrier = set.Env(nil), chunkSize, g.noteCatalog, g.awaitPublished
-	m.OnDamage = func() { g.request(nil) }
+	m.OnDamage, g.mu.strays = func() { g.request(nil) }, map[uint64][]string{}
 	m.auditor.Host, m.auditor.Replicas = m.Host, g.logs.Published
 	if dir.Identity().MemberID != 0 {
 		if err := g.start(); err != nil {
@@ -298,7 +298,7 @@ func (m *Member) watchLag() {
 
 // checkLag returns nil once this member has applied all that was committed before the call.
 func (m *Member) checkLag() error {
-	if m.groups.unopened() != nil || len(m.auditor.Stopped()) > 0 { // the next member of a rolling restart must wait
+	if m.groups.unopened() != nil || len(m.auditor.Stopped()) > 0 || m.isRepairing() { // the next member of a rolling restart must wait
 		return errNoSeat
 	}
 	if _, err := m.Confirm(m.Life); err != nil {

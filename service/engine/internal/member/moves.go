@@ -35,7 +35,8 @@ func (m *Member) advanceIfDue(now int) {
 			arrived[p.Group.ID] = epoch
 		}
 	}
-	if len(arrived) == 0 && (!queued || !m.Coordinator().Here) {
+	roster, _ := m.Peers.Roster()
+	if len(arrived) == 0 && (!m.Coordinator().Here || !queued && !slices.ContainsFunc(roster.GetMembers(), catalog.IsEmptying)) {
 		return
 	}
 	advance := func(c *catalog.Catalog) (*pb.Command, error) {

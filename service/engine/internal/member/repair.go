@@ -28,16 +28,11 @@ func (m *Member) repair() {
 	if roster, _ := m.Peers.Roster(); !roster.GetPlaces() {
 		return
 	}
-	room := catalog.MaxCopies
-	for _, p := range m.groups.logs.Published() {
-		if p.Group.Joining() && p.Leader().Peer != nil {
-			room--
-		}
-	}
+	room := catalog.MaxCopies - m.copying()
 	view, damages, groups := m.Catalog.View(), map[[2]uint64]*replica.Damage{}, map[uint64][]uint64{}
 	for _, d := range m.Damages.All() {
 		s, found := view.Slot(d.Group())
-		if !found || len(damages) >= max(room, 1) || slices.Contains(s.Placement().Leaving, d.Replica) {
+		if !found || len(damages) >= room || slices.Contains(s.Placement().Leaving, d.Replica) {
 			continue
 		} else if leader := m.leaders().Of(d.Group(), s.Placement()).Leader; leader != 0 {
 			damages[[2]uint64{leader, d.Group()}], groups[leader] = d, append(groups[leader], d.Group())
@@ -63,6 +58,26 @@ func (m *Member) repair() {
 	}
 }
 
+// copying counts the repairs of this member that have a leader to copy from.
+func (m *Member) copying() (n int) {
+	for _, p := range m.groups.logs.Published() {
+		if !p.Group.Joining() || p.Leader().Peer == nil {
+			continue
+		} else if before := catalog.Before(p.Slot().Placement()); before == nil || slices.Contains(before, m.Peers.Self().Id) {
+			n++
+		}
+	}
+	return n
+}
+
+// isRepairing reports whether a partition lacks this member's vote, and will get it back without the operator.
+func (m *Member) isRepairing() bool {
+	roster, _ := m.Peers.Roster()
+	return m.copying() > 0 || roster.GetPlaces() && slices.ContainsFunc(m.Damages.All(), func(d *replica.Damage) bool {
+		return m.leaders().Of(d.Group(), d.Placement()).Leader != 0 && !slices.Contains(d.Placement().Leaving, d.Replica)
+	})
+}
+
 // damageWarnings says what the operator has to do for the damaged replicas of this member.
 func (m *Member) damageWarnings() (warnings []string) {
 	roster, _ := m.Peers.Roster()
@@ -80,7 +95,12 @@ func (m *Member) damageWarnings() (warnings []string) {
 		}
 		warnings = append(warnings, reason.Text(fmt.Sprintf("%s is damaged on %s: %s. %s", d.At.Name, name, reason.InfoOf(d.Cause).Message, next)))
 	}
-	return abridge(warnings, "more partitions are damaged on "+name)
+	m.groups.mu.Lock()
+	defer m.groups.mu.Unlock()
+	for _, c := range view.Logs {
+		warnings = append(warnings, m.groups.mu.strays[c.LogId]...)
+	}
+	return abridge(warnings, "more partitions need attention on "+name)
 }
 
 // orphanWarnings names the placed partitions that wait for members that are down.

@@ -49,7 +49,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 		hello, gone := m.Peers.Heard(listed.Id)
 		member := &pb.Member{
 			Id: p.Name, Number: p.Id, Address: p.ClientAddress, PeerAddress: p.PeerAddress, KafkaAddress: p.KafkaAddress, Rack: p.Rack,
-			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED, Draining: listed.Draining,
+			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED, Draining: listed.Draining && !catalog.IsEmptying(listed),
 			Promoted: m.Options.Manual && roster.Promoted == p.Id,
 			Live:     report != nil, Behind: report.GetBehind(), Leads: leads[p.Id], Version: hello.GetVersion(),
 			Settled: complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool {
@@ -68,9 +68,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 			status.Warnings = append(status.Warnings, p.Name+" runs with another value of --elect")
 		}
 		member.Replicas, member.LagEntries = lagOf(view, p.Id, report, furthest)
-		if member.Leaving && slices.ContainsFunc(groups, func(g raft.Standing) bool { return g.Placed && raft.Seat(g.Seats, p.Id) != pb.Peer_REMOVED }) {
-			member.Settled = false
-		}
+		member.Settled = member.Settled && !catalog.IsEmptying(listed)
 		if !member.Leaving || !member.Settled && !gone {
 			status.Members = append(status.Members, member)
 		}

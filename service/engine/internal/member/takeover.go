@@ -25,8 +25,8 @@ import (
 // When a member hears of a newer one, it rejoins. It saves the records that the new leader lacks,
 // and cuts its logs where they fork. Its meta log starts again from nothing.
 //
-// A takeover covers only the partitions of which the member has a whole replica. It also leaves out a
-// placed partition that has a leader. Those groups go on as they were.
+// A takeover covers only the partitions of which the member has a whole replica. A cluster with
+// placed partitions may need several takeovers, so each also leaves out the partitions that have a leader. Those groups go on as they were.
 //
 // For a takeover and for a rejoin, the write of server.json is the commit point. The other steps
 // can be repeated, and Open finishes them.
@@ -38,8 +38,8 @@ func (g *groups) uncovered() map[uint64]catalog.Slot {
 	all := map[uint64]catalog.Slot{}
 	for s := range g.Catalog.View().Slots {
 		p := g.logs.At(s)
-		if g.Damages.Of(s.Group()) != nil || p != nil && p.Group.Joining() ||
-			s.IsPlaced() && (p == nil || p.Log.Leader().Peer != nil || raft.Seat(p.Group.State().Seats, g.Peers.Self().Id) != pb.Peer_VOTER) {
+		if g.Damages.Of(s.Group()) != nil || p != nil && (p.Group.Joining() || g.Peers.Placed.Load() && p.Log.Leader().Peer != nil) ||
+			s.IsPlaced() && (p == nil || raft.Seat(p.Group.State().Seats, g.Peers.Self().Id) != pb.Peer_VOTER) {
 			all[s.Group()] = s
 		}
 	}

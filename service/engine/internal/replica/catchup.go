@@ -107,10 +107,10 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		Room: func(size int64) error { return p.host.Dir.Space.RoomToCompact(p.Name, size) },
 	}
 	return runs.Stage(h.Life, pass, s.Next, func(ctx context.Context, offset uint64) (compact.Chunk, error) {
-		ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+		call, cancel := context.WithTimeout(ctx, copyTimeout)
 		defer cancel()
 		want := &pb.CopyRuns{Group: p.Group.ID, From: offset, End: s.Next}
-		response, err := h.Peers.Call(ctx, from, &pb.PeerRequest{Request: &pb.PeerRequest_CopyRuns{CopyRuns: want}})
+		response, err := h.Peers.Call(call, from, &pb.PeerRequest{Request: &pb.PeerRequest_CopyRuns{CopyRuns: want}})
 		got := response.GetRunRecords()
 		if seen := got.GetSeen(); seen > max(uint64(s.LSN), p.Group.State().Seen) {
 			err = p.Group.Save(nil, func(state *pb.ReplicaState) { state.Seen = seen }) // for a takeover
@@ -119,8 +119,8 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		for _, r := range got.GetRecords() {
 			chunk.Records = append(chunk.Records, compact.Record{First: r.First, End: r.End, Data: r.Data})
 		}
-		if p.Group.Joining() {
-			h.Await(h.Life, func() bool { return h.Loop.MayCopy(proto.Size(got)) })
+		if err == nil && p.Group.Joining() {
+			err = h.Await(ctx, func() bool { return h.Loop.MayCopy(proto.Size(got)) })
 		}
 		return chunk, err
 	})

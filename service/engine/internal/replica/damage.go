@@ -77,7 +77,7 @@ func (h *Host) NoteDamage(s catalog.Slot, replica uint64, cause error) *Damage {
 
 // Mark keeps a damaged replica from running after the next start.
 func (h *Host) Mark(d *Damage) {
-	if d.At.CheckMark(h.Dir) != nil { // it has a mark
+	if reason.Of(d.At.CheckMark(h.Dir)) == reason.Corrupt { // it has a mark
 		return
 	}
 	if err := h.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return d.At.Mark(h.Dir, d.Cause) }); err != nil {

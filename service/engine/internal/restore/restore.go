@@ -301,7 +301,7 @@ func (r *restoring) addLater(c *pb.LogCommand) {
 // settleCatalog makes the catalog that of a new single server.
 func (r *restoring) settleCatalog() {
 	s, ids := r.catalog, map[string]uint64{}
-	s.Roster, s.Version = nil, 0
+	s.Roster, s.Version, s.Placed = nil, 0, false
 	for _, c := range s.Logs {
 		ends := make([]uint64, c.Config.Partitions)
 		for n := range ends {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,10 +99,12 @@ func (p Location) CheckSegments(d *Dir, log *wal.Log) error {
 	return nil
 }
 
+var inCopy = regexp.MustCompile(`\blogs/\d+/[\d.]+(/(wal|runs|checkpoint)\b|$)`)
+
 // IsLoss reports whether err comes from a file or a directory of a partition that is gone.
 func (d *Dir) IsLoss(err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
-	if !ok || !strings.Contains(filepath.ToSlash(failed.Path), "/"+LogsDir+"/") {
+	if !ok || !inCopy.MatchString(filepath.ToSlash(failed.Path)) {
 		return false
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return true

@@ -836,6 +836,7 @@ type MetaState struct {
 	Version       uint64                 `protobuf:"varint,6,opt,name=version,proto3" json:"version,omitempty"` // the number of commands in a cluster, without those for groups
 	Roster        *Roster                `protobuf:"bytes,7,opt,name=roster,proto3" json:"roster,omitempty"`
 	FreedIds      []uint64               `protobuf:"fixed64,8,rep,packed,name=freed_ids,json=freedIds,proto3" json:"freed_ids,omitempty"` // of the producers whose names were freed last, oldest first
+	Placed        bool                   `protobuf:"varint,9,opt,name=placed,proto3" json:"placed,omitempty"`                             // some command has had a placement
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -917,6 +918,13 @@ func (x *MetaState) GetFreedIds() []uint64 {
 		return x.FreedIds
 	}
 	return nil
+}
+
+func (x *MetaState) GetPlaced() bool {
+	if x != nil {
+		return x.Placed
+	}
+	return false
 }
 
 // Roster has the members that the operator wants. The leader of each raft group changes its
@@ -1023,7 +1031,7 @@ type Peer struct {
 	KafkaAddress  string                 `protobuf:"bytes,6,opt,name=kafka_address,json=kafkaAddress,proto3" json:"kafka_address,omitempty"`
 	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
 	Rack          string                 `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
-	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader
+	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader. If it is removed: it still has some
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1378,6 +1386,7 @@ type ReplicaState struct {
 	Made          uint64                 `protobuf:"varint,3,opt,name=made,proto3" json:"made,omitempty"`         // in the meta log: the partitions founded below this version have their files
 	Seen          uint64                 `protobuf:"varint,4,opt,name=seen,proto3" json:"seen,omitempty"`         // copied runs may lack records that the entries up to this index have replaced
 	Diverged      bool                   `protobuf:"varint,5,opt,name=diverged,proto3" json:"diverged,omitempty"` // the other members have other committed entries, so the group does not run
+	Joined        bool                   `protobuf:"varint,6,opt,name=joined,proto3" json:"joined,omitempty"`     // a replica with a generation has voted or caught up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1443,6 +1452,13 @@ func (x *ReplicaState) GetSeen() uint64 {
 func (x *ReplicaState) GetDiverged() bool {
 	if x != nil {
 		return x.Diverged
+	}
+	return false
+}
+
+func (x *ReplicaState) GetJoined() bool {
+	if x != nil {
+		return x.Joined
 	}
 	return false
 }
@@ -2257,7 +2273,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x19\n" +
 	"\bbegan_ms\x18\x04 \x01(\x12R\abeganMs\"%\n" +
 	"\rProducerNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xb1\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xc9\x02\n" +
 	"\tMetaState\x12,\n" +
 	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x120\n" +
 	"\x06groups\x18\x02 \x03(\v2\x18.commitlog.v1.GroupStateR\x06groups\x129\n" +
@@ -2265,7 +2281,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vnext_log_id\x18\x05 \x01(\x04R\tnextLogId\x12\x18\n" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
-	"\tfreed_ids\x18\b \x03(\x06R\bfreedIdsJ\x04\bd\x10e\"\xdb\x01\n" +
+	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12\x16\n" +
+	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\xdb\x01\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
@@ -2308,13 +2325,14 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x16\n" +
 	"\x06roster\x18\x04 \x01(\x04R\x06roster\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12\x1a\n" +
-	"\boutgoing\x18\x06 \x03(\x04R\boutgoing\"\x93\x01\n" +
+	"\boutgoing\x18\x06 \x03(\x04R\boutgoing\"\xab\x01\n" +
 	"\fReplicaState\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\tR\x05owner\x12)\n" +
 	"\x05seats\x18\x02 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x12\n" +
 	"\x04made\x18\x03 \x01(\x04R\x04made\x12\x12\n" +
 	"\x04seen\x18\x04 \x01(\x04R\x04seen\x12\x1a\n" +
-	"\bdiverged\x18\x05 \x01(\bR\bdiverged\"q\n" +
+	"\bdiverged\x18\x05 \x01(\bR\bdiverged\x12\x16\n" +
+	"\x06joined\x18\x06 \x01(\bR\x06joined\"q\n" +
 	"\aHistory\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x04R\x04last\x12\x18\n" +

@@ -1,0 +1,177 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/tidemark/tidemark/service/engine/internal/placement"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// plan queues the moves of a planner. want gets the final state of each partition, and reports whether it has changed that.
+func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []placement.Move, want func(Slot, *placement.Partition) bool) {
+	var changed []int
+	var ids []uint64 // one array for all, since each new log comes here
+	slots, partitions := make([]Slot, 0, e.all.partitions), make([]placement.Partition, 0, e.all.partitions)
+	turns, leads, most := Rotation(e.Roster), map[uint64]int{}, 0
+	for s := range e.view.Slots {
+		first := len(ids)
+		ids = appendFinal(ids, e.get(s))
+		partitions = append(partitions, placement.Partition{Log: s.Log.LogId, Replicas: slices.Clip(ids[first:]), Factor: len(ids) - first})
+		p := &partitions[len(slots)]
+		if want(s, p) && p.Factor > 0 {
+			changed = append(changed, len(slots))
+		} else if p.Factor == 0 {
+			if partitions = partitions[:len(slots)]; len(turns) > 0 {
+				leads[turns[s.Target().Turn%uint64(len(turns))]]++
+			}
+			continue
+		}
+		for i := len(p.Replicas) - 1; i >= 0 && len(p.Replicas) > p.Factor; i-- { // the planner would keep a member that is down
+			if !e.Usable(p.Replicas[i]) {
+				p.Replicas = slices.Delete(p.Replicas, i, i+1)
+			}
+		}
+		if slots = append(slots, s); p.Factor > len(p.Replicas) {
+			most = max(most, p.Factor)
+		}
+	}
+	open := idsOf(e.Roster, takesReplicas)
+	if usable := slices.DeleteFunc(slices.Clone(open), func(id uint64) bool { return !e.Usable(id) }); len(usable) >= most {
+		open = usable
+	}
+	var members []placement.Member
+	for _, m := range e.Roster.Members {
+		members = append(members, placement.Member{ID: m.Id, Rack: m.Rack, Open: slices.Contains(open, m.Id), Leads: leads[m.Id]})
+	}
+	for _, move := range planner(members, partitions) {
+		partitions[move.Partition].Replicas, changed = move.To, append(changed, move.Partition)
+	}
+	for _, i := range changed {
+		if to := partitions[i].Replicas; len(to) > 0 {
+			e.queue(slots[i], slices.Clone(to))
+		}
+	}
+}
+
+// Rebalance gives each partition its factor, and evens the replicas and the preferred leaders out. It
+// returns the number of partitions that only get another preferred leader.
+func (e *Editor) Rebalance() (reordered int) {
+	gone := idsOf(e.Roster, func(m *pb.Peer) bool { return m.Draining || m.Role == pb.Peer_REMOVED })
+	voters := len(idsOf(e.Roster, takesReplicas))
+	e.plan(placement.Balance, func(s Slot, p *placement.Partition) bool {
+		factor := e.factor(s)
+		if factor <= voters {
+			p.Factor, p.Replicas = factor, slices.DeleteFunc(p.Replicas, func(id uint64) bool { return slices.Contains(gone, id) })
+		}
+		return factor <= voters
+	})
+	for _, p := range e.changed {
+		if len(p.Next) == 0 {
+			reordered++
+		}
+	}
+	return reordered
+}
+
+// Vacate moves the placed partitions of a member, which the roster no longer offers for them. If heir is
+// not 0, that member gets them. It returns a partition that ends with fewer replicas, or nil.
+func (e *Editor) Vacate(member, heir uint64) (short *Slot) {
+	had := map[Slot]int{}
+	e.plan(placement.Fill, func(s Slot, p *placement.Partition) bool {
+		i := slices.Index(p.Replicas, member)
+		if i >= 0 && heir != 0 {
+			p.Replicas[i] = heir
+		} else if i >= 0 {
+			had[s], p.Replicas = p.Factor, slices.Delete(p.Replicas, i, i+1)
+		}
+		return i >= 0
+	})
+	m := PeerByID(e.Roster, member)
+	m.Draining = m.Draining && m.Role != pb.Peer_REMOVED
+	for s := range e.view.Slots {
+		m.Draining = m.Draining || m.Role == pb.Peer_REMOVED && s.IsPlaced() && s.ReplicaOn(member) != 0
+		if now := final(e.get(s)); short == nil && had[s] > 0 && (len(now) < had[s] || slices.Contains(now, member)) {
+			short = &s
+		}
+	}
+	return short
+}
+
+// Refill gives placed partitions the replicas back that they have lacked for want of voters.
+func (e *Editor) Refill() {
+	e.plan(placement.Fill, func(s Slot, p *placement.Partition) bool {
+		if len(p.Replicas) > 0 {
+			p.Factor = max(p.Factor, e.factor(s))
+		}
+		return false
+	})
+}
+
+// PlaceLog gives a log that is being created or updated its foundings and its placements. voters begin
+// each new partition that is on all members. assigned has the members of the new partitions, or is nil.
+func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64) error {
+	old := e.all.Logs[c.Log]
+	have, factor := int(old.GetConfig().GetPartitions()), int(c.Config.GetReplicationFactor())
+	changes := old != nil && factor != int(old.Config.GetReplicationFactor())
+	for n := range have {
+		c.Foundings = append(c.Foundings, FoundingOf(old, n))
+	}
+	founding := &pb.Founding{Version: e.epoch(), Voters: voters, Incarnation: e.Roster.Incarnation, Turn: e.turn(have, int(c.Config.Partitions))}
+	for range int(c.Config.Partitions) - have {
+		c.Foundings = append(c.Foundings, founding)
+	}
+	if factor == 0 && have > 0 {
+		factor = e.factor(Slot{old, 0})
+	}
+	if !e.Roster.Places || assigned == nil && (factor == 0 || factor > len(idsOf(e.Roster, takesReplicas))) {
+		return nil
+	}
+
+	e.view.Logs = append(slices.DeleteFunc(slices.Clone(e.view.Logs), func(log *pb.LogCommand) bool { return log == old }), c)
+	for i, members := range assigned {
+		if err := e.Assign(Slot{c, have + i}, members); err != nil {
+			return err
+		}
+	}
+	e.plan(placement.Fill, func(s Slot, p *placement.Partition) bool {
+		if s.Log != c || s.N >= have && assigned != nil || s.N < have && !changes {
+			return false
+		} else if p.Factor = factor; e.get(s).Factor != 0 {
+			e.edit(s).Factor = 0
+		}
+		return true
+	})
+	c.Placements = withPlacements(c).Placements
+	for n := range c.Placements {
+		p := e.get(Slot{c, n})
+		if c.Placements[n] = p; n >= have {
+			p.Replicas, p.Next = p.Next, nil
+			c.Foundings[n] = &pb.Founding{Version: e.epoch(), Voters: p.Replicas, Incarnation: e.Roster.Incarnation, Placed: true}
+		}
+	}
+	return nil
+}
+
+// turn returns the Founding.turn with which the partitions from first to end prefer the members that lead least.
+func (e *Editor) turn(first, end int) *uint32 {
+	turns := Rotation(e.Roster)
+	if len(turns) == 0 || first == end {
+		return nil
+	}
+	leads := make([]int, len(turns))
+	for s := range e.view.Slots {
+		if p := s.Placement(); len(p.Replicas) == 0 {
+			leads[s.Target().Turn%uint64(len(turns))]++
+		} else if i := slices.Index(turns, raft.MemberOf(p.Replicas[0])); i >= 0 {
+			leads[i]++
+		}
+	}
+	sums := make([]int, len(turns))
+	for turn := range sums {
+		for n := range (end - first) % len(turns) {
+			sums[turn] += leads[(turn+first+n)%len(turns)]
+		}
+	}
+	return new(uint32(slices.Index(sums, slices.Min(sums))))
+}
