@@ -125,8 +125,11 @@ func TestReadThatMeetsDamageGoesOnElsewhere(t *testing.T) {
 	must(f.WriteAt([]byte("P"), int64(bytes.Index(must(os.ReadFile(path)), []byte("precious")))))
 	require.NoError(t, f.Close())
 
-	page, err := connect(t, damaged.URL+","+members.URLs(), nil).Log("l").Read(t.Context(), 0, nil)
+	page, err := connect(t, damaged.URL, nil).Log("l").Read(t.Context(), 0, nil)
 	require.NoError(t, err)
 	require.Equal(t, "precious", string(page.Records[0].Value))
-	requireReason(t, reason.Corrupt, damaged.Engine.Err())
+
+	pinned := connect(t, damaged.URL, &client.Options{Pinned: true})
+	await(t, func() bool { page, err = pinned.Log("l").Read(t.Context(), 0, nil); return err == nil }) // after the repair
+	require.Equal(t, "precious", string(page.Records[0].Value))
 }

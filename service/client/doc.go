@@ -64,6 +64,7 @@
 // waits and the member sends nothing for 200 ms, the client asks it for a sign of life. Without an
 // answer in 1 s, the client closes its connections to that member. A slow member keeps its calls.
 //
-// Each member serves reads, and a follower may lag. [Log.Linearizable] rules that out.
+// Each member that has a partition serves its reads, and the others name such a member. A follower
+// may lag. [Log.Linearizable] rules that out.
 // [Options.Pinned] keeps a client at one member.
 package client

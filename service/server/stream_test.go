@@ -320,7 +320,7 @@ func TestHealthAndReflection(t *testing.T) {
 		names, err := stream.ListServices()
 		stream.Close()
 		require.Equal(t, reflection, err == nil, err)
-		require.Equal(t, reflection, len(names) == 4)
+		require.Equal(t, reflection, len(names) == 5)
 	}
 }
 

@@ -2,11 +2,14 @@ package main
 
 import (
 	"encoding/json"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -218,7 +221,7 @@ func TestRemovedMemberEndsWithAnError(t *testing.T) {
 	require.Equal(t, exitError, stop())
 }
 
-func TestDamagedMemberIsRefusedWithTheRemedy(t *testing.T) {
+func TestDamagedReplicaWithoutPeersShowsTheRemedy(t *testing.T) {
 	t.Parallel()
 	args := []string{"--peer-listen=127.0.0.1:0", "--name=a", "--data", t.TempDir()}
 	_, url, stop := serve(t, append(args, "--bootstrap")...)
@@ -232,7 +235,14 @@ func TestDamagedMemberIsRefusedWithTheRemedy(t *testing.T) {
 		require.NoError(t, err)
 		write(t, path, strings.Replace(string(data), "needle", "noodle", 1))
 	}
-	tidemark(append([]string{"serve", "--listen=127.0.0.1:0"}, args...)...).fails(t, exitDamaged, "members replace")
+	_, url, _ = serve(t, args...)
+	require.Eventually(t, func() bool { return strings.Contains(tidemark("status", "-s", url).stdout, "walctl repair") }, time.Minute, engine.TickEvery)
+	response, err := http.Get(url + "/metrics")
+	require.NoError(t, err)
+	defer response.Body.Close()
+	metrics, _ := io.ReadAll(response.Body)
+	require.Contains(t, string(metrics), "tidemark_incomplete_replicas 1\n")
+	require.Contains(t, string(metrics), `tidemark_partition_ok{log="default",partition="0"} 0`)
 }
 
 func TestFailedMemberEndsEvenIfItsDiskHangs(t *testing.T) {

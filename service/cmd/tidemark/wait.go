@@ -48,6 +48,8 @@ func (w wait) run(t *tool, server *client.Client, status *client.Status) (*clien
 		switch before = now; {
 		case err != nil:
 			return nil, advise(err, "%s", w.advice)
+		case missing == "" && status.Moves > 0: // the status is older than the list of moves
+			return server.Status(t.ctx)
 		case missing == "":
 			return status, nil
 		case w.timeout > 0 && time.Since(progressAt) >= w.timeout:

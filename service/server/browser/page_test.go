@@ -200,6 +200,20 @@ func TestPageOfAFollowerShowsTheMembersAndTheGroups(t *testing.T) {
 	tab.requireQuiet()
 }
 
+func TestPageLinksToAMemberThatHasThePartition(t *testing.T) {
+	members := servertest.StartCluster(t, 2, servertest.Options{})
+	_, err := members.Members[0].Engine.CreateLog("orders", &pb.LogConfig{ReplicationFactor: new(uint32(1))})
+	require.NoError(t, err)
+	holder := members.Leader("orders", 0)
+	pageAppend(t, holder, "orders", 0, pageValues("hello")...)
+	tab := pageOpen(t, members.Others(holder)[0].URL)
+	tab.wait("td:nth-child(3)", "0", "1")
+	tab.wait("#failure a", "Open it on "+holder.Name())
+	tab.do(chromedp.Click(chromedp.CSS("#failure a")))
+	tab.wait(".value", "hello")
+	tab.requireQuiet("503")
+}
+
 func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	_, err := s.Engine.UpdateLog("default", &pb.LogConfig{Compact: true})
