@@ -109,6 +109,10 @@ func (d *Dir) IsLoss(err error) bool {
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return true
 	}
-	names, err := d.List(filepath.Dir(failed.Path)) // a sync and a lock have errors of their own for that
-	return (filepath.Ext(failed.Path) == ".seg" || failed.Op == "find") && err == nil && !slices.Contains(names, filepath.Base(failed.Path))
+	list, err := d.disk.Files.ReadDir(filepath.Dir(failed.Path)) // a sync and a lock have errors of their own for that
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist) && failed.Op != "mkdir"
+	}
+	there := slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(failed.Path) })
+	return !there && (filepath.Ext(failed.Path) == ".seg" || failed.Op == "find")
 }
