@@ -19,7 +19,7 @@ package cluster_test
 //	simclients_test.go   producers and readers; simmeta_test.go has the clients of the meta log
 //	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
 //	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
-//	simfeatures_test.go  the rare situations; each has a file of its own
+//	simfeatures_test.go  the rare situations, which have files of their own
 
 import (
 	"cmp"
@@ -66,7 +66,8 @@ var simKinds = []string{
 	"power losses", "power losses of all", "kills", "stops", "pauses", "failed syncs", "full disks", "slow disks",
 	"servers that became a cluster", "members added", "members demoted", "members promoted", "members removed",
 	"members replaced", "transfers", "promotions", "forced promotions", "crashes in a takeover",
-	"diverged records",
+	"diverged records", "assignments", "cancellations", "rebalances", "drains", "factors set", "replicas removed", "balanced ends",
+	"racks lost in a move", "bits flipped", "segments lost", "directories lost", "damage found", "damage undone", "uncovered partitions",
 }
 
 func TestSimulation(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // ledger has all that the clients have seen.
@@ -20,13 +22,15 @@ type ledger struct {
 	moves   []move
 	groups  []*simGroup
 	votes   map[ballot]uint64
-	trims   map[stream]uint64 // the highest offset that a client has asked for
+	trims   map[stream]uint64    // the highest offset that a client has asked for
+	seats   map[stream]*pb.Seats // the newest ones, if replicas come and go
 
+	forced     bool // see forceAlone
 	rolledBack bool // a member has started on an older copy of its disk
 }
 
 func newLedger() ledger {
-	return ledger{eras: []*era{{histories: map[stream]*history{}}}, votes: map[ballot]uint64{}, trims: map[stream]uint64{}}
+	return ledger{eras: []*era{{histories: map[stream]*history{}}}, votes: map[ballot]uint64{}, trims: map[stream]uint64{}, seats: map[stream]*pb.Seats{}}
 }
 
 // stream names a partition. No name of a log is used twice.
@@ -40,7 +44,6 @@ func (s stream) String() string { return fmt.Sprintf("%s-%d", s.log, s.partition
 // history is the one true content of a partition in one era. The first member that shows an offset
 // adds it. All others must agree, for ever.
 type history struct {
-	era       *era
 	records   []fact            // by offset
 	places    map[*batch]uint64 // the offset of its first record
 	sequences map[uint64]uint32 // the next one of each producer
@@ -70,9 +73,13 @@ type view struct {
 	engine.Partition
 	stream
 	*history
+	era     *era
 	process *process
+	wal     *wal.Log
 	bounds  engine.Bounds // at the last look
 	leads   bool
+	away    bool // the replica has left, or is damaged
+	unsaved bool // its records may be lost in a rejoin
 
 	// The first era that the member has joined without any files of the partition. It has dropped
 	// the records that this era has too, and need not save those.
@@ -80,6 +87,8 @@ type view struct {
 }
 
 func (v *view) String() string { return fmt.Sprintf("%v on %v", v.stream, v.process) }
+
+func (v *view) dir() string { return filepath.Dir(filepath.Dir(v.wal.Segments()[0].Path)) }
 
 // observe checks a process after each step.
 func (p *process) observe() {
@@ -90,6 +99,9 @@ func (p *process) observe() {
 
 func (p *process) observeViews() {
 	var partitions uint32
+	if p.sim.plan.shifts {
+		p.id = p.engine.Self().Id
+	}
 	for _, log := range p.engine.Logs() {
 		if partitions += log.Config.Partitions; partitions >= 50 && !p.wide {
 			p.wide = true
@@ -102,8 +114,8 @@ func (p *process) observeViews() {
 			}
 			if bounds, err := partition.Bounds(); err == nil {
 				p.viewOf(stream{log.Name, n}, partition, bounds).update(bounds)
-			} else {
-				p.checkNotDiverged(err)
+			} else if p.checkNotDiverged(err); p.sim.plan.shifts && p.view(stream{log.Name, n}) != nil {
+				p.view(stream{log.Name, n}).away = true
 			}
 		}
 	}
@@ -116,9 +128,10 @@ func (p *process) checkNotDiverged(err error) {
 func (p *process) viewOf(id stream, partition engine.Partition, bounds engine.Bounds) *view {
 	old := p.views[id]
 	if old != nil && old.Partition == partition {
+		old.away = false
 		return old
 	}
-	v := &view{Partition: partition, stream: id, process: p}
+	v := &view{Partition: partition, stream: id, process: p, wal: partition.Stats().WAL}
 	p.sim.place(v, old, bounds)
 	p.views[id] = v
 	return v
@@ -126,7 +139,7 @@ func (p *process) viewOf(id stream, partition engine.Partition, bounds engine.Bo
 
 // view returns nil if the process does not have the partition.
 func (p *process) view(id stream) *view {
-	if v := p.views[id]; v != nil && v.process == p {
+	if v := p.views[id]; v != nil && v.process == p && !v.away {
 		return v
 	}
 	return nil
@@ -152,6 +165,8 @@ func (v *view) update(b engine.Bounds) {
 	leader := v.Leader()
 	if v.leads = leader.Here; !v.leads {
 		return
+	} else if s.plan.shifts {
+		v.noteSeats()
 	}
 	if other, ok := v.leaders[leader.Epoch]; !ok {
 		v.leaders[leader.Epoch] = v.process.name

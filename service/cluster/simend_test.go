@@ -2,8 +2,10 @@ package cluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine"
@@ -18,11 +20,16 @@ func (a *actor) finish() {
 		}
 		return a.reconcile()
 	})
+	if a.plan.anyFactor && a.oneIn(4) {
+		a.checkBalance()
+	}
 	a.takeAppends("at the end")
 	a.eventually("converge", a.converged)
+	first := map[stream]*view{}
 	for _, v := range a.finalViews() {
+		first[v.stream] = cmp.Or(first[v.stream], v)
 		a.check(v.read(v.bounds.Start, v.end()), "read fails: %v at the end", v)
-		a.compareEntries(v, a.members()[0].views[v.stream])
+		a.compareEntries(v, first[v.stream])
 	}
 	a.checkEras()
 	a.over = true
@@ -63,11 +70,22 @@ func (s *sim) converged() error {
 			}
 		}
 		for _, log := range p.engine.Logs() {
+			placed, held := log.Replicas(), 0
 			for n, stats := range log.Stats() {
-				v := p.view(stream{log.Name, uint32(n)})
+				v, r := p.view(stream{log.Name, uint32(n)}), placed[n]
+				if r.Moving {
+					return fmt.Errorf("%s-%d moves, says %v: %+v", log.Name, n, p, r)
+				} else if r.Placed && !slices.Contains(r.Members, p.id) && v == nil {
+					continue
+				}
+				held++
 				if v == nil || stats.Err != nil || v.bounds.HighWatermark != v.end() || v.bounds.Start < v.trimmed || v.Leader().Peer == nil {
 					return fmt.Errorf("%s-%d on %v is behind, or has no leader: %+v, %v", log.Name, n, p, stats.Bounds, stats.Err)
 				}
+			}
+			// If a removal fails, the files stay until the next start.
+			if log.Name == mainLog && len(p.copies()) != held && !p.doomed && s.counts["full disks"] == 0 {
+				return fmt.Errorf("%v has %d replicas, and the files %v", p, held, p.copies())
 			}
 		}
 		catalogs[p.catalog()] = true
@@ -83,6 +101,9 @@ func (p *process) catalog() string {
 	text := fmt.Sprint(p.engine.Groups())
 	for _, log := range p.engine.Logs() {
 		text += fmt.Sprint(" ", log.Name, " ", log.Config.Partitions)
+		if p.sim.plan.shifts {
+			text += fmt.Sprint(log.Replicas())
+		}
 	}
 	return text
 }
@@ -91,7 +112,9 @@ func (s *sim) finalViews() (all []*view) {
 	for _, server := range s.members() {
 		for _, log := range server.process.engine.Logs() {
 			for n := range log.Config.Partitions {
-				all = append(all, server.views[stream{log.Name, n}])
+				if v := server.process.view(stream{log.Name, n}); v != nil {
+					all = append(all, v)
+				}
 			}
 		}
 	}

@@ -25,6 +25,13 @@ type simPlan struct {
 	inPlace    bool // the first server has records before it becomes a cluster
 	early      bool // the faults begin before the cluster is complete
 
+	shifts     bool // replicas of the main log come and go
+	factor     int  // that the main log gets; 0 means all members
+	bornPlaced bool // it has the factor from the start
+	anyFactor  bool // the operator also gives it others, and drains members
+	losesRack  bool
+	scrubs     bool
+
 	latency, syncTime time.Duration
 
 	// One in so many; 0 means never.
@@ -297,7 +304,9 @@ func failSync(a *actor) {
 func fillDisk(a *actor) {
 	p, copyOnWrite := a.victim(), a.oneIn(4)
 	a.note("full disks", p, copyOnWrite)
-	p.doomed = p.doomed || copyOnWrite || a.plan.manual || p.view(stream{mainLog, 0}) == nil
+	_, unknown := p.engine.Log(mainLog)
+	joins := p.view(stream{mainLog, 0}) == nil && (!a.plan.shifts || unknown != nil)
+	p.doomed = p.doomed || copyOnWrite || a.plan.manual || a.ledger.forced || joins
 	takesSpace := func(c waltest.Call) bool {
 		grows := c.Op == waltest.Write && (copyOnWrite || a.plan.copying && filepath.Base(c.Name) != "FRONT")
 		return grows || c.Op == waltest.Allocate || c.Op == waltest.Create || c.Op == waltest.Mkdir

@@ -31,6 +31,16 @@ var simFeatures = []feature{
 	{"descriptors", 1, planDescriptors, lackDescriptors, []string{"crowded members served"}},
 	{"swap", 2, planMove, swapAddresses, []string{"swaps of all addresses"}},
 	{"move", 2, planMove, renewAddresses, []string{"addresses told"}},
+	{"placed", 10, planPlaced, movePartitions, []string{
+		"replicas removed", "assignments", "cancellations", "rebalances", "drains", "factors set", "power losses of a target", "balanced ends",
+		"members added", "members demoted", "members removed", "members replaced",
+	}},
+	{"crowd", 1, planCrowd, crowd, []string{"crowds moved", "members with the most copies"}},
+	{"rack", 3, planRack, loseRack, []string{"racks lost", "racks lost in a move", "members of a rack replaced", "cancellations"}},
+	{"repair", 7, planRepair, repair, []string{
+		"damage found", "bits flipped", "segments lost", "directories lost", "damage while down", "damage undone", "forced promotions after damage",
+	}},
+	{"uncovered", 4, planUncovered, forceInAMove, []string{"forced promotions with moves or repairs", "uncovered partitions"}},
 }
 
 // featureOf returns the feature of a seed, or one without a name. Any 100 seeds in a row have each

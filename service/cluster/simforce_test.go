@@ -61,7 +61,7 @@ func (e *era) String() string { return fmt.Sprintf("era %d by member %d", e.inca
 
 func (e *era) history(id stream) *history {
 	if e.histories[id] == nil {
-		e.histories[id] = &history{era: e, places: map[*batch]uint64{}, sequences: map[uint64]uint32{}, leaders: map[uint64]string{}}
+		e.histories[id] = &history{places: map[*batch]uint64{}, sequences: map[uint64]uint32{}, leaders: map[uint64]string{}}
 	}
 	return e.histories[id]
 }
@@ -79,6 +79,12 @@ func (p *process) era() *era {
 	e := l.find(t.GetIncarnation(), t.GetBy())
 	if e == nil {
 		e = &era{incarnation: t.Incarnation, by: t.By, parent: l.find(t.Incarnation-1, t.PreviousBy), histories: map[stream]*history{}}
+		for _, fork := range t.Forks {
+			if id := (stream{mainLog, uint32(uint16(fork.Group))}); fork.Absent && fork.Group>>16 == 1 { // it must lose nothing
+				e.histories[id] = e.parent.history(id)
+				p.sim.note("uncovered partitions", id)
+			}
+		}
 		l.eras = append(l.eras, e)
 		p.sim.note("eras", p, e)
 	}
@@ -108,14 +114,14 @@ func (l *ledger) forget(server *simServer) {
 func (s *sim) place(v, old *view, bounds engine.Bounds) {
 	era := v.process.era()
 	isNew := era.histories[v.stream] == nil
-	v.history = era.history(v.stream)
+	v.era, v.history = era, era.history(v.stream)
 	switch {
-	case old == nil || old.era == era:
+	case old == nil || old.history == v.history:
 	case isNew && era.by == v.process.engine.Self().Id: // the promoted member keeps all that it has shown
 		for _, f := range old.records[:min(old.end(), max(old.bounds.HighWatermark, bounds.Start))] {
 			v.add(f)
 		}
-	default:
+	case !old.unsaved:
 		s.ledger.moves = append(s.ledger.moves, move{old, era})
 	}
 }
@@ -202,7 +208,9 @@ func (a *actor) disturbTakeover(server *simServer) {
 func (s *sim) checkEras() {
 	for _, e := range s.ledger.eras {
 		for _, loss := range e.losses {
-			s.checkLoss(e, loss)
+			if !loss.Uncovered {
+				s.checkLoss(e, loss)
+			}
 		}
 		for _, t := range e.thinned {
 			s.check(slices.ContainsFunc(t.eras, t.printedBy), "wrong loss: %v lacks offset %d of %v, and none has printed that", e, t.offset, t.stream)

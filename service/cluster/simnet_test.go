@@ -165,7 +165,12 @@ func (s *sim) checkPromises(p *process, packet engine.Packet) {
 		if m.Group>>16 != 1 || m.GetReject() || kind != raftpb.MsgVoteResp && kind != raftpb.MsgAppResp {
 			continue
 		}
-		v := p.view(stream{mainLog, uint32(uint16(m.Group))})
+		id := stream{mainLog, uint32(uint16(m.Group))}
+		if len(p.lost) > 0 && !s.ledger.forced {
+			starts, lost := p.lost[copyDir(id.partition, m.GetFrom())]
+			s.check(!lost || starts == p.starts, "not durable: %v sends %v for replica %x of %v, which has lost its files", p, kind, m.GetFrom(), id)
+		}
+		v := p.view(id)
 		if v == nil || v.era != p.era() {
 			continue
 		}

@@ -24,8 +24,9 @@ func operate(a *actor) {
 	first := a.servers[0]
 	first.role, first.bootstrap, first.single = pb.Peer_VOTER, true, a.plan.inPlace
 	a.wipe(first)
-	a.eventually("create the log", a.createMainLog)
-	a.startClients()
+	if !a.plan.bornPlaced {
+		a.beginMainLog(0)
+	}
 	if first.single {
 		a.becomeCluster(first)
 	}
@@ -37,6 +38,9 @@ func operate(a *actor) {
 	}
 	if !a.plan.early {
 		a.eventually("form", a.reconcile)
+	}
+	if a.plan.bornPlaced {
+		a.beginMainLog(a.plan.factor)
 	}
 	a.spawn(injectFaults)
 	end := a.now() + a.plan.length
@@ -83,12 +87,20 @@ func (a *actor) eventually(goal string, try func() error) {
 	}
 }
 
-func (a *actor) createMainLog() error {
+func (a *actor) beginMainLog(factor int) {
+	a.eventually("create the log", func() error { return a.createOnce(mainLog, a.mainConfig(factor)) })
+	a.startClients()
+}
+
+func (a *actor) mainConfig(factor int) *pb.LogConfig {
 	config := &pb.LogConfig{Partitions: a.plan.partitions, SegmentBytes: wal.MinSegmentSize, Compact: a.plan.compacts}
 	if a.plan.retains {
 		config.Delete, config.RetentionBytes = true, 10_000
 	}
-	return a.createOnce(mainLog, config)
+	if factor > 0 {
+		config.ReplicationFactor = new(uint32(factor))
+	}
+	return config
 }
 
 // createOnce returns nil if the log exists afterwards.
@@ -210,7 +222,7 @@ func (a *actor) setRole(server *simServer, peer *pb.Peer, kind string) error {
 }
 
 // command makes a call on the coordinator, or sometimes on another member.
-func (a *actor) command(kind string, about *simServer, f func(context.Context, *engine.Engine) error) error {
+func (a *actor) command(kind string, about any, f func(context.Context, *engine.Engine) error) error {
 	p := a.anyProcess()
 	if leader := a.coordinator(); leader != nil && (p.era() != leader.era() || p.engine.Self().Id == 0 || !a.oneIn(3)) {
 		p = leader
@@ -278,8 +290,9 @@ func replaceMember(a *actor) {
 	server := oneOf(a.sim, a.members()...)
 	if a.reconcile() != nil || server.role == pb.Peer_VOTER && (a.plan.manual || len(a.serversWith(pb.Peer_VOTER)) < 3) {
 		return
+	} else if !a.plan.shifts || a.bearsLossOf(server) {
+		a.wipe(server)
 	}
-	a.wipe(server)
 }
 
 func transfer(a *actor) {

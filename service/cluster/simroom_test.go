@@ -90,13 +90,15 @@ func (a *actor) deleteBulk() {
 	})
 }
 
-func (a *actor) appendBulk(id stream) error {
+func (a *actor) appendBulk(id stream) error { return a.appendPadded(id, 256<<10) }
+
+func (a *actor) appendPadded(id stream, size int) error {
 	v := a.leaderOf(id)
 	if v == nil {
 		return fmt.Errorf("%v has no leader", id)
 	}
 	b := a.newBatch(id, engine.Conditions{})
-	b.records[0].Value = append(b.records[0].Value, bytes.Repeat([]byte("~"), 256<<10)...)
+	b.records[0].Value = append(b.records[0].Value, bytes.Repeat([]byte("~"), size)...)
 	a.pack(b)
 	t := a.send(v, b)
 	if a.await(t, time.Second); !t.done {

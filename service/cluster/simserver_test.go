@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -20,10 +21,7 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-const (
-	maxServers = 5
-	simDir     = "data"
-)
+const simDir = "data"
 
 // simServer is a machine.
 type simServer struct {
@@ -32,10 +30,13 @@ type simServer struct {
 	disk    *waltest.Disk // nil until the server is first used
 	process *process      // nil while it is down
 	starts  int
+	rack    string
+	id      uint64 // as a member, when it was last seen
 
 	role       pb.Peer_Role // that the operator wants
 	single     bool         // it starts without a cluster
 	bootstrap  bool
+	manual     bool           // for a forced promotion
 	off        bool           // it is no member, and does not run
 	onIdentity func(*process) // a fault that waits for the next sync of server.json; may be nil
 	leaving    bool           // the operator has tried to remove it, so it may refuse to run
@@ -49,6 +50,10 @@ type simServer struct {
 
 	views  map[stream]*view // the newest ones, of any process on this disk
 	joined *era             // the last era that noteRejoin has seen
+
+	// By the directory of a replica.
+	spoiled map[string]bool // the simulation has damaged it
+	lost    map[string]int  // it went when starts had this value
 }
 
 func (server *simServer) String() string { return server.name }
@@ -82,6 +87,7 @@ func (s *sim) wipe(server *simServer) {
 	s.logf("%v gets an empty disk", server)
 	s.ledger.forget(server)
 	server.disk, server.views = waltest.New(oneOf(s, 512, 4096)), map[stream]*view{}
+	server.spoiled, server.lost = map[string]bool{}, map[string]int{}
 	if s.plan.smallDisks {
 		server.limit.Store(diskSize)
 	}
@@ -124,7 +130,13 @@ func (p *process) options() engine.Options {
 	if !p.alone {
 		options.Cluster = &engine.Cluster{
 			Network: p, PeerAddress: p.address, ClientAddress: p.name, Stepped: true,
-			Bootstrap: p.bootstrap, Manual: s.plan.manual, SkipScan: s.oneIn(2) && !s.plan.scans,
+			Bootstrap: p.bootstrap, Manual: s.plan.manual || p.manual, SkipScan: s.oneIn(2) && !s.plan.scans,
+		}
+		if s.plan.shifts {
+			options.Cluster.Rack = p.rack
+		}
+		if s.plan.scrubs {
+			options.Cluster.ScrubRate = oneOf[int64](s, 1<<20, 8<<20)
 		}
 	}
 	if s.trace != nil {
@@ -322,6 +334,8 @@ func (d slowFiles) OpenFile(name string, flag int, perm fs.FileMode) (files.File
 	f, err := d.FS.OpenFile(name, flag, perm)
 	if err != nil {
 		return nil, err
+	} else if dir, _, isMark := strings.Cut(name, markSuffix); isMark && flag&os.O_CREATE != 0 {
+		d.p.sim.post(d.p, "mark", func() { d.p.noteMark(dir) })
 	}
 	return slowFile{f, d.p}, nil
 }
