@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -108,11 +109,9 @@ func (d *Dir) IsLoss(err error) bool {
 		return false
 	} else if errors.Is(err, fs.ErrNotExist) {
 		return true
+	} else if errors.As(err, new(syscall.Errno)) || errors.Is(err, fs.ErrClosed) { // the log may have removed the file after that failure
+		return false
 	}
-	list, err := d.disk.Files.ReadDir(filepath.Dir(failed.Path)) // a sync and a lock have errors of their own for that
-	if err != nil {
-		return errors.Is(err, fs.ErrNotExist) && failed.Op != "mkdir"
-	}
-	there := slices.ContainsFunc(list, func(e fs.DirEntry) bool { return e.Name() == filepath.Base(failed.Path) })
-	return !there && (filepath.Ext(failed.Path) == ".seg" || failed.Op == "find")
+	names, err := d.List(filepath.Dir(failed.Path)) // a sync and a lock have errors of their own for a loss
+	return err == nil && !slices.Contains(names, filepath.Base(failed.Path))
 }
