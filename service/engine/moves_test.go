@@ -1,10 +1,10 @@
 package engine
 
 import (
-	"errors"
 	"io/fs"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
@@ -79,13 +80,28 @@ func TestARebalanceCountsTheMovesThatRun(t *testing.T) {
 	})
 }
 
+func TestARemovedMemberLearnsWhereItsOnlyCopyGoes(t *testing.T) {
+	withPlaced(t, 4, []uint64{4}, func(f *fleet) {
+		d := f.nodes[3]
+		d.fill(5, 1)
+		d.crash()
+		require.NoError(t, f.nodes[0].SetRole(ctx, "d", pb.Peer_REMOVED))
+		time.Sleep(5 * time.Second)
+		d.start()
+		f.await("d to stop", func() bool { return d.Err() != nil })
+		require.ErrorIs(t, d.Err(), ErrRemoved)
+		f.leader().holds(0, 5)
+	})
+}
+
 // The log makes its next segment under a temporary name.
-func TestAFailedSyncIsDamageOnlyIfTheDirectoryIsGone(t *testing.T) {
+func TestAFailedSyncIsDamageOnlyIfItsFileWasLost(t *testing.T) {
 	withFleet(t, 1, func(f *fleet) {
 		a := f.nodes[0]
-		failed := &fs.PathError{Op: "sync", Path: a.path("wal", "0000000000000010.tmp"), Err: errors.New("any cause")}
-		require.False(t, a.member.IsDamage(failed))
+		failed := &fs.PathError{Op: "sync", Path: a.path("wal", "0000000000000010.tmp"), Err: vfs.ErrRemoved}
 		require.NoError(t, a.disk.RemoveAll(a.path()))
 		require.True(t, a.member.IsDamage(failed))
+		failed.Path, failed.Err = a.path("runs", "0000000000000001.seg"), syscall.EIO
+		require.False(t, a.member.IsDamage(failed), "a compaction removes the run that has failed")
 	})
 }
