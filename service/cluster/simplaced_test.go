@@ -151,7 +151,7 @@ func (a *actor) bearsLossOf(server *simServer) bool {
 	return err == nil && !slices.ContainsFunc(all, func(r engine.Replicas) bool { return len(r.Members) < 3 && slices.Contains(r.Members, server.id) })
 }
 
-// checkBalance gives the main log another factor. A member whose disk was slow asks for no leadership.
+// checkBalance gives the main log another factor. A member whose disk was slow or full asks for no leadership.
 func (a *actor) checkBalance() {
 	factor := 1 + a.IntN(min(3, len(a.serversWith(pb.Peer_VOTER))))
 	a.eventually("end the drains", a.cancelMoves)
@@ -163,7 +163,7 @@ func (a *actor) checkBalance() {
 		all, err := a.placements()
 		for n, r := range all {
 			a.check(len(r.Members) == factor, "wrong replicas: partition %d has %+v, want %d", n, r, factor)
-			if v := a.leaderOf(stream{mainLog, uint32(n)}); v == nil || v.process.id != r.Members[0] && a.counts["slow disks"] == 0 {
+			if v := a.leaderOf(stream{mainLog, uint32(n)}); v == nil || v.process.id != r.Members[0] && a.counts["slow disks"]+a.counts["full disks"] == 0 {
 				return fmt.Errorf("%v leads, want member %d", v, r.Members[0])
 			}
 		}
