@@ -98,7 +98,7 @@ func CheckGroupName(name string) error { return catalog.CheckGroupName(name) }
 func CheckMemberName(name string) error { return catalog.CheckMemberName(name) }
 
 // Verify reads and checks a whole data directory. It returns a report on the meta log, and then one
-// on each partition. It calls progress with the bytes that it has checked, and with their total.
+// on each partition that the server has. It calls progress with the bytes that it has checked, and with their total.
 //
 // Verify changes nothing, takes no lock, and works beside a server. Damage is an error only in
 // server.json. The other errors are those of ctx, and of a directory that is no data directory.
@@ -126,7 +126,14 @@ func Dump(ctx context.Context, dir, log string, partition int, visit func(start 
 // DumpEncrypted is [Dump] with the Options.Codec of the server. If that lacks a key, the error is [wal.ErrKey].
 func DumpEncrypted(ctx context.Context, dir string, codec *wal.Codec, log string, partition int,
 	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
-	return inspect.Dump(ctx, dir, codec, log, partition, visit)
+	return inspect.Dump(ctx, dir, codec, log, partition, nil, visit)
+}
+
+// DumpGeneration is [DumpEncrypted] for the copy in logs/ID/PARTITION.GENERATION, or in logs/ID/PARTITION for
+// generation 0. A member keeps such an older copy until a move or a repair has ended.
+func DumpGeneration(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, generation uint64,
+	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+	return inspect.Dump(ctx, dir, codec, log, partition, &generation, visit)
 }
 
 // DumpDiverged copies a file *.diverged from r to w, as lines of JSON. The codec may be nil if the file is plain.

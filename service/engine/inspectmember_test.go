@@ -114,9 +114,8 @@ func TestVerifyAdvisesToReplaceADamagedMember(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(files.options.Dir, damagedName), []byte("a bad block\n"), 0o600))
 		onMeta, onA := files.verdicts(Damaged, Damaged)
 		require.Contains(t, onMeta.Findings[0].Problem, "a bad block")
-		for _, finding := range append(onMeta.Findings, onA.Findings...) {
-			require.Contains(t, finding.Advice, "tidemark members replace a")
-		}
+		require.Contains(t, onMeta.Findings[0].Advice, "tidemark members replace a")
+		require.NotContains(t, onA.Findings[0].Advice, "members replace")
 		require.ErrorContains(t, CheckDirectory(files.options), "members replace a")
 	})
 }

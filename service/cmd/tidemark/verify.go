@@ -36,6 +36,8 @@ type verifyCommand struct{ dataArgument }
 func (*verifyCommand) Help() string {
 	return `It checks every checksum, that each directory is in its place, that no batch is missing, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
 
+On a member of a cluster, it checks the partitions that this member has, and says how many of all these are.
+
 For encrypted data it needs no key to check the checksums. The other checks need --keys.
 
 The worst verdict decides the exit code:
@@ -65,10 +67,11 @@ func (c *verifyCommand) Run(t *tool) error {
 		return err
 	}
 	worst, findings := engine.Sound, ""
+	var notes []string
 	rows := []string{"LOG\tPARTITION\tSTART\tEND\tVERDICT"}
 	for _, r := range reports {
 		worst, findings = max(worst, r.Verdict), findings+c.describeFindings(r)+describeUncommitted(r)
-		if t.json {
+		if notes = append(notes, r.Notes...); t.json {
 			putJSON(t.out, r) // run reports an error of the output
 		} else if r.Log == "" {
 			rows = append(rows, "(meta log)\t\t\t\t"+r.Verdict.String())
@@ -79,9 +82,37 @@ func (c *verifyCommand) Run(t *tool) error {
 		}
 	}
 	if !t.json {
-		t.put(nil, "%s\n\n%s%s%s is %s.", columns(rows...), findings, c.describeEncryption(reports), c.Dir, worst)
+		t.put(nil, "%s\n\n%s%s is %s.", columns(rows...), findings+describeNotes(notes)+describeCoverage(reports)+c.describeEncryption(reports), c.Dir, worst)
 	}
 	return exitOf[worst]
+}
+
+// describeNotes returns a paragraph with an empty line after it, or nothing.
+func describeNotes(notes []string) string {
+	if n := len(notes); n == 0 {
+		return ""
+	} else if n > maxListed {
+		notes = append(notes[:maxListed:maxListed], fmt.Sprintf("--json has %s more.", count(uint64(n-maxListed), "note")))
+	}
+	return strings.Join(notes, "\n") + "\n\n"
+}
+
+// describeCoverage returns a paragraph with an empty line after it. It returns nothing without a member's meta log.
+func describeCoverage(reports []engine.Report) string {
+	all, checked := reports[0].Partitions, 0
+	if all == 0 {
+		return ""
+	}
+	for _, r := range reports[1:] {
+		if !r.Partial {
+			checked++
+		}
+	}
+	text := fmt.Sprintf("This covers %d of the cluster's %s.", checked, count(uint64(all), "partition"))
+	if checked < all {
+		text += " To check the rest, verify the other members."
+	}
+	return text + "\n\n"
 }
 
 // describeEncryption returns a paragraph with an empty line after it, or nothing.
@@ -130,8 +161,9 @@ func (d dataArgument) describeFindings(r engine.Report) string {
 		text += "  To keep records that no other member has, dump each log of the table:\n" +
 			fmt.Sprintf("    tidemark dump %s --log LOG --partition N --json > saved.json\n", d.arguments(r))
 	} else if r.Verdict == engine.Damaged && r.Member != "" {
-		text += "  If no other member is left, copy the readable records to a new log:\n" +
-			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --json > saved.json\n    %s\n", d.arguments(r), quote(r.Log), r.Partition, loadSaved)
+		text += "  If no other member has this partition, copy the readable records to a new log:\n" +
+			fmt.Sprintf("    tidemark dump %s --log %s --partition %d --generation %d --json > saved.json\n    %s\n",
+				d.arguments(r), quote(r.Log), r.Partition, r.Generation, loadSaved)
 	} else if r.Verdict == engine.Damaged {
 		text += "  If it stays damaged, and you have no copy:\n    " + strings.Join(d.salvage(r), "\n    ") + "\n"
 	}
@@ -173,6 +205,8 @@ type dumpCommand struct {
 	partitionFlags
 	From    uint64 `placeholder:"OFFSET" help:"Skip the records before this offset."`
 	Entries bool   `help:"Print a line for each stored entry instead: a batch, a trim, or an entry of raft."`
+
+	Generation *uint64 `placeholder:"N" help:"Read another copy than the present one of a member: logs/ID/PARTITION.N, or logs/ID/PARTITION for 0."`
 	recordFormat
 }
 
@@ -192,7 +226,7 @@ func (c *dumpCommand) Run(t *tool) error {
 		return c.dumpDiverged(t, codec)
 	}
 	show := c.printer(t)
-	report, err := engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), func(start uint64, lsn wal.LSN, e entry.Entry) error {
+	visit := func(start uint64, lsn wal.LSN, e entry.Entry) error {
 		if c.Entries {
 			if e.Base < c.From && e.Next() <= c.From {
 				return nil
@@ -208,15 +242,22 @@ func (c *dumpCommand) Run(t *tool) error {
 			}
 		}
 		return nil
-	})
+	}
+	var report engine.Report
+	if c.Generation == nil {
+		report, err = engine.DumpEncrypted(t.ctx, c.Dir, codec, c.Log, int(c.Partition), visit)
+	} else {
+		report, err = engine.DumpGeneration(t.ctx, c.Dir, codec, c.Log, int(c.Partition), *c.Generation, visit)
+	}
 	if err != nil {
 		return explainKeys(err)
 	}
 	t.out.Flush() // the findings come after the records
-	if t.json && (report.Verdict != engine.Sound || describeUncommitted(report) != "") {
+	text := c.describeFindings(report) + describeUncommitted(report) + describeNotes(report.Notes)
+	if t.json && text != "" {
 		putJSON(t.stderr, report)
 	} else {
-		fmt.Fprint(t.stderr, harmless(c.describeFindings(report)+describeUncommitted(report)))
+		fmt.Fprint(t.stderr, harmless(text))
 	}
 	return exitOf[report.Verdict]
 }

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"strconv"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -56,6 +55,13 @@ type Report struct {
 	// Only a member of a cluster has these.
 	Member      string       `json:"member,omitempty"` // its name
 	Uncommitted *Uncommitted `json:"uncommitted,omitempty"`
+	Generation  uint64       `json:"generation,omitempty"` // of the copy; a move or a repair gives it a new one
+	Partial     bool         `json:"partial,omitempty"`    // the copy may lack records, because of a move or a repair
+	Notes       []string     `json:"notes,omitempty"`      // about moves and repairs; they are no findings
+
+	// Partitions is the number of partitions in the cluster, of which a member may have only some. It is
+	// set in the report on a member's meta log, if that log is readable.
+	Partitions int `json:"cluster_partitions,omitempty"`
 }
 
 // Finding is one thing that is wrong.
@@ -86,10 +92,9 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 	var checks []*partitionCheck
 	var done, total int64
 	for _, log := range logs {
-		for i := range int(log.Config.GetPartitions()) {
-			if c := d.newCheck(log, i); !d.awaitsFiles(log, i) {
-				checks, total = append(checks, c), total+c.size
-			}
+		for _, held := range d.copiesToCheck(log, &head) {
+			c := d.newCheck(log, held)
+			checks, total = append(checks, c), total+c.size
 		}
 	}
 	for _, c := range checks {
@@ -113,15 +118,16 @@ func Verify(ctx context.Context, dir string, codec *wal.Codec, progress func(don
 		if head.Encrypted {
 			c.doubtDamage()
 		}
-		_, gone := os.Stat(d.LogDir(c.logID))
-		if err != nil && gone == nil || err == nil && now.Find(c.report.Log).GetLogId() == c.logID { // else a server has deleted it meanwhile
-			reports = append(reports, d.forMember(c.report))
+		if c.isStillNeeded(now, err) {
+			reports = append(reports, c.forMember())
 		}
 	}
 	return reports, nil
 }
 
-func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
+// Dump reads the copy with that generation. nil means the present one.
+func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partition int, generation *uint64,
+	visit func(start uint64, lsn wal.LSN, e entry.Entry) error) (Report, error) {
 	d, err := openDirectory(dir, codec)
 	if err != nil {
 		return Report{}, err
@@ -140,19 +146,24 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 		return Report{}, reason.New(reason.NoSuchLog, "there is no log %s", log)
 	}
 	if partition >= int(found.Config.GetPartitions()) {
-		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d", log, partition)
+		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d in %s", log, partition, dir)
 	}
-	c := d.newCheck(found, partition)
+	held, err := d.copyToDump(catalog.Slot{Log: found, N: partition}, generation)
+	if err != nil {
+		return Report{}, err
+	}
+	c := d.newCheck(found, held)
 	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
 		if e.Kind == entry.KindRecords && e.Next() <= c.report.Start {
 			return nil
 		}
 		return visit(c.report.Start, lsn, e)
 	})
+	report := c.forMember()
 	if err := d.Err(); err != nil {
-		c.report.add(d.journalFinding(err))
+		report.add(d.forMember(Report{Findings: []Finding{d.journalFinding(err)}}).Findings[0])
 	}
-	return d.forMember(c.report), cmp.Or(err, c.missingKey)
+	return report, cmp.Or(err, c.missingKey)
 }
 
 // CheckDirectory is engine.CheckDirectory. A server that joins a cluster founds none.
@@ -189,14 +200,10 @@ func CheckDirectory(path, name string, codec *wal.Codec, clustered, joins bool) 
 // directory is a data directory that a server may be changing.
 type directory struct {
 	storage.Outside
-	made uint64 // see pb.ReplicaState; set by loadMeta on a member
-}
 
-// awaitsFiles reports whether a member knows a partition, and may not have made its files yet.
-func (d *directory) awaitsFiles(log *pb.LogCommand, partition int) bool {
-	_, err := os.Stat(d.Locate(log, partition).Dir)
-	version := catalog.FoundingOf(log, partition).Version
-	return d.Identity().MemberID != 0 && version >= d.made && (version > 0 || err != nil)
+	// Set by loadMeta.
+	made   uint64     // on a member: see pb.ReplicaState
+	roster *pb.Roster // nil on a single server, and if the meta log is unknown
 }
 
 func openDirectory(path string, codec *wal.Codec) (*directory, error) {
@@ -222,6 +229,10 @@ func (d *directory) loadMeta() (m *catalog.State, err error) {
 		if log.Close(); err == nil {
 			break
 		}
+	}
+	if err == nil {
+		state, _ := m.Snapshot()
+		d.roster = state.Roster
 	}
 	return m, storage.Translate(storage.MetaName, err)
 }
@@ -275,6 +286,11 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 		return report, onDisk
 	}
 	view := m.View()
+	if d.Identity().MemberID != 0 {
+		for range view.Slots {
+			report.Partitions++
+		}
+	}
 	for _, log := range onDisk {
 		// A member that has rejoined keeps its logs while its meta log catches up.
 		if d.Identity().MemberID == 0 && (log.LogId > view.NextLogID || log.LogId == view.NextLogID && used[log.LogId]) {
@@ -316,21 +332,20 @@ func (d *directory) journalFinding(err error) Finding {
 func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 	ids, _, _ := d.LogIDs() // the check of each partition reports errors
 	for _, id := range ids {
-		names, _ := d.List(d.LogDir(id))
+		copies, _, _ := d.Copies(id)
 		config := new(pb.LogConfig)
-		for _, name := range names {
-			if n, err := strconv.ParseUint(name, 10, 16); err == nil {
-				config.Partitions = max(config.Partitions, uint32(n)+1)
-			}
+		for _, held := range copies {
+			config.Partitions = uint32(held.Partition) + 1
 		}
 		logs = append(logs, &pb.LogCommand{LogId: id, Log: fmt.Sprint("#", id), Config: config})
 	}
 	return logs
 }
 
-func (d *directory) newCheck(log *pb.LogCommand, partition int) *partitionCheck {
-	c := &partitionCheck{Location: d.Locate(log, partition), directory: d, store: d.Dir, logID: log.LogId, progress: func(int) {}}
-	c.report = Report{Log: log.Log, Partition: partition, Dir: c.WALDir}
+func (d *directory) newCheck(log *pb.LogCommand, held storage.Copy) *partitionCheck {
+	c := &partitionCheck{Location: d.LocateCopy(log, held), directory: d, store: d.Dir, progress: func(int) {}}
+	c.slot = catalog.Slot{Log: log, N: held.Partition}
+	c.report = Report{Log: log.Log, Partition: held.Partition, Generation: held.Generation, Dir: c.WALDir}
 	m, _ := d.Manifest(c.RunsDir())
 	c.size = m.Bytes()
 	files, _ := os.ReadDir(c.WALDir) // only for the progress

@@ -44,8 +44,8 @@ func (d *directory) checkAllKeys() error {
 		return nil
 	}
 	for _, log := range d.logsOnDisk() {
-		for n := range int(log.Config.Partitions) {
-			at := d.Locate(log, n)
+		for _, held := range d.copiesToCheck(log, new(Report)) {
+			at := d.LocateCopy(log, held)
 			dirs := []string{at.WALDir}
 			m, _ := d.Manifest(at.RunsDir()) // other errors do not stop a single server
 			for _, run := range m.Runs {

@@ -67,7 +67,7 @@ func (g *storedGroup) checkBounds(dir string, first, last wal.LSN) error {
 	return nil
 }
 
-// forMember gives a report the advice for a member. A member must never cut its log or go back to a
+// forMember gives a report on the meta log or the journal the advice for a member. A member must never cut its log or go back to a
 // copy, since the others rely on its entries and votes.
 func (d *directory) forMember(r Report) Report {
 	if d.Identity().MemberID == 0 {

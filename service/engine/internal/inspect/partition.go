@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -89,7 +90,7 @@ type partitionCheck struct {
 	storage.Location
 	directory *directory
 	store     *storage.Dir
-	logID     uint64
+	slot      catalog.Slot
 	size      int64          // bytes in the files
 	progress  func(size int) // is called for each record
 

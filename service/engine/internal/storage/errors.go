@@ -91,7 +91,7 @@ func (d *Dir) CopyAdvice(at Location, problem string) string {
 	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !strings.Contains(problem, "is gone") {
 		repair = fmt.Sprintf("run walctl repair %q without -accept-loss", filepath.Join(d.Path, found[1]))
 	}
-	return fmt.Sprintf("Start the members that are down. If that is not enough, stop this member, %s, remove %q, and start it. "+
+	return fmt.Sprintf("Start the members that are down. If that is not enough, stop this member, %s, remove %q if that exists, and start it. "+
 		"The last resort is tidemark promote --force for a member with a whole copy", repair, at.DamageMark())
 }
 
