@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/sample"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/wal"
@@ -227,4 +228,23 @@ func TestTrimmedDamageIsOnlyDoubtful(t *testing.T) {
 	s.Stop()
 	flip(t, s.Options.Engine.Dir+"/logs/1/0/wal/*", "value-1")
 	tidemark("verify", s.Options.Engine.Dir).fails(t, exitDoubtful, "are trimmed")
+}
+
+// The test of package service describes the sample.
+func TestVerifyAndDumpOnAMemberWithSomePartitions(t *testing.T) {
+	t.Chdir(filepath.Join("..", ".."))
+	t.Chdir(sample.Unpack(t, "1b45e356-placed", "d6fd4eb622db037efb3632f688f1811ea10f277d7d3ee5df088158e5c7ad4708"))
+	require.Contains(t, tidemark("verify", "b").ok(t), "This covers 4 of the cluster's 13 partitions. To check the rest")
+	onD := tidemark("verify", "d").ok(t)
+	require.Contains(t, onD, "The member is still copying log moving, partition 7")
+	require.Contains(t, onD, "This covers 2 of")
+
+	require.Equal(t, "moved/0/3\n", tidemark("dump", "a", "--log=moved", "--from=3", "--values").ok(t))
+	tidemark("dump", "d", "--log=moved").fails(t, exitError, "is not on this member, but on a, b, c")
+	require.Contains(t, tidemark("dump", "d", "--log=repairing").stderr, "--generation 0")
+	for _, log := range []string{"repairing", "#4"} {
+		older := tidemark("dump", "d", "--log", log, "--generation=0", "--values")
+		require.Equal(t, "repairing/0/2\nrepairing/0/3\n", older.stdout)
+		require.Contains(t, older.stderr, "offsets 0 to 1")
+	}
 }
