@@ -79,6 +79,7 @@ func TestSimulation(t *testing.T) {
 	}
 	require.True(t, *simFeature == "" || featureOf(first).name != "", "there is no feature %q", *simFeature)
 	t.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
+	defer growStacks()()
 	began, totals, failed := time.Now(), map[string]int{}, 0
 	for seed := first; seed < first+n; seed++ {
 		s := simulate(t, seed, trace)
@@ -103,6 +104,24 @@ func TestSimulation(t *testing.T) {
 	for _, kind := range dueKinds(n) {
 		require.NotZero(t, totals[kind], "%d seeds had no %s", n, kind)
 	}
+}
+
+// growStacks parks a goroutine with a large stack until stop is called. Go gives a new goroutine a stack of the
+// average size. The engines start many short ones, and growing their stacks would take a tenth of the time.
+func growStacks() (stop func()) {
+	done := make(chan struct{})
+	var descend func(depth int) byte
+	descend = func(depth int) byte {
+		var frame [32 << 10]byte
+		if depth == 0 {
+			<-done
+			return 0
+		}
+		frame[depth] = descend(depth - 1)
+		return frame[depth/2]
+	}
+	go descend(20)
+	return func() { close(done) }
 }
 
 // dueKinds returns the events that n seeds must have.
