@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -96,24 +94,6 @@ func (s Slot) IsObsolete(replica uint64) bool {
 func (s Slot) IsStray(replica uint64, t *pb.Takeover) bool {
 	generation := raft.GenerationOf(replica)
 	return generation > s.Placement().Epoch && generation < uint64(t.GetIncarnation())*versionsPerIncarnation && ForkOf(t, s.Group()).GetAbsent()
-}
-
-// KeepHolders returns a roster for the meta log in which a removed member is a learner while it has a placed
-// replica. That replica may lead, or be the only one. So its member has to learn where the partition goes.
-func (v View) KeepHolders(r *pb.Roster) *pb.Roster {
-	removed, kept := idsOf(r, func(m *pb.Peer) bool { return m.Role == pb.Peer_REMOVED }), r
-	if removed == nil {
-		return r
-	}
-	for s := range v.Slots {
-		for _, id := range removed {
-			if s.IsPlaced() && s.ReplicaOn(id) != 0 && IsRemoved(kept, id) {
-				kept = proto.CloneOf(kept)
-				PeerByID(kept, id).Role = pb.Peer_LEARNER
-			}
-		}
-	}
-	return kept
 }
 
 // MembersOf returns the members that have some replicas.

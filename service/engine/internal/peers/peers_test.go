@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -46,7 +45,7 @@ func newBench(t *testing.T, id uint64, o Options) *bench {
 	require.NoError(t, dir.SaveIdentity(storage.Identity{Name: self.Name, ServerID: self.ServerId, ClusterID: "cluster", MemberID: id}))
 	o.Network, o.PeerAddress = b.sent, self.PeerAddress
 	b.Table = New(t.Context(), dir, o, func(messages []raft.Message) { b.delivered += len(messages) })
-	b.SetRoster(&pb.Roster{Members: []*pb.Peer{listed(1), listed(2), listed(3)}, Promoted: 1}, catalog.View{})
+	b.SetRoster(&pb.Roster{Members: []*pb.Peer{listed(1), listed(2), listed(3)}, Promoted: 1})
 	return b
 }
 

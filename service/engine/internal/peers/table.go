@@ -160,12 +160,12 @@ func (t *Table) Heard(id uint64) (last *pb.Hello, gone bool) {
 	return t.contact(id).heard, t.contact(id).gone
 }
 
-// SetRoster takes the roster of a view of the catalog.
-func (t *Table) SetRoster(r *pb.Roster, view catalog.View) {
-	meta, rotation := view.KeepHolders(catalog.MetaRoster(r)), catalog.Rotation(r)
+func (t *Table) SetRoster(r *pb.Roster) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.roster, t.mu.meta, t.mu.rotation = r, meta, rotation
+	if r != t.mu.roster {
+		t.mu.roster, t.mu.meta, t.mu.rotation = r, catalog.MetaRoster(r), catalog.Rotation(r)
+	}
 }
 
 // Roster returns the last roster. It reports whether that is of this incarnation, and in use.

@@ -133,7 +133,7 @@ func (l *Meta) Apply(index uint64, e entry.Entry) error {
 // announce passes on a new version of the catalog. The version goes first: see the member's survey.
 func (l *Meta) announce(version uint64, roster *pb.Roster) {
 	l.host.OnCatalog(version)
-	l.host.Peers.SetRoster(roster, l.host.Catalog.View())
+	l.host.Peers.SetRoster(roster)
 }
 
 // endTermsBefore ends the wait for the commands of earlier terms. Terms never fall along a log, so
