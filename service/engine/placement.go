@@ -27,6 +27,14 @@ func (p Placement) Err() error {
 	return p.mover().MayPlace()
 }
 
+// DefaultFactor returns Cluster.ReplicationFactor, or 0 on a single server.
+func (p Placement) DefaultFactor() int {
+	if p.e.member == nil {
+		return 0
+	}
+	return p.e.member.Options.ReplicationFactor
+}
+
 // Rebalance gives each partition its replication factor, and evens out the racks, the replicas and the
 // preferred leaders. It plans from the state after all present moves, and returns all moves. It leaves
 // the replicas of learners, and of members that are down or short of space, where they are.

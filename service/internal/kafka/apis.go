@@ -79,6 +79,7 @@ func init() {
 	add(0, 1, (*conn).describeClientQuotas, objects(text, i8, text), i8)
 	add(0, 1, (*conn).alterClientQuotas, objects(objects(text, text), objects(text, i64, i8)), i8)
 	add(1, 5, (*conn).describeLogDirs, partitionsOfTopics)
+	add(0, 1, (*conn).alterPartitionReassignments, i32, since(1, i8), objects(text, objects(i32, array(i32))))
 	add(0, 0, (*conn).listPartitionReassignments, i32, partitionsOfTopics)
 	add(0, 2, (*conn).electLeaders, since(1, i8), partitionsOfTopics, i32)
 	add(0, 0, (*conn).describeProducers, partitionsOfTopics)

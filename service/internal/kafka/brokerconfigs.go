@@ -7,7 +7,9 @@ import (
 	"math"
 	"net"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/engine"
@@ -20,21 +22,21 @@ const advertised = "advertised.listeners"
 func (c *conn) describeBroker() (all []description) {
 	put := func(name string, kind kmsg.ConfigType, value string) {
 		d := description{Name: name, Value: &value, ReadOnly: true, ConfigType: kind, Source: kmsg.ConfigSourceDefaultConfig}
-		if name == "broker.id" || name == "node.id" || name == advertised {
+		if name == "broker.id" || name == "node.id" || name == "broker.rack" || name == advertised {
 			d.Source = kmsg.ConfigSourceStaticBrokerConfig
 		}
 		all = append(all, d)
 	}
 	for i := range settings {
 		if s := &settings[i]; s.broker != "" {
-			put(s.broker, s.syntax.kind, *c.standard(s))
+			put(s.broker, s.syntax.kind, *s.defaultFor(c.voting(c.defaultFactor())))
 		}
 	}
 	for name, value := range map[string]int64{
 		"broker.id":                        int64(c.Engine.Self().Id),
 		"node.id":                          int64(c.Engine.Self().Id),
 		"num.partitions":                   int64(c.NumPartitions),
-		"default.replication.factor":       int64(len(c.Engine.Members())),
+		"default.replication.factor":       int64(c.shown(c.defaultFactor())),
 		"log.retention.hours":              -1,
 		"offsets.retention.minutes":        cmp.Or(int64(c.Engine.Usage().ExpireGroups.Minutes()), math.MaxInt32),
 		"offset.metadata.max.bytes":        engine.MaxOffsetMetadata,
@@ -51,6 +53,9 @@ func (c *conn) describeBroker() (all []description) {
 	put("delete.topic.enable", kmsg.ConfigTypeBoolean, "true")
 	put("group.coordinator.rebalance.protocols", kmsg.ConfigTypeList, "classic")
 	put("log.dirs", kmsg.ConfigTypeList, logDir)
+	if rack := c.Engine.Self().Rack; rack != "" {
+		put("broker.rack", kmsg.ConfigTypeString, rack)
+	}
 	protocol := "PLAINTEXT"
 	if c.tls != nil {
 		protocol = "SSL"
@@ -68,6 +73,20 @@ func brokerNote(name string) string {
 		return "the address at which clients reach this server: see --kafka-advertise"
 	}
 	return "it is fixed, or follows from the flags of tidemark serve"
+}
+
+// alterBroker changes nothing. It lets a client delete configs, since none is set: kafka-reassign-partitions
+// deletes the throttles after each move.
+func alterBroker(changes []change) error {
+	for _, ch := range changes {
+		if ch.Op == kmsg.IncrementalAlterConfigOpDelete {
+			continue
+		} else if strings.HasSuffix(ch.Name, ".replication.throttled.rate") {
+			return invalid(kerr.InvalidRequest, "all moves share one limit: leave out the throttle, and see tidemark rebalance --rate")
+		}
+		return errOnlyTopics
+	}
+	return nil
 }
 
 // describeLogger returns the level of the server's only logger.

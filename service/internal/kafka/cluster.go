@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -80,15 +79,73 @@ func (c *conn) awaitLeaders(ctx context.Context, logs []*engine.Log) {
 	defer cancel()
 	alive := map[uint64]bool{}
 	for _, log := range logs {
-		for n := range log.Config.Partitions {
-			p, _ := log.Partition(n)
-			if ctx.Err() == nil && !alive[p.Leader().Peer.GetId()] && p.ReadBarrier(ctx) == nil {
-				peer := p.Leader().Peer
+		for n := uint32(0); n < log.Config.Partitions && ctx.Err() == nil; n++ {
+			if p, _ := log.Partition(n); !alive[p.Leader().Peer.GetId()] {
+				peer := c.liveLeader(ctx, log, n)
 				alive[peer.GetId()] = peer != nil
 			}
 		}
 	}
 }
+
+// liveLeader returns the leader of a partition once a majority has confirmed it, or nil.
+func (c *conn) liveLeader(ctx context.Context, log *engine.Log, n uint32) *pb.Peer {
+	for ctx.Err() == nil {
+		log = c.newest(log)
+		p, _ := log.Partition(n)
+		changed, leader := p.Changed(), p.Leader().Peer
+		switch {
+		case leader == nil && !c.mayElect(log.ReplicasOf(n)):
+			return nil
+		case !p.Stats().Remote:
+			if p.ReadBarrier(ctx) == nil {
+				return p.Leader().Peer
+			} else if c.newest(log) == log {
+				return nil
+			}
+			continue // the replica may have moved away
+		case leader != nil && !c.remoteStats(ctx, log, n).Unknown:
+			return leader
+		}
+		select {
+		case <-changed:
+		case <-time.After(handoverTime): // the leader may only have been slow
+		case <-ctx.Done():
+		}
+	}
+	return nil
+}
+
+// mayElect reports false if too few members of a placed partition are live. That may last for hours while the
+// other partitions work, so no request must wait for it.
+func (c *conn) mayElect(r engine.Replicas) bool {
+	live := 0
+	for _, peer := range c.Engine.Peers() {
+		if slices.Contains(r.Members, peer.Id) || slices.Contains(r.Leaving, peer.Id) {
+			live++
+		}
+	}
+	return !r.Placed || r.Moving && live > 0 || live > len(r.Members)/2
+}
+
+// remoteStats asks the member that serves a partition. It gives up early, since that member may be dead.
+func (c *conn) remoteStats(ctx context.Context, log *engine.Log, n uint32) engine.Stats {
+	ctx, cancel := context.WithTimeout(ctx, electionTime/4)
+	defer cancel()
+	c.placement().Refresh(ctx, []*engine.Log{log}, func(_ *engine.Log, other uint32) bool { return other == n }, true)
+	p, _ := log.Partition(n)
+	return p.Stats()
+}
+
+// newest returns a log as it is now. The partitions of an older value may have moved.
+func (c *conn) newest(log *engine.Log) *engine.Log {
+	if now, err := c.Engine.Log(log.Name); err == nil && now.ID == log.ID && now.Config.Partitions >= log.Config.Partitions {
+		return now
+	}
+	return log
+}
+
+func (c *conn) placement() engine.Placement { return engine.PlacementOf(c.Engine) }
 
 // checkMember refuses the clients of a server that is in no cluster yet. It knows no broker, so the
 // client must try another address.
@@ -103,45 +160,28 @@ func (c *conn) checkMember() error {
 type node struct {
 	id int32
 	Address
+	rack *string // nil if it has none
 }
 
 // nodeOf reports false if there is no peer, or it has no Kafka listener.
 func (c *conn) nodeOf(peer *pb.Peer) (node, bool) {
+	n := node{id: int32(peer.GetId()), Address: c.self}
+	if peer.GetRack() != "" {
+		n.rack = &peer.Rack
+	}
 	if address, err := ParseAddress(peer.GetKafkaAddress()); err == nil {
-		return node{int32(peer.Id), address}, true
+		n.Address = address
+		return n, true
 	}
-	return node{int32(peer.GetId()), c.self}, peer != nil && peer.Id == c.Engine.Self().Id
-}
-
-// voters returns the number of voters, and of those that have a record before its append succeeds.
-func (c *conn) voters() (all, majority int) {
-	for _, m := range c.Engine.Members() {
-		if m.Role == pb.Peer_VOTER {
-			all++
-		}
-	}
-	return all, all/2 + 1
-}
-
-// checkCopies refuses a value of min.insync.replicas that asks for more than a majority. As in Kafka,
-// a value above the number of replicas means all of them.
-func (c *conn) checkCopies(value string) error {
-	if value == "" || value == "1" || value == "2" { // any majority meets these
-		return nil
-	}
-	n, _ := strconv.Atoi(value)
-	if all, majority := c.voters(); min(n, all) > majority {
-		return reason.New(reason.Unsupported, "%s is %d, but an append waits only for a majority, %d of %d members", minInSync, n, majority, all)
-	}
-	return nil
+	return n, peer != nil && peer.Id == c.Engine.Self().Id
 }
 
 // layout is the cluster as one answer describes it.
 type layout struct {
 	*conn
-	brokers                   []node
-	replicas, inSync, offline []int32
-	controller                int32
+	brokers      []node
+	live, inSync []int32
+	controller   int32
 }
 
 func (c *conn) layout() *layout {
@@ -149,14 +189,15 @@ func (c *conn) layout() *layout {
 	l := &layout{conn: c, controller: int32(c.Engine.Self().Id)}
 	heard, caughtUp, coordinator := c.Engine.Peers(), c.Engine.InSync(), c.Engine.Coordinator().Peer
 	for _, m := range c.Engine.Members() {
-		l.replicas = append(l.replicas, int32(m.Id))
 		same := func(p *pb.Peer) bool { return p.Id == m.Id }
 		if !slices.ContainsFunc(heard, same) {
-			l.offline = append(l.offline, int32(m.Id))
 			if coordinator == nil { // this server may be the one that is cut off
 				l.list(m)
 			}
-		} else if l.list(m); m.Role == pb.Peer_VOTER && slices.ContainsFunc(caughtUp, same) {
+			continue
+		}
+		l.live = append(l.live, int32(m.Id))
+		if l.list(m); m.Role == pb.Peer_VOTER && slices.ContainsFunc(caughtUp, same) {
 			l.inSync = append(l.inSync, int32(m.Id))
 		}
 	}

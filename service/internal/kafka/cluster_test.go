@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"syscall"
 	"testing"
@@ -19,12 +20,13 @@ import (
 
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/server"
 )
 
-// trio is a cluster of three, with the log "orders".
+// trio is a cluster of at least three. startTrio gives it the log "orders".
 type trio struct {
 	*servertest.Cluster
 	t   *testing.T
@@ -32,14 +34,32 @@ type trio struct {
 }
 
 func startTrio(t *testing.T, partitions uint32) trio {
-	t.Parallel()
-	c := servertest.StartCluster(t, 3, servertest.Options{Server: server.Config{AutoCreate: true}})
+	c := startMembers(t, 3, engine.Cluster{})
 	_, err := c.Members[0].Engine.CreateLog("orders", &pb.LogConfig{Partitions: partitions})
 	require.NoError(t, err)
 	c.Settle()
+	return c
+}
+
+// startMembers returns once n members can place partitions. Until then, a change of the roster could undo gather.
+func startMembers(t *testing.T, n int, member engine.Cluster) trio {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), forever)
 	t.Cleanup(cancel)
-	return trio{c, t, ctx}
+	options := servertest.Options{Engine: engine.Options{Cluster: &member}, Server: server.Config{AutoCreate: true}}
+	c := trio{servertest.StartCluster(t, n, options), t, ctx}
+	for _, s := range c.Members {
+		c.await(func() bool { return engine.PlacementOf(s.Engine).Err() == nil })
+	}
+	return c
+}
+
+func (c trio) await(done func() bool) {
+	c.t.Helper()
+	for !done() {
+		require.NoError(c.t, c.ctx.Err())
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 func (c trio) at(s *servertest.Server) *rig { return &rig{Server: s, t: c.t, ctx: c.ctx} }
@@ -106,7 +126,7 @@ func TestEachMemberIsABroker(t *testing.T) {
 			require.Equal(t, c.Members[i].KafkaAddr, fmt.Sprint(b.Host, ":", b.Port))
 		}
 		p, all := m.Topics[0].Partitions[0], []int32{1, 2, 3}
-		require.Equal(t, []any{leader.Engine.ClusterID(), idOf(leader), idOf(leader), all, all}, []any{*m.ClusterID, m.ControllerID, p.Leader, p.Replicas, p.ISR})
+		require.Equal(t, []any{leader.Engine.ClusterID(), idOf(leader), idOf(leader), all, p.Replicas}, []any{*m.ClusterID, m.ControllerID, p.Leader, slices.Sorted(slices.Values(p.Replicas)), p.ISR})
 		require.Equal(t, idOf(leader), w.findCoordinator().NodeID)
 		requireCode(t, kerr.UnknownTopicOrPartition, w.metadata("missing").Topics[0].ErrorCode)
 	}
@@ -194,7 +214,7 @@ func TestKcatInACluster(t *testing.T) {
 	k := kcatClient{t, c.Others(leader)[0], []string{"fetch.wait.max.ms=10", "enable.idempotence=true", "auto.offset.reset=earliest"}}
 	list := k.run("", "-L")
 	require.Contains(t, list, "3 brokers:")
-	require.Contains(t, list, "partition 0, leader 1, replicas: 1,2,3, isrs: 1,2,3")
+	require.Regexp(t, `partition 0, leader 1, replicas: \d,\d,\d, isrs: \d,\d,\d`, list)
 	member := func() string { return k.run("", "-G", "billing", "-e", "-f", "%s ", "orders") }
 	k.produce("k:a\nk:b\n")
 	require.Equal(t, "a b ", member())

@@ -69,7 +69,7 @@ func (c *conn) describeResource(kind kmsg.ConfigResourceType, name string) ([]de
 		if err != nil {
 			return nil, err
 		}
-		return c.describeTopic(log.Config), nil
+		return describeTopic(log.Config, c.votersOf(log.ReplicasOf(0))), nil
 	case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
 		if id := c.Engine.Self().Id; name != "" && name != fmt.Sprint(id) {
 			return nil, invalid(kerr.InvalidRequest, "the client has asked broker %d for the configs of broker %.60q", id, name)
@@ -81,24 +81,24 @@ func (c *conn) describeResource(kind kmsg.ConfigResourceType, name string) ([]de
 	return nil, invalid(kerr.InvalidRequest, "only topics and brokers have configs, and the client has asked for %v", kind)
 }
 
-func (c *conn) describeTopic(config *pb.LogConfig) []description {
+// describeTopic describes a topic whose first partition has that many voters.
+func describeTopic(config *pb.LogConfig, voters int) []description {
 	set, all := configsOf(config), make([]description, 0, len(settings))
 	for i := range settings {
 		s := &settings[i]
 		if value := set[s.name]; value != nil {
 			all = append(all, description{Name: s.name, Value: value, ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDynamicTopicConfig})
 		} else if s.name != testSegment {
-			all = append(all, description{Name: s.name, Value: c.standard(s), ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDefaultConfig})
+			all = append(all, description{Name: s.name, Value: s.defaultFor(voters), ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDefaultConfig})
 		}
 	}
 	return all
 }
 
-// standard returns the default of a topic config.
-func (c *conn) standard(s *setting) *string {
+// defaultFor returns the default of a topic config, for partitions with that many voters.
+func (s *setting) defaultFor(voters int) *string {
 	if s.name == minInSync {
-		_, majority := c.voters()
-		return new(fmt.Sprint(majority))
+		return new(fmt.Sprint(voters/2 + 1))
 	}
 	return &s.standard
 }
@@ -114,7 +114,11 @@ func (c *conn) explain(d *description, kind kmsg.ConfigResourceType, req *kmsg.D
 		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: d.Name, Value: d.Value, Source: d.Source})
 	}
 	if req.IncludeSynonyms && s != nil && s.broker != "" {
-		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: s.broker, Value: c.standard(s), Source: kmsg.ConfigSourceDefaultConfig})
+		value := &s.standard
+		if s.name == minInSync {
+			value = s.defaultFor(c.voting(c.defaultFactor()))
+		}
+		d.ConfigSynonyms = append(d.ConfigSynonyms, synonym{Name: s.broker, Value: value, Source: kmsg.ConfigSourceDefaultConfig})
 	}
 	if req.IncludeDocumentation && s != nil {
 		d.Documentation = new(s.documentation())
@@ -131,7 +135,8 @@ func (s *setting) documentation() string {
 }
 
 // configure replaces the topic configs in config by those of set. An unchanged config has its pointer from old.
-func (c *conn) configure(config *pb.LogConfig, old, set map[string]*string) error {
+// voters has the number of voters for each partition.
+func configure(config *pb.LogConfig, old, set map[string]*string, voters ...int) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		s, text := findSetting(name), set[name]
 		switch {
@@ -144,7 +149,7 @@ func (c *conn) configure(config *pb.LogConfig, old, set map[string]*string) erro
 		}
 		value, err := s.syntax.parse(strings.TrimSpace(*text))
 		if err == nil && name == minInSync {
-			err = c.checkCopies(value)
+			err = checkCopies(value, voters...)
 		}
 		if set[name] = &value; err != nil {
 			return invalid(kerr.InvalidConfig, "%s: got %.100q; %v", name, *text, err)
@@ -154,29 +159,35 @@ func (c *conn) configure(config *pb.LogConfig, old, set map[string]*string) erro
 	return as(kerr.InvalidConfig, engine.CheckConfig(config))
 }
 
+var errOnlyTopics = invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
+
 // alter changes the configs of a topic. edit gets those that are set. The caller holds altering.
 func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit func(set map[string]*string) error) error {
 	if kind != kmsg.ConfigResourceTypeTopic {
-		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
+		return errOnlyTopics
 	}
 	log, err := c.topic(name)
 	switch set := map[string]*string{}; { // Kafka checks the changes, the name, the values, and then the topic
 	case name == "":
 		return cmp.Or(edit(set), invalid(kerr.InvalidRequest, "the topic has no name"))
 	case reason.Of(err) == reason.NoSuchLog:
-		return cmp.Or(edit(set), c.configure(&pb.LogConfig{Partitions: 1}, nil, set), err)
+		return cmp.Or(edit(set), configure(&pb.LogConfig{Partitions: 1}, nil, set), err)
 	case err != nil:
 		return cmp.Or(edit(set), err)
 	}
 	config, old := proto.CloneOf(log.Config), configsOf(log.Config)
 	set := maps.Clone(old)
+	var voters []int
+	for _, r := range log.Replicas() {
+		voters = append(voters, c.votersOf(r))
+	}
 	if err = edit(set); err == nil {
-		err = c.configure(config, old, set)
+		err = configure(config, old, set, voters...)
 	}
 	if err != nil || validateOnly || proto.Equal(config, log.Config) { // MirrorMaker sends the same configs again and again
 		return err
 	}
-	return c.update(name, config)
+	return c.update(name, config, nil)
 }
 
 // alterConfigs replaces all configs of each topic.
@@ -210,7 +221,9 @@ func (c *conn) incrementalAlterConfigs(_ context.Context, req *kmsg.IncrementalA
 	for r, err := range once(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) string {
 		return resourceKey(r.ResourceType, r.ResourceName)
 	}) {
-		if err == nil {
+		if err == nil && r.ResourceType == kmsg.ConfigResourceTypeBroker {
+			err = alterBroker(r.Configs)
+		} else if err == nil {
 			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) (err error) {
 				for ch, repeated := range once(r.Configs, func(ch change) string { return ch.Name }) {
 					if repeated != nil || ch.Value == nil && ch.Op != kmsg.IncrementalAlterConfigOpDelete { // Kafka checks these first

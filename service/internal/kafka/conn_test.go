@@ -115,7 +115,7 @@ func fortify(t *testing.T) *fortress {
 	f.ca, _ = devcert.NewCA()
 	certificate, _ := f.ca.Issue(devcert.Localhost())
 	lines, rules := "", `{"principals":["spiffe://dev/app"],"actions":["append"],"logs":["*"],"effect":"allow"}`
-	for _, name := range actions {
+	for _, name := range append(actions, "cluster") {
 		token, line, _ := auth.NewToken(name)
 		f.tokens[name], lines = token, lines+line+"\n"
 		rules += `,{"principals":["user:` + name + `"],"actions":["` + name + `"],"logs":["*"],"effect":"allow"}`

@@ -34,16 +34,6 @@ func TestConsolesGetSizesProducersAndQuotas(t *testing.T) {
 	require.Empty(t, quotas)
 }
 
-func TestElectLeadersSaysWhetherTheFirstReplicaLeads(t *testing.T) {
-	c := startTrio(t, 1)
-	for i, want := range []error{kerr.ElectionNotNeeded, kerr.PreferredLeaderNotAvailable} {
-		s := c.Members[i]
-		require.NoError(t, s.Engine.TransferLeadership(c.ctx, s.Name()))
-		answer := c.at(s).dial().ask(&kmsg.ElectLeadersRequest{Version: 2, Topics: []kmsg.ElectLeadersRequestTopic{{Topic: "orders", Partitions: []int32{0}}}})
-		requireCode(t, want, answer.(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode)
-	}
-}
-
 func TestOnlyKafkaSeesAnEmptiedGroupANegativeOffsetAndAnEpoch(t *testing.T) {
 	r := withOldLog(t)
 	admin, member := kadm.NewClient(r.franz()), r.franz(kgo.ConsumeTopics("default"), kgo.ConsumerGroup("g"), kgo.DisableAutoCommit())

@@ -10,7 +10,7 @@
 //
 // # In a cluster
 //
-// Each member is a broker, and has every partition. Only the leader of a partition takes Produce,
+// Each member is a broker, and knows the leaders of all partitions. Only the leader of a partition takes Produce,
 // Fetch, ListOffsets and DeleteRecords. The leader of the meta log coordinates the groups. Any
 // member changes topics. A member may lag, so it asks a majority before it calls a topic unknown.
 //
@@ -38,10 +38,11 @@
 //	epochs.go    leader epochs, and OffsetForLeaderEpoch
 //	recreated.go keeps the offsets of a deleted log out of a new log with its name
 //	metadata.go  Metadata, DescribeCluster and FindCoordinator
-//	topics.go    creates, grows and deletes topics
+//	topics.go    creates, grows and deletes topics; factor.go chooses their replicas
+//	replicas.go  moves partitions, and elects their preferred leaders
 //	configs.go   describes and alters configs; settings.go has those of a topic, values.go their
 //	             syntax, and brokerconfigs.go those of the broker
 //	groups.go    consumer groups, on package group; commits.go has their offsets
 //
-// Tools and consoles also ask for the subjects of acls.go, quotas.go, logdirs.go, replicas.go and transactions.go.
+// Tools and consoles also ask for the subjects of acls.go, quotas.go, logdirs.go and transactions.go.
 package kafka

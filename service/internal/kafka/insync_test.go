@@ -3,8 +3,8 @@ package kafka_test
 import (
 	"io"
 	"net/http"
+	"slices"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -25,26 +25,20 @@ func TestRestartedMemberIsNeitherInSyncNorReadyUntilItHasCaughtUp(t *testing.T) 
 		require.NoError(t, err)
 		return string(body)
 	}
-	await := func(done func() bool) {
-		for !done() {
-			require.NoError(t, c.ctx.Err())
-			time.Sleep(10 * time.Millisecond)
-		}
-	}
-	await(func() bool { return get(late.URL+"/readyz") == "the server has not caught up with its cluster\n" })
+	c.await(func() bool { return get(late.URL+"/readyz") == "the server has not caught up with its cluster\n" })
 	require.Contains(t, get(late.URL+"/metrics"), "\ntidemark_caught_up 0\n")
 	for _, s := range c.Members[:2] {
 		w := c.at(s).dial()
-		await(func() bool {
+		c.await(func() bool {
 			p := w.metadata("orders").Topics[0].Partitions[0]
-			return len(p.OfflineReplicas) == 0 && len(p.ISR) == 2 && p.ISR[1] != idOf(late)
+			return len(p.OfflineReplicas) == 0 && len(p.ISR) == 2 && !slices.Contains(p.ISR, idOf(late))
 		})
 		require.Contains(t, get(s.URL+"/v1/status"), `"warnings":["c has not caught up`)
 	}
 
 	late.Rejoin()
 	w := c.at(leader).dial()
-	await(func() bool { return len(w.metadata("orders").Topics[0].Partitions[0].ISR) == 3 })
+	c.await(func() bool { return len(w.metadata("orders").Topics[0].Partitions[0].ISR) == 3 })
 	require.Equal(t, "ok\n", get(late.URL+"/readyz"))
 	require.NotContains(t, get(leader.URL+"/v1/status"), "caught up")
 }

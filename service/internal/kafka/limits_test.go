@@ -62,7 +62,7 @@ func TestAfterItsConnectionARequestDoesNoWorkButACommit(t *testing.T) {
 	require.Equal(t, kerr.NotLeaderForPartition.Code, searchTime(c))
 	require.Equal(t, reads, p.Stats().Reads)
 	require.ErrorIs(t, c.order(&ordered{at: topicPartition{"abc", 0}}, &kmsg.ProduceRequest{Version: 9}, nil), context.Canceled)
-	require.ErrorIs(t, c.update("abc", nil), context.Canceled)
+	require.ErrorIs(t, c.update("abc", nil, nil), context.Canceled)
 	require.NoError(t, c.allowOffset("abc", 0))
 }
 

@@ -9,7 +9,7 @@ import (
 // logDir stands for the data directory. Its path is no business of a client.
 const logDir = "data"
 
-// describeLogDirs returns the sizes of this member's replicas. It leaves out the topics that the client may not see.
+// describeLogDirs returns the sizes of this member's whole replicas. It leaves out the topics that the client may not see.
 func (c *conn) describeLogDirs(_ context.Context, req *kmsg.DescribeLogDirsRequest) kmsg.Response {
 	asked := map[topicPartition]bool{}
 	for _, topic := range req.Topics {
@@ -25,8 +25,12 @@ func (c *conn) describeLogDirs(_ context.Context, req *kmsg.DescribeLogDirsReque
 	for _, log := range c.visibleLogs() {
 		sizes := kmsg.DescribeLogDirsResponseDirTopic{Topic: log.Name}
 		for n := range log.Config.Partitions {
-			if p, _ := log.Partition(n); req.Topics == nil || asked[topicPartition{log.Name, int32(n)}] {
-				sizes.Partitions = append(sizes.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: int32(n), Size: p.Stats().Bytes})
+			if req.Topics != nil && !asked[topicPartition{log.Name, int32(n)}] {
+				continue
+			}
+			p, _ := log.Partition(n)
+			if stats := p.Stats(); !stats.Remote {
+				sizes.Partitions = append(sizes.Partitions, kmsg.DescribeLogDirsResponseDirTopicPartition{Partition: int32(n), Size: stats.Bytes})
 			}
 		}
 		if len(sizes.Partitions) > 0 {

@@ -39,10 +39,10 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 	}
 	l := c.layout()
 	for i, log := range logs {
-		resp.Topics[places[i]].Partitions = l.partitions(log)
+		resp.Topics[places[i]].Partitions = l.partitions(c.newest(log))
 	}
 	for _, b := range l.brokers {
-		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port})
+		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port, Rack: b.rack})
 	}
 	resp.ClusterID, resp.ControllerID = new(c.Engine.ClusterID()), l.controller
 	if req.IncludeClusterAuthorizedOperations {
@@ -112,7 +112,7 @@ func (c *conn) lookUp(asked kmsg.MetadataRequestTopic, wanted bool) (*engine.Log
 }
 
 func (c *conn) autoCreate(name string) (*engine.Log, error) {
-	log, err := c.create(name, &pb.LogConfig{Partitions: uint32(c.NumPartitions)})
+	log, err := c.create(name, &pb.LogConfig{Partitions: uint32(c.NumPartitions)}, nil)
 	switch reason.Of(err) {
 	case reason.LogExists:
 		return c.Engine.Log(name)
@@ -125,18 +125,21 @@ func (c *conn) autoCreate(name string) (*engine.Log, error) {
 // partitions describes the partitions of a log, and adds their leaders to the brokers.
 func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartition {
 	all := make([]kmsg.MetadataResponseTopicPartition, log.Config.Partitions)
-	for n := range all {
-		d := kmsg.MetadataResponseTopicPartition{
-			Partition: int32(n), Leader: -1, LeaderEpoch: noEpoch, Replicas: l.replicas, ISR: l.inSync, OfflineReplicas: l.offline,
-		}
+	for n, r := range log.Replicas() {
+		d := kmsg.MetadataResponseTopicPartition{Partition: int32(n), Leader: -1, LeaderEpoch: noEpoch, Replicas: brokerIDs(r.Members, r.Leaving)}
 		p, _ := log.Partition(uint32(n))
 		if leader := p.Leader(); l.list(leader.Peer) {
 			d.Leader, d.LeaderEpoch = int32(leader.Peer.Id), log.LeaderEpoch(leader.Epoch)
-			if !slices.Contains(d.ISR, d.Leader) && !slices.Contains(l.offline, d.Leader) { // it lags only in other partitions
-				d.ISR = slices.Concat(d.ISR, []int32{d.Leader})
-			}
 		} else {
 			d.ErrorCode = kerr.LeaderNotAvailable.Code
+		}
+		d.ISR = make([]int32, 0, len(d.Replicas))
+		for _, id := range d.Replicas {
+			if !slices.Contains(l.live, id) {
+				d.OfflineReplicas = append(d.OfflineReplicas, id)
+			} else if id == d.Leader || slices.Contains(l.inSync, id) && !slices.Contains(r.Adding, uint64(id)) { // a leader lags only in other partitions
+				d.ISR = append(d.ISR, id)
+			}
 		}
 		all[n] = d
 	}
@@ -156,7 +159,7 @@ func (c *conn) describeCluster(_ context.Context, req *kmsg.DescribeClusterReque
 	}
 	l := c.layout()
 	for _, b := range l.brokers {
-		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port})
+		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port, Rack: b.rack})
 	}
 	resp.ClusterID, resp.ControllerID = c.Engine.ClusterID(), l.controller
 	if req.IncludeClusterAuthorizedOperations {
@@ -190,6 +193,9 @@ func (c *conn) clusterOperations() int32 {
 	set := int32(describeOperations)
 	if c.Guard.AllowSome(c.principal, auth.Admin) == nil {
 		set |= 1 << kmsg.ACLOperationCreate
+	}
+	if c.allowMoves() == nil {
+		set |= 1 << kmsg.ACLOperationAlter
 	}
 	if c.Guard.AllowSome(c.principal, auth.Append) == nil {
 		set |= 1 << kmsg.ACLOperationIdempotentWrite

@@ -113,8 +113,8 @@ func (c *conn) order(o *ordered, req *kmsg.ProduceRequest, records []byte) error
 		err = invalid(kerr.UnsupportedCompressionType, "zstd needs version %d of Produce, and the client has sent %d", zstdProduce, req.Version)
 	case req.Acks < -1 || req.Acks > 1:
 		err = invalid(kerr.InvalidRequiredAcks, "acks is %d, want 0, 1 or all", req.Acks)
-	case req.Acks == -1:
-		err = as(kerr.NotEnoughReplicas, c.checkCopies(log.Config.KafkaConfigs[minInSync]))
+	case req.Acks == -1 && mayExceedMajority(log.Config.KafkaConfigs[minInSync]):
+		err = as(kerr.NotEnoughReplicas, checkCopies(log.Config.KafkaConfigs[minInSync], c.votersOf(log.ReplicasOf(uint32(o.at.partition)))))
 	}
 	if err != nil {
 		return err

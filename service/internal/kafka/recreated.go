@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"context"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -93,8 +94,10 @@ func (c *conn) checkCommit(generation int32, at topicPartition, offset int64) er
 	}
 	if p, err := log.Partition(uint32(at.partition)); err == nil && c.groupLogs.replaced(at, log) {
 		reached := int64(0)
-		if bounds, _ := p.Bounds(); !p.Leader().Here {
-			reached = int64(bounds.HighWatermark)
+		if !p.Leader().Here {
+			ctx, cancel := c.waits.election.limit(context.Background(), electionTime)
+			defer cancel()
+			reached = int64(c.remoteStats(ctx, log, uint32(at.partition)).HighWatermark)
 		} else if m := c.reached.get(at); m.logID == log.ID {
 			reached = m.offset
 		}

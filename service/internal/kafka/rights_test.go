@@ -30,3 +30,12 @@ func TestAnIDOrAListingShowsNothingOfATopicWithoutARight(t *testing.T) {
 	requireCode(t, kerr.TopicAuthorizationFailed, altered.(*kmsg.AlterConfigsResponse).Resources[0].ErrorCode)
 	require.Len(t, f.Engine.Logs(), 1)
 }
+
+func TestOnlyTheActionClusterMovesPartitions(t *testing.T) {
+	f := fortify(t)
+	for name, want := range map[string]error{"admin": kerr.ClusterAuthorizationFailed, "cluster": nil} {
+		requireCode(t, want, f.as(name).reassign("default", 1), name)
+		requireCode(t, kerr.ElectionNotNeeded, f.as(name).elect("default"), name)
+	}
+	requireCode(t, kerr.TopicAuthorizationFailed, f.as("read").elect("default"))
+}

@@ -39,6 +39,7 @@ const (
 	synced   = "every append is synced"
 	noIndex  = "the index has no settings"
 	noLevels = "each algorithm has one level"
+	oneRate  = "all moves share the limit of `tidemark rebalance --rate`"
 	noTiers  = "there is no tiered storage"
 )
 
@@ -62,10 +63,10 @@ var settings = []setting{
 	{"file.delete.delay.ms", "log.segment.delete.delay.ms", "60000", longFrom(0), none, "files go at once"},
 	{"flush.messages", "log.flush.interval.messages", never, longFrom(1), none, synced},
 	{"flush.ms", "log.flush.interval.ms", never, longFrom(0), none, synced},
-	{"follower.replication.throttled.replicas", "", "", throttled, none, "replication has no throttle"},
+	{"follower.replication.throttled.replicas", "", "", throttled, none, oneRate},
 	{"index.interval.bytes", "log.index.interval.bytes", "4096", intFrom(0), none, noIndex},
 	{testSegment, "", "", intFrom(math.MinInt32), none, "it is for Kafka's own tests"},
-	{"leader.replication.throttled.replicas", "", "", throttled, none, "replication has no throttle"},
+	{"leader.replication.throttled.replicas", "", "", throttled, none, oneRate},
 	{"local.retention.bytes", "log.local.retention.bytes", "-2", longFrom(-2), none, noTiers},
 	{"local.retention.ms", "log.local.retention.ms", "-2", longFrom(-2), none, noTiers},
 	{"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", never, longFrom(1), optional(func(c *pb.LogConfig) **uint64 { return &c.MaxCompactionLagMs }),
@@ -84,7 +85,7 @@ var settings = []setting{
 		"if it is not set, an idle partition is compacted below that ratio too"},
 	{"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", "0", longFrom(0), field(0, func(c *pb.LogConfig) *uint64 { return &c.MinCompactionLagMs }),
 		"counts from the append"},
-	{minInSync, minInSync, "a majority", intFrom(1), none, "an append waits for a majority, and a value that asks for more is refused. As in Kafka, a value above the number of members means all of them. So one server accepts any value"},
+	{minInSync, minInSync, "a majority", intFrom(1), none, "an append waits for a majority of the replicas, and a value that asks for more is refused. As in Kafka, a value above the number of replicas means all of them. So one server accepts any value"},
 	{"preallocate", "log.preallocate", "false", boolean, none, "the log decides that itself"},
 	{"remote.copy.lag.bytes", "log.remote.copy.lag.bytes", "-1", longFrom(-1), none, noTiers},
 	{"remote.copy.lag.ms", "log.remote.copy.lag.ms", "0", longFrom(-1), none, noTiers},

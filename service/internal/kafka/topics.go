@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"iter"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,10 +20,11 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	for topic, repeated := range once(req.Topics, func(t kmsg.CreateTopicsRequestTopic) string { return t.Topic }) {
 		result := kmsg.NewCreateTopicsResponseTopic()
-		config, err := c.planTopic(topic)
+		plan := c.spreadOf(topic)
+		config, err := c.planTopic(topic, plan)
 		if err = cmp.Or(repeated, err); err == nil && !req.ValidateOnly {
 			var log *engine.Log
-			if log, err = c.create(topic.Topic, config); err == nil {
+			if log, err = c.create(topic.Topic, config, plan.members); err == nil {
 				result.TopicID = log.UUID
 			}
 		} else if err == nil {
@@ -32,12 +32,12 @@ func (c *conn) createTopics(_ context.Context, req *kmsg.CreateTopicsRequest) km
 		}
 		result.Topic, result.ErrorCode, result.ErrorMessage = topic.Topic, c.adminCode(err), message(err)
 		if err == nil {
-			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(len(c.Engine.Members()))
+			result.NumPartitions, result.ReplicationFactor = int32(config.Partitions), int16(c.shown(plan.sizes[0]))
 			result.ConfigErrorCode = c.code(c.bookConfigs(len(settings)))
 		}
 		if err == nil && result.ConfigErrorCode == 0 {
 			given := givenConfigs(topic)
-			for _, d := range c.describeTopic(config) {
+			for _, d := range describeTopic(config, c.voting(plan.sizes[0])) {
 				d.Value = cmp.Or(given[d.Name], d.Value) // here Kafka does not normalize it
 				result.Configs = append(result.Configs, kmsg.CreateTopicsResponseTopicConfig{Name: d.Name, Value: d.Value, ReadOnly: d.ReadOnly, Source: int8(d.Source)})
 			}
@@ -68,15 +68,19 @@ func once[T any](items []T, name func(T) string) iter.Seq2[T, error] {
 }
 
 // planTopic checks a new topic, and returns its configuration.
-func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic) (*pb.LogConfig, error) {
+func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic, plan spread) (*pb.LogConfig, error) {
 	switch _, err := c.topic(topic.Topic); {
 	case err == nil:
 		return nil, reason.New(reason.LogExists, "log %s exists already", topic.Topic)
 	case reason.Of(err) != reason.NoSuchLog:
 		return nil, err
 	}
-	config := &pb.LogConfig{Partitions: 1}
-	if err := cmp.Or(c.configure(config, nil, givenConfigs(topic)), c.checkLayout(topic)); err != nil {
+	var voters []int
+	for _, size := range plan.sizes {
+		voters = append(voters, c.voting(size))
+	}
+	config := &pb.LogConfig{Partitions: 1, ReplicationFactor: plan.factor}
+	if err := cmp.Or(configure(config, nil, givenConfigs(topic), voters...), c.checkLayout(topic)); err != nil {
 		return nil, err
 	}
 	config.Partitions = uint32(cmp.Or(max(int(topic.NumPartitions), len(topic.ReplicaAssignment)), c.NumPartitions))
@@ -117,22 +121,13 @@ func (c *conn) checkLayout(topic kmsg.CreateTopicsRequestTopic) error {
 	return nil
 }
 
-// checkReplicas accepts any set of members, since all members get the partition.
-func (c *conn) checkReplicas(nodes []int32) error {
-	all, known := c.layout().replicas, 0
-	for _, id := range all {
-		if slices.Contains(nodes, id) {
-			known++
-		}
+// create creates a log. members may be nil.
+func (c *conn) create(name string, config *pb.LogConfig, members [][]uint64) (log *engine.Log, err error) {
+	if members == nil {
+		log, err = c.Engine.CreateLog(name, config)
+	} else {
+		log, err = c.placement().CreateLog(name, config, members)
 	}
-	if known == 0 || known < len(nodes) {
-		return invalid(kerr.InvalidReplicaAssignment, "the replicas of a partition must be different brokers out of %v", all)
-	}
-	return nil
-}
-
-func (c *conn) create(name string, config *pb.LogConfig) (*engine.Log, error) {
-	log, err := c.Engine.CreateLog(name, config)
 	if err == nil {
 		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
 	}
@@ -193,7 +188,11 @@ func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsReq
 	for topic, repeated := range once(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
 		config, err := c.planPartitions(topic)
 		if err = cmp.Or(repeated, err); err == nil && !req.ValidateOnly {
-			err = c.update(topic.Topic, config)
+			var lists [][]int32
+			for _, assigned := range topic.Assignment {
+				lists = append(lists, assigned.Replicas)
+			}
+			err = c.update(topic.Topic, config, c.placeable(lists))
 		}
 		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})
 	}
@@ -220,11 +219,16 @@ func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogC
 	return config, nil
 }
 
-func (c *conn) update(name string, config *pb.LogConfig) error {
+// update updates a log. members has those of its new partitions, or is nil.
+func (c *conn) update(name string, config *pb.LogConfig, members [][]uint64) (err error) {
 	if err := c.ctx.Err(); err != nil { // a request may ask for thousands of syncs
 		return err
 	}
-	_, err := c.Engine.UpdateLog(name, config)
+	if members == nil {
+		_, err = c.Engine.UpdateLog(name, config)
+	} else {
+		_, err = c.placement().UpdateLog(name, config, members)
+	}
 	if err == nil {
 		c.logger().Info("log updated", "log", name, "config", string(plain.Marshal(config)))
 	}

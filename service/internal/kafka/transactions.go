@@ -70,8 +70,8 @@ func (c *conn) producersOf(p engine.Partition) (active []activeProducer, err err
 	const producerCost = 128 // bytes
 	stats := p.Stats()
 	opened, ok := p.(interface{ CommittedState() *pb.Checkpoint })
-	if !ok {
-		return nil, stats.Err
+	if _, absent := p.Bounds(); !ok || reason.Of(absent) == reason.NotLeader {
+		return nil, absent
 	} else if err := c.out.Grow(int64(stats.Producers)*producerCost, budget.TwoThirds); err != nil {
 		return nil, err
 	}

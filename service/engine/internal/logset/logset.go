@@ -53,15 +53,20 @@ func (l *Log) Stats() []partition.Stats {
 
 // Replicas says for each partition which members have it.
 func (l *Log) Replicas() []catalog.Replicas {
+	all := make([]catalog.Replicas, len(l.partitions))
+	for n := range all {
+		all[n] = l.ReplicasOf(uint32(n))
+	}
+	return all
+}
+
+// ReplicasOf is Replicas for one partition, which must exist.
+func (l *Log) ReplicasOf(n uint32) catalog.Replicas {
 	_, roster := l.set.Catalog.Current()
 	if roster == nil {
 		roster = &pb.Roster{Members: []*pb.Peer{{Id: catalog.FounderID}}}
 	}
-	all := make([]catalog.Replicas, len(l.partitions))
-	for n := range all {
-		all[n] = catalog.Slot{Log: l.command, N: n}.Replicas(roster)
-	}
-	return all
+	return SlotOf(l, int(n)).Replicas(roster)
 }
 
 // LeaderEpoch returns the epoch of Kafka's protocol for the Epoch of a leader, or the Term of an entry.

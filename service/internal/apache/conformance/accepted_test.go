@@ -21,7 +21,7 @@ var accepted = []exception{
 	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},
 	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only feature is the metadata.version of Kafka 4.0"},
 	{"Produce InitProducerID FindCoordinator", `.*transaction\b.*\.ErrorCode: \w+ \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED`, "it refuses any transactional id"},
-	{"Metadata DescribeCluster DescribeGroups", `.*AuthorizedOperations: (8096 \| 5408|3400 \| 328)`, "nobody may alter the cluster, and groups have no configs"},
+	{"Metadata DescribeCluster DescribeGroups", `.*AuthorizedOperations: (8096 \| 5536|3400 \| 328)`, "nobody may alter the cluster's configs or act as a broker, and groups have no configs"},
 	{"ListTransactions", `.* \.ErrorCode: INVALID_REGULAR_EXPRESSION \| NONE`, "it has nothing to match with a pattern"},
 	{"AlterClientQuotas", `.*ErrorCode: \w+ \| INVALID_REQUEST`, "its quotas are flags"},
 	{"AlterUserSCRAMCredentials", `.*ErrorCode: \w+ \| POLICY_VIOLATION`, "its users are in the tokens file"},

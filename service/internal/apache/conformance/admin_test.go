@@ -48,6 +48,15 @@ func init() {
 		kmsg.DescribeLogDirs: func(e *episode) kmsg.Request {
 			return &kmsg.DescribeLogDirsRequest{Topics: orAll(e, selections[kmsg.DescribeLogDirsRequestTopic](e))}
 		},
+		kmsg.AlterPartitionAssignments: func(e *episode) kmsg.Request {
+			type move = kmsg.AlterPartitionAssignmentsRequestTopicPartition
+			return &kmsg.AlterPartitionAssignmentsRequest{TimeoutMillis: timeout, AllowReplicationFactorChange: e.coin(), Topics: some(e, func() kmsg.AlterPartitionAssignmentsRequestTopic {
+				topic := e.topic()
+				return kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic, Partitions: some(e, func() move {
+					return move{Partition: e.partition(topic), Replicas: mostly(e, pick(e, []int32{1}, nil), []int32{}, []int32{2}, []int32{1, 1}, []int32{1, 2}, []int32{-1})}
+				})}
+			})}
+		},
 		kmsg.ListPartitionReassignments: func(e *episode) kmsg.Request {
 			return &kmsg.ListPartitionReassignmentsRequest{TimeoutMillis: timeout, Topics: orAll(e, selections[kmsg.ListPartitionReassignmentsRequestTopic](e))}
 		},
