@@ -7,7 +7,6 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -75,16 +74,15 @@ func brokerNote(name string) string {
 	return "it is fixed, or follows from the flags of tidemark serve"
 }
 
-// alterBroker changes nothing. It lets a client delete configs, since none is set: kafka-reassign-partitions
-// deletes the throttles after each move.
-func alterBroker(changes []change) error {
-	for _, ch := range changes {
-		if ch.Op == kmsg.IncrementalAlterConfigOpDelete {
-			continue
-		} else if strings.HasSuffix(ch.Name, ".replication.throttled.rate") {
-			return invalid(kerr.InvalidRequest, "all moves share one limit: leave out the throttle, and see tidemark rebalance --rate")
-		}
-		return errOnlyTopics
+// isThrottle reports whether a change concerns one of Kafka's limits for moves.
+func isThrottle(ch change) bool {
+	return slices.Contains([]string{"leader.replication.throttled.rate", "follower.replication.throttled.rate", "replica.alter.log.dirs.io.max.bytes.per.second"}, ch.Name)
+}
+
+// alterThrottles only lets a client delete throttles, which are never set. kafka-reassign-partitions does that after each move.
+func alterThrottles(changes []change) error {
+	if slices.ContainsFunc(changes, func(ch change) bool { return !isThrottle(ch) || ch.Op != kmsg.IncrementalAlterConfigOpDelete }) {
+		return invalid(kerr.InvalidRequest, "the configs of a broker cannot be changed, and all moves share one limit: see tidemark rebalance --rate")
 	}
 	return nil
 }

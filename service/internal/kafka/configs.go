@@ -159,12 +159,10 @@ func configure(config *pb.LogConfig, old, set map[string]*string, voters ...int)
 	return as(kerr.InvalidConfig, engine.CheckConfig(config))
 }
 
-var errOnlyTopics = invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
-
 // alter changes the configs of a topic. edit gets those that are set. The caller holds altering.
 func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit func(set map[string]*string) error) error {
 	if kind != kmsg.ConfigResourceTypeTopic {
-		return errOnlyTopics
+		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
 	}
 	log, err := c.topic(name)
 	switch set := map[string]*string{}; { // Kafka checks the changes, the name, the values, and then the topic
@@ -221,8 +219,8 @@ func (c *conn) incrementalAlterConfigs(_ context.Context, req *kmsg.IncrementalA
 	for r, err := range once(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) string {
 		return resourceKey(r.ResourceType, r.ResourceName)
 	}) {
-		if err == nil && r.ResourceType == kmsg.ConfigResourceTypeBroker {
-			err = alterBroker(r.Configs)
+		if err == nil && r.ResourceType == kmsg.ConfigResourceTypeBroker && slices.ContainsFunc(r.Configs, isThrottle) {
+			err = alterThrottles(r.Configs)
 		} else if err == nil {
 			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) (err error) {
 				for ch, repeated := range once(r.Configs, func(ch change) string { return ch.Name }) {
