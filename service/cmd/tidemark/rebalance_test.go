@@ -48,6 +48,15 @@ func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
 	}
 }
 
+func TestReplaceWaitsForTheCopiesOfPlacedLogs(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 3, engine.Cluster{})
+	d.run("logs", "create", "orders", "--partitions=10", "--replication-factor=3").ok(t) // more than a member copies at a time
+	c.Members[2].Wipe()
+	d.run("members", "replace", "c").ok(t)
+	require.Equal(t, "No moves.\n", d.run("rebalance", "--show").ok(t))
+}
+
 func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	t.Parallel()
 	c, d := startCluster(t, 2, engine.Cluster{})

@@ -83,6 +83,9 @@ func (w wait) look(ctx context.Context, server *client.Client, status *client.St
 				missing += ", and " + m.Id + " does not answer"
 			}
 		}
+		if status.Leaderless > 0 {
+			missing += ", and there is no leader for " + count(uint64(status.Leaderless), "partition")
+		}
 	}
 	return missing, b, err
 }

@@ -207,7 +207,7 @@ func TestPageLinksToAMemberThatHasThePartition(t *testing.T) {
 	holder := members.Leader("orders", 0)
 	pageAppend(t, holder, "orders", 0, pageValues("hello")...)
 	tab := pageOpen(t, members.Others(holder)[0].URL)
-	tab.wait("td:nth-child(3)", "0", "1")
+	tab.wait("#partitions td:nth-child(3)", "0", "1")
 	tab.wait("#failure a", "Open it on "+holder.Name())
 	tab.do(chromedp.Click(chromedp.CSS("#failure a")))
 	tab.wait(".value", "hello")
