@@ -129,9 +129,18 @@ func (m *Member) Refresh(ctx context.Context, logs []*logset.Log, want func(*log
 			}
 		}
 	}
+	before := map[[2]uint64]*pb.GroupReport{}
+	for key, r := range remotes {
+		before[key] = r.Report.Load()
+	}
 	answers := m.probe(ctx, groups, barrier)
 	for key, r := range remotes {
-		r.Report.Store(answers[key])
+		// Another caller may have stored a report meanwhile, and may be about to read it. Only a newer one replaces that.
+		for old, now := before[key], answers[key]; !r.Report.CompareAndSwap(old, now); {
+			if old = r.Report.Load(); now == nil || old != nil && old.HighWatermark >= now.HighWatermark {
+				break
+			}
+		}
 	}
 }
 

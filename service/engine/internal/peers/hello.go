@@ -35,7 +35,7 @@ type Packet struct {
 // helloFor returns the hello for a member. The caller holds mu.
 func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 	c, id, self := t.contact(to.Id), t.dir.Identity(), t.Self()
-	moved, half := t.moved(), t.Bonds.half(c)
+	moved, half := t.mu.moved, t.Bonds.half(c)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
 		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
 		c.hello = &pb.Hello{

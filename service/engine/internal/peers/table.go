@@ -74,6 +74,7 @@ type Table struct {
 		roster    *pb.Roster    // copied from the catalog
 		meta      *pb.Roster    // its catalog.MetaRoster
 		rotation  []uint64      // and its catalog.Rotation
+		moved     []*pb.Peer    // as of the last tick
 		leads     *pb.Leads     // of this member
 		heardLead chan struct{} // is closed when those of another one change; may be nil
 		contacts  map[uint64]*contact
@@ -267,6 +268,7 @@ func (t *Table) Tick(trouble error) (now int, p raft.Policy) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.ticks++
+	t.mu.moved = t.moved()
 	p = raft.Policy{Roster: t.currentRoster(), Live: t.live(), Bonds: t.Bonds.tick(t.mu.ticks, t.mu.contacts), Resign: t.Resigned.Load()}
 	p.Campaign = !p.Resign
 	if t.options.Manual {
