@@ -162,6 +162,11 @@ func (a *actor) checkBalance() {
 	a.eventually("balance", func() error {
 		all, err := a.placements()
 		for n, r := range all {
+			if p := a.coordinator(); p != nil { // an UpdateLog without an answer may still have come later
+				if log, err := p.engine.Log(mainLog); err == nil {
+					factor = int(log.Config.GetReplicationFactor())
+				}
+			}
 			a.check(len(r.Members) == factor, "wrong replicas: partition %d has %+v, want %d", n, r, factor)
 			if v := a.leaderOf(stream{mainLog, uint32(n)}); v == nil || v.process.id != r.Members[0] && a.counts["slow disks"]+a.counts["full disks"] == 0 {
 				return fmt.Errorf("%v leads, want member %d", v, r.Members[0])
