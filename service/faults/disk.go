@@ -150,8 +150,10 @@ type segment struct {
 	data []byte // without the zeros at its end
 }
 
-func (r *rig) segments(m *member) (segments []segment) {
-	paths, err := filepath.Glob(filepath.Join(r.dump(m, logName, nil).Dir, "*.seg"))
+func (r *rig) segments(m *member) []segment { return r.segmentsIn(r.dump(m, logName, nil).Dir) }
+
+func (r *rig) segmentsIn(dir string) (segments []segment) {
+	paths, err := filepath.Glob(filepath.Join(dir, "*.seg"))
 	r.must(err)
 	for _, path := range paths {
 		data, err := os.ReadFile(path)

@@ -47,7 +47,7 @@ type rig struct {
 	mu struct {
 		sync.Mutex
 		history  check.History
-		wide     []*check.History  // by partition of the log of -partitions; the slice never changes
+		wide     []*check.History  // by partition of the log of -partitions; the slice is fixed before the load
 		lanes    map[uint32]string // by writer: the protocol, or the member of a pinned writer
 		errors   map[failure]int
 		problems []string // that the clients have met
@@ -58,9 +58,7 @@ func newRig(p plan, dir string) *rig {
 	r := &rig{dir: dir, program: filepath.Join(dir, "..", "tidemark"), old: p.old, size: p.size, began: time.Now(), crowd: writersPerProtocol}
 	r.random = rand.New(rand.NewPCG(p.seed, 0))
 	r.mu.lanes, r.mu.errors = map[uint32]string{}, map[failure]int{}
-	for range p.partitions {
-		r.mu.wide = append(r.mu.wide, new(check.History))
-	}
+	r.widen(p.partitions)
 	return r
 }
 
@@ -257,6 +255,15 @@ func claimant(members []*member) (leader *member) {
 func (r *rig) leader() (leader *member) {
 	r.await("a leader", func() bool { leader = claimant(r.up()); return leader != nil })
 	return leader
+}
+
+// pinLeader hands the leadership to a member, where it stays until the next election or change of the
+// members. Otherwise it could return to the preferred leader between a row's question and its fault.
+func (r *rig) pinLeader() *member {
+	next := r.follower()
+	r.tidemark("transfer", next.name)
+	r.awaitWrites()
+	return next
 }
 
 func (r *rig) follower() *member { return r.pick(r.except(r.leader())) }

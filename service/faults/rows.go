@@ -36,6 +36,8 @@ var rows = map[string]struct {
 	"17":      {"too few descriptors", fewDescriptors},
 	"18":      {"full disks on all members", fullDisks},
 	"19":      {"members replace after transfer", replacements},
+	"20":      {"rebalance, cancel and drain, with kills", rebalances},
+	"21":      {"damage on all members, in different partitions", repairs},
 	"upgrade": {"upgrade one member at a time", upgrades},
 	"control": {"the rig must notice disks that ignore syncs", control},
 	"smoke":   {"many faults, once each", smoke},
@@ -103,7 +105,7 @@ func partitions(r *rig) {
 		r.isolateLeader("leader cannot send", r.between(5, 7), mute)
 		r.isolateLeader("leader cannot hear", r.between(5, 7), func(leader, rest []*member) rules { return mute(rest, leader) })
 
-		leader := r.leader()
+		leader := r.pinLeader()
 		rest := r.except(leader)
 		r.random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 		r.partition("bridge", r.between(5, 7), split([]*member{leader, rest[0]}, rest[2:]))
@@ -126,7 +128,7 @@ func (r *rig) partition(name string, d time.Duration, drop rules) check.Span {
 }
 
 func (r *rig) isolateLeader(name string, d time.Duration, how func(leader, rest []*member) rules) {
-	leader := r.leader()
+	leader := r.pinLeader()
 	rest := r.except(leader)
 	span := r.partition(name, d, how([]*member{leader}, rest))
 	tried, acks, reads := len(r.appends(span, leader.name)), len(r.acked(span, leader.name)), r.probed(span, leader)
@@ -148,7 +150,7 @@ func pauses(r *rig) {
 // pauseLeader pauses the leader, and keeps it isolated when it wakes up. So it takes the waiting
 // calls while it still believes that it leads.
 func (r *rig) pauseLeader(d time.Duration) {
-	leader := r.leader()
+	leader := r.pinLeader()
 	rest := r.except(leader)
 	r.cut(r.isolation(leader))
 	r.signal(leader, syscall.SIGSTOP)

@@ -4,7 +4,9 @@ package main
 
 import (
 	"context"
+	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/service/client"
@@ -30,6 +32,7 @@ func (r *rig) stuff(name string, mebibytes int) {
 
 func slowSyncs(r *rig) {
 	r.begin(3)
+	r.pinLeader()
 	for _, d := range []time.Duration{100 * time.Millisecond, 500 * time.Millisecond} {
 		r.slowFollower(d)
 	}
@@ -56,7 +59,7 @@ func (r *rig) slowFollower(d time.Duration) {
 }
 
 func (r *rig) slowLeader(d time.Duration) {
-	leader := r.leader()
+	leader := r.pinLeader()
 	undo := r.inject(delay(d), leader)
 	start := r.now()
 	moved := r.within(10*time.Second, func() bool { return claimant(r.except(leader)) != nil })
@@ -79,6 +82,7 @@ func failingDisks(r *rig) {
 	for range r.scaled(2) {
 		for _, victim := range []func() *member{r.leader, r.follower} {
 			r.failSync(victim())
+			r.pinLeader()
 			r.failNeededSync(victim())
 			r.fillDisk(victim())
 		}
@@ -171,23 +175,19 @@ func (r *rig) damage(name string, harm func([]segment)) {
 	r.kill(leader, victim)
 	r.note("%s: %s", victim.name, name)
 	r.emptyJournal(victim)
+	dir := filepath.Dir(r.dump(victim, logName, nil).Dir)
 	harm(r.segments(victim))
 
-	r.start(third)
-	alone := r.during(func() {
-		r.spawn(victim)
-		r.awaitFailure(victim, "members replace")
-		r.hold(time.Second)
-	})
+	// Until the scrub finds damage in an old segment, the victim may vote. It has all the newest records then.
+	r.start(third, victim)
+	r.await(victim.name+" to notice the damage", func() bool { return exists(dir + damageMark) })
+	r.await("the status to say that no majority is left", func() bool { return strings.Contains(r.health(victim), "no sound majority") })
+	alone := r.hold(time.Second)
+	r.bar(len(r.acked(alone, r.allLanes()...)) == 0 && r.probed(alone, victim) == 0 && exists(dir),
+		"%s: %s stays up and keeps its files, and the replica does not vote or lead", name, victim.name)
 	r.start(leader)
-	r.awaitWrites()
-	r.spawn(victim)
-	victim.process.doomed = true
-	_, refused := r.try(2*time.Second, "transfer", victim.name)
-	r.awaitFailure(victim, "members replace")
-	r.bar(refused != nil && len(r.acked(alone, r.allLanes()...)) == 0 && r.probed(alone, victim) == 0,
-		"%s: %s does not start, vote or lead", name, victim.name)
-	r.replace(victim)
+	r.awaitRenewal(dir)
+	r.settle()
 	r.tidemark("transfer", victim.name)
 	r.settle()
 }

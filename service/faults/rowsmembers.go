@@ -127,7 +127,7 @@ func (r *rig) diverging(old check.Replica) (n int) {
 
 // fallBehind brings back an old leader after the others have dropped all entries that it knows.
 func (r *rig) fallBehind() {
-	victim := r.leader()
+	victim := r.pinLeader()
 	tail := r.strand(victim)
 	dir := r.dump(victim, logName, nil).Dir
 	_, last := extent(dir)

@@ -165,7 +165,9 @@ func replacements(r *rig) {
 		victim.joined = true
 		r.settle()
 		if run%20 == 9 { // Each new member copies the log.
-			_, err := r.leader().client.Log(logName).Trim(context.Background(), r.awaitReaders(r.leader()))
+			c := r.cluster()
+			_, err := c.Log(logName).Trim(context.Background(), r.awaitReaders(r.leader()))
+			c.Close()
 			r.must(err)
 		}
 	}
@@ -175,7 +177,9 @@ func replacements(r *rig) {
 
 // upgrades starts a cluster on an earlier release. The first two members lead when their turn
 // comes; one stops as planned, and the other is killed. After each upgrade, each member leads once.
+// In the end the leaders must spread, and a log from the earlier release moves.
 func upgrades(r *rig) {
+	r.widen(6)
 	r.prepare(3)
 	for _, m := range r.members {
 		m.program = r.old
@@ -208,5 +212,11 @@ func upgrades(r *rig) {
 	}
 	r.kill(r.members...)
 	r.start(r.members...)
+	r.awaitEven("after the upgrade")
+	r.tidemark("logs", "update", wideName, "--replication-factor", "2")
+	r.awaitMoves()
+	r.tidemark("members", "drain", r.pick(r.members).name)
+	r.awaitMoves()
+	r.awaitEven("with a replication factor of 2 and a drain")
 	r.finish()
 }

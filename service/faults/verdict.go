@@ -27,8 +27,12 @@ func (r *rig) finish() {
 	r.stopLoad()
 	members := r.up()
 	r.converge(members, logName, 0)
-	for partition := range uint32(len(r.mu.wide)) {
-		r.converge(members, wideName, partition)
+	var holders [][]*member
+	if len(r.mu.wide) > 0 {
+		holders = r.holders()
+	}
+	for partition, members := range holders {
+		r.converge(members, wideName, uint32(partition))
 	}
 	r.stop(members...)
 	r.compare(members, logName)
@@ -52,19 +56,19 @@ func (r *rig) finish() {
 	}
 	r.bar(windows > 0, "porcupine: %d windows are linearizable", windows)
 	if len(r.mu.wide) > 0 {
-		r.judgeWide(members)
+		r.judgeWide(holders)
 	}
 	if failures := r.failures(protocols...); len(failures) > 0 {
 		r.figure("errors of the idempotent writers: %v", failures)
 	}
 }
 
-// judgeWide checks the history of each partition of -partitions against the files of the members.
-func (r *rig) judgeWide(members []*member) {
+// judgeWide checks the history of each partition of -partitions against the files of its members.
+func (r *rig) judgeWide(holders [][]*member) {
 	var anomalies []string
 	var acked, used int
 	for partition, h := range r.mu.wide {
-		for _, m := range members {
+		for _, m := range holders[partition] {
 			h.Replicas = append(h.Replicas, r.replicaOf(m, wideName, uint32(partition)))
 		}
 		for _, anomaly := range h.Check() {
