@@ -90,6 +90,17 @@
 //	go run ./bench -scale rates -svg FILE
 //	go run ./bench -scale life
 //	go run ./bench -scale elections -for 10m
+//
+// # Moves
+//
+// Six members get a log with a replication factor of 3, and -disk MiB. Then 64 Go clients append
+// to random partitions in closed loops: during a rebalance to a seventh member, a restart and a drain.
+//
+//	go run ./bench -scale moves -for 10s -disk 400 -rate 16
+//
+// A step ends once nothing moves, and the leaders are within one of even. The usual p99 is the mean
+// of those before and after all steps. Shares and moved bytes are those of the replicas' segments,
+// without the zeros at their ends. The least possible move is a seventh of all replicas.
 package main
 
 import (
@@ -127,6 +138,7 @@ type plan struct {
 	sync    time.Duration // the delay of each sync in that table
 
 	scale      string        // the table about many partitions to measure instead; "": none
+	rateMiB    int           // a second, of the moves
 	partitions []int         // empty: the default of that table
 	apache     bool          // measure Apache Kafka too
 	warmUp     time.Duration // of Apache Kafka, in each row
@@ -142,15 +154,16 @@ func main() {
 	flag.IntVar(&p.rounds, "rounds", 5, "how often to repeat each measurement")
 	flag.DurationVar(&p.period, "for", time.Second, "how long one measurement takes")
 	flag.DurationVar(&p.idle, "idle", 10*time.Second, "how long to measure the idle tails")
-	flag.IntVar(&p.diskMiB, "disk", 100, "how many `MiB` the row disk appends")
+	flag.IntVar(&p.diskMiB, "disk", 100, "how many `MiB` the row disk appends, or -scale moves before it measures")
 	flag.IntVar(&p.window, "window", 16, "how many `batches` of 64 records a pipelined client keeps unacknowledged")
 	flag.StringVar(&p.only, "only", "", "measure only the rows that match this `regexp`: latency, clients, pipelined, disk, idle, tail, "+
 		"kafka-latency, kafka-pipelined, kafka-consume, kafka-old-reader")
 	flag.BoolVar(&p.cluster, "cluster", false, "measure clusters of three: the rows latency, clients, shared and disk, also with kafka-")
 	flag.DurationVar(&p.sync, "sync", 4*time.Millisecond, "with -cluster, how long strace delays each sync; 0: no strace")
-	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life or elections.\n"+
+	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections or moves.\n"+
 		"The rows of rates are closed, pipelined, members-closed, members-pipelined, large and latency; those of life are single and members")
-	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections)", p.setPartitions)
+	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
+	flag.IntVar(&p.rateMiB, "rate", 8, "with -scale moves, the `MiB` a second that a member takes for new replicas")
 	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, measure Apache Kafka too")
 	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, how long Apache Kafka gets the load of a row before the rounds")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare one partition with")

@@ -48,6 +48,10 @@ func (p plan) scaleTable() (table, error) {
 		return p.ratesTable()
 	case p.scale == "life":
 		return p.lifeTable()
+	case p.scale == "moves" && (p.rateMiB < 1 || len(p.partitions) > 1):
+		return nil, errors.New("-scale moves wants a -rate above 0, and one number of -partitions")
+	case p.scale == "moves":
+		return p.movesTable, nil
 	case p.scale == "elections":
 		return func(ctx context.Context, w io.Writer, bin, root string) error {
 			for _, n := range p.partitionsOr(1000) {
@@ -58,7 +62,7 @@ func (p plan) scaleTable() (table, error) {
 			return nil
 		}, nil
 	}
-	return nil, fmt.Errorf("-scale is %q, want rates, life or elections", p.scale)
+	return nil, fmt.Errorf("-scale is %q, want rates, life, elections or moves", p.scale)
 }
 
 // startEmpty starts one server or three members in a new directory below root. They have no log.
