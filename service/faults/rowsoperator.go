@@ -179,6 +179,7 @@ func replacements(r *rig) {
 // comes; one stops as planned, and the other is killed. After each upgrade, each member leads once.
 // In the end the leaders must spread, and a log from the earlier release moves.
 func upgrades(r *rig) {
+	r.crowd = 16
 	r.widen(6)
 	r.prepare(3)
 	for _, m := range r.members {
