@@ -186,6 +186,26 @@ func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
 	})
 }
 
+func TestANewLogGetsAReplicaInARackThatIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t).found(5)
+		for i, n := range f.nodes {
+			require.NoError(t, n.stop())
+			n.options.Cluster.Rack = fmt.Sprint("rack", i%3)
+			n.start()
+			f.settle()
+		}
+		f.nodes[2].crash()
+		time.Sleep(3 * time.Second)
+		log, err := f.nodes[0].CreateLog("a", factor(4, 3))
+		require.NoError(t, err)
+		for _, r := range log.Replicas() {
+			require.Contains(t, r.Members, uint64(3))
+		}
+		f.leader().fill(1, 1)
+	})
+}
+
 func TestAMoveSwapsAllVotersAtOnceAndAReturningReplicaIsAnotherOne(t *testing.T) {
 	withPlaced(t, 5, []uint64{1, 2, 3}, func(f *fleet) {
 		f.leader().fill(300, 1)

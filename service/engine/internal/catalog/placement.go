@@ -153,7 +153,10 @@ func (s Slot) Replicas(r *pb.Roster) Replicas {
 			all.Adding = append(all.Adding, id)
 		}
 	}
-	for _, id := range slices.Concat(had, MembersOf(p.Replicas), MembersOf(p.Leaving)) {
+	if len(p.Origin) == 0 { // all members had it. Otherwise those of an abandoned move have only a part
+		had = append(had, MembersOf(p.Leaving)...)
+	}
+	for _, id := range had {
 		if !slices.Contains(all.Members, id) && !slices.Contains(all.Leaving, id) {
 			all.Leaving = append(all.Leaving, id)
 		}

@@ -36,10 +36,7 @@ func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []
 			most = max(most, p.Factor)
 		}
 	}
-	open := idsOf(e.Roster, takesReplicas)
-	if usable := slices.DeleteFunc(slices.Clone(open), func(id uint64) bool { return !e.Usable(id) }); len(usable) >= most {
-		open = usable
-	}
+	open := e.open(most)
 	var members []placement.Member
 	for _, m := range e.Roster.Members {
 		members = append(members, placement.Member{ID: m.Id, Rack: m.Rack, Open: slices.Contains(open, m.Id), Leads: leads[m.Id]})
@@ -52,6 +49,23 @@ func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []
 			e.queue(slots[i], slices.Clone(to))
 		}
 	}
+}
+
+// open returns the members that may get replicas of a partition that needs so many. A member that is not usable
+// counts only if there are too few others, or if the partition would otherwise stay without one of its racks for good.
+func (e *Editor) open(replicas int) []uint64 {
+	usable := idsOf(e.Roster, func(m *pb.Peer) bool { return takesReplicas(m) && e.Usable(m.Id) })
+	if len(usable) < replicas {
+		return idsOf(e.Roster, takesReplicas)
+	}
+	racks := map[string]bool{}
+	for _, id := range usable {
+		racks[PeerByID(e.Roster, id).Rack] = true
+	}
+	if len(racks) >= replicas || 2*len(racks) <= replicas { // the second would have no majority
+		return usable
+	}
+	return append(usable, idsOf(e.Roster, func(m *pb.Peer) bool { return takesReplicas(m) && !racks[m.Rack] })...)
 }
 
 // Rebalance gives each partition its factor, and evens the replicas and the preferred leaders out. It
