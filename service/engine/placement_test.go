@@ -285,6 +285,31 @@ func TestTheRateLimitsOnlyTheOldRecordsOfAMove(t *testing.T) {
 	})
 }
 
+func TestCopiesThatWaitForTheRateAreSentOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFleet(t).found(2)
+		placement, value := PlacementOf(f.nodes[0].Engine), make([]byte, 500<<10)
+		log, err := placement.CreateLog("a", &pb.LogConfig{Partitions: 4}, slices.Repeat([][]uint64{{1}}, 4))
+		require.NoError(t, err)
+		for n := range uint32(4) {
+			p, _ := log.Partition(n)
+			_, err := try(p, pack(&pb.Record{Value: value}), Conditions{})
+			require.NoError(t, err)
+		}
+		var sent atomic.Int64
+		f.drop(func(_ string, m Message) bool {
+			for _, e := range m.Entries {
+				sent.Add(int64(len(e.Data)))
+			}
+			return false
+		})
+		_, err = placement.Rebalance(ctx, &pb.RebalanceRequest{BytesPerSecond: 100 << 10, Drain: "a"})
+		require.NoError(t, err)
+		f.rest()
+		require.InEpsilon(t, 4*len(value), sent.Load(), 0.1)
+	})
+}
+
 func TestALogOnAllMembersGetsAFactorAndRemovedMembersGiveTheirReplicasUp(t *testing.T) {
 	withFleet(t, 4, func(f *fleet) {
 		a := f.nodes[0]

@@ -391,7 +391,7 @@ func (g *Group) ready() {
 }
 
 func (g *Group) send(m *raftpb.Message) {
-	if m.GetTo() == etcd.None || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign || g.repeatsAck(m) {
+	if m.GetTo() == etcd.None || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign || g.repeatsAck(m) || g.invitesProbe(m) {
 		return
 	}
 	g.noteRefusal(m)

@@ -55,6 +55,11 @@ func (g *Group) defers(m *raftpb.Message) bool {
 	return true
 }
 
+// invitesProbe reports whether m would make the leader read and send again what the backlog has already.
+func (g *Group) invitesProbe(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgHeartbeatResp && len(g.backlog.messages) > 0
+}
+
 // feedCopies passes on the messages that the rate allows in this tick.
 func (l *Loop) feedCopies() {
 	room := l.policy.CopyRoom
