@@ -101,6 +101,7 @@ type Loop struct {
 	swept   int      // an index of groups: see reclaim
 	shy     int      // it asks for no group before this tick
 	copying []*Group // have a backlog, oldest first
+	queued  []*Group // wait to begin their copies
 	owed    int64    // bytes that joining replicas have taken, less Policy.CopyRoom for each tick
 
 	mu struct {

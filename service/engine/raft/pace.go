@@ -12,11 +12,14 @@ import (
 
 // A joining replica takes the leader's old entries at a limited rate. It holds their messages back, and
 // raft's flow control then slows the leader down. Newer entries pass freely, so a busy partition arrives too.
+//
+// The leader sends its first 4 MiB at once. So a copy begins only when the others leave some of the rate, and only one in each tick.
 
 // backlog has the messages that a joining replica holds back.
 type backlog struct {
 	messages []*raftpb.Message // each continues the one before
 	old      uint64            // the commit index when the copy began
+	begun    bool
 }
 
 // Joining reports whether this replica has a generation, and has neither voted nor caught up so far.
@@ -45,7 +48,10 @@ func (g *Group) defers(m *raftpb.Message) bool {
 	} else if !g.Joining() || l.policy.CopyRoom == 0 {
 		return false
 	}
-	if b.old = cmp.Or(b.old, m.GetCommit()); m.GetIndex() >= b.old || len(m.Entries) == 0 {
+	if b.old = cmp.Or(b.old, m.GetCommit()); !b.begun {
+		b.messages, l.queued = append(b.messages, m), append(l.queued, g)
+		return true
+	} else if m.GetIndex() >= b.old || len(m.Entries) == 0 {
 		return false
 	} else if l.owed < l.policy.CopyRoom && len(l.copying) == 0 {
 		l.owed += bulkOf(m.Entries)
@@ -64,6 +70,10 @@ func (g *Group) invitesProbe(m *raftpb.Message) bool {
 func (l *Loop) feedCopies() {
 	room := l.policy.CopyRoom
 	l.owed = max(l.owed-room, 0)
+	if len(l.copying) == 0 && len(l.queued) > 0 && (l.owed < room || room == 0) {
+		l.queued[0].backlog.begun = true
+		l.copying, l.queued = append(l.copying, l.queued[0]), slices.Delete(l.queued, 0, 1)
+	}
 	l.copying = slices.DeleteFunc(l.copying, func(g *Group) bool {
 		for b := &g.backlog; len(b.messages) > 0 && (l.owed < room || room == 0); {
 			m := b.messages[0]
