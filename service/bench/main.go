@@ -163,7 +163,7 @@ func main() {
 	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections or moves.\n"+
 		"The rows of rates are closed, pipelined, members-closed, members-pipelined, large and latency; those of life are single and members")
 	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
-	flag.IntVar(&p.rateMiB, "rate", 8, "with -scale moves, the `MiB` a second that a member takes for new replicas")
+	flag.IntVar(&p.rateMiB, "rate", 4, "with -scale moves, the `MiB` a second that all members together take for new replicas")
 	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, measure Apache Kafka too")
 	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, how long Apache Kafka gets the load of a row before the rounds")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare one partition with")

@@ -80,9 +80,9 @@ func (p plan) movesTable(ctx context.Context, w io.Writer, bin, root string) (er
 
 	var before map[string]int64
 	usual := func() error { sleep(ctx, p.period); return nil }
-	move := func(drain string) func() error {
+	move := func(drain string, receivers uint64) func() error { // they share this machine, and so the rate
 		return func() error {
-			_, err := g.admin.Rebalance(ctx, &client.RebalanceRequest{Drain: drain, BytesPerSecond: uint64(p.rateMiB) << 20})
+			_, err := g.admin.Rebalance(ctx, &client.RebalanceRequest{Drain: drain, BytesPerSecond: uint64(p.rateMiB) << 20 / receivers})
 			if err != nil {
 				return err
 			}
@@ -103,14 +103,14 @@ func (p plan) movesTable(ctx context.Context, w io.Writer, bin, root string) (er
 		func() error { return g.measure(ctx, "usual, before", 0, usual) },
 		func() error { return g.add(ctx) },
 		func() error { return g.awaitStatus(ctx, func(*client.Status) bool { return true }) },
-		func() error { return g.measure(ctx, "a rebalance to a seventh member", 2, move("")) },
+		func() error { return g.measure(ctx, "a rebalance to a seventh member", 2, move("", 1)) },
 		func() error { _, err := g.printShares(ctx, before); return err },
 		func() error { return g.group[1].Stop() },
 		func() error { return g.measure(ctx, "a member is down", 0, usual) },
 		func() error {
 			return g.measure(ctx, "it starts, and its leaders return", 2, func() error { return errors.Join(g.start(1), g.awaitEven(ctx)) })
 		},
-		func() error { return g.measure(ctx, "a drain", 2, move("m2")) },
+		func() error { return g.measure(ctx, "a drain", 2, move("m2", founders)) },
 		func() error { return g.measure(ctx, "usual, after", 0, usual) },
 		func() error { return g.check(ctx) },
 	} {
@@ -294,7 +294,7 @@ func (g *growth) printShares(ctx context.Context, earlier map[string]int64) (map
 
 func (g *growth) printPhases() {
 	usual := (g.phases[0].quantile(0.99) + g.phases[len(g.phases)-1].quantile(0.99)) / 2
-	fmt.Fprintf(g.w, "\n| %d writers, moves at %d MiB/s | s | records/s | p50, ms | p99, ms | slowest, ms | p99 to the usual one |\n|---|---|---|---|---|---|---|\n", len(g.writers), g.rateMiB)
+	fmt.Fprintf(g.w, "\n| %d writers, moves at %d MiB/s in all | s | records/s | p50, ms | p99, ms | slowest, ms | p99 to the usual one |\n|---|---|---|---|---|---|---|\n", len(g.writers), g.rateMiB)
 	for _, p := range g.phases {
 		ratio := p.quantile(0.99) / usual
 		fmt.Fprintf(g.w, "| %s | %.1f | %.0f | %.1f | %.1f | %.0f | %.2f%s |\n", p.title, p.took.Seconds(), float64(len(p.times))/p.took.Seconds(),
