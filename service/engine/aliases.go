@@ -24,7 +24,8 @@ const (
 	MaxPartitionLimit     = catalog.MaxPartitionLimit     // the highest value of Options.PartitionLimit
 	MaxPartitions         = catalog.OldPartitionLimit     // the limit of a cluster while a member has a version without Options.PartitionLimit
 
-	MaxMembers        = catalog.MaxMembers        // voters and learners of a cluster together
+	MemberLimit       = catalog.MaxMembers        // voters and learners of a cluster together
+	MaxMembers        = catalog.OldMaxMembers     // the same while a member has a version without [Placement]
 	MaxReplicas       = catalog.MaxReplicas       // the highest replication factor
 	MaxGroupName      = catalog.MaxGroupName      // bytes in the name of a consumer group
 	MaxOffsetMetadata = catalog.MaxOffsetMetadata // bytes in the metadata of a committed offset

@@ -288,7 +288,7 @@ func TestMemberPastTheLimitIsRefused(t *testing.T) {
 		a, extra := f.nodes[0], f.spare(waltest.New(512))
 		_, err := a.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
 			r := proto.CloneOf(c.Roster)
-			for id := uint64(2); id <= MaxMembers; id++ {
+			for id := uint64(2); id <= MemberLimit; id++ {
 				r.Members = append(r.Members, &pb.Peer{Id: id, Name: fmt.Sprint("x", id), Role: pb.Peer_LEARNER})
 			}
 			return catalog.SetRoster(r), catalog.CheckRoster(r)

@@ -74,7 +74,7 @@ func TestAdviceForAMemberNamesTheRepairFirstAndKeepsTheMajority(t *testing.T) {
 			require.Contains(t, before, "majority")
 		}
 		_, onA := files.verdicts(Sound, Damaged)
-		check(onA.Findings[0].Advice)
+		require.Contains(t, onA.Findings[0].Advice, fmt.Sprintf("walctl repair %q", files.path("wal")))
 
 		options := a.options
 		options.Dir, options.Disk = files.options.Dir, nil

@@ -30,7 +30,7 @@ import (
 //	go test ./engine -run CostsOf -v -scale long
 
 var (
-	costMembers    = flag.Int("members", MaxMembers, "of TestCostsOfACluster, with -scale long")
+	costMembers    = flag.Int("members", MemberLimit, "of TestCostsOfACluster, with -scale long")
 	costPartitions = flag.Int("partitions", 2000, "of TestCostsOfACluster, with -scale long")
 )
 
@@ -210,8 +210,8 @@ func TestCostsOfTheCatalog(t *testing.T) {
 			commit(func(*catalog.Catalog) (*pb.Command, error) { return catalog.SetRoster(roster), nil })
 		}
 
-		t.Logf("%d partitions with 3 replicas, on %d members in 5 racks", partitions, MaxMembers-1)
-		grow(MaxMembers - 1)
+		t.Logf("%d partitions with 3 replicas, on %d members in 5 racks", partitions, MemberLimit-1)
+		grow(MemberLimit - 1)
 		heap := heapOf(func() {
 			for left := partitions; left > 0; left -= MaxPartitionLimit {
 				n := min(left, MaxPartitionLimit)
@@ -227,7 +227,7 @@ func TestCostsOfTheCatalog(t *testing.T) {
 		snapshot, _ := state.Snapshot()
 		t.Logf("  the catalog: %d bytes of heap, %d in a snapshot", heap, proto.Size(snapshot))
 
-		grow(MaxMembers)
+		grow(MemberLimit)
 		edit("a rebalance after one more member", func(e *catalog.Editor) { e.Rebalance() })
 		moves, hello := 0, &pb.Hello{Leads: new(pb.Leads)}
 		for s := range state.View().Slots {
@@ -236,7 +236,7 @@ func TestCostsOfTheCatalog(t *testing.T) {
 				hello.Leads.Groups, hello.Leads.Terms = append(hello.Leads.Groups, s.Group()), append(hello.Leads.Terms, 2)
 			}
 		}
-		least := 3 * partitions / MaxMembers
+		least := 3 * partitions / MemberLimit
 		require.LessOrEqual(t, 10*moves, 12*least)
 		t.Logf("  it copies %d replicas, and the least is %d. The leaders add %d bytes to a hello", moves, least, proto.Size(hello))
 		edit("the command that begins the next moves", func(e *catalog.Editor) { e.Advance(nil, func(catalog.Slot) bool { return true }) })

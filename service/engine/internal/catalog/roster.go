@@ -14,7 +14,7 @@ import (
 
 const (
 	MaxMembers    = 100 // voters and learners together
-	oldMaxMembers = 15  // without Roster.places
+	OldMaxMembers = 15  // without Roster.places
 	MaxReplicas   = 15  // of a placed partition
 	maxMetaVoters = 5
 	FounderID     = 1 // of the first member
@@ -82,8 +82,8 @@ func CheckRoster(r *pb.Roster) error {
 		return reason.New(reason.Invalid, "the cluster would have no voter")
 	case len(r.Members)-count[pb.Peer_REMOVED] > MaxMembers:
 		return reason.New(reason.TooLarge, "a cluster has at most %d members", MaxMembers)
-	case len(r.Members)-count[pb.Peer_REMOVED] > oldMaxMembers && !r.Places:
-		return reason.New(reason.TooLarge, "a cluster has at most %d members until all of them are upgraded", oldMaxMembers)
+	case len(r.Members)-count[pb.Peer_REMOVED] > OldMaxMembers && !r.Places:
+		return reason.New(reason.TooLarge, "a cluster has at most %d members until all of them are upgraded", OldMaxMembers)
 	case r.Members[len(r.Members)-1].Id > raft.MaxMemberID:
 		return reason.New(reason.TooLarge, "the cluster has used all %d ids of members", raft.MaxMemberID)
 	}
