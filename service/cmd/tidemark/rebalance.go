@@ -178,5 +178,5 @@ func moveTable(list *client.MoveList) string {
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s", name, memberList(m.From), memberList(m.To), cell(strings.Join(m.Copying, ",")), size(m.Bytes), copied))
 	}
-	return fmt.Sprintf("%s\n\nThere are %s. Each member takes up to %s a second.", columns(rows...), sumOfMoves(list.Moves), size(list.BytesPerSecond))
+	return fmt.Sprintf("%s\n\nThat is %s. Each member takes up to %s a second.", columns(rows...), sumOfMoves(list.Moves), size(list.BytesPerSecond))
 }

@@ -66,14 +66,14 @@ func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	}
 	holder := c.Leader("orders", 0).Name()
 	d.run("members", "drain", holder, "--rate=1KiB", "--timeout=300ms").
-		fails(t, exitError, "no progress for 300ms (--timeout): there are still 1 move", "The cluster goes on with the moves.")
+		fails(t, exitError, "no progress for 300ms (--timeout): the plan still has 1 move", "The cluster goes on with the moves.")
 	require.Contains(t, d.run("status").stdout, `1; "tidemark rebalance --show" lists them`)
 	require.Contains(t, d.run("rebalance", "--show", "--json").ok(t), `"from":["`+holder+`"]`)
 
 	ctx, interrupt := context.WithCancel(t.Context())
 	stderr := &interrupter{interrupt: interrupt}
 	require.Equal(t, exitInterrupted, (&tool{ctx: ctx, stdout: io.Discard, stderr: stderr}).run([]string{"rebalance", "-s", d.server}))
-	require.Regexp(t, `^Waiting: there are still 1 move(?s:.*)The cluster goes on with the moves`, stderr.text)
+	require.Regexp(t, `^Waiting: the plan still has 1 move(?s:.*)The cluster goes on with the moves`, stderr.text)
 
 	d.run("rebalance", "--cancel").ok(t)
 	d.run("rebalance").ok(t)

@@ -77,7 +77,7 @@ func (w wait) look(ctx context.Context, server *client.Client, status *client.St
 		b.moves, b.copied = b.moves+1, b.copied+m.CopiedBytes
 	}
 	if left := matching(list.GetMoves(), w.moves); len(left) > 0 {
-		missing = "there are still " + sumOfMoves(left)
+		missing = "the plan still has " + sumOfMoves(left)
 		for _, m := range status.Members {
 			if !m.Live && !m.Leaving {
 				missing += ", and " + m.Id + " does not answer"
