@@ -42,6 +42,7 @@ type Cluster struct {
 
 	// ReplicationFactor is the default for the logs that this member creates. 0 means all members. While
 	// the cluster has fewer voters, a new log is on all members, until the next [Placement.Rebalance].
+	// It does not count with Manual.
 	ReplicationFactor int
 
 	// ScrubRate is the bytes a second at which the member reads its replicas to find damage. 0 means

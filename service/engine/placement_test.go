@@ -438,10 +438,12 @@ func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 
 // forceOnce starts a member, promotes it by force, and restarts it with elections. It returns the logs that are not covered.
 func (n *node) forceOnce() (uncovered []string) {
-	n.options.Cluster.Manual = true
+	n.options.Cluster.Manual, n.options.Cluster.ReplicationFactor = true, 3
 	n.start()
+	began := time.Now()
 	losses, err := n.Promote(ctx, &pb.PromoteRequest{Id: n.name, Force: true})
 	require.NoError(n.t, err)
+	require.Less(n.t, time.Since(began), 10*time.Second, "it waits only for the partitions that it covers")
 	for _, loss := range losses {
 		if loss.Uncovered {
 			uncovered = append(uncovered, loss.Log)
@@ -466,9 +468,16 @@ func TestForceForOnePartitionCutsNoLogThatHasALeader(t *testing.T) {
 		require.NoError(t, c.stop())
 		f.leader().fill(30, 1)
 		f.drop(func(to string, m Message) bool { return to == "c" && m.Group == 1<<16 && m.GetType() == raftpb.MsgApp })
+		c.options.Cluster.Manual = true
+		c.start()
+		time.Sleep(time.Second)
+		_, err = a.Promote(ctx, &pb.PromoteRequest{Id: "c", Force: true})
+		require.Equal(t, "c", requireReason(t, reason.NotLeader, err).LeaderId)
+		require.NoError(t, c.stop())
 		require.Equal(t, []string{"a"}, c.forceOnce())
 		f.dropNothing()
 		f.rest()
+		require.True(t, a.warns("only c votes in the meta log"))
 		f.hold(0, 30)
 	})
 }

@@ -59,7 +59,7 @@ func TestCoordinatorWithoutAReplicaKnowsTheEnd(t *testing.T) {
 	require.EqualValues(t, 3, coordinator.metric(`tidemark_group_lag{group="g",log="orders"}`))
 
 	holder.Stop()
-	require.Contains(t, coordinator.curl("GET /v1/logs", ""), "the members that have it do not answer")
+	require.Contains(t, coordinator.curl("GET /v1/logs", ""), "no member that has it answers for it")
 	require.Contains(t, coordinator.curl("GET /v1/groups/g", ""), `"end_unknown":true}`)
 	require.Regexp(t, "^503 .*NOT_LEADER", commit(9))
 }

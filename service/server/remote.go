@@ -25,7 +25,7 @@ func askRemote(e *engine.Engine, logs []*engine.Log, want func(*engine.Log, uint
 
 // errNoHolder names no leader. A client would send the calls of its group there.
 func errNoHolder(log string, n uint32) error {
-	return reason.New(reason.NotLeader, "log %s, partition %d: the members that have it do not answer", log, n)
+	return reason.New(reason.NotLeader, "log %s, partition %d: no member that has it answers for it", log, n)
 }
 
 // partitionSet has some partitions of some logs.

@@ -133,7 +133,6 @@ func TestBadFlagsOfAMemberAreRefused(t *testing.T) {
 		member + "--seeds=a=h:1 --bootstrap":                          "want one of them",
 		member + "--rack=a/b":                                         `--rack is "a/b"`,
 		member + "--replication-factor=1000":                          "--replication-factor is 1000",
-		member + "--replication-factor=3 --elect=manual":              "and --elect manual",
 		member + "--scrub-rate=fast":                                  "--scrub-rate",
 		member + "--memory":                                           "needs --data",
 		member + "--peer-ca=peer-ca.pem":                              "want all of",

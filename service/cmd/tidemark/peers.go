@@ -67,9 +67,6 @@ func (f *serveFlags) addCluster(s *settings) (err error) {
 		return fmt.Errorf(`--rack is %.60q, want a letter or digit, and then letters, digits, ".", "_" and "-"`, f.Rack)
 	case f.ReplicationFactor > engine.MaxReplicas:
 		return fmt.Errorf("--replication-factor is %d, want 0 to %d", f.ReplicationFactor, engine.MaxReplicas)
-	case f.ReplicationFactor > 0 && f.Elect == "manual":
-		return errors.New("got --replication-factor and --elect manual: one member then leads all partitions, so all members need all of them. " +
-			"For a forced promotion, leave --replication-factor out of this start")
 	}
 	p := &peerSettings{
 		advertise: f.PeerAdvertise,

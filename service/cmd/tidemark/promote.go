@@ -98,7 +98,7 @@ func (c *promoteCommand) coverage(res *client.PromoteResponse) (text string) {
 	}
 	return fmt.Sprintf("%sThe promotion does not cover these partitions. %s has no whole replica of them, or they still have a leader:\n\n%s\n\n"+
 		"They keep their records and their members, which \"tidemark logs\" names. They work while most of those run with --elect raft.\n"+
-		"If most are lost, start one that is left with --elect manual, and without --replication-factor.\nOnce it has rejoined, run \"tidemark promote NAME --force\" for it too.\n"+
+		"If most are lost, start one that is left with --elect manual. Once it has rejoined, run \"tidemark promote NAME --force\" for it too.\n"+
 		"If none is left, delete the log.",
 		text, c.Name, columns(rows...))
 }

@@ -390,8 +390,9 @@ func (g *Group) ready() {
 	g.noteReads(rd.ReadStates)
 }
 
+// send drops a message for an earlier replica on this member.
 func (g *Group) send(m *raftpb.Message) {
-	if m.GetTo() == etcd.None || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign || g.repeatsAck(m) || g.invitesProbe(m) {
+	if m.GetTo() == etcd.None || MemberOf(m.GetTo()) == MemberOf(g.Self) || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign || g.repeatsAck(m) || g.invitesProbe(m) {
 		return
 	}
 	g.noteRefusal(m)

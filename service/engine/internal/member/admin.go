@@ -137,7 +137,7 @@ func (m Admin) TransferLeadership(ctx context.Context, name string) error {
 	err = m.Await(ctx, func() bool {
 		m.ask(ctx, to.Id, &pb.PeerRequest{Request: &pb.PeerRequest_Claim{Claim: new(pb.Claim)}})
 		m.Loop.Transfer(to.Id) // an older version knows no claim
-		return m.leadsAll(to.Id)
+		return m.leadsAll(to.Id, false)
 	})
 	if err != nil && err != storage.ErrStopping {
 		return reason.New(reason.Conflict, "%s does not lead all partitions, since it is behind or out of reach: see tidemark status", name)
@@ -164,14 +164,14 @@ func (m Admin) Resign(ctx context.Context) {
 }
 
 func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
-	switch {
-	case !m.Options.Manual:
+	roster, _ := m.Peers.Roster()
+	p, err := catalog.PeerByName(roster, req.Id)
+	switch hello, _ := m.Peers.Heard(p.GetId()); {
+	case !m.Options.Manual && !hello.GetManual(): // for a forced promotion, only that member may run with manual elections
 		return nil, reason.New(reason.Invalid, "this server elects leaders by itself: use tidemark transfer, or start it with --elect manual")
 	case req.DryRun && !req.Force:
 		return nil, reason.New(reason.Invalid, "a dry run needs force, since no other promotion can lose a record")
 	}
-	roster, _ := m.Peers.Roster()
-	p, err := catalog.PeerByName(roster, req.Id)
 	if err != nil {
 		return nil, err
 	} else if p = cmp.Or(m.Peers.Peer(p.Id), p); p.Id != m.Peers.Self().Id {
@@ -198,18 +198,21 @@ func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss,
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	if err := m.Await(ctx, func() bool { return m.leadsAll(p.Id) }); err != nil && !req.Force {
+	if err := m.Await(ctx, func() bool { return m.leadsAll(p.Id, req.Force) }); err != nil && !req.Force {
 		return nil, reason.New(reason.Conflict, "%s is promoted, and leads each partition once it has caught up there: see tidemark status", p.Name)
 	}
 	return losses, nil
 }
 
-// leadsAll reports whether a member leads all groups in which it should vote.
-func (m Admin) leadsAll(id uint64) bool {
+// leadsAll reports whether a member leads all groups in which it should vote. After force, those are the ones that the takeover has covered.
+func (m Admin) leadsAll(id uint64, forced bool) bool {
 	groups, complete := m.groups.survey()
 	roster, _ := m.Peers.Roster()
 	meta := catalog.PeerByID(catalog.MetaRoster(roster), id).GetRole() == pb.Peer_VOTER
 	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool {
+		if forced && catalog.ForkOf(m.Dir.Identity().Takeover, g.Group).GetAbsent() {
+			return false
+		}
 		return g.Leader != id && (g.Group != 0 || meta) && (!g.Placed || raft.Seat(g.Seats, id) == pb.Peer_VOTER)
 	})
 }

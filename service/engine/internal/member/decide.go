@@ -124,7 +124,7 @@ func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats) e
 	c.Placements = old.GetPlacements()
 	switch factor := c.Config.GetReplicationFactor(); {
 	case assigned == nil && (factor == 0 || factor == old.GetConfig().GetReplicationFactor()):
-		if old == nil && c.Config.ReplicationFactor == nil && m.Options.ReplicationFactor > 0 {
+		if old == nil && c.Config.ReplicationFactor == nil && m.Options.ReplicationFactor > 0 && !m.Options.Manual {
 			c.Config.ReplicationFactor = new(uint32(m.Options.ReplicationFactor))
 		}
 	case m.mayPlace(all.Roster) != nil:

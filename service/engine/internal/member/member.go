@@ -91,11 +91,9 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 func checkOptions(o peers.Options) error {
 	switch {
 	case o.Rack != "" && catalog.CheckMemberName(o.Rack) != nil:
-		return reason.New(reason.Invalid, `%.60q is not the name of a rack: want a letter or digit, and then letters, digits, ".", "_" and "-"`, o.Rack)
+		return reason.New(reason.Invalid, `%.60q is not the name of a rack: want a letter or digit, and then up to 252 letters, digits, ".", "_" and "-"`, o.Rack)
 	case o.ReplicationFactor < 0 || o.ReplicationFactor > catalog.MaxReplicas:
 		return reason.New(reason.Invalid, "the default replication factor is %d, want 0 to %d", o.ReplicationFactor, catalog.MaxReplicas)
-	case o.ReplicationFactor > 0 && o.Manual:
-		return errManual
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -89,7 +90,7 @@ func (m *Member) damageWarnings() (warnings []string) {
 		}
 		next := "It copies the partition again by itself"
 		if m.leaders().Of(d.Group(), s.Placement()).Leader == 0 {
-			next = "The others are no sound majority, so it keeps the files. " + m.Dir.CopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
+			next = fmt.Sprintf("The others (%s) are no sound majority, so it keeps the files. ", m.othersOf(s, roster)) + m.Dir.CopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
 		} else if !roster.GetPlaces() {
 			next = "It copies the partition again once all members are upgraded"
 		}
@@ -101,6 +102,16 @@ func (m *Member) damageWarnings() (warnings []string) {
 		warnings = append(warnings, m.groups.mu.strays[c.LogId]...)
 	}
 	return abridge(warnings, "more partitions need attention on "+name)
+}
+
+func (m *Member) othersOf(s catalog.Slot, roster *pb.Roster) string {
+	var names []string
+	for _, id := range s.Replicas(roster).Members {
+		if id != m.Peers.Self().Id {
+			names = append(names, m.Peers.Peer(id).GetName())
+		}
+	}
+	return cmp.Or(strings.Join(names, ", "), "none")
 }
 
 // orphanWarnings names the placed partitions that wait for members that are down.

@@ -76,6 +76,10 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 	}
 	status.Warnings = append(status.Warnings, m.auditor.Warnings()...)
 	status.Warnings = append(status.Warnings, m.orphanWarnings(view, groups)...)
+	if voters := catalog.Rotation(roster); len(voters) == 1 && len(m.Peers.Members()) > 1 && roster.Incarnation > 0 && m.Peers.Placed.Load() {
+		status.Warnings = append(status.Warnings, "since a forced promotion, only "+m.Peers.Peer(voters[0]).GetName()+
+			" votes in the meta log: run tidemark members promote for the others")
+	}
 }
 
 // lagOf counts the partitions of a member, and the entries that it lacks in them and in the meta log. report may be nil.

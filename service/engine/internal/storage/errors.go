@@ -85,14 +85,16 @@ func (d *Dir) MemberAdvice(problem string) string {
 	), "\n")
 }
 
+var lostFile = regexp.MustCompile(`is gone|is missing|are missing`)
+
 // CopyAdvice returns the steps for a damaged replica whose partition has no sound majority.
 func (d *Dir) CopyAdvice(at Location, problem string) string {
 	repair := "put its own lost files back"
-	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !strings.Contains(problem, "is gone") {
-		repair = fmt.Sprintf("run walctl repair %q without -accept-loss", filepath.Join(d.Path, found[1]))
+	if found := damagedSegment.FindStringSubmatch(problem); found != nil && !lostFile.MatchString(problem) {
+		repair = fmt.Sprintf("run walctl repair %q (for a large batch with -search 1048576, and never with -accept-loss)", filepath.Join(d.Path, found[1]))
 	}
-	return fmt.Sprintf("Start the members that are down. If that is not enough, stop this member, %s, remove %q if that exists, and start it. "+
-		"The last resort is tidemark promote --force for a member with a whole copy", repair, at.DamageMark())
+	return fmt.Sprintf("Start the members that are down. If that is not enough, stop %s, %s, remove %q if that exists, and start it. "+
+		"The last resort is tidemark promote --force for a member with a whole copy", cmp.Or(d.Name, d.Identity().Name), repair, at.DamageMark())
 }
 
 // AdviseMember adds the remedy to an error about a damaged member.
