@@ -243,6 +243,12 @@ func (s *sim) checkLoss(e *era, loss *pb.Loss) {
 // checkDiverged looks for each record that a member had shown and the new era lacks. A trim or a
 // compaction of the old era may have reached the member at the last moment.
 func (s *sim) checkDiverged(m move) {
+	names, _ := m.process.simServer.disk.State().Oldest().Disk().ReadDir(mainDir)
+	for _, name := range names {
+		if strings.HasPrefix(name.Name(), filepath.Base(m.dir())+".promotion") { // it was damaged, and is kept whole
+			return
+		}
+	}
 	var saved map[string]bool
 	now := m.to.history(m.stream)
 	for offset := m.start; offset < m.bounds.HighWatermark && m.log == mainLog; offset++ {

@@ -290,7 +290,9 @@ func loseRack(a *actor) {
 func (server *simServer) copies() (names []string) {
 	list, _ := server.disk.ReadDir(mainDir)
 	for _, file := range list {
-		names = append(names, file.Name())
+		if filepath.Ext(file.Name()) != ".kept" {
+			names = append(names, file.Name())
+		}
 	}
 	return names
 }

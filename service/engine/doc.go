@@ -19,6 +19,7 @@
 //	damaged                           a member has met damage in its meta log or its journal, and must not start again
 //	restoring                         a restore has not ended, so Open refuses the directory
 //	*.diverged                        records that the leader lacks, as lines of JSON
+//	logs/<id>/*.kept                  a damaged replica that may have such records
 //
 // Names of logs are only in the meta log, and an id is never used again. Each write-ahead log has
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.

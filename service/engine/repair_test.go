@@ -170,6 +170,22 @@ func TestARepairDoesNotWaitForAMoveToADeadMember(t *testing.T) {
 	})
 }
 
+func TestADamagedReplicaWithRecordsThatAForcedPromotionLosesIsKept(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a, b, c := f.nodes[0], f.nodes[1], f.nodes[2]
+		c.crash()
+		a.fill(900, 1)
+		a.crash()
+		b.crash()
+		b.flipBit(3)
+		c.forceOnce()
+		b.start()
+		f.await("the repair", func() bool { return len(f.copies()["b"]) == 2 && !slices.Contains(f.copies()["b"], "0.damaged") && c.Status(ctx).Moves == 0 })
+		f.hold(0, 0)
+		require.Greater(t, len(b.names("data/logs/1/0.promotion1.kept/wal")), 3)
+	})
+}
+
 func TestAStartReadsNoOldEntries(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
 		f.leader().fill(900, 1)

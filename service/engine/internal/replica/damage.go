@@ -77,9 +77,6 @@ func (h *Host) NoteDamage(s catalog.Slot, replica uint64, cause error) *Damage {
 
 // Mark keeps a damaged replica from running after the next start.
 func (h *Host) Mark(d *Damage) {
-	if reason.Of(d.At.CheckMark(h.Dir)) == reason.Corrupt { // it has a mark
-		return
-	}
 	if err := h.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return d.At.Mark(h.Dir, d.Cause) }); err != nil {
 		h.Dir.Logger.Error("the damage is not on record; after a restart, the replica runs until it is noticed again", "partition", d.At.Name, "error", err)
 	}

@@ -154,10 +154,14 @@ func (h *Host) seat(g *raft.Group, owner string, f *pb.Founding) error {
 func (h *Host) Rewind(s catalog.Slot, generation uint64, id *storage.Identity) error {
 	replica := raft.ReplicaID(id.MemberID, generation)
 	err := h.rewind(s, replica, id)
-	if reason.Of(err) == reason.Corrupt { // it must never run with its old seats
-		return h.locate(s, replica).Mark(h.Dir, err)
+	if reason.Of(err) != reason.Corrupt {
+		return err
 	}
-	return err
+	at := h.locate(s, replica)
+	if err := at.Mark(h.Dir, err); err != nil || catalog.ForkOf(id.Takeover, s.Group()).GetAbsent() { // it must never run with its old seats
+		return err
+	}
+	return at.Keep(h.Dir, id.Takeover.Incarnation) // its records cannot be saved, and the repair would delete them
 }
 
 func (h *Host) rewind(s catalog.Slot, replica uint64, id *storage.Identity) error {

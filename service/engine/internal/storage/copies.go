@@ -33,6 +33,8 @@ func (c Copy) String() string {
 // damagedSuffix follows the name of a copy in the name of its mark. The mark is beside the directory, which may be lost.
 const damagedSuffix = ".damaged"
 
+const keptSuffix = ".kept" // see Location.Keep
+
 // Copies returns the copies of a log's partitions that have a directory or a mark, and the other names there.
 func (d *Dir) Copies(logID uint64) (copies []Copy, others []string, err error) {
 	names, err := d.List(d.LogDir(logID))
@@ -43,7 +45,7 @@ func (d *Dir) Copies(logID uint64) (copies []Copy, others []string, err error) {
 		c := Copy{Partition: int(n)}
 		if c.Generation, _ = strconv.ParseUint(generation, 10, 64); c.String() == bare {
 			copies = append(copies, c)
-		} else {
+		} else if !strings.HasSuffix(name, keptSuffix) {
 			others = append(others, name)
 		}
 	}
@@ -58,7 +60,9 @@ func (p Location) DamageMark() string { return p.Dir + damagedSuffix }
 
 // Mark writes the mark of a damaged replica. The next start might not see the damage, or might mistake it for a torn write.
 func (p Location) Mark(d *Dir, cause error) error {
-	if err := d.disk.Files.MkdirAll(filepath.Dir(p.Dir), dirPerm); err != nil {
+	if reason.Of(p.CheckMark(d)) == reason.Corrupt { // it has one
+		return nil
+	} else if err := d.disk.Files.MkdirAll(filepath.Dir(p.Dir), dirPerm); err != nil {
 		return err
 	}
 	return d.Replace(p.DamageMark(), []byte(reason.InfoOf(cause).Message+"\n"))
@@ -73,6 +77,18 @@ func (p Location) CheckMark(d *Dir) error {
 		return nil
 	}
 	return err
+}
+
+// Keep gives the directory of a closed replica a name under which it stays as long as its log.
+func (p Location) Keep(d *Dir, incarnation uint32) error {
+	kept := fmt.Sprint(p.Dir, ".promotion", incarnation, keptSuffix)
+	if err := d.disk.Files.Rename(p.Dir, kept); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	d.Logger.Warn("a damaged replica may have records that the new leader lacks; read them with walctl recover", "partition", p.Name, "path", kept)
+	return d.SyncDir(filepath.Dir(kept))
 }
 
 // Remove removes the files of a closed replica, and then its mark.
