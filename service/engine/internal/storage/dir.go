@@ -98,10 +98,12 @@ func (d *Dir) RemoveAtOnce(dir string) error {
 	if err := d.disk.Files.Rename(dir, gone); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := d.SyncDir(filepath.Dir(dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := d.SyncDir(filepath.Dir(dir)); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	return d.Remove(gone)
+	return cmp.Or(d.Remove(gone), d.SyncDir(filepath.Dir(dir))) // or a power loss could bring the files back for good
 }
 
 // WriteFile replaces a file at the top of a directory on a disk, durably. It returns the path.
