@@ -180,7 +180,9 @@ func TestADamagedReplicaWithRecordsThatAForcedPromotionLosesIsKept(t *testing.T)
 		b.flipBit(3)
 		c.forceOnce()
 		b.start()
-		f.await("the repair", func() bool { return len(f.copies()["b"]) == 2 && !slices.Contains(f.copies()["b"], "0.damaged") && c.Status(ctx).Moves == 0 })
+		f.await("the repair", func() bool {
+			return len(f.copies()["b"]) == 2 && !slices.Contains(f.copies()["b"], "0.damaged") && c.Status(ctx).Moves == 0
+		})
 		f.hold(0, 0)
 		require.Greater(t, len(b.names("data/logs/1/0.promotion1.kept/wal")), 3)
 	})
