@@ -88,6 +88,22 @@ func TestMovedMembersFindEachOther(t *testing.T) {
 	}
 }
 
+// b has no roster yet, so it cannot look for a. And a has amended its own address before b is back.
+func TestANewMemberIsFoundAtAnAddressThatHasLeftTheRoster(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		a, b := f.nodes[0], f.spare(waltest.New(512))
+		f.drop(func(to string, _ Message) bool { return to == b.name })
+		require.NoError(f.t, a.AddMember(ctx, &pb.AddMemberRequest{Id: b.name, PeerAddress: b.name, Learner: true}))
+		f.await("b to join", func() bool { return b.ClusterID() != "" })
+		f.move(false, "b", "a")
+		b.stop()
+		f.await("the new address of a", func() bool { return a.Members()[0].PeerAddress == "b" })
+		f.dropNothing()
+		b.start()
+		f.awaitAddresses()
+	})
+}
+
 func TestOneMemberWithoutAMajorityIsToldAllAddresses(t *testing.T) {
 	withFleet(t, 4, func(f *fleet) {
 		told := f.standby() // it cannot lead, so the voters must learn of each other

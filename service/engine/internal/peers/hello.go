@@ -262,6 +262,8 @@ func (t *Table) moved() (all []*pb.Peer) {
 
 // SeekIfDue looks for the silent members at the addresses of the roster where no live one is. If
 // one member is down and none has moved, that takes no call. once is Host.Once.
+//
+// An address that has just left the roster counts too: a new member there may have no roster to search by.
 func (t *Table) SeekIfDue(once func(*atomic.Bool, func())) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -279,16 +281,25 @@ func (t *Table) SeekIfDue(once func(*atomic.Bool, func())) {
 		}
 	}
 	for _, listed := range members {
-		address, c := listed.PeerAddress, t.contact(listed.Id)
-		wanted := slices.DeleteFunc(slices.Clone(silent), func(p *pb.Peer) bool { return p.PeerAddress == address })
-		if listed.Role == pb.Peer_REMOVED || len(wanted) == 0 || slices.Contains(taken, address) {
+		c := t.contact(listed.Id)
+		if len(silent) == 0 {
+			c.former = ""
+		}
+		free := slices.DeleteFunc([]string{listed.PeerAddress, c.former}, func(address string) bool {
+			return address == "" || slices.Contains(taken, address) || !slices.ContainsFunc(silent, func(p *pb.Peer) bool { return p.PeerAddress != address })
+		})
+		if listed.Role == pb.Peer_REMOVED || len(free) == 0 {
 			continue
 		}
 		once(&c.searched, func() {
-			for _, p := range wanted { // which of them is at the address?
-				if who, err := t.WhoIs(t.life, &pb.Peer{Name: p.Name, PeerAddress: address}); err == nil {
-					t.Recognize(who)
-					return
+			for _, address := range free {
+				for _, p := range silent { // which of them is at the address?
+					if p.PeerAddress == address {
+						continue
+					} else if who, err := t.WhoIs(t.life, &pb.Peer{Name: p.Name, PeerAddress: address}); err == nil {
+						t.Recognize(who)
+						break
+					}
 				}
 			}
 		})

@@ -108,7 +108,8 @@ type contact struct {
 
 	// See noteAddress.
 	found    *pb.Peer    // where it is said to be, after its last hello; may be nil
-	searched atomic.Bool // a call asks who is at its address in the roster
+	former   string      // its previous address in the roster, until no member is silent
+	searched atomic.Bool // a call asks who is at its addresses
 }
 
 // contact returns the contact for an id, which may be new. The caller holds mu.
@@ -164,9 +165,15 @@ func (t *Table) Heard(id uint64) (last *pb.Hello, gone bool) {
 func (t *Table) SetRoster(r *pb.Roster) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if r != t.mu.roster {
-		t.mu.roster, t.mu.meta, t.mu.rotation = r, catalog.MetaRoster(r), catalog.Rotation(r)
+	if r == t.mu.roster {
+		return
 	}
+	for _, was := range t.mu.roster.GetMembers() {
+		if is := catalog.PeerByID(r, was.Id); is != nil && is.PeerAddress != was.PeerAddress {
+			t.contact(was.Id).former = was.PeerAddress
+		}
+	}
+	t.mu.roster, t.mu.meta, t.mu.rotation = r, catalog.MetaRoster(r), catalog.Rotation(r)
 }
 
 // Roster returns the last roster. It reports whether that is of this incarnation, and in use.
