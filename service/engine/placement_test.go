@@ -499,3 +499,21 @@ func TestACopyThatAForcedPromotionForgetsStaysAndIsNamed(t *testing.T) {
 		require.Nil(t, a.a().Leader().Peer, "an empty replica must not serve the log")
 	})
 }
+
+// A partition of that voter would have nowhere to go.
+func TestTheLastVoterThatIsNotDrainedKeepsItsVote(t *testing.T) {
+	withFleet(t, 2, func(f *fleet) {
+		a := f.nodes[0]
+		f.assign(2)
+		f.rest()
+		_, err := PlacementOf(a.Engine).Rebalance(ctx, &pb.RebalanceRequest{Drain: "a"})
+		require.NoError(f.t, err)
+		for _, role := range []pb.Peer_Role{pb.Peer_LEARNER, pb.Peer_REMOVED} {
+			require.ErrorContains(f.t, a.SetRole(ctx, "b", role), "all other voters are drained")
+		}
+		_, err = PlacementOf(a.Engine).CancelMoves(ctx)
+		require.NoError(f.t, err)
+		require.NoError(f.t, a.SetRole(ctx, "b", pb.Peer_LEARNER))
+		f.isOn(0, "a")
+	})
+}

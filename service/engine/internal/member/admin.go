@@ -116,6 +116,8 @@ func (m Admin) checkRoster(r *pb.Roster) error {
 	err := catalog.CheckRoster(r)
 	if promoted := catalog.PeerByID(r, r.Promoted); err == nil && m.Options.Manual && promoted.GetRole() != pb.Peer_VOTER {
 		return reason.New(reason.Invalid, "%s is meant to lead, so it must vote: first run tidemark promote for another member", promoted.Name)
+	} else if err == nil && r.Places && len(catalog.Rotation(r)) == 0 {
+		return reason.New(reason.Invalid, "all other voters are drained, so none could take a partition: first add a member, or run tidemark rebalance --cancel")
 	}
 	return err
 }
