@@ -116,3 +116,27 @@ func TestRequestsForVotesNameOnlyDurableEntries(t *testing.T) {
 		})
 	}
 }
+
+// A late packet has an old hello, and so changes the bond until the next packet.
+func TestFollowerIsCurrentAgainWhenItsBondReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := NewLoop(func(uint64, []Message) {}, func(err error) { t.Error(err) })
+		g := startGroup(t, l, waltest.New(512), 1)
+		g.Guard = struct{ Guard }{}
+		roster := &pb.Roster{Members: []*pb.Peer{{Id: 1, Role: pb.Peer_VOTER}, {Id: 2, Role: pb.Peer_VOTER}, {Id: 3, Role: pb.Peer_VOTER}}}
+		tick := func(bond uint64) {
+			for l.Tick(Policy{Roster: roster, Bonds: map[uint64]uint64{2: bond}}); l.Step(); {
+				synctest.Wait()
+			}
+		}
+		tick(7)
+		l.Receive([]Message{{Group: 1, Message: &raftpb.Message{
+			Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: &g.Self, Term: new(uint64(1)), Index: new(uint64(7)), LogTerm: new(g.last),
+		}}})
+		for _, bond := range []uint64{7, 7, 7, 6, 7} {
+			tick(bond)
+			require.Equal(t, bond == 7, g.Current())
+		}
+		require.False(t, g.awake)
+	})
+}

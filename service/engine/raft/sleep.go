@@ -70,7 +70,8 @@ func (g *Group) fallAsleep() bool {
 		return false
 	}
 	g.awake, g.sleptAt = false, g.loop.ticks
-	l := &g.asLeader // as the next ticks would leave it
+	g.current.Store(true) // a bond may have returned since the last step
+	l := &g.asLeader      // as the next ticks would leave it
 	l.led, l.mark, l.backed, l.stalled, l.hurry = g.ticks, g.last, g.leadership.Here, 0, 0
 	return true
 }
