@@ -286,11 +286,11 @@ func loseRack(a *actor) {
 	}
 }
 
-// copies returns the directories and the marks of the main log.
+// copies returns the directories and the marks of the main log. Half a mark may stay as long as its directory.
 func (server *simServer) copies() (names []string) {
 	list, _ := server.disk.ReadDir(mainDir)
 	for _, file := range list {
-		if filepath.Ext(file.Name()) != ".kept" {
+		if dir, half := strings.CutSuffix(file.Name(), markSuffix+".tmp"); filepath.Ext(file.Name()) != ".kept" && !(half && slices.Contains(names, dir)) {
 			names = append(names, file.Name())
 		}
 	}

@@ -222,3 +222,18 @@ func (n *node) segments() (paths []string) {
 	}
 	return paths
 }
+
+func TestHalfAMarkStopsNothingAndGoesWithItsReplica(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		b := f.nodes[1]
+		require.NoError(t, b.stop())
+		file, err := b.disk.Create(b.path() + ".damaged.tmp")
+		require.NoError(t, err)
+		require.NoError(t, file.Close())
+		b.start()
+		f.leader().fill(1, 1)
+		f.hold(0, 1)
+		f.assign(1, 3)
+		f.isOn(1, "a", "c")
+	})
+}

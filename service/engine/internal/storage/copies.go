@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
 )
 
 // A Copy is one directory of a partition. Each generation of a replica has its own, so a new replica
@@ -91,9 +92,11 @@ func (p Location) Keep(d *Dir, incarnation uint32) error {
 	return d.SyncDir(filepath.Dir(kept))
 }
 
-// Remove removes the files of a closed replica, and then its mark.
+// Remove removes the files of a closed replica, and then its mark. A crash may have left half a mark too.
 func (p Location) Remove(d *Dir) error {
-	if err := d.RemoveAtOnce(p.Dir); err != nil {
+	if err := d.Remove(p.DamageMark() + files.TempSuffix); err != nil {
+		return err
+	} else if err := d.RemoveAtOnce(p.Dir); err != nil {
 		return err
 	}
 	return d.Remove(p.DamageMark())
