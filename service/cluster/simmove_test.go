@@ -64,6 +64,10 @@ func renewAddresses(a *actor) {
 		if !p.running() {
 			return fmt.Errorf("%v is down", told)
 		}
+		if len(p.engine.Members()) == 1 && len(a.members()) > 1 { // it has only just joined, and has no roster
+			told = oneOf(a.sim, a.members()...)
+			return fmt.Errorf("%v knows no other member", p)
+		}
 		var err error
 		for _, server := range a.members() {
 			if server != told {
