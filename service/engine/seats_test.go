@@ -107,3 +107,17 @@ func TestLastVoterLeadsAfterACrashThatFollowsTheEndOfARemovedVoter(t *testing.T)
 		})
 	}
 }
+
+// The member still looks live, and has all entries. With its vote, no majority would be left.
+func TestAMemberThatHasJustFailedGetsNoVote(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		a, b := f.nodes[0], f.standby()
+		b.crash()
+		require.NoError(t, a.SetRole(ctx, b.name, pb.Peer_VOTER))
+		time.Sleep(5 * time.Second)
+		require.Equal(t, pb.Peer_LEARNER, a.seat(b))
+		a.fill(1, 1)
+		b.start()
+		f.await("the vote", func() bool { return a.seat(b) == pb.Peer_VOTER })
+	})
+}

@@ -183,7 +183,7 @@ func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeT
 	case seat == pb.Peer_REMOVED:
 		return raftpb.ConfChangeAddLearnerNode, true
 	case role == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddNode, g.caughtUp(id)
+		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.answers)
 	case seat == pb.Peer_VOTER:
 		return raftpb.ConfChangeAddLearnerNode, g.majorityWithout(id)
 	default:
@@ -208,7 +208,7 @@ func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
 			return !slices.ContainsFunc(ready, func(fresh uint64) bool { return MemberOf(fresh) == MemberOf(id) })
 		})
 	}
-	if len(ready)+len(leaving) == 0 || len(leaving) > 0 && !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.answers) {
+	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.answers) {
 		return nil
 	}
 	swap := changeOf(raftpb.ConfChangeAddNode, ready...)
