@@ -517,3 +517,21 @@ func TestTheLastVoterThatIsNotDrainedKeepsItsVote(t *testing.T) {
 		f.isOn(0, "a")
 	})
 }
+
+// The learner's member is live, and it has all entries. With its vote, no majority would be left.
+func TestAReplicaThatNoLongerAnswersGetsNoVote(t *testing.T) {
+	withPlaced(t, 5, []uint64{1}, func(f *fleet) {
+		a, c := f.nodes[0], f.nodes[2]
+		c.crash()
+		f.assign(2, 3) // b catches up, and the move waits for c
+		time.Sleep(5 * time.Second)
+		f.drop(func(to string, m Message) bool { return to == "b" && m.Group != 0 })
+		f.assign(1, 2, 3)
+		time.Sleep(5 * time.Second)
+		require.Equal(t, []uint64{1}, a.member.Loop.Survey()[1].Seats.Voters, "the voters")
+		a.fill(1, 1)
+		f.drop(func(string, Message) bool { return false })
+		c.start()
+		f.isOn(1, "a", "b", "c")
+	})
+}
