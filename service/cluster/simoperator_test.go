@@ -107,6 +107,8 @@ func (a *actor) mainConfig(factor int) *pb.LogConfig {
 func (a *actor) createOnce(name string, config *pb.LogConfig) error {
 	p := a.anyProcess()
 	err := a.call(p, patience, func(context.Context) error {
+		p.creating.Add(1)
+		defer p.creating.Add(-1)
 		_, err := p.engine.CreateLog(name, config)
 		return err
 	})

@@ -80,8 +80,14 @@ func (a *actor) createBulk(config *pb.LogConfig) {
 	a.eventually("create a log", func() error { return a.createOnce(bulkLog, config) })
 }
 
+// deleteBulk first waits for earlier calls, since one of them would create another log with that name.
 func (a *actor) deleteBulk() {
 	a.eventually("delete a log", func() error {
+		for _, server := range a.members() {
+			if p := server.process; p.running() && p.creating.Load() > 0 {
+				return fmt.Errorf("%v still creates a log", p)
+			}
+		}
 		_, err := a.ask(a.anyProcess(), func(_ context.Context, e *engine.Engine) error { return e.DeleteLog(bulkLog) })
 		if reason.Of(err) == reason.NoSuchLog {
 			return nil

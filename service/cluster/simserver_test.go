@@ -69,6 +69,7 @@ type process struct {
 
 	descriptors int
 	open        atomic.Int32 // descriptors of write-ahead logs
+	creating    atomic.Int32 // calls of createOnce that still run, although the operator may have given up
 
 	engine      *engine.Engine // nil until Open returns
 	doomed      bool           // its disk has a fault, so it may stop
