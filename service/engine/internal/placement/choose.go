@@ -112,6 +112,8 @@ func (p *plan) best(pt *part, tries int) int {
 		crowd, rack := p.crowd(pt, p.members[m].rack), p.racks[p.members[m].rack]
 		if crowd == sparse {
 			tries--
+		} else if len(pt.at) > 0 && int64(crowd) > least[0] {
+			continue
 		}
 		room := rack.members*int(p.total[replicas][m]+1) - rack.replicas
 		key := [...]int64{int64(crowd), p.load(replicas, pt.log, m), -int64(room), -int64(p.total[leaders][m]), int64(mix(pt.seed + uint64(m)))}

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"math"
 	"slices"
 )
@@ -122,26 +123,8 @@ func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) boo
 		} else if reached == nil {
 			p.deal(r, parts)
 		}
-		reached, giver[top] = append(reached[:0], top), top
-		end := -1
-		for i := 0; i < len(reached) && end < 0; i++ {
-			from, limit := reached[i], most-gap
-			if len(p.held[from]) == 0 {
-				continue
-			}
-			for _, to := range active {
-				if load[to] <= limit && p.offer(r, from, to, may) != nil {
-					end, limit, giver[to] = to, load[to]-1, from
-				}
-			}
-			for _, to := range active {
-				if end >= 0 {
-					break
-				} else if giver[to] < 0 && p.offer(r, from, to, may) != nil {
-					reached, giver[to] = append(reached, to), from
-				}
-			}
-		}
+		var end int
+		reached, end = p.chain(r, active, append(reached[:0], top), most-gap, may)
 		if end < 0 {
 			active = slices.DeleteFunc(active, func(m int) bool { return giver[m] >= 0 })
 			continue
@@ -167,6 +150,40 @@ func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) boo
 			}
 		}
 	}
+}
+
+// chain searches in breadth, from the one member in reached, for a member with a load of at most limit.
+// It returns that member or -1, and leaves the way back in p.giver.
+func (p *plan) chain(r role, active, reached []int, limit int64, may rule) (_ []int, end int) {
+	load, giver := p.loads, p.giver
+	end, giver[reached[0]] = -1, reached[0]
+	left := uint64(math.MaxUint64) // the bits of the members that are not reached
+	for i := 0; i < len(reached); i++ {
+		from := reached[i]
+		barred := p.barred[from]
+		if len(p.held[from]) == 0 || left&^barred == 0 {
+			continue
+		}
+		for _, to := range active {
+			if load[to] <= limit && barred&p.bit(r, to) == 0 && p.offer(r, from, to, may) != nil {
+				end, limit, giver[to] = to, load[to]-1, from
+			}
+		}
+		if end >= 0 {
+			break
+		}
+		left = 0
+		for _, to := range active {
+			if giver[to] >= 0 {
+				continue
+			} else if bit := p.bit(r, to); barred&bit == 0 && p.offer(r, from, to, may) != nil {
+				reached, giver[to] = append(reached, to), from
+			} else {
+				left |= cmp.Or(bit, math.MaxUint64)
+			}
+		}
+	}
+	return reached, end
 }
 
 // A holding says that a member has, or had, the role in a part.
@@ -202,11 +219,13 @@ func (p *plan) deal(r role, parts []*part) {
 
 func (p *plan) hold(r role, m int, pt *part) {
 	if len(p.held[m]) == 0 {
-		p.cursor[m] = append(p.cursor[m][:0], p.none[r]...)
+		p.cursor[m], p.barred[m] = append(p.cursor[m][:0], p.none[r]...), math.MaxUint64
 	}
 	var barred uint64
+	rack := p.members[m].rack
+	alone := r == replicas && p.crowd(pt, rack) == 1 // keepsRacks then holds for no other rack of pt
 	for _, o := range pt.at {
-		if r == leaders || !p.keepsRacks(pt, m, o) {
+		if r == leaders || p.members[o].rack != rack && (alone || !p.keepsRacks(pt, m, o)) {
 			barred |= p.bit(r, o)
 		}
 	}
@@ -214,6 +233,7 @@ func (p *plan) hold(r role, m int, pt *part) {
 		barred = ^barred
 	}
 	p.held[m] = append(p.held[m], holding{pt, barred})
+	p.barred[m] &= barred
 }
 
 func (pt *part) holders(r role) []int {

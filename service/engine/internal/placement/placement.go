@@ -102,6 +102,7 @@ type plan struct {
 
 	// Scratch space of level.
 	held          [][]holding
+	barred        []uint64 // the bits that all holdings of a member have set
 	loads         []int64
 	active, giver []int
 	cursor        [][]int32
@@ -136,7 +137,7 @@ func newPlan(members []Member, partitions []Partition, mayChange func(*Partition
 	slices.SortFunc(p.open, func(a, b int) int { return cmp.Compare(mix(uint64(a)), mix(uint64(b))) })
 	n := len(p.members)
 	p.none, p.held, p.cursor = &tally{make([]int32, n), make([]int32, n)}, make([][]holding, n), make([][]int32, n)
-	p.loads, p.active, p.giver = make([]int64, n), make([]int, n), make([]int, n)
+	p.barred, p.loads, p.active, p.giver = make([]uint64, n), make([]int64, n), make([]int, n), make([]int, n)
 
 	var log *tally
 	first, end := 0, 0 // of the partitions that log counts
