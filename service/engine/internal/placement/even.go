@@ -222,10 +222,8 @@ func (p *plan) hold(r role, m int, pt *part) {
 		p.cursor[m], p.barred[m] = append(p.cursor[m][:0], p.none[r]...), math.MaxUint64
 	}
 	var barred uint64
-	rack := p.members[m].rack
-	alone := r == replicas && p.crowd(pt, rack) == 1 // keepsRacks then holds for no other rack of pt
 	for _, o := range pt.at {
-		if r == leaders || p.members[o].rack != rack && (alone || !p.keepsRacks(pt, m, o)) {
+		if r == leaders || !p.keepsRacks(pt, m, o) {
 			barred |= p.bit(r, o)
 		}
 	}
