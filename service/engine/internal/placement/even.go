@@ -152,7 +152,7 @@ func (p *plan) level(r role, parts []*part, log *tally, gap int64, may rule) boo
 	}
 }
 
-// chain searches in breadth, from the one member in reached, for a member with a load of at most limit.
+// chain searches breadth first, from the one member in reached, for a member with a load of at most limit.
 // It returns that member or -1, and leaves the way back in p.giver.
 func (p *plan) chain(r role, active, reached []int, limit int64, may rule) (_ []int, end int) {
 	load, giver := p.loads, p.giver
@@ -179,7 +179,7 @@ func (p *plan) chain(r role, active, reached []int, limit int64, may rule) (_ []
 			} else if bit := p.bit(r, to); barred&bit == 0 && p.offer(r, from, to, may) != nil {
 				reached, giver[to] = append(reached, to), from
 			} else {
-				left |= cmp.Or(bit, math.MaxUint64)
+				left |= cmp.Or(bit, math.MaxUint64) // nothing bars a member without a bit
 			}
 		}
 	}
