@@ -46,6 +46,16 @@ func Command(t testing.TB, name string, args ...string) {
 	}
 }
 
+// Night skips the test unless TEST_NIGHT=true, which .ci/nightly sets. It is for a test that must not
+// decide about a commit: its verdict depends on real time or on the scheduler, or it needs a large
+// program. The gate lists these tests, each with its reason.
+func Night(t testing.TB, reason string) {
+	t.Helper()
+	if night, _ := strconv.ParseBool(os.Getenv("TEST_NIGHT")); !night {
+		t.Skip("NIGHT: " + reason + "; set TEST_NIGHT=true")
+	}
+}
+
 // Wine reports whether the test runs under Wine, which gives this variable to every process.
 func Wine() bool { return runtime.GOOS == "windows" && os.Getenv("WINECONFIGDIR") != "" }
 

@@ -47,3 +47,11 @@ func TestAMissingNeedSkipsAndInCIFails(t *testing.T) {
 		}
 	}
 }
+
+func TestATestOfTheNightRunsOnlyOnRequest(t *testing.T) {
+	t.Setenv("CI", "true")
+	for night, ends := range map[string]string{"": "^skips: NIGHT: it is slow", "false": "^skips", "true": "^runs"} {
+		t.Setenv("TEST_NIGHT", night)
+		require.Regexp(t, ends, outcome(t, func(t testing.TB) { Night(t, "it is slow") }))
+	}
+}
