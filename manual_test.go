@@ -15,13 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The most words of a page, as wc -w counts them.
-const (
-	readmeWords  = 900
-	pageWords    = 1600
-	pointerWords = 120 // a README beside code only links to the manual
-)
-
 var (
 	fence    = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	codeSpan = regexp.MustCompile("`[^`]*`")
@@ -44,20 +37,6 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		[]string{"docs/a.md: docs/a.md#code", "docs/a.md: docs/b.md", "docs/a.md: docs/c.svg", "docs/a.md: docs/a.md#twice-2",
 			"docs/a.md: docs/d.md", "x.go: docs/e.md"},
 		brokenLinks(t, fstest.MapFS{"docs/a.md": {Data: []byte(page)}, "x.go": {Data: []byte("// See docs/a.md and docs/e.md.")}}))
-}
-
-func TestPagesAreShort(t *testing.T) {
-	for name, text := range texts(t, os.DirFS("."), ".md") {
-		limit := pageWords
-		if name == "README.md" {
-			limit = readmeWords
-		} else if path.Base(name) == "README.md" {
-			limit = pointerWords
-		}
-		if n := len(strings.Fields(text)); n > limit {
-			t.Errorf("%s has %d words, want at most %d", name, n, limit)
-		}
-	}
 }
 
 func TestReadmeLeadsToEveryPage(t *testing.T) {

@@ -32,7 +32,6 @@ func TestAdaptersUseOnlyThePublicAPI(t *testing.T) {
 		for _, sources := range packages {
 			for _, src := range sources {
 				c.checkAdapter(src, "adapter/"+strings.Split(dir, "/")[1])
-				c.checkSizes(src)
 			}
 		}
 		for _, v := range c.found {

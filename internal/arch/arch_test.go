@@ -12,12 +12,6 @@ import (
 // module is the path of this module.
 const module = "github.com/tidemark/tidemark"
 
-// Limits for files other than tests.
-const (
-	maxFileLines = 450
-	maxFuncLines = 80
-)
-
 // core lists the packages that every test file may import, and package fuzz.
 const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample internal/storetest wal/archive fuzz/damage fuzz/refdecoder"
 

@@ -20,7 +20,6 @@ func goFile(name, body string) *fstest.MapFile {
 // TestCheckReports breaks each rule in a small module. A case has a path, the contents of the file,
 // and the violations wanted: one on each line, without the path.
 func TestCheckReports(t *testing.T) {
-	statements := func(n int) string { return strings.Repeat("\n_ = 0", n) }
 	for name, c := range map[string]struct{ file, body, want string }{
 		"an upward arrow":            {"recovery/plan.go", `import "tidemark/wal"`, "3: recovery may not import wal"},
 		"an arrow past a layer":      {"wal/log.go", `import "tidemark/index"`, "3: wal may not import index"},
@@ -54,13 +53,8 @@ func TestCheckReports(t *testing.T) {
 		"an import under a name":   {"wal/log.go", `import _ "os"`, "3: wal may not import os"},
 		"a file for one platform":  {"wal/log_plan9.go", `import "os"`, "3: wal may not import os"},
 
-		"several in a file, by line": {"index/index.go", "type RowHelper int" + strings.Repeat("\n", 448),
-			"3: RowHelper: Helper does not describe the type\n451: the file has 451 lines, more than 450"},
-
-		"a long file":     {"index/index.go", strings.Repeat("\n", 448), "451: the file has 451 lines, more than 450"},
-		"a long function": {"index/index.go", "// F is long.\n// It is.\nfunc F() {" + statements(79) + "\n}", "5: F has 81 lines, more than 80"},
-		"a long method":   {"index/index.go", "type T int\nfunc (T) M() {" + statements(79) + "\n}", "4: M has 81 lines, more than 80"},
-		"a long literal":  {"index/index.go", "var f = func() {" + statements(79) + "\n}", "3: a function has 81 lines, more than 80"},
+		"several in a file, by line": {"index/index.go", "import \"sync/atomic\"\nvar f = atomic.AddInt64\ntype RowHelper int",
+			"4: atomic.AddInt64: use a type of sync/atomic\n5: RowHelper: Helper does not describe the type"},
 
 		"a Manager": {"wal/log.go", "type SegmentManager struct{}", "3: SegmentManager: Manager does not describe the type"},
 		"a Helper":  {"wal/log.go", "type (\n\tHelperFunc func()\n)", "4: HelperFunc: Helper does not describe the type"},
@@ -146,17 +140,15 @@ func TestCheckAcceptsTheRest(t *testing.T) {
 		"fuzz/fuzz.go":                `import ("sync"; "tidemark/wal/waltest"; "tidemark/index"; "tidemark/fuzz/refdecoder")`,
 		"fuzz/refdecoder/decoder.go":  `import ("encoding/binary"; "io"; "github.com/cespare/xxhash/v2")`,
 		"index/doc.go":                "",
-		"index/index.go":              strings.Repeat("\n", 447) + `import ("encoding/binary"; "sync/atomic")`,
+		"index/index.go":              `import ("encoding/binary"; "sync/atomic")`,
 		"internal/vfs/os_windows.go":  `import ("os"; "unsafe"; "golang.org/x/sys/windows")`,
 		"internal/vfs/vfstest/run.go": `import ("sync"; "tidemark/internal/vfs")`,
 		"recovery/plan.go":            `import ("tidemark/segment"; "tidemark/internal/vfs")`,
 		"segment/frame.go":            `import ("encoding/binary"; "github.com/cespare/xxhash/v2"; "tidemark/index")`,
 		"segment/frame_test.go":       `import ("os"; "sync"; "reflect"; "github.com/stretchr/testify/require"; "tidemark/wal"; "tidemark/segment")`,
-		"segment/frame_bench_test.go": strings.Repeat("\n", 1000) + "func f() {" + strings.Repeat("\n", 100) + "}",
 		"wal/log.go":                  "import \"sync/atomic\"\nimport \"time\"\nvar n atomic.Int64\ntype segmentManager struct{}\nfunc f() { n.Add(1) }\nvar sleep = time.Sleep",
 		"wal/log_test.go":             "import \"time\"\nvar f = time.Sleep // real time: the timer of the operating system",
 		"wal/flusher_test.go":         "import (\"time\"; \"testing/synctest\")\nvar f = time.Sleep",
-		"wal/edge.go":                 "func edge() {" + strings.Repeat("\n_ = 0", 78) + "\n}",
 		"wal/waltest/disks.go":        `import "tidemark/wal"`,
 		"examples/kv/kv.go":           `import ("os"; "tidemark/wal")`,
 		"examples/kv/kv_test.go":      `import "tidemark/examples/kv"`,

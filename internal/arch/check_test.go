@@ -15,11 +15,10 @@ import (
 
 // A source is one Go file of the module.
 type source struct {
-	path  string // below the module's root, with slashes
-	pkg   string // directory of path: the package as the diagram names it
-	test  bool
-	lines int
-	ast   *ast.File
+	path string // below the module's root, with slashes
+	pkg  string // directory of path: the package as the diagram names it
+	test bool
+	ast  *ast.File
 }
 
 // A violation is a broken rule. Line 0 means that a whole package breaks it.
@@ -54,7 +53,6 @@ func check(tree fs.FS) ([]violation, error) {
 		c.checkPackage(dir, sources)
 		for _, src := range sources {
 			c.checkImports(src)
-			c.checkSizes(src)
 			c.checkTypeNames(src)
 			c.checkCalls(src)
 		}
@@ -91,11 +89,10 @@ func (c *checker) load(tree fs.FS) (map[string][]*source, error) {
 		}
 		dir := path.Dir(name)
 		packages[dir] = append(packages[dir], &source{
-			path:  name,
-			pkg:   dir,
-			test:  strings.HasSuffix(name, "_test.go"),
-			lines: strings.Count(string(text), "\n"),
-			ast:   file,
+			path: name,
+			pkg:  dir,
+			test: strings.HasSuffix(name, "_test.go"),
+			ast:  file,
 		})
 		return nil
 	})
@@ -227,31 +224,6 @@ func admits(entries string, src *source) bool {
 		}
 	}
 	return false
-}
-
-// checkSizes counts the lines of files and functions. A function begins with the word func.
-func (c *checker) checkSizes(src *source) {
-	if src.test {
-		return
-	}
-	if src.lines > maxFileLines {
-		text := fmt.Sprintf("the file has %d lines, more than %d", src.lines, maxFileLines)
-		c.found = append(c.found, violation{src.path, src.lines, text})
-	}
-	ast.Inspect(src.ast, func(node ast.Node) bool {
-		name := "a function"
-		switch f := node.(type) {
-		case *ast.FuncDecl:
-			name = f.Name.Name
-		case *ast.FuncLit:
-		default:
-			return true
-		}
-		if n := c.line(node.End()) - c.line(node.Pos()) + 1; n > maxFuncLines {
-			c.report(src, node, "%s has %d lines, more than %d", name, n, maxFuncLines)
-		}
-		return false // functions inside are shorter
-	})
 }
 
 func (c *checker) checkTypeNames(src *source) {

@@ -5,9 +5,9 @@
 // may use the operating system, the dependencies, and parts of the standard library such as unsafe.
 // A new package needs a row in diagram.
 //
-// The test also limits the length of files and functions. It wants package comments, meaningful
-// names, typed atomics, and tests that do not sleep. It reads all Go files of the module, whatever
-// their build constraints, except for testdata directories and nested modules.
+// The test also wants package comments, meaningful names, typed atomics, and tests that do not
+// sleep. It reads all Go files of the module, whatever their build constraints, except for testdata
+// directories and nested modules.
 //
 // The adapters and the service have rules of their own, in adapter_test.go and service_test.go.
 package arch

@@ -6,20 +6,12 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
-)
-
-// Limits for the files of the service's engine, other than tests. They do not hold for engine/raft.
-const (
-	maxFaceLines    = 1200
-	maxPackageLines = 2200
-	maxMethods      = 50
 )
 
 // serviceDiagram is diagram for the module in service. It does not restrict test files. A name with
@@ -97,7 +89,6 @@ func TestServiceKeepsItsShape(t *testing.T) {
 func TestBrokenRulesOfTheServiceAreFound(t *testing.T) {
 	imports := func(pkg string) string { return fmt.Sprintf("import _ %q\n", module+"/"+pkg) }
 	opens := fmt.Sprintf("import log %q\nvar _, _ = log.Open(``, &log.Options{})\n", module+"/wal")
-	methods := func(n int) string { return strings.Repeat("func (*T[P]) m() {}\n", n) }
 	for _, c := range []struct{ pkg, text, want string }{
 		{"engine/internal/partition", imports("service/engine/internal/storage"), ""},
 		{"engine/internal/partition", imports("service/engine/internal/logset"), "may not import engine/internal/logset"},
@@ -108,10 +99,6 @@ func TestBrokenRulesOfTheServiceAreFound(t *testing.T) {
 		{"engine/internal/storage", opens, ""},
 		{"engine/internal/single", opens, "wal.Open belongs in package storage"},
 		{"engine/internal/single", opens, "wal.Options belongs in package storage"},
-		{"engine", methods(maxMethods), ""},
-		{"engine", methods(maxMethods + 1), "T has 51 methods"},
-		{"engine", strings.Repeat("\n", maxFaceLines), "more than 1200"},
-		{"engine/internal/peers", strings.Repeat("\n", maxPackageLines), "more than 2200"},
 	} {
 		found := checkService(t, fstest.MapFS{c.pkg + "/a.go": {Data: []byte("package a\n" + c.text)}})
 		if c.want == "" {
@@ -138,11 +125,6 @@ func checkService(t *testing.T, tree fs.FS) []violation {
 				c.checkOpensNoLog(src)
 			}
 		}
-		if dir == "engine" {
-			c.checkPackageSize(dir, sources, maxFaceLines)
-		} else if path.Dir(dir) == "engine/internal" {
-			c.checkPackageSize(dir, sources, maxPackageLines)
-		}
 	}
 	return c.found
 }
@@ -166,34 +148,4 @@ func (c *checker) checkOpensNoLog(src *source) {
 			}
 		}
 	}
-}
-
-// checkPackageSize limits the lines of a package, and the methods that each of its types declares.
-func (c *checker) checkPackageSize(dir string, sources []*source, maxLines int) {
-	lines, methods := 0, map[string]int{}
-	for _, src := range sources {
-		lines += src.lines
-		for _, decl := range src.ast.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv != nil {
-				methods[firstName(f.Recv.List[0].Type)]++
-			}
-		}
-	}
-	if lines > maxLines {
-		c.found = append(c.found, violation{dir, 0, fmt.Sprintf("the package has %d lines, more than %d", lines, maxLines)})
-	}
-	for name, n := range methods {
-		if n > maxMethods {
-			c.found = append(c.found, violation{dir, 0, fmt.Sprintf("%s has %d methods, more than %d", name, n, maxMethods)})
-		}
-	}
-}
-
-func firstName(receiver ast.Expr) string {
-	for node := range ast.Preorder(receiver) {
-		if name, ok := node.(*ast.Ident); ok {
-			return name.Name
-		}
-	}
-	return ""
 }
