@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// mutant is a file in the directory patches. Its fields are those of the package comment.
+// mutant is a patch file. Its fields are those of the package comment.
 type mutant struct {
-	name  string // of the file, without .patch
+	file  string // below the root of the repository, with slashes
+	name  string // of the file, without its directory and .patch
 	rule  string
 	pkg   string // such as ./wal
 	test  string
@@ -23,7 +24,7 @@ type mutant struct {
 
 // filePatch has the changes to one file.
 type filePatch struct {
-	path  string // below the module's root, with slashes
+	path  string // below the root of the repository, with slashes
 	hunks []hunk
 }
 
@@ -35,19 +36,20 @@ type hunk struct {
 
 const patchExt = ".patch"
 
-// loadMutants reads all patches, sorted by name.
-func loadMutants(dir fs.FS) ([]*mutant, error) {
-	names, err := fs.ReadDir(dir, ".")
+// loadMutants reads the patches in a directory of tree, sorted by name.
+func loadMutants(tree fs.FS, dir string) ([]*mutant, error) {
+	names, err := fs.ReadDir(tree, dir)
 	if err != nil {
 		return nil, err
 	}
 	var all []*mutant
 	for _, e := range names {
-		text, err := fs.ReadFile(dir, e.Name())
+		file := path.Join(dir, e.Name())
+		text, err := fs.ReadFile(tree, file)
 		if err != nil {
 			return nil, err
 		}
-		m, err := parseMutant(e.Name(), string(text))
+		m, err := parseMutant(file, string(text))
 		if err != nil {
 			return nil, err
 		}
@@ -58,7 +60,7 @@ func loadMutants(dir fs.FS) ([]*mutant, error) {
 
 // parseMutant reads one patch.
 func parseMutant(file, text string) (*mutant, error) {
-	m := &mutant{name: strings.TrimSuffix(file, patchExt)}
+	m := &mutant{file: file, name: strings.TrimSuffix(path.Base(file), patchExt)}
 	if path.Ext(file) != patchExt {
 		return nil, fmt.Errorf("%s: the name must end in %s", file, patchExt)
 	}
@@ -102,7 +104,7 @@ func (m *mutant) pattern() string {
 	if m.run != "" {
 		return m.run
 	}
-	return "^" + m.test + "$"
+	return "^" + strings.ReplaceAll(m.test, "/", "$/^") + "$"
 }
 
 // parseDiff reads a unified diff. Its first line has the number n in the patch.
