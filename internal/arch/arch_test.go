@@ -72,6 +72,7 @@ var diagram = []row{
 	{"internal/need", ""},   // for tests
 	{"internal/sample", ""}, // for tests
 	{"internal/scale", ""},
+	{"internal/testreport", ""},
 	{"internal/arch", ""},
 }
 
@@ -97,7 +98,7 @@ var restricted = map[string]string{
 }
 
 // programs are commands. They are not part of the log.
-const programs = "cmd/... examples/... bench/... fuzz/soak fuzz/histories fuzz/world"
+const programs = "cmd/... examples/... bench/... fuzz/soak fuzz/histories fuzz/world internal/testreport"
 
 // testify may be imported by test files only.
 const testify = "github.com/stretchr/testify"
