@@ -1,4 +1,4 @@
-# The checks of .ci/run that read the source and run no test. $work has the program staticcheck.
+# The checks that read the source and run no test. The caller sets $work to a temporary directory.
 
 readonly staticcheck=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 readonly platforms='linux/amd64 linux/arm64 linux/386 darwin/arm64 windows/amd64'
@@ -6,30 +6,40 @@ readonly requirements='github.com/cespare/xxhash/v2
 github.com/stretchr/testify
 golang.org/x/sys'
 
-# Lines up to this commit are exempt from staticcheck in the modules of lint_new, and in files for
-# other systems than this one.
-readonly exempt=2797597
+install_staticcheck() { GOBIN=$work go install "$staticcheck"; }
 
-# lint DIR runs go vet and staticcheck on a module. .ci/pin tidies the modules that have pins.
+check_format() {
+	local unformatted
+	unformatted=$(git ls-files -z '*.go' | xargs -0 gofmt -l)
+	[ -z "$unformatted" ] || fail "gofmt would change:
+$unformatted"
+}
+
+check_generated_code() {
+	need protoc protobuf-compiler libprotobuf-dev
+	service/proto/generate.sh
+	[ -z "$(git status --porcelain service/gen)" ] || fail "service/proto/generate.sh changes:
+$(git status --short service/gen)"
+}
+
+# lint DIR runs go vet and staticcheck on a module, for this system.
 lint() {
 	go vet -C "$1" ./...
 	(cd "$1" && "$work/staticcheck" ./...)
-	grep -q "$module\S* v0\.0\.0-" "$1/go.mod" || go mod tidy -C "$1" -diff
-	check_other_systems "$1"
 }
 
-# lint_new DIR runs go vet on a module, and staticcheck on its lines that are not exempt.
-lint_new() {
-	go vet -C "$1" ./...
-	check_new_lines "$1" "$(sources "$1")"
-	check_other_systems "$1"
+# lint_since COMMIT DIR is lint for the lines of a module that are newer than the commit. It compiles
+# only the packages that have such lines.
+lint_since() {
+	git diff --quiet "$1" -- "$2" || lint_new_lines "$1" "$2" "$(sources "$2")"
 }
 
-# check_other_systems DIR is check_new_lines for the files that this system does not build.
-check_other_systems() {
+# lint_other_systems_since COMMIT DIR is lint_since for the files that this system does not build.
+lint_other_systems_since() {
 	local system
+	if git diff --quiet "$1" -- "$2"; then return; fi
 	for system in darwin windows; do
-		GOOS=$system check_new_lines "$1" "$(comm -13 <(sources "$1") <(GOOS=$system sources "$1"))"
+		GOOS=$system lint_new_lines "$1" "$2" "$(comm -13 <(sources "$2") <(GOOS=$system sources "$2"))"
 	done
 }
 
@@ -39,18 +49,19 @@ sources() {
 	go list -C "$1" -e -f "{{range .GoFiles}}$each{{range .TestGoFiles}}$each{{range .XTestGoFiles}}$each" ./... | sort
 }
 
-# check_new_lines DIR FILES runs staticcheck on the packages of those files of a module that have
-# changed. It fails for a finding in a line that is not exempt.
-check_new_lines() (
-	cd "$1"
-	mapfile -t files <<<"$2"
-	if [ -z "$2" ] || git diff --quiet "$exempt" -- "${files[@]}"; then return; fi
-	mapfile -t packages < <(git diff --name-only --relative "$exempt" -- "${files[@]}" | xargs -n1 dirname | sort -u)
-	findings=$("$work/staticcheck" -fail '' "${packages[@]/#/./}") || fail "staticcheck cannot read $1: $findings"
+# lint_new_lines COMMIT DIR FILES runs go vet and staticcheck on the packages of those files of a module
+# that have changed since the commit. It ignores the findings of staticcheck in older lines.
+lint_new_lines() (
+	cd "$2"
+	mapfile -t files <<<"$3"
+	if [ -z "$3" ] || git diff --quiet "$1" -- "${files[@]}"; then return; fi
+	mapfile -t packages < <(git diff --name-only --relative "$1" -- "${files[@]}" | xargs -n1 dirname | sort -u)
+	go vet "${packages[@]/#/./}"
+	findings=$("$work/staticcheck" -fail '' "${packages[@]/#/./}") || fail "staticcheck cannot read $2: $findings"
 	status=0
 	while IFS=: read -r file line finding; do
-		[[ $line =~ ^[0-9]+$ && $(git blame -s -L "$line,$line" "$exempt.." -- "$file") != ^* ]] || continue
-		echo "$1/$file:$line:$finding"
+		[[ $line =~ ^[0-9]+$ && $(git blame -s -L "$line,$line" "$1.." -- "$file") != ^* ]] || continue
+		echo "$2/$file:$line:$finding"
 		status=1
 	done <<<"$findings"
 	return $status
@@ -68,27 +79,21 @@ $raised
 Require the same versions in both modules."
 }
 
-# check_core_dependencies builds the core for each platform, and vets it in turn. It fails if go.mod has other
-# direct requirements than the three, or if the core links another module than xxhash and x/sys.
+# check_core_dependencies fails if go.mod has other direct requirements than the three, or if the core
+# links another module than xxhash and x/sys on any platform.
 check_core_dependencies() {
-	local found platform n=0
+	local found platform
 	found=$(go list -m -f '{{if not (or .Main .Indirect)}}{{.Path}}{{end}}' all | sed '/^$/d' | LC_ALL=C sort)
 	[ "$found" = "$requirements" ] || fail "the direct requirements in go.mod are
 $found
 want
 $requirements"
 	go mod verify
+	go mod tidy -diff
 	for platform in $platforms; do
-		(
-			export GOOS=${platform%/*} GOARCH=${platform#*/} CGO_ENABLED=0
-			go build -o /dev/null ./...
-			# Vet compiles the tests too, and so takes longest. The platforms take turns.
-			[ $((n % turns)) != "$turn" ] || go vet ./...
-			found=$(go list -deps -f '{{if not .Standard}}{{.ImportPath}} {{.Module.Path}}{{end}}' ./... |
-				awk -v ours="$module" 'NF && $2 != ours && $2 != "github.com/cespare/xxhash/v2" && $2 != "golang.org/x/sys" { print $1 }')
-			[ -z "$found" ] || fail "unexpected dependencies on $platform:
+		found=$(GOOS=${platform%/*} GOARCH=${platform#*/} go list -deps -f '{{if not .Standard}}{{.ImportPath}} {{.Module.Path}}{{end}}' ./... |
+			awk -v ours="$module" 'NF && $2 != ours && $2 != "github.com/cespare/xxhash/v2" && $2 != "golang.org/x/sys" { print $1 }')
+		[ -z "$found" ] || fail "unexpected dependencies on $platform:
 $found"
-		)
-		n=$((n + 1))
 	done
 }

@@ -23,3 +23,23 @@ host_at() {
 	export GOPRIVATE=$module GONOPROXY=$module GONOSUMDB=$module GIT_ALLOW_PROTOCOL=file
 	export GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$1.insteadOf GIT_CONFIG_VALUE_0=https://$module
 }
+
+# published DIR reports whether users can install the module in DIR.
+published() { [[ ! $1 =~ (^|/)(bench|fuzz|internal|check|browser)(/|$) ]]; }
+
+# need PROGRAM PACKAGE... installs the packages with apt-get on Linux, if the program is missing.
+need() {
+	if command -v "$1" >/dev/null || [ "$(go env GOOS)" != linux ]; then return; fi
+	step "installing ${*:2}, since there is no $1"
+	apt-get update -qq
+	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${@:2}" >/dev/null
+}
+
+# need_test_programs installs the small programs that go test ./... calls, in any published module.
+need_test_programs() {
+	need "$(go env CC)" gcc libc6-dev # for -race
+	need strace strace
+	need mkfs.ext4 e2fsprogs
+	need curl curl
+	need kcat kcat
+}

@@ -8,15 +8,17 @@
 # It prints a line for each target: executions, executions a second, and inputs that reached new
 # code. The exit code is 1 if a target failed.
 #
-# go test writes an input that fails to fuzz/testdata/fuzz/TARGET, and keeps the others in
+# go test writes an input that fails to testdata/fuzz/TARGET in the package, and keeps the others in
 # $(go env GOCACHE)/fuzz. Environment variables:
 #
+#	PACKAGE   the directory of the package, in any module; the default is fuzz
 #	PARALLEL  the number of workers; the default is 2
 #	CRASHERS  a directory that gets a copy of each input that fails
 #
 # own.sh makes the fuzzer twice as fast.
 set -euo pipefail
-cd "$(dirname "${BASH_SOURCE[0]}")"
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cd "${PACKAGE:-$here}"
 
 [ $# -ge 1 ] || { echo "usage: $0 DURATION|EXECUTIONSx [TARGET…]" >&2; exit 2; }
 readonly duration=$1; shift
@@ -26,7 +28,7 @@ export GOGC=${GOGC:-1000}   # 1.5 times the executions a second
 
 if [ $# -eq 0 ]; then
 	mapfile -t targets < <(go test -list '^Fuzz' . | grep '^Fuzz')
-	[ ${#targets[@]} -ge 10 ] || { echo "go test lists ${#targets[@]} fuzz targets, want 10 or more" >&2; exit 1; }
+	[ ${#targets[@]} -gt 0 ] || { echo "go test lists no fuzz target in $PWD" >&2; exit 1; }
 	set -- "${targets[@]}"
 fi
 
@@ -37,7 +39,7 @@ for target in "$@"; do
 	# -fuzzminimizetime 1x: minimising a single input can take a minute.
 	# If the time is over while an input runs, go test may fail with 'context deadline exceeded'
 	# (golang.org/issue/75804). That is no failure of the target unless go test names an input.
-	if ! go test -toolexec "$PWD/own.sh" -run '^$' -fuzz "^$target\$" -fuzztime "$duration" -fuzzminimizetime 1x -timeout 0 -parallel "$parallel" . >"$out" 2>&1 &&
+	if ! go test -toolexec "$here/own.sh" -run '^$' -fuzz "^$target\$" -fuzztime "$duration" -fuzzminimizetime 1x -timeout 0 -parallel "$parallel" . >"$out" 2>&1 &&
 		{ grep -q 'Failing input\|panic:\|hung or terminated' "$out" || ! grep -q '^ *context deadline exceeded$' "$out"; }; then
 		failed=1
 		printf '%-22s FAILED\n' "$target"

@@ -1,0 +1,261 @@
+# The parts of .ci/nightly: first the table, then their functions. .ci/part runs one of them.
+
+night_parts=() long_parts=()
+declare -A about commands tests uses
+
+# part NAME ABOUT COMMAND TESTS [USES] adds a part to the night. It must take less than 30 minutes on
+# two cores. TESTS and USES are pathspecs for -since. The part runs if a file in TESTS has changed, or
+# code in USES other than tests. Without TESTS, -since never chooses it.
+part() {
+	night_parts+=("$1")
+	describe "$@"
+}
+
+# long_part is part for -long. It has no limit of time.
+long_part() {
+	long_parts+=("$1")
+	describe "$@"
+}
+
+describe() {
+	about[$1]=$2
+	commands[$1]=$3
+	tests[$1]=$4
+	uses[$1]=${5:-}
+}
+
+readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
+readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!bench/engines :!bench/peers"
+readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
+readonly everything='*.go *go.mod *go.sum *go.work'
+
+part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
+part lint 'go vet for five platforms, and staticcheck for the tools and the other systems' lint_everything "$everything .ci/checks.sh"
+part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench"
+part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
+part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
+part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
+part kernel 'power cuts and odd situations on real file systems, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
+part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
+part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
+part processors 'the format on 32-bit and big-endian processors' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log"
+part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
+part service 'the server at scale ci, with Chromium' service_at_ci service "$below_service"
+part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
+part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
+part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
+part deploy 'the unit, the chart and the Compose file, as processes' deployments service/deploy "$below_service service"
+part race-log 'the race detector for the core' 'race .' "$root"
+part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
+part race-service 'the race detector for the server' 'race service' service "$below_service"
+part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
+part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_module service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
+part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
+part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin' "$everything"
+part release 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
+
+readonly long_test='-timeout 0 -v -scale long'
+for n in 1 2 3 4; do
+	long_part mutants-$n "a quarter of all mutants" "mutants -part $n/4" "$everything"
+done
+long_part faults 'each call of the log fails' "go test ./wal $long_test -run EveryFailingCall" "$log"
+long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $long_test -run WhatOpenHandsOut" "$log"
+long_part nested '1 million crashes during recovery' "go test ./fuzz $long_test -run RecoveryMayCrash -nested 1000000" "$root"
+long_part kills '2,000 killed processes' "go test ./fuzz/kill $long_test -run KilledProcesses" "$root"
+long_part copies '10,000 histories each of backups and of archives' "go test ./wal/internal/backup ./wal/archive $long_test" "$log"
+long_part etcdraft "10,000 seeds of etcdraft's simulation" "go test -C adapter/etcdraft . $long_test -run Simulation" adapter/etcdraft "$log"
+for n in 1 2 3 4 5 6 7 8; do
+	long_part crash-$n '1,250,000 images of crashes' "go test ./fuzz $long_test -run EveryCrashState -states 1250000 -part $n/8" "$root"
+done
+for name in ext4-ordered ext4-writeback ext4-journal ext4-no-journal xfs; do
+	long_part power-$name '500 power cuts' "power_cuts -cuts 500 -powerfs $name" fuzz/kill "$log"
+done
+# Together they try more than 100 million inputs.
+for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOps:13m CrashScript:1000000x ReaderTail:1000000x \
+	FrameDecode:20000000x GroupDecode:20000000x SegmentHeader:24000000x Front:20000000x IndexDecode:8000000x Differential:1000000x; do
+	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
+done
+long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' fuzz/soak "$log"
+for n in 0 1 2 3 4 5 6 7 8 9; do
+	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
+		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"
+done
+long_part conformance "100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
+long_part full-rig 'each row of the fault rig, at its full size' 'rig -row all' service/faults "$below_service service"
+
+mutants() {
+	need_chromium
+	go run ./fuzz/mutants "$@"
+}
+
+need_chromium() { need chromium chromium; }
+
+need_java() {
+	need javac default-jdk-headless
+	need mvn maven
+}
+
+# Lines up to this commit are exempt from staticcheck in the unpublished modules, and in the files for
+# other systems than this one.
+readonly exempt=2797597
+
+lint_everything() {
+	local dir platform
+	install_staticcheck
+	for platform in $platforms; do
+		step "go vet for $platform"
+		GOOS=${platform%/*} GOARCH=${platform#*/} go vet ./...
+	done
+	for dir in $modules; do
+		step "$dir"
+		if ! published "$dir"; then
+			go vet -C "$dir" ./...
+			lint_since "$exempt" "$dir"
+		fi
+		lint_other_systems_since "$exempt" "$dir"
+	done
+	go mod tidy -C internal/compat -diff
+	(cd service && "$work/staticcheck" -tags nos3 ./cmd/tidemark)
+}
+
+log_at_ci() {
+	need_chromium
+	# shellcheck disable=SC2046
+	TEST_SCALE=ci go test $(go list ./wal ./... | grep -vE "^$module/(fuzz|examples)") -timeout 30m # the slowest first
+}
+
+crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
+
+with_codecs() {
+	local codec
+	for codec in encrypted s2 zstd s2+encrypted zstd+encrypted; do
+		step "$codec"
+		adapter/compress/with-codec.sh "$codec" go test ./fuzz -run 'Fuzz|Crash|AreRecovered|IsDurable|Rescued|Salvage'
+	done
+}
+
+power_cuts() {
+	need mkfs.xfs xfsprogs
+	go test ./fuzz/kill -timeout 0 -v -run PowerCut -powercut "$@"
+}
+
+on_real_systems() {
+	step 'power cuts'
+	power_cuts -cuts 20
+	step 'odd situations'
+	need mkfs.btrfs btrfs-progs
+	need mksquashfs squashfs-tools
+	need mkfs.erofs erofs-utils
+	go run ./fuzz/world
+	step 'a soak, and readers in other processes'
+	go run ./fuzz/soak -for 30s
+	go run ./fuzz/histories -for 30s
+}
+
+# as_nobody runs the README's command as a user who owns nothing but a copy of the checkout.
+as_nobody() (
+	home=$(TMPDIR=/dev/shm mktemp -d)
+	trap 'chmod -R u+w "$home" && rm -rf "$home"' EXIT
+	mkdir "$home/check out" "$home/tmp"
+	git ls-files -z | xargs -0 cp --parents -t "$home/check out"
+	go mod download
+	GOPROXY=file://$(go env GOMODCACHE)/cache/download GOMODCACHE=$home/mod go mod download
+	chown -R nobody: "$home"
+	cd "$home/check out"
+	setpriv --reuid=nobody --regid="$(id -gn nobody)" --clear-groups env -i PATH="$PATH" HOME="$home" TMPDIR="$home/tmp" \
+		GOMODCACHE="$home/mod" GOFLAGS="$GOFLAGS" GOPROXY=off GOTOOLCHAIN=local go test ./...
+)
+
+on_other_processors() {
+	need qemu-s390x-static qemu-user-static
+	bash fuzz/arch.sh
+}
+
+# adapters lists the directories of the published adapters.
+adapters() {
+	local dir
+	for dir in $modules; do
+		if [[ $dir == adapter/* ]] && published "$dir"; then echo "$dir"; fi
+	done
+}
+
+adapters_at_ci() {
+	local dir
+	PATH=$(bash .ci/seaweedfs)
+	for dir in $(adapters); do
+		step "$dir"
+		TEST_SCALE=ci go test -C "$dir" ./... -timeout 30m
+	done
+}
+
+service_at_ci() {
+	need_chromium
+	cd service
+	# shellcheck disable=SC2046
+	TEST_SCALE=ci go test $(go list ./engine ./... ./server/browser | grep -vxF "$module/service/cluster") -timeout 30m
+}
+
+with_kafka() {
+	need_java
+	service/internal/kafka/franz.sh
+	service/internal/apache/run.sh
+}
+
+long_conformance() {
+	need_java
+	TEST_SCALE=long service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
+}
+
+# rig ARGUMENT... runs the fault rig. Its row "upgrade" begins with the first release that had a server.
+rig() {
+	need nft nftables
+	need ip iproute2
+	mkdir "$work/old"
+	git archive 2797597 | tar -x -C "$work/old"
+	go build -C "$work/old/service" -buildvcs=false -o "$work/old/tidemark" ./cmd/tidemark
+	go run -C service ./faults -old "$work/old/tidemark" "$@"
+}
+
+short_rig() { rig -row all -size 0.1; }
+
+deployments() {
+	need ip iproute2
+	need systemd-analyze systemd
+	service/deploy/test.sh
+}
+
+# race DIR tests a module with the race detector. The tests of the night stay out, since it distorts time.
+race() { TEST_NIGHT=false CGO_ENABLED=1 go test -C "$1" -race ./... -timeout 30m; }
+
+race_adapters() {
+	local dir
+	for dir in $(adapters); do
+		step "$dir"
+		race "$dir"
+	done
+}
+
+# fuzz_module DIR runs each fuzz target of a module.
+fuzz_module() {
+	local package
+	for package in $(go list -C "$1" -f '{{.Dir}}' ./...); do
+		grep -qs '^func Fuzz' "$package"/*_test.go || continue
+		step "${package#"$checkout"/}"
+		PACKAGE=$package fuzz/run-targets.sh 10s
+	done
+}
+
+fuzz_log() {
+	local dir
+	for dir in . $(adapters); do fuzz_module "$dir"; done
+}
+
+# unpublished tests the modules that are neither in the gate nor in another part.
+unpublished() {
+	local dir
+	for dir in $modules; do
+		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model|service/server/browser)$ ]]; then continue; fi
+		step "$dir"
+		TEST_SCALE=test go test -C "$dir" ./... -timeout 30m
+	done
+}
