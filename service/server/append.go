@@ -64,6 +64,8 @@ type ordered struct {
 	size   int
 	ack    pb.Ack
 	began  time.Time
+
+	warning string // for the client, or empty
 }
 
 // order gives an append its place.
@@ -85,6 +87,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 		conditions.Producer = entry.Producer{ID: c.principal.ScopeProducer(ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
 	}
 	o.count, o.size = batch.Count, len(batch.Payload)
+	o.warning = a.warnOfSeconds(c, cmp.Or(req.Log, DefaultLog), req.Records)
 	o.ticket, o.err = p.Append(batch, conditions)
 	return o
 }
@@ -118,7 +121,6 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 	if err == nil {
 		b, err = log.Pack(req.Records)
 		err = cmp.Or(err, checkReadable(req.Records, b))
-		a.warnOfSeconds(c, name, b)
 	}
 	return p, b, err
 }
@@ -148,7 +150,10 @@ func (a api) answer(ctx context.Context, o ordered) (*pb.AppendResponse, error) 
 }
 
 func (a api) Append(ctx context.Context, req *pb.AppendRequest) (*pb.AppendResponse, error) {
-	return a.answer(ctx, a.order(callOf(ctx), req))
+	c := callOf(ctx)
+	o := a.order(c, req)
+	c.warn(o.warning)
+	return a.answer(ctx, o)
 }
 
 // AppendStream orders appends on one goroutine, and answers them on another. So the appends of one

@@ -37,6 +37,7 @@ type call struct {
 	// Set by serveHTTP and admit.
 	server      *Server
 	request     *http.Request
+	header      http.Header // of the answer
 	id          string
 	control     *http.ResponseController
 	credentials auth.Credentials
@@ -97,7 +98,7 @@ var legalRequestID = regexp.MustCompile(`^[\w.:-]{1,64}$`)
 
 // serveHTTP makes a call of each request, whatever its protocol.
 func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{server: s, request: r, id: r.Header.Get(requestIDHeader), control: http.NewResponseController(w)}
+	c := &call{server: s, request: r, header: w.Header(), id: r.Header.Get(requestIDHeader), control: http.NewResponseController(w)}
 	c.in.Budget, c.out.Budget = &s.requests, &s.answers
 	c.ctx, c.cancel = context.WithCancelCause(r.Context())
 	if c.id == "" || !legalRequestID.MatchString(c.id) {

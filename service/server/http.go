@@ -185,6 +185,7 @@ func (x *exchange) timestamp() *int64 {
 	} else if err := plain.CheckTimestamp(ms); err != nil {
 		x.invalid("%v", err)
 	}
+	x.call.warn(plain.TimestampWarning(ms))
 	return &ms
 }
 

@@ -83,7 +83,7 @@ func TestBadHTTPRequestsAreRefused(t *testing.T) {
 		`400 .*multipart form`:               {post, "--b--", "Content-Type: multipart/form-data; boundary=b"},
 		`400 .*like records.*urlencoded`:     {post, `{"records": [{"value":"a"}]}`, asForm},
 		`400 .*like records.*for lines`:      {post, `{"value":"a"}{"value":"b"}`},
-		`400 .*like seconds`:                 {"GET /v1/logs/default/offsets?timestamp_ms=1790000000", ""},
+		`400 .*like microseconds`:            {"GET /v1/logs/default/offsets?timestamp_ms=1790000000000000", ""},
 		`400 .*configuration.*UTF-16`:        {"PUT /v1/logs/a", "\xff\xfe{\x00}\x00"},
 		`404 .*no log other`:                 {"POST /v1/logs/other/records", "x"},
 		`404 .*no partition 1`:               {post + "?partition=1", "x"},

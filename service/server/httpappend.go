@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 	"mime"
@@ -82,7 +81,7 @@ func (x *exchange) producer() *pb.ProducerRef {
 	}
 }
 
-// records reads the body. It is a list of records in JSON or NDJSON, or else one value.
+// records reads the body. It is a list of records in JSON or NDJSON, lines of values, or else one value.
 func (x *exchange) records() ([]*pb.Record, error) {
 	body, err := x.body()
 	if err != nil {
@@ -98,15 +97,14 @@ func (x *exchange) records() ([]*pb.Record, error) {
 			body, list = document, false
 		}
 	}
+	if lines && kind != ndjson && plain.StartsWithValue(body) {
+		return x.valueLines(body)
+	}
 	if !list && !lines {
 		if err := checkValue(kind, body); err != nil {
 			return nil, err
 		}
-		record := &pb.Record{Value: body}
-		if x.query.Has("key") {
-			record.Key = append([]byte{}, x.query.Get("key")...)
-		}
-		return []*pb.Record{record}, nil
+		return []*pb.Record{{Key: x.key(), Value: body}}, nil
 	} else if x.query.Has("key") {
 		return nil, reason.New(reason.Invalid, "with %s the key belongs in each record, not in the query", kind)
 	}
@@ -114,9 +112,37 @@ func (x *exchange) records() ([]*pb.Record, error) {
 		return nil, err
 	}
 	if lines {
-		return parseLines(body)
+		return parseLines(kind, body)
 	}
 	return parseList(body)
+}
+
+// key returns the parameter key, or nil if the query lacks it.
+func (x *exchange) key() []byte {
+	if !x.query.Has("key") {
+		return nil
+	}
+	return append([]byte{}, x.query.Get("key")...)
+}
+
+// valueLines returns one record for each line of a body whose lines have no envelopes.
+func (x *exchange) valueLines(body []byte) ([]*pb.Record, error) {
+	count, key := 0, x.key()
+	for range plain.Lines(body) {
+		count++
+	}
+	if err := x.call.bookDecoded(len(body), count); err != nil {
+		return nil, err
+	}
+	records, warning, err := plain.ParseValues(body)
+	if err != nil {
+		return nil, reason.New(reason.Invalid, "%.300v", err)
+	}
+	for _, r := range records {
+		r.Key = key
+	}
+	x.call.warn(warning)
+	return records, nil
 }
 
 // mediaType returns the Content-Type without its parameters, or "" if there is none. A malformed
@@ -148,19 +174,27 @@ func checkValue(kind string, body []byte) error {
 	return nil
 }
 
-func parseLines(body []byte) (records []*pb.Record, err error) {
-	number := 0
-	for line := range bytes.Lines(body) {
-		if number++; len(bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\uFEFF")))) == 0 {
-			continue
-		}
+// parseLines reads lines that must all be envelopes.
+func parseLines(kind string, body []byte) (records []*pb.Record, err error) {
+	for number, line := range plain.Lines(body) {
 		record, err := plain.ParseRecord(line)
 		if err != nil {
-			return nil, reason.New(reason.Invalid, "line %d: %.200v", number, err)
+			return nil, reason.New(reason.Invalid, "line %d: %.200v%s", number, err, adviseOnLine(kind, line))
 		}
 		records = append(records, record)
 	}
 	return records, nil
+}
+
+// adviseOnLine returns the end of the error for a line that is no valid envelope.
+func adviseOnLine(kind string, line []byte) string {
+	switch {
+	case !plain.IsValue(line):
+		return ""
+	case kind == ndjson:
+		return "; with application/jsonl, lines without an envelope are stored as they are"
+	}
+	return "; an earlier line has only the fields of a record, so " + plain.WrapAdvice
 }
 
 func parseList(body []byte) ([]*pb.Record, error) {

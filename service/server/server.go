@@ -53,6 +53,10 @@ type Config struct {
 	Insecure   bool   // without TLS, serve addresses and host names beyond loopback too
 	Version    string // for GetStatus and the metrics
 
+	// IntegerEventIDs makes the id of a server-sent event a bare offset. Such an id names no log, so a
+	// tail may resume in another log of the same name. Last-Event-ID takes both forms in any case.
+	IntegerEventIDs bool
+
 	Metrics MetricsDetail // the default is PerPartition
 
 	Limits Limits

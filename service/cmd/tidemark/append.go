@@ -80,7 +80,7 @@ func (c *appendCommand) Run(t *tool) error {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.ctx))
 		defer cancel()
 		defer context.AfterFunc(t.ctx, func() { time.AfterFunc(answerGrace, cancel) })()
-		a := &appender{ctx: ctx, log: c.of(server), expect: c.Expect}
+		a := &appender{ctx: ctx, log: c.of(server), expect: c.Expect, warn: t.warn}
 		var err error
 		if c.File != "" {
 			err = c.appendFile(t, a)
@@ -275,6 +275,9 @@ type appender struct {
 	expect *uint64 // of the next batch
 	most   int     // lines in a batch, once a proxy has refused a larger one
 	receipt
+
+	warn   func(text string)
+	warned bool // of a timestamp in seconds
 }
 
 func (a *appender) append(records []*client.Record) (err error) {
@@ -286,6 +289,10 @@ func (a *appender) append(records []*client.Record) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if warning := plain.SecondsWarning(records...); warning != "" && !a.warned {
+		a.warn(warning)
+		a.warned = true
 	}
 	next := offset + uint64(len(records))
 	if a.FirstOffset == nil {

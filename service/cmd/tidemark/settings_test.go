@@ -39,6 +39,7 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"kafka-advertise":    {`"k:7"`, "k:7", func(s *settings) any { return s.server.KafkaAdvertise }},
 		"num-partitions":     {`4`, "4", func(s *settings) any { return s.server.NumPartitions }},
 		"auto-create":        {`false`, "false", func(s *settings) any { return s.server.AutoCreate }},
+		"integer-event-ids":  {`true`, "true", func(s *settings) any { return s.server.IntegerEventIDs }},
 		"reflection":         {`true`, "true", func(s *settings) any { return s.server.Reflection }},
 		"log-level":          {`"debug"`, "true", func(s *settings) any { return s.server.Logger.Enabled(context.Background(), slog.LevelDebug) }},
 		"log-format":         {`"json"`, "*slog.JSONHandler", func(s *settings) any { return fmt.Sprintf("%T", s.engine.Logger.Handler()) }},

@@ -215,12 +215,29 @@ func (in *record) toRecord() (*pb.Record, error) {
 	return r, nil
 }
 
-// CheckTimestamp refuses milliseconds that are more likely a time from 2001 to 2096 in another unit.
+// SecondsWarning returns the TimestampWarning of the first record that has one, or "".
+func SecondsWarning(records ...*pb.Record) string {
+	for _, r := range records {
+		if warning := TimestampWarning(r.GetTimestampMs()); warning != "" {
+			return warning
+		}
+	}
+	return ""
+}
+
+// TimestampWarning returns a text if ms is more likely a time from 2001 to 2096 in seconds, and
+// otherwise "". Such a number is no error, since it is also a time early in 1970.
+func TimestampWarning(ms int64) string {
+	if ms < 1e9 || ms >= 4e9 {
+		return ""
+	}
+	return fmt.Sprintf("timestamp_ms is %d, which looks like seconds since 1970: add 000 for milliseconds", ms)
+}
+
+// CheckTimestamp refuses milliseconds that are more likely a time from 2001 to 2096 in a smaller unit.
 func CheckTimestamp(ms int64) error {
 	var unit string
 	switch {
-	case ms >= 1e9 && ms < 4e9:
-		unit = "seconds since 1970: add 000"
 	case ms >= 1e15 && ms < 4e15:
 		unit = "microseconds since 1970: remove 3 digits"
 	case ms >= 1e18 && ms < 4e18:

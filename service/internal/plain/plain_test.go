@@ -33,7 +33,6 @@ func TestParseRecordRefuses(t *testing.T) {
 		`{"timestamp_ms":1790000000000000}`:    "looks like microseconds",
 		`{"timestamp_ms":1790000000000000000}`: "looks like nanoseconds",
 		`[`:                                    "takes several lines",
-		`{"timestamp_ms":1790000000}`:          "looks like seconds",
 		"\xff\xfe{\x00}\x00":                   "UTF-16",
 		"{\n\"key\":\"k\",\n}":                 "line 3: ",
 		`{"value":"a","value_base64":""}`:      "want one of them",
