@@ -70,6 +70,9 @@ func (c checkout) overlay(m *mutant, dir string) (string, error) {
 // fails.
 func (c checkout) test(ctx context.Context, r testRun) (result, error) {
 	argv := []string{"test", "-json", "-vet=off", "-count=1", "-timeout", r.limit.String(), "-run", r.pattern}
+	// Most of a mutant's time goes into compiling the tests. These flags apply only to their package,
+	// so the other packages still come from the cache of ordinary builds.
+	argv = append(argv, "-gcflags=-dwarf=false -l")
 	if r.failFast {
 		argv = append(argv, "-failfast")
 	}
