@@ -4,16 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 // members are the names of the servers of each cluster.
@@ -189,16 +190,23 @@ func startMembers(dir string, start func(i int, dir string) (*peer.Process, erro
 	return group, nil
 }
 
-// freeAddresses returns n addresses on loopback where nothing listens now. The members of a cluster
-// must know each other's before they start.
+// reserved holds the ports of all servers until the program ends.
+var reserved struct {
+	sync.Mutex
+	ports.Set
+}
+
+// freeAddresses reserves n addresses on loopback. The members of a cluster must know each other's
+// before they start.
 func freeAddresses(n int) (addresses []string, err error) {
+	reserved.Lock()
+	defer reserved.Unlock()
 	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		address, err := reserved.Reserve()
 		if err != nil {
 			return nil, err
 		}
-		defer l.Close()
-		addresses = append(addresses, l.Addr().String())
+		addresses = append(addresses, address)
 	}
 	return addresses, nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -96,7 +97,7 @@ func TestRefusedRecordFailsOnlyItsOwnAppend(t *testing.T) {
 }
 
 func TestMalformedAppendIsRefusedWithoutAServer(t *testing.T) {
-	log := connect(t, unused(), nil).Log("l")
+	log := connect(t, ports.Reserve(t), nil).Log("l")
 	newer := record("x")
 	newer.ProtoReflect().SetUnknown([]byte{15 << 3, 1})
 	for want, cases := range map[reason.Reason][][]*client.Record{

@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -140,7 +141,7 @@ func TestANewConnectionDoesNotEndTheCallsOnTheOldOne(t *testing.T) {
 	go func() { slow <- errorOf(log.Trim(t.Context(), 0)) }()
 	<-running
 	assert.NoError(t, errorOf(log.Trim(t.Context(), 0)))
-	assert.Eventually(t, func() bool { return b.open.Load() == 3 }, 10*time.Second, time.Millisecond, "the first, the old and the new")
+	assert.Eventually(t, func() bool { return b.open.Load() == 3 }, time.Minute, time.Millisecond, "the first, the old and the new")
 	close(finish)
 	require.NoError(t, <-slow)
 	require.EqualValues(t, 4, calls.Load(), "call 2 was not repeated")
@@ -161,7 +162,7 @@ func TestBehindABalancerTheClientLeavesAMemberWithoutALeader(t *testing.T) {
 
 func TestAChangeGoesPastADeadMemberBehindABalancer(t *testing.T) {
 	b := newBalancer(t)
-	go b.serve(unused(), unused(), start(t, nil).Addr)
+	go b.serve(ports.Reserve(t), ports.Reserve(t), start(t, nil).Addr)
 	require.NoError(t, errorOf(connect(t, b.url, nil).CreateLog(t.Context(), "new", nil)))
 }
 

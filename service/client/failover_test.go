@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/service/client"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -88,7 +89,7 @@ func TestPinnedClientStaysAndDoesNotRetry(t *testing.T) {
 }
 
 func TestClientPassesDeadLeaderlessAndStaleMembers(t *testing.T) {
-	s, dead := start(t, nil), "http://"+unused()
+	s, dead := start(t, nil), "http://"+ports.Reserve(t)
 	leaderless, stale := newStandIn(t, inClear, ledBy("")), newStandIn(t, inClear, ledBy(dead))
 	addresses := strings.Join([]string{dead, leaderless.URL, stale.URL, s.URL}, ", ")
 	put(t, connect(t, addresses, &client.Options{NoIdempotence: true}).Log("l"), "0", "1")

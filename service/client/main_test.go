@@ -18,7 +18,10 @@ import (
 	"github.com/tidemark/tidemark/service/server"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	servertest.Tune()
+	goleak.VerifyTestMain(m)
+}
 
 // start returns a server that keeps the log "l" in memory.
 func start(t *testing.T, config *client.LogConfig) *servertest.Server {
@@ -57,13 +60,6 @@ func connect(t *testing.T, address string, options *client.Options) *client.Clie
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
-}
-
-// unused returns an address where nothing listens.
-func unused() string {
-	listener := must(net.Listen("tcp", "127.0.0.1:0"))
-	defer listener.Close()
-	return listener.Addr().String()
 }
 
 func record(value string) *client.Record { return &client.Record{Value: []byte(value)} }

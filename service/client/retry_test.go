@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -130,7 +131,7 @@ func TestAppendsSurviveRestartsOfTheServer(t *testing.T) {
 
 func TestMissingServerFailsEveryCallForCertain(t *testing.T) {
 	t.Parallel()
-	address := unused()
+	address := ports.Reserve(t)
 	c := connect(t, address, &client.Options{RetryFor: time.Hour})
 	calls := []func() error{
 		func() error { return errorOf(c.Log("l").Append(t.Context(), record("x"))) },

@@ -34,7 +34,7 @@ var (
 // files, links and processes end with it.
 func begin(t *testing.T) string {
 	if image == "" || os.Getpid() != 1 {
-		t.Skip("NOT TESTED: service/deploy/test.sh builds the program and runs this test")
+		t.Skip("NIGHT: service/deploy/test.sh builds the program and runs this test")
 	}
 	network.Do(func() {
 		shell(t, ".", `mount -t tmpfs tmpfs /run; ip link set lo up

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -166,7 +167,8 @@ func TestListenersOnAllInterfacesAdvertiseTheHostOfThePeerAddress(t *testing.T) 
 // serveMember runs serve as a member with peer TLS, with its files in dir.
 func serveMember(t *testing.T, dir, name string, args ...string) (s summary, stop func() int) {
 	stdout, stop := background(t, nil, append([]string{
-		"serve", "--json", "--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--name", name, "--data", dir + name,
+		"serve", "--json", "--name", name, "--data", dir + name,
+		"--listen", ports.Reserve(t), "--kafka-listen", ports.Reserve(t), "--peer-listen", ports.Reserve(t),
 		"--peer-ca", dir + "peer-ca.pem", "--peer-cert", dir + "peer-" + name + "-cert.pem", "--peer-key", dir + "peer-" + name + "-key.pem",
 	}, args...)...)
 	require.NoError(t, json.Unmarshal([]byte(until(t, stdout, "}")), &s))
@@ -210,7 +212,7 @@ func TestRemovedMemberEndsWithAnError(t *testing.T) {
 	t.Parallel()
 	_, d := startCluster(t, 1, engine.Cluster{})
 	dir := t.TempDir()
-	stdout, stop := background(t, nil, "serve", "--listen=127.0.0.1:0", "--peer-listen=127.0.0.1:0", "--name=b", "--data", dir)
+	stdout, stop := background(t, nil, "serve", "--listen=127.0.0.1:0", "--peer-listen", ports.Reserve(t), "--name=b", "--data", dir)
 	add := regexp.MustCompile(`tidemark (members add) --server ADDRESS (b \S+)`).FindStringSubmatch(until(t, stdout, "Ctrl-C"))
 	require.NotNil(t, add)
 	d.run(strings.Fields(add[1] + " " + add[2])...).ok(t)

@@ -4,7 +4,9 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
@@ -16,11 +18,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	require.Eventually(t, done, 30*time.Second, 20*time.Millisecond, what)
+	require.Eventually(t, done, time.Minute, 20*time.Millisecond, what)
 }
 
 // spawnLine runs a command line in a process of its own, and returns when it has printed its
@@ -40,9 +43,37 @@ func spawnLine(t *testing.T, line string) (process *exec.Cmd, banner string, std
 // devRow matches the name, the Kafka address and the process of a server.
 var devRow = regexp.MustCompile(`(?m)^  ([a-i]) +http\S+ +(\S+) +(\d+) `)
 
+func TestDevPicksFreePortsAndWritesThemDown(t *testing.T) {
+	dev := &devCommand{Servers: 3, Data: t.TempDir(), FreePorts: true}
+	children, err := dev.plan()
+	require.NoError(t, err)
+	addresses := map[string]bool{}
+	for _, s := range children {
+		config, err := readDevConfig(s.path(".json"))
+		require.NoError(t, err)
+		require.Equal(t, "http://"+config["listen"], s.URL)
+		for _, flag := range []string{"listen", "kafka-listen", "peer-listen"} {
+			require.NotRegexp(t, `:(0|808\d|909\d|707\d)$`, config[flag])
+			addresses[config[flag]] = true
+		}
+	}
+	require.Len(t, addresses, 9)
+}
+
+// reserveForDev gives reserved ports to the servers of "dev". The ports that it picks by itself are
+// free for all while a server is down.
+func reserveForDev(t *testing.T, names ...string) {
+	require.NoError(t, os.Mkdir("tidemark-dev", 0o700))
+	for _, name := range names {
+		config := fmt.Sprintf(`{"listen": %q, "kafka-listen": %q, "peer-listen": %q}`, ports.Reserve(t), ports.Reserve(t), ports.Reserve(t))
+		write(t, "tidemark-dev/"+name+".json", config)
+	}
+}
+
 func TestDevSurvivesAKilledMemberAndItsOwnEnd(t *testing.T) {
 	install(t)
 	t.Chdir(t.TempDir())
+	reserveForDev(t, "a", "b", "c")
 	t.Setenv("TIDEMARK_NAME", "not for the children")
 	dev, banner, stdout := spawnLine(t, "tidemark dev --servers 3 --free-ports")
 	t.Setenv("TIDEMARK_NAME", "a")

@@ -33,6 +33,7 @@ func TestMain(m *testing.M) {
 			os.Unsetenv(name)
 		}
 	}
+	servertest.Tune()
 	os.Exit(m.Run())
 }
 

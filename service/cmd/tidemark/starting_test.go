@@ -3,7 +3,6 @@
 package main
 
 import (
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -13,15 +12,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 func TestServeAnswersProbesAndSignalsWhileItsStartHangs(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, unix.Mkfifo(filepath.Join(dir, "server.json"), 0o600)) // a read waits for ever
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := free.Addr().String()
-	free.Close()
+	address := ports.Reserve(t)
 	install(t)
 	process := exec.CommandContext(t.Context(), "tidemark", "serve", "--data", dir, "--listen", address, "--kafka-listen", "off")
 	require.NoError(t, process.Start())

@@ -4,8 +4,6 @@ package apache
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 // Need skips the test unless run.sh has started it.
@@ -23,7 +23,7 @@ func Need(t testing.TB) (classpath string) {
 	t.Helper()
 	classpath = os.Getenv("APACHE_CLASSPATH")
 	if classpath == "" {
-		t.Skip("NOT TESTED: service/internal/apache/run.sh installs Apache Kafka and runs this test")
+		t.Skip("NIGHT: service/internal/apache/run.sh installs Apache Kafka and runs this test")
 	}
 	return classpath
 }
@@ -96,25 +96,11 @@ func (p *Process) Await(t testing.TB, check func() error) {
 	}
 }
 
-// FreeAddress returns an address of loopback that is free now. Its port is below those that the kernel
-// gives to connections, which could take it before a slow program listens.
-func FreeAddress(t testing.TB) string {
-	t.Helper()
-	for tries := 1; ; tries++ {
-		listener, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", 10_000+rand.IntN(22_000)))
-		if err == nil {
-			listener.Close()
-			return listener.Addr().String()
-		}
-		require.Less(t, tries, 100, err)
-	}
-}
-
 // StartBroker starts an empty Kafka, and returns its address once it serves. Its id is 1. Each
 // property is a line of server.properties, and overrides the lines here.
 func StartBroker(t testing.TB, properties ...string) (address string) {
 	t.Helper()
-	dir, address := t.TempDir(), FreeAddress(t)
+	dir, address := t.TempDir(), ports.Reserve(t)
 	file := filepath.Join(dir, "server.properties")
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `process.roles=broker,controller
 node.id=1
@@ -129,7 +115,7 @@ transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 %s
-`, address, FreeAddress(t), dir, strings.Join(properties, "\n")), 0o600))
+`, address, ports.Reserve(t), dir, strings.Join(properties, "\n")), 0o600))
 	broker := Start(t, "Kafka", Java(t, "Broker", file))
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0))

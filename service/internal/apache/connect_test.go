@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 // connectors is the class path of MirrorMaker and of the file connectors. It has the classes of Kafka 4.3.
@@ -18,7 +20,7 @@ var connectors = os.Getenv("APACHE_CONNECTORS")
 func TestConnectCopiesAFileAndResumes(t *testing.T) {
 	Need(t)
 	t.Parallel()
-	c, rest, dir := startCluster(t, "a", "b", "c"), "http://"+FreeAddress(t), t.TempDir()
+	c, rest, dir := startCluster(t, "a", "b", "c"), "http://"+ports.Reserve(t), t.TempDir()
 	in, out, properties := filepath.Join(dir, "in"), filepath.Join(dir, "out"), filepath.Join(dir, "properties")
 	require.NoError(t, os.WriteFile(properties, fmt.Appendf(nil, `bootstrap.servers=%s
 listeners=%s

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 var program string // the path of the command tidemark
@@ -38,7 +40,7 @@ type server struct {
 func newServer(t *testing.T, name string) *server {
 	output, err := build()
 	require.NoError(t, err, "%s", output)
-	return &server{name: name, data: t.TempDir(), api: FreeAddress(t), kafka: FreeAddress(t)}
+	return &server{name: name, data: t.TempDir(), api: ports.Reserve(t), kafka: ports.Reserve(t)}
 }
 
 // start returns once the server answers.
@@ -72,7 +74,7 @@ type cluster []*server
 func startCluster(t *testing.T, names ...string) (c cluster) {
 	for _, name := range names {
 		s := newServer(t, name)
-		s.peer = FreeAddress(t)
+		s.peer = ports.Reserve(t)
 		if c = append(c, s); len(c) == 1 {
 			s.start(t, "--bootstrap")
 		} else {

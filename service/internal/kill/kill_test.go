@@ -1,6 +1,7 @@
 package kill
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -12,13 +13,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/child"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/server"
 )
 
-var rounds = flag.Int("rounds", 10, "how often to kill the server under load")
+var rounds = flag.Int("rounds", 0, "how often to kill the server under load; 0 leaves it to -scale")
 
 // manyRounds are enough to be sure that some kill falls between a write and its answer.
 const manyRounds = 20
@@ -40,10 +43,6 @@ func serve(dir, address string) error {
 		return err
 	}
 	listener, err := net.Listen("tcp", address)
-	for try := 0; err != nil && try < 500; try++ { // A dial may have the port as its own end.
-		time.Sleep(10 * time.Millisecond)
-		listener, err = net.Listen("tcp", address)
-	}
 	if err != nil {
 		return err
 	}
@@ -61,30 +60,32 @@ func (v *victim) start(t *testing.T) {
 	ready := make(chan string, 1)
 	v.Process = child.Start(t, func(line string) { ready <- line }, v.dir, v.address)
 	select {
-	case v.address = <-ready:
+	case <-ready:
 	case <-v.Done():
 		t.FailNow()
 	}
 }
 
 // startAndKill aims at the recovery.
-func (v *victim) startAndKill(t *testing.T) {
+func (v *victim) startAndKill(t *testing.T, after time.Duration) {
 	p := child.Start(t, func(string) {}, v.dir, v.address)
-	time.Sleep(rand.N(30 * time.Millisecond))
+	time.Sleep(after)
 	p.Kill()
 }
 
 func TestKilledServerLosesAndRepeatsNothing(t *testing.T) {
-	v := &victim{dir: t.TempDir(), address: "127.0.0.1:0"}
+	v := &victim{dir: t.TempDir(), address: ports.Reserve(t)}
 	v.start(t)
 	l := startLoad(t, v.address)
-	for range *rounds {
+	kills := cmp.Or(*rounds, scale.Pick(t, 3, 10, 10, 10))
+	random := rand.New(rand.NewPCG(1, 0))
+	for round := range kills {
 		l.awaitProgress()
-		time.Sleep(rand.N(150 * time.Millisecond))
+		time.Sleep(upTo(150*time.Millisecond, random))
 		v.Kill()
 		end := l.known.Load()
-		if rand.N(5) == 0 {
-			v.startAndKill(t)
+		if round%5 == 1 {
+			v.startAndKill(t, upTo(30*time.Millisecond, random))
 		}
 		v.start(t)
 		l.audit(end)
@@ -100,17 +101,21 @@ func TestKilledServerLosesAndRepeatsNothing(t *testing.T) {
 	}
 	f := h.check()
 	fmt.Printf("%d rounds, %d writers: %d appends acknowledged, %d in the log, %d of them trimmed\n",
-		*rounds, writers, acked, len(h.log), l.trimmed.Load())
+		kills, writers, acked, len(h.log), l.trimmed.Load())
 	fmt.Printf("%d acknowledged lost, %d duplicates, %d out of order, %d readable offsets given out again, %d gaps in tails\n",
 		f.lost, f.duplicates, f.reordered, f.reused, f.skipped)
 	fmt.Printf("%d batches resent, %d of them answered as duplicates\n", stats.Resent, stats.Duplicates)
 	require.Zero(t, f)
 	require.Equal(t, acked, len(h.log), "the log has only acknowledged records")
 	require.Positive(t, stats.Resent)
-	if *rounds >= manyRounds {
+	if kills >= manyRounds {
 		require.Positive(t, stats.Duplicates)
 		require.Positive(t, l.trimmed.Load())
 	}
+}
+
+func upTo(limit time.Duration, random *rand.Rand) time.Duration {
+	return time.Duration(random.Int64N(int64(limit)))
 }
 
 func connect(t *testing.T, address string, o client.Options) *client.Client {

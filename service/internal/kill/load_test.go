@@ -93,10 +93,11 @@ func identify(record *client.Record) (id, error) {
 
 // write appends until the load stops. Every fourth writer pipelines. No append may fail.
 func (l *load) write(log *client.Log, w uint32) error {
+	random := rand.New(rand.NewPCG(2, uint64(w)))
 	for n := uint32(0); !l.stopping.Load(); {
 		burst := make([]*client.Pending, 1)
 		if w%4 == 0 {
-			burst = make([]*client.Pending, 1+rand.N(12))
+			burst = make([]*client.Pending, 1+random.IntN(12))
 		}
 		for i := range burst {
 			var err error
@@ -151,8 +152,9 @@ func (l *load) slowestTail() uint64 {
 // trim drops the records that the audit and all tails have read. Small steps spread the trims over
 // a round, so that kills hit them.
 func (l *load) trim() error {
+	random := rand.New(rand.NewPCG(3, 0))
 	for !l.stopping.Load() && l.ctx.Err() == nil {
-		time.Sleep(rand.N(20 * time.Millisecond))
+		time.Sleep(upTo(20*time.Millisecond, random))
 		before := (l.trimmed.Load() + min(l.audited.Load(), l.slowestTail())) / 2
 		if _, err := l.log.Trim(l.ctx, before); err == nil {
 			l.trimmed.Store(before)

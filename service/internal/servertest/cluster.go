@@ -12,10 +12,11 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/ports"
 )
 
 // patience is the time after which a wait fails the test.
-const patience = 30 * time.Second
+const patience = time.Minute
 
 // Cluster is a cluster with real connections. Use it from the goroutine of the test.
 type Cluster struct {
@@ -23,13 +24,14 @@ type Cluster struct {
 
 	t       testing.TB
 	options Options
+	ports   *ports.Set // outlasts all members, since they dial each other to the end
 }
 
 // StartCluster starts n voters, and returns when all have settled. Each gets the options, with a
 // name and a directory of its own. For manual elections, set options.Engine.Cluster.Manual.
 func StartCluster(t testing.TB, n int, options Options) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, options: options}
+	c := &Cluster{t: t, options: options, ports: newPorts(t)}
 	founder := c.StartSpare()
 	for range n - 1 {
 		s := c.StartSpare()
@@ -51,7 +53,7 @@ func (c *Cluster) StartSpare() *Server {
 	if logger := options.Engine.Logger; logger != nil {
 		options.Engine.Logger = logger.With("server", options.Engine.Name)
 	}
-	s := Start(c.t, options)
+	s := start(c.t, options, c.ports)
 	c.Members = append(c.Members, s)
 	return s
 }

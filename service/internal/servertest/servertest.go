@@ -4,17 +4,19 @@ package servertest
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"math/rand/v2"
+	"errors"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -37,18 +39,30 @@ type Server struct {
 	Options   Options // Restart uses them
 
 	t        testing.TB
+	ports    *ports.Set
 	stop     func()
 	isolated atomic.Bool
 	starved  atomic.Bool
 }
 
-// Start starts a server, and stops it at the end of the test.
+// Start starts a server, and stops it at the end of the test. Its ports stay reserved until then.
 func Start(t testing.TB, options Options) *Server {
+	t.Helper()
+	return start(t, options, newPorts(t))
+}
+
+func newPorts(t testing.TB) *ports.Set {
+	set := new(ports.Set)
+	t.Cleanup(set.Release)
+	return set
+}
+
+func start(t testing.TB, options Options, reserved *ports.Set) *Server {
 	t.Helper()
 	if options.Engine.Dir == "" && options.Engine.Memory == 0 {
 		options.Engine.Dir = t.TempDir()
 	}
-	s := &Server{Options: options, t: t}
+	s := &Server{Options: options, t: t, ports: reserved}
 	t.Cleanup(s.Stop)
 	s.Restart()
 	return s
@@ -98,15 +112,19 @@ func (s *Server) Restart() {
 	}
 }
 
-// anyPort returns an address below the ports that kernels give to connections and to port 0. One of
-// those could be taken while a test restarts its server. Chromium refuses port 10080.
-func anyPort() string { return fmt.Sprintf("127.0.0.1:%d", 10_100+rand.IntN(22_000)) }
-
-// listen listens at *address. If that is empty, it picks a port and sets it.
+// listen listens at *address. If that is empty, it reserves a port and sets it.
 func (s *Server) listen(address *string) net.Listener {
-	listener, err := net.Listen("tcp", cmp.Or(*address, anyPort()))
-	for tries := 0; err != nil && *address == "" && tries < 100; tries++ {
-		listener, err = net.Listen("tcp", anyPort())
+	if *address == "" {
+		reserved, err := s.ports.Reserve()
+		require.NoError(s.t, err)
+		*address = reserved
+	}
+	// If another test is starting a program, that child has a copy of the old listener until its exec.
+	deadline := time.Now().Add(patience)
+	listener, err := net.Listen("tcp", *address)
+	for errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(deadline) {
+		time.Sleep(time.Millisecond)
+		listener, err = net.Listen("tcp", *address)
 	}
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { // in case the start fails
@@ -114,7 +132,6 @@ func (s *Server) listen(address *string) net.Listener {
 			listener.Close()
 		}
 	})
-	*address = cmp.Or(*address, listener.Addr().String())
 	return listener
 }
 

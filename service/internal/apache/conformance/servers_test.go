@@ -24,6 +24,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/apache"
+	"github.com/tidemark/tidemark/service/internal/ports"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -66,9 +67,9 @@ max.incremental.fetch.session.cache.slots=1000000
 `
 
 func startKafka(t *testing.T) *endpoint {
-	dir, at := t.TempDir(), &endpoint{apache.FreeAddress(t), apache.FreeAddress(t)}
+	dir, at := t.TempDir(), &endpoint{ports.Reserve(t), ports.Reserve(t)}
 	file := filepath.Join(dir, "server.properties")
-	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, properties, at.plain, at.sasl, apache.FreeAddress(t), dir, user, password), 0o600))
+	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, properties, at.plain, at.sasl, ports.Reserve(t), dir, user, password), 0o600))
 	apache.Start(t, "Kafka", apache.Java(t, "Broker", file)).Await(t, func() error {
 		conn, err := net.Dial("tcp", at.plain)
 		if err == nil {
