@@ -72,6 +72,7 @@ func TestTheTranscriptOfTheManualIsTrue(t *testing.T) {
 func install(t *testing.T, s step) {
 	bin := t.TempDir()
 	t.Setenv("GOBIN", bin)
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -ldflags=-s") // symbols and DWARF double the time to link
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	output, err := exec.CommandContext(t.Context(), "sh", "-c", s.command).CombinedOutput()
 	require.NoError(t, err, "%s\n%s", s.command, output)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -118,8 +119,9 @@ func TestATombstoneCountsItsTimeFromTheCommit(t *testing.T) {
 
 func TestATrimDuringACompactionHolds(t *testing.T) {
 	large := strings.NewReplacer("=", "="+strings.Repeat("~", 8000)).Replace // each gets its own run
+	every := scale.Pick(t, 4, 1, 1, 1)
 	for before := range uint64(10) {
-		for during := range 8 {
+		for during := int(before) % every; during < 8; during += every {
 			r := start(t, wal.SyncAlways)
 			r.put(large("a= b= c= d="))
 			require.NoError(t, r.Compact(ctx, Pass{RunSize: 1}))

@@ -296,10 +296,11 @@ func TestCursorsFollowALogThatIsCompacted(t *testing.T) {
 	}
 	var passes, scans atomic.Int64
 	loop(func() error { passes.Add(1); return r.CompactLog(ctx, "a") })
-	for range 2 {
+	for reader := range uint64(2) {
+		starts := rand.New(rand.NewPCG(2, reader))
 		loop(func() error {
 			b, _ := p.Bounds()
-			from := b.Start + rand.Uint64N(b.HighWatermark-b.Start+1)
+			from := b.Start + starts.Uint64N(b.HighWatermark-b.Start+1)
 			c, err := p.Cursor(from)
 			if err != nil {
 				return err

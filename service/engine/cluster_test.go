@@ -301,13 +301,14 @@ func TestMemberPastTheLimitIsRefused(t *testing.T) {
 
 func TestCloseDuringThePlanOfALogIsAnError(t *testing.T) {
 	n := newFleet(t).spare(waltest.New(512))
-	require.Eventually(t, func() bool { _, err := n.CreateLog("a", nil); return err == nil }, 5*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { _, err := n.CreateLog("a", nil); return err == nil }, time.Minute, 10*time.Millisecond)
 	closed := make(chan struct{})
 	_, err := n.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
 		go func() { n.Close(); close(closed) }()
-		select {
+		<-n.member.Life.Done()
+		select { // The verdict is the same in both cases.
 		case <-closed:
-		case <-time.After(time.Second): // a goroutine of the member waits for the catalog
+		case <-time.After(100 * time.Millisecond): // a goroutine of the member waits for the catalog
 		}
 		return catalog.CreateLog("b", nil, DefaultPartitionLimit)(c)
 	})

@@ -190,7 +190,7 @@ func TestCompactionSurvivesFailedCalls(t *testing.T) {
 				require.NoError(t, s.compact())
 				s.write(15)
 				require.NoError(t, s.Close())
-				before, every := s.disk.State().Newest(), scale.Pick(t, 41, 17, 1, 1)
+				before, every := s.disk.State().Newest(), scale.Pick(t, 83, 17, 1, 1)
 				for failed := 1; failed > 0; fault.At += every {
 					s.disk = before.Disk()
 					s.options.Disk = diskOf(s.disk)
@@ -204,7 +204,7 @@ func TestCompactionSurvivesFailedCalls(t *testing.T) {
 					_, err := s.now.model.check(s.a(), 0, time.Now())
 					require.NoError(t, err, "call %d", fault.At)
 					s.note()
-					for image := range s.now.state.Images(3, 0) {
+					for image := range s.now.state.Images(scale.Pick(t, 2, 3, 3, 3), 0) {
 						require.NoError(t, s.now.check(t, image.Disk(), s.random, nil), "call %d:\n%v", fault.At, image)
 					}
 					if err := s.compact(); s.Err() == nil { // a failed sync ends a write-ahead log

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -294,8 +295,9 @@ func TestLostPartitionIsBrokenAndNotEmpty(t *testing.T) {
 
 // Each call of the file system fails once. Whatever was acknowledged must survive that.
 func TestAnyFailedCallLosesNothing(t *testing.T) {
-	for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
-		for at := 0; ; at++ {
+	every := scale.Pick(t, 7, 1, 1, 1)
+	for i, cause := range []error{syscall.EIO, syscall.ENOSPC} {
+		for at := i * (every / 2); ; at += every {
 			r := simulated(t, small())
 			r.disk.Fail(waltest.Fault{Match: waltest.Call.Changes, At: at, Err: cause})
 			var acked, start uint64

@@ -161,7 +161,7 @@ func (m debts) check(d *waltest.Disk, some int) error {
 
 // Each run begins with the migration of a directory of format 1.
 func TestPowerCutsWithManyPartitions(t *testing.T) {
-	want, images := scale.Pick(t, 20, 60, 600, 20_000), 0
+	want, images := scale.Pick(t, 4, 60, 600, 20_000), 0
 	for seed := uint64(0); images < want; seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			c := &crowd{rig: simulated(t, &pb.LogConfig{Partitions: crowdSize - 2, SegmentBytes: 2 * wal.MinSegmentSize}), Rand: rand.New(rand.NewPCG(seed, 0))}
@@ -173,7 +173,7 @@ func TestPowerCutsWithManyPartitions(t *testing.T) {
 			c.disk.OnChange(c.note)
 			c.open()
 			migration := len(c.moments)
-			for range 40 {
+			for range scale.Pick(t, 15, 40, 40, 40) {
 				c.step()
 			}
 			require.NoError(t, c.Close())

@@ -28,8 +28,9 @@ func TestS1OffsetsBeyondTheFirstSegmentAreFound(t *testing.T) {
 	r.fill(1200, 3)
 	r.restart()
 	require.GreaterOrEqual(t, r.a().Stats().Segments, 100)
+	random := rand.New(rand.NewPCG(1, 0))
 	for range 2000 {
-		offset := rand.Uint64N(3600)
+		offset := random.Uint64N(3600)
 		require.NoError(t, checkValues(r.a(), offset, offset+1))
 	}
 }

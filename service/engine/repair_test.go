@@ -2,6 +2,7 @@ package engine
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -48,8 +50,13 @@ var damages = map[string]func(*node){
 }
 
 func TestDamageStopsOneReplicaWhichIsCopiedAgain(t *testing.T) {
-	for name, spoil := range damages {
-		for _, when := range []string{"down", "following", "leading", "writing"} {
+	for i, name := range slices.Sorted(maps.Keys(damages)) {
+		spoil := damages[name]
+		moments := []string{"down", "following", "leading", "writing"}
+		if scale.Of(t) == scale.Quick { // each damage and each moment, but not each pair
+			moments = []string{moments[i%len(moments)]}
+		}
+		for _, when := range moments {
 			t.Run(name+" while "+when, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					f := newFleet(t)

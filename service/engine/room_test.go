@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -174,8 +176,12 @@ func TestOperatorFreesFullDisksOfAllMembers(t *testing.T) {
 			f.maintainAll()
 		},
 	}
-	for cause, fill := range fills {
-		for remedy, free := range remedies {
+	for i, cause := range slices.Sorted(maps.Keys(fills)) {
+		for j, remedy := range slices.Sorted(maps.Keys(remedies)) {
+			if scale.Of(t) == scale.Quick && i%len(remedies) != j { // each cause and each remedy, but not each pair
+				continue
+			}
+			fill, free := fills[cause], remedies[remedy]
 			t.Run(cause+", "+remedy, func(t *testing.T) {
 				withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, all []*machine) {
 					all[0].fill(1, 1)

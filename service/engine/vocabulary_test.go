@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,13 @@ import (
 )
 
 var ctx = context.Background()
+
+// TestMain pads the heap. The tests allocate much and keep little, so the collector would run all the time.
+func TestMain(m *testing.M) {
+	padding := make([]byte, 32<<20)
+	m.Run()
+	runtime.KeepAlive(padding)
+}
 
 // These names are part of the format.
 const (

@@ -2,8 +2,8 @@ package entry
 
 import (
 	"bytes"
-	"crypto/rand"
 	"encoding/hex"
+	"math/rand/v2"
 	"os"
 	"regexp"
 	"runtime/metrics"
@@ -114,7 +114,7 @@ func TestEachCompressionKeepsTheRecords(t *testing.T) {
 		{Key: []byte("tombstone"), Headers: []*pb.Header{{Key: "h"}}, TimestampMs: 1, Offset: 2},
 	}
 	noise := make([]byte, 1000)
-	rand.Read(noise)
+	rand.NewChaCha8([32]byte{}).Read(noise)
 	for _, c := range algorithms {
 		parsed, err := ParseCompression(c.String())
 		require.NoError(t, err)

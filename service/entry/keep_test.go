@@ -1,7 +1,7 @@
 package entry
 
 import (
-	"crypto/rand"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -90,7 +90,7 @@ func TestKeepWritesTheLZ4HeaderOfJava(t *testing.T) {
 
 func TestKeepDropsACompressionThatSavesNothing(t *testing.T) {
 	noise := make([]byte, 1000)
-	rand.Read(noise)
+	rand.NewChaCha8([32]byte{}).Read(noise)
 	for _, f := range framings {
 		e := kept(t, admitted(t, f.batch(kmsg.Record{Value: noise}, sample[0])), 100)
 		require.Equal(t, None, KafkaCompression(e.Payload), f.name)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/client"
 )
 
 func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.T) {
@@ -22,11 +24,15 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 	t.Setenv("TIDEMARK_SERVER", url)
 	tidemark("logs", "create", planted+"log", "--compact", "--segment-size=64KiB").ok(t)
 	t.Setenv("TIDEMARK_LOG", planted+"log")
+	c, err := client.New(url, nil)
+	require.NoError(t, err)
+	defer c.Close()
 	var seen []os.FileInfo
 	reused := false // a segment is in the file of an earlier one
 	churn := func() {
 		for range 30 { // each compaction frees segments, which later appends reuse
-			tidemark("append", "--key", planted+"key", strings.Repeat(planted, 1000)).ok(t)
+			_, err := c.Log(planted+"log").Append(t.Context(), &client.Record{Key: []byte(planted + "key"), Value: []byte(strings.Repeat(planted, 1000))})
+			require.NoError(t, err)
 		}
 		segments, _ := filepath.Glob("data/logs/*/0/wal/*.seg")
 		for _, name := range segments {
@@ -53,6 +59,7 @@ func TestNoPlantedValueIsReadableAfterRecyclingCompactionAndRotation(t *testing.
 	tidemark("status").ok(t)
 	churn()
 	require.True(t, reused)
+	c.Close()
 	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, process.Wait())
 

@@ -1,11 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -62,7 +61,7 @@ func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	c, d := startCluster(t, 2, engine.Cluster{})
 	d.run("logs", "create", "orders", "--replication-factor=1").ok(t)
 	for range 8 {
-		d.run("append", "-l", "orders", string(bytes.Repeat([]byte(rand.Text()), 20_000))).ok(t)
+		d.run("append", "-l", "orders", strings.Repeat("x", 520_000)).ok(t)
 	}
 	holder := c.Leader("orders", 0).Name()
 	d.run("members", "drain", holder, "--rate=1KiB", "--timeout=300ms").

@@ -2,8 +2,8 @@ package kafka_test
 
 import (
 	"bytes"
-	"crypto/rand"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"testing"
 	"time"
@@ -54,7 +54,7 @@ func TestMaxMessageBytesCountsTheStoredBatch(t *testing.T) {
 func TestTheLargestBatchSurvivesAFailover(t *testing.T) {
 	c := startTrio(t, 1)
 	r, value := c.at(c.Members[0]), make([]byte, entry.MaxKafkaBatch-61-13)
-	rand.Read(value)
+	rand.NewChaCha8([32]byte{}).Read(value)
 	r.topicWith(fmt.Sprint("max.message.bytes=", entry.MaxKafkaBatch))
 	require.ErrorIs(t, r.sendWith(kgo.NoCompression(), append(value, 0)), kerr.MessageTooLarge)
 	require.NoError(t, r.sendWith(kgo.NoCompression(), value))

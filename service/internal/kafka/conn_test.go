@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,18 +52,19 @@ func TestAnotherProtocolIsClosed(t *testing.T) {
 }
 
 func TestAStalledClientLosesItsConnectionAndItsMemory(t *testing.T) {
-	r := simulate(t, func(o *servertest.Options) { o.Server.Limits.Stall = 200 * time.Millisecond })
+	r := simulate(t)
+	r.http("POST", "/v1/logs/default/records", "", strings.Repeat("x", 1<<20))
+	r.Options.Server.Limits.Stall = 200 * time.Millisecond // only now: a busy machine can stall an honest client too
+	r.Restart()
+
 	big := producing("default", batchOf(strings.Repeat("x", 1<<20)))
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, big, 0)
 	half := r.dial()
 	half.Write(frame[:len(frame)/2])
 	half.requireClosed()
 
-	r.http("POST", "/v1/logs/default/records", "", strings.Repeat("x", 1<<20))
 	deaf := r.dial()
-	for range 50 {
-		deaf.send(fetching("default", 0))
-	}
+	deaf.send(slices.Repeat([]kmsg.Request{fetching("default", 0)}, 50)...)
 	r.awaitMetric(`tidemark_rejected_total{reason="STALLED"}`, 2)
 	r.awaitMetric("tidemark_request_memory_bytes", 0)
 	r.awaitMetric("tidemark_answer_memory_bytes", 0)

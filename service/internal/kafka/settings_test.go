@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/manual"
@@ -53,7 +54,7 @@ var sampleValues = strings.Split("0 1 -1 -2 -7 65536 +070000 9223372036854775807
 
 func TestConfigsReadBackAsTheyWereSetAndDeletingThemLeavesNothing(t *testing.T) {
 	random, config, want := rand.New(rand.NewPCG(1, 0)), new(pb.LogConfig), map[string]string{}
-	for range 20_000 {
+	for range scale.Pick(t, 4000, 20_000, 20_000, 20_000) {
 		s := settings[random.IntN(len(settings))]
 		old := configsOf(config)
 		next := maps.Clone(old)

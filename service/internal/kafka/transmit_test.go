@@ -1,8 +1,8 @@
 package kafka
 
 import (
-	"crypto/rand"
 	"io"
+	"math/rand/v2"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -19,7 +19,7 @@ func TestASlowClientGetsEachByteOnceUntilItStalls(t *testing.T) {
 		c := &conn{broker: new(broker), socket: near}
 		c.Stall = time.Minute
 		answer, failed := make([]byte, 4*progressBytes), make(chan error)
-		rand.Read(answer)
+		rand.NewChaCha8([32]byte{}).Read(answer)
 		go func() { failed <- c.transmit(answer) }()
 
 		got := make([]byte, progressBytes)

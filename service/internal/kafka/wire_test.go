@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,6 +25,11 @@ import (
 )
 
 const forever = time.Minute // only a test that fails waits this long
+
+func TestMain(m *testing.M) {
+	servertest.Tune()
+	m.Run()
+}
 
 // rig is a server with the log "default".
 type rig struct {
@@ -226,13 +232,24 @@ func (r *rig) http(method, path, contentType, body string) string {
 	return string(answer)
 }
 
-func (r *rig) metric(name string) (value float64) {
-	_, rest, _ := strings.Cut(r.http("GET", "/metrics", "", ""), "\n"+name+" ")
+func (r *rig) metric(name string) float64 { return metricIn(r.http("GET", "/metrics", "", ""), name) }
+
+func metricIn(page, name string) (value float64) {
+	_, rest, _ := strings.Cut(page, "\n"+name+" ")
 	fmt.Sscan(rest, &value)
 	return value
 }
 
+// awaitMetric also repeats a request that fails. A server with a short Limits.Stall may end a slow one.
 func (r *rig) awaitMetric(name string, want float64) {
 	r.t.Helper()
-	require.Eventually(r.t, func() bool { return r.metric(name) == want }, forever, time.Millisecond, name)
+	require.EventuallyWithT(r.t, func(t *assert.CollectT) {
+		response, err := http.Get(r.URL + "/metrics")
+		require.NoError(t, err)
+		defer response.Body.Close()
+		page, err := io.ReadAll(response.Body)
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, response.StatusCode)
+		require.Equal(t, want, metricIn(string(page), name))
+	}, forever, 10*time.Millisecond, name)
 }

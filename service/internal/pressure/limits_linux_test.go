@@ -96,7 +96,8 @@ func zstdZeros(size int, windowLog byte) []byte {
 	return binary.LittleEndian.AppendUint32(data, uint32(size)<<3|repeated|last)
 }
 
-func kafkaExcesses(huge int) []excess {
+// kafkaExcesses has batches that expand to just past the limit, and to each of the further sizes.
+func kafkaExcesses(further []int) []excess {
 	const tooLarge = "^MESSAGE_TOO_LARGE .*"
 	plain := func(records ...kmsg.Record) []byte {
 		return producing("default", entry.None, int32(len(records)), encode(records...))
@@ -113,7 +114,7 @@ func kafkaExcesses(huge int) []excess {
 		{"Kafka: session timeout", "INVALID_SESSION_TIMEOUT", func(c *caller) string { return c.join("g", 30*time.Minute+time.Millisecond) }},
 	}
 	sized, _ := zstd.NewWriter(nil)
-	for _, size := range []int{entry.MaxKafkaExpanded - 60, huge} { // the header of a batch has 61 bytes
+	for _, size := range append([]int{entry.MaxKafkaExpanded - 60}, further...) { // the header of a batch has 61 bytes
 		add := func(name string, c entry.Compression, data []byte) {
 			all = append(all, overKafka(fmt.Sprintf("%s to %d bytes", name, size), tooLarge+"expands", producing("default", c, 1, data)))
 		}
@@ -164,7 +165,8 @@ func TestJustPastEachLimitIsAClearRefusal(t *testing.T) {
 	for _, name := range []string{"snappy", "lz4", "zstd"} {
 		c.must("PUT /v1/logs/"+name, fmt.Appendf(nil, `{"compression":%q}`, name))
 	}
-	for _, e := range slices.Concat(webExcesses(), kafkaExcesses(scale.Pick(t, 34<<20, 34<<20, 34<<20, 64<<20))) {
+	further := scale.Pick(t, nil, []int{34 << 20}, []int{34 << 20}, []int{64 << 20})
+	for _, e := range slices.Concat(webExcesses(), kafkaExcesses(further)) {
 		c.exceed(e)
 	}
 	if scale.Of(t) == scale.Long {

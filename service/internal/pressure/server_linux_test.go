@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-buildvcs=false", "-ldflags=-w", "-o", bin, "../../cmd/tidemark").CombinedOutput()
+	return exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "../../cmd/tidemark").CombinedOutput()
 })
 
 // site is a server in a process of its own.
