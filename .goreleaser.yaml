@@ -2,6 +2,15 @@
 version: 2
 project_name: tidemark
 
+git:
+  ignore_tags: ["*/*"] # those of the nested modules
+
+before:
+  hooks:
+    - bash .ci/notices notices/all cmd/walctl adapter/compress/cmd/walctl-decompress adapter/s3/cmd/walctl-s3 service/cmd/tidemark
+    - bash .ci/notices notices/walctl cmd/walctl adapter/compress/cmd/walctl-decompress adapter/s3/cmd/walctl-s3
+    - bash .ci/notices notices/tidemark service/cmd/tidemark
+
 builds:
   - &program
     id: walctl
@@ -29,7 +38,7 @@ builds:
     main: ./cmd/tidemark
 
 archives:
-  - files: [LICENSE, README.md, CHANGELOG.md, docs]
+  - files: [LICENSE, {src: notices/all, dst: THIRD-PARTY-NOTICES}, README.md, CHANGELOG.md, docs]
     format_overrides:
       - goos: windows
         formats: [zip]
@@ -51,6 +60,7 @@ nfpms:
     formats: [deb, rpm]
     contents:
       - {src: LICENSE, dst: /usr/share/doc/walctl/copyright}
+      - {src: notices/walctl, dst: /usr/share/doc/walctl/THIRD-PARTY-NOTICES}
       - {src: docs/walctl.1, dst: /usr/share/man/man1/walctl.1}
   - <<: *package
     id: tidemark
@@ -59,6 +69,7 @@ nfpms:
     description: Commit log server for gRPC, HTTP and Kafka clients
     contents:
       - {src: LICENSE, dst: /usr/share/doc/tidemark/copyright}
+      - {src: notices/tidemark, dst: /usr/share/doc/tidemark/THIRD-PARTY-NOTICES}
       - {src: service/deploy/systemd/tidemark.service, dst: /usr/lib/systemd/system/tidemark.service}
       - {src: service/deploy/systemd/config.json, dst: /etc/tidemark/config.json, type: config|noreplace}
     scripts:

@@ -5,6 +5,7 @@ FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -C service -ldflags '-s -w' -o /out/usr/local/bin/tidemark ./cmd/tidemark && mkdir /out/data
+RUN bash .ci/notices /out/usr/share/doc/tidemark/THIRD-PARTY-NOTICES service/cmd/tidemark && cp LICENSE /out/usr/share/doc/tidemark/copyright
 
 FROM scratch
 # For backups to S3, and for the command as a client.

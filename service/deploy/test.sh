@@ -23,7 +23,7 @@ fi
 image=$(mktemp -d)
 trap 'rm -rf "$image"' EXIT
 
-echo '== the build command of the Dockerfile'
+echo '== the build commands of the Dockerfile'
 (cd ../.. && sh -ec "$(sed -n "/^RUN /{s/^RUN //; s|/out|$image|g; p;}" service/deploy/Dockerfile)")
 if ! have ldd; then
 	missing 'without ldd, that the program is static'
@@ -31,6 +31,16 @@ elif ldd "$image/usr/local/bin/tidemark" 2>/dev/null; then
 	echo 'the program needs these libraries, and the image has none' >&2
 	exit 1
 fi
+
+echo '== the licences in the image'
+cmp ../../LICENSE "$image/usr/share/doc/tidemark/copyright"
+linked=$(go version -m "$image/usr/local/bin/tidemark" | awk 'NR == 1 { print "Go", $2 } $1 == "dep" && $2 !~ /\/tidemark(\/|$)/ { print $2, $3 }')
+while read -r dependency; do
+	if ! grep -qxF "$dependency" "$image/usr/share/doc/tidemark/THIRD-PARTY-NOTICES"; then
+		echo "the image lacks the licence of $dependency" >&2
+		exit 1
+	fi
+done <<<"$linked"
 
 echo '== the unit'
 if have systemd-analyze; then
