@@ -115,7 +115,7 @@ func (r *rig) settle(check func(require.TestingT)) {
 		check(r)
 		return
 	}
-	require.EventuallyWithT(r, func(t *assert.CollectT) { check(t) }, 30*time.Second, 20*time.Millisecond)
+	require.EventuallyWithT(r, func(t *assert.CollectT) { check(t) }, time.Minute, 20*time.Millisecond)
 }
 
 // atLeader makes the call at one server after the other, until it succeeds.

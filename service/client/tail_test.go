@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
@@ -97,6 +98,7 @@ func TestTailReplacesASilentConnection(t *testing.T) {
 }
 
 func TestSlowConsumerKeepsItsConnection(t *testing.T) {
+	need.Night(t, "the client rightly reconnects if the machine delays three heartbeats")
 	t.Parallel()
 	s := start(t, nil)
 	p := newProxy(t, s.Addr)

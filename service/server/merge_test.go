@@ -54,7 +54,8 @@ func TestMergedMetricsOfAMemberKeepTheirNames(t *testing.T) {
 }
 
 func TestAWatchLearnsOfAFailedPartition(t *testing.T) {
-	r := start(t, server.Config{Limits: server.Limits{Stall: time.Second}})
+	t.Parallel() // the server checks once a second
+	r := start(t, server.Config{})
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	watch, err := health.NewHealthClient(r.grpcGo()).Watch(ctx, new(health.HealthCheckRequest))

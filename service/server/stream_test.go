@@ -23,6 +23,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
+	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -171,10 +172,11 @@ func TestSlowTailHoldsOneAnswerAndLosesNothing(t *testing.T) {
 
 func TestClientsThatNeverReadShareABudgetAndAreEnded(t *testing.T) {
 	t.Parallel()
-	r := start(t, server.Config{Limits: server.Limits{Stall: 2 * time.Second, AnswerBytes: 4 << 20}})
+	r := start(t, server.Config{Limits: server.Limits{AnswerBytes: 4 << 20}})
 	for range 30 {
 		r.put(strings.Split(strings.Repeat(strings.Repeat("x", 4000)+" ", 100), " ")...)
 	}
+	r.stallAfter(2 * time.Second)
 	const tails = 20
 	for range tails - 1 {
 		r.tail(&pb.TailRequest{Start: &pb.TailRequest_Earliest{Earliest: true}})
@@ -223,8 +225,9 @@ func TestWaitingCallsAndProbesHoldNoBudget(t *testing.T) {
 // Under HTTP/1.1, net/http waits for the rest of a body in several places.
 func TestBodyThatNeverComesHoldsNoConnection(t *testing.T) {
 	t.Parallel()
-	r := start(t, server.Config{Limits: server.Limits{Stall: time.Second}})
+	r := start(t, server.Config{})
 	r.put(strings.Repeat("x", 1<<20))
+	r.stallAfter(time.Second)
 	var conns []net.Conn
 	for _, request := range []string{
 		"GET /v1/logs/default/records/0 HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n",
@@ -245,6 +248,7 @@ func TestBodyThatNeverComesHoldsNoConnection(t *testing.T) {
 
 // TestMain lets a child hold connections, so that they do not count against the server's descriptors.
 func TestMain(m *testing.M) {
+	servertest.Tune()
 	child.Main(m, func(args []string) error {
 		var conns []net.Conn
 		for n, _ := strconv.Atoi(args[1]); len(conns) < n; {

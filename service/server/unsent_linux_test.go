@@ -14,10 +14,11 @@ import (
 
 func TestTheKernelHoldsLittleOfAStalledTail(t *testing.T) {
 	t.Parallel()
-	r := start(t, server.Config{Limits: server.Limits{Stall: time.Second}})
+	r := start(t, server.Config{})
 	for range 8 {
 		r.put(strings.Repeat("x", 1<<20))
 	}
+	r.stallAfter(time.Second)
 	conn, err := net.Dial("tcp", r.Addr)
 	require.NoError(t, err)
 	defer conn.Close()

@@ -53,6 +53,13 @@ func startWith(t *testing.T, d *waltest.Disk, options servertest.Options) *rig {
 	return r
 }
 
+// stallAfter restarts the server with a short Limits.Stall. Before that, the test can fill it at any pace.
+func (r *rig) stallAfter(d time.Duration) {
+	r.Options.Server.Limits.Stall = d
+	r.Restart()
+	r.logs = rpc.NewLogServiceClient(r.connect(connecthttp.WithGRPC()))
+}
+
 // h2c returns a client with a connection of its own, and small windows.
 func (r *rig) h2c() *http.Client {
 	transport := &http.Transport{Protocols: new(http.Protocols), HTTP2: &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}}
@@ -144,7 +151,7 @@ func (r *rig) metric(series string) float64 {
 // until waits for a condition. The timeout of the test ends it otherwise.
 func until(condition func() bool) {
 	for !condition() {
-		time.Sleep(2 * time.Millisecond)
+		time.Sleep(10 * time.Millisecond)
 	}
 }
 

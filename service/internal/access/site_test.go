@@ -29,6 +29,11 @@ const (
 	allowAll = `{"rules": [{"principals": ["*"], "actions": ["*"], "logs": ["*"], "effect": "allow"}]}`
 )
 
+func TestMain(m *testing.M) {
+	servertest.Tune()
+	m.Run()
+}
+
 // site is a server with TLS, a client CA, tokens and an ACL. It checks its files each 100 ms.
 type site struct {
 	*servertest.Server

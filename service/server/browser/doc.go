@@ -1,5 +1,5 @@
 // Package browser tests the server's page in Chromium. It is a module of its own, so that the service
 // does not depend on chromedp. Run it in the directory service:
 //
-//	go test ./server/browser -scale ci
+//	TEST_NIGHT=true go test ./server/browser
 package browser

@@ -19,7 +19,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
-	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 	"github.com/tidemark/tidemark/service/engine"
@@ -242,7 +241,7 @@ func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
 
 // TestPageFitsOnOneScreen also makes the picture in docs/server/start.md. In the directory service:
 //
-//	go test ./server/browser -run PageFits -scale ci -page-picture ../../page.png
+//	TEST_NIGHT=true go test ./server/browser -run PageFits -page-picture ../../page.png
 func TestPageFitsOnOneScreen(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	for name, partitions := range map[string]uint32{"audit": 1, "clicks": 2, "orders": 1} {
@@ -365,9 +364,7 @@ func TestMain(m *testing.M) {
 }
 
 func pageOpen(t *testing.T, url string) *pageTab {
-	if scale.Of(t) < scale.CI {
-		t.Skip("opens a browser only with -scale ci")
-	}
+	need.Night(t, "it needs Chromium")
 	need.Programs(t, "chromium")
 	require.NoError(t, chromedp.Do(chromium)) // starts it, the first time
 	ctx, stop := context.WithTimeout(chromium, 2*time.Minute)
