@@ -114,6 +114,9 @@ func (d *Dir) logFS() wal.FS {
 	if d.journal == nil {
 		return d.disk.Logs
 	}
+	if d.disk.AboveJournal != nil {
+		return d.disk.AboveJournal(d.journal.FS())
+	}
 	return d.journal.FS()
 }
 
