@@ -13,6 +13,7 @@ package cluster_test
 //
 // The files:
 //
+//	simreplay_test.go    gives a seed the same course each time, with simsysmon_linux_test.go
 //	simloop_test.go      the clock, the events and the actors
 //	simserver_test.go    processes and their disks; simnet_test.go has the network
 //	simfaults_test.go    what a seed turns on, and the faults
@@ -22,24 +23,14 @@ package cluster_test
 //	simfeatures_test.go  the rare situations, which have files of their own
 
 import (
-	"cmp"
-	"context"
-	cryptorand "crypto/rand"
 	"flag"
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"os"
-	"regexp"
-	"runtime"
-	"runtime/debug"
-	"runtime/pprof"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -73,16 +64,16 @@ var simKinds = []string{
 func TestSimulation(t *testing.T) {
 	first, n, trace := *simFirst, *simSeeds, io.Writer(nil)
 	if *simSeed != 0 {
-		first, n, trace = *simSeed, 1, os.Stdout
+		first, n, trace = *simSeed, 1, quietStdout{}
 	} else if n == 0 {
 		n = scale.Pick[uint64](t, 5, 50, 400, 100_000)
 	}
 	require.True(t, *simFeature == "" || featureOf(first).name != "", "there is no feature %q", *simFeature)
 	t.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1")
-	defer growStacks()()
+	r := newRunner(t)
 	began, totals, failed := time.Now(), map[string]int{}, 0
 	for seed := first; seed < first+n; seed++ {
-		s := simulate(t, seed, trace)
+		s := r.simulate(seed, trace)
 		for kind, count := range s.counts {
 			totals[kind] += count
 		}
@@ -104,24 +95,6 @@ func TestSimulation(t *testing.T) {
 	for _, kind := range dueKinds(n) {
 		require.NotZero(t, totals[kind], "%d seeds had no %s", n, kind)
 	}
-}
-
-// growStacks parks a goroutine with a large stack until stop is called. Go gives a new goroutine a stack of the
-// average size. The engines start many short ones, and growing their stacks would take a tenth of the time.
-func growStacks() (stop func()) {
-	done := make(chan struct{})
-	var descend func(depth int) byte
-	descend = func(depth int) byte {
-		var frame [32 << 10]byte
-		if depth == 0 {
-			<-done
-			return 0
-		}
-		frame[depth] = descend(depth - 1)
-		return frame[depth/2]
-	}
-	go descend(20)
-	return func() { close(done) }
 }
 
 // dueKinds returns the events that n seeds must have.
@@ -146,92 +119,10 @@ func dueKinds(n uint64) (kinds []string) {
 	return kinds
 }
 
-// Go preempts a goroutine after 10 ms of real time. On a busy machine, that now and then gives a
-// run another course. So if two runs differ, most of the further runs must agree.
-func TestSeedReplays(t *testing.T) {
-	if scale.Race {
-		t.Skip("the race detector runs goroutines in a random order")
-	}
-	logLines := regexp.MustCompile(`(?m)^ *\S+ \S+ says .*\n`) // goroutines write them at the same time
-	traceOf := func(seed uint64) string {
-		var trace strings.Builder
-		simulate(t, seed, &trace)
-		return logLines.ReplaceAllString(trace.String(), "")
-	}
-	n, traces := cmp.Or(*simSeeds/100, 3), map[string]bool{}
-	for seed := *simFirst; seed < *simFirst+n; seed++ {
-		trace, again := traceOf(seed), traceOf(seed)
-		if trace != again {
-			runs := map[string]int{}
-			for range 20 {
-				runs[traceOf(seed)]++
-			}
-			if most := slices.Max(slices.Collect(maps.Values(runs))); most < 14 {
-				require.Equal(t, trace, again, "seed %d: only %d of 20 more runs agree", seed, most)
-			}
-		}
-		traces[trace] = true
-	}
-	require.Len(t, traces, int(n))
-}
-
 func replayOf(seed uint64) string {
 	command := fmt.Sprintf("go test ./cluster -run Simulation -sim.seed %d", seed)
 	if *simFeature != "" {
 		command += " -sim.feature " + *simFeature
 	}
 	return command
-}
-
-// simulate runs one seed. It changes settings of the whole process meanwhile. The trace may be nil.
-func simulate(t *testing.T, seed uint64, trace io.Writer) (s *sim) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // goroutines then run in the same order each time
-	defer debug.SetGCPercent(debug.SetGCPercent(1600))
-	defer func(was io.Reader) { cryptorand.Reader = was }(cryptorand.Reader)
-	cryptorand.Reader = &dice{timeouts: rand.NewPCG(seed, 1), ids: rand.NewPCG(seed, 2)}
-
-	// The clock of a bubble stands still while a goroutine waits for a mutex. The watchdog counts
-	// seconds one by one, so a suspended process does not look like that.
-	done := make(chan struct{})
-	defer close(done)
-	go func() {
-		for range 60 {
-			select {
-			case <-done:
-				return
-			case <-time.After(time.Second):
-			}
-		}
-		debug.SetTraceback("all")
-		panic("the simulation hangs; replay: " + replayOf(seed))
-	}()
-
-	// If a goroutine of an engine panics, its traceback has this label.
-	pprof.Do(context.Background(), pprof.Labels("replay", replayOf(seed)), func(context.Context) {
-		synctest.Test(t, func(*testing.T) {
-			s = newSim(seed, trace)
-			s.run()
-		})
-	})
-	return s
-}
-
-// dice replaces crypto/rand. Raft draws a timeout as one byte. Timeouts have their own source, so
-// they do not depend on how many ids other goroutines have drawn.
-type dice struct {
-	mu            sync.Mutex
-	timeouts, ids rand.Source
-}
-
-func (d *dice) Read(p []byte) (int, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	from := d.ids
-	if len(p) == 1 {
-		from = d.timeouts
-	}
-	for i := range p {
-		p[i] = byte(from.Uint64())
-	}
-	return len(p), nil
 }

@@ -20,7 +20,7 @@ import (
 )
 
 // sim is the run of one seed. It takes one event at a time, and then waits until all goroutines of
-// the engines are blocked. Those goroutines touch nothing here but the inbox.
+// the engines are blocked. Those goroutines touch nothing here but the inbox and the turns.
 type sim struct {
 	*rand.Rand
 	plan    simPlan
@@ -48,6 +48,13 @@ type sim struct {
 		sync.Mutex
 		letters []letter
 	}
+
+	turns struct { // see awaitTurn
+		sync.Mutex
+		needed  bool          // the simulation sleeps, so only timers wake goroutines
+		waiting []letter      // each lets one goroutine go on
+		knock   chan struct{} // has a value once a goroutine waits
+	}
 }
 
 // A letter asks the simulation to run a function.
@@ -60,6 +67,7 @@ type letter struct {
 func newSim(seed uint64, trace io.Writer) *sim {
 	s := &sim{Rand: rand.New(rand.NewPCG(seed, 0)), trace: trace, counts: map[string]int{}, began: time.Now()}
 	s.cuts, s.ledger, s.plan = map[[2]*simServer]time.Duration{}, newLedger(), s.drawPlan()
+	s.turns.knock = make(chan struct{}, 1)
 	if s.feature = featureOf(seed); s.feature.adjust != nil {
 		s.feature.adjust(s)
 	}
@@ -78,9 +86,7 @@ func (s *sim) run() {
 	for s.drain(); !s.over; s.drain() {
 		s.check(s.agenda.added < 20_000*(1+int(s.now()/time.Second)), "no progress: the members flood the network")
 		e := heap.Pop(&s.agenda).(simEvent)
-		if wait := e.at - s.now(); wait > 0 {
-			time.Sleep(wait)
-		}
+		s.sleepUntil(e.at)
 		s.drain() // timers of the engines may have fired
 		e.run()
 	}
@@ -168,11 +174,60 @@ func (s *sim) drain() {
 		if len(letters) == 0 {
 			return
 		}
-		slices.SortStableFunc(letters, func(a, b letter) int {
-			return cmp.Or(cmp.Compare(a.from.name, b.from.name), cmp.Compare(a.subject, b.subject))
-		})
+		slices.SortStableFunc(letters, compareLetters)
 		for _, l := range letters {
 			l.run()
+		}
+	}
+}
+
+func compareLetters(a, b letter) int {
+	return cmp.Or(cmp.Compare(a.from.name, b.from.name), cmp.Compare(a.subject, b.subject))
+}
+
+// awaitTurn blocks a goroutine that a timer has woken, before it uses a file of a log.
+//
+// A bubble fires the timers of one instant in a random order. Logs that have shared a sync have
+// such timers, for their marks and for FRONT. The order of their calls decides what a power loss
+// keeps, which file a checkpoint syncs first, and which log gets a descriptor. So these goroutines
+// go on one by one, in the order of their files.
+func (s *sim) awaitTurn(p *process, file string) {
+	s.turns.Lock()
+	if !s.turns.needed {
+		s.turns.Unlock()
+		return
+	}
+	turn := make(chan struct{})
+	s.turns.waiting = append(s.turns.waiting, letter{p, file, func() { close(turn) }})
+	s.turns.Unlock()
+	select {
+	case s.turns.knock <- struct{}{}:
+	default:
+	}
+	<-turn
+}
+
+// sleepUntil advances the clock. Meanwhile it gives goroutines their turns, which takes no time.
+func (s *sim) sleepUntil(at time.Duration) {
+	for s.now() < at {
+		s.turns.Lock()
+		s.turns.needed = true
+		s.turns.Unlock()
+		select {
+		case <-time.After(at - s.now()):
+		case <-s.turns.knock:
+		}
+		synctest.Wait()
+
+		s.turns.Lock()
+		waiting := s.turns.waiting
+		s.turns.waiting = nil
+		s.turns.needed = false
+		s.turns.Unlock()
+		slices.SortStableFunc(waiting, compareLetters)
+		for _, l := range waiting {
+			l.run()
+			synctest.Wait()
 		}
 	}
 }

@@ -2,9 +2,11 @@ package cluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -210,11 +212,15 @@ func forceInAMove(a *actor) {
 	a.forceAlone(p.simServer)
 }
 
+func compareStreams(a, b stream) int {
+	return cmp.Or(cmp.Compare(a.log, b.log), cmp.Compare(a.partition, b.partition))
+}
+
 // forceAlone switches all other members off, and promotes a server by force. They come back afterwards.
 func (a *actor) forceAlone(server *simServer) {
 	for _, other := range a.members() { // a member need not save the records of a replica that has left, or is damaged
-		for id, v := range other.views {
-			if v.away || !v.process.running() || other.spoiled[v.dir()] {
+		for _, id := range slices.SortedFunc(maps.Keys(other.views), compareStreams) {
+			if v := other.views[id]; v.away || !v.process.running() || other.spoiled[v.dir()] {
 				v.unsaved = true
 				a.logf("%v need not save %v", other, id)
 			}

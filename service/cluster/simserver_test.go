@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -122,6 +123,7 @@ func (p *process) options() engine.Options {
 		Dir: simDir, Name: p.name, Reserve: -1, CheckpointEvery: s.plan.checkpointEvery, CompactionShare: 1, MaintainEvery: time.Hour,
 		Disk: &engine.Disk{Files: slowFiles{p.disk, p}, Logs: vfs.Wrap(p.disk.FS(), p.onCall), Descriptors: p.descriptors},
 	}
+	options.Disk.AboveJournal = func(logs wal.FS) wal.FS { return vfs.Wrap(logs, p.onCallAboveJournal) }
 	if s.plan.copying {
 		options.Disk.Logs = vfstest.Copying(options.Disk.Logs)
 	}
@@ -318,6 +320,13 @@ func (p *process) onCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 		p.awaitSync(c.Name)
 	}
 	return p.countDescriptors(c, do)
+}
+
+func (p *process) onCallAboveJournal(c vfs.Call, do func(int) (int, error)) (int, error) {
+	if c.Op != vfs.ReadAt {
+		p.sim.awaitTurn(p, c.Name)
+	}
+	return do(int(c.Size))
 }
 
 // slowFiles does for the engine's own files what onCall does for those of the logs.
