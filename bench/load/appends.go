@@ -137,8 +137,9 @@ func closedLoop(r *Running, n, largest int, size func(*rand.Rand) int) (Result, 
 			p := pools[c]
 			var mine, sum int64
 			defer func() { count.Add(mine); total.Add(sum) }()
-			end, least := time.Now().Add(d), float64(r.least)/float64(n)*d.Seconds()/r.For.Seconds()
-			for at := time.Now(); at.Before(end) || float64(sum) < least; {
+			start := time.Now()
+			end, least := start.Add(d), float64(r.least)/float64(n)*d.Seconds()/r.For.Seconds()
+			for at := start; at.Before(end) || float64(sum) < least; {
 				data := p.next(size(p.rng))
 				if err := r.Log.Append(data); err != nil {
 					return err
@@ -280,8 +281,9 @@ func Batches(n, records, size int) Workload {
 				var count atomic.Int64
 				all, err := clients(n, func(c int, s *samples) error {
 					batch := make([][]byte, records)
-					end := time.Now().Add(d)
-					for at := time.Now(); at.Before(end); {
+					start := time.Now()
+					end := start.Add(d)
+					for at := start; at.Before(end); {
 						for i := range batch {
 							batch[i] = pools[c].next(size)
 						}
@@ -315,8 +317,9 @@ func Window(window, size int) Workload {
 			run := func(d time.Duration) (int64, int64, []*samples, error) {
 				var n int64
 				s := newSamples(1 << 20)
-				end := time.Now().Add(d)
-				for at := time.Now(); at.Before(end); n++ {
+				start := time.Now()
+				end := start.Add(d)
+				for at := start; at.Before(end); n++ {
 					slot := int(n % int64(window))
 					if n >= int64(window) {
 						if err := log.Wait(slot); err != nil {
@@ -356,7 +359,7 @@ func FireAndForget(size int) Workload {
 			run := func(d time.Duration) (int64, int64, []*samples, error) {
 				var n int64
 				end := time.Now().Add(d)
-				for n%64 != 0 || time.Now().Before(end) {
+				for n == 0 || n%64 != 0 || time.Now().Before(end) {
 					if err := log.AppendAndForget(p.next(size)); err != nil {
 						return n, 0, nil, err
 					}

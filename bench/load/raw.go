@@ -67,7 +67,7 @@ func RawList(dir string, n int, d time.Duration) (rate float64, err error) {
 	}
 	var calls int
 	start := time.Now()
-	for time.Since(start) < d {
+	for calls == 0 || time.Since(start) < d {
 		list, err := os.Open(dir)
 		if err != nil {
 			return 0, err
@@ -85,7 +85,7 @@ func rawLoop(file *os.File, b []byte, n int, d time.Duration, sync func(*os.File
 	var off int64
 	var calls int
 	start := time.Now()
-	for time.Since(start) < d {
+	for calls == 0 || time.Since(start) < d {
 		if off+int64(len(b)) > rawSize {
 			off = 0
 		}

@@ -24,7 +24,7 @@ func RawPoints(dir string, size int, d time.Duration) (float64, error) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var calls int
 	start := time.Now()
-	for ; time.Since(start) < d; calls++ {
+	for ; calls == 0 || time.Since(start) < d; calls++ {
 		if _, err := file.ReadAt(b, rng.Int64N(rawSize/frame)*frame); err != nil {
 			return 0, fmt.Errorf("measuring reads: %w", err)
 		}

@@ -114,8 +114,9 @@ func Points(n int, total int64, size int) Workload {
 					dst := make([]byte, 0, size)
 					var mine int64
 					defer func() { count.Add(mine) }()
-					end := time.Now().Add(d)
-					for at := time.Now(); at.Before(end); mine++ {
+					start := time.Now()
+					end := start.Add(d)
+					for at := start; at.Before(end); mine++ {
 						data, err := log.Read(rng.Uint64N(uint64(records)), dst[:0])
 						if err == nil && len(data) != size {
 							err = fmt.Errorf("read: %d bytes, want %d", len(data), size)
