@@ -70,10 +70,17 @@ func TestMain(m *testing.M) {
 	}
 }
 
+// needSeaweed ends a test that cannot have SeaweedFS. A test calls it before it builds a program.
+func needSeaweed(t *testing.T) {
+	t.Helper()
+	need.Night(t, "it needs SeaweedFS")
+	need.Programs(t, "weed")
+}
+
 // seaweed returns the endpoint of the SeaweedFS that all tests share.
 func seaweed(t *testing.T) string {
 	t.Helper()
-	need.Programs(t, "weed")
+	needSeaweed(t)
 	endpoint, err := weedEndpoint()
 	require.NoError(t, err)
 	return endpoint

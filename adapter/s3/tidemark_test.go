@@ -14,6 +14,7 @@ import (
 )
 
 func TestTheServerIsBackedUpAndRestored(t *testing.T) {
+	needSeaweed(t)
 	t.Parallel()
 	program, dir := filepath.Join(scratch, "tidemark"), t.TempDir()
 	out, err := exec.Command("go", "build", "-C", "../../service", "-buildvcs=false", "-ldflags=-s", "-o", program, "./cmd/tidemark").CombinedOutput()

@@ -61,6 +61,7 @@ func (s shell) append(n int) {
 }
 
 func TestWalctlArchivesAndRestores(t *testing.T) {
+	needSeaweed(t)
 	t.Parallel()
 	sh, endpoint := newShell(t), seaweed(t)
 	url := at(endpoint, rand.Text())
@@ -78,6 +79,7 @@ func TestWalctlArchivesAndRestores(t *testing.T) {
 }
 
 func TestWalctlUploadsOnceMoreAfterASignalToItsGroup(t *testing.T) {
+	needSeaweed(t)
 	t.Parallel()
 	for _, signal := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(signal.String(), func(t *testing.T) {

@@ -24,6 +24,7 @@ func numberedLines(n int) []string {
 }
 
 func TestCrashLosesNothing(t *testing.T) {
+	need.Night(t, "a kill counts only if it comes within milliseconds of a report")
 	t.Setenv(asCommand, "1")
 	a, b := writeLines(t, "a.go", numberedLines(6000)...), writeLines(t, "b.go", numberedLines(200)...)
 	for _, order := range []string{"-durable-reads=false", "-durable-reads"} {

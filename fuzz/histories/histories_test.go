@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
 
 func TestMain(m *testing.M) {
@@ -18,6 +20,7 @@ func TestMain(m *testing.M) {
 
 // TestEveryReaderSeesOneHistory for a moment; the command does it for as long as one likes.
 func TestEveryReaderSeesOneHistory(t *testing.T) {
+	need.Night(t, "the writer and the readers run for a span of real time")
 	did, err := run(filepath.Join(t.TempDir(), "log"), 2*time.Second, 1, 1)
 	require.NoError(t, err)
 	t.Log(did)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 }
 
 func TestSoakKillsAndLosesNothing(t *testing.T) {
+	need.Night(t, "a soak runs for a span of real time, and kills at moments that the clock decides")
 	t.Setenv(asCommand, "1")
 	var out, errs bytes.Buffer
 	require.Zero(t, run(t.Context(), []string{"-for", "2s", "-dir", t.TempDir()}, nil, &out, &errs), "%s%s", &out, &errs)

@@ -12,10 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
-	"github.com/tidemark/tidemark/internal/scale"
 )
 
-// browser is the program that shows the page. The tests need it with -scale ci.
+// browser is the program that shows the page.
 const browser = "chromium"
 
 // measure is a script that the test adds to the page. It writes into the page what the browser has
@@ -72,9 +71,7 @@ func show(t *testing.T, page, width string) (m measured) {
 }
 
 func needBrowser(t *testing.T) {
-	if scale.Of(t) < scale.CI {
-		t.Skip("opens a browser only with -scale ci")
-	}
+	need.Night(t, "it needs Chromium")
 	need.Programs(t, browser)
 }
 
