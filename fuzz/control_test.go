@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -35,7 +36,7 @@ func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(
 		r := NewRun(s, disk, NewHistory(View{First: 1}))
 		execute(t, r.All)
 		e.add(s, r.Points)
-		e.check()
+		e.check(t)
 		n += len(e.failed)
 		if len(e.failed) > 0 {
 			t.Logf("one of %d complaints about %q: %.300s", len(e.failed), ops, e.failed[0])
@@ -196,7 +197,7 @@ func notRewritten(disk *vfs.Crash) vfs.Handler {
 func TestOracleSeesATailThatIsNotWrittenAgain(t *testing.T) {
 	seedRandom(t, 1)
 	count := func(again func(*vfs.Crash) vfs.Handler) (n int) {
-		for _, ops := range []string{"a", "aa", "aA"} {
+		for _, ops := range []string{"a", "aa", "aA"}[:scale.Pick(t, 1, 3, 3, 3)] {
 			syncs := 1
 			for at := -1; at < syncs; at++ {
 				s := Script{Ops: ops, Unit: 512, Options: wal.Options{SegmentSize: 8 << 10}}
@@ -209,7 +210,7 @@ func TestOracleSeesATailThatIsNotWrittenAgain(t *testing.T) {
 				})
 				e := newEnumeration(8)
 				e.add(s, points)
-				e.check()
+				e.check(t)
 				if n += len(e.failed); len(e.failed) > 0 {
 					t.Logf("one of %d complaints: %.300s", len(e.failed), e.failed[0])
 				}

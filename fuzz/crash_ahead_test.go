@@ -164,7 +164,7 @@ func (e *enumeration) runAhead(t *testing.T, scripts []string) {
 			a.flush()
 		})
 		e.add(s, a.points)
-		e.check()
+		e.check(t)
 		if len(e.failed) > 20 {
 			break
 		}
@@ -194,7 +194,7 @@ func TestLogThatRanAheadOutlivesItsProcessAndThenThePower(t *testing.T) {
 			}
 		}
 	}
-	e.check()
+	e.check(t)
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@K", "@L")
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 20, 100, 500, 2_000))

@@ -31,7 +31,7 @@ func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
 			r := NewRun(s, disk, history)
 			execute(t, r.All)
 			e.add(s, r.Points)
-			e.check()
+			e.check(t)
 		}
 	}
 	e.report(t)

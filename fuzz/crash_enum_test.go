@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -61,7 +62,7 @@ func (e *enumeration) run(t *testing.T, s Script) {
 	})
 	e.add(s, points)
 	if len(e.waiting) >= 400 || e.budget >= 1<<18 {
-		e.check()
+		e.check(t)
 	}
 }
 
@@ -79,20 +80,23 @@ func (e *enumeration) add(s Script, points []Point) {
 	}
 }
 
-// check enumerates the images of the points that were added, on all processors.
-func (e *enumeration) check() {
+// check enumerates the images of the points that were added, on all processors. Each worker has a
+// bubble. In real time, a log could update FRONT by its timer while the checker compares the files.
+func (e *enumeration) check(t *testing.T) {
 	reseed(2)
 	next := atomic.Int64{}
 	var wg sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for {
-				i := int(next.Add(1)) - 1
-				if i >= len(e.waiting) {
-					return
+			synctest.Test(t, func(*testing.T) {
+				for {
+					i := int(next.Add(1)) - 1
+					if i >= len(e.waiting) {
+						return
+					}
+					e.checkPoint(e.waiting[i])
 				}
-				e.checkPoint(e.waiting[i])
-			}
+			})
 		})
 	}
 	wg.Wait()

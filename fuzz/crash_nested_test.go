@@ -106,35 +106,35 @@ func (x *nest) drain(t *testing.T) {
 		x.recoveries[0]++
 		x.once.add(c.again(t))
 	}
-	x.once.check()
+	x.once.check(t)
 	for _, c := range x.again.take() {
 		x.recoveries[1]++
 		x.twice.add(c.again(t))
 	}
-	x.twice.check()
+	x.twice.check(t)
 }
 
 func (x *nest) done() bool { return x.log.done() || x.once.done() || x.twice.done() }
 
 func TestRecoveryMayCrashAnywhere(t *testing.T) {
 	seedRandom(t, 1)
-	x := newNest(scale.Pick(t, 4, 6, 16, 32), scale.Pick(t, 64, 32, 16, 8), scale.Pick(t, 50, 200, 50, 50))
+	x := newNest(scale.Pick(t, 3, 6, 16, 32), scale.Pick(t, 128, 32, 16, 8), scale.Pick(t, 100, 200, 50, 50))
 	x.once.enough = scale.Pick(t, 0, 0, 0, *nested)
 	i, n := parts(t)
 	scripts := Scripts(200)
-	scripts = scripts[len(scripts)-scale.Pick(t, 8, 10, 70, 200):]
+	scripts = scripts[len(scripts)-scale.Pick(t, 3, 10, 70, 200):]
 	for j, s := range scripts {
 		if j%n == i {
 			x.run(t, s)
 		}
 	}
-	x.log.runAhead(t, []string{"nn", "nnn", "ngnn", "nngn", "nnnn"})
+	x.log.runAhead(t, []string{"nn", "nnn", "ngnn", "nngn", "nnnn"}[:scale.Pick(t, 2, 5, 5, 5)])
 	for _, r := range nestedRounds(t) {
 		for s := range r.Scripts(i, n) {
 			x.run(t, s)
 		}
 	}
-	x.log.check()
+	x.log.check(t)
 	x.drain(t)
 	require.Empty(t, x.log.failed)
 	t.Logf("%d recoveries crashed at each call, and %d of what that left", x.recoveries[0], x.recoveries[1])

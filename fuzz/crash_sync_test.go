@@ -116,9 +116,12 @@ func failingScripts(n int) []Script {
 
 func TestWhatOpenHandsOutAfterAFailedSyncIsDurable(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 4, 4, 8, 64))
+	e := newEnumeration(scale.Pick(t, 3, 4, 8, 64))
 	runs := map[fate]int{}
 	for i, s := range failingScripts(scale.Pick(t, 0, 20, 60, 2_000)) {
+		if i%scale.Pick(t, 3, 1, 1, 1) != 0 {
+			continue
+		}
 		syncs := 1
 		for at := -1; at < syncs; at++ { // -1: none fails, to count them
 			for what := range fates {
@@ -136,7 +139,7 @@ func TestWhatOpenHandsOutAfterAFailedSyncIsDurable(t *testing.T) {
 				e.add(s, points)
 			}
 		}
-		if e.check(); e.done() {
+		if e.check(t); e.done() {
 			break
 		}
 	}

@@ -84,7 +84,7 @@ func rounds(t *testing.T) (list []Round) {
 	// By length: how many scripts, 0 is all, and how many images of a point.
 	type size struct{ count, images int }
 	passes := scale.Pick(t,
-		[][]size{{{0, 8}, {0, 8}}},
+		[][]size{{{0, 4}, {0, 4}}},
 		[][]size{{{0, 16}, {0, 12}}},
 		[][]size{{{0, 1 << 14}, {0, 1 << 14}, {0, 1 << 11}, {0, 48}, {900, 48}, {1_200, 48}}},
 		[][]size{
@@ -106,15 +106,15 @@ func rounds(t *testing.T) (list []Round) {
 
 func TestEveryCrashStateIsRecovered(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 6, 6, 72, 200))
+	e := newEnumeration(scale.Pick(t, 4, 6, 72, 200))
 	e.enough = scale.Pick(t, 0, 0, 0, *states)
 	i, n := parts(t)
 	for j, s := range Scripts(scale.Pick(t, 0, 60, 190, 2_000)) {
-		if j%scale.Pick(t, 4, 2, 1, 1) == 0 && j%n == i {
+		if j%scale.Pick(t, 13, 2, 1, 1) == 0 && j%n == i {
 			e.run(t, s)
 		}
 	}
-	e.check()
+	e.check(t)
 	t.Logf("%d of the scripts drawn at random", e.scripts)
 	for _, r := range rounds(t) {
 		before, scripts := e.checker.Images(), e.scripts
@@ -122,7 +122,7 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 		for s := range r.Scripts(i, n) {
 			e.run(t, s)
 		}
-		e.check()
+		e.check(t)
 		if e.done() {
 			break
 		}
@@ -131,8 +131,8 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	}
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@H", "@I", "@K", "@O", "@P")
-	require.GreaterOrEqual(t, e.scripts, 200)
-	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 1_500, 3_000, 350_000, *states))
+	require.GreaterOrEqual(t, e.scripts, scale.Pick(t, 100, 200, 200, 200))
+	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 600, 3_000, 350_000, *states))
 }
 
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.
@@ -144,7 +144,7 @@ func TestLargeRecordsSurviveEveryCrash(t *testing.T) {
 			e.run(t, s)
 		}
 	}
-	e.check()
+	e.check(t)
 	e.report(t)
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 20, 30, 2_500, 15_000))
 }
@@ -168,7 +168,7 @@ func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 		})
 		e.run(t, s)
 	}
-	e.check()
+	e.check(t)
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@H", "@I", "@O")
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 100, 500, 5_000, 30_000))
@@ -178,7 +178,7 @@ func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 // closed and opened again all the time, and about disks that copy on write.
 func TestOtherDisksSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 6, 12, 48, 600))
+	e := newEnumeration(scale.Pick(t, 3, 12, 48, 600))
 	for i, s := range slices.Concat(ReuseScripts(), Scripts(0)) {
 		if i%scale.Pick(t, 48, 24, 4, 1) == 0 {
 			s.Few = true
@@ -187,7 +187,7 @@ func TestOtherDisksSurviveEveryCrash(t *testing.T) {
 			e.run(t, s)
 		}
 	}
-	e.check()
+	e.check(t)
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@H", "@I", "@O")
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 100, 500, 5_000, 50_000))

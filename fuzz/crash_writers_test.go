@@ -152,7 +152,7 @@ func TestConcurrentAppendsSurviveEveryCrash(t *testing.T) {
 			return err
 		})
 		e.add(s, points)
-		e.check()
+		e.check(t)
 	}
 	e.report(t)
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 200, 1_500, 1_500, 20_000))

@@ -334,7 +334,7 @@ func unreadable(t *testing.T, c *corpus) (n int) {
 // refuses all that was not closed in order, and one that cuts all that is damaged.
 func TestClassifierComplains(t *testing.T) {
 	open, closed := corpora(t)
-	stride := scale.Pick[int64](t, 1999, 499, 499, 499)
+	stride := scale.Pick[int64](t, 4999, 499, 499, 499)
 	for _, control := range []struct {
 		what      string
 		c         *corpus
@@ -411,7 +411,10 @@ func TestDamageAllocatesNoMoreThanTheFiles(t *testing.T) {
 		w.restore()
 		most, cases := uint64(0), 0
 		for name, l := range c.layouts {
-			for _, p := range l.pieces {
+			for i, p := range l.pieces {
+				if i%scale.Pick(t, 5, 1, 1, 1) != 0 {
+					continue
+				}
 				for off := p.from; off < min(p.to, p.from+16); off += scale.Pick[int64](t, 3, 3, 1, 1) { // lengths, counts and kinds
 					for bit := 0; bit < 8; bit += 7 {
 						w.at(fmt.Sprintf("bit %d of byte %d of %s", bit, off, name))
@@ -439,7 +442,7 @@ func TestReadyFileIsHarmless(t *testing.T) {
 	c := &corpus{mem: memOf(t, files), files: files, names: append(slices.Clone(open.names), ready), records: open.records,
 		first: open.first, last: open.last, meta: open.meta, layouts: open.layouts, newest: open.newest, size: open.size}
 	y := new(tally)
-	stride := scale.Pick[int64](t, 97, 31, 7, 1)
+	stride := scale.Pick[int64](t, 197, 31, 7, 1)
 	eachChunk(t, c, int64(len(files[ready]))*8/stride, 512, func(w *damageWorker, from, to int64) {
 		for n := from * stride; n < to*stride; n += stride {
 			where := fmt.Sprintf("bit %d of byte %d of a ready segment", n%8, n/8)

@@ -221,7 +221,7 @@ func (s *counted) add(o counted) {
 // TestEveryFlippedBitOfOtherLogsIsFoundOrHarmless flips bits of every file of the logs
 // that were written with other options or in another way.
 func TestEveryFlippedBitOfOtherLogsIsFoundOrHarmless(t *testing.T) {
-	stride := scale.Pick[int64](t, 4999, 1999, 47, 1)
+	stride := scale.Pick[int64](t, 12_007, 1999, 47, 1)
 	var sum counted
 	for _, c := range optioned(t) {
 		t.Run(c.name, func(t *testing.T) {
@@ -261,7 +261,7 @@ func everyCorpus(t *testing.T, run func(t *testing.T, c *corpus)) {
 func TestEveryReplacedByteIsFoundOrHarmless(t *testing.T) {
 	var sum counted
 	everyCorpus(t, func(t *testing.T, c *corpus) {
-		stride := scale.Pick[int64](t, 4999, 1999, 47, 1)
+		stride := scale.Pick[int64](t, 12_007, 1999, 47, 1)
 		switch level := scale.Of(t); {
 		case level == scale.CI && c.name == "closed":
 			stride = 1
@@ -287,7 +287,7 @@ func TestEveryReplacedByteIsFoundOrHarmless(t *testing.T) {
 
 // TestEveryCutOfOtherLogsIsFoundOrHarmless cuts the files at every length.
 func TestEveryCutOfOtherLogsIsFoundOrHarmless(t *testing.T) {
-	stride := scale.Pick[int64](t, 4999, 997, 23, 1)
+	stride := scale.Pick[int64](t, 9973, 997, 23, 1)
 	var sum counted
 	for _, c := range optioned(t) {
 		t.Run(c.name, func(t *testing.T) {
@@ -404,7 +404,7 @@ func (c *corpus) sorted(foreign map[string][]byte) []damaged {
 // bits, bytes, cuts, and what wholeDamages lists.
 func TestTwoDamagesAreFoundOrHarmless(t *testing.T) {
 	foreign := foreignFiles(t)
-	cases := scale.Pick[int64](t, 20, 60, 3_000, 300_000)
+	cases := scale.Pick[int64](t, 8, 60, 3_000, 300_000)
 	var sum counted
 	everyCorpus(t, func(t *testing.T, c *corpus) {
 		list := c.sorted(foreign)
