@@ -163,6 +163,9 @@ func TestFlippedBitInLargeFrameIsFoundInLinearTimeAndLittleMemory(t *testing.T) 
 	}
 	for _, n := range sizes {
 		for lane := range 4 {
+			if n > 1<<20 && lane < scale.Pick(t, 3, 0, 0, 0) {
+				continue
+			}
 			data := early(n, lane)
 			s, f := frameOf(t, data)
 			b, end := s.bytes(), s.w.Off()

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/index"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -487,7 +488,7 @@ var _ io.ReaderAt = failing{}
 func TestLocateByFindsWhatLocateFinds(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
 		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(3))
-		for _, n := range []int{1, 200, 1, 1, 30, 2, 90} {
+		for _, n := range []int{1, scale.Pick(t, 40, 200, 200, 200), 1, 1, 30, 2, scale.Pick(t, 20, 90, 90, 90)} {
 			s.group(slices.Repeat([]item{rec(300), meta("m")}, n)...).sync().mark().group(rec(5000))
 		}
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -62,7 +63,7 @@ func TestNoDamageHidesAnotherFrame(t *testing.T) {
 	for _, unit := range []int64{8, 512} {
 		s := every(t, unit)
 		sound, h := s.bytes(), s.w.Header()
-		for off := HeaderSize; off < len(sound); off += 5 {
+		for off := HeaderSize; off < len(sound); off += scale.Pick(t, 23, 5, 5, 5) {
 			for _, size := range []int{1, 8, 64, 512, 1500} {
 				b := bytes.Clone(sound)
 				for i := range b[off:min(off+size, len(b))] {

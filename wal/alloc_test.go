@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -48,7 +49,10 @@ func TestNothingIsAllocatedOnTheDisk(t *testing.T) {
 		"always":   {Options{}, 256},
 		"large":    {Options{firstSegment: 32 << 20}, 256 << 10},
 	} {
-		l := openAt(t, t.TempDir()+"/log", c.opts).warm()
+		l := openAt(t, t.TempDir()+"/log", c.opts)
+		for range scale.Pick(t, 100, 2000, 2000, 2000) { // as warm does, but each append may wait for the disk
+			l.append("0123456789abcdef0123456789abcdef")
+		}
 		data := make([]byte, c.size)
 		require.Zero(t, testing.AllocsPerRun(100, func() {
 			if _, err := appendAndWait(l.Log, data); err != nil {

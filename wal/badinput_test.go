@@ -255,9 +255,11 @@ func TestSecondOpenIsRefusedAtOnce(t *testing.T) {
 	everywhere(t, Options{}, func(t *testing.T, l *testLog) {
 		l.fill(1)
 		for range 3 {
-			began := time.Now()
-			failsWith(t, second(Open(l.dir, &l.opts)), ErrLocked, l.dir)
-			require.Less(t, time.Since(began), 5*time.Second)
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				failsWith(t, second(Open(l.dir, &l.opts)), ErrLocked, l.dir)
+				require.Less(t, time.Since(began), 5*time.Second, "in fake time")
+			})
 		}
 		l.view().is(1, 1)
 		l.fill(1).exact(1, 2)

@@ -297,7 +297,7 @@ func TestFrontBesideAWriterIsNeverNewerThanTheEnd(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []RecoveryMode{Strict, PointInTime} {
 		for _, rotates := range []bool{false, true} {
-			for at, calls := 1, 1; at <= calls; at++ {
+			for at, calls := 1, 1; at <= calls; at += scale.Pick(t, 3, 1, 1, 1) {
 				l := open(t, Options{SegmentSize: small, Sync: SyncNone}).fillSegments(2)
 				cut := l.Segments()[1].First
 				calls = 0

@@ -61,7 +61,11 @@ func crashes(t *testing.T, disk *vfs.Crash, most int, do func(fsys FS, returned 
 	}), func() { done.Store(true); look() })
 	look()
 	seen := map[string]bool{}
+	stride := scale.Pick(t, 5, 1, 1, 1)
 	for i, m := range moments {
+		if (len(moments)-1-i)%stride != 0 { // the last moment always has its turn
+			continue
+		}
 		m.Each(most, uint64(i), func(picks []int) bool {
 			if key := fmt.Sprint(m.Hash(picks), m.done); !seen[key] {
 				seen[key] = true
@@ -210,7 +214,7 @@ func TestFailedCallLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 						require.NoError(t, err)
 						l.close()
 						failed := 0
-						for at := 0; ; at++ {
+						for at := 0; ; at += scale.Pick(t, 3, 1, 1, 1) {
 							img := mem.Clone()
 							faulty := vfs.NewFaulty(img)
 							o := l.opts
@@ -238,7 +242,7 @@ func TestFailedCallLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 								break
 							}
 						}
-						require.Greater(t, failed, 10)
+						require.Greater(t, failed, scale.Pick(t, 3, 10, 10, 10))
 						old = &now
 						l.openAgain().checkpoint("copy")
 						l.fillSegments(3)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -147,12 +148,13 @@ var otherCalls = []func(c caller) error{
 
 func TestAllMethodsAtOnce(t *testing.T) {
 	t.Parallel()
+	calls := scale.Pick(t, 400, 1500, 1500, 1500)
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		t.Run([]string{"always", "interval", "none"}[policy], func(t *testing.T) {
-			everywhere(t, Options{SegmentSize: small, Sync: policy}, func(t *testing.T, l *testLog) { crowd(t, l, 1500) })
+			everywhere(t, Options{SegmentSize: small, Sync: policy}, func(t *testing.T, l *testLog) { crowd(t, l, calls) })
 			t.Run("bubble", func(t *testing.T) { // which tells if all of them wait for ever
 				synctest.Test(t, func(t *testing.T) {
-					crowd(t, open(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), SegmentSize: small, Sync: policy}), 1500)
+					crowd(t, open(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), SegmentSize: small, Sync: policy}), calls)
 				})
 			})
 		})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
@@ -42,7 +43,7 @@ func TestLogIsReplacedInOneStep(t *testing.T) {
 			_, states := m.taken()
 			old, now := 0, 0
 			for _, state := range states[len(before):] {
-				state.Each(20, uint64(next), func(picks []int) bool {
+				state.Each(scale.Pick(t, 5, 20, 20, 20), uint64(next), func(picks []int) bool {
 					k, err := Open("log", &Options{FS: state.Image(picks), SegmentSize: small})
 					require.NoError(t, err)
 					first, last := k.Bounds()

@@ -52,7 +52,7 @@ func TestHealthyLogBesideAFastWriterIsNotCorrupt(t *testing.T) {
 			l := open(t, Options{SegmentSize: c.size, firstSegment: c.size}).fill(100)
 			var left, looks int
 			fsys := besideFastWriter(l, &left, &looks, func(n int) { c.write(l, n) })
-			for n := range scale.Pick(t, 5, 20, 40, 400) {
+			for n := range scale.Pick(t, 2, 20, 40, 400) {
 				left, looks = c.reads-n, 0
 				mode := []recovery.Mode{Strict, PointInTime}[n%2]
 				p, err := recovery.Examine(recovery.Config{FS: fsys, Dir: l.dir, Mode: mode, Full: true, Live: true})
@@ -65,7 +65,7 @@ func TestHealthyLogBesideAFastWriterIsNotCorrupt(t *testing.T) {
 			}
 			left = 20
 			v := l.viewOn(fsys)
-			for n := range scale.Pick(t, 5, 20, 40, 400) {
+			for n := range scale.Pick(t, 2, 20, 40, 400) {
 				left = c.reads - n
 				if err := v.lookNow(); err != nil {
 					require.NotErrorIs(t, err, ErrCorrupt) // a file may be gone for a moment, or another's

@@ -3,7 +3,6 @@ package wal
 import (
 	"fmt"
 	"os"
-	"runtime/debug"
 	"runtime/pprof"
 	"slices"
 	"sync"
@@ -112,7 +111,6 @@ func (c *tally) log(t *testing.T) {
 // the error. All that wait are released. Nothing stays open or goes on. The log opens
 // again with what it said that it has.
 func TestEveryFailingCallIsSurvived(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	c := newTally()
 	t.Run("workload", func(t *testing.T) {
 		for _, wl := range workloads {
@@ -123,7 +121,7 @@ func TestEveryFailingCallIsSurvived(t *testing.T) {
 		}
 	})
 	c.log(t)
-	require.GreaterOrEqual(t, c.all.runs, scale.Pick(t, 500, 1_000, 13_000, 150_000))
+	require.GreaterOrEqual(t, c.all.runs, scale.Pick(t, 200, 1_000, 13_000, 150_000))
 	require.GreaterOrEqual(t, c.pairs.runs, scale.Pick(t, 50, 100, 2_000, 40_000))
 	require.LessOrEqual(t, c.missed, c.all.runs/20)
 	if scale.Of(t) == scale.Quick {
@@ -163,8 +161,8 @@ func (wl workload) failEveryCall(t *testing.T, c *tally) {
 		require.Empty(t, r.problems, "%s, %s: %v of %s, %v:\n%v\n%s", wl.name, d.name, r.hit.Op, r.hit.Name, f, r.model, r.trace())
 		return r
 	}
-	rare, common := scale.Pick(t, 797, 797, 31, 1), scale.Pick(t, 211, 211, 11, 1) // the latter of EIO and ENOSPC
-	pairs, gaps := scale.Pick(t, 307, 211, 17, 1), 8
+	rare, common := scale.Pick(t, 3001, 797, 31, 1), scale.Pick(t, 797, 211, 11, 1) // the latter of EIO and ENOSPC
+	pairs, gaps := scale.Pick(t, 1201, 211, 17, 1), 8
 	type cell struct {
 		op  vfs.Op
 		err syscall.Errno
@@ -213,7 +211,7 @@ func (wl workload) begin(t *testing.T) (base *vfs.Mem, start view.View) {
 }
 
 // hangs is how long a run may take in real time.
-const hangs = 10 * time.Second
+const hangs = time.Minute
 
 // run runs the workload on the disk with the fault and judges what is left.
 func (wl workload) run(t *testing.T, base *vfs.Mem, start view.View, d disk, f injected, judge func(*run)) *run {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -328,10 +329,11 @@ func (l *testLog) untilSpace(most int) {
 // shares them, or always. A full disk ends no log there either, and a truncation works.
 func TestFullDiskWhereBlocksAreCopied(t *testing.T) {
 	t.Parallel()
+	size := scale.Pick[int64](t, 16<<10, 64<<10, 64<<10, 64<<10)
 	for _, always := range []bool{false, true} {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 			t.Run(fmt.Sprint(always, policy), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { fullDisk(t, always, Options{Sync: policy, SegmentSize: 64 << 10}) })
+				synctest.Test(t, func(t *testing.T) { fullDisk(t, always, Options{Sync: policy, SegmentSize: size}) })
 			})
 		}
 	}

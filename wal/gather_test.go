@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -76,7 +77,7 @@ func commits(t *testing.T, goroutines, n int, gatherOff bool, do func(*Log, []by
 // of them do.
 func TestCommittersShareSyncs(t *testing.T) {
 	const n = 100
-	for _, goroutines := range []int{1, 2, 8, 64, 256} {
+	for _, goroutines := range []int{1, 2, 8, 64, 256}[:scale.Pick(t, 4, 5, 5, 5)] {
 		without := commits(t, goroutines, n, true, (*Log).Append)
 		t.Logf("%3d goroutines: %6.1f records a sync without gathering", goroutines, float64(goroutines*n)/float64(without))
 		if 8 <= goroutines && goroutines <= 64 { // with more, chance lets them meet
@@ -228,7 +229,7 @@ func TestGatheringCostsLittleWhereNobodyComesBack(t *testing.T) {
 func TestGatheringPaysUnlessCommittersThinkForLong(t *testing.T) {
 	t.Parallel()
 	const took = 100 * time.Microsecond
-	for _, committers := range []int{2, 8, 64} {
+	for _, committers := range []int{2, 8, 64}[:scale.Pick(t, 2, 3, 3, 3)] {
 		for _, c := range []struct {
 			thinks time.Duration // mean
 			least  float64
@@ -244,7 +245,7 @@ func TestGatheringPaysUnlessCommittersThinkForLong(t *testing.T) {
 func TestGatheringPaysBesideWhoComesNowAndThen(t *testing.T) {
 	t.Parallel()
 	const took = 100 * time.Microsecond
-	for _, committers := range []int{2, 8, 64} {
+	for _, committers := range []int{2, 8, 64}[:scale.Pick(t, 2, 3, 3, 3)] {
 		for _, every := range []time.Duration{10 * took, 50 * took, 500 * took} {
 			think := append(slices.Repeat([]time.Duration{took / 50}, committers), every)
 			gain := gatheringGains(t, took, think, committers)

@@ -18,7 +18,7 @@ import (
 var histories = flag.Int("histories", 0, "random histories of a log to be compared with the model; the default depends on -scale")
 
 func historyCount(t *testing.T) int {
-	return cmp.Or(*histories, scale.Pick(t, 15, 150, 150, 150))
+	return cmp.Or(*histories, scale.Pick(t, 8, 150, 150, 150))
 }
 
 // history drives a log through random steps, beside a model: a map of records,

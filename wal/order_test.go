@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -128,7 +129,7 @@ func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
 							}
 						})
 					}
-					for writes.Load() < 40 {
+					for writes.Load() < scale.Pick[int64](t, 16, 40, 40, 40) {
 						synctest.Wait()
 						for i := range last {
 							require.LessOrEqual(t, writes.Load()-last[i].Load(), int64(most), "appender %d has waited for so many writes", i)

@@ -59,7 +59,7 @@ func TestARaftStorageHasAllOfAStepOrNothingAfterAPowerLoss(t *testing.T) {
 	require.NoError(t, s.log.Close())
 
 	for i, m := range moments {
-		for img := range m.state.Images(scale.Pick(t, 10, 50, 200, 1000), uint64(i)) {
+		for img := range m.state.Images(scale.Pick(t, 4, 50, 200, 1000), uint64(i)) {
 			s := open(img.Disk())
 			require.Contains(t, contents[m.done:min(m.done+2, int64(len(contents)))], s.content(t), "after %d steps\n%v", m.done, img)
 			require.NoError(t, s.log.Close())

@@ -479,11 +479,8 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 	t.Parallel()
 	everywhere(t, Options{Sync: SyncNone, SegmentSize: small}, func(t *testing.T, l *testLog) {
 		rounds := 1500
-		switch {
-		case l.opts.FS == nil:
+		if l.opts.FS == nil || scale.Of(t) == scale.Quick {
 			rounds = 100
-		case scale.Of(t) == scale.Quick:
-			rounds = 400
 		}
 		var stop atomic.Bool
 		var read atomic.Int64

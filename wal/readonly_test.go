@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -344,7 +345,7 @@ func TestReadOnlyReaderOutlivesTheWriterAtEachCall(t *testing.T) {
 		for _, read := range []string{"Read", "Next"} {
 			t.Run(what+", "+read, func(t *testing.T) {
 				calls := 1
-				for at := 0; at <= calls; at++ {
+				for at := 0; at <= calls; at += scale.Pick(t, 5, 1, 1, 1) {
 					synctest.Test(t, func(t *testing.T) { calls = readWhile(t, at, truncate, read == "Next") })
 				}
 				require.Greater(t, calls, 20)

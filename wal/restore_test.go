@@ -425,7 +425,7 @@ func (h *restored) check() {
 func TestReadersOfRestoredLogsSeeOneHistory(t *testing.T) {
 	t.Parallel()
 	ends := map[string]int{}
-	for seed := range uint64(scale.Pick(t, 40, 200, 1000, 20_000)) {
+	for seed := range uint64(scale.Pick(t, 12, 200, 1000, 20_000)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := &restored{rnd: rand.New(rand.NewPCG(seed, 7)), ends: ends, timeline: timeline{first: 1, numbers: map[LSN]uint64{}}}

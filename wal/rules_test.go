@@ -406,14 +406,16 @@ func TestSegmentHasRoomBesideItsMeta(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		counts := map[int]int{}
 		for _, size := range []int{0, 10_000, MaxMetaSize} {
-			l := open(t, Options{SegmentSize: 64 << 10, Sync: policy})
-			l.setMeta(strings.Repeat("m", size))
-			l.fill(2000)
-			segments := l.Segments()
-			n := len(segments)
-			counts[size] = int(segments[n-1].First - segments[n-2].First)
-			l.close()
-			l.openAgain().exact(1, 2000)
+			// In real time, each pause of the test would make the log write a mark, which takes room.
+			bubble(t, Options{SegmentSize: 64 << 10, Sync: policy}, func(t *testing.T, l *testLog) {
+				l.setMeta(strings.Repeat("m", size))
+				l.fill(2000)
+				segments := l.Segments()
+				n := len(segments)
+				counts[size] = int(segments[n-1].First - segments[n-2].First)
+				l.close()
+				l.openAgain().exact(1, 2000)
+			})
 		}
 		require.Greater(t, counts[0], 300)
 		require.InDelta(t, counts[0], counts[10_000], 5)

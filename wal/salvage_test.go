@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -20,7 +21,8 @@ import (
 func TestRecoveryNeedsFewDescriptors(t *testing.T) {
 	t.Parallel()
 	l := open(t, Options{SegmentSize: small})
-	for range 2_000 {
+	segments := scale.Pick[LSN](t, 400, 2_000, 2_000, 2_000) // more than the descriptors
+	for range segments {
 		l.fill(1)
 		require.NoError(t, l.Rotate())
 	}
@@ -38,7 +40,7 @@ func TestRecoveryNeedsFewDescriptors(t *testing.T) {
 			o.FS, o.SegmentSize = vfs.NewPool(mem, 100), small
 			k, err := Open(l.dir, &o)
 			require.NoError(t, err, "mode %d, read-only %v", o.Recovery, o.ReadOnly)
-			want := LSN(2_001)
+			want := segments + 1
 			if damaged {
 				want = 199
 			}

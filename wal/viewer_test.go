@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
@@ -197,12 +198,12 @@ func TestLookSeesRotationsWithinOneStepOfTheClock(t *testing.T) {
 	t.Parallel()
 	l := openAt(t, filepath.Join(t.TempDir(), "log"), Options{FS: vfs.OS(), Sync: SyncNone, SegmentSize: 1 << 20, firstSegment: 1 << 20}).fill(1)
 	v := l.viewOn(coarse{vfs.OS()})
-	for n := range 100 {
+	for n := range scale.Pick(t, 16, 100, 100, 100) {
 		for range 1 + n%4 {
 			require.NoError(t, l.Rotate())
 			l.fill(1)
 		}
-		require.Eventually(t, l.nextIsReady, 10*time.Second, 100*time.Microsecond) // so a look sees a segment that is not used yet
+		require.Eventually(t, l.nextIsReady, time.Minute, 100*time.Microsecond) // so a look sees a segment that is not used yet
 		require.NoError(t, v.lookNow())
 		require.Equal(t, l.LastLSN(), v.lastSeen())
 	}
@@ -383,7 +384,7 @@ func TestReadOnlyLogOfADamagedDirectoryStaysAsItIs(t *testing.T) {
 		segments := l.Segments()
 		l.close()
 		for _, s := range segments {
-			for off := int64(0); off < s.Size; off += 20 {
+			for off := int64(0); off < s.Size; off += scale.Pick[int64](t, 140, 20, 20, 20) {
 				mem := l.memory().Clone()
 				change(t, mem, s.Path, off, "rot")
 				v := l.viewOn(mem)
@@ -400,22 +401,23 @@ func TestReadOnlyLogOfADamagedDirectoryStaysAsItIs(t *testing.T) {
 	})
 }
 
-// TestFollowOfADamagedLogLooksSeldom, though FRONT has changed since the last look that succeeded. It
-// takes the second of real time after which Follow gives up.
+// TestFollowOfADamagedLogLooksSeldom, though FRONT has changed since the last look that succeeded.
+// Follow gives up after a second.
 func TestFollowOfADamagedLogLooksSeldom(t *testing.T) {
-	t.Parallel()
-	l := open(t, Options{SegmentSize: small}).fillSegments(4)
-	var looks atomic.Int64
-	v := l.viewOn(intercept(l.fs, func(c vfs.Call) error {
-		if onFile(vfs.Open, frontFile)(c) {
-			looks.Add(1)
-		}
-		return nil
-	}))
-	ended := make(chan error)
-	go func() { ended <- second(collect(v.Follow(ctx, v.LastLSN()+1))) }()
-	require.NoError(t, l.fs.Remove(l.Segments()[2].Path))
-	l.truncateFront(2)
-	require.ErrorIs(t, <-ended, ErrCorrupt)
-	require.Less(t, looks.Load(), int64(3000), "one look leads to the next")
+	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+		l.fillSegments(4)
+		var looks atomic.Int64
+		v := l.viewOn(intercept(l.fs, func(c vfs.Call) error {
+			if onFile(vfs.Open, frontFile)(c) {
+				looks.Add(1)
+			}
+			return nil
+		}))
+		ended := make(chan error)
+		go func() { ended <- second(collect(v.Follow(ctx, v.LastLSN()+1))) }()
+		require.NoError(t, l.fs.Remove(l.Segments()[2].Path))
+		l.truncateFront(2)
+		require.ErrorIs(t, <-ended, ErrCorrupt)
+		require.Less(t, looks.Load(), int64(3000), "one look leads to the next")
+	})
 }

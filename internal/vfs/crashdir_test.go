@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
@@ -69,7 +70,8 @@ func (m *mover) step() string {
 // directory that has it, it is there alone.
 func TestMovedFileIsNeverLost(t *testing.T) {
 	images, twice := 0, 0
-	for seed := range uint64(100) {
+	seeds := scale.Pick(t, 20, 100, 100, 100)
+	for seed := range uint64(seeds) {
 		m := &mover{Rand: rand.New(rand.NewPCG(seed, 0)), dirs: []string{"."}, file: "f"}
 		c := vfs.NewCrash(4)
 		play(t, c, "create f", "syncdir .")
@@ -97,5 +99,5 @@ func TestMovedFileIsNeverLost(t *testing.T) {
 		}
 	}
 	t.Logf("%d images, the file has two names in %d", images, twice)
-	require.Greater(t, images, 20_000)
+	require.Greater(t, images, 200*seeds)
 }

@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/scale"
 )
 
 // TestSyncBesideAFailedSyncOfThePoolFails: the Pool syncs a file while Sync begins. The disk reports
 // its error once, to whichever is first. No call lies between the steps of Sync, so the test tries often.
 func TestSyncBesideAFailedSyncOfThePoolFails(t *testing.T) {
-	const rounds = 1_000
+	rounds := scale.Pick(t, 250, 1_000, 1_000, 1_000)
 	var failed atomic.Bool
 	p := NewPool(Wrap(NewMem(), func(c Call, do func(int) (int, error)) (int, error) {
 		if c.Op == Sync && !failed.Swap(true) {

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -206,7 +207,7 @@ func TestOlderCopyCannotExplainItsLackByATruncation(t *testing.T) {
 			b.open()
 			truncate(b)
 			b.start()
-			pass(time.Hour)
+			pass(scale.Pick(t, 10*time.Minute, time.Hour, time.Hour, time.Hour))
 			require.Error(t, b.upload(), name)
 			require.Equal(t, name == "back", b.archiver.Status().Stopped, "the others wait for the writer's end")
 			a.save(1)

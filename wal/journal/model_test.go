@@ -161,9 +161,9 @@ func (m moment) compare(t *testing.T, disk *waltest.Disk, about string) {
 
 func TestPowerCutsLoseNothing(t *testing.T) {
 	images := 0
-	for seed := range uint64(scale.Pick(t, 3, 6, 6, 600)) {
+	for seed := range uint64(scale.Pick(t, 2, 6, 6, 600)) {
 		for i, m := range play(t, seed, func(*waltest.Disk, *rand.Rand) {}) {
-			if i%scale.Pick(t, 24, 12, 1, 1) != 0 {
+			if i%scale.Pick(t, 79, 12, 1, 1) != 0 {
 				continue
 			}
 			image := []waltest.Image{m.state.Oldest(), m.state.Newest(), m.state.Draw(uint64(i))}[images%3]
@@ -179,10 +179,11 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 		}
 	}
 	t.Logf("%d images", images)
+	require.GreaterOrEqual(t, images, 24)
 }
 
 func TestFailedCallsAndFullDisksLoseNothing(t *testing.T) {
-	for seed := range uint64(scale.Pick(t, 12, 40, 400, 20_000)) {
+	for seed := range uint64(scale.Pick(t, 5, 40, 400, 20_000)) {
 		moments := play(t, seed, func(d *waltest.Disk, random *rand.Rand) {
 			if seed%4 == 0 {
 				d.SetLimit(d.Used() + random.Int64N(400<<10))

@@ -152,8 +152,9 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 	}
 	dir, all := t.TempDir(), picture{}
 	var requests, moves int
+	random := rand.New(rand.NewPCG(1, 2))
 	for round := range rounds {
-		acked, moved := killAfter(t, 100+rand.IntN(500), dir, round)
+		acked, moved := killAfter(t, 100+random.IntN(500), dir, round)
 		set, err := streams.Open(dir, &streams.Options{Log: wal.Options{ReadOnly: true}})
 		require.NoError(t, err)
 		left, err := pictureOf(set)

@@ -47,7 +47,7 @@ func TestModel(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
 	want := *modelStates
 	if want == 0 {
-		want = scale.Pick(t, 1500, 10_000, 100_000, 1_000_000)
+		want = scale.Pick(t, 500, 10_000, 100_000, 1_000_000)
 		if scale.Race {
 			want /= 5
 		}

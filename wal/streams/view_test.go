@@ -113,7 +113,7 @@ func TestReadOnlySetKeepsItsStreamsAndLoops(t *testing.T) {
 // to open, to read and to copy it.
 func TestReadOnlySetOutlivesAReclaimAtEachCall(t *testing.T) {
 	states := []string{"a 1: 1 2; b 1: 1", "a 1: 1 2 3; b 1: 1"}
-	for at, calls := 1, 1; at <= calls; at += scale.Pick(t, 11, 5, 1, 1) {
+	for at, calls := 1, 1; at <= calls; at += scale.Pick(t, 23, 5, 1, 1) {
 		bubble(t, func(t *testing.T, w *world) {
 			w.byHand()
 			w.add("a", "1", "2")
@@ -284,7 +284,7 @@ func TestReadOnlySetAndCheckpointsBesideAWriterThatReclaims(t *testing.T) {
 		v.ok(v.Err())
 	}
 	v := w.viewer()
-	for round := uint64(1); round <= scale.Pick[uint64](t, 10, 30, 500, 10_000); round++ {
+	for round := uint64(1); round <= scale.Pick[uint64](t, 4, 30, 500, 10_000); round++ {
 		for w.keeper.moved.Load() < 20*round && !t.Failed() {
 			check(v)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -123,13 +124,16 @@ func (w *world) crashesAt(state *waltest.State, check func(*world)) {
 }
 
 // crashesDuring calls do, and check for a power loss at each of its calls of the file system.
+// Scale quick takes every third call.
 func (w *world) crashesDuring(do func(), check func(*world)) {
 	var states []*waltest.State
 	w.disk.OnChange(func(waltest.Call) { states = append(states, w.disk.State()) })
 	do()
 	w.disk.OnChange(nil)
-	for _, state := range append(states, w.disk.State()) {
-		w.crashesAt(state, check)
+	for i, state := range append(states, w.disk.State()) {
+		if (len(states)-i)%scale.Pick(w.t, 3, 1, 1, 1) == 0 {
+			w.crashesAt(state, check)
+		}
 	}
 }
 
