@@ -11,12 +11,21 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// TestImportMakesFilesAsOpenDoes has directories of another user if it runs as root.
 func TestImportMakesFilesAsOpenDoes(t *testing.T) {
+	t.Run("own directory", func(t *testing.T) { importMakesFilesAsOpenDoes(t, -1, -1) })
+	t.Run("directory of another user", func(t *testing.T) {
+		need.Root(t) // to give files away
+		importMakesFilesAsOpenDoes(t, 4321, 4322)
+	})
+}
+
+// importMakesFilesAsOpenDoes uses directories of that user and group. With -1 they are the caller's.
+func importMakesFilesAsOpenDoes(t *testing.T, uid, gid int) {
 	type rights struct {
 		mode     fs.FileMode
 		uid, gid uint32
@@ -29,9 +38,7 @@ func TestImportMakesFilesAsOpenDoes(t *testing.T) {
 	opened, made := t.TempDir(), t.TempDir()
 	for _, dir := range []string{opened, made} {
 		require.NoError(t, os.Chmod(dir, 0o770))
-		if os.Geteuid() == 0 {
-			require.NoError(t, os.Chown(dir, 4321, 4322))
-		}
+		require.NoError(t, os.Chown(dir, uid, gid))
 	}
 	require.NoError(t, must(wal.Open(opened, nil)).Close())
 	r := walctl(vfs.OS(), "", "import", filepath.Join("testdata", "released", "snapshot.wal"), made)

@@ -94,9 +94,13 @@ func TestNothingWritesUnlessAsked(t *testing.T) {
 }
 
 // TestReadOnlyDirectory runs the commands on a log that they cannot write, while another path to the
-// same log has a writer. For root that is a read-only mount. For anybody else the directory and its
-// files have no permission to write.
+// same log has a writer.
 func TestReadOnlyDirectory(t *testing.T) {
+	t.Run("permissions", func(t *testing.T) { readWithoutWriting(t, withoutPermission) })
+	t.Run("mount", func(t *testing.T) { readWithoutWriting(t, mountedReadOnly) })
+}
+
+func readWithoutWriting(t *testing.T, withoutWriting func(t *testing.T, dir string) string) {
 	root := t.TempDir()
 	dir := filepath.Join(root, "log")
 	l, err := wal.Open(dir, nil)
@@ -145,21 +149,27 @@ func TestReadOnlyDirectory(t *testing.T) {
 	require.NoError(t, l.Close())
 }
 
-// withoutWriting returns a path to dir at which nobody can write.
-func withoutWriting(t *testing.T, dir string) string {
-	if os.Getuid() == 0 && runtime.GOOS == "linux" {
-		mount := dir + ".ro"
-		require.NoError(t, os.Mkdir(mount, 0o700))
-		need.Programs(t, "umount")
-		need.Command(t, "mount", "--bind", dir, mount)
-		t.Cleanup(func() {
-			out, err := exec.Command("umount", mount).CombinedOutput()
-			require.NoError(t, err, "%s", out)
-		})
-		out, err := exec.Command("mount", "-o", "remount,bind,ro", mount).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return mount
+// mountedReadOnly returns a path to dir at which nobody can write.
+func mountedReadOnly(t *testing.T, dir string) string {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has bind mounts")
 	}
+	need.Root(t)
+	need.Programs(t, "umount")
+	mount := dir + ".ro"
+	require.NoError(t, os.Mkdir(mount, 0o700))
+	need.Command(t, "mount", "--bind", dir, mount)
+	t.Cleanup(func() {
+		out, err := exec.Command("umount", mount).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	})
+	out, err := exec.Command("mount", "-o", "remount,bind,ro", mount).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return mount
+}
+
+// withoutPermission takes the permission to write from dir and its files, and returns dir.
+func withoutPermission(t *testing.T, dir string) string {
 	if runtime.GOOS == "windows" || os.Getuid() == 0 {
 		t.Skip("permissions do not bind this user")
 	}

@@ -34,14 +34,21 @@ func TestFilesThatRootMakesBelongToTheOwnerOfTheDirectory(t *testing.T) {
 
 // The owner of a directory could otherwise get any file of root: LOCK may be a link to it.
 func TestLockChangesNoFileThatItFinds(t *testing.T) {
+	t.Run("own directory", func(t *testing.T) { lockChangesNoFile(t, -1, -1) })
+	t.Run("directory of another user", func(t *testing.T) {
+		need.Root(t) // to give files away
+		lockChangesNoFile(t, 12345, 23456)
+	})
+}
+
+// lockChangesNoFile uses a directory of that user and group. With -1 it is the caller's.
+func lockChangesNoFile(t *testing.T, uid, gid int) {
 	root := t.TempDir()
 	target, dir := filepath.Join(root, "target"), filepath.Join(root, "log")
 	require.NoError(t, os.WriteFile(target, []byte("secret"), 0o600))
 	require.NoError(t, os.Mkdir(dir, 0o700))
 	require.NoError(t, os.Chmod(dir, 0o777))
-	if os.Geteuid() == 0 { // only root can give files away
-		require.NoError(t, os.Chown(dir, 12345, 23456))
-	}
+	require.NoError(t, os.Chown(dir, uid, gid))
 	was, err := os.Stat(target)
 	require.NoError(t, err)
 	require.NoError(t, os.Symlink(target, filepath.Join(dir, "LOCK")))
