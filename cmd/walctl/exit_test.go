@@ -367,7 +367,7 @@ func TestLookingBesideALiveWriter(t *testing.T) {
 			}
 		}
 	}()
-	for n := range liveRounds() {
+	for n := range liveRounds(t) {
 		for _, cmd := range []string{"ls", "dump", "stats", "verify"} {
 			var out, errs strings.Builder
 			exit := run([]string{cmd, dir}, nil, &out, &errs)

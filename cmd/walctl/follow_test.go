@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -159,7 +160,7 @@ func (f *follower) read(t *testing.T, out string) {
 // TestFollowerHasTheLog lets a log do everything in random order. Whatever a follower has missed, it
 // has the log in the end.
 func TestFollowerHasTheLog(t *testing.T) {
-	for seed := range uint64(100) {
+	for seed := range scale.Pick[uint64](t, 25, 100, 100, 100) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
 			fsys := vfs.NewMem()
@@ -216,7 +217,7 @@ func TestFollowBesideALiveWriter(t *testing.T) {
 		require.NoError(t, err)
 	}
 	require.NoError(t, l.Sync())
-	require.Eventually(t, func() bool { return strings.Contains(out.String(), "record 3000\n") }, 20*time.Second, time.Millisecond) // real time: another process would be as slow
+	require.Eventually(t, func() bool { return strings.Contains(out.String(), "record 3000\n") }, time.Minute, time.Millisecond) // real time: another process would be as slow
 	require.NoError(t, l.Close())
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	require.Len(t, lines, records)

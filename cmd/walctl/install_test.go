@@ -40,6 +40,7 @@ var exits = map[int]struct {
 // TestInstalledBinaryHasTheExitCodes installs walctl as the documents say, except that it takes the
 // source from here, and runs it once for each exit code.
 func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "go")
 	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
 	module, _, _ := strings.Cut(rest, "\n")
@@ -48,7 +49,7 @@ func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
 		require.Contains(t, document(t, name), "go install "+path+"@latest")
 	}
 	bin := t.TempDir()
-	install := exec.Command("go", "install", path)
+	install := exec.Command("go", "install", "-buildvcs=false", "-ldflags=-s", path) // the flags save most of the time
 	install.Dir, install.Env = root, append(os.Environ(), "GOBIN="+bin)
 	out, err := install.CombinedOutput()
 	require.NoError(t, err, "%s", out)

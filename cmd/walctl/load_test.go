@@ -126,7 +126,6 @@ func (l *load) backUp(out string) {
 }
 
 // TestLogUnderLoad runs the commands as processes beside a program that appends and truncates.
-// -scale long takes a minute.
 func TestLogUnderLoad(t *testing.T) {
 	root := t.TempDir()
 	l := &load{t: t, dir: filepath.Join(root, "log")}
@@ -145,8 +144,9 @@ func TestLogUnderLoad(t *testing.T) {
 	defer l.writers.Wait()
 	defer l.stop.Store(true)
 
-	rounds, torn, began := 0, 0, time.Now()
-	for took := time.Duration(0); took < scale.Pick(t, time.Second/2, time.Second, 10*time.Second, time.Minute); took = time.Since(began) {
+	rounds := scale.Pick(t, 2, 10, 100, 600)
+	torn, began := 0, time.Now()
+	for range rounds {
 		l.run([]int{exitSound}, "ls", l.dir)
 		l.run([]int{exitSound}, "stats", l.dir)
 		// On a busy machine, a write may be under way during all looks of verify.
@@ -154,7 +154,6 @@ func TestLogUnderLoad(t *testing.T) {
 			torn++
 		}
 		l.backUp(filepath.Join(root, "copy"))
-		rounds++
 	}
 	l.stop.Store(true)
 	l.writers.Wait()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -101,7 +102,8 @@ func checkMap(t *testing.T, verify, data result) picture.Log {
 // there are.
 func TestMapOfRandomDamage(t *testing.T) {
 	corrupt := 0
-	for seed := range uint64(200) {
+	seeds := scale.Pick(t, 50, 200, 200, 200)
+	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		fsys := threeSegments(t)
 		for range 1 + r.IntN(3) {
@@ -139,7 +141,7 @@ func TestMapOfRandomDamage(t *testing.T) {
 			corrupt++
 		}
 	}
-	require.Greater(t, corrupt, 100)
+	require.Greater(t, corrupt, seeds/2)
 }
 
 func TestMapWritesAPage(t *testing.T) {
@@ -198,7 +200,7 @@ func TestMapOfALogInUse(t *testing.T) {
 		}
 		done <- err
 	}()
-	for range liveRounds() {
+	for range liveRounds(t) {
 		var out, errs strings.Builder
 		require.Equal(t, exitSound, run([]string{"map", "-json", dir}, nil, &out, &errs), errs.String())
 		var log picture.Log

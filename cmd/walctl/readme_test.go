@@ -42,12 +42,13 @@ func fenced(t *testing.T, name, begin string) string {
 }
 
 func TestProgramOfTheReadmeRuns(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "go")
 	here := t.TempDir()
 	source := filepath.Join(here, "main.go")
 	require.NoError(t, os.WriteFile(source, []byte(fenced(t, "README.md", "```go\n")), 0o666))
 	binary := filepath.Join(here, "program.exe")
-	build := exec.Command("go", "build", "-o", binary, source)
+	build := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", binary, source)
 	build.Dir = root
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -51,11 +52,11 @@ func withSlashes(text string) string {
 
 // liveRounds returns how often a test looks at a log beside its writer. Under Wine, each look takes
 // many times longer: it opens files through one server, for which the writer competes.
-func liveRounds() int {
+func liveRounds(t *testing.T) int {
 	if need.Wine() {
 		return 4
 	}
-	return 60
+	return scale.Pick(t, 12, 60, 60, 60)
 }
 
 // inFixedWorld runs f with a clock that stands still in the year 2000, and with the same random

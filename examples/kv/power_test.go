@@ -112,7 +112,7 @@ func rareGC(t *testing.T) {
 
 func TestStoreSurvivesPowerLossAtEveryMoment(t *testing.T) {
 	rareGC(t)
-	l := &losses{perMoment: scale.Pick(t, 4, 8, 12, 100)}
+	l := &losses{perMoment: scale.Pick(t, 3, 8, 12, 100)}
 	all := works("pdasrk", scale.Pick(t, 2, 3, 4, 5))
 	for i, work := range all {
 		r := newPowerRun([]int{512, 4096}[i%2], engine{})

@@ -28,10 +28,11 @@ func open(t *testing.T, dir string) *store {
 // fill makes n puts and deletes, with other values in each call.
 func fill(t *testing.T, s *store, n int) {
 	t.Helper()
+	random := rand.New(rand.NewPCG(1, uint64(s.log.LastLSN())))
 	var last wal.Pending
 	for range n {
-		o := op{kind: opPut, key: fmt.Sprintf("k%03d", rand.IntN(200)), value: fmt.Sprint(rand.Uint64())}
-		if rand.IntN(5) == 0 {
+		o := op{kind: opPut, key: fmt.Sprintf("k%03d", random.IntN(200)), value: fmt.Sprint(random.Uint64())}
+		if random.IntN(5) == 0 {
 			o.kind, o.value = opDelete, ""
 		}
 		var err error
