@@ -19,7 +19,7 @@ import (
 func TestWalctlShowsCompressedRecordsWithItsProgram(t *testing.T) {
 	dir, long := t.TempDir(), strings.Repeat("tide ", 100)
 	build := func(pkg string) {
-		out, err := exec.Command("go", "build", "-o", dir, pkg).CombinedOutput()
+		out, err := exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", dir, pkg).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 	}
 	walctl := func(stdin string, args ...string) (output string, exit int) {

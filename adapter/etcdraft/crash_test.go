@@ -64,13 +64,16 @@ func TestPowerLossAtEveryCall(t *testing.T) {
 			allowed []string
 		}
 		calls, images := 0, 0
-		for seed := uint64(0); images < scale.Pick(t, 200, 2000, 8000, 100_000); seed++ {
+		for seed := uint64(0); images < scale.Pick(t, 50, 2000, 8000, 100_000); seed++ {
 			sc, d, p := newScript(seed, scale.Pick(t, 20, 50, 50, 50)), waltest.New(512), new(progress)
 			var moments []moment
 			d.OnChange(func(waltest.Call) { moments = append(moments, moment{d.State(), sc.allowed(p)}) })
 			require.NoError(t, sc.run(k, on(d), p))
 			d.OnChange(nil)
-			for _, m := range append(moments, moment{d.State(), sc.states[len(sc.calls):]}) {
+			for i, m := range append(moments, moment{d.State(), sc.states[len(sc.calls):]}) {
+				if (len(moments)-i)%scale.Pick(t, 7, 1, 1, 1) != 0 {
+					continue
+				}
 				calls++
 				for img := range m.Images(8, seed) {
 					images++
@@ -101,7 +104,7 @@ func TestTroubleAtEveryCall(t *testing.T) {
 				stopped := 0
 				for seed := range scale.Pick[uint64](t, 1, 1, 2, 100) {
 					sc := newScript(seed, scale.Pick(t, 12, 40, 40, 40))
-					for at, hit := 0, true; hit; at++ {
+					for at, hit := 0, true; hit; at += scale.Pick(t, 7, 1, 1, 1) {
 						d, p := waltest.New(512), new(progress)
 						arrange(d, at)
 						if sc.run(k, on(d), p) != nil {

@@ -13,15 +13,16 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/rafttest"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // TestInteractions runs raft's own scripts, from its module, with each node on a Storage. After
-// each command the storages are opened again.
+// each command the storages are opened again; at scale quick, after every seventh.
 func TestInteractions(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		module := must(exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "go.etcd.io/raft/v3").Output())
-		scripts := 0
+		scripts, commands := 0, 0
 		testdata := filepath.Join(strings.TrimSpace(string(module)), "testdata")
 		datadriven.Walk(t, testdata, func(t *testing.T, path string) {
 			scripts++
@@ -35,9 +36,13 @@ func TestInteractions(t *testing.T) {
 			})
 			datadriven.RunTest(t, path, func(_ *testing.T, d *datadriven.TestData) string {
 				output := env.Handle(t, *d)
+				commands++
 				for i, n := range nodes {
-					require.NoError(t, n.Close())
-					n.opened, env.Nodes[i].Storage = k.open(t, on(n.disk)), n
+					if commands%scale.Pick(t, 7, 1, 1, 1) == 0 {
+						require.NoError(t, n.Close())
+						n.opened = k.open(t, on(n.disk))
+					}
+					env.Nodes[i].Storage = n
 				}
 				return output
 			})

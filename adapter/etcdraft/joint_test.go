@@ -50,7 +50,7 @@ func TestPowerLossLeavesABatchOfGroupsWholeOrAbsent(t *testing.T) {
 		durable, begun int64
 	}
 	images := 0
-	for seed := uint64(0); images < scale.Pick(t, 100, 500, 4000, 50_000); seed++ {
+	for seed := uint64(0); images < scale.Pick(t, 30, 500, 4000, 50_000); seed++ {
 		r, p := rand.New(rand.NewPCG(seed, 0)), new(progress)
 		authors := map[string]*author{"a": newAuthor(r), "b": newAuthor(r), "c": newAuthor(r), "d": newAuthor(r)}
 		g, d := created(t, "a", "b", "c", "d")
@@ -77,7 +77,10 @@ func TestPowerLossLeavesABatchOfGroupsWholeOrAbsent(t *testing.T) {
 		require.NoError(t, g.Close())
 		d.OnChange(nil)
 		note(waltest.Call{})
-		for _, m := range moments {
+		for i, m := range moments {
+			if i%scale.Pick(t, 5, 1, 1, 1) != 0 {
+				continue
+			}
 			for img := range m.Images(4, seed) {
 				images++
 				g := openMany(t, dir, on(img.Disk()))

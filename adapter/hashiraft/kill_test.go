@@ -178,8 +178,9 @@ func TestKilledNodesLoseNothing(t *testing.T) {
 	}
 	c.start("0", nodes...)
 	rounds := scale.Pick(t, 3, 9, 100, 1000)
+	random := rand.New(rand.NewPCG(1, 2))
 	for round := range rounds {
-		victims := [][]string{{c.work(50 + rand.IntN(500))}, {nodes[rand.IntN(3)]}, nodes}[round%3]
+		victims := [][]string{{c.work(50 + random.IntN(500))}, {nodes[random.IntN(3)]}, nodes}[round%3]
 		c.kill(victims...)
 		if round%6 == 0 {
 			c.work(700) // the victim will need a snapshot

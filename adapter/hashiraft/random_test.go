@@ -153,6 +153,9 @@ func TestPowerLossAtEveryCall(t *testing.T) {
 			require.NoError(t, s.Close())
 			note(waltest.Call{})
 			for i, m := range moments {
+				if (len(moments)-1-i)%scale.Pick(t, 7, 1, 1, 1) != 0 {
+					continue
+				}
 				for img := range m.disk.Images(8, uint64(i)) {
 					recovers(t, k, img, states[m.acked:min(m.acked+2, len(states))])
 					images++
@@ -168,7 +171,7 @@ func TestErrorAtEveryCall(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		steps, states := script(t, 1, scale.Pick(t, 10, 30, 70, 300))
 		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
-			for at, hit := 0, true; hit; at++ {
+			for at, hit := 0, true; hit; at += scale.Pick(t, 3, 1, 1, 1) {
 				s := k.create(t, 0)
 				s.disk.Fail(waltest.Fault{Match: waltest.Call.Changes, At: at, Err: cause})
 				allowed := states[len(steps):]

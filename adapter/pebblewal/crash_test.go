@@ -85,12 +85,13 @@ func TestSIGKILL(t *testing.T) {
 	const writers = 64
 	dir, rounds, total := t.TempDir(), scale.Pick(t, 3, 10, 100, 1000), 0
 	acked := make([]int, writers)
+	random := rand.New(rand.NewPCG(1, 2))
 	for round := range rounds {
 		args := []string{dir}
 		for _, n := range acked {
 			args = append(args, strconv.Itoa(n))
 		}
-		enough, goal := make(chan struct{}), total+1+rand.N(3000)
+		enough, goal := make(chan struct{}), total+1+random.IntN(3000)
 		p := child.Start(t, func(line string) {
 			var w, n int
 			assert.NoError(t, errOf(fmt.Sscan(line, &w, &n)))
@@ -198,8 +199,11 @@ func TestPowerLoss(t *testing.T) {
 			for images < scale.Pick(t, 1, 1, 2000, 100_000) {
 				d, acked := waltest.New(512), make([]atomic.Int64, 3)
 				n := scale.Pick(t, 5, 15, 40, 100)
-				for _, m := range record(d, acked, func() { require.NoError(t, work(d, policy, acked, n)) }) {
-					for img := range m.state.Images(scale.Pick(t, 1, 2, 7, 20), rand.Uint64()) {
+				for i, m := range record(d, acked, func() { require.NoError(t, work(d, policy, acked, n)) }) {
+					if i%scale.Pick(t, 3, 1, 1, 1) != 0 {
+						continue
+					}
+					for img := range m.state.Images(scale.Pick(t, 1, 2, 7, 20), uint64(images)) {
 						survives(t, img, m.acked)
 						images++
 					}
@@ -230,7 +234,7 @@ func TestKillThenPowerLoss(t *testing.T) {
 		})
 		for i := len(moments) - 1; i >= 0; i -= scale.Pick(t, 10, 10, 10, 1) {
 			survives(t, moments[i].state.Oldest(), moments[i].acked)
-			survives(t, moments[i].state.Draw(rand.Uint64()), moments[i].acked)
+			survives(t, moments[i].state.Draw(uint64(images)), moments[i].acked)
 			images += 2
 		}
 	}

@@ -40,7 +40,10 @@ func TestPowerLossAtEveryCallKeepsTheDurableSteps(t *testing.T) {
 		d := waltest.New(512)
 		moments, after := runSteps(t, d, options(d), rand.New(rand.NewPCG(seed, 0)))
 		for i, m := range moments {
-			for img := range m.state.Images(scale.Pick(t, 2, 4, 16, 40), uint64(i)) {
+			if i%scale.Pick(t, 5, 1, 1, 1) != 0 {
+				continue
+			}
+			for img := range m.state.Images(scale.Pick(t, 3, 4, 16, 40), uint64(i)) {
 				images++
 				l, err := Open("log", options(img.Disk()))
 				require.NoError(t, err, "seed %d\n%v", seed, img)
@@ -162,7 +165,10 @@ func TestPowerLossAtEveryCallOfAnImportLeavesAllOrNothing(t *testing.T) {
 	must(importOn(t, d, Binary))
 	left := map[string]int{}
 	for i, s := range states {
-		for img := range s.Images(scale.Pick(t, 2, 8, 60, 1000), uint64(i)) {
+		if (len(states)-1-i)%scale.Pick(t, 5, 1, 1, 1) != 0 {
+			continue
+		}
+		for img := range s.Images(scale.Pick(t, 3, 8, 60, 1000), uint64(i)) {
 			left[checkImport(t, img, want)]++
 		}
 	}

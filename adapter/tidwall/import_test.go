@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	original "github.com/tidwall/wal"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -77,7 +78,7 @@ func TestImportLeavesOutATornTailOfAnySize(t *testing.T) {
 		path := pathsIn(dir)[0]
 		whole := must(os.ReadFile(path))
 		require.Greater(t, len(whole), off+1)
-		for end := len(whole) - 1; end > off; end-- {
+		for end := len(whole) - 1; end > off; end -= scale.Pick(t, 5, 1, 1, 1) {
 			require.NoError(t, os.Truncate(path, int64(end)))
 			got, found, err := imported(t, dir, format)
 			require.NoError(t, err)

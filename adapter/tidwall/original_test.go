@@ -47,7 +47,7 @@ func TestTheTestsOfTheOriginalPass(t *testing.T) {
 	}
 	config, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "theirs.exe")
 	put(t, config, must(json.Marshal(map[string]any{"Replace": overlay})))
-	run(t, ".", "go", "test", "-c", "-vet=off", "-overlay", config, "-o", binary)
+	run(t, ".", "go", "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", config, "-o", binary)
 	out := run(t, dir, binary, "-test.v", "-test.skip", strings.Join(slices.Sorted(maps.Keys(aboutItsFiles)), "$|")+"$")
 
 	for _, test := range regexp.MustCompile(`(?m)^func (Test\w+)`).FindAllStringSubmatch(text, -1) {

@@ -36,15 +36,15 @@ type load struct {
 }
 
 // step writes to any node, and then wants to read the value from any node.
-func (l *load) step(c *cluster) {
+func (l *load) step(c *cluster, random *rand.Rand) {
 	key := fmt.Sprint(l.keys.Add(1))
-	if code, _ := c.call(rand.N(3), "PUT", "/keys/"+key, key); code != http.StatusNoContent {
+	if code, _ := c.call(random.IntN(3), "PUT", "/keys/"+key, key); code != http.StatusNoContent {
 		time.Sleep(10 * time.Millisecond)
 		return
 	}
 	l.acked.Store(key, nil)
 	l.writes.Add(1)
-	if code, value := c.call(rand.N(3), "GET", "/keys/"+key, ""); isClear(code) {
+	if code, value := c.call(random.IntN(3), "GET", "/keys/"+key, ""); isClear(code) {
 		l.reads.Add(1)
 		if value != key {
 			c.t.Errorf("a read after the write of key %s got %d %q", key, code, value)
@@ -63,23 +63,25 @@ func TestSIGKILLLosesNothing(t *testing.T) {
 	defer writers.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	for range 16 {
+	for writer := range uint64(16) {
 		writers.Go(func() {
+			random := rand.New(rand.NewPCG(2, writer))
 			for ctx.Err() == nil {
-				l.step(c)
+				l.step(c, random)
 			}
 		})
 	}
+	random := rand.New(rand.NewPCG(1, 2))
 	for round := 0; round < rounds || c.installed.Load() == 0; round++ {
 		require.Less(t, round, rounds+40, "no node has needed a snapshot")
-		l.await(c, 1+rand.Int64N(snapshotEvery))
-		leader := int(max(c.status(rand.N(3)).Leader, 1) - 1)
-		victims := [][]int{{leader}, {(leader + 1) % 3}, rand.Perm(3)[:2], rand.Perm(3)}[round%4]
+		l.await(c, 1+random.Int64N(snapshotEvery))
+		leader := int(max(c.status(random.IntN(3)).Leader, 1) - 1)
+		victims := [][]int{{leader}, {(leader + 1) % 3}, random.Perm(3)[:2], random.Perm(3)}[round%4]
 		for _, i := range victims {
 			c.kill(i)
 		}
 		if len(victims) == 1 {
-			l.await(c, rand.Int64N(5*snapshotEvery))
+			l.await(c, random.Int64N(5*snapshotEvery))
 		}
 		for _, i := range victims {
 			c.replay(i, 0)
