@@ -123,7 +123,6 @@ func (p *process) options() engine.Options {
 		Dir: simDir, Name: p.name, Reserve: -1, CheckpointEvery: s.plan.checkpointEvery, CompactionShare: 1, MaintainEvery: time.Hour,
 		Disk: &engine.Disk{Files: slowFiles{p.disk, p}, Logs: vfs.Wrap(p.disk.FS(), p.onCall), Descriptors: p.descriptors},
 	}
-	options.Disk.AboveJournal = func(logs wal.FS) wal.FS { return vfs.Wrap(logs, p.onCallAboveJournal) }
 	if s.plan.copying {
 		options.Disk.Logs = vfstest.Copying(options.Disk.Logs)
 	}
@@ -320,6 +319,11 @@ func (p *process) onCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 		p.awaitSync(c.Name)
 	}
 	return p.countDescriptors(c, do)
+}
+
+// AboveJournal wraps the file system that the journal offers to the logs. The engine finds this method by itself.
+func (f slowFiles) AboveJournal(logs wal.FS) wal.FS {
+	return vfs.Wrap(logs, f.p.onCallAboveJournal)
 }
 
 func (p *process) onCallAboveJournal(c vfs.Call, do func(int) (int, error)) (int, error) {

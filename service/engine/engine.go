@@ -84,10 +84,6 @@ type Disk struct {
 	// Descriptors is the number of files and sockets that the process may have open. The logs keep at
 	// most a quarter of them, and at most 512. 0 means the limit of the operating system.
 	Descriptors int
-
-	// AboveJournal is for simulations, and may be nil. It wraps the file system that the journal offers
-	// to the logs. So it sees their writes before the journal puts them off.
-	AboveJournal func(wal.FS) wal.FS
 }
 
 // Engine is an open data directory. Its methods are safe for concurrent use.

@@ -137,8 +137,6 @@ type Disk struct {
 	Logs        wal.FS
 	Space       func(dir string) (free, total int64, err error)
 	Descriptors int
-
-	AboveJournal func(wal.FS) wal.FS
 }
 
 // dirPerm is for new directories. The log that is created in one makes its name durable.

@@ -114,10 +114,15 @@ func (d *Dir) logFS() wal.FS {
 	if d.journal == nil {
 		return d.disk.Logs
 	}
-	if d.disk.AboveJournal != nil {
-		return d.disk.AboveJournal(d.journal.FS())
+	if w, ok := d.disk.Files.(journalWatcher); ok {
+		return w.AboveJournal(d.journal.FS())
 	}
 	return d.journal.FS()
+}
+
+// A journalWatcher is a simulated disk that sees the writes of the logs before the journal puts them off.
+type journalWatcher interface {
+	AboveJournal(logs wal.FS) wal.FS
 }
 
 // Journal returns the journal for its metrics, or nil.
