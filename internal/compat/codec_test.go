@@ -9,13 +9,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCoreReleasesRefuseALogWithACodec lets the walctl of each release work on an encrypted log, and
-// import its exports. It must name a newer version, and change nothing.
+// TestCoreReleasesRefuseALogWithACodec lets the walctl of each release without codecs work on an
+// encrypted log, and import its exports. It must name a newer version, and change nothing. A release
+// with codecs must read the log with its keys.
 func TestCoreReleasesRefuseALogWithACodec(t *testing.T) {
 	t.Chdir(os.TempDir()) // as in runLane
 	data, now := tree{dir: t.TempDir()}, work.part(".").program(t, "walctl")
 	write(t, data.path("keys"), strings.Repeat("1", 64))
-	write(t, data.path("lines"), record+"\n")
+	write(t, data.path("lines"), "a record\n")
 	write(t, data.path("nothing"), "")
 	run(t, data.dir, now, "append", "-keys", "keys", "log", "lines")
 	run(t, data.dir, now, "append", "-keys", "keys", "empty", "nothing") // only FRONT has the codec
@@ -34,6 +35,10 @@ func TestCoreReleasesRefuseALogWithACodec(t *testing.T) {
 
 	for _, release := range releases(t) {
 		old := release.part(".").program(t, "walctl")
+		if strings.Contains(help(t, old, "append"), "-keys") {
+			require.Equal(t, "a record", run(t, data.dir, old, "cat", "-keys", "keys", "log", "1"), release.name)
+			continue
+		}
 		lines := []string{"append log lines", "append empty lines", "verify log"}
 		if strings.Contains(help(t, old), " import ") {
 			lines = append(lines, "repair log", "rotate log", "recover log saved", "backup log copy", "import binary new", "import json new")

@@ -1,7 +1,6 @@
 package compat
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,23 +16,33 @@ var (
 	flagLine    = regexp.MustCompile(`(?m)^ {2,6}(?:(-\w), )?(--?)(\[no-\])?(\w[\w-]*)`)
 	exitLine    = regexp.MustCompile(`(?m)^ {2,4}(\d+)  \S`)
 	variable    = regexp.MustCompile(`TIDEMARK_\w+`)
+
+	// A flag's line has its default after "=", unless that is a placeholder in capitals. Or its text names it.
+	defaultValue = regexp.MustCompile(`^=("[^"]*"|\d\S*)|[Tt]he default(?: is|,) (\d[\w.:]*\w|\d|none|raft)|\(default (\S+)\)`)
 )
 
-// commands reads the help of all programs: commands, flags, environment variables and exit codes.
+// commands reads the help of all programs: commands, flags, their defaults, environment variables and exit codes.
 func commands(t *testing.T, part tree) offer {
 	o := offer{}
 	for name, program := range part.programs(t) {
 		before := len(o)
 		top := help(t, program)
 		o.addHelp(name, name, top)
-		for _, m := range commandLine.FindAllStringSubmatch(top, -1) {
-			command := strings.TrimSpace(m[1])
+		for _, command := range subcommands(top) {
 			o[name+" "+command] = ""
 			o.addHelp(name, name+" "+command, help(t, program, strings.Fields(command)...))
 		}
 		require.Greater(t, len(o), before, "the guard finds nothing in the help of %s in %s", name, part.name)
 	}
 	return o
+}
+
+// subcommands returns the commands that the help of a program lists.
+func subcommands(help string) (names []string) {
+	for _, m := range commandLine.FindAllStringSubmatch(help, -1) {
+		names = append(names, strings.TrimSpace(m[1]))
+	}
+	return names
 }
 
 func help(t *testing.T, program string, command ...string) string {
@@ -53,11 +62,28 @@ func (o offer) addHelp(program, command, text string) {
 			o[command+" --no-"+m[4]] = ""
 		}
 	}
+	o.addDefaults(command, text)
 	for _, name := range variable.FindAllString(text, -1) {
 		o[command+" $"+name] = ""
 	}
 	for _, m := range exitLine.FindAllStringSubmatch(text, -1) {
 		o[program+" exit code "+m[1]] = ""
+	}
+}
+
+// addDefaults looks for a default in the text from each flag to the next flag or paragraph.
+func (o offer) addDefaults(command, text string) {
+	starts := flagLine.FindAllStringIndex(text, -1)
+	for i, start := range starts {
+		end := len(text)
+		if i+1 < len(starts) {
+			end = starts[i+1][0]
+		}
+		description, _, _ := strings.Cut(text[start[1]:end], "\n\n")
+		if m := defaultValue.FindStringSubmatch(strings.Join(strings.Fields(description), " ")); m != nil {
+			flag := flagLine.FindStringSubmatch(text[start[0]:start[1]])
+			o[command+" "+flag[2]+flag[4]+": default"] = strings.Trim(m[1]+m[2]+m[3], `"`)
+		}
 	}
 }
 
@@ -77,82 +103,14 @@ func configKeys(t *testing.T, service tree) offer {
 	return o
 }
 
-// trial runs a program in one directory, and notes its exit codes. The help only lists the codes.
-// A trial shows that a code keeps its meaning.
-type trial struct {
-	*testing.T
-	program, dir string
-	exits        offer
-}
-
-func newTrial(t *testing.T, part tree, name string, exits offer) trial {
-	r := trial{t, part.program(t, name), t.TempDir(), exits}
-	r.note(name + ": no arguments")
-	r.note(name+": an unknown flag", "--no-such-flag")
-	return r
-}
-
-func (r trial) note(subject string, args ...string) {
-	_, _, exit := try(r.T, r.dir, r.program, args...)
-	r.exits[subject] = fmt.Sprint("exit code ", exit)
-}
-
-// record is a value that damage can find in the files.
-const record = "a record to damage"
-
-// damage overwrites the first record in the files below dir.
-func (r trial) damage(dir string) {
-	data := tree{dir: filepath.Join(r.dir, dir)}
-	for _, name := range data.files(r.T, "") {
-		if text := read(r.T, data.path(name)); strings.Contains(text, record) {
-			write(r.T, data.path(name), strings.Replace(text, record, strings.ToUpper(record), 1))
-			return
-		}
-	}
-	r.Fatalf("no file in %s has the record", data.dir)
-}
-
-func walctlExits(t *testing.T, core tree) offer {
-	r := newTrial(t, core, "walctl", offer{})
-	write(t, filepath.Join(r.dir, "lines"), record+"\n")
-	r.note("walctl verify: no log", "verify", "log")
-	r.note("walctl append", "append", "log", "lines")
-	r.note("walctl verify: a sound log", "verify", "log")
-	r.note("walctl verify: a log that ends too early", "verify", "-expect", "2", "log")
-
-	require.NoError(t, os.CopyFS(filepath.Join(r.dir, "longer"), os.DirFS(filepath.Join(r.dir, "log"))))
-	run(t, r.dir, r.program, "append", "longer", "lines")
-	if strings.Contains(help(t, r.program), " diff ") {
-		r.note("walctl diff: different logs", "diff", "log", "longer")
-	}
-	r.damage("longer")
-	r.note("walctl verify: a damaged record", "verify", "longer")
-
-	front := filepath.Join(r.dir, "log", "FRONT")
-	write(t, front, "damage"+read(t, front)[len("damage"):])
-	r.note("walctl verify: one damaged slot of FRONT", "verify", "log")
-	return r.exits
-}
-
-func importerExits(t *testing.T, adapters tree) offer {
-	exits := offer{}
-	for name := range adapters.programs(t) {
-		newTrial(t, adapters, name, exits).note(name+": no log", "old", "new")
-	}
-	return exits
-}
-
-func tidemarkExits(t *testing.T, service tree) offer {
-	r := newTrial(t, service, "tidemark", offer{})
-	s := startServer(t, service, "--data", filepath.Join(r.dir, "data"))
-	r.note("tidemark append", s.client("append", record)...)
-	r.note("tidemark append: after another writer", s.client("append", "--expect", "0", record)...)
-	r.note("tidemark read: no log", s.client("read", "--log", "absent")...)
-	r.note("tidemark read: without a server", "read", "--server", hangUp(t), "--retry-for", "0")
-	r.exits["tidemark serve: after Ctrl-C"] = fmt.Sprint("exit code ", s.stop())
-
-	r.note("tidemark verify: sound data", "verify", "data")
-	r.damage("data")
-	r.note("tidemark verify: a damaged record", "verify", "data")
-	return r.exits
+func TestServiceFindsTheDefaultsInTheHelp(t *testing.T) {
+	t.Chdir(os.TempDir()) // as in runLane
+	o := offer{}
+	o.addDefaults("serve", help(t, work.part("service").program(t, "tidemark"), "serve"))
+	require.Subset(t, o, offer{
+		"serve --listen: default":          "127.0.0.1:8080",
+		"serve --request-budget: default":  "256MiB",
+		"serve --max-connections: default": "16384", // in the text
+	})
+	require.NotContains(t, o, "serve --config: default", "FILE is a placeholder")
 }

@@ -22,20 +22,20 @@ var lanes = map[string]map[string]guard{
 	"TestCore": {
 		"api":      sameAPI("."),
 		"commands": sameOffer(".", commands),
-		"exits":    sameOffer(".", walctlExits),
+		"script":   sameBehaviour("."),
 		"examples": examplesPass,
 	},
 	"TestAdapters": {
 		"api":      sameAPI("adapter"),
 		"commands": sameOffer("adapter", commands),
-		"exits":    sameOffer("adapter", importerExits),
+		"script":   sameBehaviour("adapter"),
 		"metrics":  sameOffer("adapter", collectorMetrics),
 	},
 	"TestService": {
 		"api":      sameAPI("service"),
 		"commands": sameOffer("service", commands),
 		"config":   sameOffer("service", configKeys),
-		"exits":    sameOffer("service", tidemarkExits),
+		"script":   sameBehaviour("service"),
 		"routes":   sameOffer("service", routes),
 		"metrics":  sameOffer("service", serverMetrics),
 		"proto":    sameOffer("service", descriptors),
@@ -82,7 +82,7 @@ type offer map[string]string
 // release without that part has promised nothing.
 func sameOffer(part string, extract func(*testing.T, tree) offer) guard {
 	var now offer
-	return func(t *testing.T, release tree) (changes []string) {
+	return func(t *testing.T, release tree) []string {
 		if !release.has(part) {
 			return nil
 		}
@@ -92,15 +92,20 @@ func sameOffer(part string, extract func(*testing.T, tree) offer) guard {
 		if now == nil {
 			now = extract(t, work.part(part))
 		}
-		for _, subject := range slices.Sorted(maps.Keys(was)) {
-			if value, ok := now[subject]; !ok {
-				changes = append(changes, subject+": removed")
-			} else if value != was[subject] {
-				changes = append(changes, fmt.Sprintf("%s: changed from %s to %s", subject, was[subject], value))
-			}
-		}
-		return changes
+		return was.changesTo(now)
 	}
+}
+
+// changesTo returns what a later offer has removed or changed.
+func (o offer) changesTo(now offer) (changes []string) {
+	for _, subject := range slices.Sorted(maps.Keys(o)) {
+		if value, ok := now[subject]; !ok {
+			changes = append(changes, subject+": removed")
+		} else if value != o[subject] {
+			changes = append(changes, fmt.Sprintf("%s: changed from %s to %s", subject, o[subject], value))
+		}
+	}
+	return changes
 }
 
 // exception is a line of exceptions.txt.
@@ -121,7 +126,7 @@ func TestCoreDocumentsEachException(t *testing.T) {
 	for e := range exceptions(t) {
 		lane, name, _ := strings.Cut(e.test, "/")
 		assert.NotNil(t, lanes[lane][name], "exceptions.txt names the test %s, which does not exist", e.test)
-		subject, _, _ := strings.Cut(e.message, ":")
+		subject, _, _ := strings.Cut(e.message, ": ")
 		assert.True(t, strings.Contains(page, "`"+subject+"`"), "docs/compatibility.md does not name `%s`", subject)
 	}
 }

@@ -3,11 +3,17 @@ package compat
 import (
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/need"
 )
+
+// quickTests matches the Example functions, and some tests of examples/kv that use no clock.
+const quickTests = `^(Example|TestCommandsPrint|TestReplayGivesTheSameMap|TestSnapshotDropsTheLogItCovers|TestRestoreBringsBackTheStore)`
 
 // examplesPass runs the Example functions of a release's core, the tests of its examples/kv, and
 // testdata/direct. They run in a module outside the checkout, which requires the work tree.
@@ -35,8 +41,12 @@ func examplesPass(t *testing.T, release tree) []string {
 
 	write(t, user.path("go.sum"), read(t, user.path("go.sum"))+read(t, work.path("go.sum")))
 	run(t, user.dir, "go", "mod", "edit", "-module=user", "-require="+rootModule+"@v0.0.0", "-replace="+rootModule+"="+work.dir)
-	t.Log(run(t, user.dir, "go", append([]string{"test", "-mod=mod", "-vet=off"}, examples...)...))
-	t.Log(run(t, user.dir, "go", "test", "-mod=mod", "-vet=off", "./examples/kv", "-scale", "quick"))
+	goTest := []string{"test", "-mod=mod", "-vet=off"}
+	t.Log(run(t, user.dir, "go", slices.Concat(goTest, []string{"-run", quickTests, "./examples/kv"}, examples)...))
+	t.Run("all of kv in "+release.name, func(t *testing.T) {
+		need.Night(t, "the tests of a release's examples/kv kill processes at real times")
+		t.Log(run(t, user.dir, "go", append(goTest, "./examples/kv", "-scale", "quick")...))
+	})
 	t.Log(user.probe(t, "direct"))
 	return nil
 }

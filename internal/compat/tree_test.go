@@ -9,6 +9,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// releases returns the commits of releases.txt. It skips the test if git does not have one.
+// releases returns the commits of releases.txt, where a line is a hash or a tag. It skips the test if git does not have one.
 func releases(t *testing.T) (all []tree) {
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -61,7 +62,7 @@ func releases(t *testing.T) (all []tree) {
 			if os.Getenv("CI") == "true" {
 				stop = t.Fatalf
 			}
-			stop("the guards need git, and a clone with the commit %s; git rev-parse: %v", name, err)
+			stop("the guards need git, and a clone with the commit or tag %s; git rev-parse: %v", name, err)
 		}
 		release := tree{name, filepath.Join(cache, "tidemark-compat", strings.TrimSpace(string(id)))}
 		if !release.has("go.mod") {
@@ -130,18 +131,43 @@ func (r tree) programs(t *testing.T) map[string]string {
 	if built[r] != nil {
 		return built[r]
 	}
-	bin, err := os.MkdirTemp(scratch, "bin")
-	require.NoError(t, err)
-	for _, dir := range r.modules(t) {
-		if module := r.part(dir); module.has("cmd") {
-			run(t, module.dir, "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
-		}
+	var bin string
+	if r.name == work.name {
+		bin = r.build(t, scratch)
+	} else {
+		bin = r.keptBuild(t)
 	}
 	built[r] = map[string]string{}
 	for _, name := range (tree{dir: bin}).files(t, "") {
 		built[r][strings.TrimSuffix(name, ".exe")] = filepath.Join(bin, name)
 	}
 	return built[r]
+}
+
+// build links the commands of a part into a new directory within parent, and returns that directory.
+// Its flags concern only the linker, so it shares the compiled packages with the plain tests.
+func (r tree) build(t *testing.T, parent string) string {
+	bin, err := os.MkdirTemp(parent, ".bin")
+	require.NoError(t, err)
+	for _, dir := range r.modules(t) {
+		if module := r.part(dir); module.has("cmd") {
+			run(t, module.dir, "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
+		}
+	}
+	return bin
+}
+
+// keptBuild returns the directory with the commands of a release. It stays for later runs, since a
+// release never changes. It appears in one step, since other lanes may run at the same time.
+func (r tree) keptBuild(t *testing.T) string {
+	name := ".bin-" + runtime.GOOS + "-" + runtime.GOARCH + "-" + runtime.Version()
+	if !r.has(name) {
+		partial := r.build(t, r.dir)
+		defer os.RemoveAll(partial)
+		err := os.Rename(partial, r.path(name))
+		require.True(t, r.has(name), "keep the commands of %s: %v", r.name, err)
+	}
+	return r.path(name)
 }
 
 var built = map[tree]map[string]string{}

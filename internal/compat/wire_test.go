@@ -74,7 +74,7 @@ func serverMetrics(t *testing.T, service tree) offer {
 	} {
 		s := startServer(t, service, flags...)
 		run(t, scratch, s.program, s.client("logs", "create", "keys", "--compact")...)
-		run(t, scratch, s.program, s.client("append", "--log", "keys", "--key", "k", record)...)
+		run(t, scratch, s.program, s.client("append", "--log", "keys", "--key", "k", "a value")...)
 		run(t, scratch, s.program, s.client("logs", "compact", "keys")...)
 		run(t, scratch, s.program, s.client("groups", "reset", "readers", "--log", "keys", "--to", "earliest")...)
 		s.kafkaVersions(t)
