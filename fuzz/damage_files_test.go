@@ -39,7 +39,7 @@ func TestEverySectorIsFoundOrHarmless(t *testing.T) {
 		defer w.alarm.Stop()
 		for _, name := range c.names {
 			file := c.files[name]
-			for off := 0; off < len(file); off += sectorSize {
+			for off := 0; off < len(file); off += sectorSize * scale.Pick(t, 3, 1, 1, 1) {
 				end := min(off+sectorSize, len(file))
 				for what, bytes := range map[string][]byte{
 					"zero": make([]byte, sectorSize), "random": random, "stale": file[max(0, off-sectorSize):],

@@ -34,7 +34,7 @@ func TestEveryFlippedBitIsFoundAndTheScanContinues(t *testing.T) {
 	for _, unit := range []int64{8, 64} {
 		s := every(t, unit)
 		b, h, end := s.bytes(), s.w.Header(), s.w.Off()
-		for off := int64(HeaderSize); off < end; off++ {
+		for off := int64(HeaderSize); off < end; off += scale.Pick[int64](t, 3, 1, 1, 1) {
 			if s.hit(off).dull(off) {
 				continue
 			}

@@ -291,7 +291,7 @@ func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
 		for _, origin := range []*vfs.Mem{closed, died} {
 			for _, name := range []string{path(1), path(2), path(3)} {
 				end := len(bytes.TrimRight(read(t, origin, name), "\x00"))
-				for at := 0; at+sector < end; at += sector * scale.Pick(t, 4, 1, 1, 1) { // zeros at the very end look like no write
+				for at := 0; at+sector < end; at += sector * scale.Pick(t, 9, 1, 1, 1) { // zeros at the very end look like no write
 					fsys := origin.Clone()
 					zero(t, fsys, name, at, at+sector)
 					followAdvice(t, fsys, dir, fmt.Sprint(name, " at ", at))
