@@ -34,7 +34,7 @@ func TestEachLineWithoutAnEnvelopeIsAValue(t *testing.T) {
 		"{}\n{\"id\":1}\n{}\n":                                {`{}`, `{"id":1}`, `{}`},
 		`{"id":1,"timestamp_ms":1790000000000000}`:            {`{"id":1,"timestamp_ms":1790000000000000}`},
 		`{"order":{"value":3}}`:                               {`{"order":{"value":3}}`},
-		longList:                                              {longList},
+		longList + "\n1":                                      {longList, `1`},
 	} {
 		for _, kind := range []string{asJSONL, "Content-Type: application/x-jsonlines; charset=utf-8", "Content-Type: application/ndjson"} {
 			next := r.stats().Next
@@ -52,6 +52,13 @@ func TestALineWithAValueAndOtherFieldsIsStoredWhole(t *testing.T) {
 	answer := r.request(postRecords, strings.Join(lines, "\n"), asJSONL)
 	require.Contains(t, answer.Header.Get(warningHeader), `line 2 has the field "value"`)
 	require.Equal(t, lines, values(r.recordsFrom(0)))
+}
+
+func TestAListOnTheOnlyLineIsOneValueWithAWarning(t *testing.T) {
+	r := start(t, server.Config{})
+	const list = `[{"value":"a"},{"value":"b"}]`
+	require.Contains(t, r.request(postRecords, list, asJSONL).Header.Get(warningHeader), "the value of one record")
+	require.Equal(t, []string{list}, values(r.recordsFrom(0)))
 }
 
 func TestLinesOfEnvelopesAreRecords(t *testing.T) {

@@ -84,7 +84,8 @@ const WrapAdvice = `give each line an envelope, as in {"value": LINE}`
 
 // ParseValues returns a record for each line of body. Its value is the line, which must be JSON, and
 // shares its memory with body. ParseValues refuses an envelope, since the sender may mean it as a
-// record or as a value. The warning names the first line that may be a mistyped envelope, or is empty.
+// record or as a value. The warning is empty, unless a line may be a mistyped envelope, or the body
+// may be a list of records.
 func ParseValues(body []byte) (records []*pb.Record, warning string, err error) {
 	for number, line := range Lines(body) {
 		if err := checkJSON(line); err != nil {
@@ -98,6 +99,9 @@ func ParseValues(body []byte) (records []*pb.Record, warning string, err error) 
 			warning = fmt.Sprintf("line %d has the field %+q, but is no envelope of a record: the whole line is the value", number, s.reserved)
 		}
 		records = append(records, &pb.Record{Value: line})
+	}
+	if len(records) == 1 && records[0].Value[0] == '[' {
+		warning = "the only line is a JSON list: it is the value of one record"
 	}
 	return records, warning, nil
 }
