@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -199,18 +200,20 @@ func TestCompressionThatAConsumerCannotReadIsRefused(t *testing.T) {
 const largestValue = MaxPayload - 61 - 13
 
 func TestKafkaBatchMayExpandToExactlyItsLimit(t *testing.T) {
-	for i, f := range framings {
-		limit := MaxKafkaExpanded
-		if i == 0 {
-			limit = MaxKafkaBatch
-		}
+	compressed := framings[1:]
+	if scale.Of(t) == scale.Quick {
+		compressed = compressed[:4] // one for each algorithm
+	}
+	for limit, some := range map[int][]framing{MaxKafkaBatch: framings[:1], MaxKafkaExpanded: compressed} {
 		value := make([]byte, limit-MaxPayload+largestValue+1)
 		fits, exceeds := encoded(kmsg.Record{Value: value[1:]}), encoded(kmsg.Record{Value: value})
 		require.Equal(t, limit, atRecords+len(fits))
-		_, _, err := FromKafka(f.wrap(1, fits))
-		require.NoError(t, err, f.name)
-		_, _, err = FromKafka(f.wrap(1, exceeds))
-		require.Equal(t, reason.TooLarge, reason.Of(err), f.name)
+		for _, f := range some {
+			_, _, err := FromKafka(f.wrap(1, fits))
+			require.NoError(t, err, f.name)
+			_, _, err = FromKafka(f.wrap(1, exceeds))
+			require.Equal(t, reason.TooLarge, reason.Of(err), f.name)
+		}
 	}
 }
 

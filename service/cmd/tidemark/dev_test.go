@@ -23,7 +23,7 @@ import (
 
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	require.Eventually(t, done, time.Minute, 20*time.Millisecond, what)
+	require.Eventually(t, done, time.Minute, 100*time.Millisecond, what)
 }
 
 // spawnLine runs a command line in a process of its own, and returns when it has printed its

@@ -38,7 +38,7 @@ func TestOperatorGetsTheRecordsOfAStoppedPartitionAndReplacesTheMember(t *testin
 	a.Restart()
 
 	// If a and b have held an election, the meta log differs too.
-	await := func(done func() bool) { require.Eventually(t, done, time.Minute, 20*time.Millisecond) }
+	await := func(done func() bool) { require.Eventually(t, done, time.Minute, 100*time.Millisecond) }
 	await(func() bool {
 		return a.Engine.Err() != nil || strings.Contains(tidemark("status", "-s", c.URL).stdout, "log default is stopped on a")
 	})

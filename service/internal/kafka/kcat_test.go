@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/auth/devcert"
 	"github.com/tidemark/tidemark/service/entry"
@@ -38,10 +39,20 @@ func kcatStart(t *testing.T, options servertest.Options, config *pb.LogConfig) k
 	return kcatClient{t, s, []string{"fetch.wait.max.ms=10"}}
 }
 
-// kcatEachCompression runs test once for each compression, with a server of its own.
-func kcatEachCompression(t *testing.T, config *pb.LogConfig, test func(*testing.T, kcatClient, entry.Compression)) {
+var allCompressions = []entry.Compression{entry.None, entry.Gzip, entry.Snappy, entry.LZ4, entry.Zstd}
+
+// atQuickOnly returns one compression at the scale quick, and all at the others.
+func atQuickOnly(t *testing.T, c entry.Compression) []entry.Compression {
+	if scale.Of(t) == scale.Quick {
+		return []entry.Compression{c}
+	}
+	return allCompressions
+}
+
+// kcatEachCompression runs test once for each of the compressions, with a server of its own.
+func kcatEachCompression(t *testing.T, compressions []entry.Compression, config *pb.LogConfig, test func(*testing.T, kcatClient, entry.Compression)) {
 	t.Parallel()
-	for _, compression := range []entry.Compression{entry.None, entry.Gzip, entry.Snappy, entry.LZ4, entry.Zstd} {
+	for _, compression := range compressions {
 		t.Run(compression.String(), func(t *testing.T) {
 			t.Parallel()
 			test(t, kcatStart(t, servertest.Options{}, config).with("compression.codec="+compression.String()), compression)
@@ -125,7 +136,7 @@ func (k kcatClient) stored(want entry.Compression) (records []*pb.Record) {
 var kcatValue = strings.Repeat("tide", 100)
 
 func TestKcatConsumesWhatItHasProduced(t *testing.T) {
-	kcatEachCompression(t, nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
+	kcatEachCompression(t, allCompressions, nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
 		expand := strings.NewReplacer("KEY", strings.ToUpper(kcatValue), "VALUE", kcatValue).Replace
 		lines := expand("KEY:VALUE\n:VALUE\nKEY:\n")
 		k.produce(lines, "-H", "colour=red", "-H", "size=9")
@@ -140,7 +151,7 @@ func TestKcatConsumesWhatItHasProduced(t *testing.T) {
 }
 
 func TestKcatListsTheLogs(t *testing.T) {
-	kcatEachCompression(t, &pb.LogConfig{Partitions: 2}, func(t *testing.T, k kcatClient, _ entry.Compression) {
+	kcatEachCompression(t, atQuickOnly(t, entry.None), &pb.LogConfig{Partitions: 2}, func(t *testing.T, k kcatClient, _ entry.Compression) {
 		k.produce("ann:" + kcatValue + "\n")
 		var got struct{ Brokers, Topics json.RawMessage }
 		require.NoError(t, json.Unmarshal([]byte(k.run("", "-L", "-J")), &got))
@@ -153,7 +164,7 @@ func TestKcatListsTheLogs(t *testing.T) {
 }
 
 func TestKcatFindsAnOffsetByTime(t *testing.T) {
-	kcatEachCompression(t, nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
+	kcatEachCompression(t, atQuickOnly(t, entry.LZ4), nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
 		for range 3 {
 			k.produce(strings.Repeat("ann:"+kcatValue+"\n", 4))
 		}
@@ -167,7 +178,7 @@ func TestKcatFindsAnOffsetByTime(t *testing.T) {
 }
 
 func TestKcatGroupResumesAtItsCommittedOffset(t *testing.T) {
-	kcatEachCompression(t, nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
+	kcatEachCompression(t, atQuickOnly(t, entry.Gzip), nil, func(t *testing.T, k kcatClient, compression entry.Compression) {
 		lines := strings.Repeat("ann:"+kcatValue+"\n", 2)
 		member := func() string {
 			return k.with("auto.offset.reset=earliest").run("", "-G", "billing", "-e", "-f", "%o ", "orders")
@@ -184,7 +195,7 @@ func TestKcatGroupResumesAtItsCommittedOffset(t *testing.T) {
 }
 
 func TestKcatReadsACompactedLog(t *testing.T) {
-	kcatEachCompression(t, &pb.LogConfig{Compact: true}, func(t *testing.T, k kcatClient, compression entry.Compression) {
+	kcatEachCompression(t, atQuickOnly(t, entry.Zstd), &pb.LogConfig{Compact: true}, func(t *testing.T, k kcatClient, compression entry.Compression) {
 		var lines strings.Builder
 		for offset := range 1000 {
 			key := "often"
