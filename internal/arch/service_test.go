@@ -23,7 +23,7 @@ var serviceDiagram = []row{
 	{"faults", "client engine internal/check " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
-	{"internal/servertest", "cluster server engine auth " + messages},
+	{"internal/servertest", "cluster server engine auth internal/ports " + messages},
 	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/group engine internal/backup internal/budget auth internal/descriptors internal/plain gen/commitlog/v1/commitlogv1connect " + messages},
 	{"internal/kafka", "internal/group engine internal/budget auth internal/plain " + messages},
@@ -57,13 +57,14 @@ var serviceDiagram = []row{
 	{"internal/descriptors", ""},
 	{"internal/gate", ""},
 	{"internal/gather", ""},
-	{"deploy", ""},                      // only tests
-	{"internal/access", ""},             // for tests
-	{"internal/apache", ""},             // for tests
-	{"internal/apache/conformance", ""}, // only tests
-	{"internal/kill", ""},               // for tests
-	{"internal/manual", ""},             // for tests
-	{"internal/pressure", ""},           // for tests
+	{"deploy", ""},                        // only tests
+	{"internal/access", ""},               // for tests
+	{"internal/apache", "internal/ports"}, // for tests
+	{"internal/apache/conformance", ""},   // only tests
+	{"internal/kill", ""},                 // for tests
+	{"internal/manual", ""},               // for tests
+	{"internal/ports", ""},                // for tests
+	{"internal/pressure", ""},             // for tests
 	{"gen/commitlog/v1/commitlogv1connect", "gen/commitlog/v1"},
 	{"entry", "reason gen/commitlog/v1"},
 	{"reason", "gen/commitlog/v1"},
