@@ -120,11 +120,24 @@ func (g *stage) start(s *step) *answer {
 	a := newAnswer("exit code", "ready", line)
 	a.addOutput(line)
 	if g.url == "" {
-		addresses := append(texts(a.fields["url"]), texts(a.fields["server"])...) // of serve, and of dev
+		addresses := texts(a.fields["url"])
+		for _, hostPort := range texts(a.fields["server"]) { // of tidemark dev
+			addresses = append(addresses, "http://"+hostPort)
+		}
 		require.NotEmpty(g.t, addresses, "the address in the first line of %s in %s: %s", s.name, g.source.name, line)
 		g.url = strings.TrimSuffix(addresses[0], "/")
+		g.awaitReady()
 	}
 	return a
+}
+
+// awaitReady waits for the first server. It prints its first line a moment before it is ready.
+func (g *stage) awaitReady() {
+	probe, deadline := newStep("200", "GET /readyz"), time.Now().Add(hangLimit)
+	for a := g.call(probe); a.result != probe.want; a = g.call(probe) {
+		require.True(g.t, time.Now().Before(deadline), "the server of %s is not ready: %s", g.source.name, a.output)
+		time.Sleep(10 * time.Millisecond)
+	}
 }
 
 func (g *stage) interrupt() *answer {
