@@ -51,8 +51,9 @@ part race-service 'the race detector for the server' 'race service' service "$be
 part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
 part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_module service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
 part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
+part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin' "$everything"
-part release 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
+part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 
 readonly long_test='-timeout 0 -v -scale long'
 for n in 1 2 3 4; do

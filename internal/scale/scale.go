@@ -18,9 +18,9 @@ type Level uint8
 
 // The levels.
 const (
-	Quick Level = iota // the default, and small enough for -race
-	Test               // used by .ci/run and by the mutants
-	CI                 // used by .ci/run, where the tests take turns: minutes
+	Quick Level = iota // the default and the gate, and small enough for -race
+	Test               // used by the mutants
+	CI                 // used by .ci/nightly: minutes
 	Long               // hours
 )
 
