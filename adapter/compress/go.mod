@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20261230055336-46bb794a02c2
+	github.com/tidemark/tidemark v0.0.0-20261231042213-82d3c103c350
 	github.com/stretchr/testify v1.12.1
 )
 
