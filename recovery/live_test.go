@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io/fs"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -159,25 +160,27 @@ func TestLiveTailWithoutAGroupIsKnownByItsHeader(t *testing.T) {
 // TestAFileThatALiveWriterRemovesIsNotAnError has it go between the listing and the
 // look at it, once and for ever.
 func TestAFileThatALiveWriterRemovesIsNotAnError(t *testing.T) {
-	for _, forever := range []bool{false, true} {
-		d := newDir(t)
-		d.root(1, 1, 2).sync().mark()
-		d.ready(2)
-		look := 0
-		fsys := vfs.Wrap(d.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-			if c.Op == vfs.List {
-				look++
-			}
-			if c.Op == vfs.Open && c.Name == segment.Path("log", 2) && (forever || look == 1) {
-				return 0, &fs.PathError{Op: "open", Path: c.Name, Err: fs.ErrNotExist}
-			}
-			return do(int(c.Size))
-		})
-		_, err := Examine(Config{Dir: "log", FS: fsys, Live: true})
-		require.Equal(t, forever, err != nil)
-		_, err = Examine(Config{Dir: "log", FS: fsys})
-		require.Equal(t, forever, err != nil)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		for _, forever := range []bool{false, true} {
+			d := newDir(t)
+			d.root(1, 1, 2).sync().mark()
+			d.ready(2)
+			look := 0
+			fsys := vfs.Wrap(d.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+				if c.Op == vfs.List {
+					look++
+				}
+				if c.Op == vfs.Open && c.Name == segment.Path("log", 2) && (forever || look == 1) {
+					return 0, &fs.PathError{Op: "open", Path: c.Name, Err: fs.ErrNotExist}
+				}
+				return do(int(c.Size))
+			})
+			_, err := Examine(Config{Dir: "log", FS: fsys, Live: true})
+			require.Equal(t, forever, err != nil)
+			_, err = Examine(Config{Dir: "log", FS: fsys})
+			require.Equal(t, forever, err != nil)
+		}
+	})
 }
 
 // TestInspectReadsTheOperatingSystemsFiles and changes none.
@@ -202,16 +205,18 @@ func TestInspectReadsTheOperatingSystemsFiles(t *testing.T) {
 
 // TestDamageThatMovesIsNotBelieved, however often: a writer is at work.
 func TestDamageThatMovesIsNotBelieved(t *testing.T) {
-	d := newDir(t)
-	a := d.root(1, 1, 2).sync().group(1).sync().group(1).sync().mark()
-	at := int64(0)
-	_, err := Examine(Config{Dir: "log", Live: true, FS: eachLook(d.fs, func(look int) {
-		if at > 0 {
+	synctest.Test(t, func(t *testing.T) {
+		d := newDir(t)
+		a := d.root(1, 1, 2).sync().group(1).sync().group(1).sync().mark()
+		at := int64(0)
+		_, err := Examine(Config{Dir: "log", Live: true, FS: eachLook(d.fs, func(look int) {
+			if at > 0 {
+				a.rot(at)
+			}
+			at = a.start(1+look%2) + 100
 			a.rot(at)
-		}
-		at = a.start(1+look%2) + 100
-		a.rot(at)
-	})})
-	require.ErrorContains(t, err, "a writer changes the log")
-	require.NotErrorIs(t, err, segment.ErrCorrupt)
+		})})
+		require.ErrorContains(t, err, "a writer changes the log")
+		require.NotErrorIs(t, err, segment.ErrCorrupt)
+	})
 }

@@ -20,6 +20,7 @@ const manyLogsVariable = "TIDEMARK_TEST_MANY_LOGS"
 // TestManyLogsShareTheDescriptorsOfAProcess opens as many logs as the process may have
 // descriptors, except for 24. All append at once, rotate, truncate and are read.
 func TestManyLogsShareTheDescriptorsOfAProcess(t *testing.T) {
+	t.Parallel()
 	if count, _ := strconv.Atoi(os.Getenv(manyLogsVariable)); count > 0 {
 		useManyLogs(t, count)
 		return

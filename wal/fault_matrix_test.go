@@ -111,6 +111,7 @@ func (c *tally) log(t *testing.T) {
 // the error. All that wait are released. Nothing stays open or goes on. The log opens
 // again with what it said that it has.
 func TestEveryFailingCallIsSurvived(t *testing.T) {
+	t.Parallel()
 	c := newTally()
 	t.Run("workload", func(t *testing.T) {
 		for _, wl := range workloads {
@@ -187,10 +188,11 @@ func (wl workload) failEveryCall(t *testing.T, c *tally) {
 	}
 	share := runs / 12 // of each other disk
 	for _, d := range otherDisks {
-		var all []injected
+		var ways [][]injected
 		for at, call := range quiet(d).counts {
-			all = append(append(all, faultsAt(at, call)...), pairsAt(at, call, gaps)...)
+			ways = append(ways, faultsAt(at, call), pairsAt(at, call, gaps))
 		}
+		all := slices.Concat(ways...)
 		// A Pool calls again after EMFILE, which is never returned after the effect of a call.
 		// While no descriptor is left it sleeps with a mutex: then the clock of a bubble stands
 		// still.

@@ -1,13 +1,14 @@
 package wal
 
 import (
-	"runtime/debug"
+	"runtime"
 	"testing"
 )
 
-// TestMain lets garbage lie for longer than usual. Most tests have a small heap, and make many
-// files in memory. With the default, the collector would run after every few of them.
+// TestMain pads the heap with memory that nobody touches. Most tests have a small heap, and make many
+// files in memory. The collector would run after every few of them, and return their pages to the system.
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400)
+	padding := make([]byte, 64<<20)
 	m.Run()
+	runtime.KeepAlive(padding)
 }

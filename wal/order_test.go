@@ -91,6 +91,7 @@ func TestQueueIsBoundedInAppendsToo(t *testing.T) {
 // appends that waited before them; the others wait for them. Nobody waits for more than a few
 // writes, however many append beside it.
 func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
+	t.Parallel()
 	const small, large, most = 8, 2, 12
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		for name, appends := range map[string]func(l *Log) error{

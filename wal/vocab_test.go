@@ -394,14 +394,19 @@ func (l *testLog) holds(first, last LSN) {
 	l.t.Helper()
 	next := first
 	for r, err := range l.Records(first) {
-		require.NoError(l.t, err)
-		require.Equal(l.t, next, r.LSN)
-		require.Equal(l.t, l.want[next], string(r.Data), "LSN %d in Records", next)
+		if err != nil || r.LSN != next || string(r.Data) != l.want[next] { // require is slow, also if it passes
+			require.NoError(l.t, err)
+			require.Equal(l.t, next, r.LSN)
+			require.Equal(l.t, l.want[next], string(r.Data), "LSN %d in Records", next)
+		}
 		next++
 	}
 	require.Equal(l.t, last+1, next, "Records ended before")
 	for lsn := first; lsn <= last; lsn++ {
-		require.Equal(l.t, l.want[lsn], string(l.read(lsn)), "LSN %d in Read", lsn)
+		if data, err := l.Read(lsn, nil); err != nil || string(data) != l.want[lsn] {
+			require.NoError(l.t, err, "LSN %d in Read", lsn)
+			require.Equal(l.t, l.want[lsn], string(data), "LSN %d in Read", lsn)
+		}
 	}
 }
 

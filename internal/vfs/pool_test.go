@@ -95,19 +95,21 @@ func TestFileIsSyncedBeforeItsDescriptorIsTaken(t *testing.T) {
 }
 
 func TestFailedSyncOfThePoolIsTold(t *testing.T) {
-	m := vfs.NewMem()
-	faulty := vfs.NewFaulty(m)
-	p := vfs.NewPool(faulty, 100)
-	a := newFile(t, p, "a", "A")
-	m.SetOpen(1)
-	faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Sync }})
-	_, err := p.Create("b")
-	require.ErrorIs(t, err, syscall.EMFILE, "a is not closed")
-	require.Equal(t, 1, faulty.Hits())
-	for range 2 {
-		require.ErrorIs(t, a.Sync(), syscall.EIO)
-	}
-	require.Equal(t, 1, faulty.Calls(), "it is not synced again")
+	synctest.Test(t, func(t *testing.T) {
+		m := vfs.NewMem()
+		faulty := vfs.NewFaulty(m)
+		p := vfs.NewPool(faulty, 100)
+		a := newFile(t, p, "a", "A")
+		m.SetOpen(1)
+		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Sync }})
+		_, err := p.Create("b")
+		require.ErrorIs(t, err, syscall.EMFILE, "a is not closed")
+		require.Equal(t, 1, faulty.Hits())
+		for range 2 {
+			require.ErrorIs(t, a.Sync(), syscall.EIO)
+		}
+		require.Equal(t, 1, faulty.Calls(), "it is not synced again")
+	})
 }
 
 // takeAll has p close all of its files, as another one needs their descriptors.

@@ -182,6 +182,7 @@ func TestSetThatLacksItsStartIsRefused(t *testing.T) {
 }
 
 func TestSegmentWithMuchDamageIsKeptForARepair(t *testing.T) {
+	t.Parallel()
 	w := newWorld(t, wal.Options{SegmentSize: 128 * kib})
 	w.fill("idle", mostDamaged+1, 16)
 	w.ok(w.Close())

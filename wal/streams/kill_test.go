@@ -146,6 +146,7 @@ func killAfter(t *testing.T, lines int, dir string, round int) (acked [killedWri
 // The streams of each writer must be as after one of its requests: the last acknowledged one, or one
 // that was under way. The test reads them read-only, so the next child recovers the set.
 func TestKilledProcessLosesNothing(t *testing.T) {
+	t.Parallel()
 	rounds := *killRounds
 	if rounds == 0 {
 		rounds = scale.Pick(t, 3, 12, 100, 1000)

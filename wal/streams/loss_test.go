@@ -92,6 +92,7 @@ func TestFailedSyncStopsAllStreams(t *testing.T) {
 }
 
 func TestFullDiskEndsWithATruncation(t *testing.T) {
+	t.Parallel()
 	for name, free := range map[string]func(*Stream) error{
 		"delete": (*Stream).Delete,
 		"front":  func(st *Stream) error { return st.TruncateFront(st.LastLSN() / 3) },
