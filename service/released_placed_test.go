@@ -20,6 +20,7 @@ import (
 //   - repairing: d has lost a segment. It has the old copy with its mark, and an empty new one.
 //   - moving: nine partitions go from a to d. Eight moves are under way, and one waits.
 func TestReleasedPlacedMembersFinishTheirMoves(t *testing.T) {
+	t.Parallel()
 	r := &rig{T: t, dir: sample.Unpack(t, "1b45e356-placed", "d6fd4eb622db037efb3632f688f1811ea10f277d7d3ee5df088158e5c7ad4708"), cluster: &engine.Cluster{}}
 	names := []string{"a", "b", "c", "d"}
 	verify := func() (holders map[string]string, notes int) {

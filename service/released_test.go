@@ -33,6 +33,7 @@ import (
 // The writer's clock was set to the year 2100. So no record, tombstone or producer expires before then.
 
 func TestReleasedServerOpensWhole(t *testing.T) {
+	t.Parallel()
 	for name, checksum := range map[string]string{
 		"2797597-closed": "e96efe6fda7deb948ee6f8ad33671b6ebbbec8c5a627073c00ee1d0f31cd27ab",
 		"2797597-killed": "d595a6913fd1312c313416ada695d6d2b051ad1666066c48b5db3187da674918",
@@ -48,12 +49,14 @@ func TestReleasedServerOpensWhole(t *testing.T) {
 // Member a began as a single server, and b and c have copied its snapshots and runs. Then c has
 // stopped, and missed the last append. The other two got SIGKILL.
 func TestReleasedMembersOpenWhole(t *testing.T) {
+	t.Parallel()
 	unpack(t, "2797597-members", "099c15941f0ada8310b1615eee7dc5de2915f1fdc32fd75ee0120684b35eacc5", &engine.Cluster{}, "a", "b", "c").goOn()
 }
 
 // Member b was promoted by force, and lacked four records. Member a has rejoined, and has saved
 // them. Member c has not run since, so it still has them in its log.
 func TestReleasedMembersOpenAfterAForcedPromotion(t *testing.T) {
+	t.Parallel()
 	u := unpack(t, "2797597-promoted", "a0ad48a0e5005cece8fb0637c05beed1a7b1818f051172a38a3a00b1dc041e23", &engine.Cluster{Manual: true}, "a", "b", "c")
 	for _, member := range []string{"a", "c"} {
 		paths, _ := filepath.Glob(filepath.Join(u.dir, member, "orders-0.*.diverged"))

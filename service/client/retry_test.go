@@ -114,6 +114,7 @@ func TestNamedProducerStopsAfterItGivesUpABatch(t *testing.T) {
 }
 
 func TestAppendsSurviveRestartsOfTheServer(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{"anonymous", "named"} {
 		s := startOnDisk(t)
 		log := connect(t, s.Addr, modes[mode]).Log("l")

@@ -81,6 +81,7 @@ func TestRefusedRetrySaysNothingAboutTheFirstTry(t *testing.T) {
 }
 
 func TestTokenFollowsARedirectOverTLS(t *testing.T) {
+	t.Parallel()
 	single, ann := startSecure(t)
 	members := servertest.StartCluster(t, 2, servertest.Options{Auth: single.Options.Auth})
 	must(members.Coordinator().Engine.CreateLog("l", nil))

@@ -564,6 +564,7 @@ func TestASecondWriterFailsAndARepeatedPutDoesNot(t *testing.T) {
 }
 
 func TestACrashOrAFullDiskLeavesNoPartOfARestoreInUse(t *testing.T) {
+	t.Parallel()
 	withVault(t, small(), func(r *rig, v *vault) {
 		r.fill(4, 1)
 		v.run()

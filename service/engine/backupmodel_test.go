@@ -134,6 +134,7 @@ func (m *backupModel) history() (restores int) {
 var errLostAnswer = errors.New("the answer is lost")
 
 func TestEachRestoreIsTheLogAtOneMoment(t *testing.T) {
+	t.Parallel()
 	seeds, restores := scale.Pick(t, 4, 40, 100, 2000), 0
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -59,6 +59,7 @@ func (f *fleet) extend(partition int, end uint64, count int) uint64 {
 }
 
 func TestAnyMemberServesAWholeBackupThatCanFoundACluster(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f, random := newFleet(t).grow(4, factor(24, 2)), rand.New(rand.NewPCG(1, 2))
 		v, ends, calls := vaultOf(f.nodes[0].rig), make([]uint64, 24), 0
@@ -100,6 +101,7 @@ func TestAnyMemberServesAWholeBackupThatCanFoundACluster(t *testing.T) {
 }
 
 func TestABackupOfIdlePartitionsNeedsFewCalls(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t).grow(3, factor(150, 1))
 		a, calls := f.nodes[0], 0

@@ -116,6 +116,7 @@ func TestACopyOfRunsSurvivesErrorsAndCompactionsOfItsSource(t *testing.T) {
 }
 
 func TestAPowerLossDuringACopyLeavesTheOldLogOrTheNewOne(t *testing.T) {
+	t.Parallel()
 	withCompactingFleet(t, func(f *fleet, a, c *node) {
 		before, after := f.fallBehind(a, c)
 		var mu sync.Mutex

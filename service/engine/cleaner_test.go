@@ -277,6 +277,7 @@ func TestCloseAndDeleteLogEndACompaction(t *testing.T) {
 
 // TestCursorsFollowALogThatIsCompacted runs a writer, the cleaner, trims and readers at once.
 func TestCursorsFollowALogThatIsCompacted(t *testing.T) {
+	t.Parallel()
 	r := startTuned(t, Options{Memory: 64 << 20, CompactionShare: 1}, tuning{maxKeys: 20}, compacting())
 	p, random := r.a(), rand.New(rand.NewPCG(1, 0))
 	var asked atomic.Pointer[model]
@@ -332,6 +333,7 @@ func TestCursorsFollowALogThatIsCompacted(t *testing.T) {
 
 // TestCompactionReclaimsTheDeadBytes counts the sizes of real files, with the space that is only allocated.
 func TestCompactionReclaimsTheDeadBytes(t *testing.T) {
+	t.Parallel()
 	const keys, versions, valueSize = 2000, 10, 500
 	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, &pb.LogConfig{Compact: true})
 	random, written := rand.New(rand.NewPCG(1, 0)), map[int]bool{}

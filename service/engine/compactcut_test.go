@@ -142,6 +142,7 @@ func writeOn(t *testing.T, random *rand.Rand) func(*Engine, *owed) error {
 
 // TestCompactionSurvivesPowerCuts cuts the power before each change of the disk.
 func TestCompactionSurvivesPowerCuts(t *testing.T) {
+	t.Parallel()
 	want, images, moments := scale.Pick(t, 50, 300, 10_000, 500_000), 0, 0
 	for seed := uint64(0); images < want; seed++ {
 		synctest.Test(t, func(t *testing.T) {
@@ -177,6 +178,7 @@ func TestCompactionSurvivesPowerCuts(t *testing.T) {
 // TestCompactionSurvivesFailedCalls fails each call of a compaction in turn. It then checks the running
 // engine, and what a power cut leaves.
 func TestCompactionSurvivesFailedCalls(t *testing.T) {
+	t.Parallel()
 	for name, fault := range map[string]waltest.Fault{
 		"once":                   {},
 		"after it took effect":   {After: true},

@@ -130,6 +130,7 @@ func (n *node) requireStopped() {
 }
 
 func TestMemberStopsThePartitionWhoseCommittedRecordsTheLeaderLacks(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		rollback
 		meanwhile func(*fleet)

@@ -221,6 +221,7 @@ func TestDamagedEntryHidesNoOther(t *testing.T) {
 }
 
 func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
+	t.Parallel()
 	write := func(name, content string) func(*rig) {
 		return func(r *rig) {
 			require.NoError(t, os.WriteFile(filepath.Join(r.options.Dir, name), []byte(content), 0o600))
@@ -266,6 +267,7 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 }
 
 func TestLostPartitionIsBrokenAndNotEmpty(t *testing.T) {
+	t.Parallel()
 	for name, spoil := range map[string]func(*rig, string){
 		"missing": func(*rig, string) {},
 		"of another log": func(r *rig, _ string) {
@@ -295,6 +297,7 @@ func TestLostPartitionIsBrokenAndNotEmpty(t *testing.T) {
 
 // Each call of the file system fails once. Whatever was acknowledged must survive that.
 func TestAnyFailedCallLosesNothing(t *testing.T) {
+	t.Parallel()
 	every := scale.Pick(t, 7, 1, 1, 1)
 	for i, cause := range []error{syscall.EIO, syscall.ENOSPC} {
 		for at := i * (every / 2); ; at += every {

@@ -218,6 +218,7 @@ func bulky(size int) *pb.Membership {
 }
 
 func TestSnapshotFitsAtAllLimits(t *testing.T) {
+	t.Parallel()
 	r := onFiles(t, nil)
 	r.commit("g", "a/0=1")
 	full, lsn := r.meta.Snapshot()
@@ -256,6 +257,7 @@ func TestSnapshotFitsAtAllLimits(t *testing.T) {
 }
 
 func TestLongQueueIsSplitAndItsBytesCauseSnapshots(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := start(t, Options{Memory: 1 << 30}, nil)
 		var changes []func() error
@@ -317,6 +319,7 @@ func TestFailedSnapshotIsNotRepeatedAtOnce(t *testing.T) {
 // TestPowerCutsKeepAcknowledgedCommits runs concurrent committers. Each commit sets two offsets to
 // the same number.
 func TestPowerCutsKeepAcknowledgedCommits(t *testing.T) {
+	t.Parallel()
 	type moment struct {
 		commits [3]span
 		state   *waltest.State

@@ -97,6 +97,7 @@ func (f *fleet) awaitLeads(want ...uint32) {
 }
 
 func TestLeadersSpreadAndReturnAfterARestartButNotAfterATransfer(t *testing.T) {
+	t.Parallel()
 	withFleet(t, 3, func(f *fleet) {
 		a, b := f.nodes[0], f.nodes[1]
 		for i, partitions := range []uint32{1, 3, 7} {
@@ -139,6 +140,7 @@ func TestManualElectionsNeitherSpreadNorPlace(t *testing.T) {
 }
 
 func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t).found(6)
 		a, placement := f.nodes[0], PlacementOf(f.nodes[0].Engine)
@@ -267,6 +269,7 @@ func TestAMoveToADeadMemberCanBeCancelled(t *testing.T) {
 }
 
 func TestTheRateLimitsOnlyTheOldRecordsOfAMove(t *testing.T) {
+	t.Parallel()
 	withPlaced(t, 2, []uint64{1}, func(f *fleet) {
 		a, value := f.nodes[0], make([]byte, 500<<10)
 		for range 24 {

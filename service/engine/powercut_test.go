@@ -186,6 +186,7 @@ func (m promises) check(t *testing.T, d *waltest.Disk) (next promises, err error
 // TestPowerCuts cuts the power before each change of the disk, with the write-ahead logs, the
 // checkpoints, server.json and the meta log on one disk.
 func TestPowerCuts(t *testing.T) {
+	t.Parallel()
 	want, images, moments := scale.Pick(t, 100, 600, 10_000, 500_000), 0, 0
 	for seed := uint64(0); images < want; seed++ {
 		h := &history{t: t, disk: waltest.New(512), now: promises{logs: map[string]promise{}}}

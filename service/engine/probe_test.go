@@ -65,6 +65,7 @@ func TestBurstOfHeartbeatAnswersCausesNoBurstOfProbes(t *testing.T) {
 }
 
 func TestMemberThatIsBehindInManyPartitionsGetsThemInTurn(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const partitions = 40
 		f := newFleet(t).grow(1, &pb.LogConfig{Partitions: partitions})

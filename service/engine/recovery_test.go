@@ -52,6 +52,7 @@ func TestKillInATrimAndThenAPowerLossForgetsNoProducer(t *testing.T) {
 
 // On a full disk a trim drops entries before it writes its own, and may fail to write a checkpoint.
 func TestKillInATrimOnAFullDiskKeepsTheRest(t *testing.T) {
+	t.Parallel()
 	for _, later := range []int{1, 60} { // entries after the checkpoint
 		r := simulated(t, small())
 		r.fill(61-later, 3)
@@ -72,6 +73,7 @@ func TestKillInATrimOnAFullDiskKeepsTheRest(t *testing.T) {
 }
 
 func TestPassingErrorAtOpenIsReportedAndCostsNothing(t *testing.T) {
+	t.Parallel()
 	for _, file := range []string{"checkpoint", "0/wal"} {
 		r := simulated(t, small())
 		r.put(batchAt(0, 1), by(7, 0, 0))
@@ -133,6 +135,7 @@ func TestOneSegmentIsDeletedAfterAStartOnAFullDisk(t *testing.T) {
 }
 
 func TestLongDamageHidesNoOtherRecord(t *testing.T) {
+	t.Parallel()
 	r := onFiles(t, nil)
 	r.fill(200, 1)
 	r.restart()

@@ -24,6 +24,7 @@ import (
 // each takes on one server. P10 to P14 are in the packages of the server and the command.
 
 func TestS1OffsetsBeyondTheFirstSegmentAreFound(t *testing.T) {
+	t.Parallel()
 	r := simulated(t, small())
 	r.fill(1200, 3)
 	r.restart()

@@ -50,6 +50,7 @@ var damages = map[string]func(*node){
 }
 
 func TestDamageStopsOneReplicaWhichIsCopiedAgain(t *testing.T) {
+	t.Parallel()
 	for i, name := range slices.Sorted(maps.Keys(damages)) {
 		spoil := damages[name]
 		moments := []string{"down", "following", "leading", "writing"}

@@ -28,6 +28,7 @@ func init() {
 }
 
 func TestConformanceOfAReplica(t *testing.T) {
+	t.Parallel()
 	for name, test := range conformance {
 		t.Run(name, func(t *testing.T) { withFleet(t, 3, func(f *fleet) { test(f.t, f.leader().rig) }) })
 	}

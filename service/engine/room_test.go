@@ -128,6 +128,7 @@ func (f *fleet) commitMuch(size int, pause time.Duration) error {
 }
 
 func TestOperatorFreesFullDisksOfAllMembers(t *testing.T) {
+	t.Parallel()
 	const partitions = 8
 	stuff := func(f *fleet, all []*machine) {
 		require.NoError(f.t, f.flood("big", partitions, 3<<20))
@@ -204,6 +205,7 @@ func TestOperatorFreesFullDisksOfAllMembers(t *testing.T) {
 }
 
 func TestFullFollowerFallsBehindUntilATrim(t *testing.T) {
+	t.Parallel()
 	withMachines(t, []int64{1 << 30, 1 << 30, 32 << 20}, func(f *fleet, all []*machine) {
 		a, c := all[0], all[2]
 		_, err := a.CreateLog("big", nil)
@@ -226,6 +228,7 @@ func TestFullFollowerFallsBehindUntilATrim(t *testing.T) {
 }
 
 func TestAppendsNeedRoomOnAMajority(t *testing.T) {
+	t.Parallel()
 	withMachines(t, []int64{1 << 30, smallDisk / 2, smallDisk / 2}, func(f *fleet, all []*machine) {
 		_, err := all[0].CreateLog("big", nil)
 		require.NoError(f.t, err)
@@ -281,6 +284,7 @@ func TestWriteWithoutRoomWaitsAndIsNotAcknowledged(t *testing.T) {
 }
 
 func TestMemberWithTooFewDescriptorsTakesTheDelete(t *testing.T) {
+	t.Parallel()
 	for name, hasFiles := range map[string]bool{"it has the files": true, "it has missed the creation": false} {
 		t.Run(name, func(t *testing.T) {
 			withMachines(t, []int64{1 << 30, 1 << 30, 1 << 30}, func(f *fleet, all []*machine) {

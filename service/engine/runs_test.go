@@ -43,6 +43,7 @@ func (r *rig) dump(each func()) (string, Report) {
 func (r *rig) flipInRun(offset uint64) { r.flipIn(r.path("runs", "*"), offset) }
 
 func TestAStalledReaderDelaysNothingAndGoesOnAfterTheSwap(t *testing.T) {
+	t.Parallel()
 	r := simulated(t, compacting())
 	r.setMany("k", 200)
 	c, err := r.a().Cursor(0)
@@ -93,6 +94,7 @@ func TestVerifyAndDumpCoverTheRuns(t *testing.T) {
 }
 
 func TestDumpGoesOnWhileAServerCompacts(t *testing.T) {
+	t.Parallel()
 	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, compacting())
 	r.setMany("k", 120)
 	entries := 0
@@ -106,6 +108,7 @@ func TestDumpGoesOnWhileAServerCompacts(t *testing.T) {
 }
 
 func TestDumpGoesOnWhileAServerDropsSomeSegments(t *testing.T) {
+	t.Parallel()
 	r := start(t, Options{Dir: t.TempDir(), CompactionShare: 1}, compacting())
 	r.setMany("k", 120)
 	words, report := r.dump(sync.OnceFunc(func() {
@@ -117,6 +120,7 @@ func TestDumpGoesOnWhileAServerDropsSomeSegments(t *testing.T) {
 }
 
 func TestATrimPastDamageInARunLetsCompactionGoOn(t *testing.T) {
+	t.Parallel()
 	r := onFiles(t, &pb.LogConfig{Compact: true})
 	r.set("a b c d e")
 	r.compactTo("0a 1b 2c 3d 4e")
@@ -129,6 +133,7 @@ func TestATrimPastDamageInARunLetsCompactionGoOn(t *testing.T) {
 }
 
 func TestLostOrMixedFilesAreDamageAndNoTrim(t *testing.T) {
+	t.Parallel()
 	r, copies := onFiles(t, compacting()), t.TempDir()
 	save := func(name string) {
 		require.NoError(t, r.Close())
@@ -174,6 +179,7 @@ func TestLostOrMixedFilesAreDamageAndNoTrim(t *testing.T) {
 }
 
 func TestDamageStopsCompactionAndDropsNothing(t *testing.T) {
+	t.Parallel()
 	for name, flip := range map[string]func(*rig){
 		"in a run":    func(r *rig) { r.flipInRun(10) },
 		"in the tail": func(r *rig) { r.flip(70) },

@@ -15,6 +15,7 @@ import (
 )
 
 func TestDropDamagedGivesUpOnlyTheDamagedRecords(t *testing.T) {
+	t.Parallel()
 	// The offsets below 12 are in runs, and the others in the tail.
 	for _, damaged := range [][]uint64{{0, 5, 6, 11}, {12, 20, 21}} {
 		t.Run(fmt.Sprint(damaged), func(t *testing.T) {

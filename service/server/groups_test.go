@@ -35,6 +35,7 @@ func (r *rig) addMember(group string) {
 }
 
 func TestCommittedOffsetsSurviveARestart(t *testing.T) {
+	t.Parallel()
 	r := start(t, server.Config{})
 	r.put("a", "b")
 	require.NoError(t, r.commit("g", &pb.GroupOffset{Offset: 2, Metadata: "note"}))

@@ -95,6 +95,7 @@ func TestBadGroupRequestsChangeNothing(t *testing.T) {
 }
 
 func TestAFollowerSendsGroupRequestsOnOrListsItsCopy(t *testing.T) {
+	t.Parallel()
 	acl := filepath.Join(t.TempDir(), "acl.json")
 	require.NoError(t, os.WriteFile(acl, []byte(`{"rules": [
 		{"principals": ["anonymous"], "actions": ["read", "group"], "logs": ["default"], "groups": ["a*", "b"], "effect": "allow"},

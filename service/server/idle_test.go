@@ -13,6 +13,7 @@ import (
 )
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
+	t.Parallel()
 	limits := server.Limits{Idle: 50 * time.Millisecond, Stall: 3 * time.Second}
 	s := servertest.Start(t, servertest.Options{Server: server.Config{Limits: limits}})
 	for protocol, opening := range map[string]string{

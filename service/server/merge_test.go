@@ -41,6 +41,7 @@ func TestMetricsOfPartitionsAreMerged(t *testing.T) {
 }
 
 func TestMergedMetricsOfAMemberKeepTheirNames(t *testing.T) {
+	t.Parallel()
 	names := func(detail server.MetricsDetail) []string {
 		options := servertest.Options{Server: server.Config{Metrics: detail}}
 		r := &rig{Server: servertest.StartCluster(t, 1, options).Coordinator(), t: t}

@@ -129,6 +129,7 @@ func TestP10IdleTailReadsNothing(t *testing.T) {
 }
 
 func TestReadWaitsForMinBytes(t *testing.T) {
+	t.Parallel()
 	r := start(t, server.Config{})
 	r.put("ab")
 	got := make(chan []string)

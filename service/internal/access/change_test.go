@@ -77,6 +77,7 @@ func requireEnd(t *testing.T, want reason.Reason, streams map[string]answers) {
 }
 
 func TestRevocationEndsIdleStreams(t *testing.T) {
+	t.Parallel()
 	for _, r := range revocations {
 		t.Run(r.name, func(t *testing.T) {
 			s := start(t, allowAll)
@@ -96,6 +97,7 @@ func TestRevocationEndsIdleStreams(t *testing.T) {
 }
 
 func TestRevocationEndsBusyStreams(t *testing.T) {
+	t.Parallel()
 	for _, r := range revocations {
 		t.Run(r.name, func(t *testing.T) {
 			s := start(t, allowAll)
@@ -124,6 +126,7 @@ func TestRevocationEndsBusyStreams(t *testing.T) {
 
 // Otherwise a thief could open a stream, and use it long after the token was revoked.
 func TestRevocationEndsAStreamBeforeItsFirstAppend(t *testing.T) {
+	t.Parallel()
 	for _, r := range revocations {
 		t.Run(r.name, func(t *testing.T) {
 			s := start(t, allowAll)

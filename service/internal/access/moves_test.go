@@ -11,6 +11,7 @@ import (
 )
 
 func TestAMoveNamesOnlyALogThatTheCallerMaySee(t *testing.T) {
+	t.Parallel()
 	s := start(t, tableACL, func(o *servertest.Options) {
 		o.Engine = engine.Options{Name: "a", Cluster: &engine.Cluster{Bootstrap: true}}
 	})

@@ -155,6 +155,7 @@ func (r row) outcomeOnServer(o operation) reason.Reason {
 }
 
 func TestEachPrincipalHasItsRightsOnEachProtocol(t *testing.T) {
+	t.Parallel()
 	cells := 0
 	for _, r := range table {
 		t.Run(strings.TrimPrefix(r.certificate, "spiffe://test/")+"+"+r.token, func(t *testing.T) {

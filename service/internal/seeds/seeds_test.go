@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -17,7 +18,8 @@ import (
 
 var abc = List{{"a", "a:1"}, {"b", "b:1"}, {"c", "c:1"}}
 
-// world is a network in memory, with real engines. It also takes their log lines.
+// world is a network in memory, with real engines. It also takes their log lines. It lives in a
+// bubble, so the engines wait for their timers in fake time.
 type world struct {
 	slog.Handler
 	t       *testing.T
@@ -27,7 +29,6 @@ type world struct {
 }
 
 func newWorld(t *testing.T) *world {
-	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	return &world{Handler: slog.NewTextHandler(t.Output(), nil), t: t, ctx: ctx, causes: make(chan string)}
@@ -131,79 +132,97 @@ func (w *world) stallsInAwait(s *Server) string {
 }
 
 func TestOnlyTheFirstSeedFounds(t *testing.T) {
-	w := newWorld(t)
-	w.open(nil, w.options("a", "a:1"))
-	w.empty("c")
-	require.Equal(t, "the first seed, a, has founded no cluster", w.stallsInAwait(w.empty("b")))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.open(nil, w.options("a", "a:1"))
+		w.empty("c")
+		require.Equal(t, "the first seed, a, has founded no cluster", w.stallsInAwait(w.empty("b")))
+	})
 }
 
 func TestASilentSeedPreventsTheFounding(t *testing.T) {
-	w := newWorld(t)
-	w.empty("b")
-	require.Equal(t, "c is down", w.stallsInOpen("a"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.empty("b")
+		require.Equal(t, "c is down", w.stallsInOpen("a"))
+	})
 }
 
 func TestAnotherServerDoesNotAnswerForASeed(t *testing.T) {
-	w := newWorld(t)
-	w.servers.Store("c:1", w.empty("b"))
-	require.Equal(t, `the server at c:1 has the name "b", want "c"`, w.stallsInOpen("a"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.servers.Store("c:1", w.empty("b"))
+		require.Equal(t, `the server at c:1 has the name "b", want "c"`, w.stallsInOpen("a"))
+	})
 }
 
 func TestSeedsInTwoClustersAreNotJoined(t *testing.T) {
-	w := newWorld(t)
-	w.founder("b")
-	w.founder("c")
-	require.Contains(t, w.stallsInOpen("a"), "b and c are in different clusters")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.founder("b")
+		w.founder("c")
+		require.Contains(t, w.stallsInOpen("a"), "b and c are in different clusters")
+	})
 }
 
 func TestAMemberWithoutSeedsAddsNobody(t *testing.T) {
-	w := newWorld(t)
-	w.founder("b")
-	require.Contains(t, w.stallsInAwait(w.empty("a")), "b refuses: it runs without --seeds")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.founder("b")
+		require.Contains(t, w.stallsInAwait(w.empty("a")), "b refuses: it runs without --seeds")
+	})
 }
 
 func TestTwoVotersTakeNoClients(t *testing.T) {
-	w := newWorld(t)
-	b, c, a := w.empty("b"), w.empty("c"), w.empty("a")
-	for a.voters(w.ctx) < 2 {
-		w.stallsInAwait(b)
-	}
-	require.Contains(t, w.stallsInAwait(a), "when 3 members vote")
-	w.await(a, b, c)
-	require.Equal(t, Min, a.voters(w.ctx))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		b, c, a := w.empty("b"), w.empty("c"), w.empty("a")
+		for a.voters(w.ctx) < 2 {
+			w.stallsInAwait(b)
+		}
+		require.Contains(t, w.stallsInAwait(a), "when 3 members vote")
+		w.await(a, b, c)
+		require.Equal(t, Min, a.voters(w.ctx))
+	})
 }
 
 func TestTheFirstSeedReplacesItselfAndAFourthServerJoins(t *testing.T) {
-	w := newWorld(t)
-	lost, b, _ := w.cluster()
-	w.stop(lost)
-	a, d := w.empty("a"), w.empty("d")
-	w.await(a, d)
-	require.Equal(t, []string{b.ClusterID(), b.ClusterID()}, []string{a.ClusterID(), d.ClusterID()})
-	require.NoError(t, b.Barrier(w.ctx))
-	require.Len(t, b.Members(), 4)
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		lost, b, _ := w.cluster()
+		w.stop(lost)
+		a, d := w.empty("a"), w.empty("d")
+		w.await(a, d)
+		require.Equal(t, []string{b.ClusterID(), b.ClusterID()}, []string{a.ClusterID(), d.ClusterID()})
+		require.NoError(t, b.Barrier(w.ctx))
+		require.Len(t, b.Members(), 4)
+	})
 }
 
 func TestARunningMemberIsNotReplaced(t *testing.T) {
-	w := newWorld(t)
-	w.cluster()
-	require.Contains(t, w.stallsInAwait(w.open(abc, w.options("c", "twin:1"))), "the member c still runs at c:1")
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.cluster()
+		require.Contains(t, w.stallsInAwait(w.open(abc, w.options("c", "twin:1"))), "the member c still runs at c:1")
+	})
 }
 
 func TestARemovedMemberStaysRemoved(t *testing.T) {
-	w := newWorld(t)
-	a, _, c := w.cluster()
-	require.NoError(t, a.SetRole(w.ctx, "c", pb.Peer_REMOVED))
-	for range 2 {
-		select {
-		case <-c.Down():
-		case <-w.ctx.Done():
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		a, _, c := w.cluster()
+		require.NoError(t, a.SetRole(w.ctx, "c", pb.Peer_REMOVED))
+		for range 2 {
+			select {
+			case <-c.Down():
+			case <-w.ctx.Done():
+			}
+			require.ErrorContains(t, c.Err(), "was removed")
+			w.stop(c)
+			c = w.open(abc, c.options)
+			w.await(c)
 		}
-		require.ErrorContains(t, c.Err(), "was removed")
-		w.stop(c)
-		c = w.open(abc, c.options)
-		w.await(c)
-	}
-	require.NoError(t, a.Barrier(w.ctx))
-	require.Len(t, a.Members(), 2)
+		require.NoError(t, a.Barrier(w.ctx))
+		require.Len(t, a.Members(), 2)
+	})
 }
