@@ -11,8 +11,8 @@ export GOWORK=auto # only the go.work files of the checkout count
 step() { printf '== %4ds  %s\n' "$SECONDS" "$*"; }
 fail() { printf 'ci: %s\n' "$*" >&2; exit 1; }
 
-# The directories of all modules, one a line.
-modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname) || fail 'git lists no module: use a clone'
+# The directories of all modules, one a line. The core is first.
+modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname | LC_ALL=C sort) || fail 'git lists no module: use a clone'
 readonly modules
 
 # host_at DIR makes a repository in DIR that has HEAD as its branch main. From then on the go command
