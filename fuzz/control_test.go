@@ -23,7 +23,7 @@ import (
 func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(*Script)) int {
 	seedRandom(t, 1)
 	n := 0
-	for _, ops := range []string{"", "aA", "aArA", "aAB", "aAyF", "atac"} {
+	for _, ops := range []string{"", "aA", "aArA", "aAB", "aAyF", "atac"}[:scale.Pick(t, 3, 6, 6, 6)] {
 		s := Script{Ops: ops, Unit: 512, Options: wal.Options{SegmentSize: 8 << 10}}
 		if change != nil {
 			change(&s)

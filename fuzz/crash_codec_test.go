@@ -19,7 +19,7 @@ func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
 	Codec = nil
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 3, 8, 48, 600))
-	for _, ops := range []string{"am", "amc", "mrfB", "wU"}[:scale.Pick(t, 2, 4, 4, 4)] {
+	for _, ops := range []string{"am", "amc", "mrfB", "wU"}[:scale.Pick(t, 1, 4, 4, 4)] {
 		disk, history := vfs.NewCrash(512), NewHistory(View{First: 1})
 		for _, keys := range [][]byte{nil, {1}, {1, 2}} {
 			s := Script{Ops: ops, Unit: 512, Options: wal.Options{SegmentSize: 8 << 10}}
@@ -35,5 +35,5 @@ func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
 		}
 	}
 	e.report(t)
-	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 100, 400, 1_000, 2_000))
+	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 50, 400, 1_000, 2_000))
 }

@@ -119,7 +119,7 @@ func TestWhatOpenHandsOutAfterAFailedSyncIsDurable(t *testing.T) {
 	e := newEnumeration(scale.Pick(t, 3, 4, 8, 64))
 	runs := map[fate]int{}
 	for i, s := range failingScripts(scale.Pick(t, 0, 20, 60, 2_000)) {
-		if i%scale.Pick(t, 3, 1, 1, 1) != 0 {
+		if i%scale.Pick(t, 7, 1, 1, 1) != 0 {
 			continue
 		}
 		syncs := 1
@@ -146,6 +146,6 @@ func TestWhatOpenHandsOutAfterAFailedSyncIsDurable(t *testing.T) {
 	t.Logf("runs in which a sync failed, by what became of the pages: %v", runs)
 	e.report(t)
 	for what := range fates {
-		require.GreaterOrEqual(t, runs[what], scale.Pick(t, 10, 20, 250, 10_000), "%v", what)
+		require.GreaterOrEqual(t, runs[what], scale.Pick(t, 4, 20, 250, 10_000), "%v", what)
 	}
 }

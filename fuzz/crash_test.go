@@ -84,7 +84,7 @@ func rounds(t *testing.T) (list []Round) {
 	// By length: how many scripts, 0 is all, and how many images of a point.
 	type size struct{ count, images int }
 	passes := scale.Pick(t,
-		[][]size{{{0, 4}, {0, 4}}},
+		[][]size{{{0, 4}, {0, 3}}},
 		[][]size{{{0, 16}, {0, 12}}},
 		[][]size{{{0, 1 << 14}, {0, 1 << 14}, {0, 1 << 11}, {0, 48}, {900, 48}, {1_200, 48}}},
 		[][]size{
@@ -110,7 +110,7 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	e.enough = scale.Pick(t, 0, 0, 0, *states)
 	i, n := parts(t)
 	for j, s := range Scripts(scale.Pick(t, 0, 60, 190, 2_000)) {
-		if j%scale.Pick(t, 13, 2, 1, 1) == 0 && j%n == i {
+		if j%scale.Pick(t, 29, 2, 1, 1) == 0 && j%n == i {
 			e.run(t, s)
 		}
 	}
@@ -131,8 +131,8 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	}
 	e.report(t)
 	e.reaches(t, "@F", "@G", "@H", "@I", "@K", "@O", "@P")
-	require.GreaterOrEqual(t, e.scripts, scale.Pick(t, 100, 200, 200, 200))
-	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 600, 3_000, 350_000, *states))
+	require.GreaterOrEqual(t, e.scripts, scale.Pick(t, 80, 200, 200, 200))
+	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 400, 3_000, 350_000, *states))
 }
 
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.
@@ -153,7 +153,7 @@ func TestLargeRecordsSurviveEveryCrash(t *testing.T) {
 // of others.
 func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
-	e := newEnumeration(scale.Pick(t, 8, 12, 96, 1000))
+	e := newEnumeration(scale.Pick(t, 4, 12, 96, 1000))
 	for i, s := range ReuseScripts() {
 		if i%scale.Pick(t, 8, 4, 1, 1) != 0 {
 			continue

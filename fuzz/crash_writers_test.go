@@ -143,7 +143,7 @@ func (w *writers) resolve() error {
 func TestConcurrentAppendsSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 4, 24, 24, 200))
-	for n := range scale.Pick(t, 6, 24, 24, 200) {
+	for n := range scale.Pick(t, 4, 24, 24, 200) {
 		s := Script{Ops: fmt.Sprintf("writers %d", n), Unit: []int{512, 4096}[n%2], Lazy: n%4 > 1, Seed: uint64(n)}
 		s.Options.SegmentSize = 8 << 10
 		var points []Point
@@ -155,5 +155,5 @@ func TestConcurrentAppendsSurviveEveryCrash(t *testing.T) {
 		e.check(t)
 	}
 	e.report(t)
-	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 200, 1_500, 1_500, 20_000))
+	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 100, 1_500, 1_500, 20_000))
 }

@@ -412,7 +412,7 @@ func TestDamageAllocatesNoMoreThanTheFiles(t *testing.T) {
 		most, cases := uint64(0), 0
 		for name, l := range c.layouts {
 			for i, p := range l.pieces {
-				if i%scale.Pick(t, 5, 1, 1, 1) != 0 {
+				if i%scale.Pick(t, 13, 1, 1, 1) != 0 {
 					continue
 				}
 				for off := p.from; off < min(p.to, p.from+16); off += scale.Pick[int64](t, 3, 3, 1, 1) { // lengths, counts and kinds

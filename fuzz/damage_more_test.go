@@ -221,7 +221,7 @@ func (s *counted) add(o counted) {
 // TestEveryFlippedBitOfOtherLogsIsFoundOrHarmless flips bits of every file of the logs
 // that were written with other options or in another way.
 func TestEveryFlippedBitOfOtherLogsIsFoundOrHarmless(t *testing.T) {
-	stride := scale.Pick[int64](t, 12_007, 1999, 47, 1)
+	stride := scale.Pick[int64](t, 30_011, 1999, 47, 1)
 	var sum counted
 	for _, c := range optioned(t) {
 		t.Run(c.name, func(t *testing.T) {
@@ -384,7 +384,7 @@ func (c *corpus) wholeDamages(foreign map[string][]byte) (list []damaged) {
 // TestEverySectorAndFileIsFoundOrHarmless does what wholeDamages lists.
 func TestEverySectorAndFileIsFoundOrHarmless(t *testing.T) {
 	foreign := foreignFiles(t)
-	stride := scale.Pick[int64](t, 499, 97, 1, 1)
+	stride := scale.Pick[int64](t, 997, 97, 1, 1)
 	var sum counted
 	everyCorpus(t, func(t *testing.T, c *corpus) {
 		list := c.sorted(foreign)
@@ -404,7 +404,7 @@ func (c *corpus) sorted(foreign map[string][]byte) []damaged {
 // bits, bytes, cuts, and what wholeDamages lists.
 func TestTwoDamagesAreFoundOrHarmless(t *testing.T) {
 	foreign := foreignFiles(t)
-	cases := scale.Pick[int64](t, 8, 60, 3_000, 300_000)
+	cases := scale.Pick[int64](t, 4, 60, 3_000, 300_000)
 	var sum counted
 	everyCorpus(t, func(t *testing.T, c *corpus) {
 		list := c.sorted(foreign)

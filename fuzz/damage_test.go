@@ -631,7 +631,7 @@ func pinnedCounts(t *testing.T) (want [classes]int, ok bool) {
 }
 
 // try looks at the cases of every file, and asserts what is seen: at all of them, or
-// for quick at one in 881, and for test at one in 23.
+// for quick at one in 1999, and for test at one in 23.
 // shorts says whether some must open short.
 func try(t *testing.T, c *corpus, shorts bool, perByte int64,
 	look func(w *damageWorker, name string, n int64) (where string, o outcome, e expectation)) {
@@ -641,7 +641,7 @@ func try(t *testing.T, c *corpus, shorts bool, perByte int64,
 	var want [classes]int
 	for _, name := range c.names {
 		start := time.Now()
-		stride, level := scale.Pick[int64](t, 881, 23, 1, 1), scale.Of(t)
+		stride, level := scale.Pick[int64](t, 1999, 23, 1, 1), scale.Of(t)
 		cases := int64(len(c.files[name])) * perByte
 		var mu sync.Mutex
 		eachChunk(t, c, cases, 512, func(w *damageWorker, from, to int64) {

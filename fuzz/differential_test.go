@@ -196,7 +196,7 @@ func (a *agree) done() {
 
 // TestDecodersAgreeOnDamage compares them on flipped bits, cuts and sectors.
 func TestDecodersAgreeOnDamage(t *testing.T) {
-	stride := scale.Pick(t, 997, 197, 29, 1)
+	stride := scale.Pick(t, 1999, 197, 29, 1)
 	eachCorpus(t, func(t *testing.T, c *corpus, closed bool) {
 		a := &agree{t: t}
 		for name := range c.layouts {
@@ -243,7 +243,7 @@ func TestDecodersAgreeOnDamagedFiles(t *testing.T) {
 // TestRecoveryAgreesWithTheSecondDecoder compares what a recovery finds in the last
 // segment of the log: X, W and the last record, and whether the file was cut off.
 func TestRecoveryAgreesWithTheSecondDecoder(t *testing.T) {
-	stride := scale.Pick[int64](t, 499, 127, 17, 1)
+	stride := scale.Pick[int64](t, 997, 127, 17, 1)
 	eachCorpus(t, func(t *testing.T, c *corpus, closed bool) {
 		w := newDamageWorker(t, c)
 		defer w.alarm.Stop()
@@ -286,7 +286,7 @@ func TestRecoveryAgreesWithTheSecondDecoder(t *testing.T) {
 // TestDecodersAgreeOnFront compares them on FRONT, damaged and forged.
 func TestDecodersAgreeOnFront(t *testing.T) {
 	_, c := corpora(t)
-	stride := scale.Pick(t, 97, 19, 5, 1)
+	stride := scale.Pick(t, 197, 19, 5, 1)
 	verdicts := [3]int{}
 	on := func(where string, file []byte) {
 		t.Helper()

@@ -34,7 +34,7 @@ var damageSeed = flag.Uint64("damage-seed", 0, "the only seed of TestDamagedLogs
 //   - a second repair finds nothing to do and changes nothing, and
 //   - if the log is whole after the repairs, Open succeeds and every record can be read.
 func TestDamagedLogsAreRescuedAndRepaired(t *testing.T) {
-	first, last := uint64(1), scale.Pick(t, uint64(25), 300, 10_000, 100_000)
+	first, last := uint64(1), scale.Pick(t, uint64(15), 300, 10_000, 100_000)
 	if *damageSeed != 0 {
 		first, last = *damageSeed, *damageSeed
 	}
@@ -221,7 +221,7 @@ func (d *damagedLog) opens() bool {
 // damaged logs. What verified before still does, and the repairs after that lead to the same log.
 func TestPowerLossDuringARepairLosesNothing(t *testing.T) {
 	images := 0
-	for seed := range scale.Pick(t, uint64(5), 60, 1000, 10_000) {
+	for seed := range scale.Pick(t, uint64(3), 60, 1000, 10_000) {
 		d := newDamagedLog(t, seed)
 		disk := vfs.NewCrashFrom(d.fsys.(*vfs.Mem), 512)
 		d.repairAll()

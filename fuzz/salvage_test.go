@@ -97,7 +97,7 @@ func inPlain(t testing.TB, records []refdecoder.Record) []refdecoder.Record {
 // finds, unless an interrupted write left more of it.
 func TestSalvageFindsTheWholeLog(t *testing.T) {
 	torn := 0
-	for seed := range scale.Pick(t, uint64(30), 100, 3000, 100_000) {
+	for seed := range scale.Pick(t, uint64(15), 100, 3000, 100_000) {
 		log, _ := randomLog(t, rand.New(rand.NewPCG(seed, 1)))
 		mem, err := log.Write("log")
 		require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -72,8 +73,11 @@ func TestOpenDirOfLongFiles(t *testing.T) {
 			}
 		},
 	}
-	for _, b := range bases(t) {
-		for _, damage := range damages {
+	for i, b := range bases(t) {
+		for j, damage := range damages {
+			if scale.Of(t) == scale.Quick && j != i%len(damages) {
+				continue
+			}
 			for _, how := range []byte{4, 4 | 3} { // measured: Strict and PointInTime
 				bubble(t, 'd', func(t *testing.T) {
 					d := newDirImage(b)

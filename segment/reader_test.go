@@ -183,7 +183,8 @@ func TestReadBelievesNoDamage(t *testing.T) {
 				}
 			}
 		}
-		for off := int64(HeaderSize); off < s.w.Off(); off += 4 {
+		step := scale.Pick[int64](t, 12, 4, 4, 4)
+		for off := int64(HeaderSize); off < s.w.Off(); off += step {
 			b := s.bytes()
 			b[off] ^= 4
 			check("bit", b, off)

@@ -197,7 +197,9 @@ func TestRestingLogKeepsLittleMemory(t *testing.T) {
 		return func(t *testing.T, l *Log) {
 			data := make([]byte, size)
 			for range burst / size {
-				require.NoError(t, second(l.AppendAsync(data)))
+				if _, err := l.AppendAsync(data); err != nil {
+					t.Fatal(err)
+				}
 			}
 		}
 	}
@@ -210,7 +212,7 @@ func TestRestingLogKeepsLittleMemory(t *testing.T) {
 			}
 		},
 	} {
-		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
+		for _, policy := range sample(t, 2, []SyncPolicy{SyncAlways, SyncInterval, SyncNone}) {
 			synctest.Test(t, func(t *testing.T) {
 				before := heap()
 				l, err := Open(t.TempDir()+"/log", &Options{Sync: policy})

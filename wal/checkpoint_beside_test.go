@@ -61,7 +61,7 @@ var changesBeside = []struct {
 // The program that writes the log and others may bring the same checkpoint up to date.
 func TestCheckpointBesideTheWriter(t *testing.T) {
 	t.Parallel()
-	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+	for _, policy := range sample(t, 2, []SyncPolicy{SyncNone, SyncAlways}) {
 		everywhere(t, Options{SegmentSize: small, FirstLSN: 7, Sync: policy}, func(t *testing.T, l *testLog) {
 			dir := filepath.Dir(l.dir)
 			for i, c := range changesBeside {
@@ -94,7 +94,7 @@ func TestCheckpointBesideEachChange(t *testing.T) {
 	for name, wrap := range how {
 		for i, c := range changesBeside {
 			t.Run(name+", "+c.name, func(t *testing.T) {
-				every, seen := scale.Pick(t, 40, 20, 1, 1), map[int]bool{}
+				every, seen := scale.Pick(t, 80, 20, 1, 1), map[int]bool{}
 				for at, reached := i%every, true; reached; at += every {
 					l.Log, l.t, l.opts.FS = nil, t, old.Clone()
 					l.fs, l.life, l.want = l.opts.FS, 1, map[LSN]string{}

@@ -61,7 +61,7 @@ func crashes(t *testing.T, disk *vfs.Crash, most int, do func(fsys FS, returned 
 	}), func() { done.Store(true); look() })
 	look()
 	seen := map[string]bool{}
-	stride := scale.Pick(t, 5, 1, 1, 1)
+	stride := scale.Pick(t, 9, 1, 1, 1)
 	for i, m := range moments {
 		if (len(moments)-1-i)%stride != 0 { // the last moment always has its turn
 			continue
@@ -203,7 +203,7 @@ func lastSegment(t *testing.T, fsys FS, dir string) string {
 func TestFailedCallLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 	t.Parallel()
 	for name, wrap := range how {
-		for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
+		for _, errno := range sample(t, 2, []syscall.Errno{syscall.EIO, syscall.ENOSPC}) {
 			for _, after := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %v, after the call: %v", name, errno, after), func(t *testing.T) {
 					mem := vfs.NewMem()

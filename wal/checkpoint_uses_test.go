@@ -247,7 +247,7 @@ func TestLogNeverChangesTheFilesOfACheckpoint(t *testing.T) {
 // The newest segment can be the only one that has the meta, or the end of a truncation.
 func TestCheckpointOfALogWithFewRecords(t *testing.T) {
 	t.Parallel()
-	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+	for _, policy := range sample(t, 2, []SyncPolicy{SyncNone, SyncAlways}) {
 		everywhere(t, Options{SegmentSize: small, FirstLSN: 7, Sync: policy}, func(t *testing.T, l *testLog) {
 			copied := filepath.Join(filepath.Dir(l.dir), "copy")
 			for i, change := range []func(){

@@ -148,7 +148,7 @@ var otherCalls = []func(c caller) error{
 
 func TestAllMethodsAtOnce(t *testing.T) {
 	t.Parallel()
-	calls := scale.Pick(t, 400, 1500, 1500, 1500)
+	calls := scale.Pick(t, 250, 1500, 1500, 1500)
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		t.Run([]string{"always", "interval", "none"}[policy], func(t *testing.T) {
 			everywhere(t, Options{SegmentSize: small, Sync: policy}, func(t *testing.T, l *testLog) { crowd(t, l, calls) })

@@ -26,7 +26,7 @@ func TestManyLogsShareTheDescriptorsOfAProcess(t *testing.T) {
 		return
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", manyLogsVariable, scale.Pick(t, 50, 100, 1000, 1000)))
+	cmd.Env = append(os.Environ(), fmt.Sprintf("%s=%d", manyLogsVariable, scale.Pick(t, 30, 100, 1000, 1000)))
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }

@@ -114,16 +114,20 @@ func TestEveryFailingCallIsSurvived(t *testing.T) {
 	t.Parallel()
 	c := newTally()
 	t.Run("workload", func(t *testing.T) {
-		for _, wl := range workloads {
+		for i, wl := range workloads {
+			disks := otherDisks
+			if scale.Of(t) == scale.Quick {
+				disks = []disk{otherDisks[i%len(otherDisks)]}
+			}
 			t.Run(wl.name, func(t *testing.T) {
 				t.Parallel()
-				wl.failEveryCall(t, c)
+				wl.failEveryCall(t, c, disks)
 			})
 		}
 	})
 	c.log(t)
-	require.GreaterOrEqual(t, c.all.runs, scale.Pick(t, 200, 1_000, 13_000, 150_000))
-	require.GreaterOrEqual(t, c.pairs.runs, scale.Pick(t, 50, 100, 2_000, 40_000))
+	require.GreaterOrEqual(t, c.all.runs, scale.Pick(t, 100, 1_000, 13_000, 150_000))
+	require.GreaterOrEqual(t, c.pairs.runs, scale.Pick(t, 25, 100, 2_000, 40_000))
 	require.LessOrEqual(t, c.missed, c.all.runs/20)
 	if scale.Of(t) == scale.Quick {
 		return // not every call has its turn
@@ -144,8 +148,8 @@ func TestEveryFailingCallIsSurvived(t *testing.T) {
 	require.Equal(t, 127, cells)
 }
 
-// failEveryCall runs the workload with every fault, and on other disks with some of them.
-func (wl workload) failEveryCall(t *testing.T, c *tally) {
+// failEveryCall runs the workload with every fault, and on the other disks with some of them.
+func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 	base, start := wl.begin(t)
 	quiet := func(d disk) (r *run) {
 		for _, closes := range []bool{false, true} {
@@ -162,20 +166,21 @@ func (wl workload) failEveryCall(t *testing.T, c *tally) {
 		require.Empty(t, r.problems, "%s, %s: %v of %s, %v:\n%v\n%s", wl.name, d.name, r.hit.Op, r.hit.Name, f, r.model, r.trace())
 		return r
 	}
-	rare, common := scale.Pick(t, 3001, 797, 31, 1), scale.Pick(t, 797, 211, 11, 1) // the latter of EIO and ENOSPC
-	pairs, gaps := scale.Pick(t, 1201, 211, 17, 1), 8
+	rare, common := scale.Pick(t, 6007, 797, 31, 1), scale.Pick(t, 1601, 211, 11, 1) // the latter of EIO and ENOSPC
+	pairs, gaps := scale.Pick(t, 2399, 211, 17, 1), 8
 	type cell struct {
 		op  vfs.Op
 		err syscall.Errno
 	}
 	seen := map[cell]bool{} // each has its turn
+	quick := scale.Of(t) == scale.Quick
 	for at, call := range quiet(plain).counts {
 		for i, f := range faultsAt(at, call) {
 			stride := rare
 			if f.err == syscall.EIO || f.err == syscall.ENOSPC {
 				stride = common
 			}
-			first := !seen[cell{call.Op, f.err}] && scale.Of(t) != scale.Quick
+			first := !seen[cell{call.Op, f.err}] && !quick
 			if first || (at*31+i)%stride == 0 { // so that each way has its turn at some call
 				seen[cell{try(plain, f).hit.Op, f.err}] = true // another call may have had its number
 			}
@@ -186,8 +191,8 @@ func (wl workload) failEveryCall(t *testing.T, c *tally) {
 			}
 		}
 	}
-	share := runs / 12 // of each other disk
-	for _, d := range otherDisks {
+	share := runs / scale.Pick(t, 4, 12, 12, 12) // of each other disk
+	for _, d := range disks {
 		var ways [][]injected
 		for at, call := range quiet(d).counts {
 			ways = append(ways, faultsAt(at, call), pairsAt(at, call, gaps))

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/scale"
 )
 
 // TestSpaceOfATruncationIsThereAtOnce fills a small ext4 of its own, and appends right after
@@ -26,11 +27,11 @@ func TestSpaceOfATruncationIsThereAtOnce(t *testing.T) {
 	need.Command(t, "mkfs.ext4", "-q", "-F", image)
 	need.Command(t, "mount", "-o", "loop", image, mount)
 	defer func() { _ = exec.Command("umount", mount).Run() }()
-	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+	for _, policy := range sample(t, 2, []SyncPolicy{SyncNone, SyncAlways}) {
 		l, err := Open(filepath.Join(mount, "log"), &Options{SegmentSize: 1 << 20, Sync: policy})
 		require.NoError(t, err)
 		record := make([]byte, 50_000)
-		for range 3 {
+		for range scale.Pick(t, 2, 3, 3, 3) {
 			for err == nil {
 				_, err = l.Append(record)
 			}

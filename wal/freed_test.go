@@ -193,7 +193,7 @@ func TestLogGoesOnWhenTheSpaceOfATruncationIsFreeLater(t *testing.T) {
 						mem.FreeLater(later)
 						l := open(t, Options{FS: mem, SegmentSize: small, Sync: policy}).fillSegments(4)
 						mem.SetLimit(mem.Used() + 40_000)
-						for range 5 {
+						for range scale.Pick(t, 2, 5, 5, 5) {
 							for l.tries(0) {
 							}
 							l.truncateFront(l.LastLSN())

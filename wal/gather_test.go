@@ -193,11 +193,12 @@ func TestSyncIsNotHeldUpByGathering(t *testing.T) {
 }
 
 // TestGatheringCostsLittleWhereNobodyComesBack starts a new goroutine for each append, at
-// random times, as a server does.
+// random times, as a server does. The log's first waits cost up to 100 ms in all, until it pauses
+// gathering. So a run needs that many appends at each scale: the mean is then 3% higher.
 func TestGatheringCostsLittleWhereNobodyComesBack(t *testing.T) {
 	t.Parallel()
 	const n, took = 20_000, 100 * time.Microsecond
-	for _, every := range []time.Duration{took / 4, took, 4 * took} {
+	for _, every := range sample(t, 3, []time.Duration{took / 4, took, 4 * took}) {
 		latency := func(gatherOff bool) (mean time.Duration) {
 			synctest.Test(t, func(t *testing.T) {
 				l := openClocked(t, Options{gatherOff: gatherOff})
@@ -209,7 +210,9 @@ func TestGatheringCostsLittleWhereNobodyComesBack(t *testing.T) {
 					pass(time.Duration(random.ExpFloat64() * float64(every)))
 					wg.Go(func() {
 						began := time.Now()
-						require.NoError(t, second(l.Append([]byte("x"))))
+						if _, err := l.Append([]byte("x")); err != nil {
+							t.Error(err)
+						}
 						sum.Add(int64(time.Since(began)))
 					})
 				}
@@ -230,10 +233,10 @@ func TestGatheringPaysUnlessCommittersThinkForLong(t *testing.T) {
 	t.Parallel()
 	const took = 100 * time.Microsecond
 	for _, committers := range []int{2, 8, 64}[:scale.Pick(t, 2, 3, 3, 3)] {
-		for _, c := range []struct {
+		for _, c := range sample(t, 2, []struct {
 			thinks time.Duration // mean
 			least  float64
-		}{{took / 10, 1.2}, {took / 3, 0.9}, {took, 0.9}, {3 * took, 0.9}} {
+		}{{took / 10, 1.2}, {took / 3, 0.9}, {took, 0.9}, {3 * took, 0.9}}) {
 			gain := gatheringGains(t, took, slices.Repeat([]time.Duration{c.thinks}, committers), committers)
 			t.Logf("%2d committers that think for %v: %.2f of the throughput without gathering", committers, c.thinks, gain)
 			require.Greater(t, gain, c.least)
@@ -246,7 +249,7 @@ func TestGatheringPaysBesideWhoComesNowAndThen(t *testing.T) {
 	t.Parallel()
 	const took = 100 * time.Microsecond
 	for _, committers := range []int{2, 8, 64}[:scale.Pick(t, 2, 3, 3, 3)] {
-		for _, every := range []time.Duration{10 * took, 50 * took, 500 * took} {
+		for _, every := range sample(t, 3, []time.Duration{10 * took, 50 * took, 500 * took}) {
 			think := append(slices.Repeat([]time.Duration{took / 50}, committers), every)
 			gain := gatheringGains(t, took, think, committers)
 			t.Logf("%2d committers beside one every %v: %.2f of the throughput without gathering", committers, every, gain)
@@ -271,7 +274,10 @@ func gatheringGains(t *testing.T, took time.Duration, think []time.Duration, n i
 				wg.Go(func() {
 					for !stop.Load() {
 						pass(time.Duration(random.ExpFloat64() * float64(think)))
-						require.NoError(t, second(l.Append([]byte("x"))))
+						if _, err := l.Append([]byte("x")); err != nil {
+							t.Error(err)
+							return
+						}
 						if i < n {
 							done.Add(1)
 						}

@@ -7,11 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
-// TestLostFileOfAShortRunIsNoticed: FRONT names the first segment of a run 100 ms after its first
-// append. If the process dies before that, the next one must do it, even if it appends nothing.
+// TestLostFileOfAShortRunIsNoticed: FRONT names the first segment of a run durably 100 ms after its
+// first append. If the power fails before that, the next run must do it, even if it appends nothing.
 func TestLostFileOfAShortRunIsNoticed(t *testing.T) {
+	const front = "log/" + segment.FrontName
+	var durableFront string // as it was before the first append
+	powerLoss := func(l *testLog) *testLog {
+		left := l.memory().Clone()
+		change(l.t, left, front, 0, durableFront)
+		return l.on(left)
+	}
 	for _, c := range []struct {
 		name string
 		left func(l *testLog) *vfs.Mem // what the run, and perhaps the next one, leave
@@ -19,11 +27,14 @@ func TestLostFileOfAShortRunIsNoticed(t *testing.T) {
 		{"idle", func(l *testLog) *vfs.Mem { pass(time.Second); return l.memory().Clone() }},
 		{"killed, then idle", func(l *testLog) *vfs.Mem { l = l.killed(); pass(time.Second); return l.memory().Clone() }},
 		{"killed, then closed", func(l *testLog) *vfs.Mem { l = l.killed(); l.close(); return l.memory() }},
+		{"power loss, then idle", func(l *testLog) *vfs.Mem { l = powerLoss(l); pass(time.Second); return l.memory().Clone() }},
+		{"power loss, then closed", func(l *testLog) *vfs.Mem { l = powerLoss(l); l.close(); return l.memory() }},
 		{"disk full", func(l *testLog) *vfs.Mem { l.full(); l.close(); return l.memory() }},
 	} {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 			t.Run(c.name, func(t *testing.T) {
 				bubble(t, Options{Sync: policy}, func(t *testing.T, l *testLog) {
+					durableFront = string(content(t, l.memory(), front))
 					l.fill(3)
 					require.NoError(t, l.Sync()) // it writes a mark, so the next Open has nothing to repair
 					left := c.left(l)

@@ -17,7 +17,7 @@ import (
 // cause, is not in the log, and the next one tries again.
 func TestFileThatCannotBeMadeIsNotReady(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	for _, c := range sample(t, 2, []struct {
 		op  vfs.Op
 		err syscall.Errno
 		is  error
@@ -35,7 +35,7 @@ func TestFileThatCannotBeMadeIsNotReady(t *testing.T) {
 		{vfs.Allocate, syscall.ENOSPC, ErrNoSpace},
 		{vfs.Rename, syscall.EACCES, ErrNotReady},
 		{vfs.Rename, syscall.EDQUOT, ErrNoSpace},
-	} {
+	}) {
 		t.Run(c.op.String()+" "+c.err.Error(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var full error

@@ -93,7 +93,7 @@ func TestQueueIsBoundedInAppendsToo(t *testing.T) {
 func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
 	t.Parallel()
 	const small, large, most = 8, 2, 12
-	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
+	for _, policy := range sample(t, 2, []SyncPolicy{SyncAlways, SyncNone}) {
 		for name, appends := range map[string]func(l *Log) error{
 			"Append":      func(l *Log) error { return second(l.Append(make([]byte, 16<<10))) },
 			"AppendAsync": func(l *Log) error { return second(l.AppendAsync(make([]byte, 16<<10))) },
@@ -119,7 +119,9 @@ func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
 					for i := range last {
 						wg.Go(func() {
 							var b Batch
-							b.Add(make([]byte, 5<<20))
+							if i >= small {
+								b.Add(make([]byte, 5<<20))
+							}
 							for !stop.Load() {
 								if i < small {
 									require.NoError(t, appends(l.Log))

@@ -482,6 +482,10 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 		if l.opts.FS == nil || scale.Of(t) == scale.Quick {
 			rounds = 100
 		}
+		yield := func() {}
+		if scale.Of(t) == scale.Quick {
+			yield = runtime.Gosched // or each reader would use up its time slice while the writer waits
+		}
 		var stop atomic.Bool
 		var read atomic.Int64
 		var wg sync.WaitGroup
@@ -503,6 +507,7 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 						t.Error(err)
 					}
 					read.Add(int64(records))
+					yield()
 				}
 			})
 		}

@@ -256,10 +256,11 @@ func TestReadOnlyBesideAWriterOnTheDisk(t *testing.T) {
 	l := openAt(t, t.TempDir()+"/log", Options{SegmentSize: small})
 	l.fill(10)
 	v := l.view()
+	rounds := scale.Pick(t, 20, 60, 60, 60)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for i := range 60 {
+		for i := range rounds {
 			l.fill(7)
 			if i%9 == 8 {
 				if err := l.TruncateFront(l.LastLSN() - 10); err != nil {
@@ -345,7 +346,7 @@ func TestReadOnlyReaderOutlivesTheWriterAtEachCall(t *testing.T) {
 		for _, read := range []string{"Read", "Next"} {
 			t.Run(what+", "+read, func(t *testing.T) {
 				calls := 1
-				for at := 0; at <= calls; at += scale.Pick(t, 5, 1, 1, 1) {
+				for at := 0; at <= calls; at += scale.Pick(t, 9, 1, 1, 1) {
 					synctest.Test(t, func(t *testing.T) { calls = readWhile(t, at, truncate, read == "Next") })
 				}
 				require.Greater(t, calls, 20)

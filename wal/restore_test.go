@@ -111,7 +111,7 @@ func TestReadOnlyLogIsTheOneThatIsThere(t *testing.T) {
 				l.openAgain().fill(90)
 			}, false},
 		} {
-			for n := range 4 {
+			for _, n := range sample(t, 3, []int{0, 1, 2, 3}) {
 				mode, live := []RecoveryMode{Strict, PointInTime}[n%2], n/2 == 1
 				t.Run(fmt.Sprintf("%s/%s/mode %d, backup of an open log %v", how, what, mode, live), func(t *testing.T) {
 					bubble(t, Options{}, func(t *testing.T, l *testLog) {

@@ -49,7 +49,7 @@ func closedAndOpened() truncation {
 // sixty.
 func TestRangeIsExactAfterReopening(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
+	for _, c := range sample(t, 2, []struct {
 		first, last LSN
 		steps       []truncation
 	}{
@@ -123,7 +123,7 @@ func TestRangeIsExactAfterReopening(t *testing.T) {
 		{210, 214, []truncation{front(210), closedAndOpened(), appended(5)}},
 		{3, 7, []truncation{closedAndOpened(), resetTo(3), closedAndOpened(), appended(5)}},
 		{9000, 9004, []truncation{closedAndOpened(), resetTo(9000), closedAndOpened(), appended(5)}},
-	} {
+	}) {
 		name := "nothing"
 		for n, s := range c.steps {
 			if n == 0 {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
@@ -155,6 +156,15 @@ func bubble(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
 	synctest.Test(t, func(t *testing.T) { f(t, open(t, opts)) })
 }
 
+// sample returns the rows of a table. At scale quick it returns one in stride, from the first on.
+func sample[T any](t testing.TB, stride int, table []T) (rows []T) {
+	stride = scale.Pick(t, stride, 1, 1, 1)
+	for i := 0; i < len(table); i += stride {
+		rows = append(rows, table[i])
+	}
+	return rows
+}
+
 // pass lets time pass in a bubble.
 func pass(d time.Duration) { time.Sleep(d) }
 
@@ -235,11 +245,13 @@ func text(lsn LSN, life int) string {
 
 // append appends records, one after the other.
 func (l *testLog) append(records ...string) *testLog {
-	l.t.Helper()
 	for _, s := range records {
 		lsn, err := l.Append([]byte(s))
-		require.NoError(l.t, err)
-		require.Equal(l.t, lsn, l.LastLSN())
+		if last := l.LastLSN(); err != nil || lsn != last { // require is slow, also if it passes
+			l.t.Helper()
+			require.NoError(l.t, err)
+			require.Equal(l.t, lsn, last)
+		}
 		l.want[lsn] = s
 	}
 	return l
@@ -448,9 +460,12 @@ func (l *testLog) readerAt(lsn LSN) *Reader { return l.reader(lsn, lsn-1) }
 func (l *testLog) steps(r *Reader, from, last LSN) {
 	l.t.Helper()
 	for lsn := from; lsn <= last; lsn++ {
-		require.True(l.t, r.Next(), "%v", r.Err())
-		require.Equal(l.t, lsn, r.Record().LSN)
-		require.Equal(l.t, l.want[lsn], string(r.Record().Data))
+		more := r.Next()
+		if !more || r.Record().LSN != lsn || string(r.Record().Data) != l.want[lsn] { // require is slow, also if it passes
+			require.True(l.t, more, "%v", r.Err())
+			require.Equal(l.t, lsn, r.Record().LSN)
+			require.Equal(l.t, l.want[lsn], string(r.Record().Data))
+		}
 	}
 }
 
@@ -593,7 +608,7 @@ func worst(s *vfs.State) *vfs.Mem { return s.Image(s.Oldest()) }
 // each opens the log on what a power loss may leave.
 func (l *testLog) each(s *vfs.State, check func(k *testLog)) {
 	l.t.Helper()
-	s.Each(100, 1, func(picks []int) bool {
+	s.Each(scale.Pick(l.t, 24, 100, 100, 100), 1, func(picks []int) bool {
 		k := l.on(s.Image(picks))
 		check(k)
 		k.close()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -37,7 +38,7 @@ func TestEveryWorkloadRuns(t *testing.T) {
 		limited[w.Name] = w.Limit != nil
 	}
 	rep, err := Run(Plan{Dir: t.TempDir(), Targets: []Target{Tidemark("tidemark", wal.Options{})}, Workloads: workloads,
-		Rounds: 2, For: 10 * time.Millisecond, Seed: 1})
+		Rounds: 2, For: scale.Pick[time.Duration](t, 3, 10, 10, 10) * time.Millisecond, Seed: 1})
 	require.NoError(t, err)
 	require.Len(t, rep.Measured, len(workloads))
 	for _, m := range rep.Measured {

@@ -94,16 +94,27 @@ func treat(t *testing.T, l *damage.Log) []string {
 // requireAll expects in the output of recover all records that the second decoder finds. It returns
 // how many there are.
 func requireAll(t *testing.T, l *damage.Log, out string) (n int) {
-	records := objects(out, "data")
+	type record struct {
+		LSN  uint64  `json:"lsn"`
+		Data *[]byte `json:"data"`
+	}
+	var records []record
+	for line := range strings.Lines(out) {
+		var r record
+		if json.Unmarshal([]byte(line), &r) == nil && r.Data != nil {
+			records = append(records, r)
+		}
+	}
 	for _, want := range l.Salvage() {
 		if want.Meta {
 			continue
 		}
-		require.Less(t, n, len(records), "record %d is missing", want.LSN)
-		require.EqualValues(t, want.LSN, records[n]["lsn"])
-		var data []byte
-		require.NoError(t, json.Unmarshal(must(json.Marshal(records[n]["data"])), &data))
-		require.True(t, bytes.Equal(want.Data, data), "record %d", want.LSN)
+		if n == len(records) {
+			t.Fatalf("record %d is missing", want.LSN)
+		}
+		if got := records[n]; got.LSN != want.LSN || !bytes.Equal(*got.Data, want.Data) {
+			t.Fatalf("record %d is %q, want record %d, %q", got.LSN, *got.Data, want.LSN, want.Data)
+		}
 		n++
 	}
 	require.Len(t, records, n)

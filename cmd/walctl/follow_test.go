@@ -234,7 +234,7 @@ func TestReadersGoOnIfTheWriterDropsEverySegment(t *testing.T) {
 		"dump -follow -n 1 log": `(?s)^record 1,|record 6,`,
 		"stats log":             `(?m)^records +[1-9]`,
 	} {
-		for call, reached := 1, true; reached; call++ {
+		for call, reached := 1, true; reached; call += scale.Pick(t, 3, 1, 1, 1) {
 			synctest.Test(t, func(t *testing.T) {
 				mem, calls := vfs.NewMem(), 0
 				l := open(t, mem)

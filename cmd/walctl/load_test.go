@@ -144,7 +144,7 @@ func TestLogUnderLoad(t *testing.T) {
 	defer l.writers.Wait()
 	defer l.stop.Store(true)
 
-	rounds := scale.Pick(t, 2, 10, 100, 600)
+	rounds := scale.Pick(t, 1, 10, 100, 600)
 	torn, began := 0, time.Now()
 	for range rounds {
 		l.run([]int{exitSound}, "ls", l.dir)

@@ -102,7 +102,7 @@ func checkMap(t *testing.T, verify, data result) picture.Log {
 // there are.
 func TestMapOfRandomDamage(t *testing.T) {
 	corrupt := 0
-	seeds := scale.Pick(t, 50, 200, 200, 200)
+	seeds := scale.Pick(t, 20, 200, 200, 200)
 	for seed := range uint64(seeds) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		fsys := threeSegments(t)

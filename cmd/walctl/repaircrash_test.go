@@ -23,7 +23,7 @@ func TestCrashDuringARepairLosesNothing(t *testing.T) {
 		sound := crashedLog(t, 160, 40)
 		for i, k := range damage.Kinds {
 			l := sound.Clone()
-			if k.Do(l); len(l.Denied) > 0 || scale.Of(t) == scale.Quick && i%4 != 0 {
+			if k.Do(l); len(l.Denied) > 0 || scale.Of(t) == scale.Quick && i%8 != 0 {
 				continue
 			}
 			mem, err := l.Write(dir)

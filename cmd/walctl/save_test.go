@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
@@ -143,7 +144,7 @@ func TestInterruptedBackupLeavesTheEarlierOne(t *testing.T) {
 	require.Zero(t, walctl(fsys, "", "backup", dir, "copy").exit)
 	was := walctl(fsys, "", "dump", "copy").out
 	require.Zero(t, walctl(fsys, "new\n", "append", dir).exit)
-	for at := 0; ; at++ {
+	for at := 0; ; at += scale.Pick(t, 3, 1, 1, 1) {
 		ctx, interrupt := context.WithCancel(context.Background())
 		calls := 0
 		wrapped := vfs.Wrap(fsys.Clone(), func(c vfs.Call, do func(int) (int, error)) (int, error) {

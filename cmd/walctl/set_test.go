@@ -263,7 +263,7 @@ func TestImportedSetNeverHidesALoss(t *testing.T) {
 			inputs[path(id)] = walctl(fsys, "", "recover", "-json", dir, "-").out
 		}
 		lines := strings.SplitAfter(walctl(closed, "", "export", "-json", dir, "-").out, "\n")
-		for n := 3; n < len(lines); n++ {
+		for n := 3; n < len(lines); n += scale.Pick(t, 3, 1, 1, 1) {
 			inputs[fmt.Sprint("cut after line ", n)] = strings.Join(lines[:n], "")
 			inputs[fmt.Sprint("without line ", n)] = strings.Join(lines[:n-1], "") + strings.Join(lines[n:], "")
 		}

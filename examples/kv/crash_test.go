@@ -25,7 +25,6 @@ func numberedLines(n int) []string {
 
 func TestCrashLosesNothing(t *testing.T) {
 	need.Night(t, "a kill counts only if it comes within milliseconds of a report")
-	t.Setenv(asCommand, "1")
 	a, b := writeLines(t, "a.go", numberedLines(6000)...), writeLines(t, "b.go", numberedLines(200)...)
 	for _, order := range []string{"-durable-reads=false", "-durable-reads"} {
 		dir := filepath.Join(t.TempDir(), "store")
@@ -40,8 +39,8 @@ func TestCrashLosesNothing(t *testing.T) {
 }
 
 func TestCrashLoadsOnlyAPartOfTheDefaultInput(t *testing.T) {
+	t.Parallel()
 	need.Programs(t, "go")
-	t.Setenv(asCommand, "1")
 	code, out, errs := kv(t.TempDir(), "crash", "-rounds", "0", "-writers", "1")
 	require.Zero(t, code, errs)
 	var lines int
@@ -58,7 +57,6 @@ func TestASlowerDiskGetsLessInput(t *testing.T) {
 }
 
 func TestProcessThatDoesNotLoadFailsTheTest(t *testing.T) {
-	t.Setenv(asCommand, "1")
 	c := &crashTest{command: &command{dir: t.TempDir(), stderr: new(bytes.Buffer)}, writers: 4, quota: 10, show: &progress{},
 		roots: []string{"/nowhere/at/all"}}
 	_, err := c.runChild(work{writers: 4}, 0, 5)
@@ -107,6 +105,7 @@ func (r *loaded) forget(w, n int) {
 }
 
 func TestCheckAcceptsWhatAKillLeaves(t *testing.T) {
+	t.Parallel()
 	for name, snapshots := range map[string]bool{"with its log": false, "with a snapshot alone": true} {
 		t.Run(name, func(t *testing.T) {
 			s := open(t, t.TempDir())
@@ -130,6 +129,7 @@ func TestCheckAcceptsWhatAKillLeaves(t *testing.T) {
 // TestCheckNotices breaks the store or the reports of the child in every way that the check
 // must notice.
 func TestCheckNotices(t *testing.T) {
+	t.Parallel()
 	swap := func(s *store, a, b string) { // swap gives a the value of b
 		x, _ := s.mu.m.get(a)
 		y, _ := s.mu.m.get(b)

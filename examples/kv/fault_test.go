@@ -93,7 +93,7 @@ func TestNoFaultLosesWhatWasAcknowledged(t *testing.T) {
 	all := []string{"papsdrps", "apsarspp", "pkprapspp", "prprsrpas"}
 	for name, fault := range faults {
 		for _, work := range all[:scale.Pick(t, 1, 1, 4, 4)] {
-			for n := 0; ; n += scale.Pick(t, 7, 1, 1, 1) {
+			for n := 0; ; n += scale.Pick(t, 13, 1, 1, 1) {
 				what := fmt.Sprintf("%s, work %s, call %d", name, work, n)
 				r := newPowerRun(512, engine{durableReads: n%2 == 1})
 				fault.At = n
@@ -123,7 +123,7 @@ func TestNoFaultLosesWhatWasAcknowledged(t *testing.T) {
 		}
 	}
 	t.Logf("%d runs with a failing call, %d operations failed, %d images", runs, failed, images)
-	require.GreaterOrEqual(t, runs, scale.Pick(t, 40, 400, 2_000, 2_000))
+	require.GreaterOrEqual(t, runs, scale.Pick(t, 20, 400, 2_000, 2_000))
 	require.GreaterOrEqual(t, failed, runs/2)
 }
 

@@ -18,6 +18,9 @@ func TestMain(m *testing.M) {
 	if os.Getenv(asCommand) != "" {
 		os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 	}
+	if err := os.Setenv(asCommand, "1"); err != nil { // for the children
+		panic(err)
+	}
 	os.Exit(m.Run())
 }
 
@@ -73,6 +76,7 @@ func TestHelpSaysWhatItShows(t *testing.T) {
 }
 
 func TestBadInputIsToldClearly(t *testing.T) {
+	t.Parallel()
 	store := filepath.Join(t.TempDir(), "store")
 	requirePrints(t, "", store, "put", "k", "v")
 	file := writeLines(t, "f", "one")

@@ -200,7 +200,7 @@ func TestStoreSurvivesTheEndOfTheProcessAtEveryCall(t *testing.T) {
 	l := &losses{perMoment: scale.Pick(t, 2, 2, 8, 40)}
 	killed := 0
 	for _, work := range works("pasr", scale.Pick(t, 2, 3, 3, 4)) {
-		for n := 0; ; n++ {
+		for n := 0; ; n += scale.Pick(t, 2, 1, 1, 1) {
 			r := newPowerRun(512, engine{})
 			if err := r.all(work, func() { r.disk.KillAt(n) }); err == nil {
 				r.end()
@@ -220,14 +220,14 @@ func TestStoreSurvivesTheEndOfTheProcessAtEveryCall(t *testing.T) {
 	}
 	t.Logf("%d processes killed", killed)
 	l.report(t)
-	require.GreaterOrEqual(t, killed, scale.Pick(t, 60, 300, 500, 1_500))
-	require.GreaterOrEqual(t, l.images.Load(), int64(scale.Pick(t, 200, 3_000, 25_000, 100_000)))
+	require.GreaterOrEqual(t, killed, scale.Pick(t, 30, 300, 500, 1_500))
+	require.GreaterOrEqual(t, l.images.Load(), int64(scale.Pick(t, 100, 3_000, 25_000, 100_000)))
 }
 
 // The writers share a few keys. Only the LSNs say in which order they wrote.
 func TestWritersBesideSnapshotsSurvivePowerLoss(t *testing.T) {
 	rareGC(t)
-	l := &losses{perMoment: scale.Pick(t, 4, 8, 12, 100)}
+	l := &losses{perMoment: scale.Pick(t, 2, 8, 12, 100)}
 	rounds := scale.Pick(t, 2, 4, 20, 400)
 	for round := range rounds {
 		r := newPowerRun([]int{512, 4096}[round%2], engine{durableReads: round/2%2 == 1})
@@ -253,7 +253,7 @@ func TestWritersBesideSnapshotsSurvivePowerLoss(t *testing.T) {
 		l.check(fmt.Sprintf("%d writers", writers), r.taken)
 	}
 	l.report(t)
-	require.GreaterOrEqual(t, l.images.Load(), int64(scale.Pick(t, 100, 800, 5_000, 100_000)))
+	require.GreaterOrEqual(t, l.images.Load(), int64(scale.Pick(t, 50, 800, 5_000, 100_000)))
 }
 
 // writeBeside is writer w. It stores each of its ops in ops by LSN.

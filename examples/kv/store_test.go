@@ -54,6 +54,7 @@ func requireReopens(t *testing.T, s *store) *store {
 }
 
 func TestReplayGivesTheSameMap(t *testing.T) {
+	t.Parallel()
 	s := open(t, filepath.Join(t.TempDir(), "a", "b"))
 	for range 5 {
 		fill(t, s, 500)
@@ -166,6 +167,7 @@ func TestEveryDamagedByteOfASnapshotIsNoticed(t *testing.T) {
 }
 
 func TestStoreRefuses(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		harm func(t *testing.T, dir string)
 		want string
@@ -245,6 +247,7 @@ func TestClosedStoreTakesNothing(t *testing.T) {
 
 // Some writers also delete their keys and make snapshots.
 func TestWritersOfOneKeyLeaveWhatTheLogSays(t *testing.T) {
+	t.Parallel()
 	for _, durableReads := range []bool{false, true} {
 		o := small
 		o.durableReads = durableReads

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
+	"github.com/tidemark/tidemark/internal/scale"
 )
 
 // project is the root of a small repository with mutants.
@@ -158,20 +159,23 @@ func TestRunReportsEachMutantAndChangesNoFile(t *testing.T) {
 	p := newProject(t)
 	p.write("a/a_test.go", testsOfProject)
 	p.write("user/user.go", "package user\n\nimport \"example.com/m/a\"\n\nvar _ [2]int = [a.Two]int{}\n")
-	p.mutant("a/testdata/mutants/of-a-red-test", "a", "./a TestPanics", "3")
-	p.mutant("a/testdata/mutants/noticed", "a", "./a TestTwo", "3")
-	p.mutant("a/testdata/mutants/noticed-by-a-build", "a", "./a TestBuilds", "3")
-	p.mutant("a/testdata/mutants/equivalent", "a", "./a TestTwo", "1 + 1")
-	p.mutant("a/testdata/mutants/wrong", "a", "./a TestTwo", "two")
+	mutants := []struct{ name, test, value, says string }{
+		{"noticed", "TestTwo", "3", `(?m)^killed .* noticed: `},
+		{"equivalent", "TestTwo", "1 + 1", "not killed: equivalent: it survives"},
+		{"wrong", "TestTwo", "two", "not killed: wrong: the mutant does not build"},
+		{"noticed-by-a-build", "TestBuilds", "3", `(?m)^killed .* noticed-by-a-build: `},
+		{"of-a-red-test", "TestPanics", "3", "not killed: of-a-red-test: TestPanics does not pass without the patch"},
+	}[:scale.Pick(t, 3, 5, 5, 5)] // the last two cost five calls of go test
+	for _, m := range mutants {
+		p.mutant("a/testdata/mutants/"+m.name, "a", "./a "+m.test, m.value)
+	}
 
 	out, err := p.run(options{jobs: 2})
 	require.ErrorIs(t, err, errNotKilled, out)
-	require.Regexp(t, `(?m)^killed .* noticed: `, out)
-	require.Regexp(t, `(?m)^killed .* noticed-by-a-build: `, out)
-	require.Contains(t, out, "5 mutants, 2 killed")
-	require.Contains(t, out, "not killed: of-a-red-test: TestPanics does not pass without the patch")
-	require.Contains(t, out, "not killed: equivalent: it survives")
-	require.Contains(t, out, "not killed: wrong: the mutant does not build")
+	for _, m := range mutants {
+		require.Regexp(t, m.says, out)
+	}
+	require.Contains(t, out, fmt.Sprintf("%d mutants, %d killed", len(mutants), scale.Pick(t, 1, 2, 2, 2)))
 
 	text, err := os.ReadFile(filepath.Join(p.root, "a/a.go"))
 	require.NoError(t, err)

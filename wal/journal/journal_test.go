@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -300,10 +301,11 @@ func TestOutsideSeesEachAcknowledgedRecordBesideTheOwner(t *testing.T) {
 		return plan
 	}
 	look()
+	records := scale.Pick(t, 200, 600, 600, 600)
 	var acked atomic.Uint64
 	var writer sync.WaitGroup
 	writer.Go(func() {
-		for i := 1; i <= 600; i++ {
+		for i := 1; i <= records; i++ {
 			lsn, err := log.Append(bytes.Repeat([]byte("x\x00"), 200))
 			if acked.Store(uint64(lsn)); i%150 == 0 {
 				err = errors.Join(err, j.Checkpoint())
@@ -311,7 +313,7 @@ func TestOutsideSeesEachAcknowledgedRecordBesideTheOwner(t *testing.T) {
 			require.NoError(t, err)
 		}
 	})
-	for want := uint64(0); want <= 600; {
+	for want := uint64(0); want <= uint64(records); {
 		want = acked.Load()
 		require.GreaterOrEqual(t, uint64(look().Report.Last), want)
 	}
@@ -343,6 +345,9 @@ func TestBackupsAreWholeWithoutTheJournal(t *testing.T) {
 	require.NoError(t, err)
 	r.stop()
 	for i, state := range states {
+		if i%scale.Pick(t, 3, 1, 1, 1) != 0 {
+			continue
+		}
 		on := state.Newest().Disk().FS()
 		outside := NewOutside(on)
 		log, err := wal.Open(logDir(0), &wal.Options{FS: outside.FS(), ReadOnly: true})

@@ -183,7 +183,7 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 }
 
 func TestFailedCallsAndFullDisksLoseNothing(t *testing.T) {
-	for seed := range uint64(scale.Pick(t, 5, 40, 400, 20_000)) {
+	for seed := range uint64(scale.Pick(t, 3, 40, 400, 20_000)) {
 		moments := play(t, seed, func(d *waltest.Disk, random *rand.Rand) {
 			if seed%4 == 0 {
 				d.SetLimit(d.Used() + random.Int64N(400<<10))

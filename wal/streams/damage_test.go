@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -115,7 +116,8 @@ func TestDamageToAnyPageLeavesACopyOfEachChange(t *testing.T) {
 	want := shape(w)
 	w.ok(w.Close())
 	ops := storedOps(t, w.disk)
-	for off := 5 * kib; off < ops[len(ops)-1].to; off += kib { // after the head of the segment
+	step := scale.Pick(t, 3, 1, 1, 1) * kib
+	for off := 5 * kib; off < ops[len(ops)-1].to; off += step { // after the head of the segment
 		disk := w.copyOfDisk()
 		overwrite(t, disk, ops[0].path, off, make([]byte, 4*kib))
 		require.Equal(t, want, shape(w.on(disk)), "page at %d", off)

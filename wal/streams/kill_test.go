@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strconv"
 	"testing"
@@ -21,6 +22,8 @@ import (
 var killRounds = flag.Int("kill.rounds", 0, "how often TestKilledProcessLosesNothing kills a process; 0: as -scale says")
 
 func TestMain(m *testing.M) {
+	padding := make([]byte, 16<<20) // of the heap: with a small one, the collector runs all the time
+	defer runtime.KeepAlive(padding)
 	child.Main(m, func(args []string) error {
 		round, err := strconv.Atoi(args[1])
 		if err != nil {
@@ -149,7 +152,7 @@ func TestKilledProcessLosesNothing(t *testing.T) {
 	t.Parallel()
 	rounds := *killRounds
 	if rounds == 0 {
-		rounds = scale.Pick(t, 3, 12, 100, 1000)
+		rounds = scale.Pick(t, 2, 12, 100, 1000)
 	}
 	dir, all := t.TempDir(), picture{}
 	var requests, moves int

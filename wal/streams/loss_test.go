@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -102,7 +103,7 @@ func TestFullDiskEndsWithATruncation(t *testing.T) {
 			w := newWorld(t, wal.Options{SegmentSize: 1 << 20})
 			w.disk.SetLimit(2 << 20)
 			idle := w.add("idle", "old")
-			for round := range 3 {
+			for round := range scale.Pick(t, 2, 3, 3, 3) {
 				big := w.add(fmt.Sprint("big", round))
 				var err error
 				for err == nil {

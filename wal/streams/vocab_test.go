@@ -124,14 +124,14 @@ func (w *world) crashesAt(state *waltest.State, check func(*world)) {
 }
 
 // crashesDuring calls do, and check for a power loss at each of its calls of the file system.
-// Scale quick takes every third call.
+// Scale quick takes every fifth call.
 func (w *world) crashesDuring(do func(), check func(*world)) {
 	var states []*waltest.State
 	w.disk.OnChange(func(waltest.Call) { states = append(states, w.disk.State()) })
 	do()
 	w.disk.OnChange(nil)
 	for i, state := range append(states, w.disk.State()) {
-		if (len(states)-i)%scale.Pick(w.t, 3, 1, 1, 1) == 0 {
+		if (len(states)-i)%scale.Pick(w.t, 5, 1, 1, 1) == 0 {
 			w.crashesAt(state, check)
 		}
 	}
