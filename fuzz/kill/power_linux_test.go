@@ -25,7 +25,7 @@ var (
 // askedFor skips the test unless power cuts were asked for, and returns of what.
 func askedFor(t *testing.T) (list []fileSystem) {
 	if !*powerCut {
-		t.Skip("not asked for: go test ./fuzz/kill -run PowerCut -powercut -cuts 500 -timeout 0 -v, as root")
+		t.Skip("NIGHT: it cuts the power of file systems: go test ./fuzz/kill -run PowerCut -powercut -cuts 500 -timeout 0 -v, as root")
 	}
 	if *powerFS == "" {
 		return fileSystems

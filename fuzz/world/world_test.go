@@ -58,12 +58,12 @@ func TestSituationsThatNeedNoRoot(t *testing.T) {
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {
 			if !slices.ContainsFunc(directories, func(d situation) bool { return d.name == s.name }) {
-				t.Skip("needs root, and a file system of its own: go run ./fuzz/world")
+				t.Skip("NIGHT: needs root, and a file system of its own: go run ./fuzz/world")
 			}
 			t.Parallel() // each plays in a process of its own, and waits for the disk
 			switch c := play(t.Context(), s.name, here, t.TempDir()); c.result {
 			case isNone:
-				t.Skip(c.says)
+				t.Skip("NIGHT: " + c.says)
 			case isBroken, isUnset:
 				t.Fatal(c.says)
 			}
