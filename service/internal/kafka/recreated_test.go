@@ -3,8 +3,10 @@ package kafka_test
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -27,10 +29,12 @@ func withOldLog(t *testing.T) *rig {
 }
 
 // recreate replaces the log with a longer one.
-func (r *rig) recreate() {
+func (r *rig) recreate() { r.replaceLog(newValues) }
+
+func (r *rig) replaceLog(values []string) {
 	r.http("DELETE", "/v1/logs/default", "", "")
 	r.create("default", nil)
-	r.dial().put("default", batchOf(newValues...))
+	r.dial().put("default", batchOf(values...))
 }
 
 func TestAFetchFromARecreatedLogIsOutOfRangeOnce(t *testing.T) {
@@ -96,29 +100,50 @@ func TestFranzWithoutTopicIDsReadsARecreatedLogFromItsStart(t *testing.T) {
 	}
 }
 
+// kcat ends if it asks for a topic between its deletion and its creation, as it does with any missing
+// topic. Such an attempt shows nothing, so the test begins again.
 func TestKcatReadsARecreatedLogFromItsStart(t *testing.T) {
 	t.Parallel()
 	need.Programs(t, "kcat")
-	for name, args := range map[string]string{"alone": "-C -t default", "in a group": "-G g default"} {
+	missing := regexp.MustCompile(`Local: Unknown (partition|topic)|Broker: Unknown topic or partition`)
+	for name, args := range map[string]string{"alone": "-C -t default", "in a group": "-G GROUP default"} {
 		t.Run(name, func(t *testing.T) {
 			r := withOldLog(t)
-			flags := " -u -q -E -X auto.offset.reset=earliest -X topic.metadata.refresh.interval.ms=200 "
-			kcat := exec.CommandContext(r.ctx, "kcat", strings.Fields("-F "+os.DevNull+" -b "+r.KafkaAddr+flags+args)...)
-			stdout, err := kcat.StdoutPipe()
-			require.NoError(t, err)
-			require.NoError(t, kcat.Start())
-			defer kcat.Wait()
-			defer kcat.Process.Kill()
-			lines := bufio.NewScanner(stdout)
-			expect := func(values []string) {
-				for _, want := range values {
-					lines.Scan()
-					require.Equal(t, want, lines.Text())
+			for attempt := range 20 {
+				values, stderr := r.recreateBesideKcat(strings.Replace(args, "GROUP", fmt.Sprint("g", attempt), 1))
+				if len(values) > 0 || !missing.MatchString(stderr) {
+					require.Equal(t, newValues, values, stderr)
+					return
 				}
+				r.replaceLog(oldValues)
 			}
-			expect(oldValues)
-			r.recreate()
-			expect(newValues)
+			t.Fatal("kcat has found the topic missing in each attempt")
 		})
 	}
+}
+
+// recreateBesideKcat lets kcat read the old log, and returns what it prints after the log was replaced.
+func (r *rig) recreateBesideKcat(args string) (values []string, stderr string) {
+	flags := " -u -q -E -X auto.offset.reset=earliest -X topic.metadata.refresh.interval.ms=200 "
+	kcat := exec.CommandContext(r.ctx, "kcat", strings.Fields("-F "+os.DevNull+" -b "+r.KafkaAddr+flags+args)...)
+	var errs strings.Builder
+	kcat.Stderr = &errs
+	stdout, err := kcat.StdoutPipe()
+	require.NoError(r.t, err)
+	require.NoError(r.t, kcat.Start())
+	lines := bufio.NewScanner(stdout)
+	read := func(n int) (values []string) {
+		for len(values) < n && lines.Scan() {
+			values = append(values, lines.Text())
+		}
+		return values
+	}
+
+	before := read(len(oldValues))
+	r.recreate()
+	values = read(len(newValues))
+	kcat.Process.Kill()
+	kcat.Wait()
+	require.Equal(r.t, oldValues, before, errs.String())
+	return values, errs.String()
 }
