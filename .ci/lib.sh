@@ -11,6 +11,12 @@ export GOWORK=auto # only the go.work files of the checkout count
 step() { printf '== %4ds  %s\n' "$SECONDS" "$*"; }
 fail() { printf 'ci: %s\n' "$*" >&2; exit 1; }
 
+# quietly COMMAND... prints the output of the command only if it fails. The output stays in $work/output.
+quietly() {
+	"$@" >"$work/output" 2>&1 || fail "$* in $PWD:
+$(cat "$work/output")"
+}
+
 # The directories of all modules, one a line. The core is first.
 modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname | LC_ALL=C sort) || fail 'git lists no module: use a clone'
 readonly modules
