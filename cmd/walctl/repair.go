@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -339,16 +340,27 @@ type savedBytes struct {
 // savedPrefix begins the name of the file.
 const savedPrefix = ".repaired-"
 
-// save makes bytes durable in the file.
-func (s *saved) save(path string, off int64, old []byte) error {
-	if s.file == nil {
-		s.path = filepath.Join(s.dir, savedPrefix+time.Now().UTC().Format("20060102T150405.000000000"))
-		file, err := s.fsys.Create(s.path)
+// create makes the file, with the time in its name. An earlier repair may have seen the same time: the
+// clock of Windows stands still for milliseconds.
+func (s *saved) create() error {
+	for at := time.Now().UTC(); ; at = at.Add(time.Nanosecond) {
+		path := filepath.Join(s.dir, savedPrefix+at.Format("20060102T150405.000000000"))
+		file, err := s.fsys.Create(path)
+		if errors.Is(err, fs.ErrExist) {
+			continue
+		}
 		if err != nil {
 			return err
 		}
-		s.file = file
-		if err := s.fsys.SyncDir(s.dir); err != nil {
+		s.file, s.path = file, path
+		return s.fsys.SyncDir(s.dir)
+	}
+}
+
+// save makes bytes durable in the file.
+func (s *saved) save(path string, off int64, old []byte) error {
+	if s.file == nil {
+		if err := s.create(); err != nil {
 			return err
 		}
 	}

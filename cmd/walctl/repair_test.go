@@ -3,6 +3,7 @@ package main
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -184,4 +185,18 @@ func TestRepairBringsBackTheEndOfAnAmbiguousLog(t *testing.T) {
 	require.Contains(t, walctl(fsys, "", "verify", dir).out, "this may bring damaged records back: walctl repair log\n")
 	require.Zero(t, walctl(fsys, "", "repair", dir).exit)
 	require.Contains(t, walctl(fsys, "", "verify", dir).out, "records 1 to 3")
+}
+
+// The clock of Windows stands still for milliseconds, as that of synctest does.
+func TestRepairsAtTheSameTimeKeepTheirOwnSavedBytes(t *testing.T) {
+	fsys := threeSegments(t)
+	synctest.Test(t, func(t *testing.T) {
+		for _, id := range []uint64{1, 2} {
+			flipBit(t, fsys, path(id), 200)
+			r := walctl(fsys, "", "repair", dir)
+			require.Zero(t, r.exit, r.errors)
+		}
+	})
+	require.Contains(t, string(read(t, fsys, "log/.repaired-20000101T000000.000000000")), segment.Name(1))
+	require.Contains(t, string(read(t, fsys, "log/.repaired-20000101T000000.000000001")), segment.Name(2))
 }
