@@ -131,7 +131,7 @@ with_codecs() {
 	local codec
 	for codec in encrypted s2 zstd s2+encrypted zstd+encrypted; do
 		step "$codec"
-		adapter/compress/with-codec.sh "$codec" go test ./fuzz -run 'Fuzz|Crash|AreRecovered|IsDurable|Rescued|Salvage'
+		TEST_SCALE=test adapter/compress/with-codec.sh "$codec" go test ./fuzz -run 'Fuzz|Crash|AreRecovered|IsDurable|Rescued|Salvage'
 	done
 }
 
