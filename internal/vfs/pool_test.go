@@ -94,6 +94,19 @@ func TestFileIsSyncedBeforeItsDescriptorIsTaken(t *testing.T) {
 	require.Equal(t, "sync b\nopen a: too many open files\nopen a: too many open files\nclose b\nopen a\n", tr.Take())
 }
 
+// Sync makes no call for a file that the Pool has closed.
+func TestLargerSizeIsSyncedBeforeTheDescriptorIsTaken(t *testing.T) {
+	m := vfs.NewMem()
+	m.SetOpen(1)
+	p, tr := pooled(m, 100)
+	a := newFile(t, p, "a", "A")
+	require.NoError(t, a.Sync())
+	require.NoError(t, a.Allocate(100))
+	tr.Take()
+	newFile(t, p, "b", "B")
+	require.Contains(t, tr.Take(), "sync a\nclose a\n")
+}
+
 func TestFailedSyncOfThePoolIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := vfs.NewMem()

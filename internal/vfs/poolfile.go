@@ -218,14 +218,14 @@ func (f *pooledFile) ReadAt(p []byte, off int64) (int, error) {
 	return base.ReadAt(p, off)
 }
 
-// write calls fn, which writes to the file.
+// write calls fn, which writes to the file or enlarges it.
 func (f *pooledFile) write(op string, fn func(base File) error) error {
 	f.written.Add(1)
 	defer f.written.Add(1)
 	return f.with(op, fn)
 }
 
-// with calls fn, which writes no bytes. fn may change the size. The Pool need not sync that before
+// with calls fn, which writes no bytes. fn may make the file shorter. The Pool need not sync that before
 // it closes the file, since the disk cannot report an error for it later.
 func (f *pooledFile) with(op string, fn func(base File) error) error {
 	base, err := f.acquire(op)
@@ -251,7 +251,7 @@ func (f *pooledFile) WriteAt(p []byte, off int64) (n int, err error) {
 
 // Allocate implements [File].
 func (f *pooledFile) Allocate(size int64) error {
-	return f.with("allocate", func(base File) error { return base.Allocate(size) })
+	return f.write("allocate", func(base File) error { return base.Allocate(size) })
 }
 
 // Zero implements [File].
