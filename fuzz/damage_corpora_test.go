@@ -64,6 +64,9 @@ var optionCorpora = []struct {
 		last := c.files[c.newest]
 		require.NotZero(t, len(bytes.Trim(last[c.read.X+5000:], "\x00")), "nothing is left of what the file was")
 	}, true},
+	{"grown", wal.Options{SegmentSize: 64 << 10, FirstSegmentSize: wal.MinSegmentSize, GrowTo: 12 << 10}, writeGrown, func(t *testing.T, c *corpus) {
+		require.Greater(t, c.read.W, c.layouts[c.newest].header.Size, "the proved records fit into the file as it was made")
+	}, false},
 }
 
 // ranAhead asks for a log whose newest segment nothing proves, nor all of the one
@@ -194,6 +197,14 @@ func writeReused(b *corpusBuilder) {
 	b.group(3000)
 	b.group(10, 20)
 	b.group(300)
+}
+
+// writeGrown fills the newest segment beyond the size with which it was made.
+func writeGrown(b *corpusBuilder) {
+	b.batch(0, "grown", 10, 20)
+	for range 6 {
+		b.group(500, 400)
+	}
 }
 
 // writeReady leaves a segment that was made and not used.

@@ -298,6 +298,7 @@ func TestEveryCutOfOtherLogsIsFoundOrHarmless(t *testing.T) {
 		})
 	}
 	t.Logf("all: %+v", sum)
+	require.Zero(t, sum.short, "cuts that were taken for a torn tail")
 }
 
 // wholeDamages lists damage to sectors and to whole files, what a file may have become

@@ -264,6 +264,9 @@ func TestRecoveryAgreesWithTheSecondDecoder(t *testing.T) {
 			want.W = max(want.W, closedAt(c.files["FRONT"], c.newest))
 			require.Equal(t, []any{want.X, want.W, want.Last}, []any{s.X, s.Proved, uint64(s.EndLSN)}, "%s: X, W, last", where)
 			least := h.Size
+			if front.Newest == h.ID {
+				least = max(least, int64(front.Grown))
+			}
 			if front.Trimmed == h.ID {
 				least = int64(front.Length)
 			}
@@ -714,4 +717,4 @@ type field struct {
 }
 
 var frontFields = []field{{8, 2, "version"}, {16, 8, "incompat"}, {24, 1, "log"}, {40, 8, "generation"}, {48, 8, "first"},
-	{56, 8, "oldest"}, {64, 8, "newest"}, {72, 8, "trimmed"}, {80, 8, "length"}, {100, 1, "zero"}}
+	{56, 8, "oldest"}, {64, 8, "newest"}, {72, 8, "trimmed"}, {80, 8, "length"}, {100, 1, "zero"}, {136, 8, "grown"}}

@@ -35,7 +35,7 @@ var update = flag.Bool("update", false, "write the seeds of the fuzz targets aga
 const goldenVersion = "1b"
 
 // goldenLogs are how many were written, by version.
-var goldenLogs = map[string]int{"1a": 14, "1b": 14}
+var goldenLogs = map[string]int{"1a": 14, "1b": 15}
 
 var goldenDir = filepath.Join("testdata", "golden")
 

@@ -386,14 +386,14 @@ func FuzzFront(f *testing.F) {
 }
 
 // said is what FRONT says.
-func said(f segment.Front) [8]any {
-	return [8]any{f.Log, f.First, f.Oldest, f.Newest, f.Trimmed, f.Length, f.Ended, f.End}
+func said(f segment.Front) [9]any {
+	return [9]any{f.Log, f.First, f.Oldest, f.Newest, f.NewestSize, f.Trimmed, f.Length, f.Ended, f.End}
 }
 
 // frontOf returns f as the second decoder returns it.
 func frontOf(f segment.Front, generation uint64) refdecoder.Front {
 	return refdecoder.Front{Log: f.Log, Generation: generation, First: uint64(f.First), Oldest: f.Oldest, Newest: f.Newest,
-		Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
+		Grown: uint64(f.NewestSize), Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
 		End: f.End.ID, EndSalt: f.End.Salt, EndLength: uint64(f.End.Length), EndChain: f.End.Chain, EndLast: uint64(f.End.Last)}
 }
 

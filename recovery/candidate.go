@@ -62,7 +62,7 @@ func (c *candidate) readHead() error {
 	if c.headErr != nil {
 		return nil
 	}
-	c.least = c.Header.Size
+	c.least = c.plan.Front.FullSize(c.Header)
 	if c.plan.Front.Trimmed == c.ID {
 		c.least = c.plan.Front.Length
 	}

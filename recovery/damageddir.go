@@ -300,7 +300,7 @@ func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
 	if d.front.Ended || isClosed || f == nil {
 		return false, false
 	}
-	return last.Kind == segment.KindSeal, f.id == d.front.Trimmed || f.err != nil || f.size < f.Header.Size
+	return last.Kind == segment.KindSeal, f.id == d.front.Trimmed || f.err != nil || f.size < d.front.FullSize(f.Header)
 }
 
 // hasBegun reports whether a live writer has begun the segment in the file name. readDamagedDir has not

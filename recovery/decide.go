@@ -26,7 +26,7 @@ const (
 	FileSound      FileState = iota
 	FileHeaderless           // neither copy of the header verifies, or it is another segment's
 	FileAbsent
-	FileShort // shorter than it was made, and nothing durable allows that
+	FileShort // shorter than its full size, and nothing durable allows that
 	fileStates
 )
 

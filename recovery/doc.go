@@ -23,8 +23,9 @@
 //
 // A file that was cut short has lost its last watermarks. So the recovery must notice a short file
 // by its size. The log gives a file its full size, and syncs that, before the file gets its name.
-// It makes the file shorter only when something durable says where the segment ends: its last
-// group, the next segment, or the file FRONT, which has a few facts about the whole log.
+// If the file grows later, the log notes the new size in the file FRONT, which has a few facts about
+// the whole log. It makes the file shorter only when something durable says where the segment ends:
+// its last group, the next segment, or FRONT.
 //
 // To end the log at X, the recovery does not shorten the file. It begins the next segment with a
 // note that says where this one ends. So the lost records never come back.
@@ -93,7 +94,7 @@
 //
 //	role      "last" is the newest segment whose first group, the opening group, is valid.
 //	          "earlier" is an older segment, and "beyond" a newer one
-//	file      "short": smaller than when it was made, although nothing durable allows that.
+//	file      "short": smaller than its full size, although nothing durable allows that.
 //	          "headerless": the header of the file itself, its first page, is damaged
 //	X<W       see above. Also yes if FRONT says that the log begins with LSN 10, say, but
 //	          the last record in the files is 7: durable records are missing

@@ -278,11 +278,11 @@
 // # 8. FRONT
 //
 // 8192 bytes: two slots of 4096. A writer writes each change into one slot and syncs it, and then
-// writes it into the other one. It may name a new segment in the first of these slots earlier, without
-// a sync.
+// writes it into the other one. It may name a new segment, or a new size of its file, in the first of
+// these slots earlier, without a sync.
 //
-// A slot is valid if and only if its magic, version, checksum and incompat are right, and length and
-// end length are in range. The valid slot with the higher generation counts, or the first one if
+// A slot is valid if and only if its magic, version, checksum and incompat are right, and length, end
+// length and grown are in range. The valid slot with the higher generation counts, or the first one if
 // both have the same. If neither is valid, FRONT is of a newer version or damaged, as section 3 says
 // of a header. FRONT is also damaged if, in the slot that counts, first or oldest is 0, oldest is
 // above both newest and 1, newest is not below 2^63 - 1, or end is neither 0 nor from oldest to
@@ -307,7 +307,10 @@
 //	112   end chain   u64       checksum of its last group header before that
 //	120   end last    u64       its last LSN before that
 //	128   key         u32       with the codec 4: the id of a recent key; 0: not known
-//	132   -           3956      zero
+//	132   -           4 bytes   zero
+//	136   grown       u64       bytes to which the file of newest has grown; at most 2^35;
+//	                            0: it is not known to have grown
+//	144   -           3944      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group
@@ -329,11 +332,12 @@
 // The records before first were durable when FRONT was written. So if the log would end before
 // record first - 1, in a segment whose id is not above newest, that segment is damaged at X.
 //
-// The size of a segment's file is durable before the file gets its name. A writer makes the file
-// shorter only if something durable allows that: its seal, the end that the opening of a later
-// segment names, or FRONT, which calls it trimmed. So the file of the last segment is damaged if X
-// is not below W, no seal verifies after X, and the file is too short. It is too short if it has
-// fewer bytes than the size in its header or, if it is trimmed, than length.
+// The size of a segment's file is durable before the file gets its name, and a larger size before
+// FRONT has it as grown. A writer makes the file shorter only if something durable allows that: its
+// seal, the end that the opening of a later segment names, or FRONT, which calls it trimmed. So the
+// file of the last segment is damaged if X is not below W, no seal verifies after X, and the file is
+// too short. A trimmed file is too short if it has fewer bytes than length. Any other one is if it has
+// fewer than the size in its header or, if it is newest, than grown.
 //
 // A writer calls a segment trimmed when it closes the log. Before that it has written a mark at the
 // end, and synced all bytes. If the disk is too full for a group, the

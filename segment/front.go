@@ -19,6 +19,9 @@ type Front struct {
 	Oldest uint64 // segments with a lower id are leftovers
 	Newest uint64 // the newest segment when this was written
 
+	// The file of segment Newest has grown to this size, in bytes. 0: it is not known to have grown.
+	NewestSize int64
+
 	// The file of segment Trimmed has at least Length bytes. 0: no segment is trimmed.
 	Trimmed uint64
 	Length  int64
@@ -43,6 +46,15 @@ type Front struct {
 // [Front.Update] syncs one slot before it writes the other. If they differ, the newer one may be
 // in the page cache alone.
 func (f Front) Settled() bool { return f.settled }
+
+// FullSize returns how many bytes the file of the segment with the header h has at least, unless it
+// was trimmed.
+func (f Front) FullSize(h Header) int64 {
+	if h.ID == f.Newest {
+		return max(h.Size, f.NewestSize)
+	}
+	return h.Size
+}
 
 // Slot returns where the newer slot begins and ends.
 func (f Front) Slot() (off, end int64) { return f.off, f.off + slotSize }
@@ -71,6 +83,7 @@ const (
 	frtNewest     = 64
 	frtTrimmed    = 72
 	frtLength     = 80
+	frtNewestSize = 136
 	frtSum        = slotSize - 8
 )
 
@@ -93,6 +106,7 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtNewest:], f.Newest)
 	binary.LittleEndian.PutUint64(b[frtTrimmed:], f.Trimmed)
 	binary.LittleEndian.PutUint64(b[frtLength:], uint64(f.Length))
+	binary.LittleEndian.PutUint64(b[frtNewestSize:], uint64(f.NewestSize))
 	f.encodeEnd(b)
 	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
@@ -144,7 +158,8 @@ func checkSlot(b []byte, off int64) string {
 	if x := binary.LittleEndian.Uint64(b[frtIncompat:]); x&^(incompatEnded|uint64(allCodecs)<<codecsShift) != 0 {
 		return fmt.Sprintf("feature word %#x", x)
 	}
-	if binary.LittleEndian.Uint64(b[frtLength:]) > uint64(maxSegmentBytes) || !validEnd(b) {
+	largest := max(binary.LittleEndian.Uint64(b[frtLength:]), binary.LittleEndian.Uint64(b[frtNewestSize:]))
+	if largest > uint64(maxSegmentBytes) || !validEnd(b) {
 		return damaged
 	}
 	return ""
@@ -156,6 +171,7 @@ func decodeSlot(b []byte) Front {
 		First:      LSN(binary.LittleEndian.Uint64(b[frtFirst:])),
 		Oldest:     binary.LittleEndian.Uint64(b[frtOldest:]),
 		Newest:     binary.LittleEndian.Uint64(b[frtNewest:]),
+		NewestSize: int64(binary.LittleEndian.Uint64(b[frtNewestSize:])),
 		Trimmed:    binary.LittleEndian.Uint64(b[frtTrimmed:]),
 		Length:     int64(binary.LittleEndian.Uint64(b[frtLength:])),
 		generation: binary.LittleEndian.Uint64(b[frtGeneration:]),

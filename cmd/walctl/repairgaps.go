@@ -124,7 +124,7 @@ func (p *pair) fill(gap stretch) error {
 	case why == nil && p.isClosed() && head.to == p.front.Length-mark: // a backup leaves the mark out, and Open needs only its room
 		from := min(max(head.to, p.log.info.Size), gap.to)
 		return p.take(zeroFile{}, from, gap.to, "write zeros, since only the mark of Close was there")
-	case gap.to == openEnd && p.log.info.Size >= p.log.Header.Size: // the unused rest of the file
+	case gap.to == openEnd && p.log.info.Size >= p.front.FullSize(p.log.Header): // the unused rest of the file
 	case why != nil:
 		p.leave(p.log.Path, head.to, why)
 	case gap.to == openEnd:

@@ -81,6 +81,7 @@ type slotLine struct {
 	First      segment.LSN   `json:"first,omitempty" doc:"first record or, if the log is empty, the next one"`
 	Oldest     uint64        `json:"oldest,omitempty" doc:"segments with a lower number are leftovers"`
 	Newest     uint64        `json:"newest,omitempty" doc:"the newest segment when this was written"`
+	NewestSize int64         `json:"newest_size,omitempty" doc:"bytes to which its file has grown"`
 	Trimmed    uint64        `json:"trimmed,omitempty" doc:"a segment whose file was made shorter"`
 	Length     int64         `json:"trimmed_size,omitempty" doc:"bytes that this file still has at least"`
 	Checkpoint bool          `json:"checkpoint,omitempty" doc:"true: the log is a checkpoint that no writer has opened"`
@@ -95,7 +96,8 @@ type slotLine struct {
 
 func slotOf(s segment.FrontSlot, counts bool) slotLine {
 	l := slotLine{Slot: s.Off, Counts: counts, Generation: s.Generation,
-		First: s.First, Oldest: s.Oldest, Newest: s.Newest, Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended, Codecs: s.Codecs}
+		First: s.First, Oldest: s.Oldest, Newest: s.Newest, NewestSize: s.NewestSize,
+		Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended, Codecs: s.Codecs}
 	if s.Key != 0 {
 		l.Key = s.Key.String()
 	}
@@ -137,6 +139,9 @@ func (l slotLine) String() string {
 		add("newest", "none")
 	} else {
 		add("newest", fmt.Sprintf("segment %d", l.Newest))
+	}
+	if l.NewestSize != 0 {
+		add("grown", fmt.Sprintf("to %d bytes", l.NewestSize))
 	}
 	if l.Trimmed != 0 {
 		add("trimmed", fmt.Sprintf("segment %d, to %d bytes", l.Trimmed, l.Length))

@@ -136,6 +136,9 @@ func (r *reading) head(s *Segment) Verdict {
 func (r *reading) short(id uint64) bool {
 	s := r.segments[id]
 	least := s.Header.Size
+	if r.front.Newest == id {
+		least = max(least, offset(r.front.Grown))
+	}
 	if r.front.Trimmed == id {
 		least = offset(r.front.Length)
 	}

@@ -12,11 +12,17 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
-// This file writes FRONT, which says where the log begins. FRONT also names a recent segment. So
-// Open notices if the file of that segment is lost.
+// This file writes FRONT, which says where the log begins. FRONT also names a recent segment, and
+// says how far its file has grown. So Open notices if that file is lost or cut short.
 
 // retryFront is how long the Tail waits after an update of FRONT has failed, before the next one.
 const retryFront = 10 * time.Second
+
+// growth says that the file of a segment has become larger than its header says.
+type growth struct {
+	id   uint64
+	size int64 // in bytes
+}
 
 // first returns what FirstLSN becomes when all written ops are visible.
 func (t *Tail) first() LSN {
@@ -35,7 +41,12 @@ func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
 	f.First = first
 	if list := t.next.Segments; len(list) > 0 {
 		f.Oldest = list[list.From(oldest)].ID
-		f.Newest = max(f.Newest, t.newest().ID)
+		if id := t.newest().ID; id > f.Newest {
+			f.Newest, f.NewestSize = id, 0
+		}
+	}
+	if t.grown.id == f.Newest {
+		f.NewestSize = t.grown.size
 	}
 	return f
 }
@@ -99,6 +110,7 @@ func (t *Tail) restockFront() error {
 // planFront decides what the job j writes to FRONT: the truncations of the requests, and the newest
 // segment if that is due at the time now. Before that, the first job that makes an op of that segment
 // durable announces the segment, which takes no sync. So Open notices its loss after a process crash.
+// A job announces a growth of the file in the same way.
 func (t *Tail) planFront(j *job, now time.Time) {
 	first, oldest := t.first(), uint64(0)
 	for _, q := range t.requests {
@@ -108,13 +120,29 @@ func (t *Tail) planFront(j *job, now time.Time) {
 	}
 	due := !t.frontDue.IsZero() && (len(t.requests) > 0 || !now.Before(t.frontDue))
 	j.writes = due || j.truncates
-	j.announces = !j.writes && !t.frontDue.IsZero() && t.written.seq != t.synced.seq && t.newest().ID > t.announced
+	if t.written.seq != t.synced.seq {
+		isNew := !t.frontDue.IsZero() && t.newest().ID > t.announced
+		j.grows = t.planGrowth()
+		j.announces = !j.writes && (isNew || j.grows)
+	}
 	if j.announces {
 		t.announced = t.newest().ID
 	}
 	if j.writes || j.announces {
 		j.to = t.frontOf(first, oldest)
 	}
+}
+
+// planGrowth reports whether the next job makes a larger size of the active segment durable. From
+// then on each FRONT has that size. The job syncs the segment before anything writes FRONT.
+func (t *Tail) planGrowth() bool {
+	w := t.active
+	if !needsSync(w, t.loose) || w.Reserved() <= w.Header().Size {
+		return false
+	}
+	before := t.grown
+	t.grown = growth{id: w.Header().ID, size: w.Reserved()}
+	return t.grown != before
 }
 
 // noteFront notes what the job j has written to FRONT, and answers the requests of j. All that they
@@ -124,6 +152,9 @@ func (t *Tail) noteFront(j *job) {
 		t.front = j.front
 	}
 	err := j.frontErr
+	if missed := err != nil || !t.front.Settled(); j.grows && missed && t.frontDue.IsZero() {
+		t.frontDue = time.Now()
+	}
 	switch {
 	case j.announces: // after an error, the update that is due reports it
 	case err != nil:

@@ -121,7 +121,7 @@ func (t *Tail) Finish() {
 	if t.failed != nil || t.active == nil {
 		return
 	}
-	// Open takes a file that is shorter than it was made for damaged, unless FRONT has its length.
+	// Open takes a file that is shorter than its full size for damaged, unless FRONT has its length.
 	to := t.frontOf(t.chain.First.Load(), 0)
 	to.Trimmed, to.Length = t.active.Header().ID, t.active.Off()
 	if err = t.writeFront(to); err == nil {

@@ -40,6 +40,7 @@ type job struct {
 	to        segment.Front // with writes: what the job writes to FRONT
 	writes    bool
 	truncates bool // to drops records or segments
+	grows     bool // to has a new size of the newest file
 	announces bool // the job writes to without a sync
 
 	err      error // of a sync; fatal

@@ -69,6 +69,7 @@ type Tail struct {
 	front     segment.Front // as it is in the file
 	frontFile vfs.File
 	announced uint64    // the newest segment that FRONT was to name without a sync
+	grown     growth    // the newest one that FRONT was to note
 	frontDue  time.Time // when FRONT must name the newest segment, since no seal will; zero: it need not
 	rekeys    bool      // FRONT and the meta may get the newest key: see codec.go
 	requests  []*Request
