@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20261231042213-82d3c103c350
+	github.com/tidemark/tidemark v0.0.0-20261231071451-ab2f2e7da989
 	github.com/stretchr/testify v1.12.1
 )
 
