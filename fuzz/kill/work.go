@@ -30,6 +30,7 @@ type Work struct {
 	First       ID // the ID of the first operation; later ones have higher IDs
 	Sync        wal.SyncPolicy
 	SegmentSize int64
+	Grows       bool // segments begin small, and grow in place
 
 	Early bool          // report appends as durable too early: the tests must notice
 	Cause syscall.Errno // all errors of the log must wrap it; 0: the log must return no error
@@ -169,7 +170,11 @@ func (k *worker) open() error {
 		if err != nil {
 			return err
 		}
-		k.log, err = wal.Open(k.Dir, &wal.Options{FS: k.fs, Sync: k.Sync, SegmentSize: k.SegmentSize})
+		o := wal.Options{FS: k.fs, Sync: k.Sync, SegmentSize: k.SegmentSize}
+		if k.Grows {
+			o.FirstSegmentSize, o.GrowTo = wal.MinSegmentSize, k.SegmentSize
+		}
+		k.log, err = wal.Open(k.Dir, &o)
 		if err == nil {
 			return k.say("h %d 0", op.ID)
 		}
