@@ -55,7 +55,6 @@ func quarantined(l *damage.Log) {
 // TestTableOfDamage writes the table in docs/library/damage.md. "walctl recover" must save every record that
 // the second decoder finds.
 func TestTableOfDamage(t *testing.T) {
-	t.Parallel()
 	const path = "../../docs/library/damage.md"
 	doc, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -40,7 +40,6 @@ var exits = map[int]struct {
 // TestInstalledBinaryHasTheExitCodes installs walctl as the documents say, except that it takes the
 // source from here, and runs it once for each exit code.
 func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
-	t.Parallel()
 	need.Programs(t, "go")
 	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
 	module, _, _ := strings.Cut(rest, "\n")

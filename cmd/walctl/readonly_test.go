@@ -65,7 +65,6 @@ func TestEveryReaderIsInTheList(t *testing.T) {
 // TestNothingWritesUnlessAsked runs the commands on each state of a log, and looks at every call of
 // the file system.
 func TestNothingWritesUnlessAsked(t *testing.T) {
-	t.Parallel()
 	for _, v := range verdicts {
 		t.Run(strings.ReplaceAll(v.name, " ", "-"), func(t *testing.T) {
 			var mu sync.Mutex // of wrote

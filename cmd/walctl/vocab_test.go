@@ -77,6 +77,7 @@ func inStillTime(t *testing.T, f func(t *testing.T)) {
 		f(t)
 		return
 	}
+	t.Setenv("STILL_TIME", "true") // it refuses a parallel test, which would share timeIsStill and rand.Reader
 	timeIsStill = true
 	defer func() { timeIsStill = false }()
 	synctest.Test(t, f)
