@@ -38,6 +38,14 @@ func TestKeepKeepsAnySubset(t *testing.T) {
 	}
 }
 
+// Only the deltas of a compacted entry count, and Keep makes an entry compacted.
+func TestKeepDropsDeltasThatDidNotCount(t *testing.T) {
+	e := packed(t, None, &pb.Record{Value: []byte("a")})
+	e.Payload = appendField(e.Payload, deltasField, []byte{97})
+	requireRecords(t, e, &pb.Record{Value: []byte("a")})
+	requireRecords(t, kept(t, e, 0), &pb.Record{Value: []byte("a")})
+}
+
 func TestKeepCanBeRepeated(t *testing.T) {
 	for name, whole := range samples(t) {
 		t.Run(name, func(t *testing.T) {

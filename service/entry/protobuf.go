@@ -103,6 +103,8 @@ func (s *scanner) openProtobuf(payload []byte) (err error) {
 			s.left++
 		case f.isBytes(deltasField) && s.header.Compacted:
 			s.deltas = f.bytes
+		case f.isBytes(deltasField):
+			s.stray = true
 		}
 	}
 	if s.items = int(s.left); s.items > MaxItems {

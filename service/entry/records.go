@@ -119,7 +119,7 @@ func Keep(e Entry, keep func(offset uint64) bool) (Entry, error) {
 	switch {
 	case count == 0:
 		e.Codec, e.Compression, e.Payload = NoCodec, None, nil
-	case int64(count) == s.index:
+	case int64(count) == s.index && !s.stray:
 	case e.Codec == Kafka:
 		e.Payload = repackKafka(e.Payload, kept.data, count, maxTime)
 	default:

@@ -37,6 +37,7 @@ type scanner struct {
 	left       uint32 // their number
 	index      int64  // of the next record in the batch
 	deltas     []byte // Protobuf: the rest of offset_delta, or nil if the batch has none
+	stray      bool   // Protobuf: the batch has offset_delta, but the entry is not compacted
 	items      int    // Protobuf: all records, and the headers so far
 	baseTime   int64  // Kafka
 	appendTime bool   // Kafka: the timestamps of the records do not count
