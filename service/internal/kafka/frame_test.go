@@ -183,12 +183,14 @@ func TestARequestCanNameAllPartitions(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// FuzzFrame checks that the reader allocates only what it books, and books only what the input pays for.
+// FuzzFrame checks that the reader allocates only what it books and what the input pays for. It may
+// book more: the length that a request claims.
 func FuzzFrame(f *testing.F) {
 	for _, request := range specimens() {
 		f.Add(framed(request))
 	}
 	f.Add(bomb(maxElements(0)))
+	f.Add(bomb(2 << 20)[:100])
 	f.Add(framed(&kmsg.ProduceRequest{Version: 9, Acks: 1, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: strings.Repeat("t", 249), Partitions: make([]kmsg.ProduceRequestTopicPartition, 5000)},
 	}}))
@@ -197,9 +199,14 @@ func FuzzFrame(f *testing.F) {
 		b.Metrics = failures{t}
 		booked, allocated, _ := b.receiveOne(data)
 		const slack = 4 * progressBytes
-		require.LessOrEqual(t, booked, int64(5*len(data)+min(len(data), maxElements(0))*elementCost+slack))
+		paid := int64(5*len(data) + min(len(data), maxElements(0))*elementCost + slack)
+		var claimed int64
+		if len(data) >= 4 {
+			claimed = int64(binary.BigEndian.Uint32(data))
+		}
+		require.LessOrEqual(t, booked, max(paid, min(claimed, maxProduce)))
 		// The total includes garbage: outgrown frames, and the texts of errors.
-		require.LessOrEqual(t, allocated, 3*booked+2*int64(len(data))+slack)
+		require.LessOrEqual(t, allocated, 3*min(booked, paid)+2*int64(len(data))+slack)
 	})
 }
 
