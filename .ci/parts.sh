@@ -49,7 +49,7 @@ part race-log 'the race detector for the core' 'race .' "$root"
 part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
 part race-service 'the race detector for the server' 'race service' service "$below_service"
 part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log "$root adapter"
-part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_module service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
+part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
 part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
 part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin' "$everything"
@@ -236,20 +236,22 @@ race_adapters() {
 	done
 }
 
-# fuzz_module DIR runs each fuzz target of a module.
-fuzz_module() {
-	local package
-	for package in $(go list -C "$1" -f '{{.Dir}}' ./...); do
-		grep -qs '^func Fuzz' "$package"/*_test.go || continue
-		step "${package#"$checkout"/}"
-		PACKAGE=$package fuzz/run-targets.sh 10s
+# fuzz_modules DIR... runs each fuzz target of the modules, also after one has failed.
+fuzz_modules() {
+	local dir packages package failed=
+	for dir; do
+		packages=$(go list -C "$dir" -f '{{.Dir}}' ./...)
+		for package in $packages; do
+			grep -qs '^func Fuzz' "$package"/*_test.go || continue
+			step "${package#"$checkout"/}"
+			PACKAGE=$package fuzz/run-targets.sh 10s || failed+=" ${package#"$checkout"/}"
+		done
 	done
+	[ -z "$failed" ] || fail "a fuzz target has failed in$failed"
 }
 
-fuzz_log() {
-	local dir
-	for dir in . $(adapters); do fuzz_module "$dir"; done
-}
+# shellcheck disable=SC2046
+fuzz_log() { fuzz_modules . $(adapters); }
 
 # unpublished tests the modules that are neither in the gate nor in another part.
 unpublished() {
