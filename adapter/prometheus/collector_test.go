@@ -16,33 +16,36 @@ import (
 )
 
 func TestBadUseIsNamedAndChangesNothing(t *testing.T) {
-	l, c := watch(t, wal.Options{})
-	other, closed := open(t, wal.Options{}), open(t, wal.Options{})
-	require.NoError(t, fill(other, 1))
-	require.NoError(t, closed.Close())
-	set, _ := watchSet(t, wal.NewMemFS(), 0)
-	require.NoError(t, c.AddSet("s", set))
-	before := scrape(t, c)
-	for _, bad := range []struct {
-		got, is error
-		text    string
-	}{
-		{c.Add("", other), nil, `the name of the log is "", want UTF-8 that is not empty`},
-		{c.Add("\xff", other), nil, `the name of the log is "\xff", want UTF-8 that is not empty`},
-		{c.Add("b", nil), nil, `log "b" is nil, want a log from wal.Open`},
-		{c.Add("b", closed), wal.ErrClosed, `log "b": ` + wal.ErrClosed.Error()},
-		{c.Add("b", l), walprom.ErrDuplicate, `duplicate: log "b" is already added as "a"`},
-		{c.AddSet("b", nil), nil, `set "b" is nil, want a set from streams.Open`},
-		{c.Add("b", set.Log()), walprom.ErrDuplicate, `duplicate: log "b" is already added as "s"`},
-		{c.Add("a", other), walprom.ErrDuplicate, `duplicate: another open log has the name "a"`},
-	} {
-		require.EqualError(t, bad.got, "walprom: "+bad.text)
-		if bad.is != nil {
-			require.ErrorIs(t, bad.got, bad.is)
+	synctest.Test(t, func(t *testing.T) {
+		l, c := watch(t, wal.Options{})
+		other, closed := open(t, wal.Options{}), open(t, wal.Options{})
+		require.NoError(t, fill(other, 1))
+		require.NoError(t, closed.Close())
+		set, _ := watchSet(t, wal.NewMemFS(), 0)
+		require.NoError(t, c.AddSet("s", set))
+		synctest.Wait() // a new log still writes in the background
+		before := scrape(t, c)
+		for _, bad := range []struct {
+			got, is error
+			text    string
+		}{
+			{c.Add("", other), nil, `the name of the log is "", want UTF-8 that is not empty`},
+			{c.Add("\xff", other), nil, `the name of the log is "\xff", want UTF-8 that is not empty`},
+			{c.Add("b", nil), nil, `log "b" is nil, want a log from wal.Open`},
+			{c.Add("b", closed), wal.ErrClosed, `log "b": ` + wal.ErrClosed.Error()},
+			{c.Add("b", l), walprom.ErrDuplicate, `duplicate: log "b" is already added as "a"`},
+			{c.AddSet("b", nil), nil, `set "b" is nil, want a set from streams.Open`},
+			{c.Add("b", set.Log()), walprom.ErrDuplicate, `duplicate: log "b" is already added as "s"`},
+			{c.Add("a", other), walprom.ErrDuplicate, `duplicate: another open log has the name "a"`},
+		} {
+			require.EqualError(t, bad.got, "walprom: "+bad.text)
+			if bad.is != nil {
+				require.ErrorIs(t, bad.got, bad.is)
+			}
 		}
-	}
-	require.False(t, c.Remove("b"))
-	require.Equal(t, before, scrape(t, c))
+		require.False(t, c.Remove("b"))
+		require.Equal(t, before, scrape(t, c))
+	})
 }
 
 func TestSecondCollectorNeedsALabel(t *testing.T) {
