@@ -40,7 +40,14 @@ func checkpointFiles(t *testing.T, fsys vfs.FS, dir string) map[string][]byte {
 
 // checkpoints returns the files of several checkpoints. One has no record, one ends in the middle
 // of a segment, and one has segments after its end.
+//
+// The log runs in a bubble. After a pause it would write a mark, and the segments would end elsewhere.
 func checkpoints(t *testing.T) (list []map[string][]byte) {
+	bubble(t, 'c', func(t *testing.T) { list = takeCheckpoints(t) })
+	return list
+}
+
+func takeCheckpoints(t *testing.T) (list []map[string][]byte) {
 	fsys := vfs.NewMem()
 	l, err := wal.Open("log", &wal.Options{FS: fsys, SegmentSize: wal.MinSegmentSize})
 	require.NoError(t, err)

@@ -394,11 +394,13 @@ func TestStatsCount(t *testing.T) {
 }
 
 func TestStatsCountWhatARecoveryHasWritten(t *testing.T) {
-	l := open(t, Options{}).fill(3)
-	l.dies(l.memory())
-	l.openAgain()
-	require.EqualValues(t, 1, l.Stats().Rotations)
-	require.NotZero(t, l.Stats().Syncs)
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(3)
+		l.dies(l.memory())
+		l.openAgain()
+		require.EqualValues(t, 1, l.Stats().Rotations)
+		require.NotZero(t, l.Stats().Syncs)
+	})
 }
 
 func TestRecoveryTellsWhatOpenFound(t *testing.T) {

@@ -256,8 +256,8 @@ func TestHookMayEndItsGoroutine(t *testing.T) {
 
 // TestFailingOpenWaitsForNoHook: its caller may hold a lock that a hook or the log handler takes.
 func TestFailingOpenWaitsForNoHook(t *testing.T) {
-	crashed := open(t, Options{}).fill(5)
-	synctest.Test(t, func(t *testing.T) {
+	bubble(t, Options{}, func(t *testing.T, crashed *testLog) {
+		crashed.fill(5)
 		f := vfs.NewFaulty(crashed.memory().Clone())
 		f.Set(vfs.Fault{Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && filepath.Base(c.Name) == "0000000000000002.seg" }})
 		gate, calls := make(chan struct{}), 0

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
 )
 
 // What a policy promises: when Append returns, and what a crash takes.
@@ -189,21 +190,22 @@ func TestReadersNeverSeeWhatAFailedSyncTakesBack(t *testing.T) {
 // Rule 3.
 
 func TestReusedLSNIsNotAcknowledged(t *testing.T) {
-	l := open(t, Options{SegmentSize: small})
-	l.fill(1)
-	big := make([]byte, 2*small)
-	l.spaceLeft(0)
-	old, err := l.AppendAsync(big)
-	require.NoError(t, err)
-	behind := l.async("small, and after it")
-	require.Equal(t, [2]LSN{2, 3}, [2]LSN{old.First, behind.First})
-	require.ErrorIs(t, l.Sync(), ErrNoSpace)
-	l.spaceLeft(-1)
-	l.fill(5)
-	require.ErrorIs(t, old.Wait(ctx), ErrNoSpace)
-	require.ErrorIs(t, behind.Wait(ctx), ErrNoSpace)
-	require.NoError(t, l.Err())
-	l.exact(1, 6)
+	bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+		l.fill(1)
+		big := make([]byte, 2*small)
+		l.spaceLeft(0)
+		old, err := l.AppendAsync(big)
+		require.NoError(t, err)
+		behind := l.async("small, and after it")
+		require.Equal(t, [2]LSN{2, 3}, [2]LSN{old.First, behind.First})
+		require.ErrorIs(t, l.Sync(), ErrNoSpace)
+		l.spaceLeft(-1)
+		l.fill(5)
+		require.ErrorIs(t, old.Wait(ctx), ErrNoSpace)
+		require.ErrorIs(t, behind.Wait(ctx), ErrNoSpace)
+		require.NoError(t, l.Err())
+		l.exact(1, 6)
+	})
 }
 
 func TestReusedLSNIsNotAcknowledgedAfterManyCuts(t *testing.T) {
@@ -392,11 +394,18 @@ func TestBatchMayBeLargerThanASegment(t *testing.T) {
 }
 
 func TestSegmentsStayWithinSegmentSize(t *testing.T) {
-	l := open(t, Options{SegmentSize: 16 << 10}).fill(2000)
-	segments := l.Segments()
-	require.Greater(t, len(segments), 10)
-	for _, s := range segments {
-		require.LessOrEqual(t, s.Size, int64(16<<10))
+	for pause, mark := range map[time.Duration]int64{0: 0, time.Second: segment.GroupHeaderSize} {
+		bubble(t, Options{SegmentSize: 16 << 10}, func(t *testing.T, l *testLog) {
+			for range 2000 {
+				l.fill(1)
+				pass(pause) // an idle log writes a mark, also to a full segment
+			}
+			segments := l.Segments()
+			require.Greater(t, len(segments), 10)
+			for _, s := range segments {
+				require.LessOrEqual(t, s.Size, 16<<10+mark)
+			}
+		})
 	}
 }
 

@@ -213,19 +213,21 @@ func TestTornOpeningGroupLeavesTheMetaBefore(t *testing.T) {
 
 func TestGroupsWrittenBeforeTheOneWithoutSpaceAreKept(t *testing.T) {
 	c := vfs.NewCrash(512)
-	l := open(t, Options{FS: c, SegmentSize: small}).fill(1)
-	c.SetLimit(c.Used())
-	whole := l.async("whole")
-	cut, err := l.AppendAsync(make([]byte, 2*small))
-	require.NoError(t, err)
-	behind, err := l.AppendBatchAsync(func() *Batch { b := newBatch("behind"); b.SetMeta([]byte("m")); return b }())
-	require.NoError(t, err)
-	require.NoError(t, whole.Wait(ctx))
-	l.crashed().is(1, 2)
-	require.ErrorIs(t, cut.Wait(ctx), ErrNoSpace)
-	require.ErrorIs(t, behind.Wait(ctx), ErrNoSpace)
-	require.Nil(t, l.Meta())
-	l.is(1, 2)
+	bubble(t, Options{FS: c, SegmentSize: small}, func(t *testing.T, l *testLog) {
+		l.fill(1)
+		c.SetLimit(c.Used())
+		whole := l.async("whole")
+		cut, err := l.AppendAsync(make([]byte, 2*small))
+		require.NoError(t, err)
+		behind, err := l.AppendBatchAsync(func() *Batch { b := newBatch("behind"); b.SetMeta([]byte("m")); return b }())
+		require.NoError(t, err)
+		require.NoError(t, whole.Wait(ctx))
+		l.crashed().is(1, 2)
+		require.ErrorIs(t, cut.Wait(ctx), ErrNoSpace)
+		require.ErrorIs(t, behind.Wait(ctx), ErrNoSpace)
+		require.Nil(t, l.Meta())
+		l.is(1, 2)
+	})
 }
 
 func TestCutMakesDurableWhatIsBeforeIt(t *testing.T) {
@@ -445,17 +447,19 @@ func TestSpaceBehindWhatWasCutIsGivenBack(t *testing.T) {
 		rots  LSN // the last may be what a crash has left
 		keeps bool
 	}{{Strict, 3, false}, {PointInTime, 3, false}, {PointInTime, 2, true}} {
-		l := open(t, Options{SegmentSize: 64 << 10}).fill(3)
-		rot(t, l.fs, segment1, l.want[c.rots])
-		was := content(t, l.fs, segment1)
-		require.Len(t, was, 64<<10)
-		l.opts.Recovery, l.opts.ReuseLSNs = c.mode, true
-		k := l.on(l.memory().Clone())
-		require.Equal(t, c.rots-1, k.LastLSN())
-		k.close()
-		now := content(t, k.fs, segment1)
-		require.Equal(t, c.keeps, bytes.Equal(was, now), "%+v", c)
-		require.True(t, c.keeps || bytes.HasPrefix(was, now), "%+v", c)
+		bubble(t, Options{SegmentSize: 64 << 10}, func(t *testing.T, l *testLog) {
+			l.fill(3)
+			rot(t, l.fs, segment1, l.want[c.rots])
+			was := content(t, l.fs, segment1)
+			require.Len(t, was, 64<<10)
+			l.opts.Recovery, l.opts.ReuseLSNs = c.mode, true
+			k := l.on(l.memory().Clone())
+			require.Equal(t, c.rots-1, k.LastLSN())
+			k.close()
+			now := content(t, k.fs, segment1)
+			require.Equal(t, c.keeps, bytes.Equal(was, now), "%+v", c)
+			require.True(t, c.keeps || bytes.HasPrefix(was, now), "%+v", c)
+		})
 	}
 }
 

@@ -128,28 +128,29 @@ func TestDamageToWhatATruncationDroppedHarmsNobody(t *testing.T) {
 		"the whole oldest segment": func(l *testLog) { l.fillSegments(2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			l := open(t, Options{SegmentSize: small})
-			dropped(l)
-			first := min(LSN(30), l.LastLSN()+1)
-			l.truncateFront(first)
-			l.fillSegments(4)
-			require.Equal(t, uint64(1), l.Segments()[0].ID)
-			rot(t, l.fs, segment1, l.want[first-10])
-			s := scrubber{rate: 1 << 60}
-			require.True(t, s.pass(l.Log))
-			require.Zero(t, s.damaged.Load())
-			last := l.LastLSN()
-			l.close()
-			plan, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: l.dir, Full: true})
-			require.NoError(t, err)
-			require.ErrorIs(t, plan.Refusal(), ErrCorrupt, "walctl verify reports it all the same")
-			l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
-			l.openAgain().is(first, last)
-			require.Empty(t, l.Recovery().Quarantined)
+			bubble(t, Options{SegmentSize: small}, func(t *testing.T, l *testLog) {
+				dropped(l)
+				first := min(LSN(30), l.LastLSN()+1)
+				l.truncateFront(first)
+				l.fillSegments(4)
+				require.Equal(t, uint64(1), l.Segments()[0].ID)
+				rot(t, l.fs, segment1, l.want[first-10])
+				s := scrubber{rate: 1 << 60}
+				require.True(t, s.pass(l.Log))
+				require.Zero(t, s.damaged.Load())
+				last := l.LastLSN()
+				l.close()
+				plan, err := recovery.Examine(recovery.Config{FS: l.fs, Dir: l.dir, Full: true})
+				require.NoError(t, err)
+				require.ErrorIs(t, plan.Refusal(), ErrCorrupt, "walctl verify reports it all the same")
+				l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
+				l.openAgain().is(first, last)
+				require.Empty(t, l.Recovery().Quarantined)
 
-			rot(t, l.fs, segment1, l.want[first+1])
-			require.True(t, s.pass(l.Log))
-			require.EqualValues(t, 1, s.damaged.Load(), "the record that follows is needed")
+				rot(t, l.fs, segment1, l.want[first+1])
+				require.True(t, s.pass(l.Log))
+				require.EqualValues(t, 1, s.damaged.Load(), "the record that follows is needed")
+			})
 		})
 	}
 }

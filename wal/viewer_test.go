@@ -212,28 +212,30 @@ func TestLookSeesRotationsWithinOneStepOfTheClock(t *testing.T) {
 // TestLookCountsFromWhenItBegan: a caller that asks after an Append has returned sees it, though a
 // look that began before is still under way.
 func TestLookCountsFromWhenItBegan(t *testing.T) {
-	l := open(t, Options{}).fill(1)
-	var slow atomic.Bool
-	began, goOn := make(chan struct{}), make(chan struct{})
-	v := l.viewOn(vfs.Wrap(l.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-		n, err := do(int(c.Size))
-		if onFile(vfs.ReadAt, frontFile)(c) && slow.CompareAndSwap(true, false) {
-			close(began)
-			<-goOn
-		}
-		return n, err
-	}))
-	slow.Store(true)
-	look := make(chan error)
-	go func() { look <- v.lookNow() }()
-	<-began
-	require.NoError(t, l.Rotate())
-	l.fill(1)
-	time.Sleep(viewer.LookEvery) // real time: the look is old when it ends
-	close(goOn)
-	require.NoError(t, <-look)
-	require.Less(t, v.lastSeen(), l.LastLSN())
-	require.Equal(t, l.LastLSN(), v.LastLSN(), "it looks again")
+	bubble(t, Options{}, func(t *testing.T, l *testLog) {
+		l.fill(1)
+		var slow atomic.Bool
+		began, goOn := make(chan struct{}), make(chan struct{})
+		v := l.viewOn(vfs.Wrap(l.fs, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			n, err := do(int(c.Size))
+			if onFile(vfs.ReadAt, frontFile)(c) && slow.CompareAndSwap(true, false) {
+				close(began)
+				<-goOn
+			}
+			return n, err
+		}))
+		slow.Store(true)
+		look := make(chan error)
+		go func() { look <- v.lookNow() }()
+		<-began
+		require.NoError(t, l.Rotate())
+		l.fill(1)
+		pass(viewer.LookEvery) // the look is old when it ends
+		close(goOn)
+		require.NoError(t, <-look)
+		require.Less(t, v.lastSeen(), l.LastLSN())
+		require.Equal(t, l.LastLSN(), v.LastLSN(), "it looks again")
+	})
 }
 
 // TestLookAfterManyRotationsReadsTheLastSegmentAlone, however many there were.
