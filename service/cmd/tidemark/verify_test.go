@@ -120,7 +120,7 @@ func TestVerifyFindsEachKindOfDamage(t *testing.T) {
 			path := d + "/logs/1/0/wal/0000000000000001.seg"
 			data, err := os.ReadFile(path)
 			require.NoError(t, err)
-			end := bytes.Index(data, []byte("value-5")) + 64 // within the mark of Close
+			end := len(bytes.TrimRight(data, "\x00")) - 8 // within the mark of Close; that of a pause may come before it
 			write(t, path, string(data[:end])+"torn"+string(data[end+4:]))
 		}, exitDoubtful, "interrupted write"},
 		"older copy": {func(d string) {
