@@ -111,6 +111,7 @@ func TestRequestsForVotesNameOnlyDurableEntries(t *testing.T) {
 			}
 			require.Zero(t, requests, "asks before the entry is durable")
 			require.NoError(t, g.storage.Sync())
+			synctest.Wait() // the storage wakes the loop after Sync has its answer
 			l.Step()
 			require.Equal(t, 2, requests)
 		})
