@@ -35,6 +35,8 @@ lint_since() {
 }
 
 # lint_other_systems_since COMMIT DIR is lint_since for the files that this system does not build.
+# It compiles all that their packages import, once for each system. For a package with the whole server,
+# that takes minutes. So such files belong in small packages.
 lint_other_systems_since() {
 	local system
 	if git diff --quiet "$1" -- "$2"; then return; fi

@@ -64,6 +64,7 @@ var serviceDiagram = []row{
 	{"internal/kill", ""},                 // for tests
 	{"internal/manual", ""},               // for tests
 	{"internal/ports", ""},                // for tests
+	{"internal/sysmon", ""},               // for tests
 	{"internal/pressure", ""},             // for tests
 	{"gen/commitlog/v1/commitlogv1connect", "gen/commitlog/v1"},
 	{"entry", "reason gen/commitlog/v1"},

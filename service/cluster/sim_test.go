@@ -13,7 +13,7 @@ package cluster_test
 //
 // The files:
 //
-//	simreplay_test.go    gives a seed the same course each time, with simsysmon_linux_test.go
+//	simreplay_test.go    gives a seed the same course each time, with internal/sysmon
 //	simloop_test.go      the clock, the events and the actors
 //	simserver_test.go    processes and their disks; simnet_test.go has the network
 //	simfaults_test.go    what a seed turns on, and the faults
@@ -36,6 +36,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/internal/sysmon"
 )
 
 var (
@@ -64,7 +65,7 @@ var simKinds = []string{
 func TestSimulation(t *testing.T) {
 	first, n, trace := *simFirst, *simSeeds, io.Writer(nil)
 	if *simSeed != 0 {
-		first, n, trace = *simSeed, 1, quietStdout{}
+		first, n, trace = *simSeed, 1, sysmon.QuietStdout{}
 	} else if n == 0 {
 		n = scale.Pick[uint64](t, 5, 50, 400, 100_000)
 	}

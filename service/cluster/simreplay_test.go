@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/internal/sysmon"
 )
 
 // A seed has the same trace each time, down to the lines of the engines' logs. A run without a
@@ -63,7 +64,7 @@ const maxAttempts = 10
 // collector nor sysmon. The settings hold for the whole process, until the test ends.
 type runner struct {
 	t      *testing.T
-	sysmon *sysmon // nil: it cannot be kept asleep on this system
+	sysmon *sysmon.Monitor // nil: it cannot be kept asleep on this system
 }
 
 func newRunner(t *testing.T) *runner {
@@ -77,12 +78,12 @@ func newRunner(t *testing.T) *runner {
 	})
 	t.Cleanup(growStacks())
 	_, _ = time.Now().Zone() // the first call reads a file
-	m, err := findSysmon()
+	m, err := sysmon.Find()
 	if err != nil {
 		t.Logf("a seed may take several courses, because Go may preempt goroutines here: %v", err)
 		return &runner{t: t}
 	}
-	t.Cleanup(m.close)
+	t.Cleanup(m.Close)
 	return &runner{t: t, sysmon: m}
 }
 
@@ -112,14 +113,14 @@ func (r *runner) attempt(seed uint64, trace io.Writer) (s *sim, disturbed bool) 
 	cryptorand.Reader = &dice{timeouts: rand.NewPCG(seed, 1), ids: rand.NewPCG(seed, 2)}
 	defer watchForHang(seed)()
 	collectGarbage()
-	asleep := r.sysmon != nil && r.sysmon.lull() == nil
+	asleep := r.sysmon != nil && r.sysmon.Lull() == nil
 
 	// If a goroutine of an engine panics, its traceback has this label.
 	pprof.Do(context.Background(), pprof.Labels("replay", replayOf(seed)), func(context.Context) {
 		synctest.Test(r.t, func(*testing.T) {
 			s = newSim(seed, trace)
 			s.run()
-			disturbed = r.sysmon != nil && !(asleep && r.sysmon.hasSlept())
+			disturbed = r.sysmon != nil && !(asleep && r.sysmon.HasSlept())
 		})
 	})
 	return s, disturbed

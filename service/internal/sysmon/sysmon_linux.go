@@ -1,4 +1,4 @@
-package cluster_test
+package sysmon
 
 import (
 	"bytes"
@@ -12,16 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sysmon keeps the monitor thread of Go's runtime asleep during a run.
-//
-// That thread preempts a goroutine after 10 ms of real time, which changes the order of the
-// goroutines. A busy machine makes that frequent. Go has no setting against it. But once
-// all goroutines are blocked, the thread sleeps until the next real timer, for at most a minute. A
-// system call or a garbage collection wakes it early, and the network poller does not. So a run
-// begins with an event of the poller, and makes only raw system calls, which the runtime does not see.
-//
-// Go does not promise this. So hasSlept asks the kernel whether the thread has really slept.
-type sysmon struct {
+// Monitor is the monitor thread of this process.
+type Monitor struct {
 	thread int
 	call   *os.File // in /proc: names the system call in which the thread is blocked
 	alarm  *os.File // a timer of the kernel, which the poller watches
@@ -29,7 +21,8 @@ type sysmon struct {
 	used unix.Timespec // the thread's processor time when it fell asleep
 }
 
-func findSysmon() (*sysmon, error) {
+// Find finds the thread, and checks that it can fall asleep.
+func Find() (*Monitor, error) {
 	tasks, err := os.Open("/proc/self/task")
 	if err != nil {
 		return nil, err
@@ -39,7 +32,7 @@ func findSysmon() (*sysmon, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := new(sysmon)
+	m := new(Monitor)
 	if _, err := fmt.Sscan(threads[len(threads)-1], &m.thread); err != nil {
 		return nil, err
 	}
@@ -53,20 +46,21 @@ func findSysmon() (*sysmon, error) {
 		return nil, os.NewSyscallError("timerfd_create", err)
 	}
 	m.alarm = os.NewFile(uintptr(alarm), "timerfd")
-	if err := m.lull(); err != nil {
-		m.close()
+	if err := m.Lull(); err != nil {
+		m.Close()
 		return nil, err
 	}
 	return m, nil
 }
 
-func (m *sysmon) close() {
+// Close closes the files of m.
+func (m *Monitor) Close() {
 	m.call.Close()
 	m.alarm.Close()
 }
 
-// lull returns once the thread sleeps. No other goroutine may have work.
-func (m *sysmon) lull() error {
+// Lull returns once the thread sleeps. No other goroutine may have work.
+func (m *Monitor) Lull() error {
 	if err := m.awaitSleep(); err != nil {
 		return err
 	}
@@ -76,7 +70,7 @@ func (m *sysmon) lull() error {
 	return m.awaitSleep()
 }
 
-func (m *sysmon) awaitSleep() error {
+func (m *Monitor) awaitSleep() error {
 	for pause := 200 * time.Microsecond; pause < 10*time.Second; pause *= 2 {
 		if err := m.idle(pause); err != nil {
 			return err
@@ -89,11 +83,11 @@ func (m *sysmon) awaitSleep() error {
 	return errors.New("the monitor thread of the runtime does not fall asleep")
 }
 
-// hasSlept reports whether the thread has slept since lull.
-func (m *sysmon) hasSlept() bool { return m.sleeps() && m.processorTime() == m.used }
+// HasSlept reports whether the thread has slept since Lull.
+func (m *Monitor) HasSlept() bool { return m.sleeps() && m.processorTime() == m.used }
 
 // idle blocks until the poller reports the alarm.
-func (m *sysmon) idle(d time.Duration) error {
+func (m *Monitor) idle(d time.Duration) error {
 	conn, err := m.alarm.SyscallConn()
 	if err != nil {
 		return err
@@ -111,14 +105,14 @@ func (m *sysmon) idle(d time.Duration) error {
 }
 
 // sleeps reports whether the thread waits for a futex. Between its rounds, it is in nanosleep instead.
-func (m *sysmon) sleeps() bool {
+func (m *Monitor) sleeps() bool {
 	text := make([]byte, 32)
 	unix.RawSyscall(unix.SYS_LSEEK, m.call.Fd(), 0, 0)
 	rawIO(unix.SYS_READ, m.call.Fd(), text)
 	return bytes.HasPrefix(text, fmt.Append(nil, unix.SYS_FUTEX, " "))
 }
 
-func (m *sysmon) processorTime() (used unix.Timespec) {
+func (m *Monitor) processorTime() (used unix.Timespec) {
 	clock := ^m.thread<<3 | 6 // Linux numbers the clocks of threads like this
 	unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(clock), uintptr(unsafe.Pointer(&used)), 0)
 	return used
@@ -129,10 +123,10 @@ func rawIO(call, fd uintptr, p []byte) (int, syscall.Errno) {
 	return int(n), errno
 }
 
-// quietStdout writes to the standard output, and does not wake sysmon.
-type quietStdout struct{}
+// QuietStdout writes to the standard output, and does not wake sysmon.
+type QuietStdout struct{}
 
-func (quietStdout) Write(p []byte) (written int, err error) {
+func (QuietStdout) Write(p []byte) (written int, err error) {
 	for written < len(p) {
 		n, errno := rawIO(unix.SYS_WRITE, uintptr(unix.Stdout), p[written:])
 		if errno == 0 {
