@@ -152,8 +152,8 @@ func withFewDescriptors(m *vfs.Mem) *vfs.Pool {
 // bubble runs f with a clock of its own, in memory. It also shows that nobody
 // hangs and that no goroutine is left.
 //
-// A test needs it if a pause would change its result. On the real clock, the log writes an append
-// after commit.HandAfter without the next one, and adds a mark after commit.MarkAfter.
+// A test needs it if a pause would change its result. On the real clock, the log writes queued
+// appends after commit.HandAfter, and a mark after commit.MarkAfter.
 func bubble(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { f(t, open(t, opts)) })

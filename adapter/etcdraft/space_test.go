@@ -65,7 +65,7 @@ func TestNegativeKeepFreeLetsEntriesFillTheDisk(t *testing.T) {
 	require.Greater(t, fill(t, s, 10<<10), 15)
 }
 
-// The votes write 400 KB. The size of a set peaks at 84 to 132 KiB, since it reclaims in the background.
+// The limit is about half of what the votes write. A set reclaims in the background, so its peak varies.
 func TestNodeThatOnlyVotesStaysSmall(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		synctest.Test(t, func(t *testing.T) {
