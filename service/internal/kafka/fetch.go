@@ -132,14 +132,24 @@ func (f *fetching) begin(in *interest, n int) {
 	}
 	s := &f.spare[0]
 	s.interest, s.offset, f.spare = in, in.from, f.spare[1:]
-	s.result.Default()
-	// librdkafka refuses an answer in which the batches are null.
-	s.result.Partition, s.result.HighWatermark, s.result.RecordBatches = in.partition, -1, []byte{}
 	in.source, f.sources = s, append(f.sources, s)
+}
+
+// resetResult gives s a result without batches and bounds.
+func (s *source) resetResult() {
+	s.result = kmsg.NewFetchResponseTopicPartition()
+	s.result.Partition = s.partition
+	s.result.HighWatermark = -1
+	s.result.RecordBatches = []byte{} // librdkafka refuses an answer in which the batches are null
 }
 
 func (f *fetching) fill(ctx context.Context, s *source) error {
 	s.settled = false
+	// An error must not carry the bounds of an earlier round. If the end is the consumer's offset,
+	// librdkafka reports the end of the partition, and drops the error.
+	if len(s.result.RecordBatches) == 0 {
+		s.resetResult()
+	}
 	log, p, err := f.resolve(ctx, s)
 	if err != nil {
 		return err

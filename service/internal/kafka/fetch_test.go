@@ -155,6 +155,25 @@ func TestAWaitingFetchEndsWithItsTimeItsLogOrItsClient(t *testing.T) {
 	requireCode(t, kerr.UnknownTopicOrPartition, fetched(w.receive(request))[0].ErrorCode)
 }
 
+// librdkafka ignores an error if the end of the partition is the offset that it has asked for.
+func TestAnErrorAfterAWaitComesWithoutTheBoundsFromBefore(t *testing.T) {
+	r := simulate(t)
+	r.create("other", nil)
+	w, request := r.dial(), waiting(fetching("default", 1))
+	w.put("default", batchOf("a"))
+	w.put("other", batchOf("b"))
+	request.Topics = append(request.Topics, fetching("other", 0).Topics...)
+	request.MinBytes, request.IsolationLevel = 1<<20, 1
+	w.send(request)
+	r.awaitMetric("tidemark_read_records_total", 1) // so the fetch has seen the end of "default"
+	require.NoError(t, r.Engine.DeleteLog("default"))
+
+	got := fetched(w.receive(request))[0]
+	requireCode(t, kerr.UnknownTopicOrPartition, got.ErrorCode)
+	require.Equal(t, fetched(w.ask(request))[0], got, "a fetch that fails at once gets another answer")
+	require.EqualValues(t, -1, got.HighWatermark)
+}
+
 // KIP-110 ties zstd to version 10, but Kafka checks that only for a topic with compression.type=zstd.
 // kafka-python 2.0 relies on it: it reads zstd, and fetches in version 4.
 func TestAnOldFetchGetsZstd(t *testing.T) {
