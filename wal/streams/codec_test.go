@@ -69,6 +69,7 @@ func TestCompressedSetGivesItsSpaceBack(t *testing.T) {
 func TestEncryptedSetMovesNoRecordWithoutNeed(t *testing.T) {
 	w := newWorld(t, wal.Options{Codec: newCodec(t, codectest.NewKeys(1), nil), SegmentSize: 64 * kib})
 	w.fill("small", 6000, 16)
+	w.byHand()
 	c := w.takeCensus()
 	require.Zero(t, c.toLeave(c.live/4))
 }
