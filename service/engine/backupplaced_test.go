@@ -136,8 +136,10 @@ func TestABackupGoesOnWhileItsPartitionMovesAndIsRepaired(t *testing.T) {
 
 		f.drop(func(string, Message) bool { return false })
 		f.rest()
-		f.leader().flipBit(30)
-		v.from, v.between, v.Full = f.nodes[0].rig, nil, true
+		a, b := f.nodes[0], f.nodes[1]
+		f.await("the preferred leader, which keeps the lead", func() bool { return a.a().Leader().Peer.GetName() == b.name })
+		b.flipBit(30)
+		v.from, v.between, v.Full = a.rig, nil, true
 		require.True(t, v.run().Incomplete)
 		f.rest()
 		require.False(t, v.run().Incomplete)
