@@ -170,7 +170,7 @@ func TestAnErrorAfterAWaitComesWithoutTheBoundsFromBefore(t *testing.T) {
 
 	got := fetched(w.receive(request))[0]
 	requireCode(t, kerr.UnknownTopicOrPartition, got.ErrorCode)
-	require.Equal(t, fetched(w.ask(request))[0], got, "a fetch that fails at once gets another answer")
+	require.Equal(t, fetched(w.ask(request))[0], got, "the answer must be that of a fetch that has not waited")
 	require.EqualValues(t, -1, got.HighWatermark)
 }
 
