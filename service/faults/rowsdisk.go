@@ -43,13 +43,15 @@ func slowSyncs(r *rig) {
 }
 
 // slowFollower takes turns with and without the delay, so that a drift of the machine hits both.
+// That needs many turns, so -size does not reduce them.
 func (r *rig) slowFollower(d time.Duration) {
+	const turns = 10
 	var normal, slow durations
 	var hits int
-	for range r.scaled(5) {
-		normal = append(normal, latencies(r.acked(r.hold(2*time.Second), protocols...))...)
+	for range turns {
+		normal = append(normal, latencies(r.acked(r.hold(time.Second), protocols...))...)
 		undo := r.inject(delay(d), r.follower())
-		slow = append(slow, latencies(r.acked(r.hold(2*time.Second), protocols...))...)
+		slow = append(slow, latencies(r.acked(r.hold(time.Second), protocols...))...)
 		hits += undo()
 		r.settle()
 	}
