@@ -428,7 +428,7 @@ func TestForceLeavesThePartitionsThatItDoesNotCover(t *testing.T) {
 		require.NoError(t, a.stop())
 		require.Equal(t, []string{"a"}, a.forceOnce())
 
-		// The others must miss the first takeover, and so get new replicas. Until d rejoins, it would tell them of it.
+		// The others must miss the first takeover, and so get new replicas. Until d rejoins, it announces that takeover.
 		f.await("d to rejoin", func() bool { return d.Identity().Takeover.GetIncarnation() == 2 })
 		for _, n := range []*node{f.nodes[1], f.nodes[2], f.nodes[4]} {
 			n.start()
