@@ -74,7 +74,8 @@ func publicPackages(t *testing.T, module tree, args ...string) []string {
 
 // load returns the packages that exist and build, by path.
 func load(t *testing.T, module tree, paths []string) map[string]*types.Package {
-	list, err := packages.Load(&packages.Config{Dir: module.dir, Mode: packages.NeedName | packages.NeedTypes}, paths...)
+	config := packages.Config{Dir: module.dir, Mode: packages.NeedName | packages.NeedTypes, BuildFlags: []string{module.gcflags()}}
+	list, err := packages.Load(&config, paths...)
 	require.NoError(t, err)
 	loaded := map[string]*types.Package{}
 	for _, p := range list {

@@ -18,7 +18,7 @@ const quickTests = `^(Example|TestCommandsPrint|TestReplayGivesTheSameMap|TestSn
 // examplesPass runs the Example functions of a release's core, the tests of its examples/kv, and
 // testdata/direct. They run in a module outside the checkout, which requires the work tree.
 func examplesPass(t *testing.T, release tree) []string {
-	user := tree{dir: t.TempDir()}
+	user := tree{work.name, t.TempDir()}
 
 	// The tests of examples/kv import a helper, which another module may only have as a copy.
 	ownHelpers := strings.NewReplacer(`"`+rootModule+"/internal/", `"user/internal/`)

@@ -126,6 +126,15 @@ func (r tree) modules(t *testing.T) (dirs []string) {
 	return dirs
 }
 
+// gcflags returns the flag for each go command that compiles the tree. The work tree shares its compiled
+// packages with the plain tests. A release runs only briefly, so optimizing it would cost more than it saves.
+func (r tree) gcflags() string {
+	if r.name == work.name {
+		return "-gcflags="
+	}
+	return "-gcflags=" + rootModule + "/...=-N -l -dwarf=false"
+}
+
 // programs builds the commands of a part, once, and returns their files by name.
 func (r tree) programs(t *testing.T) map[string]string {
 	if built[r] != nil {
@@ -145,13 +154,12 @@ func (r tree) programs(t *testing.T) map[string]string {
 }
 
 // build links the commands of a part into a new directory within parent, and returns that directory.
-// Its flags concern only the linker, so it shares the compiled packages with the plain tests.
 func (r tree) build(t *testing.T, parent string) string {
 	bin, err := os.MkdirTemp(parent, ".bin")
 	require.NoError(t, err)
 	for _, dir := range r.modules(t) {
 		if module := r.part(dir); module.has("cmd") {
-			run(t, module.dir, "go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
+			run(t, module.dir, "go", "build", r.gcflags(), "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
 		}
 	}
 	return bin
@@ -182,7 +190,7 @@ func (r tree) program(t *testing.T, name string) string {
 func (r tree) probe(t *testing.T, name string) string {
 	source := filepath.Join(t.TempDir(), "main.go")
 	write(t, source, read(t, work.path("internal/compat/testdata", name, "main.go")))
-	return run(t, r.dir, "go", "run", source, t.TempDir())
+	return run(t, r.dir, "go", "run", r.gcflags(), source, t.TempDir())
 }
 
 // try runs a program in dir. It returns the standard output and the standard error.
