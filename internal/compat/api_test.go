@@ -74,7 +74,7 @@ func publicPackages(t *testing.T, module tree, args ...string) []string {
 
 // load returns the packages that exist and build, by path.
 func load(t *testing.T, module tree, paths []string) map[string]*types.Package {
-	config := packages.Config{Dir: module.dir, Mode: packages.NeedName | packages.NeedTypes, BuildFlags: []string{module.gcflags()}}
+	config := packages.Config{Dir: module.dir, Mode: packages.NeedName | packages.NeedTypes, BuildFlags: module.buildFlags()}
 	list, err := packages.Load(&config, paths...)
 	require.NoError(t, err)
 	loaded := map[string]*types.Package{}

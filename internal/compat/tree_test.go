@@ -126,13 +126,18 @@ func (r tree) modules(t *testing.T) (dirs []string) {
 	return dirs
 }
 
-// gcflags returns the flag for each go command that compiles the tree. The work tree shares its compiled
-// packages with the plain tests. A release runs only briefly, so optimizing it would cost more than it saves.
-func (r tree) gcflags() string {
+// buildFlags returns the flags of the compiler. The work tree has none, so it shares its compiled packages
+// with the plain tests. A release runs only briefly, so optimizing it would cost more than it saves.
+func (r tree) buildFlags() []string {
 	if r.name == work.name {
-		return "-gcflags="
+		return nil
 	}
-	return "-gcflags=" + rootModule + "/...=-N -l -dwarf=false"
+	return []string{"-gcflags=" + rootModule + "/...=-N -l -dwarf=false"}
+}
+
+// compile runs go build or go run in the tree, and returns the standard output.
+func (r tree) compile(t *testing.T, verb string, args ...string) string {
+	return run(t, r.dir, "go", slices.Concat([]string{verb}, r.buildFlags(), args)...)
 }
 
 // programs builds the commands of a part, once, and returns their files by name.
@@ -159,7 +164,7 @@ func (r tree) build(t *testing.T, parent string) string {
 	require.NoError(t, err)
 	for _, dir := range r.modules(t) {
 		if module := r.part(dir); module.has("cmd") {
-			run(t, module.dir, "go", "build", r.gcflags(), "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
+			module.compile(t, "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "./cmd/...")
 		}
 	}
 	return bin
@@ -190,7 +195,7 @@ func (r tree) program(t *testing.T, name string) string {
 func (r tree) probe(t *testing.T, name string) string {
 	source := filepath.Join(t.TempDir(), "main.go")
 	write(t, source, read(t, work.path("internal/compat/testdata", name, "main.go")))
-	return run(t, r.dir, "go", "run", r.gcflags(), source, t.TempDir())
+	return r.compile(t, "run", source, t.TempDir())
 }
 
 // try runs a program in dir. It returns the standard output and the standard error.
