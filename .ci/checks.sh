@@ -35,16 +35,13 @@ lint_since() {
 }
 
 # lint_other_systems_since COMMIT DIR is lint_since for the files that this system does not build.
-# It checks each file for the first system that builds it, and compiles all that its package imports.
-# For a package with the whole server, that takes minutes. So such files belong in small packages.
+# It compiles all that their packages import, once for each system. For a package with the whole server,
+# that takes minutes. So such files belong in small packages.
 lint_other_systems_since() {
-	local system seen files
+	local system
 	if git diff --quiet "$1" -- "$2"; then return; fi
-	seen=$(sources "$2")
-	for system in windows darwin; do
-		files=$(GOOS=$system sources "$2")
-		GOOS=$system lint_new_lines "$1" "$2" "$(comm -13 <(echo "$seen") <(echo "$files"))"
-		seen=$(printf '%s\n' "$seen" "$files" | sort -u)
+	for system in darwin windows; do
+		GOOS=$system lint_new_lines "$1" "$2" "$(comm -13 <(sources "$2") <(GOOS=$system sources "$2"))"
 	done
 }
 
