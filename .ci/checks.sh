@@ -6,7 +6,12 @@ readonly requirements='github.com/cespare/xxhash/v2
 github.com/stretchr/testify
 golang.org/x/sys'
 
-install_staticcheck() { GOBIN=$work go install "$staticcheck"; }
+# prepare_lint installs staticcheck. It also allows a larger heap, since the checkers spend much of their
+# time in the collector.
+prepare_lint() {
+	export GOGC=400 GOMEMLIMIT=3GiB
+	GOBIN=$work go install "$staticcheck"
+}
 
 check_format() {
 	local unformatted

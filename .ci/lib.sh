@@ -21,6 +21,20 @@ $(cat "$work/output")"
 modules=$(git ls-files -- go.mod '*/go.mod' ':!*/testdata/*' | xargs -n1 dirname | LC_ALL=C sort) || fail 'git lists no module: use a clone'
 readonly modules
 
+# set_go_flags sets the flags of the gate and of the night. They are the same, so that both share the
+# compiled packages. With an empty build cache, compiling takes longer than the gate's tests. These flags
+# shorten it, and leave the optimization of our own code as it is.
+set_go_flags() {
+	local large
+	export GOFLAGS="${GOFLAGS:-} -count=1 -vet=off" # no cached results, and go vet runs only once
+	GOFLAGS+=" '-toolexec=env GOGC=400'"            # a larger heap for the compiler and the linker, but not for the tests
+	GOFLAGS+=" -gcflags=all=-dwarf=false"
+	for large in github.com/aws github.com/cockroachdb; do
+		GOFLAGS+=" '-gcflags=$large/...=-dwarf=false -l'" # no inlining
+	done
+	export CGO_CFLAGS=-O0 # for the zstd in Pebble
+}
+
 # host_at DIR makes a repository in DIR that has HEAD as its branch main. From then on the go command
 # takes Tidemark from there, and not from the repository's host.
 host_at() {

@@ -102,7 +102,7 @@ readonly exempt=2797597
 
 lint_everything() {
 	local dir platform
-	install_staticcheck
+	prepare_lint
 	for platform in $platforms; do
 		step "go vet for $platform"
 		GOOS=${platform%/*} GOARCH=${platform#*/} go vet ./...
