@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample internal/storetest wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -72,6 +72,7 @@ var diagram = []row{
 	{"internal/need", ""},   // for tests
 	{"internal/sample", ""}, // for tests
 	{"internal/scale", ""},
+	{"internal/testheap", ""}, // for tests
 	{"internal/testreport", ""},
 	{"internal/arch", ""},
 }

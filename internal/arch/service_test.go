@@ -23,7 +23,7 @@ var serviceDiagram = []row{
 	{"faults", "client engine internal/check " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
-	{"internal/servertest", "cluster server engine auth internal/ports " + messages},
+	{"internal/servertest", "cluster server engine auth internal/ports /internal/testheap " + messages},
 	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/group engine internal/backup internal/budget auth internal/descriptors internal/plain gen/commitlog/v1/commitlogv1connect " + messages},
 	{"internal/kafka", "internal/group engine internal/budget auth internal/plain " + messages},

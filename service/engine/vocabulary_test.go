@@ -7,13 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testheap"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/single"
 	"github.com/tidemark/tidemark/service/entry"
@@ -27,11 +27,9 @@ import (
 
 var ctx = context.Background()
 
-// TestMain pads the heap. The tests allocate much and keep little, so the collector would run all the time.
 func TestMain(m *testing.M) {
-	padding := make([]byte, 32<<20)
+	testheap.Pad(32 << 20)
 	m.Run()
-	runtime.KeepAlive(padding)
 }
 
 // These names are part of the format.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strconv"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/child"
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/testheap"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -22,8 +22,7 @@ import (
 var killRounds = flag.Int("kill.rounds", 0, "how often TestKilledProcessLosesNothing kills a process; 0: as -scale says")
 
 func TestMain(m *testing.M) {
-	padding := make([]byte, 16<<20) // of the heap: with a small one, the collector runs all the time
-	defer runtime.KeepAlive(padding)
+	testheap.Pad(16 << 20)
 	child.Main(m, func(args []string) error {
 		round, err := strconv.Atoi(args[1])
 		if err != nil {

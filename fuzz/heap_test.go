@@ -1,0 +1,12 @@
+package fuzz
+
+import (
+	"testing"
+
+	"github.com/tidemark/tidemark/internal/testheap"
+)
+
+func TestMain(m *testing.M) {
+	testheap.Pad(8 << 20)
+	m.Run()
+}

@@ -1,0 +1,12 @@
+package arch
+
+import (
+	"testing"
+
+	"github.com/tidemark/tidemark/internal/testheap"
+)
+
+func TestMain(m *testing.M) {
+	testheap.Pad(64 << 20)
+	m.Run()
+}

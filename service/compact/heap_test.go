@@ -1,0 +1,12 @@
+package compact
+
+import (
+	"testing"
+
+	"github.com/tidemark/tidemark/internal/testheap"
+)
+
+func TestMain(m *testing.M) {
+	testheap.Pad(32 << 20)
+	m.Run()
+}

@@ -1,0 +1,12 @@
+package archive
+
+import (
+	"testing"
+
+	"github.com/tidemark/tidemark/internal/testheap"
+)
+
+func TestMain(m *testing.M) {
+	testheap.Pad(16 << 20)
+	m.Run()
+}
