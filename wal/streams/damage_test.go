@@ -186,7 +186,9 @@ func TestSetThatLacksItsStartIsRefused(t *testing.T) {
 func TestSegmentWithMuchDamageIsKeptForARepair(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, wal.Options{SegmentSize: 128 * kib})
-	w.fill("idle", mostDamaged+1, 16)
+	for range mostDamaged + 1 { // apart, since the search for a sound frame is slow in a long run of damaged ones
+		w.fill("idle", 1, 16)
+	}
 	w.ok(w.Close())
 	damage(t, w.disk, "idle#")
 	w = w.on(w.disk)
