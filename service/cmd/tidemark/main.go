@@ -112,6 +112,7 @@ type tool struct {
 	program        string          // starts this program in the user's shell
 	stdin          io.Reader
 	stdout, stderr io.Writer
+	parserOptions  []kong.Option // set only by tests
 
 	// Set by run.
 	out  *bufio.Writer // to stdout; its first error stays
@@ -149,7 +150,8 @@ func (t *tool) dispatch(args []string) error {
 
 	var grammar commands
 	finished := false // kong has printed the help
-	parser := newParser(&grammar, kong.Writers(t.out, t.stderr), kong.Exit(func(int) { finished = true }))
+	options := []kong.Option{kong.Writers(t.out, t.stderr), kong.Exit(func(int) { finished = true })}
+	parser := newParser(&grammar, append(options, t.parserOptions...)...)
 	if complete(parser); finished {
 		return nil
 	}

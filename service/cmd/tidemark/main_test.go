@@ -44,7 +44,7 @@ type result struct {
 
 func runWith(ctx context.Context, stdin io.Reader, args ...string) result {
 	var stdout, stderr strings.Builder
-	t := &tool{ctx: ctx, program: "tidemark", stdin: stdin, stdout: &stdout, stderr: &stderr}
+	t := &tool{ctx: ctx, program: "tidemark", stdin: stdin, stdout: &stdout, stderr: &stderr, parserOptions: onlyCommandOf(args)}
 	return result{t.run(args), stdout.String(), stderr.String()}
 }
 

@@ -9,29 +9,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/alecthomas/kong"
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/server"
 )
 
 func settingsOf(t *testing.T, args ...string) *settings {
 	t.Helper()
 	var grammar commands
-	_, err := parserOfServe(t, &grammar).Parse(append([]string{"serve"}, args...))
+	args = append([]string{"serve"}, args...)
+	_, err := newParser(&grammar, onlyCommandOf(args)...).Parse(args)
 	require.NoError(t, err)
 	s, err := grammar.Serve.settings(io.Discard)
 	require.NoError(t, err)
 	return s
-}
-
-// parserOfServe leaves out the other commands at the scale quick. They are most of a parser's cost.
-func parserOfServe(t *testing.T, grammar *commands) *kong.Kong {
-	if scale.Of(t) > scale.Quick {
-		return newParser(grammar)
-	}
-	return kong.Must(new(struct{}), append(humanForms(), kong.DynamicCommand("serve", "", "", &grammar.Serve))...)
 }
 
 func variableOf(flag string) string {
