@@ -191,6 +191,7 @@ func TestClusterBehindOneBalancer(t *testing.T) {
 }
 
 func TestTheLimitOfAProxyIsReportedAsTooLarge(t *testing.T) {
+	t.Parallel()
 	s, large := start(t, nil), strings.Repeat("x", 200_000)
 	c := connect(t, s.BehindProxy(1000), nil)
 	for _, err := range []error{errorOf(c.Log("l").Append(t.Context(), record(large))), errorOf(c.ListLogs(t.Context(), large))} {

@@ -140,7 +140,9 @@ func (r *rig) curl(line, body string, headers ...string) string {
 // metric returns the value of one series.
 func (r *rig) metric(series string) float64 {
 	r.t.Helper()
-	_, rest, found := strings.Cut(r.curl("GET /metrics", ""), "\n"+series+" ")
+	page, err := io.ReadAll(r.request("GET /metrics", "").Body)
+	require.NoError(r.t, err)
+	_, rest, found := strings.Cut(string(page), "\n"+series+" ")
 	require.True(r.t, found, series)
 	text, _, _ := strings.Cut(rest, "\n")
 	value, err := strconv.ParseFloat(text, 64)

@@ -8,10 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
 func TestAppendFitsItsBatchesToTheLimitOfAProxy(t *testing.T) {
-	c, err := client.New(connect(t).BehindProxy(300), nil)
+	t.Parallel()
+	s := servertest.Start(t, servertest.Options{})
+	c, err := client.New(s.BehindProxy(300), nil)
 	require.NoError(t, err)
 	defer c.Close()
 	var batch []line
@@ -21,7 +24,7 @@ func TestAppendFitsItsBatchesToTheLimitOfAProxy(t *testing.T) {
 	a := &appender{ctx: t.Context(), log: c.Log("")}
 	require.NoError(t, a.appendLines(batch))
 	require.EqualValues(t, 200, a.Lines)
-	require.Equal(t, numbers(200), tidemark("read", "--values").ok(t))
+	require.Equal(t, numbers(200), tidemark("read", "--values", "-s", s.Addr).ok(t))
 }
 
 func TestAppendNamesTheProxyThatRefusesALine(t *testing.T) {

@@ -176,6 +176,7 @@ func TestAnACLWithATypingErrorLeavesTheOldOneInForce(t *testing.T) {
 }
 
 func TestRotationDropsNoStream(t *testing.T) {
+	t.Parallel()
 	s := start(t, allowAll)
 	var steps, tails []answers
 	for _, c := range []*caller{ann(s), shop(s)} {

@@ -55,9 +55,7 @@ func start(t *testing.T, acl string, changes ...func(*servertest.Options)) *site
 		Logger: logger,
 	}
 	for _, name := range []string{"ann", "bob", "ops"} {
-		var err error
-		s.tokens[name], s.lines[name], err = auth.NewToken(name)
-		require.NoError(t, err)
+		s.tokens[name], s.lines[name] = servertest.Token(t, name)
 	}
 	s.certify(s.ca)
 	s.write(s.files.ClientCAFile, string(s.ca.CertPEM))

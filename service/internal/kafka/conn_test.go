@@ -118,7 +118,7 @@ func fortify(t *testing.T) *fortress {
 	certificate, _ := f.ca.Issue(devcert.Localhost())
 	lines, rules := "", `{"principals":["spiffe://dev/app"],"actions":["append"],"logs":["*"],"effect":"allow"}`
 	for _, name := range append(actions, "cluster") {
-		token, line, _ := auth.NewToken(name)
+		token, line := servertest.Token(t, name)
 		f.tokens[name], lines = token, lines+line+"\n"
 		rules += `,{"principals":["user:` + name + `"],"actions":["` + name + `"],"logs":["*"],"effect":"allow"}`
 	}

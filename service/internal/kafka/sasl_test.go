@@ -20,8 +20,8 @@ import (
 
 // withTokens starts a server without TLS. It has a token for ann, and a line without SCRAM keys for bob.
 func withTokens(t *testing.T) (*rig, scram.Auth) {
-	token, line, _ := auth.NewToken("ann")
-	_, bob, _ := auth.NewToken("bob")
+	token, line := servertest.Token(t, "ann")
+	_, bob := servertest.Token(t, "bob")
 	file := filepath.Join(t.TempDir(), "tokens")
 	require.NoError(t, os.WriteFile(file, []byte(line+"\n"+bob[:len("bob ")+64]), 0o600))
 	return simulate(t, func(o *servertest.Options) { o.Auth = auth.Config{TokensFile: file, TokensWithoutTLS: true} }),

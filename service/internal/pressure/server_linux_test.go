@@ -42,8 +42,9 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// build copies the server into bin. Unlike go build, go run keeps the linked program in the build cache.
 var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "build", "-buildvcs=false", "-ldflags=-s", "-o", bin, "../../cmd/tidemark").CombinedOutput()
+	return exec.Command("go", "run", "-buildvcs=false", "-exec", "cp -t '"+bin+"'", "../../cmd/tidemark").CombinedOutput()
 })
 
 // site is a server in a process of its own.
