@@ -51,8 +51,14 @@ published() { [[ ! $1 =~ (^|/)(bench|fuzz|internal|check|browser)(/|$) ]]; }
 need() {
 	if command -v "$1" >/dev/null || [ "$(go env GOOS)" != linux ]; then return; fi
 	step "installing ${*:2}, since there is no $1"
-	apt-get update -qq
-	DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${@:2}" >/dev/null
+	install_packages "${@:2}"
+}
+
+# install_packages PACKAGE... waits for its turn, since apt-get fails while another part of the night runs it.
+install_packages() {
+	local in_turn=(flock --close /var/lib/apt)
+	"${in_turn[@]}" apt-get update -qq
+	DEBIAN_FRONTEND=noninteractive "${in_turn[@]}" apt-get install -y -qq --no-install-recommends "$@" >/dev/null
 }
 
 # need_test_programs installs the small programs that go test ./... calls, in any published module.

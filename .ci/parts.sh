@@ -4,8 +4,9 @@ night_parts=() long_parts=()
 declare -A about commands tests uses
 
 # part NAME ABOUT COMMAND TESTS [USES] adds a part to the night. It must take less than 30 minutes on
-# two cores. TESTS and USES are pathspecs for -since. The part runs if a file in TESTS has changed, or
-# code in USES other than tests. Without TESTS, -since never chooses it.
+# two cores, beside another part in the same checkout. TESTS and USES are pathspecs for -since. The part
+# runs if a file in TESTS has changed, or code in USES other than tests. Without TESTS, -since never
+# chooses it.
 part() {
 	night_parts+=("$1")
 	describe "$@"
@@ -45,6 +46,7 @@ part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -sc
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
 part deploy 'the unit, the chart and the Compose file, as processes' deployments service/deploy "$below_service service"
+part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 part race-log 'the race detector for the core' 'race .' "$root"
 part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
 part race-service 'the race detector for the server' 'race service' service "$below_service"
@@ -53,7 +55,14 @@ part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules servi
 part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
 part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
 part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin' "$everything"
-part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
+
+# No other part runs beside these.
+readonly lone_parts=(
+	gate    # writes generated code into the checkout, and fills the build cache for the others
+	crashes # keeps two cores busy for most of its 30 minutes
+	rig     # compares latencies
+	install # removes Tidemark from the module cache
+)
 
 readonly long_test='-timeout 0 -v -scale long'
 for n in 1 2 3 4; do
