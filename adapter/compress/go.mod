@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20261231071451-ab2f2e7da989
+	github.com/tidemark/tidemark v0.0.0-20261231221012-e48cea3495a3
 	github.com/stretchr/testify v1.12.1
 )
 
