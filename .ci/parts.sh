@@ -58,10 +58,11 @@ part install 'each line of docs/install.md, from a git URL and from a proxy' 'ba
 
 # No other part runs beside these.
 readonly lone_parts=(
-	gate    # writes generated code into the checkout, and fills the build cache for the others
-	crashes # keeps two cores busy for most of its 30 minutes
-	rig     # compares latencies
-	install # removes Tidemark from the module cache
+	gate     # writes generated code into the checkout, and fills the build cache for the others
+	crashes  # keeps two cores busy for most of its 30 minutes
+	rig      # compares latencies
+	promises # must kill processes within milliseconds
+	install  # removes Tidemark from the module cache
 )
 
 readonly long_test='-timeout 0 -v -scale long'
