@@ -242,6 +242,7 @@ func TestBackupByHardLinksOfAnOpenLog(t *testing.T) {
 			l.fillSegments(5)
 			last := l.LastLSN()
 			l.makeNext()
+			l.settleFront()
 			l.settle() // so that no file is made or changed meanwhile
 			was := l.files()
 			active := filepath.Base(l.Segments()[len(l.Segments())-1].Path)

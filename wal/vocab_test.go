@@ -87,6 +87,13 @@ func closeLater(t testing.TB, l *Log) {
 // meanwhile.
 func (l *testLog) settle() { l.background.wait() }
 
+// settleFront returns once no write of FRONT is due. Without it, a timer may let FRONT name a new segment
+// at any moment. Each truncation does that write at once, even if it drops no record.
+func (l *testLog) settleFront() {
+	l.t.Helper()
+	l.truncateFront(l.FirstLSN())
+}
+
 // jobs counts functions that run on goroutines of their own. One may start while another goroutine
 // waits for the last one, which a sync.WaitGroup doesn't allow.
 type jobs struct {
