@@ -36,6 +36,9 @@ type pooledFile struct {
 	written, durable atomic.Uint64
 	failed           atomic.Bool // a sync has failed: a new descriptor may not report that
 
+	// resized counts the calls of Truncate, and sizeDurable those before the last sync.
+	resized, sizeDurable atomic.Uint64
+
 	follows atomic.Bool // see SyncsFollow
 }
 
@@ -265,6 +268,7 @@ func (f *pooledFile) Zero(off, end int64) (use bool, err error) {
 
 // Truncate implements [File].
 func (f *pooledFile) Truncate(size int64) error {
+	defer f.resized.Add(1)
 	return f.with("truncate", func(base File) error { return base.Truncate(size) })
 }
 
@@ -273,9 +277,9 @@ func (f *pooledFile) Clear(off int64) error {
 	return f.write("clear", func(base File) error { return base.Clear(off) })
 }
 
-// Sync implements [File]. If the Pool has closed the file, everything is durable already.
+// Sync implements [File]. If the Pool has closed the file, its bytes are durable already.
 func (f *pooledFile) Sync() error {
-	if f.users.Load() < fileOpen && f.suspended() {
+	if f.users.Load() < fileOpen && f.suspended() && f.resized.Load() == f.sizeDurable.Load() {
 		return nil
 	}
 	base, err := f.acquire("sync")
@@ -293,12 +297,13 @@ func (f *pooledFile) Sync() error {
 
 // sync syncs base, which the caller has acquired. Requires syncing.
 func (f *pooledFile) sync(base File) error {
-	written := f.written.Load()
+	written, resized := f.written.Load(), f.resized.Load()
 	if err := base.Sync(); err != nil {
 		f.failed.Store(true)
 		return err
 	}
 	f.durable.Store(written)
+	f.sizeDurable.Store(resized)
 	return nil
 }
 

@@ -62,3 +62,23 @@ func spinUntil(done func() bool) {
 		}
 	}
 }
+
+func TestSyncMakesANewSizeDurableAfterThePoolHasClosedTheFile(t *testing.T) {
+	for _, resize := range []func(File, int64) error{File.Truncate, File.Allocate} {
+		syncs := 0
+		p := NewPool(Wrap(NewMem(), func(c Call, do func(int) (int, error)) (int, error) {
+			if c.Op == Sync {
+				syncs++
+			}
+			return do(int(c.Size))
+		}), 100)
+		f, err := p.Create("a")
+		require.NoError(t, err)
+		require.NoError(t, resize(f, 100))
+		for range 2 {
+			require.True(t, f.(*pooledFile).suspended() || f.(*pooledFile).suspend(true))
+			require.NoError(t, f.Sync())
+			require.Equal(t, 1, syncs)
+		}
+	}
+}
