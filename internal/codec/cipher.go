@@ -31,7 +31,7 @@ const (
 	unitBytes   = 4 << 10
 )
 
-// askEvery limits how often readers ask for one key that is missing.
+// askEvery limits how often readers ask again for keys that were missing.
 const askEvery = time.Second
 
 // kind is authenticated with the data, so that no record can pass for a meta or a file.
@@ -73,9 +73,9 @@ type ring struct {
 	// mu is held during supply.
 	mu struct {
 		sync.Mutex
-		missed segment.KeyID // the last id that supply has lacked
-		at     time.Time
-		err    error
+		missed  map[segment.KeyID]bool // the ids that a reader has asked for
+		askedAt time.Time              // by a reader, for any id
+		err     error                  // of that call
 	}
 }
 
@@ -157,17 +157,18 @@ func (r *ring) find(id segment.KeyID) (Key, error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.mu.err == nil || r.mu.missed != id || time.Since(r.mu.at) >= askEvery {
-		_, err := r.learn()
-		if r.mu.err = fmt.Errorf("%w: the data needs the key %v, which is not among the given ones", ErrKey, id); err != nil {
-			r.mu.err = fmt.Errorf("%w; the data needs the key %v", err, id)
-		}
-		r.mu.missed, r.mu.at = id, time.Now()
+	if !r.mu.missed[id] || time.Since(r.mu.askedAt) >= askEvery {
+		_, r.mu.err = r.learn()
+		r.mu.askedAt = time.Now()
+		r.mu.missed[id] = true
 	}
 	if key, ok := r.keys.Load(id); ok {
 		return key.(Key), nil
 	}
-	return Key{}, r.mu.err
+	if r.mu.err != nil {
+		return Key{}, fmt.Errorf("%w; the data needs the key %v", r.mu.err, id)
+	}
+	return Key{}, fmt.Errorf("%w: the data needs the key %v, which is not among the given ones", ErrKey, id)
 }
 
 func (r *ring) encrypt(dst, associated, data []byte) []byte {

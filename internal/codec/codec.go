@@ -53,6 +53,7 @@ func New(keys func() ([]Key, error), compressor Compressor, acceptPlain bool) (*
 	}
 	if keys != nil {
 		c.keys = &ring{supply: keys}
+		c.keys.mu.missed = map[segment.KeyID]bool{}
 	}
 	return c, c.Reload()
 }

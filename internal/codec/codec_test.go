@@ -247,3 +247,27 @@ func FuzzDecode(f *testing.F) {
 		require.NotNil(t, m.Data, "an empty meta is a meta")
 	})
 }
+
+func TestMissingKeysAreAskedForOnceAndThenOnceASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var files [][]byte
+		for n := range byte(3) {
+			c, err := codec.New(codectest.NewKeys(1+n).Get, nil, false)
+			require.NoError(t, err)
+			file, err := c.EncodeFile(nil, nil, nil)
+			require.NoError(t, err)
+			files = append(files, file)
+		}
+		keys := codectest.NewKeys(9)
+		c, err := codec.New(keys.Get, nil, false)
+		require.NoError(t, err)
+		for second := range 2 {
+			for _, file := range slices.Repeat(files, 5) {
+				_, err := c.DecodeFile(nil, file)
+				require.ErrorContains(t, err, codec.KeyOfFile(file).String())
+			}
+			require.Equal(t, 1+len(files)+second, keys.Calls())
+			time.Sleep(time.Second)
+		}
+	})
+}
