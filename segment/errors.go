@@ -31,6 +31,10 @@ type CorruptError struct {
 
 	// Something after Offset verifies, or proves that the bytes at Offset were durable.
 	ValidBeyond bool
+
+	// Next is where the damage ends: the LSN at which a reader can go on. Reads of a wal.Log set it.
+	// 0: unknown.
+	Next LSN
 }
 
 // Error returns path, offset, reason and LSN, and the checksums if they differ.

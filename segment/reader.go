@@ -186,6 +186,11 @@ func (s *Scanner) locate(lsn LSN) (end int64, chain uint64, err error) {
 // [Scanner.Resume] does, so the index leads to every record that verifies. The error is a
 // [VersionError], or that of the file.
 func (f *File) BuildIndex(end int64) (*Index, error) {
+	return f.BuildIndexFunc(end, func(LSN) {})
+}
+
+// BuildIndexFunc is [File.BuildIndex], and calls sound for each record that verifies, in order.
+func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*Index, error) {
 	x := new(Index)
 	var s Scanner
 	s.Start(f, end)
@@ -194,6 +199,7 @@ func (f *File) BuildIndex(end int64) (*Index, error) {
 		case StepFrame:
 			if frame := s.Frame(); frame.LSN != 0 {
 				x.Add(uint32(frame.LSN-f.First.Base), frame.Off)
+				sound(frame.LSN)
 			}
 		case StepEnd:
 			if k := s.stop.Kind; k == StopRead || k == StopVersion {

@@ -57,7 +57,7 @@ func (s *Scanner) passHeader(lsn LSN) bool {
 // Blame scans again from off, where the record from begins, and verifies everything. It returns the
 // first damage, or err if there is none.
 func (s *Scanner) Blame(off int64, from, lsn LSN, err error) error {
-	s.StartAt(s.file, s.limit, off, from, 0)
+	s.StartAt(s.file, s.limit, off, from, readNext)
 	for s.next <= lsn && s.Next() != StepEnd {
 	}
 	return cmp.Or(s.stop.Err, err)

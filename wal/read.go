@@ -36,22 +36,19 @@ func (l *Log) read(lsn LSN, dst []byte) ([]byte, error) {
 		}
 		heads := l.chain.Heads.Load()
 		list := l.chain.List()
-		data, err := l.readAt(lsn, dst, (*chain.Segment).Index)
-		if errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) { // the index may be wrong
-			data, err = l.readAt(lsn, dst, (*chain.Segment).BuildIndex)
-		}
+		data, err := l.readAt(lsn, dst)
 		if err == nil {
 			l.confirm(heads) // if the data is of another log, Read notices a new epoch
 			return data, nil
 		}
-		err, moved := l.lookAgain(err, tries)
+		err, moved := l.lookAgain(err, lsn, tries)
 		if moved || (errors.Is(err, fs.ErrNotExist) || errors.Is(err, chain.ErrGone)) && l.chain.List() != list {
 			continue // the record is in another file now, or truncated
 		}
 		if gone := l.inRange(lsn); gone != nil { // a truncation or Close explains the error
 			err = gone
 		}
-		return dst, err
+		return dst, l.withEnd(err, lsn)
 	}
 }
 
@@ -72,28 +69,74 @@ func (l *Log) inRange(lsn LSN) error {
 // readers has the buffers of finished calls of Read.
 var readers = sync.Pool{New: func() any { return new(segment.Reader) }}
 
-// readAt reads record lsn with the index that the function index returns.
-func (l *Log) readAt(lsn LSN, dst []byte, index func(*chain.Segment) (*segment.Index, error)) ([]byte, error) {
+// readAt reads record lsn. If the index does not lead to it, the index may be wrong, and a survey helps.
+func (l *Log) readAt(lsn LSN, dst []byte) ([]byte, error) {
 	s, err := l.chain.List().Find(lsn)
 	if err != nil {
 		return dst, err
 	}
-	x, err := index(s)
+	x, err := s.Index()
 	if err != nil {
 		return dst, err
 	}
 	rd := readers.Get().(*segment.Reader)
+	defer readers.Put(rd)
 	data, err := rd.Read(&s.File, x, lsn, s.End.Load(), dst)
-	form, off := rd.Frame().Codec, rd.Frame().Off
-	readers.Put(rd)
-	switch {
+	var survey *chain.Survey
+	for final := false; err != nil && !final && mayBeOfIndex(err); {
+		survey, final, err = s.NextSurvey(lsn, survey)
+		if err != nil {
+			return dst, err
+		}
+		data, err = rd.Read(&s.File, survey.Index, lsn, s.End.Load(), dst)
+	}
+	switch form := rd.Frame().Codec; {
 	case errors.Is(err, segment.ErrNoRecord):
 		err = s.Lacks(lsn)
 	case err == nil && (form != 0 || l.codec != nil):
 		data, err = l.decodeInto(data, len(dst), form)
-		err = codec.At(err, s.Path, off, lsn)
+		err = codec.At(err, s.Path, rd.Frame().Off, lsn)
 	}
 	return data, err
+}
+
+// mayBeOfIndex reports whether a wrong index can cause that error of a read.
+func mayBeOfIndex(err error) bool {
+	return errors.Is(err, ErrCorrupt) || errors.Is(err, ErrVersion) || errors.Is(err, segment.ErrNoRecord)
+}
+
+// withEnd returns err, with which the read of record lsn has failed. A CorruptError gets its field Next.
+func (l *Log) withEnd(err error, lsn LSN) error {
+	if !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	next := lsn + 1
+	if s, unread := l.chain.List().Find(lsn); errors.Is(unread, ErrCorrupt) { // the head of a segment is damaged
+		next = max(next, l.chain.NextBase(lsn))
+	} else if unread == nil {
+		if survey := s.LastSurvey(); survey != nil {
+			survey.Report(lsn)
+			next = max(next, min(survey.GapEnd(lsn), l.chain.NextBase(lsn))) // a truncation may have ended the segment earlier
+		}
+	}
+	return withNext(err, next)
+}
+
+// withNext returns a copy of a CorruptError with that field Next, and any other error as it is.
+func withNext(err error, next LSN) error {
+	damage, ok := err.(*CorruptError)
+	if !ok {
+		return err
+	}
+	own := *damage
+	own.Next = next
+	return &own
+}
+
+// isPassingDamage reports whether a caller tries one damaged record after the other, and has come to lsn.
+func (l *Log) isPassingDamage(lsn LSN) bool {
+	s, err := l.chain.List().Find(lsn)
+	return err == nil && s.LastSurvey().IsPassing(lsn)
 }
 
 // look shows the newest records of the directory in a read-only log.
@@ -107,14 +150,14 @@ func (l *Log) look() {
 // changed. The file may have been replaced, or missing for a moment.
 const rereads = 3
 
-// lookAgain handles err, with which a read of a record has failed. moved says that another read may
+// lookAgain handles err, with which a read of record lsn has failed. moved says that another read may
 // find the record. If not, now is the error to report. tries counts the earlier calls for the
 // record.
 //
 // In a read-only log, lookAgain looks at the directory. If a file was missing or damaged, a writer
 // or a restore may still be changing it. Then lookAgain looks until it succeeds, for a second at
 // most.
-func (l *Log) lookAgain(err error, tries int) (now error, moved bool) {
+func (l *Log) lookAgain(err error, lsn LSN, tries int) (now error, moved bool) {
 	gone, changed := errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt)
 	if l.viewer != nil {
 		look := l.viewer.Look
@@ -131,6 +174,7 @@ func (l *Log) lookAgain(err error, tries int) (now error, moved bool) {
 	var damage *CorruptError
 	var other *fs.PathError
 	switch {
+	case changed && l.viewer != nil && l.isPassingDamage(lsn): // the files were opened again at its beginning
 	case errors.As(err, &damage):
 		return err, l.isElsewhere(damage.Path, tries)
 	case l.viewer != nil && gone && errors.As(err, &other):

@@ -44,8 +44,9 @@ type Reader struct {
 	moved  bool           // another log may have taken the place of the log since rec was read
 
 	// An index only hints at the place of a record, and may be wrong.
-	hinted  bool           // scan began where an index says, and has not found a record yet
-	rebuilt *segment.Index // was built from the records, after the other index was wrong; nil: none
+	hinted bool          // scan began where an index says, and has not found a record yet
+	survey *chain.Survey // has the index in use, after the other one has failed; nil: none
+	final  bool          // no other survey would help
 }
 
 // NewReader returns a reader. Its first Next reads the record with LSN from, which may be
@@ -95,7 +96,8 @@ func (r *Reader) Seek(lsn LSN) error {
 // later.
 //
 // Otherwise Err() says why the reader has ended:
-//   - [CorruptError]: the next record is damaged. Next verifies every record.
+//   - [CorruptError]: the next record is damaged. Next verifies every record. To go on, pass the
+//     error's field Next to Seek.
 //   - [ErrTruncated]: TruncateFront has dropped the next record.
 //   - [ErrRewound]: TruncateBack, Reset or a restore has dropped records that the reader had read.
 //   - [ErrKey], [ErrCodec]: Options.Codec cannot decode the next record.
@@ -141,7 +143,7 @@ func (r *Reader) decode(f *segment.Frame) ([]byte, error) {
 		r.plain = new(codec.Buffer)
 	}
 	data, err := r.log.codec.Decode(r.plain, f.Codec, f.Data)
-	return data, codec.At(err, r.at.Path, f.Off, f.LSN)
+	return data, withNext(codec.At(err, r.at.Path, f.Off, f.LSN), f.LSN+1)
 }
 
 // goOn continues after a scan that ended before the next record.
@@ -159,7 +161,7 @@ func (r *Reader) goOn() {
 }
 
 // failed returns the error that ended the scan. If the scan began where an index says, the index
-// may be wrong. Then failed builds another one from the records, starts the scan again, and returns
+// may be wrong. Then failed takes that of a survey, starts the scan again, and returns
 // nil.
 func (r *Reader) failed() error {
 	e, err := r.at, r.scan.Stop().Err
@@ -169,14 +171,13 @@ func (r *Reader) failed() error {
 	if !r.hinted || !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	if r.rebuilt != nil {
-		hint, _, _ := r.rebuilt.Find(uint32(r.next - e.Base()))
+	if r.survey != nil && r.final {
+		hint, _, _ := r.survey.Index.Find(uint32(r.next - e.Base()))
 		return r.scan.Blame(hint.Off, e.Base()+LSN(hint.Ordinal), r.next, err)
 	}
-	x, err := e.BuildIndex()
+	r.survey, r.final, err = e.NextSurvey(r.next, r.survey)
 	if err == nil {
-		r.rebuilt = x
-		r.jump(x)
+		r.jump(r.survey.Index)
 	}
 	return err
 }
@@ -246,7 +247,7 @@ func (r *Reader) enter() (segment.Step, error) {
 	if r.spent != nil { // the reader reads on
 		chunk = max(chunk, r.scan.NextChunk())
 	}
-	r.at, r.spent, r.hinted, r.rebuilt = e, nil, false, nil
+	r.at, r.spent, r.hinted, r.survey = e, nil, false, nil
 	if r.next == e.Base() {
 		r.scan.Start(&e.File, e.End.Load())
 		r.scan.SetFirstChunk(chunk)
@@ -277,7 +278,7 @@ func (r *Reader) jump(x *segment.Index) {
 func (r *Reader) retry(err error) {
 	r.at = nil
 	epoch := r.epoch
-	err, moved := r.log.lookAgain(err, r.tries)
+	err, moved := r.log.lookAgain(err, r.next, r.tries)
 	r.tries++
 	if moved || !r.ready() || r.epoch != epoch {
 		return
@@ -285,10 +286,21 @@ func (r *Reader) retry(err error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.log.chain.List() != r.list: // a writer has removed the file
 	case !errors.Is(err, chain.ErrGone):
-		r.err = err
+		r.err = r.withEnd(err)
 	case r.log.isClosed():
 		r.err = ErrClosed
 	}
+}
+
+// withEnd is [Log.withEnd] for a scan. That may also end at a damaged header or meta before a sound record.
+func (r *Reader) withEnd(err error) error {
+	if errors.Is(err, ErrCorrupt) && !r.log.isPassingDamage(r.next) {
+		_, failed := r.log.readAt(r.next, nil) // surveys the segment, if the record is damaged
+		if failed == nil && r.rec.LSN != 0 {   // otherwise a Seek to it has not helped
+			return withNext(err, r.next)
+		}
+	}
+	return r.log.withEnd(err, r.next)
 }
 
 // Record returns the record that Next has read. Its Data is valid until the next call of Next, Seek

@@ -40,6 +40,7 @@ type Chain struct {
 	FrontWrites atomic.Uint64
 
 	Indexes Indexes
+	surveys surveys
 	Keeps   Keeps
 }
 

@@ -82,21 +82,17 @@ func (s *Segment) Index() (*segment.Index, error) {
 		return nil, err
 	}
 	s.Sealed.Store(sealed)
+	if v := s.LastSurvey(); x == nil && v != nil {
+		x = v.Index
+	}
 	if x == nil {
-		if x, err = s.BuildIndex(); err != nil {
+		if x, err = s.BuildIndex(s.End.Load()); err != nil {
 			return nil, err
 		}
 	}
 	s.index.Store(x)
 	s.chain.Indexes.add(s)
 	return x, nil
-}
-
-// BuildIndex builds another index from the records, for a caller that did not find a record by the
-// one from Index. Index still returns its own: appends may add to it, and after damage it may have
-// more records.
-func (s *Segment) BuildIndex() (*segment.Index, error) {
-	return s.File.BuildIndex(s.End.Load())
 }
 
 // Retire notes that the segment takes no more appends. From now on Indexes may drop the index.
