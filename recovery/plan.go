@@ -89,6 +89,10 @@ type Plan struct {
 	// opening of the next segment must say so: see [segment.CompatGivenUp].
 	GivenUp bool
 
+	// JournalMark is the name of the file with [segment.JournalMarkPrefix], or "". With such a file, a
+	// journal may have newer records than the directory.
+	JournalMark string
+
 	cfg     Config
 	dir     *directory
 	refusal *segment.CorruptError
@@ -189,7 +193,7 @@ func (p *Plan) salvaged(cfg Config) (*Plan, error) {
 
 // examineIn reads FRONT, lets decide find the segments of the log, and concludes.
 func examineIn(cfg Config, d *directory, decide func(*Plan) error) (*Plan, error) {
-	p := &Plan{cfg: cfg, dir: d, aside: map[uint64]bool{}}
+	p := &Plan{JournalMark: d.journalMark, cfg: cfg, dir: d, aside: map[uint64]bool{}}
 	p.Report.Dir, p.Report.Strays = cfg.Dir, d.strays
 	if err := p.readFront(); err != nil {
 		return nil, err
@@ -323,6 +327,8 @@ type directory struct {
 	segments  []uint64 // ids, rising
 	leftovers []string // files that only an open log needs
 	strays    []string
+
+	journalMark string // see Plan.JournalMark
 }
 
 // list sorts the names in the directory.
@@ -336,6 +342,8 @@ func list(cfg Config) (*directory, error) {
 		ext := filepath.Ext(name)
 		id, ok := segment.ParseName(name)
 		switch {
+		case strings.HasPrefix(name, segment.JournalMarkPrefix):
+			d.journalMark = name
 		case segment.IsHidden(name):
 			d.strays = append(d.strays, name)
 		case name == segment.FrontName:

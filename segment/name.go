@@ -20,6 +20,10 @@ const (
 // MaxID is the highest id of a segment. The next id still fits a uint64.
 const MaxID = 1<<63 - 1
 
+// JournalMarkPrefix begins the name of an empty file in the directory of a log that is open with a
+// journal. The id of the journal follows: see package wal/journal.
+const JournalMarkPrefix = ".journal-"
+
 // IsHidden reports whether name begins with a dot. Such a name never belongs to the log. File
 // systems and tools leave them in any directory: .snapshot, and ._0000000000000001.seg beside a
 // copy of a segment.

@@ -73,8 +73,8 @@ func (l *Log) AppendAsync(data []byte) (Pending, error) {
 }
 
 func (l *Log) mayAppend(size int) error {
-	if l.line == nil {
-		return ErrReadOnly
+	if l.refusal != nil {
+		return l.refusal
 	}
 	return l.limits.record(size)
 }
@@ -135,6 +135,9 @@ func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
 func (l *Log) mayAppendBatch(b *Batch) error {
 	if l.line == nil {
 		return ErrReadOnly
+	}
+	if l.refusal != nil && b.changesLog() {
+		return l.refusal
 	}
 	return l.limits.batch(b)
 }

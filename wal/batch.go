@@ -119,3 +119,8 @@ func (m limits) batch(b *Batch) error {
 	}
 	return nil
 }
+
+// changesLog is false for an empty batch, which only waits for earlier appends.
+func (b *Batch) changesLog() bool {
+	return b.batch.Records > 0 || b.batch.HasMeta || b.batch.TruncateBack || b.batch.Reset != 0
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
@@ -51,6 +52,13 @@ var (
 
 	// ErrLocked: another Log has the directory open for writing, in this process or another.
 	ErrLocked = errors.New("wal: the log is open elsewhere")
+
+	// ErrOwned: the log belongs to a set of streams or to a journal, and this call would lose
+	// records. The text names the right call. Nothing has changed.
+	ErrOwned = redo.ErrOwned
+
+	// ErrRestored: the log comes from an archive, and Options.RefuseRestored is set. Nothing has changed.
+	ErrRestored = errors.New("the log was restored from an archive")
 
 	// ErrReadOnly: the log was opened with Options.ReadOnly.
 	ErrReadOnly = errors.New("wal: read-only")

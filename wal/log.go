@@ -1,16 +1,19 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"log/slog"
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
@@ -29,10 +32,21 @@ type Record struct {
 	More bool   // the next record belongs to the same batch
 }
 
-type tap = source.Tap
+// These let other packages of this module reach what has no public name.
+type (
+	tap       = source.Tap
+	lender    = owner.Lender[*Log]
+	ownerPass = owner.Pass
+)
 
 // Log is an open log. Its methods are safe for concurrent use.
 type Log struct {
+	*openLog
+	refusal error // of appends and truncations through this handle; nil: it takes them
+}
+
+// openLog is the state that all handles of a log share.
+type openLog struct {
 	// Set by Open, then read-only.
 	fs     FS
 	dir    string
@@ -51,9 +65,11 @@ type Log struct {
 	disk  *vfs.Watched // is lock
 	stuck *hookRunner  // calls Hooks.Stuck
 
-	viewer *viewer.Viewer // nil unless the log is read-only
+	viewer   *viewer.Viewer // nil unless the log is read-only
+	journals *redo.Journals // nil unless it also reads the bytes that only a journal has
 
-	tap // for package archive
+	tap    // for package archive
+	lender // for the packages streams and journal
 
 	background func(f func()) // runs f on a goroutine
 	holdsFile  holdsFile
@@ -124,7 +140,7 @@ func (l *Log) Err() error {
 	case l.isClosed():
 		return ErrClosed
 	case l.viewer != nil:
-		return l.viewer.Failure()
+		return l.failure()
 	}
 	return l.line.Err()
 }
@@ -133,7 +149,7 @@ func (l *Log) isClosed() bool { return l.chain.IsClosed() }
 
 func (l *Log) failure() error {
 	if l.viewer != nil {
-		return l.viewer.Failure()
+		return cmp.Or(l.viewer.Failure(), l.journals.Err())
 	}
 	return l.line.Failure()
 }
@@ -155,7 +171,7 @@ func (l *Log) Close() error {
 	close(l.copying.quit)
 	if l.viewer != nil {
 		l.copying.begin <- struct{}{} // waits for the checkpoint that runs
-		l.closeErr = l.viewer.Close()
+		l.closeErr = errors.Join(l.viewer.Close(), l.journals.Close())
 	} else {
 		l.closeErr = l.line.Close()
 		l.copying.begin <- struct{}{} // as above

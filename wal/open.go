@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -32,6 +33,7 @@ import (
 //
 // The errors:
 //   - [ErrLocked]: another Log has the directory open for writing.
+//   - [ErrOwned]: dir has a set of streams or a journal, or a log that needs its journal.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node.
@@ -151,10 +153,11 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	if err := lock.MayCreate(dir); err != nil { // fail now rather than at the first rotation
 		return nil, fmt.Errorf("wal: %w", err)
 	}
+	door := newDoor(dir, o, lock)
 	disk := vfs.Watch(lock, dir)
 	lock = disk
 	o.FS = lock
-	plan, meta, err := settle(dir, o, lock)
+	plan, meta, err := settle(dir, o, lock, door)
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
@@ -203,19 +206,28 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	return l, nil
 }
 
-// settle recovers the log, or creates it. It changes nothing if the codec does not fit the log.
-func settle(dir string, o Options, lock vfs.LockedDir) (plan *recovery.Plan, meta *codec.Meta, err error) {
+// settle recovers the log, or creates it. It changes nothing if door or the codec refuses the log.
+func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recovery.Plan, meta *codec.Meta, err error) {
 	admit := func(p *recovery.Plan) (err error) {
+		if err := door.admit(p); err != nil {
+			return err
+		}
 		meta, err = o.codec().Admit(p)
 		return err
 	}
 	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
 		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN}, admit)
+	if errors.Is(err, ErrCorrupt) { // a journal may have the bytes that are missing
+		err = cmp.Or(door.askJournals(nil), err)
+	}
 	if err == nil {
 		err = admit(plan) // it may be of a second examination
 	}
 	if err == nil {
 		err = makeFront(dir, o, lock, plan)
+	}
+	if err == nil {
+		door.removeStaleMark(plan)
 	}
 	return plan, meta, err
 }
@@ -272,20 +284,33 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 
 // openReadOnly opens the log in dir for reading. A writer may have it open.
 func openReadOnly(dir string, o Options) (*Log, error) {
-	l := newLog(dir, o)
-	v, plan, err := viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.codec, l.logger)
+	l, plan, err := newViewed(dir, o)
+	if (err == nil || errors.Is(err, ErrCorrupt)) && !vfs.KnowsJournals(o.FS) && redo.MayNeedJournal(o.FS, dir, plan) {
+		if err == nil {
+			_ = l.Close() // it was only read
+		}
+		l, plan, err = newViewedWithJournal(dir, o)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
-	l.viewer = v
 	l.note(plan)
 	l.hooks.recovered(l.report)
 	return l, nil
 }
 
+// newViewed returns a read-only log with the records in the files of dir.
+func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
+	l = newLog(dir, o)
+	l.refusal = ErrReadOnly
+	l.viewer, plan, err = viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.codec, l.logger)
+	return l, plan, err
+}
+
 // newLog returns a log without records.
 func newLog(dir string, o Options) *Log {
-	l := &Log{fs: o.FS, dir: dir, limits: o.limits(), codec: o.codec(),
+	l := new(Log)
+	l.openLog = &openLog{fs: o.FS, dir: dir, limits: o.limits(), codec: o.codec(),
 		hooks: newHookRunner(o.Hooks), stats: new(statistics), chain: chain.New(o.FS, dir), copying: newCopying(), closed: make(chan struct{})}
 	if l.background = o.background; l.background == nil {
 		l.background = func(f func()) { go f() }
@@ -294,6 +319,7 @@ func newLog(dir string, o Options) *Log {
 	if o.AwaitArchive {
 		await = l.chain.Keeps.Add(0)
 	}
+	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
 	l.tap = func() *source.Log {
 		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await,
 			Swept: func() { l.heldFrom(math.MaxUint64) }}

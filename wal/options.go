@@ -132,6 +132,10 @@ type Options struct {
 	StuckAfter       time.Duration // call Hooks.Stuck when a write or sync has run so long; 0: 5 s
 	AwaitArchive     bool          // TruncateFront deletes no segment before archive.Start is called
 
+	// RefuseRestored makes Open return [ErrRestored] for a log that package archive has restored, and that
+	// no program has opened for writing since. Set it if an older state does harm, as in a raft node.
+	RefuseRestored bool
+
 	// Codec compresses and encrypts the records; nil: they are stored as they are. Once a log was open
 	// for writing with Keys or a Compressor, every later Open needs them too. With Keys, a record has
 	// at most 1 GiB less 40 bytes.
@@ -154,6 +158,8 @@ type Options struct {
 	// Deprecated: Leave it out. For the fastest syncs call [Log.TruncateFront] as the log grows, so
 	// that it reuses its files.
 	Direct bool
+
+	ownerPass // for the packages streams and journal
 
 	// For tests.
 	gatherOff    bool           // committers do not wait for one another

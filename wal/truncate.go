@@ -31,8 +31,8 @@ import (
 //   - [CorruptError]: the segment of record first is damaged.
 //   - [ErrFailed], [ErrClosed], [ErrReadOnly].
 func (l *Log) TruncateFront(first LSN) error {
-	if l.line == nil {
-		return ErrReadOnly
+	if l.refusal != nil {
+		return l.refusal
 	}
 	err := l.line.TruncateFront(first)
 	if err == nil {
@@ -50,8 +50,8 @@ func (l *Log) TruncateFront(first LSN) error {
 //   - [ErrNotReady]: record last cannot be read now. Try again later.
 //   - [CorruptError]: record last is damaged.
 func (l *Log) TruncateBack(last LSN) error {
-	if l.line == nil {
-		return ErrReadOnly
+	if l.refusal != nil {
+		return l.refusal
 	}
 	return l.line.TruncateBack(last)
 }
@@ -63,8 +63,8 @@ func (l *Log) Reset(next LSN) error {
 	if next == 0 || next > MaxFirstLSN {
 		return fmt.Errorf("wal: Reset to LSN %d, want 1 to %d", next, LSN(MaxFirstLSN))
 	}
-	if l.line == nil {
-		return ErrReadOnly
+	if l.refusal != nil {
+		return l.refusal
 	}
 	err := l.line.Reset(next)
 	if err == nil {

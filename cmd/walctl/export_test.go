@@ -19,13 +19,12 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/journal"
 )
 
 // beside runs the command line once for each read that it makes, or for each third one at scale quick.
 // Before that read, change runs in the program that has the log open. build makes that log.
 func beside(t *testing.T, line string, build, change func(*testing.T, vfs.FS, *wal.Log), check func(t *testing.T, r result, before, after string)) {
-	for at, reached := int64(1), true; reached; at += scale.Pick[int64](t, 3, 1, 1, 1) {
+	for at, reached := scale.Pick[int64](t, 2, 1, 1, 1), true; reached; at += scale.Pick[int64](t, 3, 1, 1, 1) {
 		inStillTime(t, func(t *testing.T) {
 			fsys := vfs.NewMem()
 			l := open(t, fsys)
@@ -34,7 +33,7 @@ func beside(t *testing.T, line string, build, change func(*testing.T, vfs.FS, *w
 			before := contents(t, fsys, dir)
 			var calls atomic.Int64
 			r := walctl(vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
-				if c.Op != vfs.Close && c.Op != vfs.Stat && !strings.Contains(c.Name, journal.Dir) && calls.Add(1) == at {
+				if c.Op != vfs.Close && c.Op != vfs.Stat && calls.Add(1) == at {
 					change(t, fsys, l)
 					synctest.Wait() // for seals and removals
 				}

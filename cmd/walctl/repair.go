@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -307,6 +308,7 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 	if r.dropAll {
 		o.CoveredLSN = last
 	}
+	owner.Grant(&o) // a journal needs repairs too
 	log, err := wal.Open(r.dir, &o)
 	if err != nil {
 		return exitError, err

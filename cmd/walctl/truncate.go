@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -178,7 +179,9 @@ func (l rotatedLine) String() string {
 }
 
 func (t *tool) rotate(dir string) error {
-	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, MustExist: true, Codec: asStored})
+	o := wal.Options{FS: t.fsys, MustExist: true, Codec: asStored}
+	owner.Grant(&o) // a new segment does no harm to a set or a journal
+	l, err := wal.Open(dir, &o)
 	if err != nil {
 		return t.notOpen(dir, err)
 	}

@@ -71,6 +71,7 @@ func DecodePlaces(dst []Place, body []byte) ([]Place, error) {
 type Root struct {
 	Start, Recap, Covered LSN
 	Next                  uint64
+	Lost                  LSN // the fifth number, or 0
 }
 
 const (
@@ -78,14 +79,21 @@ const (
 	version = 1
 )
 
-// IsRoot reports whether a log with this meta is a set of streams, of any version.
-func IsRoot(meta []byte) bool { return bytes.HasPrefix(meta, []byte(magic)) }
+// IsRoot reports whether a log with this meta is a set of streams, of any version. No version is a
+// printable character, so a text that begins with the magic is no root.
+func IsRoot(meta []byte) bool {
+	rest, ok := bytes.CutPrefix(meta, []byte(magic))
+	return ok && len(rest) > 0 && rest[0] < ' '
+}
 
 // Append appends the encoding of r.
 func (r Root) Append(dst []byte) []byte {
 	dst = append(dst, magic...)
 	for _, v := range []uint64{version, uint64(r.Start), uint64(r.Recap), uint64(r.Covered), r.Next} {
 		dst = binary.AppendUvarint(dst, v)
+	}
+	if r.Lost != 0 {
+		dst = binary.AppendUvarint(dst, uint64(r.Lost))
 	}
 	return dst
 }
@@ -98,8 +106,28 @@ func DecodeRoot(meta []byte) (Root, error) {
 		return Root{}, fmt.Errorf("%w: streams of version %d, want %d", segment.ErrVersion, v, version)
 	}
 	r := Root{Start: LSN(d.number()), Recap: LSN(d.number()), Covered: LSN(d.number()), Next: d.number()}
+	if len(d.rest) > 0 {
+		r.Lost = LSN(d.number())
+	}
 	if r.Start == 0 || r.Covered < r.Start || r.Next == 0 {
 		d.fail(fmt.Sprintf("the root %+v contradicts itself", r))
 	}
 	return r, d.err
 }
+
+// LostBelow returns the lowest position of a live record that a set lacks, if its log has that meta and
+// begins at first. It returns 0 if the root names none, and for any other log.
+func LostBelow(meta []byte, first LSN) LSN {
+	if !IsRoot(meta) {
+		return 0
+	}
+	root, err := DecodeRoot(meta)
+	if err != nil || root.Lost >= first {
+		return 0
+	}
+	return root.Lost
+}
+
+// ErrLost is the error of a copy of a set that lacks live records.
+var ErrLost = fmt.Errorf("%w: the set has given up damaged records that its streams still need, and an earlier copy may have them. "+
+	"walctl verify lists them. For new copies, truncate those streams, or open the set once with Options.AcceptLoss", segment.ErrCorrupt)

@@ -49,4 +49,7 @@
 //	recap    the position of the newest recap, or 0
 //	covered  the first position that no recap repeats
 //	next     no stream before covered has this number or a higher one
+//
+// A fifth number follows only if the set has given up damaged records that are still live. It is the
+// lowest of their positions. c99afd1c ignores it.
 package streamop

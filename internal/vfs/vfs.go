@@ -114,6 +114,11 @@ type FS interface {
 	// space implements [SpaceOf].
 	space(dir string) (Space, error)
 
+	// These implement [HasFile], [RealPath] and [KnowsJournals].
+	hasFile(name string) bool
+	realPath(path string) string
+	knowsJournals() bool
+
 	sealed()
 }
 

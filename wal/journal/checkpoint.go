@@ -3,18 +3,10 @@ package journal
 import (
 	"cmp"
 	"errors"
-	"fmt"
-	"io/fs"
-	"maps"
-	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -72,7 +64,7 @@ func (j *Journal) checkpointInBackground() {
 	j.mu.Lock()
 	failed := j.mu.failed
 	j.mu.timer, j.mu.pause = nil, min(max(minPause, pauseFactor*time.Since(began)), maxPause)
-	if len(j.mu.dirty) > 0 || err != nil && len(j.mu.kept) == 0 {
+	if len(j.mu.dirty) > 0 || err != nil && j.mu.kept.isEmpty() {
 		j.plan()
 	}
 	j.mu.Unlock()
@@ -106,7 +98,7 @@ func (j *Journal) checkpoint() error {
 	err := inParallel(dirty, checkpointWorkers, (*file).checkpoint)
 	failed := err // without the kept records: Err reports those only until Drop gives them up
 	j.mu.Lock()
-	err = cmp.Or(j.keptError(""), err)
+	err = cmp.Or(j.mu.kept.firstError(), err)
 	j.mu.Unlock()
 	if err == nil && end > j.log.FirstLSN() {
 		if err = j.log.TruncateFront(end); err == nil {
@@ -135,122 +127,4 @@ func inParallel[T any](items []T, workers int, fn func(T) error) error {
 	}
 	all.Wait()
 	return cmp.Or(errs...)
-}
-
-func sorted[V any](m map[target]V) []target {
-	return slices.SortedFunc(maps.Keys(m), func(a, b target) int { return cmp.Compare(a.name, b.name) })
-}
-
-func (j *Journal) path(t target) string { return filepath.Join(j.root, filepath.FromSlash(t.name)) }
-
-// replay writes the records to their segments, and truncates the journal.
-func (j *Journal) replay() error {
-	writes := redo{}
-	end, err := writes.read(j.log, filepath.Join(j.root, Dir), j.log.FirstLSN())
-	if err != nil || end == j.log.FirstLSN() {
-		return err
-	}
-	err = inParallel(sorted(writes), cap(j.calls), func(t target) error {
-		if err := j.rewrite(t, writes[t]); vfs.IsFull(err) {
-			return fmt.Errorf("%w: replay: %w", wal.ErrNoSpace, err)
-		} else if err != nil {
-			j.keep(t, err)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	j.options.Logger.Info("journal: replayed", "records", end-j.log.FirstLSN(), "segments", len(writes))
-	if len(j.mu.kept) == 0 {
-		return j.log.TruncateFront(end)
-	}
-	// The records stay. A later replay must not undo what the other logs write from now on.
-	for _, t := range sorted(writes) {
-		for _, e := range writes[t] {
-			j.bytes.Add(int64(len(e.data)))
-		}
-	}
-	return inParallel(sorted(writes), cap(j.calls), func(t target) (err error) {
-		if j.mu.kept[t] == nil {
-			_, err = j.append(t.record(kindCancel), nil)
-		}
-		return err
-	})
-}
-
-// rewrite makes writes to a segment durable. If the log there has another segment or none of that
-// name, its recovery judges the loss. A directory without FRONT counts as missing: wal.Open creates
-// one even if it then cannot lock it.
-func (j *Journal) rewrite(t target, writes []extent) error {
-	path := j.path(t)
-	f, err := j.files.Open(path, vfs.ReadWrite)
-	found := err == nil
-	if errors.Is(err, fs.ErrNotExist) {
-		if names, failed := j.files.List(filepath.Dir(path)); failed != nil || slices.Contains(names, segment.FrontName) {
-			err = failed
-		}
-	} else if err == nil {
-		defer f.Close() // after the sync, its error means nothing
-		found, err = t.isIn(f)
-	}
-	if err != nil {
-		return err
-	} else if !found {
-		j.options.Logger.Warn("journal: dropping the records of a segment that was removed or replaced", "path", path)
-		return nil
-	}
-	for _, e := range writes {
-		if _, err := f.WriteAt(e.data, e.off); err != nil {
-			return err
-		}
-	}
-	return f.Sync()
-}
-
-// keep notes that a segment lacks bytes that only the journal has.
-func (j *Journal) keep(t target, cause error) {
-	err := fmt.Errorf("journal: it has records that %s lacks, and keeps them for the next start: %w", j.path(t), cause)
-	j.options.Logger.Error("journal: a segment cannot be written", "err", err)
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.mu.kept[t] = err
-}
-
-// keptBelow returns the segments below dir that have kept records. If dir is "", it returns all. Requires mu.
-func (j *Journal) keptBelow(dir string) []target {
-	return slices.DeleteFunc(sorted(j.mu.kept), func(t target) bool {
-		return dir != "" && !strings.HasPrefix(j.path(t), dir+string(filepath.Separator))
-	})
-}
-
-// keptError returns the error of the first segment of keptBelow, or nil. Requires mu.
-func (j *Journal) keptError(dir string) error {
-	for _, t := range j.keptBelow(dir) {
-		return j.mu.kept[t]
-	}
-	return nil
-}
-
-// Drop gives up the records that the journal keeps for the logs in and below dir, which must be
-// closed. Call it before you delete a log. Otherwise the journal may wait for that log, and never
-// become empty. The errors are those of [wal.Log.Append].
-func (j *Journal) Drop(dir string) error {
-	dir, err := j.files.Abs(dir)
-	if err != nil {
-		return err
-	}
-	j.mu.Lock()
-	kept := j.keptBelow(dir)
-	j.mu.Unlock()
-	for _, t := range kept {
-		if _, err := j.append(t.record(kindCancel), nil); err != nil {
-			return fmt.Errorf("journal: %w", err)
-		}
-		j.mu.Lock()
-		delete(j.mu.kept, t)
-		j.plan()
-		j.mu.Unlock()
-	}
-	return nil
 }

@@ -32,6 +32,8 @@
 //	8 bytes    the offset of the write, little-endian; only in kind 1
 //	the rest   the bytes
 //
-// A log's directory is whole only together with the journal, unless the Journal was closed without
-// an error. Programs that do not own the Journal reach the logs through [Outside].
+// Until a log is closed, its directory is whole only together with the journal. Meanwhile it has an empty
+// file, the mark. Its name is ".journal-" and the id of the journal's log, in 32 hexadecimal digits.
+// A read-only wal.Open finds the journal, and reads it too. To write, programs that do not own the
+// Journal need [Outside].
 package journal

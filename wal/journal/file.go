@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
 // piece is a size in bytes. A sync of so many bytes bypasses the journal, since a second copy would
@@ -116,13 +117,13 @@ func (f *file) write(p []byte, off int64) (n int, err error) {
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	f.mu.Lock()
-	e := f.buffer.within(off, off+int64(len(p)))
-	if !f.buffered || e.data == nil {
+	e := f.buffer.Within(off, off+int64(len(p)))
+	if !f.buffered || e.Data == nil {
 		f.mu.Unlock()
 		return f.File.ReadAt(p, off)
 	}
-	start := int(e.off - off)
-	end := start + copy(p[start:], e.data)
+	start := int(e.Off - off)
+	end := start + copy(p[start:], e.Data)
 	f.mu.Unlock()
 	if start > 0 {
 		if n, err := f.File.ReadAt(p[:start], off); err != nil {
@@ -132,7 +133,7 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if end == len(p) {
 		return end, nil
 	}
-	n, err := f.File.ReadAt(p[end:], e.end())
+	n, err := f.File.ReadAt(p[end:], e.End())
 	return end + n, err
 }
 
@@ -155,7 +156,7 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 		f.from = off
 	}
 	f.from, f.to = min(f.from, off), max(f.to, end)
-	joins := f.buffer.data == nil || f.buffer.joins(off)
+	joins := f.buffer.Data == nil || f.buffer.Joins(off)
 	if f.direct = f.direct || !joins || f.to-f.from >= piece || !j.shares(f.buffered); f.direct || !f.inPlace {
 		if n, err = f.writeThrough(p, off); f.direct || err != nil {
 			if f.direct = true; f.begun && vfs.IsNotOpen(err) { // that error would say that the group is not written
@@ -166,10 +167,10 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 		}
 	}
 	f.mu.Lock()
-	if f.buffer.data == nil {
-		f.buffer.off = off
+	if f.buffer.Data == nil {
+		f.buffer.Off = off
 	}
-	f.buffer.write(p, off)
+	f.buffer.Write(p, off)
 	first := f.inPlace && !f.buffered
 	f.buffered, f.begun = f.inPlace, true
 	f.mu.Unlock()
@@ -195,7 +196,7 @@ func (f *file) writeThrough(p []byte, off int64) (int, error) {
 // flush writes the buffer to the file. Requires io.
 func (f *file) flush() error {
 	if f.buffered && f.failed == nil {
-		if _, err := f.write(f.buffer.data, f.buffer.off); vfs.IsNoSpace(err) { // a copy shares its blocks
+		if _, err := f.write(f.buffer.Data, f.buffer.Off); vfs.IsNoSpace(err) { // a copy shares its blocks
 			return err
 		} else if err != nil {
 			return f.fail(err)
@@ -210,16 +211,16 @@ func (f *file) flush() error {
 
 // trim drops the bytes of the buffer that neither the file nor the next record needs. Requires io.
 func (f *file) trim() {
-	if f.buffered || f.buffer.data == nil {
+	if f.buffered || f.buffer.Data == nil {
 		return
 	}
 	var rest extent
 	if !f.direct {
-		rest = f.buffer.within(f.from, f.to)
+		rest = f.buffer.Within(f.from, f.to)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buffer = extent{rest.off, slices.Clone(rest.data)}
+	f.buffer = extent{Off: rest.Off, Data: slices.Clone(rest.Data)}
 }
 
 // fail notes that bytes may be lost, unless only a descriptor was missing. Requires io.
@@ -269,22 +270,22 @@ func (f *file) Sync() error {
 func (f *file) syncByJournal() error {
 	j := f.dir.journal
 	if f.head == nil {
-		salt, err := saltOf(f.File)
+		salt, err := redo.SaltOf(f.File)
 		if err != nil {
 			return err
 		}
-		f.target = target{f.dir.name + "/" + filepath.Base(f.name), salt}
-		f.head = f.target.record(kindWrite)
+		f.target = target{Name: f.dir.name + "/" + filepath.Base(f.name), Salt: salt}
+		f.head = f.target.Record(redo.KindWrite)
 	}
 	j.noteDirty(f)
-	lsn, err := j.append(binary.LittleEndian.AppendUint64(f.head, uint64(f.from)), f.buffer.within(f.from, f.to).data)
+	lsn, err := j.append(binary.LittleEndian.AppendUint64(f.head, uint64(f.from)), f.buffer.Within(f.from, f.to).Data)
 	if errors.Is(err, wal.ErrUnknownOutcome) {
 		lsn = math.MaxUint64
 	} else if err != nil {
 		return err
 	}
 	f.last, f.covered, f.to = lsn, max(f.covered, f.to), 0
-	if f.trim(); len(f.buffer.data) >= piece {
+	if f.trim(); len(f.buffer.Data) >= piece {
 		_ = f.flush() // the journal has the bytes, and the next call returns a lasting error
 	}
 	return err
@@ -323,7 +324,7 @@ func (f *file) cancel() error {
 	f.io.Unlock()
 	var err error
 	if j := f.dir.journal; live {
-		if _, err = j.append(f.target.record(kindCancel), nil); err != nil && j.Checkpoint() != nil { // that needs no space
+		if _, err = j.append(f.target.Record(redo.KindCancel), nil); err != nil && j.Checkpoint() != nil { // that needs no space
 			return &vfs.WriteBackError{Err: err}
 		}
 	}

@@ -10,12 +10,19 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
 // Dir is the name of the journal's directory in the root.
-const Dir = "journal"
+const Dir = redo.Dir
+
+type (
+	target = redo.Target
+	extent = redo.Extent
+)
 
 const (
 	segmentSize = 16 << 20 // bytes
@@ -42,6 +49,10 @@ type Options struct {
 	FS        wal.FS // nil: the operating system
 	MustExist bool   // if there is no journal, return fs.ErrNotExist and create none
 
+	// AcceptLoss lets logs open that were not closed, although their journal is missing or is another
+	// one. They may lack acknowledged records. Without it, Open and wal.Open refuse them.
+	AcceptLoss bool
+
 	// KeepFree is the number of bytes on the disk that the journal leaves free. With less space, each
 	// log syncs for itself.
 	KeepFree int64
@@ -59,12 +70,15 @@ type Options struct {
 // Journal shares the syncs of the logs below one directory. Its methods are safe for concurrent use.
 type Journal struct {
 	// Set by Open, then read-only.
-	options Options
-	root    string
-	log     *wal.Log
-	files   vfs.FS        // options.FS, with a bound on the descriptors
-	calls   chan struct{} // a semaphore: see maxCalls
-	pins    chan struct{} // the same for files that keep their descriptor; taken before calls
+	options  Options
+	root     string
+	realRoot string // without symbolic links
+	mark     string // the name of the file that ties an open log to this journal
+	log      *wal.Log
+	lent     *wal.Log      // log, for callers
+	files    vfs.FS        // options.FS, with a bound on the descriptors
+	calls    chan struct{} // a semaphore: see maxCalls
+	pins     chan struct{} // the same for files that keep their descriptor; taken before calls
 
 	sharing  atomic.Int64 // above 0: so many more syncs use the journal
 	refusing atomic.Bool  // the journal has refused a record since the last checkpoint
@@ -75,7 +89,7 @@ type Journal struct {
 
 	mu struct {
 		sync.Mutex
-		dirs  map[string]*directory // those of the open logs
+		dirs  map[string]*directory // those of the open logs, by their real paths
 		locks int                   // of dirs, those that keep their lock
 
 		dirSyncs map[string]*dirSync // by directory, while there are calls
@@ -84,11 +98,11 @@ type Journal struct {
 		busiest *directory // has made most of the recent syncs,
 		lead    int        // by so many
 
-		dirty  []*file          // the next checkpoint syncs them
-		kept   map[target]error // segments that could not be written, and have records
-		timer  *time.Timer      // starts the next checkpoint; nil: none is planned
-		pause  time.Duration    // before the next checkpoint
-		failed error            // of the last checkpoint
+		dirty  []*file       // the next checkpoint syncs them
+		kept   kept          // segments that could not be written, and have records
+		timer  *time.Timer   // starts the next checkpoint; nil: none is planned
+		pause  time.Duration // before the next checkpoint
+		failed error         // of the last checkpoint
 		closed bool
 	}
 }
@@ -100,8 +114,8 @@ type Journal struct {
 // That log cannot be opened until a later Open has written them: see [Journal.Drop].
 //
 // The errors are those of [wal.Open] and [wal.Log.Records]. On a file system that copies on write, a
-// replay needs space, and may return [wal.ErrNoSpace]. Never go on without a journal that is
-// damaged or missing, since any log may then lack acknowledged records.
+// replay needs space, and may return [wal.ErrNoSpace]. If the journal is missing, and a log below root
+// may need it, the error is [wal.ErrCorrupt]: see Options.AcceptLoss.
 func Open(root string, opts *Options) (*Journal, error) {
 	j, err := open(root, *cmp.Or(opts, &Options{}))
 	if err != nil {
@@ -119,15 +133,25 @@ func open(root string, o Options) (j *Journal, err error) {
 	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: make(turn, 1)}
 	j.calls, j.mu.dirSyncs = make(chan struct{}, min(maxCalls, 2+o.Descriptors/8)), map[string]*dirSync{}
 	j.pins = make(chan struct{}, cap(j.calls))
-	j.mu.dirs, j.mu.kept, j.mu.pause = map[string]*directory{}, map[target]error{}, minPause
+	j.mu.dirs, j.mu.pause = map[string]*directory{}, minPause
 	if j.root, err = o.FS.Abs(root); err != nil {
 		return nil, err
 	}
+	j.mu.kept = newKept(j.root)
+	if !o.MustExist && !o.AcceptLoss {
+		if err := checkNew(o.FS, j.root); err != nil {
+			return nil, err
+		}
+	}
 	options := wal.Options{FS: o.FS, MustExist: o.MustExist, SegmentSize: segmentSize, KeepFree: o.KeepFree}
+	owner.Grant(&options)
 	if j.log, err = wal.Open(filepath.Join(j.root, Dir), &options); err != nil {
 		return nil, err
 	}
-	if j.log.Meta() != nil || j.log.LastLSN() > 0 { // otherwise the first record comes with the meta
+	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
+	j.realRoot = vfs.RealPath(o.FS, j.root)
+	j.mark, err = redo.MarkOf(o.FS, j.root)
+	if err == nil && (j.log.Meta() != nil || j.log.LastLSN() > 0) { // otherwise the first record comes with the meta
 		err = j.replay()
 	}
 	if err != nil {
@@ -140,12 +164,12 @@ func open(root string, o Options) (j *Journal, err error) {
 // FS returns the file system for [wal.Options.FS] of the logs below the root.
 //
 // A log in another place syncs for itself. The logs share a bounded number of descriptors, and most
-// of them keep no lock of their own. The lock of the journal covers them: see [Outside]. A read-only
-// log needs Outside too, even in this process.
+// of them keep no lock of their own. The lock of the journal covers them.
 func (j *Journal) FS() wal.FS { return &tree{j.files, j} }
 
-// Log returns the journal itself, for its Stats and Segments. Do not append to it, truncate it or close it.
-func (j *Journal) Log() *wal.Log { return j.log }
+// Log returns the journal itself, for its Stats and Segments. Its appends and truncations return
+// [wal.ErrOwned]. Leave its Close to the Journal.
+func (j *Journal) Log() *wal.Log { return j.lent }
 
 // Err returns nil if the journal works. Otherwise no acknowledged record is lost, but the logs may
 // have to sync one by one. After [wal.ErrFailed], close all logs and the journal, and open them again.
@@ -156,7 +180,7 @@ func (j *Journal) Err() error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return cmp.Or(j.keptError(""), j.mu.failed)
+	return cmp.Or(j.mu.kept.firstError(), j.mu.failed)
 }
 
 // Close empties the journal, and unlocks the root. Close the logs first. After an error, the journal
@@ -228,11 +252,11 @@ func (j *Journal) append(head, data []byte) (wal.LSN, error) {
 	b.Reset()
 	record := b.Extend(len(head) + len(data))
 	copy(record[copy(record, head):], data)
-	if head[0] == kindCancel {
+	if head[0] == redo.KindCancel {
 		b.UseKeptSpace()
 	}
 	if j.log.Meta() == nil {
-		b.SetMeta([]byte(meta))
+		b.SetMeta([]byte(redo.Meta))
 	}
 	lsn, err := j.log.AppendBatch(b)
 	if size := int64(len(record)); err == nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -428,8 +429,8 @@ func TestNewFilesGetThePermissionsOfTheirDirectory(t *testing.T) {
 
 func TestOpenRefusesWhatIsNoJournal(t *testing.T) {
 	for want, with := range map[error][2]string{
-		wal.ErrVersion: {metaName + "2", ""},
-		wal.ErrCorrupt: {meta, string(target{"../x.seg", 1}.record(kindCancel))},
+		wal.ErrVersion: {"tmjournal/2", ""},
+		wal.ErrCorrupt: {redo.Meta, string(target{Name: "../x.seg", Salt: 1}.Record(redo.KindCancel))},
 	} {
 		on := wal.NewMemFS()
 		log, err := wal.Open(filepath.Join(root, Dir), &wal.Options{FS: on})
@@ -448,17 +449,17 @@ func TestOpenRefusesWhatIsNoJournal(t *testing.T) {
 
 // FuzzRecord adds a record to a valid one.
 func FuzzRecord(f *testing.F) {
-	write := append(target{"a/1.seg", 7}.record(kindWrite), "\x08\x00\x00\x00\x00\x00\x00\x00data"...)
+	write := append(target{Name: "a/1.seg", Salt: 7}.Record(redo.KindWrite), "\x08\x00\x00\x00\x00\x00\x00\x00data"...)
 	f.Add(write)
-	f.Add(target{"a/1.seg", 7}.record(kindCancel))
+	f.Add(target{Name: "a/1.seg", Salt: 7}.Record(redo.KindCancel))
 	f.Fuzz(func(t *testing.T, record []byte) {
-		r := redo{}
-		require.NoError(t, r.add(write))
-		_ = r.add(record)
-		for to, writes := range r {
-			require.True(t, filepath.IsLocal(to.name))
-			for _, e := range writes {
-				require.True(t, e.off >= 0 && e.end() > e.off && len(e.data) <= len(record)+4)
+		var r redo.Writes
+		require.NoError(t, r.Add(write))
+		_ = r.Add(record)
+		for _, to := range r.Targets() {
+			require.True(t, filepath.IsLocal(to.Name))
+			for _, e := range r.To(to) {
+				require.True(t, e.Off >= 0 && e.End() > e.Off && len(e.Data) <= len(record)+4)
 			}
 		}
 	})

@@ -1,6 +1,7 @@
 package journal_test
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -8,14 +9,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/sampledisk"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // The sample has two logs with ten records each. The writer ended without closing them, and only the
 // journal has their records.
 func TestAReleasedJournalCompletesItsLogs(t *testing.T) {
-	root := sample.Unpack(t, "c99afd1c-killed", "5653448649f61bfd93e16e144121f4c250b6b4fa24d8ecf9425ac528ab639de0")
+	root := killedSample(t)
 	for _, last := range []wal.LSN{10, 11} { // the second round finds the append of the first
 		j, err := journal.Open(root, &journal.Options{MustExist: true})
 		require.NoError(t, err)
@@ -34,4 +37,48 @@ func TestAReleasedJournalCompletesItsLogs(t *testing.T) {
 		}
 		require.NoError(t, j.Close())
 	}
+}
+
+func killedSample(t *testing.T) string {
+	return sample.Unpack(t, "c99afd1c-killed", "5653448649f61bfd93e16e144121f4c250b6b4fa24d8ecf9425ac528ab639de0")
+}
+
+// requireTen requires that a log of a sample opens with its ten records.
+func requireTen(t *testing.T, name string, o wal.Options) {
+	l, err := wal.Open(filepath.Join("root", name), &o)
+	require.NoError(t, err)
+	require.EqualValues(t, 10, l.LastLSN())
+	for r, err := range l.Records(1) {
+		require.NoError(t, err)
+		require.Equal(t, fmt.Sprintf("%s %d", name, r.LSN), string(r.Data))
+	}
+	require.NoError(t, l.Close())
+}
+
+func TestAReleasedJournalSurvivesAPowerLossInItsFirstOpen(t *testing.T) {
+	open := func(disk *waltest.Disk) {
+		j, err := journal.Open("root", &journal.Options{FS: disk.FS(), Sharing: journal.Always})
+		require.NoError(t, err)
+		requireTen(t, "east", wal.Options{FS: j.FS()})
+		requireTen(t, "west", wal.Options{FS: j.FS()})
+		require.NoError(t, j.Close())
+	}
+	sampledisk.AfterEachPowerLoss(t, killedSample(t), "root", open, open)
+}
+
+func TestLogsOfAReleasedJournalAreSafeWithoutMarks(t *testing.T) {
+	disk := sampledisk.OnDisk(t, killedSample(t), "root")
+	requireTen(t, "east", wal.Options{FS: disk.FS(), ReadOnly: true})
+	_, err := wal.Open("root/east", &wal.Options{FS: disk.FS()})
+	require.ErrorIs(t, err, wal.ErrOwned)
+
+	above, err := journal.Open(".", &journal.Options{FS: disk.FS()})
+	require.NoError(t, err)
+	_, err = wal.Open("root/east", &wal.Options{FS: above.FS()})
+	require.ErrorIs(t, err, wal.ErrOwned, "the journal of a wrong root")
+	require.NoError(t, above.Close())
+
+	require.NoError(t, errors.Join(disk.RemoveAll("root/journal"), disk.Mkdir("root/journal", 0o700)))
+	_, err = journal.Open("root", &journal.Options{FS: disk.FS()})
+	require.ErrorIs(t, err, wal.ErrCorrupt)
 }

@@ -62,21 +62,36 @@ func (t *tree) SyncDir(dir string) error {
 // Lock implements [vfs.FS].
 func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	j, path := t.journal, filepath.Dir(name)
-	below, err := filepath.Rel(j.root, path)
-	if err != nil || !filepath.IsLocal(below) {
+	below, ok := nameBelow(j.root, path)
+	if !ok {
 		return j.options.FS.Lock(name)
 	}
-	d := &directory{tree: t, path: path, name: filepath.ToSlash(below), lockName: name, creating: make(turn, 1)}
+	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: below,
+		lockName: name, creating: make(turn, 1)}
+	if below, ok := nameBelow(j.realRoot, d.realPath); ok { // at a replay, a link may lead elsewhere
+		d.name = below
+	}
+	if err := j.checkNotKept(path); err != nil {
+		return nil, err
+	}
 	keeps, err := d.register()
 	if err != nil {
 		return nil, err
 	}
-	err = j.call(func() (err error) {
-		if d.lock, err = j.options.FS.Lock(name); err == nil && !keeps {
-			d.id, err = d.identify()
-			err, d.lock = errors.Join(err, d.lock.Close()), nil
+	err = j.call(func() error {
+		lock, err := j.options.FS.Lock(name)
+		if err != nil {
+			return err
 		}
-		return err
+		if err := j.admit(lock, path); err != nil {
+			return errors.Join(err, lock.Close())
+		}
+		if keeps {
+			d.lock = lock
+			return nil
+		}
+		d.id, err = d.identify()
+		return errors.Join(err, lock.Close())
 	})
 	if err != nil {
 		d.unregister(keeps)
@@ -85,10 +100,17 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	return d, nil
 }
 
+// nameBelow returns the name of path below root, with slashes. ok is false if path is elsewhere.
+func nameBelow(root, path string) (name string, ok bool) {
+	name, err := filepath.Rel(root, path)
+	return filepath.ToSlash(name), err == nil && filepath.IsLocal(name)
+}
+
 // directory is the directory of an open log.
 type directory struct {
 	*tree
 	path, lockName string
+	realPath       string // without symbolic links
 	name           string // below the root, with slashes
 
 	lock     vfs.LockedDir // nil: it keeps none,
@@ -106,12 +128,10 @@ func (d *directory) register() (keeps bool, err error) {
 	j := d.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if err := j.keptError(d.path); err != nil {
-		return false, err
-	} else if j.mu.dirs[d.path] != nil {
+	if j.mu.dirs[d.realPath] != nil {
 		return false, &fs.PathError{Op: "lock", Path: d.path, Err: vfs.ErrLocked}
 	}
-	if j.mu.dirs[d.path], keeps = d, j.mu.locks <= j.options.Descriptors/32; keeps {
+	if j.mu.dirs[d.realPath], keeps = d, j.mu.locks <= j.options.Descriptors/32; keeps {
 		j.mu.locks++
 	}
 	j.crowded.Store(4*len(j.mu.dirs) > j.options.Descriptors)
@@ -122,7 +142,7 @@ func (d *directory) unregister(kept bool) {
 	j := d.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if delete(j.mu.dirs, d.path); kept {
+	if delete(j.mu.dirs, d.realPath); kept {
 		j.mu.locks--
 	}
 }
@@ -149,6 +169,12 @@ func (d *directory) Check() error {
 }
 
 func (d *directory) Close() (err error) {
+	d.mu.Lock()
+	settled := len(d.segments) == 0
+	d.mu.Unlock()
+	if settled && d.Check() == nil {
+		_ = d.journal.unmark(d.path) // or the next writer does
+	}
 	if d.lock != nil {
 		err = d.lock.Close()
 	}

@@ -178,6 +178,7 @@ func (s *Set) submitAndWait(parts []*Part, durable bool) error {
 		}
 		if p.drops {
 			ring(s.keeper.news)
+			s.declareIfWhole()
 		}
 		if !errors.Is(err, wal.ErrNoSpace) || errors.Is(err, wal.ErrUnknownOutcome) || attempts == most || slices.ContainsFunc(parts, (*Part).grows) {
 			return err

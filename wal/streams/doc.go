@@ -46,6 +46,8 @@
 //	table.go    the visible state, and how each op changes it; places.go has the positions
 //	keeper.go   the background work: recap.go, index.go and reclaim.go
 //	census.go   chooses the segments to drop; move.go copies their live records
+//	givenup.go  the damaged records that could not be moved
+//	held.go     waits for a hold or an archive to release segments
 //	view.go     a read-only set follows the writer
 //	stats.go    Stats, Usage
 //

@@ -34,6 +34,7 @@ type keeper struct {
 	fragile bool          // some ops have one copy only, until the next index
 	census  int64         // table.dropped at the last census
 	wasFull bool          // the disk was full then, so the set has dropped all that it could
+	held    held
 }
 
 // due says at which values of the table's counters the keeper has work.
@@ -97,7 +98,14 @@ func (k *keeper) run(s *Set) {
 	defer close(k.done)
 	for pause := leastPause; ; {
 		k.freed.Store(false)
-		err := s.withTurn(k.ctx, s.work)
+		var look <-chan time.Time
+		err := s.withTurn(k.ctx, func(ctx context.Context) error {
+			err := s.work(ctx)
+			if k.held.lookEvery > 0 {
+				look = time.After(k.held.lookEvery)
+			}
+			return err
+		})
 		if k.ctx.Err() != nil {
 			return
 		}
@@ -114,14 +122,14 @@ func (k *keeper) run(s *Set) {
 				kicks = nil
 			}
 		}
-		if !k.sleep(s, kicks, retry) {
+		if !k.sleep(s, kicks, retry, look) {
 			return
 		}
 	}
 }
 
 // sleep applies new ops until one of the channels calls for work. It returns false in Close.
-func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry <-chan time.Time) bool {
+func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry, look <-chan time.Time) bool {
 	for {
 		select {
 		case <-k.news:
@@ -132,6 +140,7 @@ func (k *keeper) sleep(s *Set, kicks <-chan struct{}, retry <-chan time.Time) bo
 				continue
 			}
 		case <-retry:
+		case <-look:
 		case <-k.ctx.Done():
 			return false
 		}
@@ -173,6 +182,9 @@ func (s *Set) work(ctx context.Context) error {
 	if err := s.reclaimIfDue(ctx); err != nil {
 		return errors.Join(err, s.recapIfDue(ctx, false))
 	}
+	if err := s.declareGivenUp(ctx); err != nil {
+		return err
+	}
 	if s.keeper.fragile || s.indexIsOlder(2, 16<<10) {
 		return s.saveIndex(ctx, false)
 	}
@@ -183,6 +195,9 @@ func (s *Set) work(ctx context.Context) error {
 // one, and refuses it if a record there is damaged.
 func (s *Set) finish(ctx context.Context) error {
 	s.settle(s.newest())
+	if s.codec.Encrypts() && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
+		return nil
+	}
 	if !s.indexIsOlder(8, 1<<10) || s.saveIndex(ctx, false) != nil {
 		if err := s.recapIfDue(ctx, true); err != nil {
 			return err

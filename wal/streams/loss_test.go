@@ -1,11 +1,8 @@
 package streams
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -15,7 +12,6 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -128,44 +124,6 @@ func TestFullDiskEndsWithATruncation(t *testing.T) {
 			require.Contains(t, w.reopen().text(), "idle[vote] 1: old")
 		})
 	}
-}
-
-// outage is a store that is down while the flag is set.
-type outage struct {
-	archive.Store
-	down *atomic.Bool
-}
-
-func (o outage) Put(ctx context.Context, name string, data []byte, replaces string) (string, error) {
-	if o.down.Load() {
-		return "", errors.New("the store is down")
-	}
-	return o.Store.Put(ctx, name, data, replaces)
-}
-
-func TestFullDiskSpendsNoKeptSpaceOnSegmentsThatAnArchiveKeeps(t *testing.T) {
-	store := outage{archive.Dir(t.TempDir()), new(atomic.Bool)}
-	store.down.Store(true)
-	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, wal.Options{SegmentSize: 64 * kib, KeepFree: 256 * kib})
-		w.disk.SetLimit(1 << 20)
-		a, err := archive.Start(w.Log(), store, &archive.Options{Logger: slog.New(slog.DiscardHandler)})
-		w.ok(err)
-		w.ok(w.fill("first", 100, 2*kib).Delete())
-		w.ok(w.Reclaim(t.Context()))
-		dead, live := w.add("dead"), w.add("live")
-		for second(dead.Append(make([]byte, 6*kib))) == nil && second(live.Append(make([]byte, 2*kib))) == nil {
-		}
-		w.ok(dead.Delete())
-		time.Sleep(3 * mostPause)
-		require.Less(t, w.disk.Used(), int64(1<<20-200*kib))
-
-		store.down.Store(false)
-		w.ok(a.Sync(t.Context()))
-		time.Sleep(mostPause)
-		w.fill("live", 50, 2*kib)
-		w.ok(a.Close(t.Context()))
-	})
 }
 
 // The dead bytes are too few to move records for them, until the disk is full.

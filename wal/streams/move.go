@@ -43,6 +43,7 @@ func (s *Set) moveBelow(ctx context.Context, cut LSN, kept bool) error {
 		return err
 	}
 	if s.keeper.damaged.Add(m.damaged); m.damaged > 0 {
+		s.findGivenUp(cut)
 		s.logger.Error("streams: damaged records cannot be moved, and are lost with their segment", "records", m.damaged, "first", m.damage)
 	}
 	return nil

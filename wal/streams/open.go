@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -29,7 +30,8 @@ type Options struct {
 	// back. A batch may be there in part. A stream without a name is called lost+found/NUMBER.
 	// Stats.LostChanges counts such changes. Set it for one Open: later ones do not need it.
 	//
-	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged.
+	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged. And
+	// it accepts the loss of the records that the set has given up so far, so that copies succeed again.
 	//
 	// A raft node must not go on under its old identity after that.
 	AcceptLoss bool
@@ -73,9 +75,11 @@ func open(dir string, o Options) (s *Set, err error) {
 	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
 	o.Log.VisibleMeta = visibleMeta
 	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
+	owner.Grant(&o.Log)
 	if s.log, err = wal.Open(dir, &o.Log); err != nil {
 		return nil, err
 	}
+	s.lent = owner.Lend(s.log, fmt.Errorf("streams: %w: append to a Stream, and truncate that", wal.ErrOwned))
 	if s.readOnly {
 		err = s.reload(false)
 	} else {
@@ -131,7 +135,11 @@ func (s *Set) begin() error {
 			return err
 		}
 	}
+	if n := s.findGivenUp(s.log.FirstLSN()); n > 0 {
+		s.logger.Error("streams: damaged records are lost with their segment; walctl verify lists them", "records", n)
+	}
 	if s.options.AcceptLoss {
+		s.acceptGivenUp()
 		if err := s.saveIndex(context.Background(), false); err != nil {
 			return err
 		}
@@ -139,6 +147,7 @@ func (s *Set) begin() error {
 	if l.lost > 0 {
 		s.logger.Error("streams: changes are lost: any stream may lack records, or have truncated ones", "changes", l.lost)
 	}
+	_ = s.declareGivenUp(context.Background()) // the background work tries again
 	s.keeper.start(s)
 	return nil
 }

@@ -108,6 +108,7 @@ func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err err
 		size = left - len(rest)
 	}
 	root := s.keeper.root
+	root.Lost = s.oldestGivenUp()
 	if root.Covered = from + n; size == left {
 		root.Start = start
 	}

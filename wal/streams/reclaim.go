@@ -1,8 +1,10 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -18,6 +20,40 @@ import (
 // If ctx ends first, Reclaim returns its error. The other errors are those of [Stream.Append] and
 // of the file system. No error loses a record.
 func (s *Set) Reclaim(ctx context.Context) error {
+	return s.onDemand(ctx, func(ctx context.Context) error {
+		if err := errors.Join(s.log.Rotate(), s.relieve(ctx)); err != nil {
+			return err
+		}
+		c := s.takeCensus()
+		return s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false)
+	})
+}
+
+// Rewrite moves all live records to new segments, and drops the old ones. The set then needs only the
+// newest key of its codec, so call it to retire an older one. Appends go on meanwhile. It needs free space
+// for about a quarter of the live data.
+//
+// The errors are those of [Set.Reclaim], and one that names a hold on the old segments. The files that an
+// archive lacks stay until it has them.
+func (s *Set) Rewrite(ctx context.Context) error {
+	return s.onDemand(ctx, func(ctx context.Context) error {
+		end := s.log.LastLSN() + 1
+		if err := s.log.Rotate(); err != nil {
+			return err
+		}
+		c := s.takeCensus()
+		if err := s.dropSegments(ctx, &c, c.old(), false); err != nil {
+			return err
+		}
+		if s.log.FirstLSN() < end {
+			return fmt.Errorf("streams: the log keeps its old segments for %s", cmp.Or(s.holder(), "a hold"))
+		}
+		return nil
+	})
+}
+
+// onDemand does work for a caller, with the keeper's turn.
+func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) error {
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
@@ -26,11 +62,12 @@ func (s *Set) Reclaim(ctx context.Context) error {
 	defer context.AfterFunc(s.keeper.ctx, cancel)()
 	err := s.withTurn(ctx, func(ctx context.Context) error {
 		s.settle(s.newest())
-		if err := errors.Join(s.log.Rotate(), s.relieve(ctx)); err != nil {
-			return err
+		err := work(ctx)
+		s.noteHeld()
+		if s.keeper.held.lookEvery > 0 {
+			s.keeper.kick()
 		}
-		c := s.takeCensus()
-		return s.dropSegments(ctx, &c, max(c.dead(), c.toLeave(c.live/8)), false)
+		return err
 	})
 	if err != nil && s.closed.Load() {
 		return wal.ErrClosed
@@ -42,12 +79,18 @@ func (s *Set) Reclaim(ctx context.Context) error {
 func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
 	full := k.full.Swap(false) || errors.Is(s.log.Err(), wal.ErrNoSpace)
+	released := s.isReleased()
+	if released {
+		if err := s.log.TruncateFront(max(k.held.cut, s.log.FirstLSN())); err != nil {
+			return err
+		}
+	}
 	s.lock()
 	dropped, enough := s.mu.dropped, max(s.mu.liveBytes()/16, min(s.sizes.segment/4, recapEvery))
 	if full {
 		enough = 1
 	}
-	due := k.census < 0 || dropped-k.census >= enough || full && !k.wasFull
+	due := released || k.census < 0 || dropped-k.census >= enough || full && !k.wasFull
 	if s.mu.due.dropped = k.census + enough; due {
 		s.mu.due.dropped = dropped + enough
 	}
@@ -72,6 +115,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		return err
 	}
 	k.census, k.wasFull = dropped, full
+	s.noteHeld()
 	return nil
 }
 
@@ -160,11 +204,15 @@ func (s *Set) dropBelow(ctx context.Context, cut LSN, kept bool) (err error) {
 	} else if err = s.recapIfDue(ctx, true); errors.Is(err, wal.ErrNoSpace) { // a second copy is no condition
 		err = nil
 	}
+	if failed := s.declareGivenUp(ctx); failed != nil {
+		return failed
+	}
 	if failed := s.log.WaitDurable(context.Background(), s.log.LastLSN()); failed != nil {
 		return failed
 	}
 	if failed := s.log.TruncateFront(min(cut, s.keeper.root.Start)); failed != nil {
 		return failed
 	}
+	s.keeper.held.cut = max(s.keeper.held.cut, min(cut, s.keeper.root.Start))
 	return err
 }

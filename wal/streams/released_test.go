@@ -1,6 +1,7 @@
 package streams_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -8,8 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/sampledisk"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // releasedSets have every kind of op except for a lost one, and have dropped their first segments.
@@ -61,5 +64,26 @@ func TestReleasedSetsOpenWhole(t *testing.T) {
 			}
 			require.NoError(t, set.Close())
 		}
+	}
+}
+
+func TestReleasedSetsSurviveAPowerLossInTheirFirstOpen(t *testing.T) {
+	open := func(disk *waltest.Disk) {
+		set, err := streams.Open("set", &streams.Options{Log: wal.Options{FS: disk.FS(), SegmentSize: 32 << 10}})
+		require.NoError(t, err)
+		for _, want := range releasedStreams {
+			st, err := set.Stream(want.name)
+			require.NoError(t, err)
+			require.Equal(t, want.meta, string(st.Meta()))
+			require.Equal(t, want.last, st.LastLSN())
+			for r, err := range st.Records(want.first) {
+				require.NoError(t, err)
+				require.Equal(t, releasedRecord(want.name, r.LSN), string(r.Data))
+			}
+		}
+		require.NoError(t, errors.Join(set.Rewrite(t.Context()), set.Close()))
+	}
+	for name, checksum := range releasedSets {
+		sampledisk.AfterEachPowerLoss(t, sample.Unpack(t, name, checksum), "set", open, open)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/spin"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -23,6 +24,7 @@ type LSN = wal.LSN
 type Set struct {
 	// Set by Open, then read-only.
 	log      *wal.Log
+	lent     *wal.Log // log, for callers
 	dir      string
 	options  Options
 	sizes    sizes
@@ -46,9 +48,10 @@ type Set struct {
 		spin.Mutex
 		table
 		due     due
-		watcher *watcher // nil: no loop over Follow runs
-		viewErr error    // why the table cannot follow the log. In a writer it stays
-		keepErr error    // why the last background work has failed
+		givenUp []givenUp // by position; some may be live no more
+		watcher *watcher  // nil: no loop over Follow runs
+		viewErr error     // why the table cannot follow the log. In a writer it stays
+		keepErr error     // why the last background work has failed
 	}
 
 	journal *journal // of a writer; set by Open
@@ -158,13 +161,21 @@ func (s *Set) Err() error {
 // that the set uses.
 func (s *Set) Options() Options { return s.options }
 
-// Log returns the log of the set, for its Stats, Segments, Recovery and holds. Do not append to the
-// log, truncate it or close it.
-func (s *Set) Log() *wal.Log { return s.log }
+// Log returns the log of the set, for its Stats, Segments, Recovery and holds, and for an archive. Its
+// appends and truncations return [wal.ErrOwned]. Leave its Close to the set.
+func (s *Set) Log() *wal.Log { return s.lent }
 
 // Checkpoint copies the set to dir, where it may be opened as a set. It is [wal.Log.Checkpoint],
 // with the same promises and errors. The copy has all streams as they were at one moment.
+//
+// While a stream has a damaged record that the set has given up, the error is [wal.ErrCorrupt]. An
+// earlier checkpoint then stays as it is, since it may have that record. See Usage.Lost.
 func (s *Set) Checkpoint(dir string) error {
+	if !s.readOnly {
+		s.declareIfWhole()
+	} else if s.findGivenUp(s.log.FirstLSN()) > 0 { // the root of an older release does not say so
+		return streamop.ErrLost
+	}
 	_, err := s.log.Checkpoint(dir)
 	return err
 }

@@ -19,7 +19,8 @@ type Stats struct {
 	LostChanges    uint64 // changes that Open could not read: see Options.AcceptLoss
 
 	// ReclaimErr is why the last background work has failed, or nil. The set tries again. Until
-	// that succeeds, space may not come back.
+	// that succeeds, space may not come back. On a full disk it also names a hold or an archive that
+	// keeps the oldest segments.
 	ReclaimErr error
 }
 
@@ -28,12 +29,13 @@ type Stats struct {
 func (s *Set) Stats() Stats {
 	c := newCensus(s.log.Segments())
 	size, _ := c.sum(0, len(c.segments))
+	held := s.heldError()
 	s.look()
 	defer s.mu.Unlock()
 	t := &s.mu.table
 	return Stats{Streams: len(t.byID), Records: t.records, Bytes: t.bytes, LogBytes: size,
 		MovedRecords: s.keeper.moved.Load(), MovedBytes: s.keeper.movedBytes.Load(),
-		DamagedRecords: s.keeper.damaged.Load(), LostChanges: t.lost, ReclaimErr: s.mu.keepErr}
+		DamagedRecords: s.keeper.damaged.Load(), LostChanges: t.lost, ReclaimErr: cmp.Or(held, s.mu.keepErr)}
 }
 
 // Usage says how much of the log a stream takes.
@@ -47,13 +49,17 @@ type Usage struct {
 	// drop them until it has moved that record, or the stream has dropped it.
 	Oldest LSN
 	Holds  int64
+
+	// Lost counts the live records that were damaged, and whose segment the set has dropped. Copies of
+	// the set fail until the stream has dropped them too, or until an Open with Options.AcceptLoss.
+	Lost int64
 }
 
 // Usage describes all streams. Those with the oldest records come first, and empty ones last. It
 // looks at the position of every live record, in memory.
 func (s *Set) Usage() []Usage {
-	all := s.Streams()
 	c, first := newCensus(s.log.Segments()), s.log.FirstLSN()
+	all := s.Streams() // after first, so the table has the moves that came before that truncation
 	holds := make([]int64, len(c.segments)+1)
 	for i, segment := range slices.Backward(c.segments) {
 		holds[i] = holds[i+1] + segment.size
@@ -65,6 +71,9 @@ func (s *Set) Usage() []Usage {
 		for r := range s.runs(all[i : i+1]) {
 			for _, p := range r.places {
 				u.Records, u.Bytes = u.Records+1, u.Bytes+int64(p.Size)
+				if p.Pos != 0 && p.Pos < first {
+					u.Lost++
+				}
 				if p.Pos >= first && (u.Oldest == 0 || p.Pos < u.Oldest) {
 					u.Oldest = p.Pos
 				}

@@ -243,7 +243,7 @@ func TestAppendPastTheSetFailsIt(t *testing.T) {
 	w := newWorld(t, wal.Options{})
 	w.byHand()
 	a := w.add("a", "a1")
-	w.ok(second(w.Log().Append([]byte("text"))))
+	w.ok(second(w.log.Append([]byte("text"))))
 	require.ErrorIs(t, second(a.Append(nil)), wal.ErrFailed)
 	require.ErrorContains(t, w.Err(), "the set did not append")
 	w.has("a 1: a1")

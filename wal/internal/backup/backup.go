@@ -26,6 +26,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -65,6 +66,7 @@ type target struct {
 
 	staged   map[string]bool        // names whose files wait under their temporary names
 	verified map[string]segment.Pin // how far a kept or staged segment was verified
+	lost     map[string]segment.LSN // streamop.Root.Lost at that place
 	scanner  segment.Scanner
 
 	linked, copied int // files, for the logger
@@ -95,7 +97,7 @@ const tries = 100
 
 // Write makes dir a checkpoint of src, and returns its last LSN. lock is the lock of dir.
 func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err error) {
-	t := &target{src: src, lock: lock, dir: dir, staged: map[string]bool{}, verified: map[string]segment.Pin{}}
+	t := &target{src: src, lock: lock, dir: dir, staged: map[string]bool{}, verified: map[string]segment.Pin{}, lost: map[string]segment.LSN{}}
 	if t.had, err = lock.List(dir); err != nil {
 		return 0, err
 	}
@@ -155,6 +157,9 @@ func (t *target) prepare() (img *image, err error) {
 		if err := t.stageSegment(p.end); err != nil {
 			return nil, err
 		}
+	}
+	if lost := t.lost[segment.Name(img.front.End.ID)]; lost != 0 && lost < img.front.First { // no truncation, although it looks like one
+		return nil, streamop.ErrLost
 	}
 	return img, nil
 }

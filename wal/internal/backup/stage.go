@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -69,8 +70,9 @@ func (t *target) stageSegment(end segment.Pin) error {
 		t.drop(name)
 	}
 	verify := func(f *file) error {
-		_, err := t.scan(f, end)
+		c, err := t.scan(f, end)
 		if err == nil {
+			t.lost[name] = streamop.LostBelow(codec.Visible(c.codec, c.meta), end.Last)
 			t.verified[name] = end
 		}
 		return err

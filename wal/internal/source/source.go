@@ -5,6 +5,7 @@ package source
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -188,4 +189,10 @@ func (l *Log) Release(keep *chain.Keep, id uint64) error {
 	}
 	defer l.Swept()
 	return l.Line.Sweep()
+}
+
+// KeepsOldest reports whether the log has its oldest segment only because an archive lacks it.
+func (l *Log) KeepsOldest() bool {
+	spent := l.Chain.Spent()
+	return len(spent) > 0 && slices.ContainsFunc(l.Chain.Keeps.All(), func(k *chain.Keep) bool { return k.From.Load() <= spent[0].ID })
 }

@@ -1,0 +1,58 @@
+package vfs
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// This file has the questions by which a log finds its journal. They open no file, and [Wrap] does
+// not pass them to its handler. As with [SpaceOf], they are no methods of FS.
+
+// HasFile reports whether this user can see a file with that name.
+func HasFile(fsys FS, name string) bool { return fsys.hasFile(name) }
+
+func (osFS) hasFile(name string) bool {
+	info, err := os.Stat(name)
+	return err == nil && !info.IsDir()
+}
+
+func (w *wrapFS) hasFile(name string) bool { return w.base.hasFile(name) }
+
+func (c *Crash) hasFile(name string) bool { return c.mem.hasFile(name) }
+
+func (m *Mem) hasFile(name string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	_, _, _, err := m.lookup("stat", name)
+	return err == nil
+}
+
+// RealPath returns a result of [FS.Abs] without symbolic links. An end that does not exist stays as it is.
+func RealPath(fsys FS, path string) string { return fsys.realPath(path) }
+
+func (Sealed) realPath(path string) string { return path }
+
+func (o osFS) realPath(path string) string {
+	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+		return resolved
+	}
+	parent := filepath.Dir(path)
+	if parent == path {
+		return path
+	}
+	return filepath.Join(o.realPath(parent), filepath.Base(path))
+}
+
+func (w *wrapFS) realPath(path string) string { return w.base.realPath(path) }
+
+// KnowsJournals reports whether fsys takes care of the records that only a journal has.
+func KnowsJournals(fsys FS) bool { return fsys.knowsJournals() }
+
+// Journaled is an FS for which [KnowsJournals] is true.
+type Journaled struct{ FS }
+
+func (Journaled) knowsJournals() bool { return true }
+
+func (Sealed) knowsJournals() bool { return false }
+
+func (w *wrapFS) knowsJournals() bool { return w.base.knowsJournals() }

@@ -1,0 +1,103 @@
+package wal
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/wal/internal/redo"
+)
+
+// This file refuses an Open that would lose records: above all, those of a set of streams or of a journal.
+
+// door decides whether one call of Open may write to a log.
+type door struct {
+	dir             string
+	fs              FS
+	isOwner         bool // the caller may write to a set or a journal
+	journaled       bool // the file system has dealt with the journals above dir
+	refusesRestored bool
+	asked           bool // askJournals has run
+}
+
+func newDoor(dir string, o Options, lock vfs.LockedDir) *door {
+	return &door{dir: dir, fs: o.FS, isOwner: owner.IsGranted(&o), refusesRestored: o.RefuseRestored,
+		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
+}
+
+// admit returns an error if a write to the log that plan describes could lose records.
+func (d *door) admit(plan *recovery.Plan) error {
+	meta := codec.Visible(plan.MetaCodec, plan.Meta)
+	if plan.Meta == nil { // PointInTime may give up all metas
+		meta = codec.Visible(plan.NewestMetaCodec, plan.Report.NewestMeta)
+	}
+	switch {
+	case d.refusesRestored && plan.Front.Ended && slices.Contains(plan.Report.Strays, archivefile.Restored):
+		return fmt.Errorf("%w: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
+			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
+	case d.isOwner:
+	case streamop.IsRoot(meta):
+		return fmt.Errorf("%w: %s has a set of streams: open it with streams.Open, or set Options.ReadOnly", ErrOwned, d.dir)
+	case redo.IsJournal(meta):
+		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
+	}
+	return d.askJournals(plan)
+}
+
+// askJournals returns an error if the owner of a journal has the log open, or if the log is not whole
+// without a journal. plan is nil for a log that looks damaged.
+func (d *door) askJournals(plan *recovery.Plan) error {
+	if d.journaled || d.asked || !redo.MayNeedJournal(d.fs, d.dir, plan) {
+		return nil
+	}
+	d.asked = true
+	root, err := redo.MarkedRoot(d.fs, d.dir)
+	if err != nil {
+		return err
+	}
+	if root != "" { // most logs of a journal hold no lock of their own
+		lock, err := lockDir(d.fs, filepath.Join(root, redo.Dir))
+		if err != nil {
+			return fmt.Errorf("%s belongs to a journal, and needs its Journal.FS as Options.FS: %w", d.dir, err)
+		}
+		defer lock.Close() // it has no data
+	}
+	return redo.CheckWhole(d.fs, d.dir, redo.Roots(d.fs, d.dir), openJournal)
+}
+
+// removeStaleMark removes the mark that a crash has left in a log that admit has found whole.
+func (d *door) removeStaleMark(plan *recovery.Plan) {
+	if plan.JournalMark != "" && !d.journaled {
+		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark)) // or the next Open does
+	}
+}
+
+// openJournal is a [redo.Opener].
+func openJournal(fsys FS, dir string) (redo.Log, error) {
+	l, err := Open(dir, &Options{FS: fsys, ReadOnly: true})
+	return redo.LogOf(l), err
+}
+
+// newViewedWithJournal is newViewed for a log that also has the bytes in its journal.
+func newViewedWithJournal(dir string, o Options) (*Log, *recovery.Plan, error) {
+	journals := redo.NewJournals(o.FS, openJournal)
+	o.FS = journals.FS()
+	l, plan, err := newViewed(dir, o)
+	if err != nil {
+		_ = journals.Close() // they were only read
+		return nil, nil, cmp.Or(journals.Err(), err)
+	}
+	l.journals = journals
+	if err := journals.Err(); err != nil {
+		_ = l.Close() // it was only read
+		return nil, nil, err
+	}
+	return l, plan, nil
+}

@@ -1,0 +1,194 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// The tests of this file open a journaled log in a wrong way. Each gives all records, or an error.
+
+// afterCrash runs f once log 0 has the records a and b, which only the journal has.
+func afterCrash(t *testing.T, f func(r *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		r.fill(0, "a", "b")
+		r.losePower()
+		f(r)
+	})
+}
+
+// refuses requires that an Open for writing fails with want, and names the right call.
+func (r *rig) refuses(on wal.FS, dir string, want error, says string) {
+	r.Helper()
+	_, err := wal.Open(dir, &wal.Options{FS: on})
+	require.ErrorIs(r, err, want)
+	require.ErrorContains(r, err, says)
+}
+
+func (r *rig) shows(on wal.FS, dir string, records ...string) {
+	r.Helper()
+	log, err := wal.Open(dir, &wal.Options{FS: on, ReadOnly: true})
+	require.NoError(r, err)
+	defer log.Close()
+	r.requireRecords(log, records...)
+}
+
+// copyOut gives the files of log 0 second names, in a new directory outside the root.
+func (r *rig) copyOut(dir string) {
+	files, err := r.disk.ReadDir(logDir(0))
+	require.NoError(r, errors.Join(err, r.disk.Mkdir(dir, 0o700)))
+	for _, f := range files {
+		require.NoError(r, r.disk.Link(filepath.Join(logDir(0), f.Name()), filepath.Join(dir, f.Name())))
+	}
+}
+
+func TestPlainOpenAfterACrashReadsAllAndWritesNothing(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		r.refuses(r.disk.FS(), logDir(0), wal.ErrOwned, "journal.Open")
+		r.refuses(r.disk.FS(), journalDir, wal.ErrOwned, "journal.Open")
+		r.shows(r.disk.FS(), logDir(0), "a", "b")
+		r.start()
+		r.stop()
+		r.copyOut("copy")
+		r.shows(r.disk.FS(), "copy", "a", "b")
+		r.requireRecords(r.plain(r.disk.FS(), logDir(0)), "a", "b")
+	})
+}
+
+func TestPlainOpenBesideTheOwnerGetsOnlyTheClosedLogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.options = Options{Sharing: Always, Descriptors: 16} // only one log keeps its lock
+		r.start()
+		defer r.stop()
+		r.openLog(1)
+		log := r.openLog(0)
+		r.refuses(r.disk.FS(), logDir(0), wal.ErrLocked, "Journal.FS")
+		_, err := log.Append([]byte("a"))
+		require.NoError(t, err)
+		r.shows(r.FS(), logDir(0), "a")
+		require.NoError(t, log.Close())
+		r.requireRecords(r.plain(r.disk.FS(), logDir(0)), "a")
+		r.plain(r.disk.FS(), logDir(2), "of a log that uses no journal")
+
+		_, err = r.Journal.Log().Append(nil)
+		require.ErrorIs(t, err, wal.ErrOwned)
+	})
+}
+
+func TestClosedLogNeedsNoJournalAfterAPowerLoss(t *testing.T) {
+	r := always(t)
+	require.NoError(t, r.fill(0, "a").Close())
+	r.losePower()
+	require.NoError(t, r.disk.RemoveAll(journalDir))
+	r.start()
+	r.requireRecords(r.openLog(0), "a")
+}
+
+func TestLogThatWasCopiedWithoutItsJournalIsRefusedUntilDrop(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		r.copyOut("copy")
+		r.refuses(r.disk.FS(), "copy", wal.ErrOwned, "walctl drop")
+		r.refuses(r.outside().FS(), "copy", wal.ErrOwned, "walctl drop")
+		_, err := wal.Open("copy", &wal.Options{FS: r.disk.FS(), ReadOnly: true})
+		require.ErrorIs(r, err, wal.ErrOwned)
+		dropped, err := r.outside().Drop("copy")
+		require.True(r, dropped && err == nil, err)
+		r.plain(r.disk.FS(), "copy", "c")
+	})
+}
+
+func TestRenamedLogIsRefusedUntilItHasItsNameAgain(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		require.NoError(r, r.disk.Rename(logDir(0), logDir(1)))
+		r.shows(r.disk.FS(), logDir(1), "a", "b")
+		r.refuses(r.disk.FS(), logDir(1), wal.ErrOwned, "journal.Open")
+		r.start()
+		r.refuses(r.FS(), logDir(1), wal.ErrOwned, logDir(0))
+		r.stop()
+		require.NoError(r, r.disk.Rename(logDir(1), logDir(0)))
+		r.start()
+		r.requireRecords(r.openLog(0), "a", "b")
+	})
+}
+
+func TestMissingOrOtherJournalNeedsAcceptLoss(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		require.NoError(r, r.disk.RemoveAll(journalDir))
+		_, err := Open(root, &Options{FS: r.disk.FS()})
+		require.ErrorIs(r, err, wal.ErrCorrupt)
+
+		require.NoError(r, r.plain(r.disk.FS(), journalDir).Close())
+		r.start()
+		r.refuses(r.FS(), logDir(0), wal.ErrOwned, "was not closed")
+		r.stop()
+		r.options.AcceptLoss = true
+		r.start()
+		r.fill(0, "c")
+	})
+}
+
+func TestLinksLeadToTheSameLockAndTheSameRecords(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("symbolic links need a privilege on Windows")
+	}
+	t.Chdir(t.TempDir())
+	synctest.Test(t, func(t *testing.T) {
+		j, err := Open(root, &Options{Sharing: Always, Descriptors: 16})
+		require.NoError(t, err)
+		r := &rig{T: t, Journal: j}
+		defer r.stop()
+		r.openLog(1)
+		r.fill(0, "a")
+		synctest.Wait()
+		for link, to := range map[string]string{filepath.Join(root, "alias"): filepath.Join("logs", "0"), "outside": logDir(0)} {
+			require.NoError(t, os.Symlink(to, link))
+			r.refuses(r.FS(), link, wal.ErrLocked, "")
+			r.refuses(nil, link, wal.ErrLocked, "")
+			r.shows(nil, link, "a")
+		}
+	})
+}
+
+func TestCancelledRecordsCountForTheLimitAfterARestart(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		require.NoError(r, r.disk.RemoveAll(logDir(0)))
+		r.start()
+		require.NoError(r, r.fill(1, strings.Repeat("x", 3000)).Close())
+		before := r.bytes.Load()
+		r.stop()
+		r.start()
+		require.Greater(r, before, int64(3000))
+		require.Equal(r, before, r.bytes.Load())
+	})
+}
+
+func BenchmarkDropOfMissingLogs(b *testing.B) {
+	for _, logs := range []int{200, 2000} {
+		b.Run(fmt.Sprint(logs), func(b *testing.B) {
+			j, err := Open(root, &Options{FS: wal.NewMemFS()})
+			require.NoError(b, err)
+			defer j.Close()
+			for b.Loop() {
+				for n := range logs {
+					j.keep(target{Name: fmt.Sprintf("logs/%d/1.seg", n), Salt: uint64(n)}, fs.ErrNotExist)
+				}
+				for n := range logs {
+					require.NoError(b, j.Drop(logDir(n)))
+				}
+			}
+			require.NoError(b, j.Err())
+		})
+	}
+}

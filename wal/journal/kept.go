@@ -1,0 +1,155 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/redo"
+)
+
+// kept has the segments that lack bytes which only the journal has. Their records stay until a later
+// Open has written them, or until Drop.
+type kept struct {
+	root   string
+	why    map[target]error
+	byDir  targetIndex[string] // under each directory above the segment
+	bySalt targetIndex[uint64]
+}
+
+func newKept(root string) kept {
+	return kept{root: root, why: map[target]error{}, byDir: targetIndex[string]{}, bySalt: targetIndex[uint64]{}}
+}
+
+func (k *kept) add(t target, why error) {
+	k.why[t] = why
+	k.bySalt.add(t.Salt, t)
+	for _, dir := range dirsAbove(t.Path(k.root)) {
+		k.byDir.add(dir, t)
+	}
+}
+
+func (k *kept) remove(t target) {
+	delete(k.why, t)
+	delete(k.bySalt[t.Salt], t)
+	for _, dir := range dirsAbove(t.Path(k.root)) {
+		delete(k.byDir[dir], t)
+	}
+}
+
+func (k *kept) isEmpty() bool { return len(k.why) == 0 }
+
+// firstError returns why the segment with the lowest name is kept, or nil.
+func (k *kept) firstError() error {
+	if k.isEmpty() {
+		return nil
+	}
+	return k.why[slices.MinFunc(slices.Collect(maps.Keys(k.why)), target.Compare)]
+}
+
+func dirsAbove(path string) (dirs []string) {
+	for dir := filepath.Dir(path); dir != path; path, dir = dir, filepath.Dir(dir) {
+		dirs = append(dirs, dir)
+	}
+	return dirs
+}
+
+type targetIndex[K comparable] map[K]map[target]bool
+
+func (x targetIndex[K]) add(key K, t target) {
+	if x[key] == nil {
+		x[key] = map[target]bool{}
+	}
+	x[key][t] = true
+}
+
+func (x targetIndex[K]) sorted(key K) []target {
+	return slices.SortedFunc(maps.Keys(x[key]), target.Compare)
+}
+
+// keep notes that a segment lacks bytes that only the journal has.
+func (j *Journal) keep(t target, cause error) {
+	path := t.Path(j.root)
+	err := fmt.Errorf("journal: it has records that %s lacks, and keeps them for the next start: %w", path, cause)
+	if errors.Is(cause, fs.ErrNotExist) {
+		err = fmt.Errorf("%w. Put the log back, or give the records up with Journal.Drop or walctl drop on %s", err, filepath.Dir(path))
+	}
+	j.options.Logger.Error("journal: a segment cannot be written", "err", err)
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.mu.kept.add(t, err)
+}
+
+func (j *Journal) keepsNothing() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.mu.kept.isEmpty()
+}
+
+// keptBelow returns the kept segments below dir, which is absolute.
+func (j *Journal) keptBelow(dir string) []target {
+	if j.keepsNothing() {
+		return nil
+	}
+	name, isBelow := nameBelow(j.realRoot, vfs.RealPath(j.files, dir))
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	list := j.mu.kept.byDir.sorted(dir)
+	if len(list) == 0 && isBelow {
+		list = j.mu.kept.byDir.sorted(filepath.Join(j.root, name))
+	}
+	return list
+}
+
+func (j *Journal) whyKept(t target) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.mu.kept.why[t]
+}
+
+// checkNotKept returns an error if the journal keeps records for the log in dir, under any name.
+func (j *Journal) checkNotKept(dir string) error {
+	if j.keepsNothing() {
+		return nil
+	}
+	if list := j.keptBelow(dir); len(list) > 0 {
+		return j.whyKept(list[0])
+	}
+	return redo.EachSegment(j.files, dir, func(path string, salt uint64) error {
+		j.mu.Lock()
+		copies := j.mu.kept.bySalt.sorted(salt)
+		j.mu.Unlock()
+		for _, t := range copies {
+			if why := j.whyKept(t); why != nil && t.IsAt(j.files, j.root, path) {
+				// why is not wrapped: fs.ErrNotExist would say that dir has no log.
+				return fmt.Errorf("%w: %s had another path when it was written: %v", wal.ErrOwned, dir, why)
+			}
+		}
+		return nil
+	})
+}
+
+// Drop gives up the records that the journal keeps for the logs in and below dir, which must be
+// closed. Call it before you delete a log. Otherwise the journal may wait for that log, and never
+// become empty. The errors are those of [wal.Log.Append].
+func (j *Journal) Drop(dir string) error {
+	dir, err := j.files.Abs(dir)
+	if err != nil {
+		return err
+	}
+	for _, t := range j.keptBelow(dir) {
+		if _, err := j.append(t.Record(redo.KindCancel), nil); err != nil {
+			return fmt.Errorf("journal: %w", err)
+		}
+		j.mu.Lock()
+		j.mu.kept.remove(t)
+		j.plan()
+		j.mu.Unlock()
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/redo"
+)
+
+// replay writes the records to their segments, and truncates the journal.
+func (j *Journal) replay() error {
+	var writes redo.Writes
+	end, err := writes.Read(redo.LogOf(j.log), filepath.Join(j.root, Dir), j.log.FirstLSN())
+	if err != nil || end == j.log.FirstLSN() {
+		return err
+	}
+	targets := writes.Targets()
+	err = inParallel(targets, cap(j.calls), func(t target) error {
+		if err := j.rewrite(t, writes.To(t)); vfs.IsFull(err) {
+			return fmt.Errorf("%w: replay: %w", wal.ErrNoSpace, err)
+		} else if err != nil {
+			j.keep(t, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	j.options.Logger.Info("journal: replayed", "records", end-j.log.FirstLSN(), "segments", len(targets))
+
+	if j.mu.kept.isEmpty() {
+		err = j.log.TruncateFront(end)
+	} else {
+		j.bytes.Add(writes.Bytes)
+		err = j.cancelReplayed(targets)
+	}
+	if err != nil {
+		return err
+	}
+	return inParallel(targets, cap(j.calls), func(t target) error {
+		_ = j.unmark(filepath.Dir(t.Path(j.root))) // or the next writer does
+		return nil
+	})
+}
+
+// cancelReplayed is for a journal whose records stay. A later replay must not undo what the other logs
+// write from now on.
+func (j *Journal) cancelReplayed(targets []target) error {
+	return inParallel(targets, cap(j.calls), func(t target) (err error) {
+		if j.mu.kept.why[t] == nil {
+			_, err = j.append(t.Record(redo.KindCancel), nil)
+		}
+		return err
+	})
+}
+
+// rewrite makes writes to a segment durable. If the log there has another segment or none of that
+// name, its recovery judges the loss. A directory without FRONT counts as missing: wal.Open creates
+// one even if it then cannot lock it.
+func (j *Journal) rewrite(t target, writes []extent) error {
+	path := t.Path(j.root)
+	f, err := j.files.Open(path, vfs.ReadWrite)
+	found := err == nil
+	if errors.Is(err, fs.ErrNotExist) {
+		if names, failed := j.files.List(filepath.Dir(path)); failed != nil || slices.Contains(names, segment.FrontName) {
+			err = failed
+		}
+	} else if err == nil {
+		defer f.Close() // after the sync, its error means nothing
+		found, err = t.IsIn(f)
+	}
+	if err != nil {
+		return err
+	} else if !found {
+		j.options.Logger.Warn("journal: dropping the records of a segment that was removed or replaced", "path", path)
+		return nil
+	}
+	for _, e := range writes {
+		if _, err := f.WriteAt(e.Data, e.Off); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}

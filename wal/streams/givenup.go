@@ -1,0 +1,86 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/tidemark/tidemark/internal/streamop"
+)
+
+// This file tracks the live records that the set has given up, since they were damaged. To its log that
+// looks like any truncation. So the root names them, and a backup without keys can see that it would lose
+// their only sound copy.
+
+// givenUp is a live record whose segment is gone, or is about to go.
+type givenUp struct {
+	stream *Stream
+	lsn    LSN
+	pos    LSN
+}
+
+// isLive is false once the stream has dropped the record, or the set has moved it after all. Requires mu.
+func (g givenUp) isLive() bool {
+	st := g.stream
+	return st.first <= g.lsn && g.lsn < st.next() && st.places.at(int(g.lsn-st.first)).Pos == g.pos
+}
+
+// findGivenUp notes that the live records below the position cut are given up, and returns their number.
+func (s *Set) findGivenUp(cut LSN) int {
+	s.look()
+	all := s.mu.all
+	s.mu.Unlock()
+	var list []givenUp
+	for r := range s.runs(all) {
+		for i, p := range r.places {
+			if p.Pos != 0 && p.Pos < cut {
+				list = append(list, givenUp{r.stream, r.first + LSN(i), p.Pos})
+			}
+		}
+	}
+	slices.SortFunc(list, func(a, b givenUp) int { return cmp.Compare(a.pos, b.pos) })
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mu.givenUp = list
+	return len(list)
+}
+
+// acceptGivenUp forgets where the records were. The next index makes that durable.
+func (s *Set) acceptGivenUp() {
+	s.lock()
+	defer s.mu.Unlock()
+	for _, g := range s.mu.givenUp {
+		at := int(g.lsn - g.stream.first)
+		s.mu.count(0, -int64(g.stream.places.at(at).Size))
+		g.stream.places.set(at, place{})
+	}
+	s.mu.givenUp = nil
+}
+
+// oldestGivenUp returns the value for Root.Lost.
+func (s *Set) oldestGivenUp() LSN {
+	s.lock()
+	defer s.mu.Unlock()
+	for len(s.mu.givenUp) > 0 && !s.mu.givenUp[0].isLive() {
+		s.mu.givenUp = s.mu.givenUp[1:]
+	}
+	if len(s.mu.givenUp) == 0 {
+		return 0
+	}
+	return s.mu.givenUp[0].pos
+}
+
+// declareGivenUp brings Root.Lost up to date. The caller has the keeper's turn.
+func (s *Set) declareGivenUp(ctx context.Context) error {
+	if s.oldestGivenUp() == s.keeper.root.Lost {
+		return nil
+	}
+	return s.recap(ctx, s.keeper.root.Start, true)
+}
+
+// declareIfWhole lets copies succeed as soon as a truncation has dropped the last such record.
+func (s *Set) declareIfWhole() {
+	if streamop.LostBelow(s.log.Meta(), s.log.FirstLSN()) != 0 && s.oldestGivenUp() == 0 {
+		_ = s.withTurn(s.keeper.ctx, s.declareGivenUp) // the next background work tries again
+	}
+}

@@ -1,0 +1,78 @@
+package streams
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
+)
+
+// This file resumes the reclaiming that a hold or an archive has stopped. The log does not say when these
+// end, so the keeper looks.
+
+// A set looks so often. It drops segments at the second look that finds them free. So a program may
+// close its archiver and then the set, and the next run still has the segments that the archive lacks.
+const (
+	lookWhenFull  = time.Second
+	lookOtherwise = 30 * time.Second
+)
+
+// held is the keeper's state while the log has segments that the set has dropped.
+type held struct {
+	cut       LSN           // the highest position at which the set has truncated its log
+	lookEvery time.Duration // 0: nothing was held at the last census
+	freeSince time.Time     // zero: the last look has found a holder
+}
+
+// holder names the archive or the hold that keeps the oldest segment, or returns "".
+func (s *Set) holder() string {
+	if source.Of(s.log).KeepsOldest() {
+		return "an archive that lacks them"
+	}
+	for _, h := range s.log.Holds() {
+		if h.LSN <= s.log.FirstLSN() {
+			return fmt.Sprintf("the hold %q", h.Name)
+		}
+	}
+	return ""
+}
+
+// noteHeld ends a census. The caller has the keeper's turn.
+func (s *Set) noteHeld() {
+	h := &s.keeper.held
+	h.freeSince = time.Time{}
+	switch {
+	case s.log.FirstLSN() >= h.cut && len(source.Of(s.log).Chain.Spent()) == 0:
+		h.lookEvery = 0
+	case s.log.Stats().NoSpace > 0: // since Open
+		h.lookEvery = lookWhenFull
+	default:
+		h.lookEvery = lookOtherwise
+	}
+}
+
+// isReleased reports whether held segments have been free for long enough. The caller has the keeper's turn.
+func (s *Set) isReleased() bool {
+	h := &s.keeper.held
+	if h.lookEvery == 0 || s.holder() != "" {
+		h.freeSince = time.Time{}
+		return false
+	}
+	if h.freeSince.IsZero() {
+		h.freeSince = time.Now()
+	}
+	return time.Since(h.freeSince) >= h.lookEvery
+}
+
+// heldError says why a full disk stays full, or is nil.
+func (s *Set) heldError() error {
+	if !errors.Is(s.log.Err(), wal.ErrNoSpace) {
+		return nil
+	}
+	if by := s.holder(); by != "" {
+		return fmt.Errorf("%w, and the log keeps its oldest segments for %s", wal.ErrNoSpace, by)
+	}
+	return nil
+}

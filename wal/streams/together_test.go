@@ -1,0 +1,112 @@
+package streams
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// The tests of this file combine a set with its log's other users, with copies, holds and keys.
+
+func TestOnlyTheSetWritesToItsLog(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	w.add("a", "x")
+	var b wal.Batch
+	b.SetMeta(nil)
+	l := w.Log()
+	for _, err := range []error{second(l.Append(nil)), second(l.AppendBatch(&b)), l.TruncateFront(2), l.TruncateBack(1), l.Reset(9)} {
+		require.ErrorIs(t, err, wal.ErrOwned)
+	}
+	w.ok(errors.Join(l.Rotate(), l.Sync(), second(l.AppendBatch(new(wal.Batch))), w.Close()))
+
+	err := second(wal.Open("set", &wal.Options{FS: w.disk.FS(), CoveredLSN: 100}))
+	require.ErrorIs(t, err, wal.ErrOwned)
+	require.ErrorContains(t, err, "streams.Open")
+	w.on(w.disk).has("a 1: x")
+}
+
+func TestLogWhoseMetaOnlyLooksLikeARootOpens(t *testing.T) {
+	o := &wal.Options{FS: wal.NewMemFS()}
+	for range 2 {
+		l, err := wal.Open("log", o)
+		require.NoError(t, err)
+		var b wal.Batch
+		b.SetMeta([]byte("tmstreamer 1"))
+		require.NoError(t, errors.Join(second(l.AppendBatch(&b)), l.Close()))
+	}
+}
+
+func TestCopiesFailWhileAStreamHasAGivenUpRecord(t *testing.T) {
+	for name, cure := range map[string]func(*world) *world{
+		"a truncation": func(w *world) *world {
+			w.ok(w.add("a").TruncateFront(3))
+			return w
+		},
+		"AcceptLoss": func(w *world) *world {
+			w.opts.AcceptLoss = true
+			w = w.reopen()
+			w.opts.AcceptLoss = false
+			return w.reopen()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, wal.Options{})
+			w.add("a", "x", "victim", "z")
+			w = w.reopen()
+			damage(t, w.disk, "victim")
+			w.crashesDuring(func() { w.ok(w.Rewrite(never)) }, func(after *world) {
+				require.ErrorIs(t, after.Checkpoint("copy"), wal.ErrCorrupt)
+			})
+			require.EqualValues(t, 1, w.Usage()[0].Lost)
+			require.ErrorIs(t, second(w.viewer().Log().Checkpoint("copy")), streamop.ErrLost)
+			w = cure(w)
+			w.ok(second(w.viewer().Log().Checkpoint("copy")))
+		})
+	}
+}
+
+func TestSpaceComesBackOnceAHoldHasEnded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		hold, err := w.Log().Hold("reader", 1)
+		w.ok(err)
+		w.ok(w.fill("a", 50, kib).Delete())
+		time.Sleep(time.Minute)
+		require.ErrorContains(t, w.Rewrite(never), `the hold "reader"`)
+		hold.Release()
+		time.Sleep(2*lookOtherwise + time.Second)
+		require.Less(t, w.Stats().LogBytes, int64(20*kib))
+	})
+}
+
+func TestKeyIsNeededOnlyAfterAChangeAndRetiredByRewrite(t *testing.T) {
+	for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+		synctest.Test(t, func(t *testing.T) {
+			codecOf := func(keys ...byte) *wal.Codec {
+				c, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(keys...).Get})
+				require.NoError(t, err)
+				return c
+			}
+			w := newWorld(t, wal.Options{Sync: policy, Codec: codecOf(1)})
+			reopenWith := func(keys ...byte) {
+				w.opts.Log.Codec = codecOf(keys...)
+				w = w.reopen()
+				time.Sleep(time.Minute)
+				w.has("a 1: x")
+			}
+			w.add("a", "x")
+			reopenWith(1, 2)
+			reopenWith(1)
+			reopenWith(1, 3)
+			w.ok(w.Rewrite(never))
+			reopenWith(3)
+		})
+	}
+}
