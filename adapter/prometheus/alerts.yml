@@ -119,6 +119,16 @@ groups:
             Check the space, credentials and network of the archive's store. Uploads resume without a restart.
           runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/archive.md#when-it-fails
 
+      - alert: TidemarkArchiveDamaged
+        expr: tidemark_wal_archive_lost_objects > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The archive of log {{ $labels.log }} on {{ $labels.instance }} has lost objects.
+          description: >-
+            Some points cannot be restored. Status.Err names an object. Look for a rule of the bucket that deletes objects.
+            Then put the objects back, or begin another archive.
+          runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/archive.md#when-it-fails
+
       # A closed log has its own alert.
       - alert: TidemarkArchiveStopped
         expr: |

@@ -48,7 +48,7 @@ func TestArchiveIsCounted(t *testing.T) {
 		requireValues(t, c, map[string]float64{
 			"archive_last_lsn": 5, "archive_snapshot_lsn": 3, "archive_lag_seconds": 7,
 			"archive_behind_bytes": float64(s.Behind), "archive_uploaded_bytes_total": float64(s.Uploaded),
-			"archive_failures_total": 1, "archive_gaps_total": 0, "archive_stopped": 0,
+			"archive_failures_total": 1, "archive_gaps_total": 0, "archive_lost_objects": 0, "archive_stopped": 0,
 		})
 	})
 }

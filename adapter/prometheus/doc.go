@@ -65,6 +65,7 @@
 //	tidemark_wal_archive_uploaded_bytes_total  bytes of segments and snapshots uploaded
 //	tidemark_wal_archive_failures_total        uploads and runs of retention that have failed
 //	tidemark_wal_archive_gaps_total            times that the log has dropped records that the archive lacked
+//	tidemark_wal_archive_lost_objects          objects that the store lacked at the last audit
 //	tidemark_wal_archive_stopped               1 if the Archiver uploads nothing more, otherwise 0
 //
 // # Histograms

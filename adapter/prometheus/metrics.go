@@ -92,6 +92,8 @@ var archiveMetrics = []metric{
 		func(s *snapshot) uint64 { return s.archive.Failures }),
 	number(counter, "archive_gaps_total", "Times that the log has dropped records before the archive had them.",
 		func(s *snapshot) uint64 { return s.archive.Gaps }),
+	number(gauge, "archive_lost_objects", "Objects that the store lacked at the last audit.",
+		func(s *snapshot) uint64 { return s.archive.Lost }),
 	number(gauge, "archive_stopped", "1 if the Archiver uploads nothing more, otherwise 0.",
 		func(s *snapshot) uint64 { return s.archiveStopped }),
 }

@@ -22,7 +22,7 @@ import (
 // If the archive refuses this store, archived does not call work. An archive that is only down
 // does not stop the work. The error then says that the archive lacks it.
 func (s *store) archived(ctx context.Context, to archive.Store, logger *slog.Logger, work func(*store) error) error {
-	a, err := archive.Start(s.log, to, &archive.Options{Logger: logger})
+	a, err := archive.Start(s.log, to, &archive.Options{AwaitSnapshot: true, Logger: logger})
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
@@ -23,12 +24,20 @@ type Options struct {
 	Interval time.Duration
 
 	// MaxHeld is the most bytes of dropped segments that the log keeps for the archive; 0: any number,
-	// until the disk is full. A TruncateFront that would keep more deletes them, and the archive gets a
-	// gap. A read-only log keeps none.
+	// until the disk is full. A TruncateFront that would keep more deletes the oldest ones. If the archive
+	// lacks one of them, it gets a gap. A read-only log keeps none.
 	MaxHeld int64
 
 	// Keep is how long a point can be restored; 0: for ever. See [Archiver.Prune].
 	Keep time.Duration
+
+	// AwaitSnapshot says that the engine stores snapshots. Until the first one, retention then keeps all
+	// records, and [Rehearse] demands them from LSN 1. The archive remembers the option.
+	AwaitSnapshot bool
+
+	// MustExist lets no new archive begin. Uploads fail while the store has none, as when its disk is not
+	// mounted. The error is then [io/fs.ErrNotExist].
+	MustExist bool
 
 	// NewTimeline lets this log take over the archive although it does not continue it. It is the number
 	// of the timeline to begin, as [ErrDiverged] names it. Once that exists, the option has no effect. A log
@@ -55,9 +64,11 @@ type Archiver struct {
 	// Owned by the goroutine that has the turn.
 	turn   turn
 	writer writer
-	joined bool // the log has continued the archive
 
-	snapshots turn // of a call of Snapshot
+	snapshots turn                     // of a call of Snapshot
+	storing   atomic.Pointer[snapshot] // the one of that call, from before its first chunk; nil: none
+
+	retention retention
 	progress  progress
 }
 
@@ -85,10 +96,17 @@ func start(log *wal.Log, store Store, opts *Options, host string, pieceSize int6
 	o.Interval, o.Logger = cmp.Or(o.Interval, time.Second), cmp.Or(o.Logger, slog.Default()).With("wal", a.log.Dir)
 	a.opts, a.keep = o, a.log.Chain.Keeps.Add(o.MaxHeld)
 	a.log.Chain.Keeps.Remove(a.log.Await)
-	a.writer.store, a.writer.place = timed{store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
+	a.writer.store, a.writer.place = timed{Store: store}, fmt.Sprintf("%.64s:%.200s, process ", host, a.log.Dir)
 	a.writer.inside, a.progress.current = a.log.Line != nil, time.Now()
+	a.writer.mustExist = o.MustExist
+	a.writer.awaitsSnapshot = o.AwaitSnapshot
+	a.retention = retention{turn: newTurn(), named: map[string]bool{}}
 	a.running, a.stop = context.WithCancelCause(context.Background())
 	a.loops.Go(a.uploadLoop)
+	a.loops.Go(a.auditLoop)
+	if o.Interval > longestPause {
+		a.loops.Go(a.claimLoop)
+	}
 	if o.Keep > 0 {
 		a.loops.Go(a.pruneLoop)
 	}
@@ -148,7 +166,7 @@ func (a *Archiver) do(ctx context.Context, f func(context.Context) (again bool, 
 
 // stops reports whether no round can succeed after err.
 func stops(err error) bool {
-	return slices.ContainsFunc([]error{ErrFenced, ErrDiverged, errUnsafe, wal.ErrVersion, wal.ErrClosed}, func(e error) bool { return errors.Is(err, e) })
+	return slices.ContainsFunc([]error{ErrFenced, ErrDiverged, errors.ErrUnsupported, wal.ErrVersion, wal.ErrClosed}, func(e error) bool { return errors.Is(err, e) })
 }
 
 // unfinished returns the error for a call whose context has ended with err.
@@ -197,8 +215,9 @@ func (a *Archiver) whileRunning(ctx context.Context) (context.Context, context.C
 //
 // After an error of the store or [wal.ErrCorrupt], the Archiver tries again in the background. It has
 // stopped after [ErrFenced], [ErrDiverged], [wal.ErrVersion], [wal.ErrClosed], and
-// [errors.ErrUnsupported], which says that the store ignores the conditions of a put. A gap is no error
-// here: see [Archiver.Wait].
+// [errors.ErrUnsupported], which says that the store cannot be safe. A gap is no error here: see
+// [Archiver.Wait]. The error is also wal.ErrCorrupt if the store is known to have lost an object that the
+// newest point needs.
 func (a *Archiver) Sync(ctx context.Context) error {
 	var tip piece
 	look := func(context.Context) error { tip = a.writer.tip; return nil }
@@ -208,6 +227,9 @@ func (a *Archiver) Sync(ctx context.Context) error {
 	}
 	if err == nil && tip.Partial {
 		err = errors.New("archive: the upload is no point yet, since the log's files do not prove its newest records durable; it becomes one with a later upload")
+	}
+	if err == nil {
+		err = a.checkNewest(ctx)
 	}
 	return err
 }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"time"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -16,11 +14,12 @@ import (
 type catalog struct {
 	store timed
 	head  head
+	lines *lineCache // may be nil
 }
 
 // readCatalog reads HEAD. If there is no archive, the error is fs.ErrNotExist.
-func readCatalog(ctx context.Context, store Store) (c catalog, version string, err error) {
-	c.store = timed{store}
+func readCatalog(ctx context.Context, store timed) (c catalog, version string, err error) {
+	c.store = store
 	data, version, err := c.store.Get(ctx, headName, 0, nil)
 	if err == nil {
 		c.head, _, err = decode[head](headName, data)
@@ -28,7 +27,7 @@ func readCatalog(ctx context.Context, store Store) (c catalog, version string, e
 	if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, wal.ErrCorrupt) {
 		return c, version, err
 	}
-	newest, listErr := c.newestPiece(ctx)
+	_, newest, listErr := c.listedPieces(ctx)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case listErr != nil:
 		return c, "", listErr
@@ -42,28 +41,27 @@ func readCatalog(ctx context.Context, store Store) (c catalog, version string, e
 
 var errNoHead = damaged(headName, "is missing")
 
-// newestPiece returns the name of the last piece in the store, or "". It may not be committed.
-func (c catalog) newestPiece(ctx context.Context) (name string, _ error) {
-	for {
-		names, err := c.store.List(ctx, piecePrefix, name)
-		if err != nil || len(names) == 0 {
-			return name, err
+// listedPieces returns the names of the first and the last piece in the store, or "". They may not be committed.
+func (c catalog) listedPieces(ctx context.Context) (oldest, newest string, _ error) {
+	for name, err := range c.store.names(ctx, piecePrefix, "") {
+		if err != nil {
+			return "", "", err
 		}
-		name = names[len(names)-1]
+		if pieceNumber(name) != 0 {
+			oldest = cmp.Or(oldest, name)
+			newest = name
+		}
 	}
+	return oldest, newest, nil
 }
 
-// get reads an object that the archive must have. A long restore should outlast a short fault.
+// get reads an object that the archive must have.
 func (c catalog) get(ctx context.Context, name string, limit int, dst []byte) ([]byte, error) {
-	for try := 1; ; try++ {
-		data, _, err := c.store.Get(ctx, name, limit, dst)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil, damaged(name, "is missing, unless retention has just removed it")
-		}
-		if err == nil || try == 3 || sleep(ctx, time.Duration(try)*100*time.Millisecond) != nil {
-			return data, err
-		}
+	data, _, err := c.store.Get(ctx, name, limit, dst)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, damaged(name, "is missing, unless retention has just removed it")
 	}
+	return data, err
 }
 
 // piece returns the line of piece n.
@@ -71,11 +69,31 @@ func (c catalog) piece(ctx context.Context, n uint64) (p piece, err error) {
 	if n < c.head.Floor {
 		return p, errRemoved(pieceName(n))
 	}
+	if p, ok := c.lines.get(n); ok {
+		return p, nil
+	}
 	data, err := c.get(ctx, pieceName(n), lineRoom, nil)
 	if err == nil {
 		p, err = decodeLine[piece](pieceName(n), data)
 	}
-	return p, cmp.Or(err, c.check(p, n))
+	err = cmp.Or(err, c.check(p, n))
+	if err == nil {
+		c.lines.add(p)
+	}
+	return p, err
+}
+
+// soundPiece returns the first piece in [from, to) that is not damaged; zero: there is none. It also
+// returns the damage of piece from.
+func (c catalog) soundPiece(ctx context.Context, from, to uint64) (p piece, damage, err error) {
+	for n := from; n < to; n++ {
+		p, err = c.piece(ctx, n)
+		if !errors.Is(err, wal.ErrCorrupt) {
+			return p, damage, err
+		}
+		damage = cmp.Or(damage, err)
+	}
+	return piece{}, damage, nil
 }
 
 func errRemoved(name string) error {
@@ -91,29 +109,23 @@ func (c catalog) check(p piece, n uint64) error {
 }
 
 // search returns the number of the first piece from from to to for which is holds, or to+1. It must
-// also hold for all later ones.
+// also hold for all later ones. A damaged piece is an error only if it may be the result.
 func (c catalog) search(ctx context.Context, from, to uint64, is func(piece) bool) (uint64, error) {
+	var unsure error // the damage of piece to
 	for to++; from < to; {
-		p, err := c.piece(ctx, from+(to-from)/2)
+		middle := from + (to-from)/2
+		p, damage, err := c.soundPiece(ctx, middle, to)
 		switch {
 		case err != nil:
 			return 0, err
-		case is(p):
-			to = p.N
+		case p.N == 0 || is(p):
+			to = middle
+			unsure = damage
 		default:
 			from = p.N + 1
 		}
 	}
-	return from, nil
-}
-
-// at returns the number of the newest point that is not later than t, or one below Oldest.
-func (c catalog) at(ctx context.Context, t time.Time) (uint64, error) {
-	after, err := c.search(ctx, c.head.Oldest, c.head.Last, func(p piece) bool { return p.Time.After(t) })
-	if err != nil {
-		return 0, err
-	}
-	return c.upTo(ctx, after-1)
+	return from, unsure
 }
 
 // upTo returns the number of the newest point up to piece n, or one below Oldest.
@@ -167,6 +179,24 @@ func (c catalog) since(ctx context.Context, s stretch, first wal.LSN) (list []st
 	return nil, err
 }
 
+// reachesBack returns the error of since. s is in the history of from. If that is a kept point and needs
+// record first itself, the archive has it, and reachesBack reads nothing.
+func (c catalog) reachesBack(ctx context.Context, s stretch, from piece, first wal.LSN) error {
+	if from.N >= c.head.Oldest && s.Run.Start >= c.head.Floor && first >= from.firstNeeded() {
+		return nil
+	}
+	_, err := c.since(ctx, s, first)
+	return err
+}
+
+// firstNeeded returns the first record that a restore of p with its snapshot has.
+func (p piece) firstNeeded() wal.LSN {
+	if p.Snapshot.LSN == 0 {
+		return p.First
+	}
+	return min(p.First, p.Snapshot.LSN+1)
+}
+
 // snapshotAt returns the newest snapshot, s or an earlier one, that has no record after last.
 func (c catalog) snapshotAt(ctx context.Context, s snapshot, last wal.LSN) (snapshot, error) {
 	for s.LSN > last {
@@ -180,69 +210,6 @@ func (c catalog) snapshotAt(ctx context.Context, s snapshot, last wal.LSN) (snap
 		return snapshot{}, errRemoved(fmt.Sprintf("the snapshot of LSN %d", s.LSN))
 	}
 	return s, nil
-}
-
-// Cause says why a [Span] does not just continue the one before it.
-type Cause string
-
-// The causes.
-const (
-	CauseStart      Cause = "start"      // the archive began
-	CauseTruncation Cause = "truncation" // TruncateBack has dropped archived records
-	CauseReset      Cause = "reset"      // Reset has dropped all records
-	CauseGap        Cause = "gap"        // the log has dropped segments before the archive had all of them
-	CauseTimeline   Cause = "timeline"   // a restored log, or Options.NewTimeline
-)
-
-// Point is a state of the log that the archive has.
-type Point struct {
-	Piece    uint64    // numbers the points of an archive, from 1
-	Time     time.Time // the log had all these records by then
-	Timeline int       // 1, and one more for each restored log that has written the archive
-
-	First, Last wal.LSN
-	Snapshot    wal.LSN // the last record in the snapshot that belongs to the point; 0: none does
-}
-
-func (p piece) point() Point {
-	return Point{p.N, p.Time, p.Timeline, p.First, p.End.Last, p.Snapshot.LSN}
-}
-
-// Span is a series of points in which the log has only grown, and dropped records at the front.
-type Span struct {
-	Cause    Cause
-	From, To Point
-}
-
-// History returns the points that can be restored, oldest first. If the store has no archive, the
-// error is [fs.ErrNotExist].
-func History(ctx context.Context, store Store) ([]Span, error) {
-	c, _, err := readCatalog(ctx, store)
-	if err != nil {
-		return nil, err
-	}
-	return c.history(ctx)
-}
-
-func (c catalog) history(ctx context.Context) (spans []Span, err error) {
-	err = c.spans(ctx, c.head.Oldest, func(from, to piece) error {
-		if to.Partial {
-			return nil
-		}
-		if from.Partial {
-			n, err := c.search(ctx, from.N, to.N, func(p piece) bool { return !p.Partial })
-			if err == nil {
-				from, err = c.piece(ctx, n)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		spans = append(spans, Span{to.Cause, from.point(), to.point()})
-		return nil
-	})
-	slices.Reverse(spans)
-	return spans, err
 }
 
 // spans calls do for each span of the pieces from oldest on, newest first.

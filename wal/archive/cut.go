@@ -39,6 +39,10 @@ func (c *cutter) run(ctx context.Context, p plan) error {
 	if p.cause != "" {
 		c.next.Fork, c.next.Cause = c.next.N, p.cause
 	}
+	if c.next.Time.Sub(c.at) > clockSlack {
+		c.next.Era = c.next.N
+		c.next.Time = c.at.UTC()
+	}
 	if p.cause == CauseTimeline {
 		// A restore to an earlier time must find the old timeline. So the new one begins now, even if
 		// its segments are older.
@@ -61,7 +65,7 @@ func (c *cutter) run(ctx context.Context, p plan) error {
 	return err
 }
 
-// front puts a piece without bytes if the first LSN has changed. That comes after the records. So a
+// front puts a piece without bytes if FRONT or the era has changed. That comes after the records. So a
 // restore to an LSN finds the first LSN from before, and no point lacks what an engine has written to
 // allow the truncation.
 func (c *cutter) front(ctx context.Context) error {
@@ -78,7 +82,9 @@ func (c *cutter) front(ctx context.Context) error {
 	if p.Pending.First == 0 && (now.First > p.First || p.Partial) {
 		p.Pending = now
 	}
-	if p.First == was.First && p.Partial == was.Partial && p.Pending == was.Pending && p.Fork != p.N {
+	sameFront := p.First == was.First && p.Partial == was.Partial && p.Pending == was.Pending
+	sameCodec := p.Key == c.last.Key && p.Codecs == c.last.Codecs
+	if sameFront && sameCodec && p.Fork != p.N && p.Era != p.N {
 		return nil
 	}
 	p.Off, c.buf.data = p.End.Length, withRoom(c.buf.data)

@@ -19,7 +19,13 @@ import (
 
 // Dir returns a store that keeps each object as a file in the directory path. The first Put creates
 // the directory. It should be on another disk than the log, and its file system must support locks.
-func Dir(path string) Store { return dirOn(vfs.OS(), path) }
+// A relative path refers to the working directory at the time of this call.
+func Dir(path string) Store {
+	if abs, err := vfs.OS().Abs(path); err == nil && path != "" { // otherwise the first call reports the cause
+		path = abs
+	}
+	return dirOn(vfs.OS(), path)
+}
 
 func dirOn(fsys vfs.FS, path string) *dir { return &dir{fs: fsys, path: path, putting: newTurn()} }
 

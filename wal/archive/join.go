@@ -51,10 +51,11 @@ func (a *Archiver) plan(ctx context.Context, img *source.Image) (p plan, err err
 		restored = true
 		p, err = a.join(ctx, img, piece{}, piece{}) // nothing says that equal names have equal bytes
 	}
-	if err == nil && !restored && !a.joined {
+	if err == nil && !restored && !a.writer.joined {
 		err = a.writer.yield(p)
 	}
 	p.from.Restored, p.from.Timeline, p.from.Time = note.Token, max(tip.Timeline, 1), tip.Time
+	p.from.Era = tip.Era
 	if restored {
 		p.cause, p.from.Timeline = CauseTimeline, tip.Timeline+1
 	}
@@ -67,7 +68,7 @@ func (a *Archiver) explains(p plan, n note) bool {
 	switch {
 	case p.cause == "" || tip.N == 0:
 		return true
-	case a.joined && a.log.Line != nil: // nothing else changes a log while it is open for writing
+	case a.writer.joined && a.log.Line != nil: // nothing else changes a log while it is open for writing
 		return true
 	case n.Token != tip.Restored || len(p.parts) == 0:
 		return false
@@ -184,11 +185,11 @@ func (a *Archiver) link(ctx context.Context, s stretch, from piece, img *source.
 		return piece{}, err
 	}
 	s.Pending, s.First = front{}, min(from.First, img.Front.First, s.end.Last+1)
-	if _, err := c.since(ctx, s, s.First); err != nil {
+	if err := c.reachesBack(ctx, s, from, s.First); err != nil {
 		return piece{}, err
 	}
 	if s.Snapshot, err = c.snapshotAt(ctx, from.Snapshot, s.end.Last); err == nil && s.Snapshot.LSN != 0 {
-		_, err = c.since(ctx, s, s.Snapshot.LSN+1)
+		err = c.reachesBack(ctx, s, from, s.Snapshot.LSN+1)
 	}
 	if errors.Is(err, ErrNoPoint) || errors.Is(err, ErrGap) {
 		s.Snapshot, err = snapshot{}, nil

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/archivefile"
@@ -22,6 +25,15 @@ const (
 
 func pieceName(n uint64) string { return fmt.Sprintf("%s%012d", piecePrefix, n) }
 
+// pieceNumber is the reverse of pieceName. It returns 0 for any other name.
+func pieceNumber(name string) uint64 {
+	n, err := strconv.ParseUint(strings.TrimPrefix(name, piecePrefix), 10, 64)
+	if err != nil {
+		return 0
+	}
+	return n
+}
+
 // head is the line of the object HEAD.
 type head struct {
 	Log    string `json:"log"`    // id of the log
@@ -36,19 +48,24 @@ type head struct {
 	Oldest uint64 `json:"oldest"` // all that this one and the later ones need is there
 	Last   uint64 `json:"last"`   // later ones are not committed; 0: none is
 
-	Snapshots     bool   `json:"snapshots"`      // a piece has named a snapshot
+	Era uint64 `json:"era,omitempty"` // of piece Last
+
+	Snapshots     bool   `json:"snapshots"`      // a piece has named a snapshot, or the writer awaits one
 	SnapshotFloor uint64 `json:"snapshot_floor"` // retention may have deleted the snapshots with a lower At
 }
 
-func (h head) valid() bool { return 1 <= h.Floor && h.Floor <= h.Oldest && h.Oldest <= max(h.Last, 1) }
+func (h head) valid() bool {
+	return 1 <= h.Floor && h.Floor <= h.Oldest && h.Oldest <= max(h.Last, 1) && h.Era <= h.Last
+}
 
 // piece is the line of a piece: the log at one point. The body has the bytes of its last segment from
 // Off on, at least up to End, or none.
 type piece struct {
 	N     uint64    `json:"n"`
 	Log   string    `json:"log"`
-	Token string    `json:"token"` // of HEAD before the put; so no two attempts have the same content
-	Time  time.Time `json:"time"`  // all records were written before; never below that of piece N-1
+	Token string    `json:"token"`         // of HEAD before the put; so no two attempts have the same content
+	Time  time.Time `json:"time"`          // all records were written before; within an era, never below that of piece N-1
+	Era   uint64    `json:"era,omitempty"` // the first piece since the clock has gone back; 0: it never has
 
 	Timeline int    `json:"timeline"`
 	Restored string `json:"restored,omitempty"` // Token of the note in the log's directory
@@ -122,15 +139,19 @@ type snapshot struct {
 	Earlier uint64  `json:"earlier"` // the piece that names the snapshot before this one
 }
 
-func (s snapshot) chunkName(i uint64) string {
-	return fmt.Sprintf("%s%012d-%s-%06d", snapshotPrefix, s.At, s.Token, i)
-}
+// prefix begins the names of all chunks of s, and of no other.
+func (s snapshot) prefix() string { return fmt.Sprintf("%s%012d-%s-", snapshotPrefix, s.At, s.Token) }
+
+func (s snapshot) chunkName(i uint64) string { return fmt.Sprintf("%s%06d", s.prefix(), i) }
+
+// chunkForm matches the name of a chunk, and its prefix.
+var chunkForm = regexp.MustCompile(`^(` + snapshotPrefix + `\d{12}-[A-Z2-7]+-)\d+$`)
 
 // valid reports whether each walk from p leads to earlier pieces, and its offsets are in range.
 func (p piece) valid() bool {
 	inFile := func(off int64) bool { return 0 <= off && off <= source.MaxSize }
 	return p.Run.PrevPiece < p.Run.Start && p.Run.Start <= p.N && 1 <= p.Fork && p.Fork <= p.N && p.Snapshot.Earlier < p.N &&
-		inFile(p.Off) && inFile(p.End.Length) && inFile(p.Run.Step) && inFile(p.Run.Prev.Length) && p.First != 0
+		inFile(p.Off) && inFile(p.End.Length) && inFile(p.Run.Step) && inFile(p.Run.Prev.Length) && p.First != 0 && p.Era <= p.N
 }
 
 // chunk is the line of a part of a snapshot. The body is what [wal.Codec.EncodeFile] makes of that

@@ -1,12 +1,49 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 )
+
+const deletesAtOnce = 4
+
+// retention is what Prune remembers, so that it does not read the same history at each run.
+type retention struct {
+	turn  turn // of a call of Prune, which owns the other fields
+	lines lineCache
+
+	named     map[string]bool // the prefixes of the snapshots that the pieces name,
+	namedUpTo uint64          // up to this one
+}
+
+// lineCache has the pieces that this run and the one before have used. A nil cache has none.
+type lineCache struct{ now, before map[uint64]piece }
+
+func (c *lineCache) nextRun() {
+	c.before = c.now
+	c.now = map[uint64]piece{}
+}
+
+func (c *lineCache) get(n uint64) (p piece, ok bool) {
+	if c == nil {
+		return p, false
+	}
+	if p, ok = c.before[n]; ok {
+		c.add(p)
+	}
+	p, ok = c.now[n]
+	return p, ok
+}
+
+func (c *lineCache) add(p piece) {
+	if c != nil {
+		c.now[p.N] = p
+	}
+}
 
 func (a *Archiver) pruneLoop() {
 	for sleep(a.running, max(a.opts.Interval, min(a.opts.Keep/10, 10*time.Minute))) == nil {
@@ -19,7 +56,8 @@ func (a *Archiver) pruneLoop() {
 
 // Prune deletes what no point of the last Options.Keep needs. Each of them keeps its snapshot, and all
 // records after that. So does the point before them, however old it is. If the archive has snapshots, and
-// the newest point has none, as after a gap, Prune gives up no point.
+// the newest point has none, as after a gap, Prune gives up no point. It also deletes the chunks of
+// snapshots that have failed.
 //
 // The Archiver calls Prune every ten minutes, or ten times within Keep. A program that runs for a shorter
 // time calls it itself. It does nothing if Keep is 0. The errors are those of [Archiver.Sync].
@@ -29,44 +67,36 @@ func (a *Archiver) Prune(ctx context.Context) error {
 	}
 	ctx, cancel := a.whileRunning(ctx)
 	defer cancel()
-	var c catalog
-	var waits bool
-	err := a.asOwner(ctx, func(context.Context) error {
-		c, waits = a.writer.catalog, a.writer.tip.N == 0 || a.writer.head.Snapshots && a.writer.tip.Snapshot.LSN == 0
-		return nil
-	})
-	if err != nil || waits {
+	if err := a.retention.turn.take(ctx); err != nil {
+		return a.unfinished(err)
+	}
+	defer a.retention.turn.end()
+	c, tip, err := a.current(ctx)
+	if err != nil || tip.N == 0 {
 		return err
 	}
-	oldest, err := c.at(ctx, time.Now().Add(-a.opts.Keep))
+	if !c.head.Snapshots || tip.Snapshot.LSN != 0 {
+		err = a.expire(ctx, c)
+	}
+	return errors.Join(err, a.deleteOrphans(ctx, c.store))
+}
+
+// expire gives up the points that are too old, and deletes their objects.
+func (a *Archiver) expire(ctx context.Context, c catalog) error {
+	oldest, err := c.oldestToKeep(ctx, time.Now().Add(-a.opts.Keep))
 	if err != nil {
 		return err
 	}
 	if oldest > c.head.Oldest {
+		c.lines = &a.retention.lines
+		c.lines.nextRun()
 		if c.head, err = a.raiseFloors(ctx, c, oldest); err != nil {
 			return err
 		}
+		a.progress.change(func() { a.progress.audit.dropBelow(c.head.Floor) })
 	}
 	// A crash may have interrupted the last run, or a late put may have brought an object back.
 	return errors.Join(c.deleteBelow(ctx, piecePrefix, c.head.Floor), c.deleteBelow(ctx, snapshotPrefix, c.head.SnapshotFloor))
-}
-
-// asOwner calls f with the turn, if the archive is this writer's. Uploads may fail meanwhile: a full store
-// needs retention most.
-func (a *Archiver) asOwner(ctx context.Context, f func(context.Context) error) error {
-	return a.do(ctx, func(ctx context.Context) (again bool, err error) {
-		if !a.writer.claimed {
-			if again, err = a.round(ctx, false); !a.writer.claimed || stops(err) {
-				return again, err
-			}
-		}
-		if !a.writer.fresh {
-			if err := a.writer.read(ctx); err != nil {
-				return false, err
-			}
-		}
-		return false, f(ctx)
-	})
 }
 
 // raiseFloors gives up the points before oldest, and returns HEAD. Most of the work is done on c, an
@@ -95,23 +125,42 @@ type floors struct{ piece, snapshot uint64 }
 
 // lower lowers f to what the points from oldest on need. In a span, the first point needs the most.
 func (c catalog) lower(ctx context.Context, f *floors, oldest uint64) error {
-	return c.spans(ctx, oldest, func(p, _ piece) error {
-		first := p.First
+	var points []piece
+	err := c.spans(ctx, oldest, func(p, _ piece) error {
 		if c.head.Snapshots {
-			first = min(first, p.Snapshot.LSN+1)
+			p.First = min(p.First, p.Snapshot.LSN+1)
 		}
 		f.snapshot = min(f.snapshot, p.Snapshot.At) // without one, that of a later point may have begun earlier
-		list, err := c.since(ctx, p.stretch(), first)
-		switch {
-		case errors.Is(err, ErrNoPoint):
-			f.piece = 0
-		case err != nil && !errors.Is(err, ErrGap):
-			return err
-		default:
-			f.piece = min(f.piece, list[len(list)-1].Run.Start)
-		}
+		points = append(points, p)
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+
+	// The histories share most segments. The one that goes back farthest comes first, so each later walk
+	// ends where it meets an earlier one.
+	slices.SortFunc(points, func(a, b piece) int { return cmp.Compare(a.First, b.First) })
+	seen := map[uint64]bool{}
+	for _, p := range points {
+		for r := p.Run; !seen[r.Start]; {
+			seen[r.Start] = true
+			f.piece = min(f.piece, r.Start)
+			if r.Base <= p.First || r.PrevPiece == 0 {
+				break
+			}
+			if r.PrevPiece < c.head.Floor { // retention has taken a part already
+				f.piece = 0
+				break
+			}
+			before, err := c.piece(ctx, r.PrevPiece)
+			if err != nil {
+				return err
+			}
+			r = before.Run
+		}
+	}
+	return nil
 }
 
 // deleteBelow deletes the objects with that prefix whose number is below floor.
@@ -123,7 +172,7 @@ func (c catalog) deleteBelow(ctx context.Context, prefix string, floor uint64) e
 			return err
 		}
 		n, _ := slices.BinarySearch(names, end)
-		err = each(ctx, uint64(n), 4, func(ctx context.Context, i uint64) error { return c.store.Delete(ctx, names[i]) })
+		err = each(ctx, uint64(n), deletesAtOnce, func(ctx context.Context, i uint64) error { return c.store.Delete(ctx, names[i]) })
 		if err != nil || n == 0 || n < len(names) {
 			return err
 		}

@@ -2,6 +2,8 @@ package archive
 
 import (
 	"encoding/json"
+	"errors"
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -11,14 +13,16 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/sample"
+	"github.com/tidemark/tidemark/internal/sampledisk"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // The sample is of an encrypted log that had dropped its beginning. It has a snapshot, a truncation after
 // one hour, and a second timeline after two.
 func TestStoredArchiveIsRestoredAndGoesOn(t *testing.T) {
 	ctx := t.Context()
-	store := Dir(sample.Unpack(t, "451d204-archive", "15cb272ac624b5e0535b7573c8efb93c60fabd905b3e3be1d649c662cce81092"))
+	store := Dir(storedArchive(t))
 	codec, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get})
 	require.NoError(t, err)
 	restore := func(at time.Time, want string) *machine {
@@ -46,9 +50,32 @@ func TestStoredArchiveIsRestoredAndGoesOn(t *testing.T) {
 
 func TestLongestLineOfAPieceFits(t *testing.T) {
 	token := strings.Repeat("x", 32)
-	text, err := json.Marshal(piece{Log: token, Token: token, Time: time.Unix(0, 1).UTC(), Restored: token, Cause: CauseTruncation, Codecs: 1, Key: 1,
+	text, err := json.Marshal(piece{Log: token, Token: token, Time: time.Unix(0, 1).UTC(), Restored: token, Cause: CauseTruncation, Codecs: 1, Key: 1, Era: 1,
 		Snapshot: snapshot{Token: token}, Partial: true, Pending: front{First: 1}})
 	require.NoError(t, err)
 	text = regexp.MustCompile(`":\d+`).ReplaceAll(text, []byte(`":18446744073709551615`))
 	require.LessOrEqual(t, len(firstLine(text, nil)), lineRoom)
+}
+
+func storedArchive(t *testing.T) string {
+	return sample.Unpack(t, "451d204-archive", "15cb272ac624b5e0535b7573c8efb93c60fabd905b3e3be1d649c662cce81092")
+}
+
+func TestStoredArchiveSurvivesAPowerLossUnderItsFirstWriter(t *testing.T) {
+	codec, err := wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get})
+	require.NoError(t, err)
+	takeOver := func(disk *waltest.Disk) {
+		var state string
+		m, store := newMachine(t, nil, "d"), dirOn(disk.FS(), "store")
+		defer m.kill()
+		_, err := Restore(t.Context(), store, logDir, &RestoreOptions{FS: m.disk.FS(), Snapshot: into(&state), Codec: codec})
+		m.ok(err)
+		m.logOpts.Codec = codec
+		m.open()
+		require.Equal(t, [2]string{stateAt(8), "a9-a10 b11-b12 c13-c14"}, [2]string{state, m.has()})
+		a, err := Start(m.Log, store, &Options{Keep: time.Hour, Logger: slog.New(slog.DiscardHandler)})
+		m.ok(err)
+		m.ok(errors.Join(a.Prune(t.Context()), a.Close(t.Context())))
+	}
+	sampledisk.AfterEachPowerLoss(t, storedArchive(t), "store", takeOver, takeOver)
 }

@@ -4,17 +4,15 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -37,8 +35,16 @@ type RestoreOptions struct {
 	// If Snapshot is nil, Restore reads no snapshot.
 	Snapshot func(lsn wal.LSN, r io.Reader) error
 
-	// Codec decodes the snapshot. The log needs none.
+	// Codec decodes the snapshot. The log needs none. But if Codec has keys, they must read the whole log.
 	Codec *wal.Codec
+
+	// AcceptLoss restores a log although Codec lacks some of its keys, and a set of streams although it
+	// may lack records.
+	AcceptLoss bool
+
+	// Verify is called last, with the directory of the whole log. It may open the log for reading. If it
+	// returns an error, so does the restore, and dir has no log.
+	Verify func(dir string) error
 
 	// Progress is called after each object, one call at a time. The total is that of the segments, and
 	// grows while the snapshot is read.
@@ -60,11 +66,13 @@ type RestoreOptions struct {
 // The errors:
 //   - [ErrNoPoint]: the text says how far the archive reaches.
 //   - [ErrGap]: the archive lacks records between the snapshot, or First, and the point.
-//   - [wal.ErrCorrupt]: an object is damaged or missing. An earlier point may not need it.
+//   - [wal.ErrCorrupt]: an object is damaged or missing. An earlier point may not need it. Or the log is
+//     a set of streams that has given up damaged records, and the archive no longer has them.
 //   - [io/fs.ErrNotExist]: the store has no archive.
 //   - [io/fs.ErrExist], [wal.ErrLocked]: dir is not empty, or is in use.
-//   - [wal.ErrKey], [wal.ErrCodec]: Codec does not fit the snapshot.
-//   - An error of the store, of the file system, or of Snapshot.
+//   - [wal.ErrKey], [wal.ErrCodec]: Codec does not fit the snapshot, or lacks a key of the log.
+//   - An error of the store, of the file system, of Snapshot or of Verify. Restore waits up to two minutes
+//     for a store that has answered before, or that answers with a server error.
 func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions) (Point, error) {
 	r := &restore{RestoreOptions: *cmp.Or(opts, &RestoreOptions{})}
 	p, err := r.run(ctx, store, dir)
@@ -76,7 +84,8 @@ func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions)
 
 // Rehearse is [Restore], but removes the log again. If the archive has snapshots, the point must have one
 // or reach back to LSN 1, even if opts.Snapshot is nil. Rehearse then verifies the snapshot itself. That needs
-// no key, but with opts.Codec it also decodes the snapshot.
+// no key, but with opts.Codec it also decodes the snapshot and each record. A set of streams is opened and
+// read, unless that takes a codec and there is none.
 func Rehearse(ctx context.Context, store Store, dir string, opts *RestoreOptions) (Point, error) {
 	r := &restore{RestoreOptions: *cmp.Or(opts, &RestoreOptions{}), rehearsal: true}
 	p, err := r.run(ctx, store, dir)
@@ -91,8 +100,10 @@ type restore struct {
 	RestoreOptions
 	rehearsal bool
 	catalog
-	target  *target     // nil: the directory is untouched
-	buffers chan []byte // that no fetch uses
+	beginsLate bool        // the log may have had earlier records when it ended with that LSN
+	meta       []byte      // the visible part of the newest one
+	target     *target     // nil: the directory is untouched
+	buffers    chan []byte // that no fetch uses
 
 	mu          sync.Mutex
 	done, total int64 // bytes
@@ -114,11 +125,18 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 		return Point{}, err
 	}
 	front, err := r.fetch(ctx, p, list)
+	if err == nil && streamop.IsRoot(r.meta) {
+		err = r.completeSet(ctx, &front, list[len(list)-1])
+		p.First = front.First
+	}
 	if err == nil && p.Snapshot.LSN != 0 {
 		err = r.pass(ctx, p.Snapshot)
 	}
 	if err == nil {
 		err = r.target.commit(front, note{rand.Text(), from.N, r.head.Last})
+	}
+	if err == nil {
+		err = r.checkLog(ctx, front)
 	}
 	if errors.Is(err, wal.ErrCorrupt) {
 		err = fmt.Errorf("%w; an earlier piece may still be restored", err)
@@ -134,7 +152,7 @@ func (r *restore) choose(ctx context.Context, store Store) (p piece, err error) 
 	if r.Piece != 0 && !r.Time.IsZero() {
 		return p, errors.New("archive: RestoreOptions has both Time and Piece, want at most one")
 	}
-	r.catalog, _, err = readCatalog(ctx, store)
+	r.catalog, _, err = readCatalog(ctx, patient(store))
 	if errors.Is(err, wal.ErrCorrupt) && r.Piece != 0 {
 		r.head, err = head{Floor: 1, Oldest: 1, Last: math.MaxUint64}, nil
 	}
@@ -185,10 +203,15 @@ func (r *restore) gather(ctx context.Context, from piece) (p piece, list []stret
 		}
 		most = min(most, p.Snapshot.LSN+1)
 	}
+	r.beginsLate = p.Partial
 	p.First = min(p.First, most)
 	if list, err = r.since(ctx, s, p.First); errors.Is(err, ErrNoPoint) && (engine || from.First <= r.LSN) {
 		p.First = min(from.First, most) // retention has kept no more than the point needs
+		r.beginsLate = true
 		list, err = r.since(ctx, s, p.First)
+	}
+	if p.First == 1 || !from.Partial && p.End.Last == from.End.Last {
+		r.beginsLate = false
 	}
 	if err != nil && engine && p.Snapshot.LSN == 0 {
 		err = fmt.Errorf("%w; the point has no snapshot", err)
@@ -216,109 +239,4 @@ func (r *restore) holding(ctx context.Context, s stretch) (_ stretch, err error)
 	}
 	s.end.Last = r.LSN
 	return s, err
-}
-
-// A restore fetches so many segments at once, and so many pieces of each. One segment is synced while
-// the other is fetched.
-const segmentsAtOnce, piecesAtOnce = 2, 4
-
-// fetch writes the segments in list, and returns the FRONT of p.
-func (r *restore) fetch(ctx context.Context, p piece, list []stretch) (front segment.Front, err error) {
-	front = segment.Front{First: p.First, Oldest: 1, Ended: true, Codecs: p.Codecs, Key: p.Key}
-	if id, err := hex.DecodeString(p.Log); err != nil || copy(front.Log[:], id) != len(front.Log) {
-		return front, damaged(pieceName(p.N), "has no id of a log")
-	}
-	if p.End.ID == 0 {
-		list = nil
-	}
-	for _, s := range list {
-		r.total += s.end.Length
-	}
-	r.buffers = make(chan []byte, segmentsAtOnce*piecesAtOnce)
-	for range cap(r.buffers) {
-		r.buffers <- nil
-	}
-	err = each(ctx, uint64(len(list)), segmentsAtOnce, func(ctx context.Context, i uint64) error {
-		return r.target.create(list[i].end.ID, func(file vfs.File) (err error) {
-			if err = r.fill(ctx, file, list[i]); err == nil {
-				list[i].end, err = verify(file, front.Log, list[i], i == 0 && r.LSN != 0)
-			}
-			if err == nil {
-				err = file.Truncate(max(list[i].end.Length, list[i].Run.Step))
-			}
-			return err
-		})
-	})
-	if n := len(list); n > 0 {
-		end := list[0].end
-		front.End = segment.Pin{ID: end.ID, Salt: end.Salt, Length: end.Length, Durable: end.Length, Chain: end.Chain, Last: end.Last}
-		front.Oldest, front.Newest = list[n-1].end.ID, end.ID
-	}
-	return front, err
-}
-
-// pass passes s to the caller, or only verifies it.
-func (r *restore) pass(ctx context.Context, s snapshot) (err error) {
-	sr := &snapshotReader{ctx: ctx, catalog: r.catalog, snapshot: s, codec: r.Codec, stored: r.Snapshot == nil && r.Codec == nil, got: r.got}
-	if r.Snapshot == nil {
-		_, err = io.Copy(io.Discard, sr)
-	} else if err = r.Snapshot(s.LSN, sr); err == nil && sr.err != io.EOF { // the caller may have ignored it
-		err = sr.err
-	}
-	return err
-}
-
-// fill writes the pieces of s to file.
-func (r *restore) fill(ctx context.Context, file vfs.File, s stretch) error {
-	return each(ctx, s.N-s.Run.Start+1, piecesAtOnce, func(ctx context.Context, i uint64) (err error) {
-		n, buf := s.Run.Start+i, <-r.buffers
-		defer func() { r.buffers <- buf }()
-		buf = slices.Grow(buf[:0], int(min(s.End.Length+lineRoom, pieceSize+pieceSize/16))) // so most pieces fit
-		if buf, err = r.get(ctx, pieceName(n), 0, buf); err != nil {
-			return err
-		}
-		p, body, err := decode[piece](pieceName(n), buf)
-		if err = cmp.Or(err, r.check(p, n)); err == nil {
-			_, err = file.WriteAt(body, p.Off)
-			r.got(len(body))
-		}
-		return err
-	})
-}
-
-func (r *restore) got(size int) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.done += int64(size); r.Progress != nil {
-		r.Progress(r.done, max(r.done, r.total))
-	}
-}
-
-// verify scans the file of s, and returns its end. With cut, that is the end of the batch with record
-// s.end.Last.
-func verify(file vfs.File, log segment.LogID, s stretch, cut bool) (got pin, err error) {
-	f := segment.File{ReaderAt: file, Path: fmt.Sprintf("%s, from %s to %s", segment.Name(s.end.ID), pieceName(s.Run.Start), pieceName(s.N))}
-	if f.Header, err = segment.ReadHeader(file, f.Path, s.end.ID); err == nil {
-		err = f.ReadFirst(max(s.end.Length, s.Run.Step))
-	}
-	if err != nil || f.Header.Log != log || f.Header.Salt != s.end.Salt || pinOf(f.First.Prev) != s.Run.Prev || f.First.Base != s.Run.Base {
-		return got, cmp.Or(err, damaged(f.Path, "is another segment than the pieces say"))
-	}
-	buf := buffers.Get().(*buffer)
-	defer buffers.Put(buf)
-	sc, got, before := &buf.scanner, s.end, s.Run.Base-1
-	sc.Start(&f, s.end.Length)
-	for step := sc.Next(); step != segment.StepEnd; step = sc.Next() {
-		got.Length, got.Chain, got.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1
-		switch {
-		case !cut || step != segment.StepFrame || sc.Frame().More && got.Length < s.end.Length:
-		case got.Last < s.end.Last:
-			before = got.Last
-		case got.Last == s.end.Last:
-			return got, nil
-		default:
-			return got, fmt.Errorf("%w: LSN %d does not end a batch. LSN %d and LSN %d do", ErrNoPoint, s.end.Last, before, got.Last)
-		}
-	}
-	return got, checkEnd(sc, f.Path, got, s.end)
 }

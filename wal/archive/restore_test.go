@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -275,4 +276,29 @@ func FuzzPiece(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestKeysThatPassARehearsalReadThePoint(t *testing.T) {
+	codecOf := func(keys *codectest.Keys) *wal.Codec {
+		c, err := wal.NewCodec(wal.CodecOptions{Keys: keys.Get})
+		require.NoError(t, err)
+		return c
+	}
+	keys := codectest.NewKeys(1)
+	scenario(t, func(t *testing.T, m *machine) {
+		rotateKey := func(numbers ...byte) {
+			keys.Set(numbers...)
+			m.ok(errors.Join(m.logOpts.Codec.Reload(), m.Rotate(), m.upload()))
+		}
+		m.write(1)
+		rotateKey(1, 2)
+		m.save(1)
+		second := RestoreOptions{Codec: codecOf(codectest.NewKeys(2))}
+		require.ErrorIs(t, m.rehearse(second), wal.ErrKey)
+		require.ErrorIs(t, m.refuses(second), wal.ErrKey)
+
+		m.ok(errors.Join(m.Rotate(), m.TruncateFront(3), m.upload()))
+		rotateKey(2, 3) // only FRONT changes
+		m.ok(m.rehearse(RestoreOptions{Codec: codecOf(codectest.NewKeys(3))}))
+	}, func(m *machine) { m.logOpts.Codec = codecOf(keys) })
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -14,6 +15,56 @@ import (
 
 // claimEvery is how often a writer with nothing to upload checks that it still can.
 const claimEvery = time.Minute
+
+// claimLoop renews the claim between rounds that are far apart.
+func (a *Archiver) claimLoop() {
+	for pause := claimEvery; sleep(a.running, pause) == nil; {
+		pause = longestPause
+		_ = a.do(a.running, func(ctx context.Context) (again bool, err error) { // the next round reports the error
+			w := &a.writer
+			if !w.claimed {
+				return false, nil
+			}
+			again, err = a.own(ctx)
+			if err == nil {
+				err = w.renew(ctx)
+			}
+			if err == nil {
+				pause = claimEvery - time.Since(w.wrote)
+			}
+			return again, err
+		})
+	}
+}
+
+// own returns nil if the archive is this writer's, as far as it knows. Uploads may fail meanwhile: a full
+// store needs retention most. The caller has the turn.
+func (a *Archiver) own(ctx context.Context) (again bool, err error) {
+	w := &a.writer
+	if w.claimed && !w.fresh {
+		if err := w.read(ctx); err != nil {
+			return false, err
+		}
+	}
+	if !w.claimed {
+		again, err = a.round(ctx, false)
+		if !w.claimed || stops(err) {
+			return again, cmp.Or(err, errBusy)
+		}
+		return a.own(ctx)
+	}
+	return false, nil
+}
+
+// asOwner calls f with the turn, if the archive is this writer's.
+func (a *Archiver) asOwner(ctx context.Context, f func(context.Context) error) error {
+	return a.do(ctx, func(ctx context.Context) (bool, error) {
+		if again, err := a.own(ctx); err != nil {
+			return again, err
+		}
+		return false, f(ctx)
+	})
+}
 
 // round uploads what the log has now. again says that the error is only due to a change of the log.
 func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error) {
@@ -55,7 +106,7 @@ func (a *Archiver) round(ctx context.Context, flush bool) (again bool, err error
 
 // reached notes that the tip is a part of img, and lets the log drop the segments before it.
 func (a *Archiver) reached(img *source.Image) {
-	a.joined = true
+	a.writer.joined = true
 	a.keep.Exceeded.Store(false)
 	a.progress.reached(a.writer.tip, img.Epoch)
 	if err := a.log.Release(a.keep, a.writer.tip.End.ID); err != nil && !errors.Is(err, wal.ErrClosed) {
@@ -77,8 +128,8 @@ func (a *Archiver) announce(p plan) {
 	case p.cause == CauseTimeline:
 		logger.Warn("archive: a new timeline begins", "timeline", p.from.Timeline)
 	}
-	if ahead := time.Until(tip.Time); ahead > time.Minute && a.progress.warnOfClock() {
-		logger.Warn("archive: the newest point is from the future; new points get its time until the clock is there", "time", tip.Time)
+	if ahead := time.Until(tip.Time); ahead > clockSlack && a.progress.warnOfClock() {
+		logger.Warn("archive: the newest point is from the future; the clock is wrong, or was then", "time", tip.Time)
 	}
 }
 

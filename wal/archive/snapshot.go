@@ -35,19 +35,29 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 	}
 	defer a.snapshots.end()
 	s, store := snapshot{Token: rand.Text(), LSN: lsn}, timed{}
+	var term int
+	defer a.storing.Store(nil)
 	err := a.upload(ctx, true, func(ctx context.Context) error {
 		s.At, store = a.writer.tip.N, a.writer.store
+		term = a.writer.term
+		begun := s
+		a.storing.Store(&begun)
 		return a.admit(ctx, s, epoch)
 	})
-	if err == nil {
-		s.Chunks, err = a.putChunks(ctx, store, s, r)
-	}
 	if err != nil {
+		return err
+	}
+	s.Chunks, err = a.putChunks(ctx, store, s, r)
+	if err != nil {
+		_ = each(ctx, s.Chunks, deletesAtOnce, func(ctx context.Context, i uint64) error { return store.Delete(ctx, s.chunkName(i)) }) // or Prune does
 		return err
 	}
 	return a.upload(ctx, false, func(ctx context.Context) error {
 		if a.writer.tip.Snapshot.Token == s.Token { // the commit of an earlier try has arrived
 			return nil
+		}
+		if a.writer.term != term {
+			return fmt.Errorf("%w: another writer has had the archive during the snapshot, and may have deleted its chunks", ErrNoPoint)
 		}
 		if err := a.admit(ctx, s, epoch); err != nil {
 			return err
@@ -60,7 +70,10 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 			err = a.writer.commit(ctx, p)
 		}
 		if err == nil {
-			a.progress.change(func() { a.progress.tip = p })
+			a.progress.change(func() {
+				a.progress.tip = p
+				a.progress.audit.chunks = nil
+			})
 		}
 		return err
 	})
@@ -76,11 +89,10 @@ func (a *Archiver) admit(ctx context.Context, s snapshot, epoch uint64) error {
 	case s.LSN < tip.Snapshot.LSN:
 		return fmt.Errorf("%w: snapshot of LSN %d, but the archive has one of LSN %d", ErrNoPoint, s.LSN, tip.Snapshot.LSN)
 	}
-	_, err := a.writer.since(ctx, a.writer.tip.stretch(), s.LSN+1)
-	return err
+	return a.writer.reachesBack(ctx, a.writer.tip.stretch(), a.writer.tip, s.LSN+1)
 }
 
-// putChunks stores all of r, and returns the number of chunks.
+// putChunks stores all of r, and returns the number of stored chunks, also with an error.
 func (a *Archiver) putChunks(ctx context.Context, store timed, s snapshot, r io.Reader) (n uint64, err error) {
 	var plain bytes.Buffer
 	for buf := []byte(nil); ; n++ {
@@ -90,15 +102,15 @@ func (a *Archiver) putChunks(ctx context.Context, store timed, s snapshot, r io.
 		}
 		name := s.chunkName(n)
 		if buf, err = a.log.Codec.EncodeFile(withRoom(buf), []byte(name), plain.Bytes()); err != nil {
-			return 0, err
+			return n, err
 		}
 		data, err := encode(chunk{name}, buf)
 		if err != nil {
-			return 0, err
+			return n, err
 		}
 		// Nobody else has the token. So after a conflict the store has repeated a put that had succeeded.
 		if _, err = store.Put(ctx, name, data, ""); err != nil && !errors.Is(err, ErrConflict) {
-			return 0, err
+			return n, err
 		}
 		a.progress.uploaded(len(buf) - lineRoom)
 	}

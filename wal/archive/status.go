@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -25,7 +26,11 @@ type Status struct {
 	Failures uint64 // uploads and runs of retention that have failed
 	Gaps     uint64
 
-	Err     error // of the last upload, or the one that has stopped the Archiver
+	// Lost is the number of objects that the store lacked at the last audit. Points that need them cannot
+	// be restored.
+	Lost uint64
+
+	Err     error // of the last upload, or the one that has stopped the Archiver, or one that names a lost object
 	Stopped bool  // it uploads nothing more
 }
 
@@ -37,6 +42,7 @@ type progress struct {
 	epoch   uint64    // of the image that tip is a part of
 	current time.Time // the archive has the log as it was then
 	gapAt   uint64    // the piece after the last gap
+	audit   audit     // the last one
 	warned  struct{ clock, loss bool }
 	news    chain.Signal // fires when tip changes
 }
@@ -101,6 +107,8 @@ func (a *Archiver) status() (_ Status, since wal.LSN) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.counts
+	s.Lost = p.audit.lost()
+	s.Err = cmp.Or(s.Err, p.audit.err())
 	if s.Timeline = p.tip.Timeline; !p.tip.Partial {
 		s.Archived = a.log.Kept(p.epoch, p.tip.End.Last)
 	}

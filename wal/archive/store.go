@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"time"
 )
 
@@ -16,6 +18,9 @@ var ErrConflict = errors.New("archive: the object is not as the put expects")
 // The methods may be called concurrently, also by other processes. Each call sees the effect of all
 // calls that have returned nil. After any other result than nil, a Put or Delete may have taken
 // effect, or may do so later. The methods keep no argument, and return soon after ctx ends.
+//
+// [errors.ErrUnsupported] says that the store cannot keep this contract, and stops an [Archiver]. If an
+// error has the method HTTPStatusCode() int, the status tells a restore whether to try again.
 type Store interface {
 	// Put stores an object, whole or not at all, and returns its version once it is durable. If
 	// replaces is "", no object may have the name. Otherwise the object must have that version. If
@@ -35,7 +40,10 @@ type Store interface {
 }
 
 // timed is a store whose calls end in time, also on a connection that hangs. Its errors name the call.
-type timed struct{ Store }
+type timed struct {
+	Store
+	patience *patience // repeats reads; nil: the caller does
+}
 
 const (
 	callTime = 20 * time.Second // for a call that moves little data
@@ -70,7 +78,7 @@ func (s timed) Get(ctx context.Context, name string, limit int, dst []byte) (dat
 	if limit == 0 && name != headName {
 		size = 4 * pieceSize // a piece has at least one group, however large
 	}
-	err = s.call(ctx, "read", name, size, func(ctx context.Context) (err error) {
+	err = s.read(ctx, "read", name, size, func(ctx context.Context) (err error) {
 		data, version, err = s.Store.Get(ctx, name, limit, dst)
 		return err
 	})
@@ -78,7 +86,7 @@ func (s timed) Get(ctx context.Context, name string, limit int, dst []byte) (dat
 }
 
 func (s timed) List(ctx context.Context, prefix, after string) (names []string, err error) {
-	err = s.call(ctx, "list", prefix, 0, func(ctx context.Context) (err error) {
+	err = s.read(ctx, "list", prefix, 0, func(ctx context.Context) (err error) {
 		names, err = s.Store.List(ctx, prefix, after)
 		return err
 	})
@@ -87,4 +95,27 @@ func (s timed) List(ctx context.Context, prefix, after string) (names []string, 
 
 func (s timed) Delete(ctx context.Context, name string) error {
 	return s.call(ctx, "delete", name, 0, func(ctx context.Context) error { return s.Store.Delete(ctx, name) })
+}
+
+// names returns an iterator over all names that begin with prefix and sort after the name after.
+func (s timed) names(ctx context.Context, prefix, after string) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for {
+			page, err := s.List(ctx, prefix, after)
+			if err != nil {
+				yield("", err)
+				return
+			}
+			page = slices.DeleteFunc(page, func(name string) bool { return name <= after }) // or a wrong listing would never end
+			if len(page) == 0 {
+				return
+			}
+			for _, name := range page {
+				if !yield(name, nil) {
+					return
+				}
+			}
+			after = page[len(page)-1]
+		}
+	}
 }

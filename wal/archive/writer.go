@@ -28,23 +28,27 @@ type writer struct {
 	version string // of HEAD; "": there is none
 	tip     piece  // piece head.Last; zero: there is none
 
-	place   string      // head.Writer without the number of the process
-	inside  bool        // it is the log's own program
-	closing atomic.Bool // Close has begun; any goroutine sets it
-	claimed bool        // this writer has written a version of HEAD
-	probed  bool        // the store keeps the conditions of a put
-	fresh   bool        // head, version and tip are what this writer has written last, and no call has failed since
-	wrote   time.Time   // when HEAD was written last
-	trying  string      // token of all writes of HEAD since the last one that is known to have succeeded
-}
+	place          string      // head.Writer without the number of the process
+	inside         bool        // it is the log's own program
+	closing        atomic.Bool // Close has begun; any goroutine sets it
+	mustExist      bool        // of Options
+	awaitsSnapshot bool
 
-// errUnsafe is the error for a store in which two writers could mix their histories.
-var errUnsafe = fmt.Errorf("archive: the store does not keep the conditions of a put, such as If-Match: %w", errors.ErrUnsupported)
+	term    int       // counts how often this writer has taken the archive back
+	joined  bool      // the log has continued the archive
+	claimed bool      // this writer has written a version of HEAD
+	probed  bool      // the store has passed probe
+	fresh   bool      // head, version and tip are what this writer has written last, and no call has failed since
+	wrote   time.Time // when HEAD was written last
+	trying  string    // token of all writes of HEAD since the last one that is known to have succeeded
+}
 
 // read reads HEAD and the tip. The error is ErrFenced if another writer has followed this one.
 func (w *writer) read(ctx context.Context) error {
-	c, version, err := readCatalog(ctx, w.store.Store)
+	c, version, err := readCatalog(ctx, w.store)
 	switch {
+	case errors.Is(err, fs.ErrNotExist) && !w.claimed && w.mustExist:
+		return fmt.Errorf("%w, and none may begin: is its disk mounted?", err)
 	case errors.Is(err, fs.ErrNotExist) && !w.claimed:
 		c.head = head{Floor: 1, Oldest: 1}
 	case w.claimed && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoHead)):
@@ -53,7 +57,16 @@ func (w *writer) read(ctx context.Context) error {
 		return err
 	case c.head.Token == w.trying:
 		w.claimed, w.trying, w.head = true, "", c.head
-	case c.head.Token != w.head.Token && w.claimed:
+	case c.head.Token == w.head.Token || !w.claimed:
+	case c.head.Log == w.head.Log && c.head.Last < w.head.Last:
+		return &rollbackError{c.head.Last, w.head.Last}
+	case w.inside && !c.head.Inside && strings.HasPrefix(c.head.Writer, w.place):
+		// An outage or a step of the clock has ended the claim, and a reader of this log has stood in.
+		w.claimed = false
+		w.joined = false
+		w.trying = ""
+		w.term++
+	default:
 		return fmt.Errorf("%w: %s", ErrFenced, c.head.Writer)
 	}
 	var tip piece
@@ -65,6 +78,16 @@ func (w *writer) read(ctx context.Context) error {
 	w.catalog, w.version, w.tip = c, version, tip
 	return nil
 }
+
+// rollbackError is an ErrFenced that no other writer has caused.
+type rollbackError struct{ has, had uint64 } // the last pieces
+
+func (e *rollbackError) Error() string {
+	return fmt.Sprintf("archive: the store was put back to an older copy: it ends with piece %d, and had piece %d. "+
+		"If that is intended, start the archiver again", e.has, e.had)
+}
+
+func (e *rollbackError) Unwrap() error { return ErrFenced }
 
 // errBusy is the error of yield.
 var errBusy = errors.New("archive: another writer is at work")
@@ -87,31 +110,24 @@ func (w *writer) yield(p plan) error {
 func (w *writer) claim(ctx context.Context, log string) error {
 	h := w.head
 	h.Log = log
+	h.Snapshots = h.Snapshots || w.awaitsSnapshot
 	err := w.write(ctx, h)
 	if err == nil && !w.probed {
 		err = w.probe(ctx)
+	}
+	if errors.Is(err, ErrConflict) && !w.probed {
+		err = w.explainConflict(ctx, err)
 	}
 	w.fresh = err == nil
 	return err
 }
 
-// probe checks that the store refuses a second create, and a version that is past.
-func (w *writer) probe(ctx context.Context) error {
-	past := w.version
-	if err := w.write(ctx, w.head); err != nil {
-		return err
+// renew writes HEAD again if the claim is due. It is for a writer that has read or written HEAD last.
+func (w *writer) renew(ctx context.Context) error {
+	if time.Since(w.wrote) < claimEvery {
+		return nil
 	}
-	same, err := encode(w.head, withRoom(nil))
-	if err != nil {
-		return err
-	}
-	for _, replaces := range []string{"", past} {
-		if _, err := w.store.Put(ctx, headName, same, replaces); !errors.Is(err, ErrConflict) {
-			return cmp.Or(err, errUnsafe)
-		}
-	}
-	w.probed = true
-	return nil
+	return w.write(ctx, w.head)
 }
 
 // write replaces HEAD by h.
@@ -137,6 +153,9 @@ func (w *writer) write(ctx context.Context, h head) error {
 // put stores p, which comes after the tip. buf is as for encode.
 func (w *writer) put(ctx context.Context, p piece, buf []byte) (err error) {
 	defer func() { w.fresh = w.fresh && err == nil }()
+	if err := w.renew(ctx); err != nil { // a long round on a slow link
+		return err
+	}
 	p.Log, p.Token = w.head.Log, w.head.Token
 	data, err := encode(p, buf)
 	if err != nil {
@@ -159,6 +178,7 @@ func (w *writer) put(ctx context.Context, p piece, buf []byte) (err error) {
 func (w *writer) commit(ctx context.Context, p piece) error {
 	h := w.head
 	h.Last, h.Snapshots = p.N, h.Snapshots || p.Snapshot.LSN != 0
+	h.Era = p.Era
 	err := w.write(ctx, h)
 	if err == nil {
 		w.tip = p

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -101,6 +102,17 @@ var stories = []story{
 		require.NoError(p.t, p.archive(0).Close(p.t.Context()))
 		closeFor(p, 10*time.Minute)
 		p.archive(0)
+	}},
+	{"archive loses a piece", "TidemarkArchiveDamaged", func(p *program) {
+		const name = "piece-000000000001"
+		ctx := p.t.Context()
+		require.NoError(p.t, p.archive(0).Sync(ctx))
+		data, _, err := p.store.Get(ctx, name, 0, nil)
+		require.NoError(p.t, errors.Join(err, p.store.Delete(ctx, name)))
+		p.watch(15 * time.Minute)
+		_, err = p.store.Put(ctx, name, data, "")
+		require.NoError(p.t, err)
+		p.watch(15 * time.Minute)
 	}},
 	{"gap before the first scrape", "TidemarkArchiveGap", func(p *program) { gap(p); p.watch(time.Hour) }},
 	{"archive down beyond MaxHeld", "TidemarkArchiveGap", func(p *program) {

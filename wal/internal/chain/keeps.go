@@ -14,7 +14,7 @@ type Keep struct {
 	From     atomic.Uint64 // id of the oldest segment that it keeps
 	Since    time.Time
 	Exceeded atomic.Bool // the log has dropped segments, since they had more than most bytes
-	most     int64       // bytes; it keeps nothing if it would have to keep more; 0: no limit
+	most     int64       // bytes; it keeps the newest segments that fit; 0: no limit
 }
 
 // Keeps has the keeps of a chain. It is safe for concurrent use.
@@ -50,18 +50,24 @@ func (k *Keeps) All() []*Keep {
 func (k *Keeps) Oldest(l List, needed int) int {
 	oldest := needed
 	for _, keep := range k.All() {
-		from, size := l.From(keep.From.Load()), int64(0)
-		for at := needed - 1; at >= from && keep.most > 0 && size <= keep.most; at-- {
-			_ = l.Load(at) // the archive reports a segment that cannot be read
-			size += l[at].End.Load()
-		}
-		if size <= keep.most {
-			oldest = min(oldest, from)
-		} else {
-			keep.Exceeded.Store(true)
-		}
+		oldest = min(oldest, keep.oldest(l, needed))
 	}
 	return oldest
+}
+
+// oldest gives up old segments before new ones. After a restart, From is 0 until the archive has answered,
+// and the archive most likely has the old ones.
+func (k *Keep) oldest(l List, needed int) int {
+	from, size := l.From(k.From.Load()), int64(0)
+	for at := needed - 1; at >= from && k.most > 0; at-- {
+		_ = l.Load(at) // the archive reports a segment that cannot be read
+		size += l[at].End.Load()
+		if size > k.most {
+			k.Exceeded.Store(true)
+			return at + 1
+		}
+	}
+	return from
 }
 
 // Spent returns the segments before the one with the first record. Only a Keep needs them.

@@ -1,0 +1,96 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Cause says why a [Span] does not just continue the one before it.
+type Cause string
+
+// The causes.
+const (
+	CauseStart      Cause = "start"      // the archive began
+	CauseTruncation Cause = "truncation" // TruncateBack has dropped archived records
+	CauseReset      Cause = "reset"      // Reset has dropped all records
+	CauseGap        Cause = "gap"        // the log has dropped segments before the archive had all of them
+	CauseTimeline   Cause = "timeline"   // a restored log, or Options.NewTimeline
+)
+
+// Point is a state of the log that the archive has.
+type Point struct {
+	Piece    uint64    // numbers the points of an archive, from 1
+	Time     time.Time // the log had all these records by then
+	Timeline int       // 1, and one more for each restored log that has written the archive
+
+	First, Last wal.LSN
+	Snapshot    wal.LSN // the last record in the snapshot that belongs to the point; 0: none does
+}
+
+func (p piece) point() Point {
+	return Point{p.N, p.Time, p.Timeline, p.First, p.End.Last, p.Snapshot.LSN}
+}
+
+// Span is a series of points in which the log has only grown, and dropped records at the front.
+type Span struct {
+	Cause    Cause
+	From, To Point
+}
+
+// History returns the points that can be restored, oldest first. If the store has no archive, the
+// error is [io/fs.ErrNotExist]. If History meets an object that is damaged or missing, it returns
+// [wal.ErrCorrupt] and the spans of the other pieces. Some of their points may need that object.
+func History(ctx context.Context, store Store) ([]Span, error) {
+	c, _, damage := readCatalog(ctx, patient(store))
+	if errors.Is(damage, wal.ErrCorrupt) {
+		oldest, newest, err := c.listedPieces(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.head = head{Floor: 1, Oldest: max(1, pieceNumber(oldest)), Last: pieceNumber(newest)}
+	} else if damage != nil {
+		return nil, damage
+	}
+	spans, err := c.history(ctx)
+	return spans, cmp.Or(err, damage)
+}
+
+func (c catalog) history(ctx context.Context) (spans []Span, damage error) {
+	for n := c.head.Last; n >= c.head.Oldest; n-- {
+		to, err := c.piece(ctx, n)
+		if err == nil {
+			n = max(to.Fork, c.head.Oldest)
+		}
+		if err == nil && !to.Partial {
+			var from piece
+			from, err = c.firstPoint(ctx, n, to)
+			spans = append(spans, Span{to.Cause, from.point(), to.point()})
+		}
+		if err != nil && !errors.Is(err, wal.ErrCorrupt) {
+			return nil, err
+		}
+		damage = cmp.Or(damage, err)
+	}
+	slices.Reverse(spans)
+	return spans, damage
+}
+
+// firstPoint returns the first point from piece n to the point to. With wal.ErrCorrupt it returns a later one.
+func (c catalog) firstPoint(ctx context.Context, n uint64, to piece) (piece, error) {
+	from, damage, err := c.soundPiece(ctx, n, to.N)
+	if err == nil && from.Partial {
+		n, err = c.search(ctx, from.N, to.N, func(p piece) bool { return !p.Partial })
+		if err == nil {
+			from, err = c.piece(ctx, n)
+		}
+	}
+	if err != nil || from.N == 0 {
+		from = to
+	}
+	return from, cmp.Or(err, damage)
+}

@@ -1,0 +1,109 @@
+package archive
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+const kib = 1 << 10
+
+// withSet runs f with a machine whose log is that of a set. Its archiver has not started.
+func withSet(t *testing.T, o wal.Options, f func(m *machine, set *streams.Set, a, b *streams.Stream)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine(t, newBucket(), "a")
+		o.FS = m.disk.FS()
+		set, err := streams.Open(logDir, &streams.Options{Log: o})
+		m.ok(err)
+		defer set.Close()
+		m.Log = set.Log()
+		a, errA := set.Create("a", 1)
+		b, errB := set.Create("b", 1)
+		m.ok(errors.Join(errA, errB))
+		f(m, set, a, b)
+	})
+}
+
+// feed appends n records with that data.
+func feed(st *streams.Stream, n int, data []byte) (err error) {
+	for ; n > 0 && err == nil; n-- {
+		_, err = st.Append(data)
+	}
+	return err
+}
+
+func (m *machine) rehearse(o RestoreOptions) error {
+	o.FS = wal.NewMemFS()
+	_, err := Rehearse(m.t.Context(), m.link, logDir, &o)
+	return err
+}
+
+func TestFullDiskSpendsNoKeptSpaceOnSegmentsThatAnArchiveKeeps(t *testing.T) {
+	for _, catchesUp := range []bool{true, false} {
+		withSet(t, wal.Options{SegmentSize: 64 * kib, KeepFree: 256 * kib}, func(m *machine, set *streams.Set, dead, live *streams.Stream) {
+			m.disk.SetLimit(1 << 20)
+			m.link.down()
+			m.start()
+			m.ok(errors.Join(feed(dead, 100, make([]byte, 2*kib)), dead.Reset(1), set.Reclaim(m.t.Context())))
+			for feed(dead, 1, make([]byte, 6*kib)) == nil && feed(live, 1, make([]byte, 2*kib)) == nil {
+			}
+			m.ok(dead.Delete())
+			pass(3 * time.Second)
+			require.Less(m.t, m.disk.Used(), int64(1<<20-200*kib))
+			require.ErrorIs(m.t, feed(live, 50, make([]byte, 2*kib)), wal.ErrNoSpace)
+			pass(3 * time.Second)
+			require.ErrorContains(m.t, set.Stats().ReclaimErr, "an archive")
+
+			if catchesUp {
+				m.link.up()
+				m.ok(m.upload())
+			} else {
+				m.stop()
+			}
+			pass(2 * time.Second)
+			m.ok(feed(live, 50, make([]byte, 2*kib)))
+		})
+	}
+}
+
+func TestSetIsNotRestoredToAnLSNWhoseBeginningTheArchiveLacks(t *testing.T) {
+	withSet(t, wal.Options{SegmentSize: 16 * kib}, func(m *machine, set *streams.Set, a, _ *streams.Stream) {
+		m.ok(errors.Join(feed(a, 20, make([]byte, kib)), set.Rewrite(m.t.Context())))
+		m.start()
+		first, last := m.Bounds()
+		for lsn := first; lsn < last; lsn++ {
+			require.ErrorIs(m.t, m.rehearse(RestoreOptions{LSN: lsn}), ErrNoPoint)
+		}
+		m.ok(errors.Join(feed(a, 2, nil), m.upload()))
+		m.ok(m.rehearse(RestoreOptions{LSN: last + 1}))
+	})
+}
+
+func TestRestoreBringsBackTheRecordThatASetHasGivenUp(t *testing.T) {
+	withSet(t, wal.Options{SegmentSize: 16 * kib}, func(m *machine, set *streams.Set, a, _ *streams.Stream) {
+		m.opts.Keep = time.Minute
+		m.ok(errors.Join(feed(a, 1, []byte("victim")), m.Rotate()))
+		m.start()
+		path := m.Segments()[0].Path
+		data, err := m.disk.ReadFile(path)
+		m.ok(err)
+		file, err := m.disk.OpenFile(path, os.O_RDWR, 0)
+		m.ok(err)
+		_, err = file.WriteAt([]byte("??????"), int64(bytes.Index(data, []byte("victim"))))
+		m.ok(errors.Join(err, file.Close(), set.Rewrite(m.t.Context()), m.upload()))
+		require.EqualValues(m.t, 1, set.Stats().DamagedRecords)
+		m.ok(m.rehearse(RestoreOptions{}))
+
+		pass(2 * time.Minute)
+		require.ErrorIs(m.t, m.rehearse(RestoreOptions{}), wal.ErrCorrupt)
+		m.ok(m.rehearse(RestoreOptions{AcceptLoss: true}))
+	})
+}

@@ -1,0 +1,115 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/streamop"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// This file makes sure that a restored log is whole for the program that has written it. Sound bytes are
+// not enough: the keys must fit, and a set of streams needs all its live records.
+
+// completeSet returns an error if the fetched set may lack live records. If the set has given up damaged
+// ones, completeSet fetches their segments, and lets front begin there. oldest is its oldest segment.
+func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest stretch) error {
+	if r.beginsLate && !r.AcceptLoss {
+		return fmt.Errorf("%w: the log is a set of streams, and the archive lacks the beginning that it had at LSN %d. Choose a point by its time or its piece",
+			ErrNoPoint, front.End.Last)
+	}
+	lost := streamop.LostBelow(r.meta, front.First)
+	if lost == 0 {
+		return nil
+	}
+	list, err := r.since(ctx, oldest, lost)
+	switch gone := errors.Is(err, ErrNoPoint) || errors.Is(err, ErrGap) || errors.Is(err, wal.ErrCorrupt); {
+	case gone && r.AcceptLoss:
+		return nil
+	case gone:
+		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too%s", wal.ErrCorrupt, orAcceptLoss)
+	case err != nil:
+		return err
+	}
+	front.First = lost
+	front.Oldest = list[len(list)-1].end.ID
+	return r.fetchSegments(ctx, front.Log, list[1:], front.Newest)
+}
+
+const orAcceptLoss = "; to restore the rest, set AcceptLoss or pass -accept-loss"
+
+// checkLog reads the restored log as its program would, and then calls Verify.
+func (r *restore) checkLog(ctx context.Context, front segment.Front) error {
+	o := wal.Options{FS: r.FS, ReadOnly: true, Codec: r.Codec}
+	decodes := r.Codec != nil && (r.rehearsal || (*codec.Codec)(r.Codec).Encrypts())
+	var err error
+	switch {
+	case r.AcceptLoss:
+	case streamop.IsRoot(r.meta) && (decodes || front.Codecs == 0):
+		err = readSet(ctx, r.target.dir, o)
+	case decodes:
+		err = readLog(ctx, r.target.dir, o)
+	}
+	// A restore needs neither a compressor nor AcceptPlain.
+	if err != nil && (r.rehearsal || !errors.Is(err, wal.ErrCodec)) {
+		return fmt.Errorf("archive: the restored log cannot be read: %w%s", err, orAcceptLoss)
+	}
+	if r.Verify == nil {
+		return nil
+	}
+	return r.Verify(r.target.dir)
+}
+
+func readLog(ctx context.Context, dir string, o wal.Options) error {
+	l, err := wal.Open(dir, &o)
+	if err != nil {
+		return err
+	}
+	defer l.Close() // it was only read
+	for _, err := range l.Records(l.FirstLSN()) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func readSet(ctx context.Context, dir string, o wal.Options) error {
+	set, err := streams.Open(dir, &streams.Options{Log: o})
+	if err != nil {
+		return err
+	}
+	defer set.Close() // it was only read
+	for _, u := range set.Usage() {
+		if u.Lost > 0 { // the root of an older release does not say so
+			return fmt.Errorf("%w: stream %q lacks %d damaged records that the set has given up", wal.ErrCorrupt, u.Name, u.Lost)
+		}
+	}
+	if o.Codec == nil { // the fetch has verified all bytes
+		return nil
+	}
+	for _, st := range set.Streams() {
+		if err := readStream(ctx, st, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readStream passes the records whose loss an operator has accepted. Their errors name no file, but dir.
+func readStream(ctx context.Context, st *streams.Stream, dir string) (err error) {
+	var buf []byte
+	for lsn, last := st.Bounds(); lsn <= last && ctx.Err() == nil; lsn++ {
+		buf, err = st.Read(lsn, buf[:0])
+		var damage *wal.CorruptError
+		if err != nil && (!errors.As(err, &damage) || damage.Path != dir) {
+			return err
+		}
+	}
+	return ctx.Err()
+}
