@@ -1,11 +1,14 @@
 package s3store
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"os"
 	"path"
@@ -13,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
+	awshttp "github.com/aws/aws-sdk-go-v2/aws/transport/http"
 	"github.com/aws/aws-sdk-go-v2/config"
 	"github.com/aws/aws-sdk-go-v2/credentials"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -29,10 +33,12 @@ import (
 //   - region=NAME is the region of the bucket. The default is AWS_REGION, or else AWS_DEFAULT_REGION.
 //     With an endpoint, the last resort is us-east-1.
 //   - credentials=default uses the SDK's default configuration: profiles, roles, and the metadata
-//     service of a cloud machine. Without it, Open reads no file, and takes the credentials from
+//     service of a cloud machine. Without it, Open reads no profile, and takes the credentials from
 //     AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and the optional AWS_SESSION_TOKEN.
 //   - checksums=off turns off the SDK's checksums, which some servers refuse. The archive has
 //     checksums of its own.
+//
+// If AWS_CA_BUNDLE names a PEM file, the store trusts the CAs in it, instead of the system's.
 func Open(ctx context.Context, url string) (archive.Store, error) {
 	at, err := parse(url)
 	if err != nil {
@@ -125,10 +131,31 @@ func (at location) config(ctx context.Context) (aws.Config, error) {
 	if id == "" || secret == "" {
 		return aws.Config{}, errors.New("no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or add credentials=default to the URL for a profile or a role")
 	}
+	transport, err := trusting(os.Getenv("AWS_CA_BUNDLE"))
+	if err != nil {
+		return aws.Config{}, fmt.Errorf("AWS_CA_BUNDLE: %v", err) // not wrapped: fs.ErrNotExist would say that there is no archive
+	}
 	return aws.Config{
+		HTTPClient:                 transport,
 		Region:                     at.region,
 		Credentials:                credentials.NewStaticCredentialsProvider(id, secret, os.Getenv("AWS_SESSION_TOKEN")),
 		RequestChecksumCalculation: aws.RequestChecksumCalculationWhenSupported,
 		ResponseChecksumValidation: aws.ResponseChecksumValidationWhenSupported,
 	}, nil
+}
+
+// trusting returns a client that trusts the CAs in the file at path. For "" it returns nil, the SDK's default.
+func trusting(path string) (aws.HTTPClient, error) {
+	if path == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	cas := x509.NewCertPool()
+	if !cas.AppendCertsFromPEM(bytes.ReplaceAll(text, []byte("\ufeff"), nil)) {
+		return nil, fmt.Errorf("%s has no certificate, want PEM in UTF-8", path)
+	}
+	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig.RootCAs = cas }), nil
 }

@@ -11,13 +11,18 @@ package s3store
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/aws/retry"
@@ -32,12 +37,15 @@ import (
 const maxReserved = 64 << 20
 
 // errNoETag refuses an answer without a version. With the version "", a put would mean to create.
-var errNoETag = errors.New("the server's answer has no ETag")
+var errNoETag = fmt.Errorf("the server's answer has no ETag: %w", errors.ErrUnsupported)
 
 type store struct {
 	client *s3.Client
 	bucket string
 	prefix string // "", or ends with a slash
+
+	// The form of an ETag in If-Match with which a put has succeeded.
+	takesQuoted, takesBare atomic.Bool
 }
 
 // New returns the store whose objects have the keys prefix/NAME in a bucket. The bucket must exist.
@@ -49,15 +57,46 @@ func New(client *s3.Client, bucket, prefix string) archive.Store {
 	if prefix = strings.Trim(prefix, "/"); prefix != "" {
 		prefix += "/"
 	}
-	return &store{client, bucket, prefix}
+	return &store{client: client, bucket: bucket, prefix: prefix}
 }
 
+// Put sends the version with its quotes, as RFC 9110 wants. Some releases of Ceph's gateway refuse that,
+// and accept the bare value. Put tries that form only after a refusal of the current version. So it
+// does no harm on a server that ignores a bare value.
 func (s *store) Put(ctx context.Context, name string, data []byte, replaces string) (string, error) {
+	bare := strings.Trim(replaces, `"`)
+	if s.takesBare.Load() {
+		return s.put(ctx, name, data, bare)
+	}
+	version, err := s.put(ctx, name, data, replaces)
+	switch {
+	case bare == replaces || s.takesQuoted.Load():
+	case err == nil:
+		s.takesQuoted.Store(true)
+	case errors.Is(err, archive.ErrConflict):
+		_, current, unread := s.Get(ctx, name, 1, nil)
+		if unread != nil && !errors.Is(unread, fs.ErrNotExist) {
+			return "", unread
+		}
+		if current == replaces {
+			version, err = s.put(ctx, name, data, bare)
+			s.takesBare.CompareAndSwap(false, err == nil)
+		}
+	}
+	return version, err
+}
+
+func (s *store) put(ctx context.Context, name string, data []byte, replaces string) (string, error) {
 	in := &s3.PutObjectInput{Bucket: &s.bucket, Key: aws.String(s.prefix + name), Body: bytes.NewReader(data)}
 	if replaces == "" {
 		in.IfNoneMatch = aws.String("*")
 	} else {
 		in.IfMatch = &replaces
+	}
+	if s.client.Options().RequestChecksumCalculation == aws.RequestChecksumCalculationWhenSupported {
+		// Over HTTPS the SDK would frame the body, to send the checksum after it. Some servers store the frames.
+		checksum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(data))
+		in.ChecksumCRC32 = aws.String(base64.StdEncoding.EncodeToString(checksum))
 	}
 	out, err := s.client.PutObject(ctx, in, func(o *s3.Options) {
 		// This code says that another request was under way, and nothing about the condition.
@@ -70,6 +109,8 @@ func (s *store) Put(ctx context.Context, name string, data []byte, replaces stri
 		err = archive.ErrConflict
 	case replaces != "" && code(err) == "NoSuchKey": // Amazon's answer, where others have 412
 		err = archive.ErrConflict
+	case status(err) == http.StatusNotImplemented:
+		err = fmt.Errorf("%w: the server lacks the conditions of a put, or needs checksums=off: %w", errors.ErrUnsupported, err)
 	case err == nil && aws.ToString(out.ETag) == "":
 		err = errNoETag
 	case err == nil:
@@ -143,8 +184,11 @@ func (s *store) List(ctx context.Context, prefix, after string) (names []string,
 			if !ours || !isName(name) {
 				continue
 			}
+			if name == after && len(names) == 0 { // with versioning, SeaweedFS includes the key of start-after
+				continue
+			}
 			if name <= after {
-				return nil, s.failed("list", prefix, fmt.Errorf("the server lists %s after %s, want ascending order", name, after))
+				return nil, s.failed("list", prefix, fmt.Errorf("the server lists %s after %s, want ascending order: %w", name, after, errors.ErrUnsupported))
 			}
 			names, after = append(names, name), name
 		}
@@ -178,6 +222,15 @@ func (s *store) url(name string) string { return "s3://" + s.bucket + "/" + s.pr
 func (s *store) failed(operation, name string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = errors.New(err.Error())
+	}
+	var answer *smithyhttp.ResponseError
+	if errors.As(err, &answer) {
+		if region := answer.Response.Header.Get("X-Amz-Bucket-Region"); region != "" && region != s.client.Options().Region {
+			err = fmt.Errorf("%w; the bucket is in the region %q", err, region)
+		}
+	}
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		err = fmt.Errorf("%w; AWS_CA_BUNDLE names a file with the CAs of the bucket", err)
 	}
 	return fmt.Errorf("s3store: %s %s: %w", operation, s.url(name), err)
 }

@@ -39,6 +39,8 @@ type reply struct {
 
 	Err                string
 	Conflict, NotExist bool
+	Unsupported        bool
+	Status             int
 }
 
 func main() {
@@ -78,6 +80,11 @@ func serve(in io.Reader, out io.Writer) error {
 		r, err := s.call(ctx, q)
 		if err != nil {
 			r = reply{Err: err.Error(), Conflict: errors.Is(err, archive.ErrConflict), NotExist: s.store != nil && errors.Is(err, fs.ErrNotExist)}
+			r.Unsupported = errors.Is(err, errors.ErrUnsupported)
+			var answer interface{ HTTPStatusCode() int }
+			if errors.As(err, &answer) {
+				r.Status = answer.HTTPStatusCode()
+			}
 		}
 		if err := replies.Encode(r); err != nil {
 			return err

@@ -43,18 +43,19 @@ type reply struct {
 
 	Err                string // "" after success
 	Conflict, NotExist bool   // Err is archive.ErrConflict, or fs.ErrNotExist
+	Unsupported        bool   // Err is errors.ErrUnsupported
+	Status             int    // of HTTP, in Err; 0: none
 }
 
 // failure is the error in a reply.
-type failure struct {
-	text               string
-	conflict, notExist bool
-}
+type failure struct{ *reply }
 
-func (f failure) Error() string { return f.text }
+func (f failure) Error() string { return f.Err }
+
+func (f failure) HTTPStatusCode() int { return f.Status }
 
 func (f failure) Is(target error) bool {
-	return f.conflict && target == archive.ErrConflict || f.notExist && target == fs.ErrNotExist
+	return f.Conflict && target == archive.ErrConflict || f.NotExist && target == fs.ErrNotExist || f.Unsupported && target == errors.ErrUnsupported
 }
 
 // Store is an [archive.Store] in a bucket.
@@ -148,7 +149,7 @@ func (s *Store) call(ctx context.Context, q request, r *reply) error {
 	s.idle = append(s.idle, p)
 	s.mu.Unlock()
 	if r.Err != "" {
-		return failure{r.Err, r.Conflict, r.NotExist}
+		return failure{r}
 	}
 	return nil
 }
