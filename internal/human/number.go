@@ -118,6 +118,20 @@ func Size(text string) (int64, error) {
 	}
 }
 
+var perSecondForm = regexp.MustCompile(`(?i)\s*/\s*(?:s|sec|second)\s*$`)
+
+// Rate returns the bytes a second of a rate such as 50MiB/s, or of a size.
+func Rate(text string) (int64, error) {
+	size := perSecondForm.ReplaceAllString(text, "")
+	switch {
+	case strings.Contains(size, "/"):
+		return 0, fmt.Errorf("got %q, want bytes a second, such as 50MiB/s", text)
+	case size != text && strings.HasSuffix(size, "b") && size != strings.ToLower(size):
+		return 0, fmt.Errorf("got %q, but a small b may mean bits: write B for bytes", text)
+	}
+	return Size(size)
+}
+
 // sizeUnit returns the bytes of a unit, or 0.
 func sizeUnit(name string) int64 {
 	name = strings.TrimSuffix(strings.ToLower(name), "b")

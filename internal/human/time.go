@@ -86,13 +86,15 @@ func timeUnit(name string) (time.Duration, error) {
 
 var (
 	timeForm = regexp.MustCompile(`(?i)^(\d{4}-\d\d-\d\d)` +
-		`(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: UTC)?))?)?$`)
+		`(?:[T ](\d\d?:\d\d)(:\d\d(?:[.,]\d+)?)?(?: ?(?:Z|UTC|GMT|([+-]\d\d)(?::?(\d\d))?(?: (?:[A-Z]{1,5}|[+-]\d{2,4}))?))?)?` +
+		`(?: m=[+-]\d+\.\d+)?$`) // Go prints the name of the zone after the offset, and then the monotonic clock
 	zoneNameForm = regexp.MustCompile(`:\d\d(?:\.\d+)? ?[A-Z]{3,5}$`)
 	localForm    = regexp.MustCompile(`^\d\d?[./-]\d\d?[./-]\d\d`)
 )
 
 // Time returns a date, a time such as 2026-01-31 12:00 or 2026-01-31T12:00:00+0100, or the time of
-// 13 digits of milliseconds since 1970. Without a zone, it is in UTC.
+// 13 digits of milliseconds since 1970. Without a zone, it is in UTC. It also reads what Go and the command
+// date print.
 func Time(text string) (time.Time, error) {
 	trimmed := strings.TrimSpace(text)
 	if m := timeForm.FindStringSubmatch(trimmed); m != nil {
@@ -101,6 +103,9 @@ func Time(text string) (time.Time, error) {
 			return time.Time{}, fmt.Errorf("got %q, but the calendar has no such time", text)
 		}
 		return t, nil
+	}
+	if t, ok, err := withZoneName(trimmed, time.Local); ok {
+		return t, err
 	}
 	cause := "want a time such as 2026-01-31T12:00:00Z, or a date"
 	switch n := whole(trimmed); {
@@ -113,7 +118,49 @@ func Time(text string) (time.Time, error) {
 	case localForm.MatchString(trimmed):
 		cause = "but the order of day and month is not certain: write the year first, as in 2026-01-31"
 	case zoneNameForm.MatchString(trimmed):
-		cause = "but the name of a zone has several meanings: write an offset such as +01:00"
+		cause = unknownZone
 	}
 	return time.Time{}, fmt.Errorf("got %q, %s", text, cause)
+}
+
+const unknownZone = "but the name of a zone has several meanings: write an offset such as +01:00"
+
+// namedLayouts are those of the command date in English, of mail and HTTP, and of systemd. ZONE stands for
+// an offset or a name.
+var namedLayouts = []string{
+	"Mon Jan 2 15:04:05 ZONE 2006",
+	"Mon Jan 2 3:04:05 PM ZONE 2006",
+	"Mon Jan 2 15:04:05 2006 ZONE",
+	"Mon 2 Jan 15:04:05 ZONE 2006",
+	"Mon 2 Jan 2006 15:04:05 ZONE",
+	"Mon 2 Jan 2006 3:04:05 PM ZONE",
+	"Mon, 2 Jan 2006 15:04:05 ZONE",
+	"Mon 2006-01-02 15:04:05 ZONE",
+}
+
+// withZoneName reads a time in one of namedLayouts. A name must be UTC, GMT, or one that local has. ok is
+// false if no layout fits.
+func withZoneName(text string, local *time.Location) (t time.Time, ok bool, err error) {
+	for _, layout := range namedLayouts {
+		for _, zone := range []string{"-0700", "-07", "MST"} {
+			t, err = time.ParseInLocation(strings.Replace(layout, "ZONE", zone, 1), strings.Join(strings.Fields(text), " "), local)
+			if err != nil {
+				continue
+			}
+			if name, _ := t.Zone(); zone == "MST" && t.Location() != local && name != "UTC" && name != "GMT" {
+				return time.Time{}, true, fmt.Errorf("got %q, %s", text, unknownZone)
+			}
+			return t, true, nil
+		}
+	}
+	return time.Time{}, false, nil
+}
+
+// FutureWarning returns a warning if a restore is to go back to a time that has not come, or "".
+func FutureWarning(t time.Time) string {
+	ahead := time.Until(t).Round(time.Second)
+	if ahead <= 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s is %v in the future, so the restore leaves nothing out. A time without a zone is in UTC", t.Format(time.RFC3339), ahead)
 }

@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/backup"
@@ -19,23 +19,22 @@ import (
 const bucketHelp = "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. " +
 	"Add ?endpoint=URL for another server than Amazon's, or ?credentials=default for profiles and roles."
 
-var likeURL = regexp.MustCompile(`^[a-zA-Z][a-zA-Z0-9+.-]+:/`)
-
 // openStore returns the store at a path or a URL. It sends no request, and makes no file.
 func openStore(ctx context.Context, place string) (archive.Store, error) {
-	switch scheme := likeURL.FindString(place); {
+	switch {
 	case place == "":
 		return nil, errors.New("the place of the backup is empty, want a directory or s3://BUCKET/PREFIX")
-	case strings.EqualFold(scheme, "s3:/"):
+	case strings.HasPrefix(strings.ToLower(place), "s3:/"):
 		return openBucket(ctx, place)
-	case scheme != "":
-		return nil, fmt.Errorf("got a URL that begins with %s, want a directory or s3://BUCKET/PREFIX", scheme)
+	}
+	if err := human.Local(place); err != nil {
+		return nil, fmt.Errorf("want a directory or s3://BUCKET/PREFIX: %w", err)
 	}
 	return archive.Dir(place), nil
 }
 
 type backupCommand struct {
-	Dest  string `arg:"" predictor:"dir" help:"A directory, or s3://BUCKET/PREFIX."`
+	Dest  string `arg:"" store:"" predictor:"dir" help:"A directory, or s3://BUCKET/PREFIX."`
 	Every period `placeholder:"DURATION" help:"Go on, and begin a run at this interval, such as 10s."`
 	Keep  period `placeholder:"DURATION" help:"Delete what a restore to this long ago does not need, such as 7d. That takes a full copy at this interval. By default all stays."`
 	Full  bool   `help:"Begin a new series with a full copy. The older ones stay."`
@@ -106,7 +105,7 @@ func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err
 }
 
 type restoreCommand struct {
-	Src         string  `arg:"" predictor:"dir" help:"The backup: a directory, or s3://BUCKET/PREFIX."`
+	Src         string  `arg:"" store:"" predictor:"dir" help:"The backup: a directory, or s3://BUCKET/PREFIX."`
 	Data        string  `required:"" placeholder:"DIR" predictor:"dir" help:"The new data directory. It must be empty, or missing."`
 	At          *moment `placeholder:"TIME" help:"Leave out the records that were appended later. The default is the end of the last run."`
 	NoRetention bool    `help:"Turn off retention by age in all logs, so that the server keeps the old records."`
@@ -131,6 +130,9 @@ func (c *restoreCommand) Run(t *tool) error {
 	o := engine.RestoreOptions{Dir: c.Data, NoRetention: c.NoRetention, Progress: func(size int) { bar.Add(size) }}
 	if c.At != nil {
 		o.At = c.At.time
+	}
+	if warning := human.FutureWarning(o.At); warning != "" {
+		t.warn(warning)
 	}
 	var r engine.Restored
 	if o.Codec, err = loadKeys(c.Keys); err == nil {

@@ -162,6 +162,12 @@ func (t *tool) dispatch(args []string) error {
 		return usageError(err)
 	}
 	t.json = grammar.JSON
+	if err := checkDirs(line.Selected()); err != nil {
+		return err
+	}
+	for _, name := range unknownVariables(os.Environ()) {
+		t.warn(fmt.Sprintf("the variable %s has no effect: check its spelling", name))
+	}
 	return line.Selected().Target.Addr().Interface().(command).Run(t)
 }
 

@@ -28,9 +28,9 @@ type clusterFlags struct {
 	PeerKey       string `group:"Cluster" env:"TIDEMARK_PEER_KEY" placeholder:"FILE" predictor:"file" help:"The key of that certificate."`
 	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. They must not issue certificates to clients."`
 
-	Rack              string `group:"Cluster" env:"TIDEMARK_RACK" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
-	ReplicationFactor uint32 `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike."`
-	ScrubRate         *limit `group:"Cluster" env:"TIDEMARK_SCRUB_RATE" placeholder:"SIZE" help:"The bytes a second at which the member reads its records to find damage; 0 or off for not at all. The default is 8MiB."`
+	Rack              string     `group:"Cluster" env:"TIDEMARK_RACK" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
+	ReplicationFactor uint32     `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike."`
+	ScrubRate         *rateOrOff `group:"Cluster" env:"TIDEMARK_SCRUB_RATE" placeholder:"SIZE" help:"The bytes a second at which the member reads its records to find damage; 0 or off for not at all. The default is 8MiB."`
 }
 
 // peerSettings are the settings of a member. The rest is in engine.Options.Cluster.

@@ -14,7 +14,7 @@ import (
 // planFlags are the flags of the commands that plan moves.
 type planFlags struct {
 	DryRun bool `help:"Only print the moves and their sizes."`
-	Rate   size `placeholder:"SIZE" help:"The bytes a second that each member takes for new copies. The cluster keeps the value. At first it is 32MiB."`
+	Rate   rate `placeholder:"SIZE" help:"The bytes a second that each member takes for new copies. The cluster keeps the value. At first it is 32MiB."`
 }
 
 func (f planFlags) request(drain string) *client.RebalanceRequest {

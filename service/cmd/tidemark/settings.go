@@ -68,8 +68,8 @@ type serveFlags struct {
 	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time."`
 	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"256MiB" help:"Memory for arriving requests. Each caller gets a share of it."`
 	AnswerBudget    size          `group:"Limits" env:"TIDEMARK_ANSWER_BUDGET" default:"128MiB" help:"Memory for records on their way to clients. Each caller gets a share of it."`
-	AppendRate      size          `group:"Limits" env:"TIDEMARK_APPEND_RATE" placeholder:"SIZE" help:"Bytes a second that each principal, or each address without one, may append. The default is no limit."`
-	ReadRate        size          `group:"Limits" env:"TIDEMARK_READ_RATE" placeholder:"SIZE" help:"The same for reads."`
+	AppendRate      rate          `group:"Limits" env:"TIDEMARK_APPEND_RATE" placeholder:"SIZE" help:"Bytes a second that each principal, or each address without one, may append. The default is no limit."`
+	ReadRate        rate          `group:"Limits" env:"TIDEMARK_READ_RATE" placeholder:"SIZE" help:"The same for reads."`
 	StallTimeout    time.Duration `group:"Limits" env:"TIDEMARK_STALL_TIMEOUT" default:"30s" help:"End a call whose client stops within a message for this long."`
 	ShutdownTimeout time.Duration `group:"Limits" env:"TIDEMARK_SHUTDOWN_TIMEOUT" default:"10s" help:"The time that running requests get when the server stops."`
 }

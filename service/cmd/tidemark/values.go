@@ -55,8 +55,10 @@ func setInteger(text string, v reflect.Value) error {
 // size is a number of bytes, written as 4096, 10MB or 1GiB.
 type size int64
 
-func (s *size) UnmarshalText(text []byte) error {
-	n, err := human.Size(string(text))
+func (s *size) UnmarshalText(text []byte) error { return s.read(human.Size, text) }
+
+func (s *size) read(parse func(string) (int64, error), text []byte) error {
+	n, err := parse(string(text))
 	if err != nil {
 		return err
 	} else if n > math.MaxInt64/8 { // the server multiplies budgets
@@ -76,6 +78,22 @@ func (l *limit) UnmarshalText(text []byte) error {
 		return nil
 	}
 	return (*size)(l).UnmarshalText(text)
+}
+
+// rate is a number of bytes a second, written as a size or as 50MiB/s.
+type rate size
+
+func (r *rate) UnmarshalText(text []byte) error { return (*size)(r).read(human.Rate, text) }
+
+// rateOrOff is a rate, or "off" for 0.
+type rateOrOff rate
+
+func (r *rateOrOff) UnmarshalText(text []byte) error {
+	if string(text) == "off" {
+		*r = 0
+		return nil
+	}
+	return (*rate)(r).UnmarshalText(text)
 }
 
 // space is a size, or a percentage of the disk.

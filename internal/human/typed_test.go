@@ -1,0 +1,41 @@
+package human
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRates(t *testing.T) {
+	check(t, Rate, map[string]int64{"50MiB/s": 50 << 20, "1.5 MB / sec": 1_500_000, "2mb/s": 2_000_000, "100/s": 100, "1KiB": 1024},
+		map[string]string{"50Mb/s": "bits", "1GB/h": "a second"})
+}
+
+func TestTimesAsProgramsPrintThem(t *testing.T) {
+	noon := time.Date(2026, 1, 5, 12, 0, 0, 0, time.UTC)
+	for _, text := range []string{"Mon Jan  5 12:00:00 UTC 2026\n", "Mon Jan  5 12:00:00 PM UTC 2026", "Mon  5 Jan 12:00:00 GMT 2026",
+		"Mon Jan  5 09:00:00 -03 2026", "Mon, 05 Jan 2026 12:00:00 GMT", "Mon, 05 Jan 2026 13:00:00 +0100", "Mon 2026-01-05 12:00:00 UTC",
+		"2026-01-05 13:00:00 +0100 CET", "2026-01-05 13:00:00.000 +0100 CET m=+0.000012", "2026-01-05 17:45:00 +0545 +0545"} {
+		got, err := Time(text)
+		require.NoError(t, err)
+		require.True(t, got.Equal(noon), "%q gives %v", text, got)
+	}
+
+	berlin := time.FixedZone("CET", 3600)
+	got, _, err := withZoneName("Mon Jan  5 13:00:00 CET 2026", berlin)
+	require.True(t, err == nil && got.Equal(noon), "the zone of this machine: %v, %v", got, err)
+	_, _, err = withZoneName("Mon Jan  5 06:00:00 CST 2026", berlin)
+	require.ErrorContains(t, err, "several meanings")
+}
+
+func TestOnlyAPathOfThisMachineIsLocal(t *testing.T) {
+	for _, path := range []string{"s3://b/p", " s3://b/p", `"gs://b"`, "S3:b", "https://u:secret@h/p", "nas:/srv", "me@nas:bk", "nas:~/bk", "10.0.0.1:/bk", "[::1]:/bk"} {
+		require.ErrorContains(t, Local(path), "write ./", path)
+		require.NotContains(t, Local(path).Error(), "secret")
+		require.NoError(t, Local("./"+path))
+	}
+	for _, path := range []string{"", "-", "log", `C:\log`, "C:/log", "/srv/a://b", "2026-01-31T12:00:00/log", "db@2026-01-31T12:00", "orders:0"} {
+		require.NoError(t, Local(path), path)
+	}
+}

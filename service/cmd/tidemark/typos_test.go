@@ -1,0 +1,28 @@
+package main
+
+import (
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAPlaceOnAnotherHostIsNoDirectory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, args := range [][]string{{"backup", "me@nas:/srv"}, {"backup", " s3://b/p"}, {"restore", "saved", "--data", "nas:/srv"}, {"config", "check", "--data", "s3://b"}} {
+		tidemark(args...).fails(t, exitError, "write ./")
+	}
+	left, err := os.ReadDir(".")
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
+
+func TestAMisspeltVariableAndAFutureTimeGetAWarning(t *testing.T) {
+	require.Empty(t, unknownVariables([]string{"TIDEMARK_TOKEN=x", "TIDEMARK_RACK=a", "TIDEMARK_SERVER=s", "HOME=/",
+		"TIDEMARK_SERVICE_HOST=10.0.0.1", "TIDEMARK_PORT=tcp://10.0.0.1:80", "TIDEMARK_PEERS_PORT_80_TCP_ADDR=10.0.0.1"}))
+	t.Setenv("TIDEMARK_REPLICATON_FACTOR", "3")
+	r := tidemark("config", "check", "--data", t.TempDir(), "--append-rate", "50MiB/s")
+	require.Equal(t, exitDone, r.code, r.stderr)
+	require.Contains(t, r.stderr, "TIDEMARK_REPLICATON_FACTOR has no effect")
+	require.Contains(t, tidemark("restore", t.TempDir(), "--data", t.TempDir(), "--at", "Tue Jan  1 00:00:00 UTC 2999").stderr, "in the future")
+}
