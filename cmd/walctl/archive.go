@@ -13,8 +13,7 @@ import (
 	"time"
 
 	s3 "github.com/tidemark/tidemark/cmd/walctl/internal/bucket"
-	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
-	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -33,6 +32,7 @@ has dropped those records. "walctl restore" goes back to any of these points.
 
 archive cannot keep the program from dropping records. If the program drops some before
 they are uploaded, the archive gets a gap. archive says so, goes on, and exits with 2.
+It also exits with 2 if the store has lost an object.
 
 An archive has one writer. archive takes over from another one if the log has all that
 the archive has. The other one then stops with an error. archive never takes the place
@@ -51,6 +51,7 @@ down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.`,
 		flags.BoolVar(&a.follow, "follow", false, "go on until Ctrl-C")
 		flags.DurationVar(&a.opts.Interval, "every", time.Second, "with -follow: the `TIME` between two uploads")
 		flags.DurationVar(&a.opts.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
+		flags.BoolVar(&a.opts.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
 		flags.IntVar(&a.opts.NewTimeline, "new-timeline", 0, "take over although the log lacks archived records, as timeline `N`")
 		return func(args []string) (int, error) { return a.run(args[0], args[1]) }
 	},
@@ -115,7 +116,10 @@ func (a *archiving) run(dir, where string) (int, error) {
 	}
 	s := archiver.Status()
 	exit := exitSound
-	if s.Gaps > 0 {
+	if s.Lost > 0 {
+		fmt.Fprintf(a.stderr, "walctl: archive: some points cannot be restored: %s\n", plain(s.Err))
+	}
+	if s.Gaps > 0 || s.Lost > 0 {
 		exit = exitCorrupt
 	}
 	return exit, a.put(archivedLine{Store: where, Last: s.Archived, Timeline: s.Timeline, Bytes: s.Uploaded,
@@ -186,15 +190,6 @@ func (t *tool) isWithin(path, dir string) bool {
 	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(rel)
 }
 
-// warnOfRaft warns if dir has a node of etcdraft.
-func (t *tool) warnOfRaft(dir string) {
-	plan, err := recovery.Examine(recovery.Config{FS: t.fsys, Dir: dir, Live: true})
-	if err == nil && raftfile.IsNode(visibleMeta(plan)) {
-		fmt.Fprintf(t.stderr, "walctl: %s has a raft node. Never start a node from a restored log: it has lost its votes, and has entries that were never committed. "+
-			"An archive serves it for \"walctl repair -from\", and has no snapshot files\n", dir)
-	}
-}
-
 // openStore returns the store at where. The caller calls end after its last use.
 func (t *tool) openStore(where string) (store archive.Store, end func(), err error) {
 	switch {
@@ -204,16 +199,14 @@ func (t *tool) openStore(where string) (store archive.Store, end func(), err err
 		return nil, nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
 	case !isURL(where):
 		return archive.Dir(where), func() {}, nil
-	case strings.Contains(where, "@"): // no message may repeat a password
+	case strings.Contains(where, "@") && strings.HasPrefix(strings.ToLower(where), "s3:"): // no message may repeat a password
 		return nil, nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and write any other @ as %40")
 	case !strings.HasPrefix(strings.ToLower(where), "s3://"):
-		return nil, nil, fmt.Errorf("got the STORE %s, want a directory or s3://BUCKET/PREFIX", where)
+		return nil, nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
 	}
 	b := s3.Open(where)
 	return b, b.Close, nil
 }
 
-// isURL reports whether text looks like a URL, also one with a mistake.
-func isURL(text string) bool {
-	return strings.Contains(text, "://") || strings.HasPrefix(strings.ToLower(text), "s3:")
-}
+// isURL reports whether text looks like a URL, also one with a mistake, or like a path on another host.
+func isURL(text string) bool { return human.Local(text) != nil }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
+	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -26,7 +27,8 @@ backup returns, and can be opened as a log.
 If OUT has an earlier backup of this log, backup brings it up to date: it adds what is
 new, and then removes what the log has dropped. So OUT needs room for both. If it fails,
 OUT has the earlier backup. If it is interrupted, OUT has the earlier or the new one.
-backup refuses an OUT with records that the log has lost, for example in a restore.
+backup refuses an OUT with records that the log has lost, for example in a restore. It
+also refuses a set of streams that has given up damaged records: OUT may have them.
 
 The backup of a node of etcdraft has its snapshot file. Other files in DIR are not
 copied, and backup names them on stderr. It refuses a set of etcdraft groups that has
@@ -88,7 +90,7 @@ func (b *backup) run() error {
 	if out, err := b.fsys.Abs(b.out); err != nil || out == dir {
 		return cmp.Or(err, fmt.Errorf("backup: want two directories, got %s twice", b.out))
 	}
-	if err := b.refuseGroups("backup", b.dir); err != nil {
+	if err := b.refuseIncomplete("backup", b.dir); err != nil {
 		return err
 	}
 	if b.shown = b.progress("backup", 0); b.shown != nil {
@@ -112,7 +114,7 @@ func (b *backup) run() error {
 }
 
 func (b *backup) copy() (last segment.LSN, err error) {
-	l, err := wal.Open(b.dir, &wal.Options{FS: vfs.Wrap(b.fsys, b.watchCall), ReadOnly: true, Codec: asStored})
+	l, err := wal.Open(b.dir, &wal.Options{FS: vfs.Wrap(locksOn{b.fsys, b.base}, b.watchCall), ReadOnly: true, Codec: asStored})
 	if err != nil {
 		return 0, err
 	}
@@ -120,6 +122,16 @@ func (b *backup) copy() (last segment.LSN, err error) {
 	b.before = l.Recovery()
 	return last, errors.Join(err, l.Close())
 }
+
+// locksOn takes its locks on base, without that of a journal above. No journal has records of a backup, so
+// OUT may lie below the root of a running program.
+type locksOn struct {
+	vfs.FS
+	base vfs.FS
+}
+
+// Lock implements [vfs.FS].
+func (f locksOn) Lock(name string) (vfs.LockedDir, error) { return f.base.Lock(name) }
 
 // nameLeftOut names the records and files in DIR that the backup leaves out. It ends with record last,
 // and has this meta.
@@ -175,6 +187,9 @@ func (b *backup) watchCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 func (b *backup) explain(err error) error {
 	if _, lookErr := b.readFiles(b.dir); lookErr != nil {
 		return lookErr
+	}
+	if errors.Is(err, streamop.ErrLost) {
+		return fmt.Errorf("backup: %s: %w", b.dir, streamop.ErrLost)
 	}
 	var damage *segment.CorruptError
 	if !errors.As(err, &damage) {

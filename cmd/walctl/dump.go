@@ -74,7 +74,7 @@ the error and a summary of the rest.`,
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},
 	keys:   keysToRead,
-	prints: []any{recordLine{}, opLine{}, metaLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
+	prints: []any{recordLine{}, opLine{}, metaLine{}, nextLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		d := &dumper{tool: t}
 		flags.Uint64Var((*uint64)(&d.from), "from", 0, "start at the record with this `LSN`")
@@ -108,6 +108,7 @@ type dumper struct {
 
 	decoder *decoder    // nil: no -decode
 	names   streamNames // nil: the records are no ops
+	first   segment.LSN // of the log; 0: not known
 	exit    int
 }
 
@@ -179,6 +180,9 @@ func (d *dumper) run(path string) (int, error) {
 		return exitSound, d.layout(s)
 	}
 	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
+	if !s.single {
+		d.first = s.first()
+	}
 	return d.records(r.pieces())
 }
 
@@ -219,7 +223,9 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 	if d.left == 0 {
 		return exitSound, nil
 	}
+	placed := false // a line tells import where the log goes on
 	for p, err := range pieces {
+		placed = placed || p.kind != pieceMeta || p.lsn == d.first
 		if err == nil && d.wants(p) {
 			p, err = d.decodedOrLost(p)
 		}
@@ -234,8 +240,18 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 			return d.exit, err
 		}
 	}
+	if !placed && d.json && d.first != 0 && d.from == 0 && d.to == 0 {
+		return d.exit, d.put(nextLine{Next: d.first})
+	}
 	return d.exit, nil
 }
+
+type nextLine struct {
+	_    struct{}    `doc:"the end of a log without records"`
+	Next segment.LSN `json:"next" doc:"LSN of the next record"`
+}
+
+func (l nextLine) String() string { return span(l.Next, l.Next-1) + "\n" }
 
 // wants reports whether dump prints the data of p. Other data needs no key.
 func (d *dumper) wants(p piece) bool {

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"math"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
@@ -54,4 +56,26 @@ func (v humanValue) plain(text string) (string, error) {
 		n, err = human.Size(text)
 	}
 	return fmt.Sprint(n), err
+}
+
+// pathNames are the words of a usage that stand for a path on this machine.
+var pathNames = []string{"DIR", "FILE", "DIR|FILE", "IN", "OUT", "COPY", "A", "B"}
+
+// checkPaths refuses a URL or a path on another host where c wants a local one.
+func (c *command) checkPaths(flags *flag.FlagSet, args []string) (err error) {
+	check := func(name, value string) {
+		if remote := human.Local(value); remote != nil && slices.Contains(pathNames, name) {
+			err = fmt.Errorf("%s: %s: %w", c.name, name, remote)
+		}
+	}
+	flags.Visit(func(f *flag.Flag) {
+		name, _ := flag.UnquoteUsage(f)
+		check(name, f.Value.String())
+	})
+	for i, name := range strings.Fields(c.args) {
+		if i < len(args) {
+			check(strings.Trim(name, "[]"), args[i])
+		}
+	}
+	return err
 }

@@ -59,7 +59,7 @@ func main() {
 func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	outside := journal.NewOutside(fsys)
 	defer outside.Close() // it has only read
-	t := &tool{ctx: ctx, fsys: outside.FS(), stdin: &input{ctx: ctx, in: stdin}, stdout: bufio.NewWriter(stdout), stderr: stderr}
+	t := &tool{ctx: ctx, fsys: outside.FS(), base: fsys, outside: outside, stdin: &input{ctx: ctx, in: stdin}, stdout: bufio.NewWriter(stdout), stderr: stderr}
 	defer t.decompressor.Close()
 	exit := t.run(args)
 	err := outside.Err()
@@ -75,12 +75,14 @@ func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, std
 
 // tool is one run of the program.
 type tool struct {
-	ctx    context.Context // ends when the user interrupts the program
-	fsys   vfs.FS
-	stdin  io.Reader
-	stdout *bufio.Writer
-	stderr io.Writer
-	json   bool // -json: see [tool.put]
+	ctx     context.Context // ends when the user interrupts the program
+	fsys    vfs.FS          // base, with the records of journals
+	base    vfs.FS
+	outside *journal.Outside
+	stdin   io.Reader
+	stdout  *bufio.Writer
+	stderr  io.Writer
+	json    bool // -json: see [tool.put]
 
 	keys         string                      // -keys: the path of a key file; "": none
 	keyFile      func() ([]codec.Key, error) // reads it
@@ -137,6 +139,7 @@ var sections = []section{
 		&appendCommand,
 		&truncateCommand,
 		&rotateCommand,
+		&dropCommand,
 	}},
 	{"Look at the disk", []*command{
 		&doctorCommand,
@@ -203,6 +206,9 @@ func (t *tool) dispatch(args []string) (int, error) {
 		return exitError, errUsage
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
+	}
+	if err := c.checkPaths(flags, rest); err != nil {
+		return exitError, err
 	}
 	if t.codec, err = t.newCodec(true); err != nil {
 		return exitError, err

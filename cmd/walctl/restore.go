@@ -26,11 +26,14 @@ fails and DIR has no log. restore changes nothing in the archive.
 
 -time and -piece choose a point: see "walctl history". -lsn then ends the log with that
 record. If the program keeps its snapshots in the archive, -snapshot writes the one that
-fits, and the log has all records after it. To go without, pass -log-only.
+fits, and the log has all records after it. To go without, pass -log-only. An archive
+lacks the snapshot files of etcdraft, so a log that names one needs -log-only too.
 
--rehearse does all of that, and removes the log again. It verifies the snapshot too, and
-checks the keys if you pass any. Without DIR it uses the temporary directory, which needs
-room for the log.
+If you pass keys, they must read the whole log. A set of streams must have all its live
+records. -accept-loss restores what is there all the same.
+
+-rehearse does all of that, and removes the log again. It verifies the snapshot too.
+Without DIR it uses the temporary directory, which needs room for the log.
 
 If you are root, give the log to the user of the program: chown -R USER: DIR.
 A raft node must not be restored. It has to join its group again as a new node.`,
@@ -39,7 +42,7 @@ A raft node must not be restored. It has to join its group again as a new node.`
 		{"walctl restore -time 2026-01-31T11:59:00Z /backup/db /var/lib/db/wal", "restores the log as it was before noon"},
 	},
 	prints: []any{restoredLine{}},
-	keys:   "decrypt the snapshot with the keys in `FILE`",
+	keys:   "decrypt the snapshot, and check the log, with the keys in `FILE`",
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		r := &restoring{tool: t}
 		flags.Func("time", "the newest point that is not later than `TIME`; without a zone, in UTC; 15m means so long ago", func(text string) error {
@@ -54,6 +57,7 @@ A raft node must not be restored. It has to join its group again as a new node.`
 		flags.Uint64Var((*uint64)(&r.opts.First), "first", 0, "begin the log with this `LSN` at the latest, even if it had been dropped")
 		flags.StringVar(&r.snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
 		flags.BoolVar(&r.logOnly, "log-only", false, "leave out the program's snapshot")
+		flags.BoolVar(&r.opts.AcceptLoss, "accept-loss", false, "go on although keys or records of streams are missing")
 		flags.BoolVar(&r.rehearse, "rehearse", false, "remove the log again")
 		return func(args []string) (_ int, err error) {
 			flags.Visit(func(f *flag.Flag) {
@@ -115,10 +119,10 @@ type restoring struct {
 
 func (r *restoring) run(where string, dirs []string) error {
 	switch {
-	case r.rehearse && r.snapshot != "", r.logOnly && (r.rehearse || r.snapshot != ""):
-		return errors.New("restore: -rehearse, -snapshot and -log-only exclude each other")
-	case r.snapshot == "-" || len(dirs) > 0 && isURL(dirs[0]):
-		return errors.New("restore: DIR and -snapshot must be paths on this machine")
+	case r.snapshot != "" && (r.rehearse || r.logOnly):
+		return errors.New("restore: -snapshot excludes -rehearse and -log-only")
+	case r.snapshot == "-":
+		return errors.New("restore: -snapshot must be a path on this machine")
 	case r.opts.Piece != 0 && !r.opts.Time.IsZero():
 		return errors.New("restore: -time and -piece exclude each other")
 	case !r.rehearse && len(dirs) == 0:
@@ -129,8 +133,13 @@ func (r *restoring) run(where string, dirs []string) error {
 		return err
 	}
 	defer end()
-	if !r.rehearse && r.snapshot == "" && !r.logOnly && r.hasSnapshots(store) {
-		return errors.New("restore: the archive has snapshots of the program, which needs one beside its log: pass -snapshot FILE, or -log-only")
+	if warning := human.FutureWarning(r.opts.Time); warning != "" {
+		fmt.Fprintf(r.stderr, "walctl: restore: warning: %s\n", warning)
+	}
+	if !r.rehearse && r.snapshot == "" && !r.logOnly {
+		if err := r.needsNoSnapshot(store, where); err != nil {
+			return err
+		}
 	}
 	if len(dirs) == 0 {
 		dir, err := os.MkdirTemp("", "walctl-rehearsal-")
@@ -160,6 +169,9 @@ func (r *restoring) restore(store archive.Store, dir string) (p archive.Point, e
 	if r.keys != "" || !r.rehearse {
 		r.opts.Codec = (*wal.Codec)(r.codec)
 	}
+	if !r.logOnly {
+		r.opts.Verify = r.needsNoFiles
+	}
 	if r.rehearse {
 		return archive.Rehearse(r.ctx, store, dir, &r.opts)
 	}
@@ -169,15 +181,22 @@ func (r *restoring) restore(store archive.Store, dir string) (p archive.Point, e
 	if r.has("", r.snapshot) {
 		return p, &fs.PathError{Op: "create", Path: r.snapshot, Err: fs.ErrExist}
 	}
+	wrote := false
 	r.opts.Snapshot = func(_ wal.LSN, in io.Reader) error {
 		out, err := r.createOut(r.snapshot)
 		if err != nil {
 			return err
 		}
 		_, err = io.Copy(out, in)
-		return out.finish(err)
+		err = out.finish(err)
+		wrote = err == nil
+		return err
 	}
-	return archive.Restore(r.ctx, store, dir, &r.opts)
+	p, err = archive.Restore(r.ctx, store, dir, &r.opts)
+	if err != nil && wrote {
+		_ = r.fsys.Remove(r.snapshot) // or the next try refuses to replace it
+	}
+	return p, err
 }
 
 // advise says what the program may lack in the restored log.
@@ -188,10 +207,16 @@ func (r *restoring) advise(dir string, p archive.Point) {
 	}
 }
 
-// hasSnapshots reports whether a point of the archive has a snapshot.
-func (r *restoring) hasSnapshots(store archive.Store) bool {
-	spans, _ := archive.History(r.ctx, store) // the restore reports an error
-	return slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Snapshot != 0 })
+// needsNoSnapshot returns an error if a point of the archive has a snapshot, or may have one.
+func (r *restoring) needsNoSnapshot(store archive.Store, where string) error {
+	spans, err := archive.History(r.ctx, store)
+	if err != nil && !errors.Is(err, wal.ErrCorrupt) { // after damage, spans has the points that are left
+		return fmt.Errorf("restore from %s: %w", where, err)
+	}
+	if slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Snapshot != 0 }) {
+		return errors.New("restore: the archive has snapshots of the program, which needs one beside its log: pass -snapshot FILE, or -log-only")
+	}
+	return nil
 }
 
 var historyCommand = command{
@@ -239,9 +264,8 @@ func (t *tool) history(where string) error {
 	defer end()
 	spans, err := archive.History(t.ctx, store)
 	if err != nil {
-		return fmt.Errorf("history: %s: %w", where, err)
-	}
-	if len(spans) == 0 {
+		err = fmt.Errorf("history: %s: %w", where, err)
+	} else if len(spans) == 0 {
 		t.say("nothing has been archived yet")
 	}
 	for _, s := range spans {

@@ -97,8 +97,10 @@ func (s *saving) examine() (err error) {
 		return adviseRecover(s.refusal)
 	case s.snapshot != nil && s.snapshot.err != nil:
 		return adviseRecover(s.snapshot.err)
+	case streamop.LostBelow(visibleMeta(s.plan), s.plan.Report.First) != 0:
+		return adviseRecover(streamop.ErrLost)
 	case streamop.IsRoot(visibleMeta(s.plan)):
-		return s.refuseGroups("export", dir)
+		return s.refuseIncomplete("export", dir)
 	}
 	return nil
 }

@@ -86,6 +86,23 @@ func (t *tool) refuseGroups(command, dir string) error {
 		"let the program call Groups.Checkpoint, or stop it and copy the directory", command, dir)
 }
 
+// refuseIncomplete returns an error if a copy of the set in dir would lack snapshot files or live records.
+// The root names lost records too, which needs no key. But that of an older release does not.
+func (t *tool) refuseIncomplete(command, dir string) error {
+	if err := t.refuseGroups(command, dir); err != nil || !t.isSet(dir, nil) {
+		return err
+	}
+	set, err := t.openSet(dir, readOnly)
+	if err != nil { // the copy meets any damage again
+		return nil
+	}
+	defer set.Close()
+	if slices.ContainsFunc(set.Usage(), func(u streams.Usage) bool { return u.Lost > 0 }) {
+		return fmt.Errorf("%s: %s: %w", command, dir, streamop.ErrLost)
+	}
+	return nil
+}
+
 // openSet opens the set in dir. Its errors are those of [streams.Open].
 func (t *tool) openSet(dir string, o streams.Options) (*streams.Set, error) {
 	o.Log.FS, o.Log.MustExist, o.Log.Codec = cmp.Or(o.Log.FS, t.fsys), true, (*wal.Codec)(t.codec)

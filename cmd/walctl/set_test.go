@@ -215,15 +215,17 @@ func TestNoLossIsAcceptedThatRecoverAvoids(t *testing.T) {
 	})
 }
 
+// groupMeta is that of a raft group with a snapshot file.
+const groupMeta = "etcdraft/g1\n\x07\x00\x00\x00\x00\x00\x00\x00\x00\x05\x029\x13\x01<\x04<\x1e\x00\x00\x00"
+
 func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
 	const ( // as in a released sample of adapter/etcdraft
-		meta = "etcdraft/g1\n\x07\x00\x00\x00\x00\x00\x00\x00\x00\x05\x029\x13\x01<\x04<\x1e\x00\x00\x00"
 		name = dir + "/snapshot-00000000000000000030-7"
 		file = "etcdraft snapshot/1\n\x0e\x0a\x08\x08\x01\x08\x02\x08\x03\x10\x04\x10\x1e\x18\x02state 30\xc8\x9f\x94\xfb"
 	)
 	fsys := vfs.NewMem()
 	set := openSetIn(t, fsys, dir)
-	require.NoError(t, must(set.Create("east", 1)).SetMeta([]byte(meta)))
+	require.NoError(t, must(set.Create("east", 1)).SetMeta([]byte(groupMeta)))
 	require.NoError(t, set.Close())
 	refused := func(why string) {
 		for _, command := range []string{"verify", "repair"} {

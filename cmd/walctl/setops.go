@@ -130,6 +130,7 @@ func (d *dumper) dumpStream(dir string) (int, error) {
 	}
 	defer set.Close()
 	first, last := st.Bounds()
+	d.first = first
 	if d.last != 0 {
 		d.from = d.firstOfLast(last)
 	}

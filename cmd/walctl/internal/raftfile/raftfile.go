@@ -58,6 +58,9 @@ func IsNode(meta []byte) bool {
 	return ok
 }
 
+// IsGroup is [IsNode] for the meta of a stream.
+func IsGroup(meta []byte) bool { return bytes.HasPrefix(meta, []byte(groupLine)) }
+
 // NamedByGroup is [Named] for the meta of a stream. ok is also false if the meta itself has the
 // snapshot.
 func NamedByGroup(meta []byte) (file string, ok bool) {

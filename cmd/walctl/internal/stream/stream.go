@@ -38,7 +38,7 @@
 //	{"lsn":8,"stored":"…","codec":4}           an encoded record; "stored_meta" for a meta
 //	{"lost":[8,9],"why":"..."}                 a gap; null for an LSN that is not known
 //	{"snapshot":"ZXRjZA=="}                    bytes of the snapshot file, in base64
-//	{"next":10}                                the next LSN; only a Reader knows this line
+//	{"next":10}                                the next LSN; walctl dump writes it for a log without records
 //	{"next":10,"export":"end"}                 the last line, with the next LSN
 //
 // "more" is there only if it is true. A stream with only one of the two "export" lines was cut
