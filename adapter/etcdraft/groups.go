@@ -165,18 +165,24 @@ func (g *Groups) delete(name string) error {
 	if err != nil {
 		return err
 	}
+	defer g.leave(nil)
+	mayHaveOthers := false // files, beside the one that the meta names
+	if s := g.leave(found); s != nil {
+		mayHaveOthers = s.Close() != nil // a lost save no longer matters
+	}
 	st, err := groupState(found)
 	if err != nil {
 		return err
 	}
-	defer g.leave(nil)
-	if s := g.leave(found); s != nil {
-		_ = s.Close() // a lost save no longer matters
-	}
 	if err := found.Delete(); err != nil { // the commit point
 		return err
 	}
-	_ = g.removeFiles(func(_ string, group uint64) bool { return group == st.group }) // or the next OpenGroups does
+	on := g.snapshots(g.dir, &st)
+	if mayHaveOthers || on.find(st.file()) != nil { // only then is it worth a listing of all groups' files
+		_ = g.removeFiles(func(_ string, group uint64) bool { return group == st.group }) // or the next OpenGroups does
+	} else {
+		on.remove(st.file())
+	}
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package etcdraft_test
 
 import (
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -247,5 +248,41 @@ func TestBadDirectoryForGroups(t *testing.T) {
 		_, err := etcdraft.OpenGroups(dir, o)
 		require.ErrorIs(t, err, want, "%q", meta)
 		require.ErrorContains(t, err, "theirs")
+	}
+}
+
+// withSnapshots returns so many groups, each with a snapshot file.
+func withSnapshots(t testing.TB, o *etcdraft.Options, dir string, n int) *etcdraft.Groups {
+	g := must(etcdraft.OpenGroups(dir, o))
+	for i := range n {
+		require.NoError(t, g.Create(fmt.Sprint(i)))
+		require.NoError(t, must(g.Storage(fmt.Sprint(i))).Save(update{Snapshot: snapshot(5, 1), HardState: hard(1, 1, 5)}))
+	}
+	return g
+}
+
+func TestDeleteOfAGroupListsNoDirectory(t *testing.T) {
+	disk := waltest.New(512)
+	g := withSnapshots(t, on(disk), dir, 2)
+	defer g.Close()
+	disk.Fail(waltest.Fault{At: -1, Match: func(c waltest.Call) bool { return c.Op == waltest.List }})
+	require.NoError(t, g.Delete("0"))
+	require.Zero(t, disk.Matched())
+	require.Len(t, snapshotFiles(disk), 1)
+}
+
+func BenchmarkDeleteOfAllGroups(b *testing.B) {
+	for _, n := range []int{100, 1000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			for b.Loop() {
+				b.StopTimer()
+				g := withSnapshots(b, nil, b.TempDir(), n)
+				b.StartTimer()
+				for _, name := range g.Names() {
+					require.NoError(b, g.Delete(name))
+				}
+				require.NoError(b, g.Close())
+			}
+		})
 	}
 }

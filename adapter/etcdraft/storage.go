@@ -45,6 +45,10 @@ type Options struct {
 	// above the size of your snapshots. 0: 1/64 of SegmentSize, by default 1 MiB; negative: nothing.
 	Log wal.Options
 
+	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
+	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	AcceptRestored bool
+
 	// Files is the file system of the snapshots; nil: the operating system. Set both Files and
 	// Log.FS, or neither. A Disk of package waltest has both.
 	Files files.FS
@@ -179,6 +183,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 
 // prepare checks o and dir, and fills in the defaults. It returns the name to use for dir.
 func (o *Options) prepare(dir string) (_ string, err error) {
+	o.Log.RefuseRestored = !o.AcceptRestored
 	if err := o.check(); err != nil {
 		return "", err
 	}

@@ -36,6 +36,10 @@ type Options struct {
 	//
 	// Open refuses ReadOnly, CoveredLSN, PointInTime, and any policy other than SyncAlways.
 	Log wal.Options
+
+	// AcceptRestored lets a node start from a log that an archive has restored. That is safe only if no
+	// other node of its group is left. Without it, the error is [wal.ErrRestored].
+	AcceptRestored bool
 }
 
 // Store is the raft.LogStore and the raft.StableStore of one node. Its methods are safe for
@@ -83,7 +87,9 @@ var (
 func Open(dir string, snapshots raft.SnapshotStore, opts *Options) (_ *Store, err error) {
 	defer wrap(&err, "open "+dir)
 	opts = cmp.Or(opts, &Options{})
-	s, err := openLog(dir, snapshots, opts.Log)
+	o := opts.Log
+	o.RefuseRestored = !opts.AcceptRestored
+	s, err := openLog(dir, snapshots, o)
 	if err != nil {
 		return nil, err
 	}
