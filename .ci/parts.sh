@@ -74,6 +74,7 @@ long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $lon
 long_part nested '1 million crashes during recovery' "go test ./fuzz $long_test -run RecoveryMayCrash -nested 1000000" "$root"
 long_part kills '2,000 killed processes' "go test ./fuzz/kill $long_test -run KilledProcesses" "$root"
 long_part copies '10,000 histories each of backups and of archives' "go test ./wal/internal/backup ./wal/archive $long_test" "$log"
+long_part combinations '20,000 histories that combine the features of the library' long_combinations "cmd fuzz adapter/etcdraft $log"
 long_part etcdraft "10,000 seeds of etcdraft's simulation" "go test -C adapter/etcdraft . $long_test -run Simulation" adapter/etcdraft "$log"
 for n in 1 2 3 4 5 6 7 8; do
 	long_part crash-$n '1,250,000 images of crashes' "go test ./fuzz $long_test -run EveryCrashState -states 1250000 -part $n/8" "$root"
@@ -136,6 +137,11 @@ log_at_ci() {
 }
 
 crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
+
+long_combinations() {
+	TEST_SCALE=long go test ./cmd/walctl -run '^TestCombinations$' -timeout 0 -v
+	TEST_SCALE=long go test -C adapter/etcdraft . -run '^TestCombinations$' -timeout 0 -v
+}
 
 with_codecs() {
 	local codec

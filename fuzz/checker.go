@@ -8,10 +8,18 @@ import (
 	"path/filepath"
 	"sync"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
+)
+
+// The judge of all crash states.
+type (
+	View    = oracle.View
+	History = oracle.History
+	Bounds  = oracle.Bounds
 )
 
 // dir is the directory of the logs of this package.
@@ -59,7 +67,7 @@ func (k *Checker) Check(hash uint64, make func() *vfs.Mem, opts wal.Options, b B
 	k.mu.Lock()
 	digest, seen := k.images[image]
 	k.mu.Unlock()
-	if seen && b.allow(digest, process) {
+	if seen && b.Allow(digest, process) {
 		return nil, v, nil
 	}
 	img = make()
@@ -71,7 +79,7 @@ func (k *Checker) Check(hash uint64, make func() *vfs.Mem, opts wal.Options, b B
 	}
 	v, rows, err := recoverImage(img, opts, image)
 	if err != nil {
-		return img, v, fmt.Errorf("%w\n  the log must be one of %v", err, b.views)
+		return img, v, fmt.Errorf("%w\n  the log must be one of %v", err, b.Views())
 	}
 	if err = b.Check(v, process); !k.add(image, v.Digest(), rows) {
 		img = nil

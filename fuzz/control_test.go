@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -33,7 +34,7 @@ func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(
 		if handler != nil {
 			s.Break = handler(disk)
 		}
-		r := NewRun(s, disk, NewHistory(View{First: 1}))
+		r := NewRun(s, disk, oracle.NewHistory(View{First: 1}))
 		execute(t, r.All)
 		e.add(s, r.Points)
 		e.check(t)
@@ -142,7 +143,7 @@ func damageDurable(t *testing.T, handler func(*vfs.Crash) vfs.Handler) (opened, 
 	if handler != nil {
 		s.Break = handler(disk)
 	}
-	r := NewRun(s, disk, NewHistory(View{First: 1}))
+	r := NewRun(s, disk, oracle.NewHistory(View{First: 1}))
 	execute(t, r.All)
 	require.Empty(t, r.pending)
 	path := segment.Path(dir, 1)

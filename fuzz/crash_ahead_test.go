@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -41,7 +42,7 @@ type ahead struct {
 }
 
 func newAhead(unit int) (*ahead, error) {
-	a := &ahead{disk: vfs.NewCrash(unit), history: NewHistory(View{First: 1})}
+	a := &ahead{disk: vfs.NewCrash(unit), history: oracle.NewHistory(View{First: 1})}
 	a.fs = vfs.Wrap(a.disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if !c.Op.Mutates() {
 			return do(int(c.Size))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -25,7 +26,7 @@ func (c *crashed) again(t *testing.T) (Script, []Point) {
 	s.Ops, s.From = "ac", 0
 	var r *Run
 	execute(t, func() error {
-		r = NewRun(s, vfs.NewCrashFrom(c.image, s.Unit), NewHistory(c.view))
+		r = NewRun(s, vfs.NewCrashFrom(c.image, s.Unit), oracle.NewHistory(c.view))
 		return r.All()
 	})
 	return s, r.Points

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
@@ -84,7 +85,7 @@ func runFailed(s Script, at int, what fate, again func(*vfs.Crash) vfs.Handler) 
 	f := &failing{disk: disk, fate: what, at: at, rand: rand.New(rand.NewPCG(s.Seed, uint64(at)))}
 	s.Break = f.handle
 	s.From = math.MaxInt
-	r := NewRun(s, disk, NewHistory(View{First: max(1, s.Options.FirstLSN)}))
+	r := NewRun(s, disk, oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
 	if again == nil {
 		again = func(*vfs.Crash) vfs.Handler { return nil }
 	}

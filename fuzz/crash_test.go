@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -159,7 +160,7 @@ func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 			continue
 		}
 		execute(t, func() error {
-			r := NewRun(s, vfs.NewCrash(s.Unit), NewHistory(View{First: 1}))
+			r := NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))
 			err := r.All()
 			if err == nil && reused(t, r.Disk) == 0 {
 				t.Errorf("%v uses no file again", s)

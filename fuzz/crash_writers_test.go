@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
@@ -37,7 +38,7 @@ type pointInRun struct {
 
 // runWriters has n goroutines append, while another one rotates and syncs.
 func runWriters(s Script, n, each int) ([]Point, error) {
-	w := &writers{Run: NewRun(s, vfs.NewCrash(s.Unit), NewHistory(View{First: 1}))}
+	w := &writers{Run: NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))}
 	w.taken = func() {
 		p := pointInRun{called: len(w.all)}
 		for _, a := range w.all {
@@ -135,7 +136,7 @@ func (w *writers) resolve() error {
 		if durable > newest {
 			return fmt.Errorf("at point %d an append returned, and one before it was not called yet", i)
 		}
-		w.Points[i].Bounds = NewBounds(views[durable : newest+1])
+		w.Points[i].Bounds = oracle.NewBounds(views[durable : newest+1])
 	}
 	return nil
 }

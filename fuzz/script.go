@@ -14,6 +14,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -97,7 +98,7 @@ func NewRun(s Script, disk *vfs.Crash, h *History) *Run {
 
 // Execute runs s on a new disk and returns its points.
 func (s Script) Execute() ([]Point, error) {
-	r := NewRun(s, vfs.NewCrash(s.Unit), NewHistory(View{First: max(1, s.Options.FirstLSN)}))
+	r := NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
 	err := r.All()
 	return r.Points, err
 }
@@ -352,8 +353,8 @@ func (r *Run) failed(n int) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if n <= r.History.durable {
-		return fmt.Errorf("operation %d got ErrNoSpace, but operation %d was durable", n, r.History.durable)
+	if n <= r.History.NewestDurable() {
+		return fmt.Errorf("operation %d got ErrNoSpace, but operation %d was durable", n, r.History.NewestDurable())
 	}
 	r.History.Failed(n)
 	if kept >= 0 {

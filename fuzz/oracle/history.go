@@ -1,4 +1,4 @@
-package fuzz
+package oracle
 
 import (
 	"fmt"
@@ -74,6 +74,9 @@ func (h *History) Failed(n int) {
 	h.views, h.digests = slices.Clip(h.views[:n]), slices.Clip(h.digests[:n])
 }
 
+// NewestDurable returns the number of the newest operation that is known to be durable.
+func (h *History) NewestDurable() int { return h.durable }
+
 // All returns the number of the newest operation.
 func (h *History) All() int { return len(h.views) - 1 }
 
@@ -121,10 +124,13 @@ type Bounds struct {
 // NewBounds returns bounds that allow each of the views.
 func NewBounds(views []View) Bounds { return Bounds{views: views, digests: digestsOf(views)} }
 
+// Views returns all that a power loss may leave. The caller must not change the result.
+func (b Bounds) Views() []View { return b.views }
+
 // Check returns an error if the crash cannot have left v. process means that only the process
 // ended, and the power did not fail.
 func (b Bounds) Check(v View, process bool) error {
-	if b.allow(v.Digest(), process) {
+	if b.Allow(v.Digest(), process) {
 		return nil
 	}
 	var s strings.Builder
@@ -134,8 +140,8 @@ func (b Bounds) Check(v View, process bool) error {
 	return fmt.Errorf("the log is not what a crash may leave:\n  it is  %v%s", v, &s)
 }
 
-// allow reports whether the crash may have left the view with that digest.
-func (b Bounds) allow(digest uint64, process bool) bool {
+// Allow reports whether the crash may have left the view with that digest.
+func (b Bounds) Allow(digest uint64, process bool) bool {
 	return slices.Contains(b.digests[b.from(process):], digest)
 }
 
