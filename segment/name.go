@@ -21,7 +21,7 @@ const (
 const MaxID = 1<<63 - 1
 
 // JournalMarkPrefix begins the name of an empty file in the directory of a log that is open with a
-// journal. The id of the journal follows: see package wal/journal.
+// journal. Package wal/journal describes the rest of the name.
 const JournalMarkPrefix = ".journal-"
 
 // IsHidden reports whether name begins with a dot. Such a name never belongs to the log. File

@@ -201,6 +201,8 @@
 //	truncate.go  TruncateFront, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered
+//	door.go      refuses a set, a journal, and a log without its journal
+//	readonly.go  Open for reading
 //	read.go      Read
 //	reader.go    Reader, Records, Follow; history.go checks the readers of a read-only log
 //	stats.go     counters; histogram.go counts durations

@@ -1,7 +1,7 @@
 package wal
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -45,7 +45,7 @@ func (d *door) admit(plan *recovery.Plan) error {
 	case d.isOwner:
 	case streamop.IsRoot(meta):
 		return fmt.Errorf("%w: %s has a set of streams: open it with streams.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case redo.IsJournal(meta):
+	case redo.IsJournal(meta), plan.JournalMark == redo.SelfMark:
 		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
 	}
 	return d.askJournals(plan)
@@ -54,10 +54,16 @@ func (d *door) admit(plan *recovery.Plan) error {
 // askJournals returns an error if the owner of a journal has the log open, or if the log is not whole
 // without a journal. plan is nil for a log that looks damaged.
 func (d *door) askJournals(plan *recovery.Plan) error {
-	if d.journaled || d.asked || !redo.MayNeedJournal(d.fs, d.dir, plan) {
+	if d.journaled || d.asked {
 		return nil
 	}
 	d.asked = true
+	if plan != nil && !plan.Exists && plan.Last == nil {
+		return d.mayCreate()
+	}
+	if !redo.MayNeedJournal(d.fs, d.dir, plan) {
+		return nil
+	}
 	root, err := redo.MarkedRoot(d.fs, d.dir)
 	if err != nil {
 		return err
@@ -72,9 +78,22 @@ func (d *door) askJournals(plan *recovery.Plan) error {
 	return redo.CheckWhole(d.fs, d.dir, redo.Roots(d.fs, d.dir), openJournal)
 }
 
+// mayCreate refuses a new log in the place of one that a journal waits for. It does not read a journal whose
+// owner runs. That may be large, and its owner has reported the missing log.
+func (d *door) mayCreate() error {
+	idle := slices.DeleteFunc(redo.Roots(d.fs, d.dir), func(root string) bool {
+		lock, err := lockDir(d.fs, filepath.Join(root, redo.Dir))
+		return err != nil || lock.Close() != nil
+	})
+	if err := redo.CheckWhole(d.fs, d.dir, idle, openJournal); errors.Is(err, ErrNeedsJournal) { // a damaged journal must not stop its own repair
+		return err
+	}
+	return nil
+}
+
 // removeStaleMark removes the mark that a crash has left in a log that admit has found whole.
 func (d *door) removeStaleMark(plan *recovery.Plan) {
-	if plan.JournalMark != "" && !d.journaled {
+	if plan.JournalMark != "" && plan.JournalMark != redo.SelfMark && !d.journaled {
 		_ = d.fs.Remove(filepath.Join(d.dir, plan.JournalMark)) // or the next Open does
 	}
 }
@@ -83,21 +102,4 @@ func (d *door) removeStaleMark(plan *recovery.Plan) {
 func openJournal(fsys FS, dir string) (redo.Log, error) {
 	l, err := Open(dir, &Options{FS: fsys, ReadOnly: true})
 	return redo.LogOf(l), err
-}
-
-// newViewedWithJournal is newViewed for a log that also has the bytes in its journal.
-func newViewedWithJournal(dir string, o Options) (*Log, *recovery.Plan, error) {
-	journals := redo.NewJournals(o.FS, openJournal)
-	o.FS = journals.FS()
-	l, plan, err := newViewed(dir, o)
-	if err != nil {
-		_ = journals.Close() // they were only read
-		return nil, nil, cmp.Or(journals.Err(), err)
-	}
-	l.journals = journals
-	if err := journals.Err(); err != nil {
-		_ = l.Close() // it was only read
-		return nil, nil, err
-	}
-	return l, plan, nil
 }

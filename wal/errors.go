@@ -53,9 +53,13 @@ var (
 	// ErrLocked: another Log has the directory open for writing, in this process or another.
 	ErrLocked = errors.New("wal: the log is open elsewhere")
 
-	// ErrOwned: the log belongs to a set of streams or to a journal, and this call would lose
-	// records. The text names the right call. Nothing has changed.
-	ErrOwned = redo.ErrOwned
+	// ErrOwned: the log is that of a set of streams or of a journal, and only they may write to it. The
+	// text names the right call. Nothing has changed.
+	ErrOwned = errors.New("the log has another owner")
+
+	// ErrNeedsJournal: the log was not closed, and its newest records may be only in a journal of package
+	// wal/journal. The text says how to get them. Nothing has changed.
+	ErrNeedsJournal = redo.ErrNeedsJournal
 
 	// ErrRestored: the log comes from an archive, and Options.RefuseRestored is set. Nothing has changed.
 	ErrRestored = errors.New("the log was restored from an archive")

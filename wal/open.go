@@ -20,11 +20,9 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/commit"
-	"github.com/tidemark/tidemark/wal/internal/redo"
 	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 	"github.com/tidemark/tidemark/wal/internal/tail"
-	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
 
 // Open opens the log in dir. If there is none, it creates the log, and dir too. After a crash it
@@ -33,7 +31,9 @@ import (
 //
 // The errors:
 //   - [ErrLocked]: another Log has the directory open for writing.
-//   - [ErrOwned]: dir has a set of streams or a journal, or a log that needs its journal.
+//   - [ErrOwned]: dir has a set of streams or a journal.
+//   - [ErrNeedsJournal]: the log is not whole without its journal.
+//   - [ErrRestored]: see Options.RefuseRestored.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node.
@@ -280,31 +280,6 @@ func makeFront(dir string, o Options, lock vfs.LockedDir, plan *recovery.Plan) e
 	}
 	plan.Front = plan.Front.Created()
 	return err
-}
-
-// openReadOnly opens the log in dir for reading. A writer may have it open.
-func openReadOnly(dir string, o Options) (*Log, error) {
-	l, plan, err := newViewed(dir, o)
-	if (err == nil || errors.Is(err, ErrCorrupt)) && !vfs.KnowsJournals(o.FS) && redo.MayNeedJournal(o.FS, dir, plan) {
-		if err == nil {
-			_ = l.Close() // it was only read
-		}
-		l, plan, err = newViewedWithJournal(dir, o)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("wal: %w", err)
-	}
-	l.note(plan)
-	l.hooks.recovered(l.report)
-	return l, nil
-}
-
-// newViewed returns a read-only log with the records in the files of dir.
-func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
-	l = newLog(dir, o)
-	l.refusal = ErrReadOnly
-	l.viewer, plan, err = viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.codec, l.logger)
-	return l, plan, err
 }
 
 // newLog returns a log without records.

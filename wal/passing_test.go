@@ -121,7 +121,7 @@ func TestPassingDamageScansItsSegmentOnce(t *testing.T) {
 			lost := int64(len(s.pass(oneByOne)))
 			t.Logf("read-only %t: %d lost records, %d KiB read", readOnly, lost, s.read.Load()>>10)
 			require.Greater(t, lost, 30*pages)
-			require.Less(t, s.read.Load(), 4*spoiledSegment+lost*8*page)
+			require.Less(t, s.read.Load(), int64(3*spoiledSegment))
 			require.NoError(t, s.Close())
 		}
 	}

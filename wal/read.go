@@ -34,6 +34,9 @@ func (l *Log) read(lsn LSN, dst []byte) ([]byte, error) {
 		if err := l.inRange(lsn); err != nil {
 			return dst, err
 		}
+		if err := l.chain.KnownDamage(lsn); err != nil {
+			return dst, err
+		}
 		heads := l.chain.Heads.Load()
 		list := l.chain.List()
 		data, err := l.readAt(lsn, dst)
@@ -41,7 +44,7 @@ func (l *Log) read(lsn LSN, dst []byte) ([]byte, error) {
 			l.confirm(heads) // if the data is of another log, Read notices a new epoch
 			return data, nil
 		}
-		err, moved := l.lookAgain(err, lsn, tries)
+		err, moved := l.lookAgain(err, tries)
 		if moved || (errors.Is(err, fs.ErrNotExist) || errors.Is(err, chain.ErrGone)) && l.chain.List() != list {
 			continue // the record is in another file now, or truncated
 		}
@@ -114,12 +117,13 @@ func (l *Log) withEnd(err error, lsn LSN) error {
 	if s, unread := l.chain.List().Find(lsn); errors.Is(unread, ErrCorrupt) { // the head of a segment is damaged
 		next = max(next, l.chain.NextBase(lsn))
 	} else if unread == nil {
-		if survey := s.LastSurvey(); survey != nil {
-			survey.Report(lsn)
-			next = max(next, min(survey.GapEnd(lsn), l.chain.NextBase(lsn))) // a truncation may have ended the segment earlier
-		}
+		next = max(next, min(s.LastSurvey().GapEnd(lsn), l.chain.NextBase(lsn))) // a truncation may have ended the segment earlier
 	}
-	return withNext(err, next)
+	err = withNext(err, next)
+	if damage, ok := err.(*CorruptError); ok {
+		l.chain.NoteDamage(lsn, damage)
+	}
+	return err
 }
 
 // withNext returns a copy of a CorruptError with that field Next, and any other error as it is.
@@ -133,12 +137,6 @@ func withNext(err error, next LSN) error {
 	return &own
 }
 
-// isPassingDamage reports whether a caller tries one damaged record after the other, and has come to lsn.
-func (l *Log) isPassingDamage(lsn LSN) bool {
-	s, err := l.chain.List().Find(lsn)
-	return err == nil && s.LastSurvey().IsPassing(lsn)
-}
-
 // look shows the newest records of the directory in a read-only log.
 func (l *Log) look() {
 	if l.viewer != nil {
@@ -150,14 +148,14 @@ func (l *Log) look() {
 // changed. The file may have been replaced, or missing for a moment.
 const rereads = 3
 
-// lookAgain handles err, with which a read of record lsn has failed. moved says that another read may
+// lookAgain handles err, with which a read of a record has failed. moved says that another read may
 // find the record. If not, now is the error to report. tries counts the earlier calls for the
 // record.
 //
 // In a read-only log, lookAgain looks at the directory. If a file was missing or damaged, a writer
 // or a restore may still be changing it. Then lookAgain looks until it succeeds, for a second at
 // most.
-func (l *Log) lookAgain(err error, lsn LSN, tries int) (now error, moved bool) {
+func (l *Log) lookAgain(err error, tries int) (now error, moved bool) {
 	gone, changed := errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt)
 	if l.viewer != nil {
 		look := l.viewer.Look
@@ -174,7 +172,6 @@ func (l *Log) lookAgain(err error, lsn LSN, tries int) (now error, moved bool) {
 	var damage *CorruptError
 	var other *fs.PathError
 	switch {
-	case changed && l.viewer != nil && l.isPassingDamage(lsn): // the files were opened again at its beginning
 	case errors.As(err, &damage):
 		return err, l.isElsewhere(damage.Path, tries)
 	case l.viewer != nil && gone && errors.As(err, &other):

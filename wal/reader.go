@@ -106,6 +106,10 @@ func (r *Reader) Next() bool {
 	for r.err == nil && r.ready() {
 		step := segment.StepGroup
 		if r.at == nil {
+			r.err = r.log.chain.KnownDamage(r.next)
+			if r.err != nil {
+				return false
+			}
 			var err error
 			if step, err = r.enter(); err != nil {
 				r.retry(err)
@@ -278,7 +282,7 @@ func (r *Reader) jump(x *segment.Index) {
 func (r *Reader) retry(err error) {
 	r.at = nil
 	epoch := r.epoch
-	err, moved := r.log.lookAgain(err, r.next, r.tries)
+	err, moved := r.log.lookAgain(err, r.tries)
 	r.tries++
 	if moved || !r.ready() || r.epoch != epoch {
 		return
@@ -294,7 +298,7 @@ func (r *Reader) retry(err error) {
 
 // withEnd is [Log.withEnd] for a scan. That may also end at a damaged header or meta before a sound record.
 func (r *Reader) withEnd(err error) error {
-	if errors.Is(err, ErrCorrupt) && !r.log.isPassingDamage(r.next) {
+	if errors.Is(err, ErrCorrupt) {
 		_, failed := r.log.readAt(r.next, nil) // surveys the segment, if the record is damaged
 		if failed == nil && r.rec.LSN != 0 {   // otherwise a Seek to it has not helped
 			return withNext(err, r.next)

@@ -162,6 +162,9 @@ func open(dir string, o Options) (s *Storage, err error) {
 	o.Log.KeepFree = max(0, cmp.Or(o.Log.KeepFree, cmp.Or(o.Log.SegmentSize, wal.DefaultSegmentSize)/64))
 	o.Log.VisibleMeta = visibleMeta
 	log, err := wal.Open(dir, &o.Log)
+	if errors.Is(err, wal.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if err != nil {
 		return nil, err
 	}

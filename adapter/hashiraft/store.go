@@ -126,6 +126,9 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 	o.MaxRecordSize, o.KeepReady = cmp.Or(o.MaxRecordSize, 1<<30), true
 	o.KeepFree = cmp.Or(o.KeepFree, roomForVotes)
 	log, err := wal.Open(dir, &o)
+	if errors.Is(err, wal.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if err != nil {
 		if o.FS == nil {
 			err = cmp.Or(otherStore(dir), err)

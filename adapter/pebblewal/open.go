@@ -201,6 +201,9 @@ func (db *DB) openLog(why purpose) error {
 	o := db.opts.Log
 	o.MustExist = o.MustExist || desc.Exists
 	db.log, err = wal.Open(db.opts.LogDir, &o)
+	if errors.Is(err, wal.ErrOwned) {
+		return fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if desc.Exists && errors.Is(err, fs.ErrNotExist) && !errors.Is(err, wal.ErrCorrupt) {
 		if why == toAttach {
 			return nil

@@ -55,7 +55,7 @@
 //
 // # Archives
 //
-// A log or set with an Archiver from [Collector.AddArchiver] has 8 further series. They follow
+// A log or set with an Archiver from [Collector.AddArchiver] has 9 further series. They follow
 // [archive.Status]. The counters start at 0 with each Archiver.
 //
 //	tidemark_wal_archive_last_lsn              the archive has the log up to this record, except for gaps

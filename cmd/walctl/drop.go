@@ -14,8 +14,11 @@ separated then, the journal waits for the log, and the log for its journal. If y
 put them together again: drop loses acknowledged records.
 
 If DIR is missing or cannot be written, drop makes the journal above it give up its
-records for the logs in and below DIR. You can then restore a log there. If DIR has a log
-whose journal is lost, drop lets it open without that journal.
+records for the logs in and below DIR. You can then restore a log there.
+
+If logs in or below DIR were moved, or their journal is lost, drop lets them go on
+without it. For a lost journal, pass its root. Then run "walctl verify" on each log: one
+that had just begun a segment needs a repair.
 
 drop deletes no log, and takes nothing from a log that its journal can complete. The
 program must not run.`,
@@ -40,7 +43,7 @@ type dropLine struct {
 
 func (l dropLine) String() string {
 	if l.Dropped {
-		return fmt.Sprintf("gave up the records that only a journal had for %s\n", l.Dir)
+		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: they may need a repair.\n", l.Dir)
 	}
 	return fmt.Sprintf("nothing to give up: no journal waits for %s, and it waits for none\n", l.Dir)
 }

@@ -39,7 +39,7 @@ func init() {
 
 const about = `Walctl is the operator's tool for the directory of a Tidemark log.`
 
-const aboutEnd = `Only append, truncate, rotate and repair change a log. The other commands take no lock on it, and
+const aboutEnd = `Only append, truncate, rotate, repair and drop change a log. The other commands take no lock on it, and
 work while a program writes to it. Those that look at a log also work on a read-only medium.
 
 Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. All forms are in

@@ -50,7 +50,10 @@ A raft node must not be restored. It has to join its group again as a new node.`
 			if r.opts.Time = time.Now().Add(-ago); err != nil || ago < 0 {
 				r.opts.Time, err = human.Time(text)
 			}
-			return err
+			if err != nil {
+				return fmt.Errorf("%w. A duration such as 15m means so long ago", err)
+			}
+			return nil
 		})
 		flags.Uint64Var(&r.opts.Piece, "piece", 0, "the point with the number `N`")
 		flags.Uint64Var((*uint64)(&r.opts.LSN), "lsn", 0, "end the log with this `LSN`")
@@ -233,6 +236,7 @@ only grown, and dropped records at the front. Each span says why it begins:
   timeline    a restored log has taken over
 
 Each piece from the first to the last of a span is a point. history reads only these two.
+If one of the newest 100,000 pieces is missing, it says so, and exits with 2.
 "walctl restore -rehearse" checks that the objects of a point are sound.`,
 	examples: []example{{"walctl history s3://backups/db", "shows how far back, and how recent, the archive is"}},
 	prints:   []any{spanLine{}},

@@ -149,7 +149,8 @@ func (c *setCheck) adviceForRecords(dir string) []string {
 	case c.hidden:
 		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + fmt.Sprintf(betterWay, dir) + "."}
 	case c.lost > 0:
-		return []string{"Open succeeds, and all other records of the streams can be read. Restore the lost ones from a backup or a replica, or let the program truncate them."}
+		return []string{"Open succeeds, and all other records of the streams can be read. Restore the lost ones from a backup or a replica, or let the program truncate them. " +
+			"If their segment is gone, repair cannot help: walctl cat -stream reads them from a backup, and walctl restore takes them from an archive."}
 	}
 	return []string{"Open succeeds. The damage is in dead records, or in changes that a recap repeats. It goes away when the set drops these segments. Until then, walctl backup fails."}
 }

@@ -82,7 +82,7 @@ func (h *history) openWrongly() {
 	}
 	got, err := read(shape, at)
 	h.checks["wrong door"]++
-	if !at.Options.ReadOnly && (errors.Is(err, wal.ErrOwned) || way == "no journal" && errors.Is(err, wal.ErrCorrupt)) {
+	if !at.Options.ReadOnly && (errors.Is(err, wal.ErrNeedsJournal) || way == "no journal" && errors.Is(err, wal.ErrCorrupt)) {
 		return
 	}
 	h.must(err)

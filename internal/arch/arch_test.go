@@ -46,7 +46,7 @@ var diagram = []row{
 	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
 	{"internal/storetest", "wal/archive"},                 // for tests
 	{"wal/archive", "wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
-	{"wal/journal", "wal wal/internal/redo internal/owner recovery segment internal/vfs"},
+	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},

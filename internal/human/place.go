@@ -3,16 +3,16 @@ package human
 import (
 	"errors"
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"unicode"
 )
 
 var (
-	// A scheme or a host has at least two characters, since C: is a drive.
 	urlForm    = regexp.MustCompile(`^(?i:[a-z][a-z0-9+.-]+:[/\\]{2}|s3:)`)
-	remoteForm = regexp.MustCompile(`^(?:[\w.-]+@[\w.-]+:|(?:[\w.-]+@)?\[[0-9a-fA-F:.]+\]:|\w[\w.-]+:(?:[/~:]|$))`)
-	clockForm  = regexp.MustCompile(`\d:\d\d`)
+	remoteForm = regexp.MustCompile(`^(?:[\w.:-]+@[\w.-]+:|(?:[\w.-]+@)?\[[0-9a-fA-F:.]+\]:|\w[\w.-]*:(?:[/~:]|$))`)
+	clockForm  = regexp.MustCompile(`\d\d:\d\d\b`)
 )
 
 // Local returns an error if a path looks like a URL, or like a path on another host. The error does not
@@ -22,6 +22,7 @@ func Local(path string) error {
 	text := strings.TrimLeftFunc(path, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'\ufeff", r) })
 	head, _, _ := strings.Cut(text, "/")
 	switch {
+	case filepath.VolumeName(path) != "": // a drive of Windows
 	case urlForm.MatchString(text):
 		return fmt.Errorf("got a URL that begins with %q, %s", path[:strings.IndexByte(path, ':')+1], advice)
 	case remoteForm.MatchString(text) && !isStamped(head):

@@ -325,8 +325,8 @@ func TestVerifyAndDumpReadTheJournal(t *testing.T) {
 	words, report := r.dump(func() {})
 	require.Equal(t, "0 1 2", words)
 	require.Equal(t, reports[1], report)
-	_, err = wal.Open(r.path("wal"), &wal.Options{ReadOnly: true})
-	require.Error(t, err, "the partition is whole without the journal, so this test shows nothing")
+	_, err = wal.Open(r.path("wal"), nil)
+	require.ErrorIs(t, err, wal.ErrNeedsJournal, "the partition is whole without the journal, so this test shows nothing")
 	r.open()
 	r.holds(0, 3)
 }

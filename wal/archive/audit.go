@@ -19,7 +19,7 @@ const (
 	auditEvery    = 10 * time.Minute      // or, in a large archive,
 	pausePerPiece = 10 * time.Millisecond // this: one listing of S3 for each ten seconds
 
-	firstAudit = 100_000 // the most pieces that the first Sync waits for
+	firstAudit = 100_000 // the most pieces that History and the first Sync wait for
 	smallAudit = 1_000   // the most pieces of an audit that each Sync repeats
 )
 
@@ -115,7 +115,7 @@ func (a *Archiver) audit(ctx context.Context, most uint64) error {
 	if err != nil || tip.N == 0 {
 		return err
 	}
-	u, err := c.findHoles(ctx, max(c.head.Floor, tip.N+1-min(most, tip.N)))
+	u, err := c.findHoles(ctx, most)
 	if err == nil {
 		u.chunks, err = c.missingChunks(ctx, tip.Snapshot)
 	}
@@ -144,9 +144,10 @@ func (a *Archiver) noteAudit(u audit) {
 	a.progress.change(func() { a.progress.audit = u })
 }
 
-// findHoles audits the pieces from next on.
-func (c catalog) findHoles(ctx context.Context, next uint64) (u audit, _ error) {
+// findHoles audits the newest pieces, up to most of them.
+func (c catalog) findHoles(ctx context.Context, most uint64) (u audit, _ error) {
 	end := c.head.Last + 1
+	next := max(c.head.Floor, end-min(most, end))
 	u.pieces = end - next
 	u.isSmall = u.pieces <= smallAudit
 	reach := func(n uint64) {

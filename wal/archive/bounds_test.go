@@ -54,7 +54,7 @@ func TestMaxHeldKeepsTheNewestSegmentsAfterARestartInAnOutage(t *testing.T) {
 
 // reader returns an archiver of a read-only log beside m, which reaches the bucket.
 func (m *machine) reader() *machine {
-	r := &machine{t: m.t, disk: m.disk, link: &link{bucket: m.link.bucket}, host: m.host, beside: true}
+	r := &machine{t: m.t, disk: m.disk, link: &link{bucket: m.link.bucket}, host: "sidecar", beside: true}
 	r.start()
 	m.t.Cleanup(r.stop)
 	return r
@@ -110,8 +110,8 @@ func TestAwaitSnapshotKeepsAllRecordsUntilTheFirstOne(t *testing.T) {
 
 // atTimes runs the program once at each time. It appends a record, and prunes. The result is the last LSN of
 // the oldest point.
-func atTimes(t *testing.T, times ...time.Duration) (oldest wal.LSN) {
-	bucket, disk := newBucket(), waltest.New(512)
+func atTimes(t *testing.T, bucket *bucket, times ...time.Duration) (oldest wal.LSN) {
+	disk := waltest.New(512)
 	for _, at := range times {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(at)
@@ -134,9 +134,23 @@ func atTimes(t *testing.T, times ...time.Duration) (oldest wal.LSN) {
 func TestRetentionOutlastsAWrongClock(t *testing.T) {
 	const minute, year = time.Minute, 365 * 24 * time.Hour
 	const now = 20 * year
-	require.EqualValues(t, 4, atTimes(t, now, now+year, now+10*minute, now+20*minute, now+30*minute, now+85*minute), "ahead once")
-	require.EqualValues(t, 1, atTimes(t, now, now+minute, now-300*minute, now+10*minute), "behind once")
-	require.EqualValues(t, 1, atTimes(t, now, now+minute, 0, now-year), "not set, and then too early")
+	require.EqualValues(t, 4, atTimes(t, newBucket(), now, now+year, now+10*minute, now+20*minute, now+30*minute, now+85*minute), "ahead once")
+	require.EqualValues(t, 1, atTimes(t, newBucket(), now, now+minute, now-300*minute, now+10*minute), "behind once")
+	require.EqualValues(t, 1, atTimes(t, newBucket(), now, now+minute, now-year/3, now-300*minute), "not set, and then too early")
+}
+
+func TestRestoreFindsATimeAfterTheClockWasAheadAlsoWithoutThatPiece(t *testing.T) {
+	bucket := newBucket()
+	atTimes(t, bucket, 0, 50*time.Minute, 10*time.Minute, 20*time.Minute, 30*time.Minute)
+	at := time.Date(2000, 1, 1, 0, 25, 0, 0, time.UTC)
+	require.Equal(t, "a1-a4", newMachine(t, bucket, "").restores(RestoreOptions{Time: at}))
+
+	c, _, err := readCatalog(t.Context(), timed{Store: bucket})
+	require.NoError(t, errors.Join(err, bucket.Delete(t.Context(), pieceName(c.head.Era-1))))
+	oldest, err := c.oldestToKeep(t.Context(), at.Add(time.Hour))
+	require.True(t, err == nil && oldest > c.head.Era, "retention keeps piece %d: %v", oldest, err)
+	_, err = History(t.Context(), bucket)
+	require.ErrorContains(t, err, pieceName(c.head.Era-1))
 }
 
 func TestRequestsGrowWithTheTruncationsAndNotWithTheirSquare(t *testing.T) {

@@ -57,7 +57,21 @@ func History(ctx context.Context, store Store) ([]Span, error) {
 		return nil, damage
 	}
 	spans, err := c.history(ctx)
+	if err == nil && damage == nil {
+		err = c.checkListed(ctx)
+	}
 	return spans, cmp.Or(err, damage)
+}
+
+// checkListed returns an error if the store lacks one of the newest pieces.
+func (c catalog) checkListed(ctx context.Context) error {
+	u, err := c.findHoles(ctx, firstAudit)
+	if err != nil || u.lost() == 0 {
+		return err
+	}
+	c, _, err = readCatalog(ctx, c.store) // retention may have deleted them meanwhile
+	u.dropBelow(c.head.Floor)
+	return cmp.Or(err, u.err())
 }
 
 func (c catalog) history(ctx context.Context) (spans []Span, damage error) {

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/streamop"
 )
 
 const deletesAtOnce = 4
@@ -59,6 +61,8 @@ func (a *Archiver) pruneLoop() {
 // the newest point has none, as after a gap, Prune gives up no point. It also deletes the chunks of
 // snapshots that have failed.
 //
+// While a set of streams has given up live records, Prune gives up no point, and returns wal.ErrCorrupt.
+//
 // The Archiver calls Prune every ten minutes, or ten times within Keep. A program that runs for a shorter
 // time calls it itself. It does nothing if Keep is 0. The errors are those of [Archiver.Sync].
 func (a *Archiver) Prune(ctx context.Context) error {
@@ -83,6 +87,9 @@ func (a *Archiver) Prune(ctx context.Context) error {
 
 // expire gives up the points that are too old, and deletes their objects.
 func (a *Archiver) expire(ctx context.Context, c catalog) error {
+	if meta := a.log.Chain.Meta.Load(); meta != nil && streamop.LostBelow(meta.Data, a.log.Chain.First.Load()) != 0 {
+		return fmt.Errorf("archive: retention waits, since old points may have the only copy: %w", streamop.ErrLost)
+	}
 	oldest, err := c.oldestToKeep(ctx, time.Now().Add(-a.opts.Keep))
 	if err != nil {
 		return err

@@ -90,6 +90,7 @@ func (s timed) List(ctx context.Context, prefix, after string) (names []string, 
 		names, err = s.Store.List(ctx, prefix, after)
 		return err
 	})
+	slices.Sort(names) // a wrong order within a page must not look like a lost piece
 	return names, err
 }
 

@@ -58,16 +58,10 @@ func (w *writer) read(ctx context.Context) error {
 	case c.head.Token == w.trying:
 		w.claimed, w.trying, w.head = true, "", c.head
 	case c.head.Token == w.head.Token || !w.claimed:
-	case c.head.Log == w.head.Log && c.head.Last < w.head.Last:
-		return &rollbackError{c.head.Last, w.head.Last}
-	case w.inside && !c.head.Inside && strings.HasPrefix(c.head.Writer, w.place):
-		// An outage or a step of the clock has ended the claim, and a reader of this log has stood in.
-		w.claimed = false
-		w.joined = false
-		w.trying = ""
-		w.term++
 	default:
-		return fmt.Errorf("%w: %s", ErrFenced, c.head.Writer)
+		if err := w.supplanted(ctx, c); err != nil {
+			return err
+		}
 	}
 	var tip piece
 	if c.head.Last > 0 {
@@ -79,12 +73,37 @@ func (w *writer) read(ctx context.Context) error {
 	return nil
 }
 
+// supplanted handles a HEAD that this writer has not written last. It returns nil if the writer may join again.
+func (w *writer) supplanted(ctx context.Context, c catalog) error {
+	was, now := w.head, c.head
+	isEarlierOwn := now.Writer == was.Writer && !now.Busy.IsZero() && now.Busy.Before(was.Busy)
+	if now.Log == was.Log && (now.Last < was.Last || now.Last == was.Last && isEarlierOwn) {
+		return &rollbackError{now.Last}
+	}
+	fenced := fmt.Errorf("%w: %s", ErrFenced, now.Writer)
+	if !w.inside || now.Inside || now.Log != was.Log {
+		return fenced
+	}
+	if now.Last > was.Last {
+		tip, err := c.piece(ctx, now.Last)
+		if err != nil || tip.Timeline > max(w.tip.Timeline, 1) {
+			return cmp.Or(err, fenced)
+		}
+	}
+	// An outage or a step of the clock has ended the claim, and a reader of this log has stood in.
+	w.claimed = false
+	w.joined = false
+	w.trying = ""
+	w.term++
+	return nil
+}
+
 // rollbackError is an ErrFenced that no other writer has caused.
-type rollbackError struct{ has, had uint64 } // the last pieces
+type rollbackError struct{ last uint64 }
 
 func (e *rollbackError) Error() string {
-	return fmt.Sprintf("archive: the store was put back to an older copy: it ends with piece %d, and had piece %d. "+
-		"If that is intended, start the archiver again", e.has, e.had)
+	return fmt.Sprintf("archive: the store was put back to an older copy: it ends with piece %d. "+
+		"If that is intended, start the archiver again", e.last)
 }
 
 func (e *rollbackError) Unwrap() error { return ErrFenced }

@@ -33,7 +33,10 @@
 //	the rest   the bytes
 //
 // Until a log is closed, its directory is whole only together with the journal. Meanwhile it has an empty
-// file, the mark. Its name is ".journal-" and the id of the journal's log, in 32 hexadecimal digits.
+// file, the mark. Its name is ".journal-ID-HASH", in hexadecimal. ID is that of the journal's log. HASH is
+// the 64-bit xxHash of the directory's name below the root, with slashes. A new journal has the empty
+// file ".journal-self", since its meta comes only with its first record.
+//
 // A read-only wal.Open finds the journal, and reads it too. To write, programs that do not own the
 // Journal need [Outside].
 package journal

@@ -10,10 +10,13 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // The tests of this file open a journaled log in a wrong way. Each gives all records, or an error.
@@ -44,7 +47,7 @@ func (r *rig) shows(on wal.FS, dir string, records ...string) {
 	r.requireRecords(log, records...)
 }
 
-// copyOut gives the files of log 0 second names, in a new directory outside the root.
+// copyOut gives the files of log 0 second names, in a new directory.
 func (r *rig) copyOut(dir string) {
 	files, err := r.disk.ReadDir(logDir(0))
 	require.NoError(r, errors.Join(err, r.disk.Mkdir(dir, 0o700)))
@@ -55,7 +58,7 @@ func (r *rig) copyOut(dir string) {
 
 func TestPlainOpenAfterACrashReadsAllAndWritesNothing(t *testing.T) {
 	afterCrash(t, func(r *rig) {
-		r.refuses(r.disk.FS(), logDir(0), wal.ErrOwned, "journal.Open")
+		r.refuses(r.disk.FS(), logDir(0), wal.ErrNeedsJournal, "journal.Open")
 		r.refuses(r.disk.FS(), journalDir, wal.ErrOwned, "journal.Open")
 		r.shows(r.disk.FS(), logDir(0), "a", "b")
 		r.start()
@@ -87,6 +90,29 @@ func TestPlainOpenBesideTheOwnerGetsOnlyTheClosedLogs(t *testing.T) {
 	})
 }
 
+func TestReaderOfAClosedLogSeesWhatTheOwnerAddsLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		require.NoError(t, r.fill(0, "a").Close())
+		synctest.Wait()
+		r.count(waltest.Read, journalDir)
+		reader, err := wal.Open(logDir(0), &wal.Options{FS: r.disk.FS(), ReadOnly: true})
+		require.NoError(t, err)
+		defer reader.Close()
+		r.requireRecords(reader, "a")
+		require.Zero(t, r.disk.Matched())
+		r.fill(0, "b")
+		time.Sleep(10 * time.Millisecond)
+		r.requireRecords(reader, "a", "b")
+	})
+}
+
+func TestJournalWithoutARecordTakesNoPlainAppend(t *testing.T) {
+	r := always(t)
+	r.stop()
+	r.refuses(r.disk.FS(), journalDir, wal.ErrOwned, "journal.Open")
+}
+
 func TestClosedLogNeedsNoJournalAfterAPowerLoss(t *testing.T) {
 	r := always(t)
 	require.NoError(t, r.fill(0, "a").Close())
@@ -99,10 +125,10 @@ func TestClosedLogNeedsNoJournalAfterAPowerLoss(t *testing.T) {
 func TestLogThatWasCopiedWithoutItsJournalIsRefusedUntilDrop(t *testing.T) {
 	afterCrash(t, func(r *rig) {
 		r.copyOut("copy")
-		r.refuses(r.disk.FS(), "copy", wal.ErrOwned, "walctl drop")
-		r.refuses(r.outside().FS(), "copy", wal.ErrOwned, "walctl drop")
+		r.refuses(r.disk.FS(), "copy", wal.ErrNeedsJournal, "walctl drop")
+		r.refuses(r.outside().FS(), "copy", wal.ErrNeedsJournal, "walctl drop")
 		_, err := wal.Open("copy", &wal.Options{FS: r.disk.FS(), ReadOnly: true})
-		require.ErrorIs(r, err, wal.ErrOwned)
+		require.ErrorIs(r, err, wal.ErrNeedsJournal)
 		dropped, err := r.outside().Drop("copy")
 		require.True(r, dropped && err == nil, err)
 		r.plain(r.disk.FS(), "copy", "c")
@@ -112,14 +138,42 @@ func TestLogThatWasCopiedWithoutItsJournalIsRefusedUntilDrop(t *testing.T) {
 func TestRenamedLogIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 	afterCrash(t, func(r *rig) {
 		require.NoError(r, r.disk.Rename(logDir(0), logDir(1)))
-		r.shows(r.disk.FS(), logDir(1), "a", "b")
-		r.refuses(r.disk.FS(), logDir(1), wal.ErrOwned, "journal.Open")
+		r.refuses(r.disk.FS(), logDir(1), wal.ErrNeedsJournal, "journal.Open")
+		r.refuses(r.disk.FS(), logDir(0), wal.ErrNeedsJournal, "journal.Open") // a new log there would take the records
+		require.NoError(r, r.disk.RemoveAll(logDir(0)))
 		r.start()
-		r.refuses(r.FS(), logDir(1), wal.ErrOwned, logDir(0))
+		r.refuses(r.FS(), logDir(1), wal.ErrNeedsJournal, logDir(0))
+		r.refuses(r.FS(), logDir(0), fs.ErrNotExist, "Put the log back")
 		r.stop()
 		require.NoError(r, r.disk.Rename(logDir(1), logDir(0)))
 		r.start()
 		r.requireRecords(r.openLog(0), "a", "b")
+	})
+}
+
+func TestOpenUnmarksIdleLogsAndNoCopyInTheRoot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		r.fill(0, "a")
+		synctest.Wait()
+		require.NoError(t, r.Checkpoint())
+		r.losePower()
+		r.copyOut(logDir(1))
+		r.start()
+		r.stop()
+		r.refuses(r.disk.FS(), logDir(1), wal.ErrNeedsJournal, "another path")
+		r.copyOut("copy")
+		r.shows(r.disk.FS(), "copy", "a")
+	})
+}
+
+func TestDropOfARootReplacesItsLostJournal(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		require.NoError(r, errors.Join(r.disk.RemoveAll(journalDir), r.disk.Mkdir(journalDir, 0o700)))
+		dropped, err := r.outside().Drop(root)
+		require.True(r, dropped && err == nil, err)
+		r.start()
+		r.fill(0, "c")
 	})
 }
 
@@ -131,7 +185,7 @@ func TestMissingOrOtherJournalNeedsAcceptLoss(t *testing.T) {
 
 		require.NoError(r, r.plain(r.disk.FS(), journalDir).Close())
 		r.start()
-		r.refuses(r.FS(), logDir(0), wal.ErrOwned, "was not closed")
+		r.refuses(r.FS(), logDir(0), wal.ErrNeedsJournal, "was not closed")
 		r.stop()
 		r.options.AcceptLoss = true
 		r.start()
@@ -158,6 +212,12 @@ func TestLinksLeadToTheSameLockAndTheSameRecords(t *testing.T) {
 			r.refuses(nil, link, wal.ErrLocked, "")
 			r.shows(nil, link, "a")
 		}
+
+		require.NoError(t, errors.Join(os.Mkdir("disk2", 0o700), os.Symlink("../../disk2", logDir(2))))
+		r.fill(2, "b")
+		r.refuses(nil, "disk2", wal.ErrLocked, "")
+		_, err = NewOutside(nil).Drop("disk2")
+		require.ErrorIs(t, err, vfs.ErrLocked)
 	})
 }
 

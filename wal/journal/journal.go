@@ -70,15 +70,14 @@ type Options struct {
 // Journal shares the syncs of the logs below one directory. Its methods are safe for concurrent use.
 type Journal struct {
 	// Set by Open, then read-only.
-	options  Options
-	root     string
-	realRoot string // without symbolic links
-	mark     string // the name of the file that ties an open log to this journal
-	log      *wal.Log
-	lent     *wal.Log      // log, for callers
-	files    vfs.FS        // options.FS, with a bound on the descriptors
-	calls    chan struct{} // a semaphore: see maxCalls
-	pins     chan struct{} // the same for files that keep their descriptor; taken before calls
+	options Options
+	root    string
+	place   redo.Root // root, with the id of the journal
+	log     *wal.Log
+	lent    *wal.Log      // log, for callers
+	files   vfs.FS        // options.FS, with a bound on the descriptors
+	calls   chan struct{} // a semaphore: see maxCalls
+	pins    chan struct{} // the same for files that keep their descriptor; taken before calls
 
 	sharing  atomic.Int64 // above 0: so many more syncs use the journal
 	refusing atomic.Bool  // the journal has refused a record since the last checkpoint
@@ -149,8 +148,7 @@ func open(root string, o Options) (j *Journal, err error) {
 		return nil, err
 	}
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
-	j.realRoot = vfs.RealPath(o.FS, j.root)
-	j.mark, err = redo.MarkOf(o.FS, j.root)
+	j.place, err = redo.ReadRoot(o.FS, j.root)
 	if err == nil && (j.log.Meta() != nil || j.log.LastLSN() > 0) { // otherwise the first record comes with the meta
 		err = j.replay()
 	}
@@ -158,6 +156,7 @@ func open(root string, o Options) (j *Journal, err error) {
 		_ = j.log.Close() // err is the cause
 		return nil, err
 	}
+	j.renewMarks()
 	return j, nil
 }
 

@@ -96,7 +96,7 @@ func (j *Journal) keptBelow(dir string) []target {
 	if j.keepsNothing() {
 		return nil
 	}
-	name, isBelow := nameBelow(j.realRoot, vfs.RealPath(j.files, dir))
+	name, isBelow := redo.NameBelow(j.place.RealPath, vfs.RealPath(j.files, dir))
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	list := j.mu.kept.byDir.sorted(dir)
@@ -127,7 +127,7 @@ func (j *Journal) checkNotKept(dir string) error {
 		for _, t := range copies {
 			if why := j.whyKept(t); why != nil && t.IsAt(j.files, j.root, path) {
 				// why is not wrapped: fs.ErrNotExist would say that dir has no log.
-				return fmt.Errorf("%w: %s had another path when it was written: %v", wal.ErrOwned, dir, why)
+				return fmt.Errorf("%w: %s had another path when it was written: %v", wal.ErrNeedsJournal, dir, why)
 			}
 		}
 		return nil
@@ -150,6 +150,16 @@ func (j *Journal) Drop(dir string) error {
 		j.mu.kept.remove(t)
 		j.plan()
 		j.mu.Unlock()
+	}
+	return nil
+}
+
+// checkNotAwaited returns an error if the journal keeps records of a segment in dir itself.
+func (j *Journal) checkNotAwaited(dir string) error {
+	for _, t := range j.keptBelow(dir) {
+		if filepath.Dir(t.Path(j.root)) == dir {
+			return j.whyKept(t)
+		}
 	}
 	return nil
 }

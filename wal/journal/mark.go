@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/redo"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file ties each open log to its journal, with an empty file in the log's directory: the mark.
@@ -20,31 +21,31 @@ import (
 // crash leaves the mark of a log that is whole, the journal above the log shows that.
 
 // admit marks the log in dir, which is locked. It refuses a log that needs another journal.
-func (j *Journal) admit(lock vfs.LockedDir, dir string) error {
+func (j *Journal) admit(lock vfs.LockedDir, dir, mark string) error {
 	names, err := lock.List(dir)
 	if err != nil {
 		return err
 	}
 	had := redo.MarkAmong(names)
-	if had == j.mark {
+	if had == mark {
 		return nil
 	}
-	others := slices.DeleteFunc(redo.Roots(lock, dir), func(root string) bool { return vfs.RealPath(lock, root) == j.realRoot })
+	others := slices.DeleteFunc(redo.Roots(lock, dir), func(root string) bool { return vfs.RealPath(lock, root) == j.place.RealPath })
 	if err := redo.CheckWhole(lock, dir, others, openReadOnly); err != nil {
 		return err
 	}
-	if redo.BindingMark(lock, dir, names) != "" {
+	if redo.BindingMark(lock, dir, names) != "" && !j.place.HasMarked(lock, dir, had) {
 		if !j.options.AcceptLoss {
-			return redo.Separated(dir, had)
+			return redo.Separated(dir)
 		}
-		j.options.Logger.Warn("journal: a log was left open with another journal, and may lack its newest records", "dir", dir)
+		j.options.Logger.Warn("journal: a log was left open with another journal or path, and may lack its newest records", "dir", dir)
 	}
 	if had != "" {
 		if err := lock.Remove(filepath.Join(dir, had)); err != nil {
 			return err
 		}
 	}
-	file, err := lock.Create(filepath.Join(dir, j.mark))
+	file, err := lock.Create(filepath.Join(dir, mark))
 	if vfs.IsFull(err) { // the log must open, to free space
 		j.options.Logger.Warn("journal: the disk is too full to mark a log as open", "dir", dir)
 		return nil
@@ -55,15 +56,51 @@ func (j *Journal) admit(lock vfs.LockedDir, dir string) error {
 	return file.Close()
 }
 
-// unmark removes the mark of the closed log in dir, unless the journal keeps records for it.
-func (j *Journal) unmark(dir string) error {
-	if len(j.keptBelow(dir)) > 0 {
-		return nil
+// unmark removes the mark of the closed log with that name, unless the journal keeps records for it. It
+// reports whether it has.
+func (j *Journal) unmark(dir, name string) bool {
+	return len(j.keptBelow(dir)) == 0 && j.files.Remove(filepath.Join(dir, j.place.Mark(name))) == nil
+}
+
+// renewMarks ends Open. It removes the marks that a crash has left, since the replay has made those logs
+// whole. A journal that has no meta yet gets a mark of its own.
+func (j *Journal) renewMarks() {
+	for dir, names := range logsBelow(j.files, j.root, mostSearched) {
+		if redo.MarkAmong(names) != "" {
+			j.unmark(dir, j.place.Names(j.files, dir)[0])
+		}
 	}
-	if err := j.files.Remove(filepath.Join(dir, j.mark)); err != nil {
-		return err
+	if j.log.Meta() == nil {
+		if file, err := source.Of(j.log).FS.Create(filepath.Join(j.root, Dir, redo.SelfMark)); err == nil { // or it exists, or the disk is full
+			_ = file.Close() // it has no data
+		}
 	}
-	return j.call(func() error { return j.files.SyncDir(dir) })
+}
+
+// giveUpJournal lets the separated logs in and below dir open without their journal. If dir is a root whose
+// journal is lost, it gets a new one. It reports whether it has changed anything.
+func giveUpJournal(fsys vfs.FS, dir string) (changed bool, _ error) {
+	for log := range logsBelow(fsys, dir, 100*mostSearched) {
+		if _, err := redo.MarkedRoot(fsys, log); !errors.Is(err, wal.ErrNeedsJournal) {
+			continue
+		}
+		lock, err := fsys.Lock(filepath.Join(log, segment.LockName))
+		if err != nil {
+			return changed, err
+		}
+		if err := errors.Join(removeMark(lock, log), lock.Close()); err != nil {
+			return changed, err
+		}
+		changed = true
+	}
+	if checkNew(fsys, dir) == nil {
+		return changed, nil
+	}
+	j, err := Open(dir, &Options{FS: fsys, AcceptLoss: true})
+	if err != nil {
+		return changed, err
+	}
+	return true, j.Close()
 }
 
 // removeMark durably removes the mark of any journal from dir.
@@ -93,33 +130,37 @@ func checkNew(fsys vfs.FS, root string) error {
 		return nil // wal.Open reports the damage
 	}
 	waits := err == nil && !slices.Contains(has, segment.LockName) // with that file, an Open was interrupted
-	for log := range logsBelow(fsys, root) {
+	for log := range logsBelow(fsys, root, mostSearched) {
 		marked, err := redo.MarkedRoot(fsys, log)
-		if errors.Is(err, wal.ErrOwned) || waits && marked == "" && hasCrashed(fsys, log) {
+		if errors.Is(err, wal.ErrNeedsJournal) || waits && marked == "" && hasCrashed(fsys, log) {
 			return fmt.Errorf("%w: %s has no journal, and %s was not closed, so it may lack its newest records. "+
-				"Mount the journal's disk, or put the journal back. If it is lost or there was none, set Options.AcceptLoss", wal.ErrCorrupt, dir, log)
+				"Mount the journal's disk, or put the journal back. If it is lost or there was none, set Options.AcceptLoss, or run walctl drop on the root",
+				wal.ErrCorrupt, dir, log)
 		}
 	}
 	return nil
 }
 
-// mostSearched is the number of names at which logsBelow looks. Other logs are refused when they are opened.
+// mostSearched is the number of names at which Open looks. Other logs are checked when they are opened.
 const mostSearched = 10_000
 
-// logsBelow returns an iterator over the directories of the logs below root, nearest first.
-func logsBelow(fsys vfs.FS, root string) iter.Seq[string] {
-	return func(yield func(string) bool) {
+// logsBelow returns an iterator over the directories of the logs in and below root, nearest first, with
+// the names in each. It looks at most at so many names.
+func logsBelow(fsys vfs.FS, root string, most int) iter.Seq2[string, []string] {
+	return func(yield func(string, []string) bool) {
 		queue := []string{root}
 		for i := 0; i < len(queue); i++ {
 			if vfs.HasFile(fsys, queue[i]) {
 				continue
 			}
 			names, _ := fsys.List(queue[i]) // a directory that cannot be read has no log that could be opened
-			if slices.Contains(names, segment.FrontName) && !yield(queue[i]) {
+			if slices.Contains(names, segment.FrontName) && !yield(queue[i], names) {
 				return
 			}
-			names = slices.DeleteFunc(names, segment.IsHidden) // such as the snapshots of a file system
-			for _, name := range names[:min(len(names), mostSearched-len(queue))] {
+			names = slices.DeleteFunc(names, func(name string) bool {
+				return segment.IsHidden(name) || filepath.Ext(name) == segment.Ext // hidden are the snapshots of a file system
+			})
+			for _, name := range names[:min(len(names), most-len(queue))] {
 				queue = append(queue, filepath.Join(queue[i], name))
 			}
 		}

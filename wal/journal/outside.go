@@ -41,33 +41,39 @@ func openReadOnly(fsys vfs.FS, dir string) (redo.Log, error) {
 // FS returns the file system, for [wal.Options.FS] and for package recovery.
 func (o *Outside) FS() wal.FS { return outsideFS{o.journals.FS(), o} }
 
-// Err returns the first error from the read of a journal, or [wal.ErrOwned] if a log lacks its journal.
+// Err returns the first error from the read of a journal, or [wal.ErrNeedsJournal] if a log lacks its journal.
 // Reads go on without the rest of that journal, so the logs may lack their newest records.
 func (o *Outside) Err() error { return o.journals.Err() }
 
 // Close closes the journals that it has read. Close the logs first.
 func (o *Outside) Close() error { return o.journals.Close() }
 
-// Drop is [Journal.Drop] for the journal above dir. If dir has a log whose journal is lost, Drop also
-// lets that log open without it. It reports whether there was anything to give up. While the owner of
+// Drop is [Journal.Drop] for the journal above dir. If logs in or below dir are separated from their
+// journal, Drop also lets them open without it. They may then need a repair.
+//
+// It reports whether there was anything to give up. While the owner of
 // the journal runs, the error is [wal.ErrLocked].
 func (o *Outside) Drop(dir string) (dropped bool, err error) {
 	dir, err = o.base.Abs(dir)
 	if err != nil {
 		return false, err
 	}
-	if _, err := redo.MarkedRoot(o.base, dir); errors.Is(err, wal.ErrOwned) {
-		return true, removeMark(o.base, dir)
+	dropped, err = giveUpJournal(o.base, dir)
+	if err != nil {
+		return dropped, err
 	}
 	root := o.journals.RootOf(dir)
 	if root == "" || !mayNeedReplay(o.base, filepath.Join(root, Dir)) {
-		return false, nil
+		return dropped, nil
 	}
 	j, err := Open(root, &Options{FS: o.base, MustExist: true})
-	if err != nil {
-		return false, err
+	if dropped && errors.Is(err, wal.ErrLocked) { // the log was another journal's
+		return true, nil
 	}
-	dropped = len(j.keptBelow(dir)) > 0
+	if err != nil {
+		return dropped, err
+	}
+	dropped = dropped || len(j.keptBelow(dir)) > 0
 	err = j.Drop(dir)
 	_ = j.Close() // Drop is durable, and the records of other logs may stay
 	return dropped, err
@@ -85,7 +91,7 @@ func (o outsideFS) Lock(name string) (vfs.LockedDir, error) {
 		return nil, err
 	}
 	root, err := redo.MarkedRoot(base, path)
-	if errors.Is(err, wal.ErrOwned) {
+	if errors.Is(err, wal.ErrNeedsJournal) {
 		return nil, err
 	}
 	root = cmp.Or(root, o.outside.journals.RootOf(path))

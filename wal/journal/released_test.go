@@ -70,12 +70,16 @@ func TestLogsOfAReleasedJournalAreSafeWithoutMarks(t *testing.T) {
 	disk := sampledisk.OnDisk(t, killedSample(t), "root")
 	requireTen(t, "east", wal.Options{FS: disk.FS(), ReadOnly: true})
 	_, err := wal.Open("root/east", &wal.Options{FS: disk.FS()})
-	require.ErrorIs(t, err, wal.ErrOwned)
+	require.ErrorIs(t, err, wal.ErrNeedsJournal)
+
+	require.NoError(t, disk.Rename("root/west", "root/renamed"))
+	_, err = wal.Open("root/renamed", &wal.Options{FS: disk.FS()})
+	require.ErrorIs(t, err, wal.ErrNeedsJournal)
 
 	above, err := journal.Open(".", &journal.Options{FS: disk.FS()})
 	require.NoError(t, err)
 	_, err = wal.Open("root/east", &wal.Options{FS: above.FS()})
-	require.ErrorIs(t, err, wal.ErrOwned, "the journal of a wrong root")
+	require.ErrorIs(t, err, wal.ErrNeedsJournal, "the journal of a wrong root")
 	require.NoError(t, above.Close())
 
 	require.NoError(t, errors.Join(disk.RemoveAll("root/journal"), disk.Mkdir("root/journal", 0o700)))

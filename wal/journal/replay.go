@@ -35,18 +35,10 @@ func (j *Journal) replay() error {
 	j.options.Logger.Info("journal: replayed", "records", end-j.log.FirstLSN(), "segments", len(targets))
 
 	if j.mu.kept.isEmpty() {
-		err = j.log.TruncateFront(end)
-	} else {
-		j.bytes.Add(writes.Bytes)
-		err = j.cancelReplayed(targets)
+		return j.log.TruncateFront(end)
 	}
-	if err != nil {
-		return err
-	}
-	return inParallel(targets, cap(j.calls), func(t target) error {
-		_ = j.unmark(filepath.Dir(t.Path(j.root))) // or the next writer does
-		return nil
-	})
+	j.bytes.Add(writes.Bytes)
+	return j.cancelReplayed(targets)
 }
 
 // cancelReplayed is for a journal whose records stay. A later replay must not undo what the other logs

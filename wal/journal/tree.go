@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
 // tree is the file system of the logs.
@@ -62,15 +63,11 @@ func (t *tree) SyncDir(dir string) error {
 // Lock implements [vfs.FS].
 func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	j, path := t.journal, filepath.Dir(name)
-	below, ok := nameBelow(j.root, path)
-	if !ok {
+	if _, ok := redo.NameBelow(j.root, path); !ok {
 		return j.options.FS.Lock(name)
 	}
-	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: below,
+	d := &directory{tree: &tree{vfs.Journaled{FS: j.files}, j}, path: path, realPath: vfs.RealPath(t, path), name: j.place.Names(t, path)[0],
 		lockName: name, creating: make(turn, 1)}
-	if below, ok := nameBelow(j.realRoot, d.realPath); ok { // at a replay, a link may lead elsewhere
-		d.name = below
-	}
 	if err := j.checkNotKept(path); err != nil {
 		return nil, err
 	}
@@ -83,7 +80,7 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 		if err != nil {
 			return err
 		}
-		if err := j.admit(lock, path); err != nil {
+		if err := j.admit(lock, path, j.place.Mark(d.name)); err != nil {
 			return errors.Join(err, lock.Close())
 		}
 		if keeps {
@@ -100,10 +97,13 @@ func (t *tree) Lock(name string) (vfs.LockedDir, error) {
 	return d, nil
 }
 
-// nameBelow returns the name of path below root, with slashes. ok is false if path is elsewhere.
-func nameBelow(root, path string) (name string, ok bool) {
-	name, err := filepath.Rel(root, path)
-	return filepath.ToSlash(name), err == nil && filepath.IsLocal(name)
+// Mkdir creates no directory in the place of a log that the journal waits for. It would be in the way when
+// the operator moves that log back.
+func (t *tree) Mkdir(dir string) error {
+	if err := t.journal.checkNotAwaited(dir); err != nil {
+		return err
+	}
+	return t.FS.Mkdir(dir)
 }
 
 // directory is the directory of an open log.
@@ -131,7 +131,13 @@ func (d *directory) register() (keeps bool, err error) {
 	if j.mu.dirs[d.realPath] != nil {
 		return false, &fs.PathError{Op: "lock", Path: d.path, Err: vfs.ErrLocked}
 	}
-	if j.mu.dirs[d.realPath], keeps = d, j.mu.locks <= j.options.Descriptors/32; keeps {
+	most := j.options.Descriptors / 32
+	if _, inside := redo.NameBelow(j.place.RealPath, d.realPath); !inside { // its real path does not lead to the journal's lock
+		most = j.options.Descriptors / 4
+	}
+	j.mu.dirs[d.realPath] = d
+	keeps = j.mu.locks <= most
+	if keeps {
 		j.mu.locks++
 	}
 	j.crowded.Store(4*len(j.mu.dirs) > j.options.Descriptors)
@@ -173,7 +179,10 @@ func (d *directory) Close() (err error) {
 	settled := len(d.segments) == 0
 	d.mu.Unlock()
 	if settled && d.Check() == nil {
-		_ = d.journal.unmark(d.path) // or the next writer does
+		removed := d.journal.unmark(d.path, d.name)
+		if removed {
+			_ = d.SyncDir(d.path) // a mark that comes back loses nothing
+		}
 	}
 	if d.lock != nil {
 		err = d.lock.Close()

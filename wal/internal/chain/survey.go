@@ -4,6 +4,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/tidemark/tidemark/segment"
 )
@@ -13,8 +14,6 @@ import (
 type Survey struct {
 	Index *segment.Index // leads to each record that has verified
 	gaps  []gap          // in order
-
-	reported atomic.Uint64 // the LSN of the last read that has returned the damage to its caller
 }
 
 // gap is the records in [first, next), which do not verify.
@@ -32,17 +31,11 @@ func (v *Survey) GapEnd(lsn LSN) LSN {
 	return v.gaps[at].next
 }
 
-// Report notes that a caller has got the error of record lsn.
-func (v *Survey) Report(lsn LSN) { v.reported.Store(uint64(lsn)) }
-
-// IsPassing reports whether record lsn is damaged, and a caller has just got the error of the one before.
-func (v *Survey) IsPassing(lsn LSN) bool {
-	return v.GapEnd(lsn) != 0 && lsn > 1 && LSN(v.reported.Load()) == lsn-1
-}
-
 // surveys has the newest survey of each segment. They outlive the segments, which a read-only log replaces
 // after each failed read.
 type surveys struct {
+	passage atomic.Pointer[passage] // nil: no read has failed
+
 	mu     sync.Mutex
 	bySalt map[uint64]*Survey
 	bytes  int64 // of all that were added to bySalt
@@ -105,4 +98,31 @@ func (c *Chain) NextBase(lsn LSN) LSN {
 		}
 	}
 	return next
+}
+
+// passage is damage that a caller passes, one record after the other.
+type passage struct {
+	damage segment.CorruptError // with Next
+	first  LSN                  // whose read has found it
+	tried  LSN                  // the last record that the caller has tried
+	epoch  uint64               // of Rewinds
+	until  time.Time            // later, the file may be repaired
+}
+
+// NoteDamage notes that the read of record lsn has returned damage, which says where it ends.
+func (c *Chain) NoteDamage(lsn LSN, damage *segment.CorruptError) {
+	c.surveys.passage.Store(&passage{*damage, lsn, lsn, c.Rewinds.Now(), time.Now().Add(time.Second)})
+}
+
+// KnownDamage returns the error for record lsn, if the read of the record before it has just failed at the
+// same damage. Otherwise it returns nil. It reads no file.
+func (c *Chain) KnownDamage(lsn LSN) error {
+	was := c.surveys.passage.Load()
+	if was == nil || lsn <= was.first || lsn < was.tried || lsn > was.tried+1 || lsn >= was.damage.Next || !c.Rewinds.Is(was.epoch) || time.Now().After(was.until) {
+		return nil
+	}
+	now, damage := *was, was.damage
+	now.tried = lsn
+	c.surveys.passage.CompareAndSwap(was, &now)
+	return &damage
 }

@@ -1,29 +1,26 @@
 package redo
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// ErrOwned is wal.ErrOwned.
-var ErrOwned = errors.New("the log has another owner")
+// ErrNeedsJournal is wal.ErrNeedsJournal.
+var ErrNeedsJournal = errors.New("the log needs its journal")
 
-// Roots returns the directories above dir that have a log with the name of a journal, nearest first. It
+// Roots returns the directories, from dir upwards, that have a log with the name of a journal. It
 // looks along the path as it is spelled, and then along the real one. No log is its own journal.
 func Roots(fsys vfs.FS, dir string) (roots []string) {
 	realDir := vfs.RealPath(fsys, dir)
 	seen := []string{realDir}
-	for _, below := range slices.Compact([]string{dir, realDir}) {
-		for root := filepath.Dir(below); root != below; below, root = root, filepath.Dir(root) {
+	for _, path := range slices.Compact([]string{dir, realDir}) {
+		for root, below := path, ""; root != below; below, root = root, filepath.Dir(root) {
 			if !vfs.HasFile(fsys, filepath.Join(root, Dir, segment.FrontName)) {
 				continue
 			}
@@ -44,6 +41,8 @@ func MayNeedJournal(fsys vfs.FS, dir string, plan *recovery.Plan) bool {
 		if names, _ := fsys.List(dir); MarkAmong(names) != "" { // the caller has an error to report already
 			return true
 		}
+	case plan.JournalMark == SelfMark:
+		return false
 	case plan.JournalMark != "":
 		return !plan.Front.Ended
 	case IsAtRest(plan):
@@ -57,62 +56,8 @@ func IsAtRest(plan *recovery.Plan) bool {
 	return plan.Front.Ended || plan.NextID == plan.Pin.ID+1 && (plan.Report.Closed || plan.Last == nil)
 }
 
-// MarkOf returns the name of the mark of the journal in root.
-func MarkOf(fsys vfs.FS, root string) (string, error) {
-	front, err := readFront(fsys, filepath.Join(root, Dir))
-	return segment.JournalMarkPrefix + front.Log.String(), err
-}
-
-// MarkAmong returns the mark among the names in a directory, or "".
-func MarkAmong(names []string) string {
-	for _, name := range names {
-		if strings.HasPrefix(name, segment.JournalMarkPrefix) {
-			return name
-		}
-	}
-	return ""
-}
-
-// BindingMark is MarkAmong for the names in dir. It ignores the mark that a crash has left in a
-// checkpoint, or in a directory without a log.
-func BindingMark(fsys vfs.FS, dir string, names []string) string {
-	mark := MarkAmong(names)
-	if mark == "" {
-		return ""
-	}
-	if front, err := readFront(fsys, dir); errors.Is(err, fs.ErrNotExist) || err == nil && front.Ended {
-		return ""
-	}
-	return mark
-}
-
-// MarkedRoot returns the root of the journal that the log in dir names, or "" if it names none. If that
-// journal is not above dir, the error is ErrOwned.
-func MarkedRoot(fsys vfs.FS, dir string) (string, error) {
-	names, err := fsys.List(dir)
-	mark := BindingMark(fsys, dir, names)
-	if mark == "" {
-		return "", err
-	}
-	var unread error
-	for _, root := range Roots(fsys, dir) {
-		has, err := MarkOf(fsys, root)
-		if err == nil && has == mark {
-			return root, nil
-		}
-		unread = cmp.Or(unread, err)
-	}
-	return "", cmp.Or(unread, Separated(dir, mark))
-}
-
-// Separated returns the error for the log in dir, which lacks the journal that its mark names.
-func Separated(dir, mark string) error {
-	return fmt.Errorf("%w: %s was not closed, and its newest records may be only in the journal %s. "+
-		"Open it below the root of that journal, with journal.Open and Journal.FS. To give those records up, run walctl drop on the log",
-		ErrOwned, dir, strings.TrimPrefix(mark, segment.JournalMarkPrefix))
-}
-
-// CheckWhole returns ErrOwned if a journal in one of the roots has writes to the log in dir.
+// CheckWhole returns ErrNeedsJournal if a journal in one of the roots has writes to the log in dir, or to one that
+// is missing there.
 func CheckWhole(fsys vfs.FS, dir string, roots []string, open Opener) error {
 	for _, root := range roots {
 		v, err := openView(fsys, root, open)
@@ -125,12 +70,16 @@ func CheckWhole(fsys vfs.FS, dir string, roots []string, open Opener) error {
 		if err != nil {
 			return fmt.Errorf("%s may lack records, since the journal above it cannot be read: %w", dir, err)
 		}
+		lacks := fmt.Errorf("%w: the journal in %s has records that %s lacks: call journal.Open on that root, and pass Journal.FS as Options.FS",
+			ErrNeedsJournal, root, dir)
+		if v.waitsFor(dir) {
+			return lacks
+		}
 		err = EachSegment(fsys, dir, func(path string, salt uint64) error {
-			if v.writesTo(path, salt) == nil {
-				return nil
+			if v.writesTo(path, salt) != nil {
+				return lacks
 			}
-			return fmt.Errorf("%w: the journal in %s has records that %s lacks: call journal.Open on that root, and pass Journal.FS as Options.FS",
-				ErrOwned, root, dir)
+			return nil
 		})
 		if err != nil {
 			return err
@@ -168,15 +117,4 @@ func saltAt(fsys vfs.FS, path string) (uint64, error) {
 	}
 	defer file.Close() // it was only read
 	return SaltOf(file)
-}
-
-func readFront(fsys vfs.FS, dir string) (segment.Front, error) {
-	path := filepath.Join(dir, segment.FrontName)
-	file, err := fsys.Open(path, vfs.ReadOnly)
-	if err != nil {
-		return segment.Front{}, err
-	}
-	defer file.Close() // it was only read
-	front, _, err := segment.ReadFront(file, path)
-	return front, err
 }

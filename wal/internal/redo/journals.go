@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -14,8 +15,9 @@ import (
 
 // Journals reads the journals of all logs that are read through it. It is safe for concurrent use.
 type Journals struct {
-	base vfs.FS
-	open Opener
+	base    vfs.FS
+	open    Opener
+	skipped atomic.Uint64 // see SkipUpTo
 
 	mu     sync.Mutex
 	byRoot map[string]*view // nil: the root has an ordinary log
@@ -30,6 +32,9 @@ func NewJournals(base vfs.FS, open Opener) *Journals {
 
 // FS returns base, with the bytes of the journals in each segment that is opened for reading.
 func (j *Journals) FS() vfs.FS { return overlayFS{vfs.Journaled{FS: j.base}, j} }
+
+// SkipUpTo makes FS open the segments up to that id as they are. It is for the Journals of one log.
+func (j *Journals) SkipUpTo(id uint64) { j.skipped.Store(id) }
 
 // Err returns the first error of a journal that is missing or cannot be read. j may be nil.
 func (j *Journals) Err() error {
@@ -78,7 +83,7 @@ func (j *Journals) viewOf(dir string) *view {
 // find returns the journal that the log in dir names, or else the nearest one, or nil. Requires mu.
 func (j *Journals) find(dir string) *view {
 	marked, err := MarkedRoot(j.base, dir)
-	if errors.Is(err, ErrOwned) { // the read of the log or of the journal meets any other error again
+	if errors.Is(err, ErrNeedsJournal) { // the read of the log or of the journal meets any other error again
 		j.err = cmp.Or(j.err, err)
 	}
 	roots := []string{marked}
@@ -105,7 +110,8 @@ type overlayFS struct {
 }
 
 func (o overlayFS) Open(name string, mode vfs.Mode) (vfs.File, error) {
-	if mode != vfs.ReadOnly || filepath.Ext(name) != segment.Ext {
+	id, isSegment := segment.ParseName(filepath.Base(name))
+	if mode != vfs.ReadOnly || !isSegment || id <= o.journals.skipped.Load() {
 		return o.FS.Open(name, mode)
 	}
 	path, err := o.Abs(name)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
 	"math"
 	"path/filepath"
@@ -63,7 +64,11 @@ func (t Target) IsAt(fsys vfs.FS, root, path string) bool {
 	case filepath.Base(was) != filepath.Base(path):
 		return false
 	}
-	return !vfs.HasFile(fsys, was) || vfs.RealPath(fsys, was) == vfs.RealPath(fsys, path)
+	if vfs.RealPath(fsys, was) == vfs.RealPath(fsys, path) {
+		return true
+	}
+	salt, err := saltAt(fsys, was)
+	return errors.Is(err, fs.ErrNotExist) || err == nil && salt != t.Salt
 }
 
 // IsIn reports whether file is the segment t. A file with a damaged header counts, since a repair may save it.

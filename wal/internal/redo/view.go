@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -130,6 +131,16 @@ func (v *view) writesTo(path string, salt uint64) []Extent {
 		}
 	}
 	return nil
+}
+
+// waitsFor reports whether dir has no log, and the journal has writes for one there. A replay would drop them
+// if it found a new log.
+func (v *view) waitsFor(dir string) bool {
+	if vfs.HasFile(v.fs, filepath.Join(dir, segment.FrontName)) {
+		return false
+	}
+	names := Root{Path: v.root, RealPath: vfs.RealPath(v.fs, v.root)}.Names(v.fs, dir)
+	return slices.ContainsFunc(v.writes.Targets(), func(t Target) bool { return slices.Contains(names, filepath.ToSlash(filepath.Dir(t.Name))) })
 }
 
 func (v *view) close() error {
