@@ -38,6 +38,9 @@ func Open(path string, opts *Options) (*Log, error) {
 			"or call Import of github.com/tidemark/tidemark/adapter/tidwall", ErrNotImported, path)
 	}
 	log, err := o.open(path)
+	if errors.Is(err, tidemark.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
 	if err != nil {
 		return nil, o.refusal(path, err)
 	}

@@ -79,3 +79,13 @@ func TestStoredArchiveSurvivesAPowerLossUnderItsFirstWriter(t *testing.T) {
 	}
 	sampledisk.AfterEachPowerLoss(t, storedArchive(t), "store", takeOver, takeOver)
 }
+
+// The sample got one record each at the minutes 0, 50, 10 and 20.
+func TestStoredArchiveHasAStepOfTheClock(t *testing.T) {
+	store := Dir(sample.Unpack(t, "6647afb3-eras", "caeeb67df0aa5e955ee85a7b6d6efcd7a5be708bd2eee7eb56a602a48afb446a"))
+	for minute, want := range map[int]wal.LSN{5: 1, 55: 2, 15: 3, 25: 4} {
+		p, err := Rehearse(t.Context(), store, logDir, &RestoreOptions{FS: wal.NewMemFS(), Time: time.Date(2000, 1, 1, 0, minute, 0, 0, time.UTC)})
+		require.NoError(t, err)
+		require.Equal(t, want, p.Last, "minute %d", minute)
+	}
+}

@@ -86,3 +86,15 @@ func TestLogsOfAReleasedJournalAreSafeWithoutMarks(t *testing.T) {
 	_, err = journal.Open("root", &journal.Options{FS: disk.FS()})
 	require.ErrorIs(t, err, wal.ErrCorrupt)
 }
+
+// The sample has one log with ten records, and its mark.
+func TestAStoredMarkTiesItsLogToItsJournal(t *testing.T) {
+	dir := sample.Unpack(t, "6647afb3-marked", "6f90870d10622b7d0dcba8e8f33515c86d38c84efd0f37635e1e13dd7b2eae42")
+	_, err := wal.Open("east", &wal.Options{FS: sampledisk.OnDisk(t, filepath.Join(dir, "east"), "east").FS()})
+	require.ErrorIs(t, err, wal.ErrNeedsJournal)
+
+	j, err := journal.Open("root", &journal.Options{FS: sampledisk.OnDisk(t, dir, "root").FS()})
+	require.NoError(t, err)
+	requireTen(t, "east", wal.Options{FS: j.FS()})
+	require.NoError(t, j.Close())
+}

@@ -87,3 +87,16 @@ func TestReleasedSetsSurviveAPowerLossInTheirFirstOpen(t *testing.T) {
 		sampledisk.AfterEachPowerLoss(t, sample.Unpack(t, name, checksum), "set", open, open)
 	}
 }
+
+// The sample has one stream with three records, and has given up the second.
+func TestAStoredRootNamesAGivenUpRecord(t *testing.T) {
+	dir := sample.Unpack(t, "6647afb3-given-up", "f4625d781cf0ecd7d8e616f0179ca288d6321071efac8c2f7f90dd7b36506df1")
+	set, err := streams.Open("set", &streams.Options{Log: wal.Options{FS: sampledisk.OnDisk(t, dir, "set").FS(), ReadOnly: true}})
+	require.NoError(t, err)
+	defer set.Close()
+	data, err := set.Streams()[0].Read(3, nil)
+	require.NoError(t, err)
+	require.Equal(t, "third", string(data))
+	_, err = set.Log().Checkpoint("copy")
+	require.ErrorContains(t, err, "given up")
+}
