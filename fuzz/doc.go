@@ -22,7 +22,9 @@
 //
 // # The oracle
 //
-// Package oracle has the judge. A [View] is the contents of a log: its first LSN, its records and its meta. A [History] has the
+// Package oracle has the judge.
+//
+// A [View] is the contents of a log: its first LSN, its records and its meta. A [History] has the
 // view after each operation, in order. It also knows the oldest view that a power loss may leave,
 // and the oldest one that the end of the process may leave. After a crash the log must equal that
 // view or a later one. This one comparison proves that
