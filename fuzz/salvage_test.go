@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz"
 	"github.com/tidemark/tidemark/fuzz/damage"
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -46,7 +47,7 @@ func randomLog(t testing.TB, r *rand.Rand) (log, older *damage.Log) {
 			}
 			return n, err
 		}
-		run := fuzz.NewRun(s, disk, fuzz.NewHistory(fuzz.View{First: 1}))
+		run := fuzz.NewRun(s, disk, oracle.NewHistory(fuzz.View{First: 1}))
 		defer run.End()
 		require.NoError(t, run.Go())
 		if log == nil && r.IntN(6) == 0 {

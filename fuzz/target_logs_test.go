@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/fuzz"
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -139,7 +140,7 @@ func bases(t *testing.T) []*base {
 				script.Options.FirstLSN = 1000
 			}
 			disk := vfs.NewCrash(512)
-			r := fuzz.NewRun(script, disk, fuzz.NewHistory(fuzz.View{First: max(1, script.Options.FirstLSN)}))
+			r := fuzz.NewRun(script, disk, oracle.NewHistory(fuzz.View{First: max(1, script.Options.FirstLSN)}))
 			require.NoError(t, r.Go())
 			b := &base{ops: s.ops, view: r.History.Now(), ahead: s.sync != wal.SyncAlways, files: map[string][]byte{}}
 			state := disk.State()

@@ -28,7 +28,7 @@ type door struct {
 }
 
 func newDoor(dir string, o Options, lock vfs.LockedDir) *door {
-	return &door{dir: dir, fs: o.FS, isOwner: owner.IsGranted(&o), refusesRestored: o.RefuseRestored,
+	return &door{dir: dir, fs: o.FS, isOwner: owner.IsGranted(&o.ownerPass), refusesRestored: o.RefuseRestored,
 		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
 }
 

@@ -1,7 +1,6 @@
 package s3store
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -154,7 +153,8 @@ func trusting(path string) (aws.HTTPClient, error) {
 		return nil, err
 	}
 	cas := x509.NewCertPool()
-	if !cas.AppendCertsFromPEM(bytes.ReplaceAll(text, []byte("\ufeff"), nil)) {
+	plain := strings.NewReplacer("\ufeff", "", "\r\n", "\n", "\r", "\n").Replace(string(text))
+	if !cas.AppendCertsFromPEM([]byte(plain)) {
 		return nil, fmt.Errorf("%s has no certificate, want PEM in UTF-8", path)
 	}
 	return awshttp.NewBuildableClient().WithTransportOptions(func(t *http.Transport) { t.TLSClientConfig.RootCAs = cas }), nil
