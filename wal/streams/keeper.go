@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // keeper is the goroutine that writes recaps and indexes, and reclaims space. Its work consists of
@@ -195,7 +196,8 @@ func (s *Set) work(ctx context.Context) error {
 // one, and refuses it if a record there is damaged.
 func (s *Set) finish(ctx context.Context) error {
 	s.settle(s.newest())
-	if s.codec.Encrypts() && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
+	hasNewKey := s.codec.IsStale(source.Of(s.log).Chain.Meta.Load())
+	if hasNewKey && s.log.LastLSN() == s.log.Recovery().Last { // Open and Close alone must not make a new key needed
 		return nil
 	}
 	if !s.indexIsOlder(8, 1<<10) || s.saveIndex(ctx, false) != nil {

@@ -38,6 +38,9 @@ func (s *Set) Reclaim(ctx context.Context) error {
 func (s *Set) Rewrite(ctx context.Context) error {
 	return s.onDemand(ctx, func(ctx context.Context) error {
 		end := s.log.LastLSN() + 1
+		if err := s.recap(ctx, s.keeper.root.Start, false); err != nil { // only an append ends the segment of an earlier run
+			return err
+		}
 		if err := s.log.Rotate(); err != nil {
 			return err
 		}

@@ -110,3 +110,19 @@ func TestKeyIsNeededOnlyAfterAChangeAndRetiredByRewrite(t *testing.T) {
 		})
 	}
 }
+
+func TestRewriteAfterACrashDropsTheLastSegmentToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{})
+		w.add("a", "x")
+		w.crashes(func(after *world) {
+			last := after.log.LastLSN()
+			w.ok(after.Rewrite(never))
+			require.Greater(t, after.log.FirstLSN(), last)
+		})
+		w.ok(w.log.Close()) // without the work of Set.Close, and without a tail to recover
+		w = w.on(w.disk)
+		w.ok(w.Rewrite(never))
+		w.has("a 1: x")
+	})
+}
