@@ -74,6 +74,26 @@ func TestFullDiskSpendsNoKeptSpaceOnSegmentsThatAnArchiveKeeps(t *testing.T) {
 	}
 }
 
+// The archive keeps the segments that the moves were to free. Their headers take half of these segments.
+func TestMovesOnAFullDiskLeaveRoomForATruncation(t *testing.T) {
+	const keepFree = 128 * kib
+	withSet(t, wal.Options{SegmentSize: 8 * kib, KeepFree: keepFree}, func(m *machine, _ *streams.Set, dead, live *streams.Stream) {
+		m.link.down()
+		m.start()
+		for range 40 {
+			m.ok(errors.Join(feed(dead, 2, make([]byte, kib)), feed(live, 1, make([]byte, kib))))
+		}
+		limit := m.disk.Used() + keepFree
+		m.disk.SetLimit(limit)
+		require.ErrorIs(m.t, feed(dead, 100, make([]byte, kib)), wal.ErrNoSpace)
+		m.ok(dead.Delete())
+		require.ErrorIs(m.t, feed(live, 100, make([]byte, kib)), wal.ErrNoSpace)
+		pass(3 * time.Second)
+		require.Greater(m.t, limit-m.disk.Used(), int64(keepFree/4))
+		m.ok(live.Delete())
+	})
+}
+
 func TestSetIsNotRestoredToAnLSNWhoseBeginningTheArchiveLacks(t *testing.T) {
 	withSet(t, wal.Options{SegmentSize: 16 * kib}, func(m *machine, set *streams.Set, a, _ *streams.Stream) {
 		m.ok(errors.Join(feed(a, 20, make([]byte, kib)), set.Rewrite(m.t.Context())))

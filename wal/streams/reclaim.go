@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -136,6 +137,7 @@ func (s *Set) relieve(ctx context.Context) error {
 			}
 		}
 		budget := s.sizes.keepFree / 2
+		budget -= budget / s.sizes.segment * segment.HeaderSize // each new segment has one
 		n := c.affordable(budget, c.old())
 		if n == 0 && !rotated && c.affordable(budget, len(c.segments)) > 0 {
 			if rotated = true; s.log.Rotate() == nil {
