@@ -110,20 +110,14 @@ func mayBeOfIndex(err error) bool {
 
 // withEnd returns err, with which the read of record lsn has failed. A CorruptError gets its field Next.
 func (l *Log) withEnd(err error, lsn LSN) error {
-	if !errors.Is(err, ErrCorrupt) {
+	damage, ok := err.(*CorruptError)
+	if !ok {
 		return err
 	}
-	next := lsn + 1
-	if s, unread := l.chain.List().Find(lsn); errors.Is(unread, ErrCorrupt) { // the head of a segment is damaged
-		next = max(next, l.chain.NextBase(lsn))
-	} else if unread == nil {
-		next = max(next, min(s.LastSurvey().GapEnd(lsn), l.chain.NextBase(lsn))) // a truncation may have ended the segment earlier
-	}
-	err = withNext(err, next)
-	if damage, ok := err.(*CorruptError); ok {
-		l.chain.NoteDamage(lsn, damage)
-	}
-	return err
+	own := *damage
+	own.Next = max(lsn+1, l.chain.DamageEnd(damage.Path, lsn))
+	l.chain.NoteDamage(lsn, &own)
+	return &own
 }
 
 // withNext returns a copy of a CorruptError with that field Next, and any other error as it is.

@@ -280,6 +280,7 @@ func (r *Reader) jump(x *segment.Index) {
 // retry handles err, with which a read has failed. It sets r.err, unless Next may find the record
 // in another segment or another file.
 func (r *Reader) retry(err error) {
+	scanned := r.at != nil
 	r.at = nil
 	epoch := r.epoch
 	err, moved := r.log.lookAgain(err, r.tries)
@@ -289,8 +290,10 @@ func (r *Reader) retry(err error) {
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && r.log.chain.List() != r.list: // a writer has removed the file
-	case !errors.Is(err, chain.ErrGone):
+	case scanned && errors.Is(err, ErrCorrupt):
 		r.err = r.withEnd(err)
+	case !errors.Is(err, chain.ErrGone):
+		r.err = r.log.withEnd(err, r.next)
 	case r.log.isClosed():
 		r.err = ErrClosed
 	}
@@ -298,11 +301,9 @@ func (r *Reader) retry(err error) {
 
 // withEnd is [Log.withEnd] for a scan. That may also end at a damaged header or meta before a sound record.
 func (r *Reader) withEnd(err error) error {
-	if errors.Is(err, ErrCorrupt) {
-		_, failed := r.log.readAt(r.next, nil) // surveys the segment, if the record is damaged
-		if failed == nil && r.rec.LSN != 0 {   // otherwise a Seek to it has not helped
-			return withNext(err, r.next)
-		}
+	_, failed := r.log.readAt(r.next, nil) // surveys the segment, if the record is damaged
+	if failed == nil && r.rec.LSN != 0 {   // otherwise a Seek to it has not helped
+		return withNext(err, r.next)
 	}
 	return r.log.withEnd(err, r.next)
 }

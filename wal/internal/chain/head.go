@@ -1,6 +1,7 @@
 package chain
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/tidemark/tidemark/segment"
@@ -15,6 +16,12 @@ func (s *Segment) LoadHead() error {
 	if s.loaded.Load() {
 		return nil
 	}
+	err := s.readHead()
+	s.headDamaged.Store(errors.Is(err, segment.ErrCorrupt))
+	return err
+}
+
+func (s *Segment) readHead() error {
 	file, err := s.acquire()
 	if err != nil {
 		return err

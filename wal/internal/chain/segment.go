@@ -47,9 +47,10 @@ type Segment struct {
 	indexed   *list.Element // its place in Indexes.list; nil: none
 	indexSize int64         // its bytes in Indexes.bytes
 
-	loaded   atomic.Bool                   // Header and First are set, and will not change
-	index    atomic.Pointer[segment.Index] // nil: to be read, or built
-	sealedAt atomic.Pointer[LSN]           // the last LSN, if End is from the seal
+	loaded      atomic.Bool                   // Header and First are set, and will not change
+	headDamaged atomic.Bool                   // at the last LoadHead
+	index       atomic.Pointer[segment.Index] // nil: to be read, or built
+	sealedAt    atomic.Pointer[LSN]           // the last LSN, if End is from the seal
 }
 
 // fileOpen is far above any number of users.

@@ -1,6 +1,7 @@
 package chain
 
 import (
+	"path/filepath"
 	"sort"
 	"sync"
 	"sync/atomic"
@@ -72,7 +73,7 @@ func (s *Segment) NextSurvey(lsn LSN, tried *Survey) (v *Survey, final bool, err
 		return v, v.GapEnd(lsn) != 0, nil
 	}
 	v = new(Survey)
-	next, end := s.Base(), s.chain.NextBase(lsn) // before End, which appends may raise
+	next, end := s.Base(), s.nextBase() // before End, which appends may raise
 	reach := func(sound LSN) {
 		if sound > next {
 			v.gaps = append(v.gaps, gap{next, sound})
@@ -88,16 +89,35 @@ func (s *Segment) NextSurvey(lsn LSN, tried *Survey) (v *Survey, final bool, err
 	return v, true, nil
 }
 
-// NextBase returns the first LSN above lsn with which a readable segment begins, or else the LSN after
-// the last record.
-func (c *Chain) NextBase(lsn LSN) LSN {
-	next, list := c.Last.Load()+1, *c.List()
-	for _, s := range list[list.search(lsn):] {
-		if s.LoadHead() == nil && s.Base() > lsn {
-			return min(s.Base(), next)
+// nextBase returns the first LSN of the next readable segment, or else the LSN after the last record.
+func (s *Segment) nextBase() LSN {
+	next, list := s.chain.Last.Load()+1, *s.chain.List()
+	for _, later := range list[list.From(s.ID+1):] {
+		if later.LoadHead() == nil {
+			return min(later.Base(), next)
 		}
 	}
 	return next
+}
+
+// DamageEnd returns the LSN after the damage in the file at path, which hides record lsn. It returns 0 if
+// only a survey could tell.
+func (c *Chain) DamageEnd(path string, lsn LSN) LSN {
+	id, _ := segment.ParseName(filepath.Base(path))
+	list := *c.List()
+	at := list.From(id)
+	if at == len(list) || list[at].ID != id {
+		return 0
+	}
+	s := list[at]
+	switch {
+	case s.loaded.Load():
+	case s.headDamaged.Load():
+		return s.nextBase()
+	default: // a read-only log has just replaced the segment
+		return 0
+	}
+	return min(s.LastSurvey().GapEnd(lsn), s.nextBase()) // a truncation may have ended the segment earlier
 }
 
 // passage is damage that a caller passes, one record after the other.
