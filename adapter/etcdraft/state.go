@@ -17,7 +17,6 @@ const (
 	metaName  = "etcdraft/"
 	metaLine  = metaName + "1\n"
 	groupLine = metaName + "g1\n" // in the place of metaLine, for one of Groups
-	metaOfSet = "tmstream"        // begins the meta of the log of a set
 
 	// In bytes.
 	maxConfState = 2 << 10                               // at least 180 members
@@ -102,9 +101,6 @@ func decodeState(meta []byte) (state, error) {
 	rest, ok := bytes.CutPrefix(meta, []byte(metaLine))
 	if head, isGroup := bytes.CutPrefix(meta, []byte(groupLine)); isGroup {
 		rest, ok = st.decodeGroup(head), true
-	}
-	if bytes.HasPrefix(meta, []byte(metaOfSet)) {
-		return state{}, fmt.Errorf("%w: it is a set of streams: use OpenGroups", ErrForeign)
 	}
 	if !ok {
 		kind := ErrForeign

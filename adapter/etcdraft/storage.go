@@ -163,7 +163,7 @@ func open(dir string, o Options) (s *Storage, err error) {
 	o.Log.VisibleMeta = visibleMeta
 	log, err := wal.Open(dir, &o.Log)
 	if errors.Is(err, wal.ErrOwned) {
-		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+		return nil, fmt.Errorf("%w: for a set of groups, use OpenGroups: %w", ErrForeign, err)
 	}
 	if err != nil {
 		return nil, err

@@ -29,8 +29,6 @@ const (
 	metaName      = "hashiraft/"
 	metaHead      = metaName + "1\n"
 	metaImporting = metaName + "importing\n"
-
-	metaOfSet = "tmstream" // begins the meta in the log of a streams.Set
 )
 
 // year1 is the zero time.Time in Unix seconds.
@@ -83,8 +81,6 @@ func checkMeta(meta []byte) error {
 		return fmt.Errorf("%w: it has records and no meta", ErrForeign)
 	case string(meta) == metaImporting:
 		return ErrIncomplete
-	case bytes.HasPrefix(meta, []byte(metaOfSet)):
-		return fmt.Errorf("%w: it is a set of streams: use streams.Open and OpenStream", ErrForeign)
 	case !ours && bytes.HasPrefix(meta, []byte(metaName)):
 		return fmt.Errorf("%w: the format is %.24q, and this version reads format 1", wal.ErrVersion, line)
 	}

@@ -127,7 +127,7 @@ func openLog(dir string, snapshots raft.SnapshotStore, o wal.Options) (*Store, e
 	o.KeepFree = cmp.Or(o.KeepFree, roomForVotes)
 	log, err := wal.Open(dir, &o)
 	if errors.Is(err, wal.ErrOwned) {
-		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+		return nil, fmt.Errorf("%w: for a set, use streams.Open and OpenStream: %w", ErrForeign, err)
 	}
 	if err != nil {
 		if o.FS == nil {
