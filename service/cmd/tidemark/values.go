@@ -70,16 +70,6 @@ func (s *size) read(parse func(string) (int64, error), text []byte) error {
 
 func (s size) String() string { return humanize.IBytes(uint64(s)) }
 
-// limit is a size, or "off" for 0.
-type limit size
-
-func (l *limit) UnmarshalText(text []byte) error {
-	if *l = 0; string(text) == "off" {
-		return nil
-	}
-	return (*size)(l).UnmarshalText(text)
-}
-
 // rate is a number of bytes a second, written as a size or as 50MiB/s.
 type rate size
 
