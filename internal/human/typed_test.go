@@ -30,7 +30,7 @@ func TestTimesAsProgramsPrintThem(t *testing.T) {
 }
 
 func TestOnlyAPathOfThisMachineIsLocal(t *testing.T) {
-	for _, path := range []string{"s3://b/p", " s3://b/p", `"gs://b"`, "S3:b", "https://u:secret@h/p", "nas:/srv", "me@nas1:2026/bk", "u:secret@nas:/bk", "nas:~/bk", "10.0.0.1:/bk", "[::1]:/bk"} {
+	for _, path := range []string{"s3://b/p", " s3://b/p", `"gs://b"`, "S3:b", "https://u:secret@h/p", "nas:/srv", "me@nas1:2026/bk", "me:secret@nas:/bk", "nas:~/bk", "10.0.0.1:/bk", "[::1]:/bk"} {
 		require.ErrorContains(t, Local(path), "write ./", path)
 		require.NotContains(t, Local(path).Error(), "secret")
 		require.NoError(t, Local("./"+path))
