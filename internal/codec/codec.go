@@ -81,6 +81,24 @@ func (c *Codec) ForSet() *Codec {
 	return c
 }
 
+// ForKeyCheck returns c for a reader that only asks whether the keys fit. It accepts plain data. It does
+// not expand compressed data, and returns zeros in its place.
+func (c *Codec) ForKeyCheck() *Codec {
+	return &Codec{compressor: zeros{}, keys: c.keys, acceptPlain: true}
+}
+
+// zeros is the Compressor of ForKeyCheck.
+type zeros struct{}
+
+func (zeros) Method() segment.Codec { return 0 }
+
+func (zeros) Compress(dst, src []byte) []byte { return append(dst, src...) }
+
+func (zeros) Decompress(_ segment.Codec, dst, _ []byte) error {
+	clear(dst)
+	return nil
+}
+
 // Encrypts reports whether c has keys.
 func (c *Codec) Encrypts() bool { return c != nil && c.keys != nil }
 

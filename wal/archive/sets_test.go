@@ -10,8 +10,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 const kib = 1 << 10
@@ -125,9 +127,45 @@ func TestRestoreBringsBackTheRecordThatASetHasGivenUp(t *testing.T) {
 		m.ok(m.rehearse(RestoreOptions{}))
 
 		m.stop()
+		for _, object := range m.link.bucket.objects {
+			if at := bytes.Index(object, []byte("victim")); at >= 0 {
+				object[at]++
+			}
+		}
+		require.ErrorIs(m.t, m.rehearse(RestoreOptions{}), wal.ErrCorrupt)
+		restored := waltest.New(512)
+		_, err = Restore(m.t.Context(), m.link, logDir, &RestoreOptions{FS: restored.FS(), AcceptLoss: true})
+		m.ok(err)
+		_, err = restored.ReadFile(path)
+		require.ErrorIs(m.t, err, os.ErrNotExist)
+
 		m.link.bucket = newBucket()
 		m.start()
 		require.ErrorIs(m.t, m.rehearse(RestoreOptions{}), wal.ErrCorrupt)
 		m.ok(m.rehearse(RestoreOptions{AcceptLoss: true}))
+	})
+}
+
+func TestRestoreChecksKeysWithoutACompressor(t *testing.T) {
+	codecOf := func(o wal.CodecOptions) *wal.Codec {
+		c, err := wal.NewCodec(o)
+		require.NoError(t, err)
+		return c
+	}
+	keys := codectest.NewKeys(1)
+	writer := codecOf(wal.CodecOptions{Keys: keys.Get, Compressor: codectest.Runs{}})
+	withSet(t, wal.Options{Codec: writer}, func(m *machine, _ *streams.Set, a, _ *streams.Stream) {
+		m.ok(feed(a, 1, make([]byte, kib)))
+		keys.Set(1, 2)
+		m.ok(errors.Join(writer.Reload(), m.Rotate(), feed(a, 1, make([]byte, kib))))
+		m.start()
+		restoreWith := func(numbers ...byte) error {
+			reader := codecOf(wal.CodecOptions{Keys: codectest.NewKeys(numbers...).Get})
+			_, err := Restore(m.t.Context(), m.link, logDir, &RestoreOptions{FS: wal.NewMemFS(), Codec: reader})
+			return err
+		}
+		require.ErrorIs(m.t, restoreWith(1), wal.ErrKey)
+		require.ErrorIs(m.t, restoreWith(2), wal.ErrKey)
+		m.ok(restoreWith(1, 2))
 	})
 }

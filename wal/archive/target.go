@@ -137,6 +137,18 @@ func (t *target) create(id uint64, fill func(vfs.File) error) error {
 	return errors.Join(err, file.Close())
 }
 
+// removeBelow undoes create for the segments with a lower id than oldest. No create may run.
+func (t *target) removeBelow(oldest uint64) error {
+	slices.Sort(t.segments)
+	for len(t.segments) > 0 && t.segments[0] < oldest {
+		if err := t.lock.Remove(segment.TempPath(segment.Path(t.dir, t.segments[0]))); err != nil {
+			return err
+		}
+		t.segments = t.segments[1:]
+	}
+	return nil
+}
+
 // commit makes the directory a log.
 func (t *target) commit(front segment.Front, n note) error {
 	text, err := json.Marshal(n)

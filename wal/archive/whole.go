@@ -28,9 +28,12 @@ func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest 
 		return nil
 	}
 	list, err := r.since(ctx, oldest, lost)
+	if err == nil {
+		err = r.fetchSegments(ctx, front.Log, list[1:], front.Newest)
+	}
 	switch gone := errors.Is(err, ErrNoPoint) || errors.Is(err, ErrGap) || errors.Is(err, wal.ErrCorrupt); {
 	case gone && r.AcceptLoss:
-		return nil
+		return r.target.removeBelow(front.Oldest)
 	case gone:
 		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too%s", wal.ErrCorrupt, orAcceptLoss)
 	case err != nil:
@@ -38,7 +41,7 @@ func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest 
 	}
 	front.First = lost
 	front.Oldest = list[len(list)-1].end.ID
-	return r.fetchSegments(ctx, front.Log, list[1:], front.Newest)
+	return nil
 }
 
 const orAcceptLoss = "; to restore the rest, set AcceptLoss or pass -accept-loss"
@@ -47,6 +50,9 @@ const orAcceptLoss = "; to restore the rest, set AcceptLoss or pass -accept-loss
 func (r *restore) checkLog(ctx context.Context, front segment.Front) error {
 	o := wal.Options{FS: r.FS, ReadOnly: true, Codec: r.Codec}
 	decodes := r.Codec != nil && (r.rehearsal || (*codec.Codec)(r.Codec).Encrypts())
+	if decodes && !r.rehearsal { // a restore needs neither a compressor nor AcceptPlain
+		o.Codec = (*wal.Codec)((*codec.Codec)(r.Codec).ForKeyCheck())
+	}
 	var err error
 	switch {
 	case r.AcceptLoss:
@@ -55,8 +61,7 @@ func (r *restore) checkLog(ctx context.Context, front segment.Front) error {
 	case decodes:
 		err = readLog(ctx, r.target.dir, o)
 	}
-	// A restore needs neither a compressor nor AcceptPlain.
-	if err != nil && (r.rehearsal || !errors.Is(err, wal.ErrCodec)) {
+	if err != nil {
 		return fmt.Errorf("archive: the restored log cannot be read: %w%s", err, orAcceptLoss)
 	}
 	if r.Verify == nil {
