@@ -21,14 +21,14 @@ import (
 type door struct {
 	dir             string
 	fs              FS
-	isOwner         bool // the caller may write to a set or a journal
-	journaled       bool // the file system has dealt with the journals above dir
+	owns            owner.Kinds // the caller may write to such logs
+	journaled       bool        // the file system has dealt with the journals above dir
 	refusesRestored bool
 	asked           bool // askJournals has run
 }
 
 func newDoor(dir string, o Options, lock vfs.LockedDir) *door {
-	return &door{dir: dir, fs: o.FS, isOwner: owner.IsGranted(&o.ownerPass), refusesRestored: o.RefuseRestored,
+	return &door{dir: dir, fs: o.FS, owns: owner.Granted(&o.ownerPass), refusesRestored: o.RefuseRestored,
 		journaled: vfs.KnowsJournals(o.FS) || vfs.KnowsJournals(lock)}
 }
 
@@ -38,14 +38,14 @@ func (d *door) admit(plan *recovery.Plan) error {
 	if plan.Meta == nil { // PointInTime may give up all metas
 		meta = codec.Visible(plan.NewestMetaCodec, plan.Report.NewestMeta)
 	}
+	isJournal := redo.IsJournal(meta) || plan.JournalMark == redo.SelfMark
 	switch {
 	case d.refusesRestored && plan.Front.Ended && slices.Contains(plan.Report.Strays, archivefile.Restored):
 		return fmt.Errorf("%w: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
 			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
-	case d.isOwner:
-	case streamop.IsRoot(meta):
+	case streamop.IsRoot(meta) && d.owns&owner.Sets == 0:
 		return fmt.Errorf("%w: %s has a set of streams: open it with streams.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case redo.IsJournal(meta), plan.JournalMark == redo.SelfMark:
+	case isJournal && d.owns&owner.Journals == 0:
 		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
 	}
 	return d.askJournals(plan)
@@ -78,15 +78,13 @@ func (d *door) askJournals(plan *recovery.Plan) error {
 	return redo.CheckWhole(d.fs, d.dir, redo.Roots(d.fs, d.dir), openJournal)
 }
 
-// mayCreate refuses a new log in the place of one that a journal waits for. It does not read a journal whose
-// owner runs. That may be large, and its owner has reported the missing log.
+// mayCreate refuses a new log in the place of one that a journal waits for.
 func (d *door) mayCreate() error {
-	idle := slices.DeleteFunc(redo.Roots(d.fs, d.dir), func(root string) bool {
-		lock, err := lockDir(d.fs, filepath.Join(root, redo.Dir))
-		return err != nil || lock.Close() != nil
-	})
-	if err := redo.CheckWhole(d.fs, d.dir, idle, openJournal); errors.Is(err, ErrNeedsJournal) { // a damaged journal must not stop its own repair
-		return err
+	for _, root := range redo.Roots(d.fs, d.dir) {
+		err := redo.CheckWhole(d.fs, d.dir, []string{root}, openJournal)
+		if errors.Is(err, ErrNeedsJournal) { // a damaged journal must not stop its own repair
+			return err
+		}
 	}
 	return nil
 }

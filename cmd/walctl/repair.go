@@ -308,7 +308,7 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 	if r.dropAll {
 		o.CoveredLSN = last
 	}
-	owner.Grant(&o) // a journal needs repairs too
+	owner.Grant(&o, owner.Sets|owner.Journals) // a journal needs repairs too
 	log, err := wal.Open(r.dir, &o)
 	if err != nil {
 		return exitError, err

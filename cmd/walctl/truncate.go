@@ -180,7 +180,7 @@ func (l rotatedLine) String() string {
 
 func (t *tool) rotate(dir string) error {
 	o := wal.Options{FS: t.fsys, MustExist: true, Codec: asStored}
-	owner.Grant(&o) // a new segment does no harm to a set or a journal
+	owner.Grant(&o, owner.Sets|owner.Journals) // a new segment does no harm to a set or a journal
 	l, err := wal.Open(dir, &o)
 	if err != nil {
 		return t.notOpen(dir, err)

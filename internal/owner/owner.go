@@ -2,19 +2,28 @@
 // wal.Open refuses that to all others, since one foreign record ruins such a log.
 package owner
 
+// Kinds is a set of the kinds of log that have an owner.
+type Kinds uint8
+
+// The kinds.
+const (
+	Sets Kinds = 1 << iota
+	Journals
+)
+
 // Pass is embedded in wal.Options. So the option exists, and no user can set it.
-type Pass struct{ granted bool }
+type Pass struct{ granted Kinds }
 
 func (p *Pass) pass() *Pass { return p }
 
 // Options is *wal.Options.
 type Options interface{ pass() *Pass }
 
-// Grant lets wal.Open with these options write to any log.
-func Grant(o Options) { o.pass().granted = true }
+// Grant lets wal.Open with these options write to those kinds of log.
+func Grant(o Options, kinds Kinds) { o.pass().granted = kinds }
 
-// IsGranted reports whether Grant was called for o.
-func IsGranted(o Options) bool { return o.pass().granted }
+// Granted returns the kinds that Grant has set for o.
+func Granted(o Options) Kinds { return o.pass().granted }
 
 // Lender is embedded in wal.Log, which is L.
 type Lender[L comparable] func(refusal error) L

@@ -14,8 +14,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -113,6 +115,27 @@ func TestJournalWithoutARecordTakesNoPlainAppend(t *testing.T) {
 	r.refuses(r.disk.FS(), journalDir, wal.ErrOwned, "journal.Open")
 }
 
+func TestSetAndJournalLeaveEachOthersDirectoryAlone(t *testing.T) {
+	compressing, err := wal.NewCodec(wal.CodecOptions{Compressor: codectest.Runs{}})
+	require.NoError(t, err)
+	r := always(t)
+	for _, state := range []string{"unused", "used"} {
+		r.stop()
+		_, err = streams.Open(journalDir, &streams.Options{Log: wal.Options{FS: r.disk.FS(), Codec: compressing}})
+		require.ErrorIs(t, err, streams.ErrForeign, state)
+		r.start()
+		r.fill(0, state)
+	}
+	r.stop()
+
+	set, err := streams.Open(filepath.Join("other", Dir), &streams.Options{Log: wal.Options{FS: r.disk.FS()}})
+	require.NoError(t, err)
+	require.NoError(t, set.Close())
+	_, err = Open("other", &Options{FS: r.disk.FS()})
+	require.ErrorIs(t, err, wal.ErrCorrupt)
+	require.ErrorContains(t, err, "streams.Open")
+}
+
 func TestClosedLogNeedsNoJournalAfterAPowerLoss(t *testing.T) {
 	r := always(t)
 	require.NoError(t, r.fill(0, "a").Close())
@@ -144,6 +167,8 @@ func TestRenamedLogIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 		r.start()
 		r.refuses(r.FS(), logDir(1), wal.ErrNeedsJournal, logDir(0))
 		r.refuses(r.FS(), logDir(0), fs.ErrNotExist, "Put the log back")
+		r.refuses(r.disk.FS(), logDir(0), wal.ErrNeedsJournal, "journal.Open")
+		require.NoError(r, r.disk.RemoveAll(logDir(0)))
 		r.stop()
 		require.NoError(r, r.disk.Rename(logDir(1), logDir(0)))
 		r.start()

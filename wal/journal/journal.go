@@ -143,8 +143,12 @@ func open(root string, o Options) (j *Journal, err error) {
 		}
 	}
 	options := wal.Options{FS: o.FS, MustExist: o.MustExist, SegmentSize: segmentSize, KeepFree: o.KeepFree}
-	owner.Grant(&options)
-	if j.log, err = wal.Open(filepath.Join(j.root, Dir), &options); err != nil {
+	owner.Grant(&options, owner.Journals)
+	j.log, err = wal.Open(filepath.Join(j.root, Dir), &options)
+	if errors.Is(err, wal.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", wal.ErrCorrupt, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))

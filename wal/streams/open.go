@@ -75,8 +75,12 @@ func open(dir string, o Options) (s *Set, err error) {
 	o.Log.Codec = (*wal.Codec)(s.codec.ForSet())
 	o.Log.VisibleMeta = visibleMeta
 	o.Log.Hooks = s.keeper.hooks(o.Log.Hooks)
-	owner.Grant(&o.Log)
-	if s.log, err = wal.Open(dir, &o.Log); err != nil {
+	owner.Grant(&o.Log, owner.Sets)
+	s.log, err = wal.Open(dir, &o.Log)
+	if errors.Is(err, wal.ErrOwned) {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	s.lent = owner.Lend(s.log, fmt.Errorf("streams: %w: append to a Stream, and truncate that", wal.ErrOwned))
