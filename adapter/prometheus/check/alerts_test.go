@@ -142,7 +142,7 @@ var setStories = []story{
 		p.openSet(streams.Options{})
 	}},
 	{"set loses a change", "TidemarkSetLostData", func(p *program) {
-		require.NoError(p.t, p.log.TruncateFront(2)) // as a faulty program would
+		p.dropFirstChange()
 		p.openSet(streams.Options{AcceptLoss: true})
 		p.watch(10 * time.Minute)
 		p.openSet(streams.Options{})

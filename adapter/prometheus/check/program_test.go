@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -93,6 +94,17 @@ func (p *program) damageIdleRecord() {
 	data, err := p.disk.ReadFile(path)
 	require.NoError(p.t, err)
 	p.damage(path, int64(bytes.Index(data, idleRecord)))
+}
+
+// dropFirstChange closes the set and truncates its log. Older releases let any program do that.
+func (p *program) dropFirstChange() {
+	require.NoError(p.t, p.set.Close())
+	o := wal.Options{FS: p.disk.FS()}
+	owner.Grant(&o, owner.Sets)
+	l, err := wal.Open("log", &o)
+	require.NoError(p.t, err)
+	require.NoError(p.t, l.TruncateFront(2))
+	require.NoError(p.t, l.Close())
 }
 
 // load starts two writers. On average, each appends a batch of n records after each pause. The log
