@@ -21,11 +21,8 @@ type keeper struct {
 	news   chan struct{} // holds one: there are ops to apply, which may lead to a kick
 	done   chan struct{} // closed when the goroutine has ended
 
-	// Set by hooks of the log.
 	rotated atomic.Bool // a segment has begun since the last recap
-	full    atomic.Bool // the disk was full, and no append may have succeeded since
-
-	freed atomic.Bool // the log has accepted a truncation since the last work began
+	freed   atomic.Bool // the log has accepted a truncation since the last work began
 
 	moved, movedBytes, damaged atomic.Uint64 // for Stats
 
@@ -34,6 +31,7 @@ type keeper struct {
 	root    streamop.Root // the newest visible one
 	fragile bool          // some ops have one copy only, until the next index
 	census  int64         // table.dropped at the last census
+	refused uint64        // Stats.NoSpace of the log then
 	wasFull bool          // the disk was full then, so the set has dropped all that it could
 	held    held
 }
@@ -59,7 +57,6 @@ func (k *keeper) hooks(caller wal.Hooks) wal.Hooks {
 		}
 	}
 	both.NoSpace = func(err error) {
-		k.full.Store(true)
 		if k.kick(); caller.NoSpace != nil {
 			caller.NoSpace(err)
 		}

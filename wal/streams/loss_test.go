@@ -144,6 +144,26 @@ func TestFullDiskGetsTheSpaceOfAnEarlierTruncation(t *testing.T) {
 	})
 }
 
+// Once a smaller append has followed a refused one, neither Err nor a hook of the log says that the disk is full.
+func TestDiskThatIsFullOnlyForLargeAppendsGetsItsSpaceBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 64 * kib})
+		w.disk.SetLimit(1 << 20)
+		w.add("idle", "old")
+		dead, live := w.fill("dead", 100, 2*kib), w.fill("live", 250, 2*kib)
+		large := make([]byte, 250*kib)
+		require.ErrorIs(t, second(live.Append(large)), wal.ErrNoSpace)
+		w.ok(second(live.Append(nil)))
+		time.Sleep(mostPause)
+		w.ok(dead.Delete())
+		time.Sleep(mostPause)
+		require.ErrorIs(t, second(live.Append(large)), wal.ErrNoSpace)
+		w.ok(w.Log().Err())
+		time.Sleep(mostPause)
+		require.NoError(t, second(live.Append(large)), "after a pause")
+	})
+}
+
 // The disk has room for a file, and none for its content, as with a quota or copy on write.
 func TestBackgroundWorkPausesOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

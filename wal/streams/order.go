@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -94,6 +95,9 @@ func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
 		if s.keeper.freed.Store(true); by == async {
 			s.keeper.kick()
 		}
+	}
+	if by != maintenance && errors.Is(err, wal.ErrNoSpace) { // the log calls no hook while smaller appends fit
+		s.keeper.kick()
 	}
 	d.reset()
 	drafts.Put(d)

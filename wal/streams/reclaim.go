@@ -82,7 +82,8 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 // reclaimIfDue takes a census if callers have made enough bytes dead, and drops what is worth it.
 func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
-	full := k.full.Swap(false) || errors.Is(s.log.Err(), wal.ErrNoSpace)
+	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
+	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	released := s.isReleased()
 	if released {
 		if err := s.log.TruncateFront(max(k.held.cut, s.log.FirstLSN())); err != nil {
@@ -119,6 +120,7 @@ func (s *Set) reclaimIfDue(ctx context.Context) error {
 		return err
 	}
 	k.census, k.wasFull = dropped, full
+	k.refused = refused
 	s.noteHeld()
 	return nil
 }
