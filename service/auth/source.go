@@ -65,6 +65,10 @@ func (s *source[T]) reload(logger *slog.Logger) error {
 func (s *source[T]) read() error {
 	contents := make([][]byte, len(s.paths))
 	for i, path := range s.paths {
+		if first := slices.Index(s.paths, path); first < i { // a second read might meet a newer file
+			contents[i] = contents[first]
+			continue
+		}
 		var err error
 		if contents[i], err = readFile(path); err != nil {
 			return err
