@@ -142,7 +142,7 @@ var setStories = []story{
 		p.openSet(streams.Options{})
 	}},
 	{"set loses a change", "TidemarkSetLostData", func(p *program) {
-		p.dropFirstChange()
+		p.loseChange()
 		p.openSet(streams.Options{AcceptLoss: true})
 		p.watch(10 * time.Minute)
 		p.openSet(streams.Options{})

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"sync"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -96,15 +96,19 @@ func (p *program) damageIdleRecord() {
 	p.damage(path, int64(bytes.Index(data, idleRecord)))
 }
 
-// dropFirstChange closes the set and truncates its log. Older releases let any program do that.
-func (p *program) dropFirstChange() {
-	require.NoError(p.t, p.set.Close())
-	o := wal.Options{FS: p.disk.FS()}
-	owner.Grant(&o, owner.Sets)
-	l, err := wal.Open("log", &o)
+// loseChange creates a stream, closes the set, and damages each copy of that change.
+func (p *program) loseChange() {
+	const name = "the lost stream"
+	_, err := p.set.Create(name, 1)
 	require.NoError(p.t, err)
-	require.NoError(p.t, l.TruncateFront(2))
-	require.NoError(p.t, l.Close())
+	segments := p.log.Segments()
+	path := segments[len(segments)-1].Path
+	require.NoError(p.t, p.set.Close())
+	data, err := p.disk.ReadFile(path)
+	require.NoError(p.t, err)
+	for _, at := range regexp.MustCompile(name).FindAllIndex(data, -1) {
+		p.damage(path, int64(at[0]))
+	}
 }
 
 // load starts two writers. On average, each appends a batch of n records after each pause. The log
