@@ -47,7 +47,7 @@ var serviceDiagram = []row{
 	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate " + messages},
 	{"engine/raft", "internal/gather " + messages},
 
-	{"compact", "internal/gate /internal/vfs"},
+	{"compact", "internal/gate"},
 	{"internal/backup", "reason gen/commitlog/v1"},
 	{"internal/budget", "auth reason"},
 	{"auth/devcert", ""},

@@ -53,6 +53,11 @@ type Journaled struct{ FS }
 
 func (Journaled) knowsJournals() bool { return true }
 
+// JournaledDir is a LockedDir for which [KnowsJournals] is true.
+type JournaledDir struct{ LockedDir }
+
+func (JournaledDir) knowsJournals() bool { return true }
+
 func (Sealed) knowsJournals() bool { return false }
 
 func (w *wrapFS) knowsJournals() bool { return w.base.knowsJournals() }

@@ -1,14 +1,12 @@
 package compact
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -70,8 +68,7 @@ func (d disk) runs() (names []string, err error) {
 }
 
 func (d disk) newRun(name string) (wal.FS, error) {
-	on := vfs.Journaled{FS: cmp.Or(d.logs, vfs.OS())} // no journal waits for a run, so wal.Open need not read one
-	return on, d.files.Mkdir(filepath.Join(d.dir, name), 0o750)
+	return d.logs, d.files.Mkdir(filepath.Join(d.dir, name), 0o750)
 }
 
 func (d disk) removeRun(name string, pause func()) error {

@@ -92,6 +92,19 @@ func TestPlainOpenBesideTheOwnerGetsOnlyTheClosedLogs(t *testing.T) {
 	})
 }
 
+func TestPlainFSCreatesALogWithoutAReadOfTheJournal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		r.fill(0, "a")
+		synctest.Wait()
+		r.count(waltest.Read, journalDir)
+		r.plain(r.PlainFS(), logDir(1), "b")
+		require.Zero(t, r.disk.Matched())
+		r.plain(r.disk.FS(), logDir(2), "c")
+		require.NotZero(t, r.disk.Matched())
+	})
+}
+
 func TestReaderOfAClosedLogSeesWhatTheOwnerAddsLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := always(t)
@@ -167,6 +180,8 @@ func TestRenamedLogIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 		r.start()
 		r.refuses(r.FS(), logDir(1), wal.ErrNeedsJournal, logDir(0))
 		r.refuses(r.FS(), logDir(0), fs.ErrNotExist, "Put the log back")
+		r.refuses(r.PlainFS(), logDir(0), wal.ErrNeedsJournal, "journal.Open")
+		r.refuses(r.PlainFS(), logDir(1), wal.ErrNeedsJournal, "journal.Open")
 		r.refuses(r.disk.FS(), logDir(0), wal.ErrNeedsJournal, "journal.Open")
 		require.NoError(r, r.disk.RemoveAll(logDir(0)))
 		r.stop()

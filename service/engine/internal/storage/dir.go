@@ -114,6 +114,10 @@ func (d *Dir) WriteFile(name string, write func(io.Writer) error) (string, error
 
 // OpenRuns opens the runs of a partition.
 func (d *Dir) OpenRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
+	options.Logs = d.disk.Logs
+	if d.journal != nil {
+		options.Logs = d.journal.PlainFS()
+	}
 	options.Codec = d.Codec
 	return d.openRuns(dir, tail, f, options)
 }
@@ -156,7 +160,7 @@ func (d *Disk) openLog(dir string, options *wal.Options) (*wal.Log, error) {
 }
 
 func (d *Disk) openRuns(dir string, tail *wal.Log, f compact.Format, options compact.Options) (*compact.Log, error) {
-	options.Files, options.Logs = d.Files, d.Logs
+	options.Files = d.Files
 	return compact.Open(dir, tail, f, &options)
 }
 
