@@ -132,6 +132,15 @@ type darkeningConn struct {
 	lost atomic.Bool
 }
 
+// Read fails after Close as a socket does. The bare error of a pipe would count as a refusal.
+func (c *darkeningConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if errors.Is(err, io.ErrClosedPipe) {
+		err = &net.OpError{Op: "read", Err: net.ErrClosed}
+	}
+	return n, err
+}
+
 func (c *darkeningConn) Write(b []byte) (int, error) {
 	if c.of.dark.Load() || c.lost.Load() {
 		c.lost.Store(true)
@@ -251,7 +260,7 @@ func TestIdleSenderEndsAndStartsAgain(t *testing.T) {
 			a.mu.Unlock()
 			require.Zero(t, left)
 		}
-		require.Zero(t, a.logged("WARN")+b.logged("WARN"))
+		require.Zero(t, a.logged("WARN")+b.logged("WARN"), "%s%s", &a.lines, &b.lines)
 	})
 }
 
