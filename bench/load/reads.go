@@ -3,6 +3,7 @@ package load
 import (
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -155,8 +156,9 @@ func Reading(n, size, followers, readers int) Workload {
 			if err := r.Log.Append(make([]byte, size)); err != nil {
 				return Result{}, err
 			}
+			var reading sync.WaitGroup
 			for c := range readers {
-				go func() {
+				reading.Go(func() {
 					rng := rand.New(rand.NewPCG(r.Seed, uint64(c)))
 					dst := make([]byte, 0, size)
 					for !stop.Load() {
@@ -166,12 +168,13 @@ func Reading(n, size, followers, readers int) Workload {
 						}
 					}
 					side <- nil
-				}()
+				})
 			}
 			counted := *r
 			counted.Log = countingLog{r.Log, &done}
 			res, err := closedLoop(&counted, n, size, fixed(size))
 			stop.Store(true)
+			reading.Wait()
 			// Close ends the followers, so let them see every record first.
 			want := (done.Load() + 1) * int64(followers)
 			for patience := time.Now().Add(time.Minute); err == nil && seen.Load() < want && time.Now().Before(patience); {
