@@ -99,7 +99,7 @@ func (s *session) limitOf(pkg string) time.Duration {
 		return s.limit
 	case strings.HasPrefix(pkg, "./service/"), pkg == "./internal/compat":
 		return 10 * time.Minute
-	case strings.HasPrefix(pkg, "./adapter/"), pkg == "./fuzz":
+	case strings.HasPrefix(pkg, "./adapter/"), pkg == "./fuzz", pkg == "./cmd/walctl":
 		return 5 * time.Minute
 	}
 	return 2 * time.Minute
