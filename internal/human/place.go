@@ -22,7 +22,7 @@ func Local(path string) error {
 	text := strings.TrimLeftFunc(path, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune("\"'\ufeff", r) })
 	head, _, _ := strings.Cut(text, "/")
 	switch {
-	case filepath.VolumeName(path) != "": // a drive of Windows
+	case filepath.VolumeName(path) != "" && path[0] != '[': // a drive of Windows; Go also sees one in [::1]
 	case urlForm.MatchString(text):
 		return fmt.Errorf("got a URL that begins with %q, %s", path[:strings.IndexByte(path, ':')+1], advice)
 	case remoteForm.MatchString(text) && !isStamped(head):
