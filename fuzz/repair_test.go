@@ -144,7 +144,10 @@ func (d *damagedLog) repair() {
 func (d *damagedLog) keeps(after []refdecoder.Record) {
 	d.Helper()
 	for _, r := range d.before {
-		if has(d.sound, r) && !has(after, r) {
+		wasLive := slices.ContainsFunc(d.sound, func(o refdecoder.Record) bool { // the offset tells two empty records apart
+			return !o.Meta && o.LSN == r.LSN && o.Off == r.Off && bytes.Equal(o.Data, r.Data)
+		})
+		if wasLive && !has(after, r) {
 			d.Errorf("the repairs lose record %d", r.LSN)
 		}
 	}
