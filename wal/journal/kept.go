@@ -16,30 +16,42 @@ import (
 // kept has the segments that lack bytes which only the journal has. Their records stay until a later
 // Open has written them, or until Drop.
 type kept struct {
-	root   string
-	why    map[target]error
-	byDir  targetIndex[string] // under each directory above the segment
-	bySalt targetIndex[uint64]
+	root string
+	why  map[target]error
+
+	// The indexes may have duplicates, and segments that have left why. See current.
+	byDir  map[string][]target // under each directory above the segment
+	bySalt map[uint64][]target
 }
 
 func newKept(root string) kept {
-	return kept{root: root, why: map[target]error{}, byDir: targetIndex[string]{}, bySalt: targetIndex[uint64]{}}
+	return kept{root: root, why: map[target]error{}, byDir: map[string][]target{}, bySalt: map[uint64][]target{}}
 }
 
 func (k *kept) add(t target, why error) {
 	k.why[t] = why
-	k.bySalt.add(t.Salt, t)
+	k.bySalt[t.Salt] = append(k.bySalt[t.Salt], t)
 	for _, dir := range dirsAbove(t.Path(k.root)) {
-		k.byDir.add(dir, t)
+		k.byDir[dir] = append(k.byDir[dir], t)
 	}
 }
 
 func (k *kept) remove(t target) {
 	delete(k.why, t)
-	delete(k.bySalt[t.Salt], t)
-	for _, dir := range dirsAbove(t.Path(k.root)) {
-		delete(k.byDir[dir], t)
+	if k.isEmpty() {
+		clear(k.byDir)
+		clear(k.bySalt)
 	}
+}
+
+func (k *kept) below(dir string) []target     { return k.current(k.byDir[dir]) }
+func (k *kept) withSalt(salt uint64) []target { return k.current(k.bySalt[salt]) }
+
+// current returns the segments of an index that are still kept, in order.
+func (k *kept) current(indexed []target) []target {
+	list := slices.DeleteFunc(slices.Clone(indexed), func(t target) bool { return k.why[t] == nil })
+	slices.SortFunc(list, target.Compare)
+	return slices.Compact(list)
 }
 
 func (k *kept) isEmpty() bool { return len(k.why) == 0 }
@@ -57,19 +69,6 @@ func dirsAbove(path string) (dirs []string) {
 		dirs = append(dirs, dir)
 	}
 	return dirs
-}
-
-type targetIndex[K comparable] map[K]map[target]bool
-
-func (x targetIndex[K]) add(key K, t target) {
-	if x[key] == nil {
-		x[key] = map[target]bool{}
-	}
-	x[key][t] = true
-}
-
-func (x targetIndex[K]) sorted(key K) []target {
-	return slices.SortedFunc(maps.Keys(x[key]), target.Compare)
 }
 
 // keep notes that a segment lacks bytes that only the journal has.
@@ -99,9 +98,9 @@ func (j *Journal) keptBelow(dir string) []target {
 	name, isBelow := redo.NameBelow(j.place.RealPath, vfs.RealPath(j.files, dir))
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	list := j.mu.kept.byDir.sorted(dir)
+	list := j.mu.kept.below(dir)
 	if len(list) == 0 && isBelow {
-		list = j.mu.kept.byDir.sorted(filepath.Join(j.root, name))
+		list = j.mu.kept.below(filepath.Join(j.root, name))
 	}
 	return list
 }
@@ -122,7 +121,7 @@ func (j *Journal) checkNotKept(dir string) error {
 	}
 	return redo.EachSegment(j.files, dir, func(path string, salt uint64) error {
 		j.mu.Lock()
-		copies := j.mu.kept.bySalt.sorted(salt)
+		copies := j.mu.kept.withSalt(salt)
 		j.mu.Unlock()
 		for _, t := range copies {
 			if why := j.whyKept(t); why != nil && t.IsAt(j.files, j.root, path) {
