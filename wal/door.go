@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -82,7 +83,11 @@ func (d *door) askJournals(plan *recovery.Plan) error {
 func (d *door) mayCreate() error {
 	for _, root := range redo.Roots(d.fs, d.dir) {
 		err := redo.CheckWhole(d.fs, d.dir, []string{root}, openJournal)
-		if errors.Is(err, ErrNeedsJournal) { // a damaged journal must not stop its own repair
+		switch {
+		case errors.Is(err, ErrCorrupt): // a rescue may need new logs beside it
+		case errors.Is(err, fs.ErrPermission): // it belongs to another user
+		case errors.Is(err, fs.ErrNotExist): // it has just been removed
+		case err != nil:
 			return err
 		}
 	}

@@ -52,7 +52,7 @@ var diagram = []row{
 	{"wal/files", "internal/vfs"},
 	{"wal", "wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
-	{"wal/internal/redo", "wal/internal/chain recovery segment internal/vfs"},
+	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/backup", "internal/streamop internal/codec segment internal/vfs"},
 	{"wal/internal/commit", "wal/internal/tail wal/internal/supply wal/internal/chain internal/codec segment internal/spin"},
 	{"wal/internal/tail", "wal/internal/supply wal/internal/chain internal/codec recovery segment internal/vfs"},

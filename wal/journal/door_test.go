@@ -105,6 +105,70 @@ func TestPlainFSCreatesALogWithoutAReadOfTheJournal(t *testing.T) {
 	})
 }
 
+func TestPlainFSOfAClosedJournalDoesNotSpeakForTheNextOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		stale := r.PlainFS()
+		r.stop()
+		r.start()
+		defer r.stop()
+		r.fill(0, "a")
+		synctest.Wait()
+		require.NoError(t, r.disk.RemoveAll(logDir(0)))
+		r.refuses(stale, logDir(0), wal.ErrNeedsJournal, "journal.Open")
+	})
+}
+
+func TestNoFailedCallLetsANewLogTakeThePlaceOfAMissingOne(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		require.NoError(r, r.disk.RemoveAll(logDir(0)))
+		for at := 0; ; at++ {
+			r.disk.Fail(waltest.Fault{At: at, Match: isOnJournal})
+			_, err := wal.Open(logDir(0), &wal.Options{FS: r.disk.FS()})
+			require.ErrorContains(r, err, "the journal", "call %d", at)
+			if r.disk.Failed() == 0 {
+				require.Positive(r, at)
+				return
+			}
+		}
+	})
+}
+
+func TestJournalOfAnotherUserStopsNoNewLog(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		r.disk.Fail(waltest.Fault{Sticky: true, Err: fs.ErrPermission, Match: isOnJournal})
+		r.plain(r.disk.FS(), logDir(1), "a")
+		require.Positive(r, r.disk.Failed())
+	})
+}
+
+func TestDamagedJournalStopsNoNewLog(t *testing.T) {
+	afterCrash(t, func(r *rig) {
+		r.damageFront()
+		r.plain(r.disk.FS(), logDir(1), "a")
+	})
+}
+
+func TestEmptyLogWithACodecIsNoJournal(t *testing.T) {
+	for _, options := range []wal.CodecOptions{{Keys: codectest.NewKeys(1).Get}, {Compressor: codectest.Runs{}}} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t)
+			codec, err := wal.NewCodec(options)
+			require.NoError(t, err)
+			log, err := wal.Open(journalDir, &wal.Options{FS: r.disk.FS(), Codec: codec})
+			require.NoError(t, err)
+			require.NoError(t, log.Close())
+			r.plain(r.disk.FS(), logDir(0), "a")
+			r.disk = r.disk.State().Oldest().Disk()
+			r.shows(r.disk.FS(), logDir(0), "a")
+			r.requireRecords(r.plain(r.disk.FS(), logDir(0)), "a")
+			r.plain(r.outside().FS(), logDir(1), "b")
+		})
+	}
+}
+
+func isOnJournal(c waltest.Call) bool { return strings.Contains(c.Name, journalDir) }
+
 func TestReaderOfAClosedLogSeesWhatTheOwnerAddsLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := always(t)
@@ -204,6 +268,23 @@ func TestOpenUnmarksIdleLogsAndNoCopyInTheRoot(t *testing.T) {
 		r.refuses(r.disk.FS(), logDir(1), wal.ErrNeedsJournal, "another path")
 		r.copyOut("copy")
 		r.shows(r.disk.FS(), "copy", "a")
+	})
+}
+
+func TestDropFreesThePlaceOfOneLogAndKeepsTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := always(t)
+		r.fill(0, "a")
+		r.fill(1, "b")
+		r.losePower()
+		require.NoError(t, errors.Join(r.disk.RemoveAll(logDir(0)), r.disk.RemoveAll(logDir(1))))
+		r.start()
+		require.NoError(t, r.Drop(logDir(0)))
+		require.Empty(t, r.keptBelow(logDir(0)))
+		r.fill(0, "c")
+		r.refuses(r.FS(), logDir(1), fs.ErrNotExist, "Put the log back")
+		require.NoError(t, r.Drop(logDir(1)))
+		require.NoError(t, r.Checkpoint())
 	})
 }
 

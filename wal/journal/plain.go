@@ -12,7 +12,7 @@ import (
 
 // PlainFS returns Options.FS, for the logs below the root that do not use the journal. It only saves time.
 // Before [wal.Open] creates a log, it must know that the journal keeps no records for that place. With
-// PlainFS it asks j, and need not read the journal. Do not use the result after Close.
+// PlainFS it asks j as long as that is open, and need not read the journal.
 func (j *Journal) PlainFS() wal.FS { return plainFS{j.options.FS, j} }
 
 type plainFS struct {
@@ -33,5 +33,12 @@ func (p plainFS) Lock(name string) (vfs.LockedDir, error) {
 func (p plainFS) isFree(dir string) bool {
 	return !vfs.HasFile(p.FS, filepath.Join(dir, segment.FrontName)) &&
 		slices.Equal(redo.Roots(p.FS, dir), []string{p.journal.root}) &&
-		len(p.journal.keptBelow(dir)) == 0
+		len(p.journal.keptBelow(dir)) == 0 &&
+		!p.journal.isClosed()
+}
+
+func (j *Journal) isClosed() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.mu.closed
 }

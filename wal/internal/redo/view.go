@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -69,7 +70,7 @@ func openView(fsys vfs.FS, root string, open Opener) (*view, error) {
 	dir := filepath.Join(root, Dir)
 	log, err := open(vfs.Journaled{FS: fsys}, dir) // a journal has no journal
 	switch {
-	case err != nil && remainsAreOrdinary(fsys, dir):
+	case err != nil && remainsAreOrdinary(fsys, dir, err):
 		return nil, nil
 	case err != nil:
 		return &view{fs: fsys, root: root}, err
@@ -88,7 +89,8 @@ func IsOrdinary(log state) bool {
 }
 
 // remainsAreOrdinary is IsOrdinary for a log that cannot be opened. Its first readable meta or record decides.
-func remainsAreOrdinary(fsys vfs.FS, dir string) bool {
+// If it has neither, the error of its Open does: a journal has no codec.
+func remainsAreOrdinary(fsys vfs.FS, dir string, cause error) bool {
 	for p, err := range recovery.Rescue(recovery.Config{FS: fsys, Dir: dir, Live: true}) {
 		switch {
 		case err != nil:
@@ -99,7 +101,7 @@ func remainsAreOrdinary(fsys vfs.FS, dir string) bool {
 			return new(Writes).Add(p.Data) != nil
 		}
 	}
-	return false
+	return errors.Is(cause, codec.ErrKey) || errors.Is(cause, codec.ErrCodec)
 }
 
 // refresh reads the new records, and forgets those that a checkpoint has dropped.
