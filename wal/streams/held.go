@@ -19,6 +19,9 @@ const (
 	lookOtherwise = 30 * time.Second
 )
 
+// fullFor is how long the disk counts as full after a refused change. Smaller ones may fit meanwhile.
+const fullFor = time.Minute
+
 // held is the keeper's state while the log has segments that the set has dropped.
 type held struct {
 	cut       LSN           // the highest position at which the set has truncated its log
@@ -66,9 +69,27 @@ func (s *Set) isReleased() bool {
 	return time.Since(h.freeSince) >= h.lookEvery
 }
 
+// refusals is Stats.NoSpace of the log, and when the keeper has first seen that value.
+type refusals struct {
+	count uint64
+	at    time.Time
+}
+
+// noteRefusals requires the keeper's turn.
+func (k *keeper) noteRefusals(count uint64) {
+	if last := k.refusals.Load(); count > 0 && (last == nil || count > last.count) {
+		k.refusals.Store(&refusals{count, time.Now()})
+	}
+}
+
+func (s *Set) isFull() bool {
+	last := s.keeper.refusals.Load()
+	return last != nil && time.Since(last.at) < fullFor || errors.Is(s.log.Err(), wal.ErrNoSpace)
+}
+
 // heldError says why a full disk stays full, or is nil.
 func (s *Set) heldError() error {
-	if !errors.Is(s.log.Err(), wal.ErrNoSpace) {
+	if !s.isFull() {
 		return nil
 	}
 	if by := s.holder(); by != "" {

@@ -26,6 +26,8 @@ type keeper struct {
 
 	moved, movedBytes, damaged atomic.Uint64 // for Stats
 
+	refusals atomic.Pointer[refusals] // for Stats; nil before the first
+
 	// The goroutine that has put a value into turn may do this work, and owns the fields below.
 	turn    chan struct{}
 	root    streamop.Root // the newest visible one

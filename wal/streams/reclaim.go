@@ -83,6 +83,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 func (s *Set) reclaimIfDue(ctx context.Context) error {
 	k := &s.keeper
 	refused := s.log.Stats().NoSpace // Err is nil while smaller appends fit
+	k.noteRefusals(refused)
 	full := refused != k.refused || errors.Is(s.log.Err(), wal.ErrNoSpace)
 	released := s.isReleased()
 	if released {

@@ -19,8 +19,8 @@ type Stats struct {
 	LostChanges    uint64 // changes that Open could not read: see Options.AcceptLoss
 
 	// ReclaimErr is why the last background work has failed, or nil. The set tries again. Until
-	// that succeeds, space may not come back. On a full disk it also names a hold or an archive that
-	// keeps the oldest segments.
+	// that succeeds, space may not come back. On a full disk, and for a minute after a change has found
+	// no space, it also names a hold or an archive that keeps the oldest segments.
 	ReclaimErr error
 }
 

@@ -86,6 +86,33 @@ func TestSpaceComesBackOnceAHoldHasEnded(t *testing.T) {
 	})
 }
 
+func TestFullDiskNamesTheHoldAlsoWhileSmallAppendsFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{SegmentSize: 64 * kib})
+		w.disk.SetLimit(1 << 20)
+		hold, err := w.Log().Hold("reader", 1)
+		w.ok(err)
+		w.ok(w.fill("dead", 350, 2*kib).Delete())
+		live := w.fill("live", 1, kib)
+		time.Sleep(time.Minute)
+		w.ok(w.Stats().ReclaimErr)
+
+		large := make([]byte, 250*kib)
+		for range 2 {
+			require.ErrorIs(t, second(live.Append(large)), wal.ErrNoSpace)
+			w.ok(second(live.Append(nil)))
+			time.Sleep(mostPause)
+			w.ok(w.Log().Err())
+			require.ErrorContains(t, w.Stats().ReclaimErr, `the hold "reader"`)
+			time.Sleep(fullFor)
+			w.ok(w.Stats().ReclaimErr)
+		}
+		hold.Release()
+		time.Sleep(3 * lookWhenFull)
+		w.ok(second(live.Append(large)))
+	})
+}
+
 func TestKeyIsNeededOnlyAfterAChangeAndRetiredByRewrite(t *testing.T) {
 	for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
