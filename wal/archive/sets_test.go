@@ -127,12 +127,16 @@ func TestRestoreBringsBackTheRecordThatASetHasGivenUp(t *testing.T) {
 		m.ok(m.rehearse(RestoreOptions{}))
 
 		m.stop()
-		for _, object := range m.link.bucket.objects {
+		var damaged string
+		for name, object := range m.link.bucket.objects {
 			if at := bytes.Index(object, []byte("victim")); at >= 0 {
 				object[at]++
+				damaged = name
 			}
 		}
-		require.ErrorIs(m.t, m.rehearse(RestoreOptions{}), wal.ErrCorrupt)
+		err = m.rehearse(RestoreOptions{})
+		require.ErrorIs(m.t, err, wal.ErrCorrupt)
+		require.ErrorContains(m.t, err, damaged)
 		restored := waltest.New(512)
 		_, err = Restore(m.t.Context(), m.link, logDir, &RestoreOptions{FS: restored.FS(), AcceptLoss: true})
 		m.ok(err)

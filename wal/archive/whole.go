@@ -35,7 +35,8 @@ func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest 
 	case gone && r.AcceptLoss:
 		return r.target.removeBelow(front.Oldest)
 	case gone:
-		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too%s", wal.ErrCorrupt, orAcceptLoss)
+		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too (%v)%s",
+			wal.ErrCorrupt, err, orAcceptLoss)
 	case err != nil:
 		return err
 	}
