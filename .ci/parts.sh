@@ -242,7 +242,8 @@ deployments() {
 }
 
 # race DIR tests a module with the race detector. The tests of the night stay out, since it distorts time.
-race() { TEST_NIGHT=false CGO_ENABLED=1 go test -C "$1" -race ./... -timeout 30m; }
+# The race detector keeps a core busy for each test. With more tests than cores, servers miss their timeouts.
+race() { TEST_NIGHT=false CGO_ENABLED=1 go test -C "$1" -race -parallel "$(nproc)" ./... -timeout 30m; }
 
 race_adapters() {
 	local dir
