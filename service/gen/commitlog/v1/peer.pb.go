@@ -66,7 +66,7 @@ func (x Room_Disk) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Room_Disk.Descriptor instead.
 func (Room_Disk) EnumDescriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2, 0}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Hello says who sends a packet or a call, and whom it means.
@@ -88,11 +88,12 @@ type Hello struct {
 	FreesNames bool                   `protobuf:"varint,20,opt,name=frees_names,json=freesNames,proto3" json:"frees_names,omitempty"` // the sender knows Command.free_names
 	// The sender's half of the bond, which stands for the heartbeats of all raft groups. It changes when
 	// the receiver can no longer rely on earlier heartbeats. 0: the sender wants a heartbeat in each group.
-	Bond           uint64 `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
-	ManyPartitions bool   `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"` // the sender can have more than 1,000 partitions
-	Kafka4         bool   `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
-	Places         bool   `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`                                       // the sender knows placements, preferred leaders, and repairs
-	Leads          *Leads `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
+	Bond           uint64  `protobuf:"fixed64,21,opt,name=bond,proto3" json:"bond,omitempty"`
+	ManyPartitions bool    `protobuf:"varint,30,opt,name=many_partitions,json=manyPartitions,proto3" json:"many_partitions,omitempty"` // the sender can have more than 1,000 partitions
+	Kafka4         bool    `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
+	Places         bool    `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`                                       // the sender knows placements, preferred leaders, and repairs
+	Leads          *Leads  `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
+	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"` // absent if the sender's version does not tell
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -260,6 +261,58 @@ func (x *Hello) GetLeads() *Leads {
 	return nil
 }
 
+func (x *Hello) GetKeys() *KeyIds {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// KeyIds names the keys of a server, and does not reveal them.
+type KeyIds struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []uint32               `protobuf:"fixed32,1,rep,packed,name=ids,proto3" json:"ids,omitempty"` // the last one encrypts; empty: the server does not encrypt
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyIds) Reset() {
+	*x = KeyIds{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyIds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyIds) ProtoMessage() {}
+
+func (x *KeyIds) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyIds.ProtoReflect.Descriptor instead.
+func (*KeyIds) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *KeyIds) GetIds() []uint32 {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 // Leads lists the partitions that a member leads. So a member without a replica knows the leader too.
 type Leads struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -271,7 +324,7 @@ type Leads struct {
 
 func (x *Leads) Reset() {
 	*x = Leads{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -283,7 +336,7 @@ func (x *Leads) String() string {
 func (*Leads) ProtoMessage() {}
 
 func (x *Leads) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[1]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -296,7 +349,7 @@ func (x *Leads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leads.ProtoReflect.Descriptor instead.
 func (*Leads) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{1}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Leads) GetGroups() []uint64 {
@@ -326,7 +379,7 @@ type Room struct {
 
 func (x *Room) Reset() {
 	*x = Room{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -338,7 +391,7 @@ func (x *Room) String() string {
 func (*Room) ProtoMessage() {}
 
 func (x *Room) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[2]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -351,7 +404,7 @@ func (x *Room) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Room.ProtoReflect.Descriptor instead.
 func (*Room) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{2}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Room) GetDisk() Room_Disk {
@@ -403,7 +456,7 @@ type PeerRequest struct {
 
 func (x *PeerRequest) Reset() {
 	*x = PeerRequest{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +468,7 @@ func (x *PeerRequest) String() string {
 func (*PeerRequest) ProtoMessage() {}
 
 func (x *PeerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[3]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +481,7 @@ func (x *PeerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerRequest.ProtoReflect.Descriptor instead.
 func (*PeerRequest) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PeerRequest) GetHello() *Hello {
@@ -583,7 +636,7 @@ type PeerResponse struct {
 
 func (x *PeerResponse) Reset() {
 	*x = PeerResponse{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -595,7 +648,7 @@ func (x *PeerResponse) String() string {
 func (*PeerResponse) ProtoMessage() {}
 
 func (x *PeerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[4]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -608,7 +661,7 @@ func (x *PeerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerResponse.ProtoReflect.Descriptor instead.
 func (*PeerResponse) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{4}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PeerResponse) GetError() string {
@@ -668,7 +721,7 @@ type BackupShare struct {
 
 func (x *BackupShare) Reset() {
 	*x = BackupShare{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -680,7 +733,7 @@ func (x *BackupShare) String() string {
 func (*BackupShare) ProtoMessage() {}
 
 func (x *BackupShare) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[5]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -693,7 +746,7 @@ func (x *BackupShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupShare.ProtoReflect.Descriptor instead.
 func (*BackupShare) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupShare) GetCursor() *BackupCursor {
@@ -743,7 +796,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -755,7 +808,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -768,7 +821,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Probe) GetGroups() []uint64 {
@@ -802,7 +855,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +867,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +880,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Claim) GetGroups() []uint64 {
@@ -843,13 +896,14 @@ type Identify struct {
 	Peer          *Peer                  `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`
 	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty if it waits to be added
 	Places        bool                   `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`                       // see Hello
+	Keys          *KeyIds                `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // see Hello
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +915,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +928,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Identify) GetPeer() *Peer {
@@ -898,6 +952,13 @@ func (x *Identify) GetPlaces() bool {
 	return false
 }
 
+func (x *Identify) GetKeys() *KeyIds {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
 // Join asks a member with seeds to add the sender, which is empty.
 type Join struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -907,7 +968,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +980,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +993,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 // Report says how far a member is in each raft group.
@@ -942,13 +1003,14 @@ type Report struct {
 	Behind        bool                   `protobuf:"varint,2,opt,name=behind,proto3" json:"behind,omitempty"`                                                                                                         // it has not caught up
 	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                                                      // about its damaged replicas
 	AppendedMs    map[uint64]int64       `protobuf:"bytes,4,rep,name=appended_ms,json=appendedMs,proto3" json:"appended_ms,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"zigzag64,2,opt,name=value"` // by the id of a producer
+	Spare         *int64                 `protobuf:"zigzag64,10,opt,name=spare,proto3,oneof" json:"spare,omitempty"`                                                                                                  // only for a probe: the bytes that new copies may take; absent if unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1022,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1035,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -1004,6 +1066,13 @@ func (x *Report) GetAppendedMs() map[uint64]int64 {
 	return nil
 }
 
+func (x *Report) GetSpare() int64 {
+	if x != nil && x.Spare != nil {
+		return *x.Spare
+	}
+	return 0
+}
+
 type GroupReport struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1011,17 +1080,18 @@ type GroupReport struct {
 	Leader  uint64                 `protobuf:"varint,3,opt,name=leader,proto3" json:"leader,omitempty"`
 	Applied uint64                 `protobuf:"varint,4,opt,name=applied,proto3" json:"applied,omitempty"`
 	// Only for a probe.
-	Start         uint64 `protobuf:"varint,5,opt,name=start,proto3" json:"start,omitempty"`
-	HighWatermark uint64 `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
-	Bytes         uint64 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
-	Segments      uint32 `protobuf:"varint,8,opt,name=segments,proto3" json:"segments,omitempty"`
+	Start         uint64   `protobuf:"varint,5,opt,name=start,proto3" json:"start,omitempty"`
+	HighWatermark uint64   `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	Bytes         uint64   `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Segments      uint32   `protobuf:"varint,8,opt,name=segments,proto3" json:"segments,omitempty"`
+	Lagging       []uint64 `protobuf:"varint,10,rep,packed,name=lagging,proto3" json:"lagging,omitempty"` // from the leader: the members with a voter that has not caught up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1103,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1116,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -1105,6 +1175,13 @@ func (x *GroupReport) GetSegments() uint32 {
 	return 0
 }
 
+func (x *GroupReport) GetLagging() []uint64 {
+	if x != nil {
+		return x.Lagging
+	}
+	return nil
+}
+
 // Histories lets members compare their committed entries.
 type Histories struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1117,7 +1194,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1129,7 +1206,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1142,7 +1219,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -1178,7 +1255,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1267,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1280,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -1246,7 +1323,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1335,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1348,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -1307,7 +1384,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1319,7 +1396,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1332,7 +1409,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -1374,7 +1451,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1386,7 +1463,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1399,7 +1476,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1427,7 +1504,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\xd9\x04\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\x83\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1451,7 +1528,10 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x0fmany_partitions\x18\x1e \x01(\bR\x0emanyPartitions\x12\x16\n" +
 	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\x12\x16\n" +
 	"\x06places\x18  \x01(\bR\x06places\x12)\n" +
-	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\"5\n" +
+	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
+	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\"\x1a\n" +
+	"\x06KeyIds\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\aR\x03ids\"5\n" +
 	"\x05Leads\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x14\n" +
 	"\x05terms\x18\x02 \x03(\x04R\x05terms\"\xbe\x01\n" +
@@ -1494,22 +1574,26 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\abarrier\x18\x02 \x01(\bR\abarrier\x12\x1c\n" +
 	"\tproducers\x18\x03 \x03(\x06R\tproducers\"\x1f\n" +
 	"\x05Claim\x12\x16\n" +
-	"\x06groups\x18\x01 \x03(\x04R\x06groups\"i\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\"\x93\x01\n" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
-	"\x06places\x18\x03 \x01(\bR\x06places\"\x06\n" +
-	"\x04Join\"\xf5\x01\n" +
+	"\x06places\x18\x03 \x01(\bR\x06places\x12(\n" +
+	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\"\x06\n" +
+	"\x04Join\"\x9a\x02\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +
 	"\x06behind\x18\x02 \x01(\bR\x06behind\x12\x1a\n" +
 	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12E\n" +
 	"\vappended_ms\x18\x04 \x03(\v2$.commitlog.v1.Report.AppendedMsEntryR\n" +
-	"appendedMs\x1a=\n" +
+	"appendedMs\x12\x19\n" +
+	"\x05spare\x18\n" +
+	" \x01(\x12H\x00R\x05spare\x88\x01\x01\x1a=\n" +
 	"\x0fAppendedMsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01\"\xd8\x01\n" +
+	"\x05value\x18\x02 \x01(\x12R\x05value:\x028\x01B\b\n" +
+	"\x06_spare\"\xf2\x01\n" +
 	"\vGroupReport\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x16\n" +
@@ -1518,7 +1602,9 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x05start\x18\x05 \x01(\x04R\x05start\x12%\n" +
 	"\x0ehigh_watermark\x18\x06 \x01(\x04R\rhighWatermark\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12\x1a\n" +
-	"\bsegments\x18\b \x01(\rR\bsegments\"q\n" +
+	"\bsegments\x18\b \x01(\rR\bsegments\x12\x18\n" +
+	"\alagging\x18\n" +
+	" \x03(\x04R\alagging\"q\n" +
 	"\tHistories\x122\n" +
 	"\x06groups\x18\x01 \x03(\v2\x1a.commitlog.v1.GroupHistoryR\x06groups\x12\x18\n" +
 	"\astopped\x18\x02 \x03(\x04R\astopped\x12\x16\n" +
@@ -1556,67 +1642,70 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
 	(*Hello)(nil),        // 1: commitlog.v1.Hello
-	(*Leads)(nil),        // 2: commitlog.v1.Leads
-	(*Room)(nil),         // 3: commitlog.v1.Room
-	(*PeerRequest)(nil),  // 4: commitlog.v1.PeerRequest
-	(*PeerResponse)(nil), // 5: commitlog.v1.PeerResponse
-	(*BackupShare)(nil),  // 6: commitlog.v1.BackupShare
-	(*Probe)(nil),        // 7: commitlog.v1.Probe
-	(*Claim)(nil),        // 8: commitlog.v1.Claim
-	(*Identify)(nil),     // 9: commitlog.v1.Identify
-	(*Join)(nil),         // 10: commitlog.v1.Join
-	(*Report)(nil),       // 11: commitlog.v1.Report
-	(*GroupReport)(nil),  // 12: commitlog.v1.GroupReport
-	(*Histories)(nil),    // 13: commitlog.v1.Histories
-	(*GroupHistory)(nil), // 14: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),     // 15: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),   // 16: commitlog.v1.RunRecords
-	(*RunRecord)(nil),    // 17: commitlog.v1.RunRecord
-	nil,                  // 18: commitlog.v1.Report.AppendedMsEntry
-	(*Peer)(nil),         // 19: commitlog.v1.Peer
-	(*Takeover)(nil),     // 20: commitlog.v1.Takeover
-	(*BackupCursor)(nil), // 21: commitlog.v1.BackupCursor
-	(*BackupPart)(nil),   // 22: commitlog.v1.BackupPart
-	(*History)(nil),      // 23: commitlog.v1.History
+	(*KeyIds)(nil),       // 2: commitlog.v1.KeyIds
+	(*Leads)(nil),        // 3: commitlog.v1.Leads
+	(*Room)(nil),         // 4: commitlog.v1.Room
+	(*PeerRequest)(nil),  // 5: commitlog.v1.PeerRequest
+	(*PeerResponse)(nil), // 6: commitlog.v1.PeerResponse
+	(*BackupShare)(nil),  // 7: commitlog.v1.BackupShare
+	(*Probe)(nil),        // 8: commitlog.v1.Probe
+	(*Claim)(nil),        // 9: commitlog.v1.Claim
+	(*Identify)(nil),     // 10: commitlog.v1.Identify
+	(*Join)(nil),         // 11: commitlog.v1.Join
+	(*Report)(nil),       // 12: commitlog.v1.Report
+	(*GroupReport)(nil),  // 13: commitlog.v1.GroupReport
+	(*Histories)(nil),    // 14: commitlog.v1.Histories
+	(*GroupHistory)(nil), // 15: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),     // 16: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),   // 17: commitlog.v1.RunRecords
+	(*RunRecord)(nil),    // 18: commitlog.v1.RunRecord
+	nil,                  // 19: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),         // 20: commitlog.v1.Peer
+	(*Takeover)(nil),     // 21: commitlog.v1.Takeover
+	(*BackupCursor)(nil), // 22: commitlog.v1.BackupCursor
+	(*BackupPart)(nil),   // 23: commitlog.v1.BackupPart
+	(*History)(nil),      // 24: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	19, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	20, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	19, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
-	3,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
-	2,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
-	0,  // 5: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
-	1,  // 6: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	9,  // 7: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	11, // 8: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	15, // 9: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	13, // 10: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	10, // 11: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	7,  // 12: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
-	8,  // 13: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
-	6,  // 14: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
-	9,  // 15: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	11, // 16: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	16, // 17: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	13, // 18: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	6,  // 19: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
-	21, // 20: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
-	22, // 21: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
-	19, // 22: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	12, // 23: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	18, // 24: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
-	14, // 25: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	23, // 26: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	17, // 27: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	28, // [28:28] is the sub-list for method output_type
-	28, // [28:28] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	20, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	21, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	20, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	4,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
+	3,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
+	2,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
+	0,  // 6: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
+	1,  // 7: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
+	10, // 8: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	12, // 9: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	16, // 10: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	14, // 11: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	11, // 12: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	8,  // 13: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	9,  // 14: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	7,  // 15: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
+	10, // 16: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	12, // 17: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	17, // 18: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	14, // 19: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	7,  // 20: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
+	22, // 21: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
+	23, // 22: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
+	20, // 23: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	2,  // 24: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
+	13, // 25: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	19, // 26: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	15, // 27: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	24, // 28: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	18, // 29: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1626,7 +1715,7 @@ func file_commitlog_v1_peer_proto_init() {
 	}
 	file_commitlog_v1_backup_proto_init()
 	file_commitlog_v1_state_proto_init()
-	file_commitlog_v1_peer_proto_msgTypes[3].OneofWrappers = []any{
+	file_commitlog_v1_peer_proto_msgTypes[4].OneofWrappers = []any{
 		(*PeerRequest_Identify)(nil),
 		(*PeerRequest_Report)(nil),
 		(*PeerRequest_CopyRuns)(nil),
@@ -1636,13 +1725,14 @@ func file_commitlog_v1_peer_proto_init() {
 		(*PeerRequest_Claim)(nil),
 		(*PeerRequest_Backup)(nil),
 	}
+	file_commitlog_v1_peer_proto_msgTypes[11].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
