@@ -49,6 +49,9 @@ type simServer struct {
 	limit           atomic.Int64 // of its disk, in bytes; 0 means none
 	nextDescriptors int          // the limit of its next process; 0 means none
 
+	codec     func() *wal.Codec // makes the codec of its next process; nil: it does not encrypt
+	onRefusal func(error) bool  // reports whether a scene expects that error of Open; may be nil
+
 	views  map[stream]*view // the newest ones, of any process on this disk
 	joined *era             // the last era that noteRejoin has seen
 
@@ -123,6 +126,9 @@ func (p *process) options() engine.Options {
 		Dir: simDir, Name: p.name, Reserve: -1, CheckpointEvery: s.plan.checkpointEvery, CompactionShare: 1, MaintainEvery: time.Hour,
 		Disk: &engine.Disk{Files: slowFiles{p.disk, p}, Logs: vfs.Wrap(p.disk.FS(), p.onCall), Descriptors: p.descriptors},
 	}
+	if p.codec != nil {
+		options.Codec = p.codec()
+	}
 	if s.plan.copying {
 		options.Disk.Logs = vfstest.Copying(options.Disk.Logs)
 	}
@@ -160,6 +166,9 @@ func (p *process) Write(line []byte) (int, error) {
 
 func (p *process) opened(e *engine.Engine, err error) {
 	if p.ended() {
+		return
+	} else if err != nil && p.onRefusal != nil && p.onRefusal(err) {
+		p.sim.hold(p.simServer)
 		return
 	} else if err != nil {
 		p.exit("refuses to start", err)
