@@ -66,6 +66,8 @@ type Policy struct {
 	// The bytes that followers may take in this tick; 0: any; negative: none. CommandRoom is for group 0.
 	Room, CommandRoom int64
 
+	Spare int64 // the bytes that copies may still take on this disk; 0: any; negative: none
+
 	MetaRoster *pb.Roster // replaces Roster for group 0; may be nil
 	Rotation   []uint64   // the members that take turns as preferred leaders; nil: no group has one
 	Willing    bool       // this member asks for the groups that prefer it
