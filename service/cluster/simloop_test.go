@@ -37,6 +37,7 @@ type sim struct {
 
 	servers  []*simServer
 	cuts     map[[2]*simServer]time.Duration // until then, no packet passes from the first to the second
+	links    map[[2]*simServer]*simLink      // of limited speed; may be nil
 	lull     time.Duration                   // no fault begins before
 	moved    time.Duration                   // when the addresses changed, which ended all connections
 	onAck    func(*process)                  // a fault that waits for the next ack; may be nil

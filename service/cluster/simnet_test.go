@@ -34,6 +34,7 @@ func (p *process) Send(to *pb.Peer, packet engine.Packet) {
 			s.counts["packets dropped"]++
 			return
 		}
+		packet := s.throttle(p, target, packet)
 		arrive := func() {
 			if sent >= s.moved {
 				s.deliver(target, packet)
