@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"unicode/utf16"
+
+	"github.com/tidemark/tidemark/service/internal/mounts"
 )
 
 // maxFileSize stops a wrong path from filling the memory, in bytes.
@@ -21,9 +24,10 @@ type source[T any] struct {
 	atomic.Pointer[T] // the value in force; only reload stores it
 
 	// Set by init, then read-only.
-	what  string
-	paths []string
-	parse func(contents [][]byte) (*T, error)
+	what   string
+	paths  []string
+	mounts []mounts.Watch // of the paths
+	parse  func(contents [][]byte) (*T, error)
 
 	// Under the owner's lock, reloading.
 	contents [][]byte // of the value in force
@@ -32,6 +36,9 @@ type source[T any] struct {
 
 func (s *source[T]) init(what string, parse func([][]byte) (*T, error), paths ...string) {
 	s.what, s.parse, s.paths = what, parse, paths
+	for _, path := range paths {
+		s.mounts = append(s.mounts, mounts.Of(path))
+	}
 }
 
 func oneFile[T any](parse func([]byte) (*T, error)) func([][]byte) (*T, error) {
@@ -43,7 +50,11 @@ func (s *source[T]) reload(logger *slog.Logger) error {
 		return nil
 	}
 	before, paths := s.Load(), strings.Join(s.paths, " and ")
-	if err := s.read(); err != nil {
+	err := s.read()
+	for _, mount := range s.mounts {
+		err = cmp.Or(err, mount.Err())
+	}
+	if err != nil {
 		if err.Error() != s.problem {
 			s.problem = err.Error()
 			logger.Error("cannot use the "+s.what+"; the last good one stays in force",
