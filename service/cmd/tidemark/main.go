@@ -50,6 +50,7 @@ type commands struct {
 	Rebalance rebalanceCommand `cmd:"" group:"Operate a cluster" help:"Spread the partitions evenly over the members."`
 	Transfer  transferCommand  `cmd:"" group:"Operate a cluster" help:"Let one member lead all partitions that it has."`
 	Promote   promoteCommand   `cmd:"" group:"Operate a cluster" help:"Choose the leader of a cluster with --elect manual."`
+	Updater   updaterCommand   `cmd:"" hidden:"" help:"Replace the outdated pods of the Helm chart, one at a time. The chart runs this command."`
 
 	Backup  backupCommand  `cmd:"" group:"Back up" help:"Copy a running server or cluster to a directory or to S3."`
 	Restore restoreCommand `cmd:"" group:"Back up" help:"Make the data directory of a new server from a backup."`
