@@ -1146,6 +1146,7 @@ type DeleteGroupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	IdleMs        uint64                 `protobuf:"varint,2,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"` // GROUP_IN_USE if the group was used within that time
+	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`                 // removes the members first. It does not go with idle_ms
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1192,6 +1193,13 @@ func (x *DeleteGroupRequest) GetIdleMs() uint64 {
 		return x.IdleMs
 	}
 	return 0
+}
+
+func (x *DeleteGroupRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type DeleteGroupResponse struct {
@@ -1628,6 +1636,7 @@ type ProducerFilter struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Prefix        string                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	IdleMs        uint64                 `protobuf:"varint,3,opt,name=idle_ms,json=idleMs,proto3" json:"idle_ms,omitempty"` // not used within that time
+	Principal     string                 `protobuf:"bytes,4,opt,name=principal,proto3" json:"principal,omitempty"`          // a server of c99afd1c ignores it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1681,6 +1690,13 @@ func (x *ProducerFilter) GetIdleMs() uint64 {
 		return x.IdleMs
 	}
 	return 0
+}
+
+func (x *ProducerFilter) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
 }
 
 type ProducerList struct {
@@ -1832,19 +1848,23 @@ func (*GetStatusRequest) Descriptor() ([]byte, []int) {
 }
 
 type Status struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	ServerId      string                 `protobuf:"bytes,2,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
-	Version       string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
-	Replication   string                 `protobuf:"bytes,4,opt,name=replication,proto3" json:"replication,omitempty"`            // "none", "raft", "manual"
-	LeaderId      string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`  // of the meta log; empty if there is no leader
-	Epoch         uint64                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`                       // of that leader
-	Members       []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                    // none on a single server
-	Failed        string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`                      // why some log takes no appends until a restart; empty if there is none
-	Warnings      []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`                  // a full disk, a refused access file, damage that a read has met
-	MemberId      string                 `protobuf:"bytes,10,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the server that answers
-	Leaderless    uint32                 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`            // partitions without a leader
-	Moves         uint32                 `protobuf:"varint,12,opt,name=moves,proto3" json:"moves,omitempty"`                      // partitions that move, wait to move, or are being repaired
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId   string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	ServerId    string                 `protobuf:"bytes,2,opt,name=server_id,json=serverId,proto3" json:"server_id,omitempty"`
+	Version     string                 `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
+	Replication string                 `protobuf:"bytes,4,opt,name=replication,proto3" json:"replication,omitempty"`            // "none", "raft", "manual"
+	LeaderId    string                 `protobuf:"bytes,5,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`  // of the meta log; empty if there is no leader
+	Epoch       uint64                 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`                       // of that leader
+	Members     []*Member              `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                    // none on a single server
+	Failed      string                 `protobuf:"bytes,8,opt,name=failed,proto3" json:"failed,omitempty"`                      // why some log takes no appends until a restart; empty if there is none
+	Warnings    []string               `protobuf:"bytes,9,rep,name=warnings,proto3" json:"warnings,omitempty"`                  // a full disk, a refused access file, damage that a read has met
+	MemberId    string                 `protobuf:"bytes,10,opt,name=member_id,json=memberId,proto3" json:"member_id,omitempty"` // of the server that answers
+	Leaderless  uint32                 `protobuf:"varint,11,opt,name=leaderless,proto3" json:"leaderless,omitempty"`            // partitions without a leader
+	Moves       uint32                 `protobuf:"varint,12,opt,name=moves,proto3" json:"moves,omitempty"`                      // partitions that move, wait to move, or are being repaired
+	// Facts that leave the health good: the racks whose loss would stop something, replicas that differ
+	// from a setting, and the members that moves wait for.
+	Notices       []string `protobuf:"bytes,13,rep,name=notices,proto3" json:"notices,omitempty"`
+	MetaVoters    uint32   `protobuf:"varint,14,opt,name=meta_voters,json=metaVoters,proto3" json:"meta_voters,omitempty"` // the number of voters that should vote in the meta log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1963,6 +1983,20 @@ func (x *Status) GetMoves() uint32 {
 	return 0
 }
 
+func (x *Status) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+func (x *Status) GetMetaVoters() uint32 {
+	if x != nil {
+		return x.MetaVoters
+	}
+	return 0
+}
+
 // Member is a server of a cluster, as the server that answers sees it.
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1981,8 +2015,9 @@ type Member struct {
 	Version       string                 `protobuf:"bytes,14,opt,name=version,proto3" json:"version,omitempty"`
 	Behind        bool                   `protobuf:"varint,15,opt,name=behind,proto3" json:"behind,omitempty"` // it has not caught up since its start, or not in the last 10 s; false unless live
 	Rack          string                 `protobuf:"bytes,16,opt,name=rack,proto3" json:"rack,omitempty"`
-	Draining      bool                   `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"` // it gives up the partitions of the logs with a replication factor, and gets no new ones
-	Replicas      uint32                 `protobuf:"varint,18,opt,name=replicas,proto3" json:"replicas,omitempty"` // the partitions that it has, or is copying
+	Draining      bool                   `protobuf:"varint,17,opt,name=draining,proto3" json:"draining,omitempty"`                // it gives up the partitions of the logs with a replication factor, and gets no new ones
+	Replicas      uint32                 `protobuf:"varint,18,opt,name=replicas,proto3" json:"replicas,omitempty"`                // the partitions that it has, or is copying
+	WaitsFor      string                 `protobuf:"bytes,19,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // unless it is settled: one of the partitions or moves that it waits for
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2134,6 +2169,13 @@ func (x *Member) GetReplicas() uint32 {
 		return x.Replicas
 	}
 	return 0
+}
+
+func (x *Member) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
 }
 
 type AddMemberRequest struct {
@@ -2550,8 +2592,11 @@ type RebalanceRequest struct {
 	DryRun         bool                   `protobuf:"varint,1,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                           // only return the moves
 	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"` // that each member takes for new replicas from now on; 0 keeps the limit
 	Drain          string                 `protobuf:"bytes,3,opt,name=drain,proto3" json:"drain,omitempty"`                                            // only move the partitions of this member, and give it no new ones
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// A server without MoveList.checks_room ignores these.
+	Remove        string `protobuf:"bytes,4,opt,name=remove,proto3" json:"remove,omitempty"`                      // with dry_run: plan what RemoveMember would do for this member
+	RateOnly      bool   `protobuf:"varint,5,opt,name=rate_only,json=rateOnly,proto3" json:"rate_only,omitempty"` // plan nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RebalanceRequest) Reset() {
@@ -2603,6 +2648,20 @@ func (x *RebalanceRequest) GetDrain() string {
 		return x.Drain
 	}
 	return ""
+}
+
+func (x *RebalanceRequest) GetRemove() string {
+	if x != nil {
+		return x.Remove
+	}
+	return ""
+}
+
+func (x *RebalanceRequest) GetRateOnly() bool {
+	if x != nil {
+		return x.RateOnly
+	}
+	return false
 }
 
 type ListMovesRequest struct {
@@ -2681,7 +2740,9 @@ type MoveList struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Moves          []*Move                `protobuf:"bytes,1,rep,name=moves,proto3" json:"moves,omitempty"`
 	BytesPerSecond uint64                 `protobuf:"varint,2,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
-	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"` // in the answer to Rebalance: partitions that only get another preferred leader
+	Reordered      uint32                 `protobuf:"varint,3,opt,name=reordered,proto3" json:"reordered,omitempty"`                     // in the answer to Rebalance: partitions that only get another preferred leader
+	Notices        []string               `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`                          // in the answers to Rebalance and CancelMoves: what will be amiss after the moves
+	ChecksRoom     bool                   `protobuf:"varint,5,opt,name=checks_room,json=checksRoom,proto3" json:"checks_room,omitempty"` // false in the answers of older servers, which begin moves that do not fit
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2737,6 +2798,20 @@ func (x *MoveList) GetReordered() uint32 {
 	return 0
 }
 
+func (x *MoveList) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+func (x *MoveList) GetChecksRoom() bool {
+	if x != nil {
+		return x.ChecksRoom
+	}
+	return false
+}
+
 // Move is a partition on its way to other members.
 type Move struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2748,6 +2823,7 @@ type Move struct {
 	Waiting       bool                   `protobuf:"varint,6,opt,name=waiting,proto3" json:"waiting,omitempty"` // it has not begun
 	Bytes         uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`     // of all copies together; 0 if no member tells the size
 	CopiedBytes   uint64                 `protobuf:"varint,8,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
+	WaitsFor      string                 `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"` // why it cannot go on; empty if it runs, or only waits for its turn
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2836,6 +2912,13 @@ func (x *Move) GetCopiedBytes() uint64 {
 		return x.CopiedBytes
 	}
 	return 0
+}
+
+func (x *Move) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
 }
 
 var File_commitlog_v1_admin_proto protoreflect.FileDescriptor
@@ -2951,10 +3034,11 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x13FetchOffsetsRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"K\n" +
 	"\x14FetchOffsetsResponse\x123\n" +
-	"\aoffsets\x18\x01 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"C\n" +
+	"\aoffsets\x18\x01 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"Y\n" +
 	"\x12DeleteGroupRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
-	"\aidle_ms\x18\x02 \x01(\x04R\x06idleMs\"\x15\n" +
+	"\aidle_ms\x18\x02 \x01(\x04R\x06idleMs\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x15\n" +
 	"\x13DeleteGroupResponse\"+\n" +
 	"\x11ListGroupsRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\"E\n" +
@@ -2991,11 +3075,12 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\vend_unknown\x18\a \x01(\bH\x01R\n" +
 	"endUnknown\x88\x01\x01B\t\n" +
 	"\a_offsetB\x0e\n" +
-	"\f_end_unknown\"U\n" +
+	"\f_end_unknown\"s\n" +
 	"\x0eProducerFilter\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x17\n" +
-	"\aidle_ms\x18\x03 \x01(\x04R\x06idleMs\"H\n" +
+	"\aidle_ms\x18\x03 \x01(\x04R\x06idleMs\x12\x1c\n" +
+	"\tprincipal\x18\x04 \x01(\tR\tprincipal\"H\n" +
 	"\fProducerList\x128\n" +
 	"\tproducers\x18\x01 \x03(\v2\x1a.commitlog.v1.ProducerInfoR\tproducers\"o\n" +
 	"\fProducerInfo\x12\x12\n" +
@@ -3003,7 +3088,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x17\n" +
 	"\aused_ms\x18\x04 \x01(\x12R\x06usedMs\"\x12\n" +
-	"\x10GetStatusRequest\"\xea\x02\n" +
+	"\x10GetStatusRequest\"\xa5\x03\n" +
 	"\x06Status\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
@@ -3020,7 +3105,10 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"leaderless\x18\v \x01(\rR\n" +
 	"leaderless\x12\x14\n" +
-	"\x05moves\x18\f \x01(\rR\x05moves\"\xcb\x03\n" +
+	"\x05moves\x18\f \x01(\rR\x05moves\x12\x18\n" +
+	"\anotices\x18\r \x03(\tR\anotices\x12\x1f\n" +
+	"\vmeta_voters\x18\x0e \x01(\rR\n" +
+	"metaVoters\"\xe8\x03\n" +
 	"\x06Member\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -3040,7 +3128,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x06behind\x18\x0f \x01(\bR\x06behind\x12\x12\n" +
 	"\x04rack\x18\x10 \x01(\tR\x04rack\x12\x1a\n" +
 	"\bdraining\x18\x11 \x01(\bR\bdraining\x12\x1a\n" +
-	"\breplicas\x18\x12 \x01(\rR\breplicasJ\x04\b\x04\x10\x05\"y\n" +
+	"\breplicas\x18\x12 \x01(\rR\breplicas\x12\x1b\n" +
+	"\twaits_for\x18\x13 \x01(\tR\bwaitsForJ\x04\b\x04\x10\x05\"y\n" +
 	"\x10AddMemberRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fpeer_address\x18\x02 \x01(\tR\vpeerAddress\x12\x18\n" +
@@ -3067,17 +3156,22 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"first_lost\x18\x03 \x01(\x04R\tfirstLost\x12%\n" +
 	"\x0efirst_doubtful\x18\x04 \x01(\x04R\rfirstDoubtful\x12\x1c\n" +
-	"\tuncovered\x18\x05 \x01(\bR\tuncovered\"k\n" +
+	"\tuncovered\x18\x05 \x01(\bR\tuncovered\"\xa0\x01\n" +
 	"\x10RebalanceRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x14\n" +
-	"\x05drain\x18\x03 \x01(\tR\x05drain\"\x12\n" +
+	"\x05drain\x18\x03 \x01(\tR\x05drain\x12\x16\n" +
+	"\x06remove\x18\x04 \x01(\tR\x06remove\x12\x1b\n" +
+	"\trate_only\x18\x05 \x01(\bR\brateOnly\"\x12\n" +
 	"\x10ListMovesRequest\"\x14\n" +
-	"\x12CancelMovesRequest\"|\n" +
+	"\x12CancelMovesRequest\"\xb7\x01\n" +
 	"\bMoveList\x12(\n" +
 	"\x05moves\x18\x01 \x03(\v2\x12.commitlog.v1.MoveR\x05moves\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x1c\n" +
-	"\treordered\x18\x03 \x01(\rR\treordered\"\xc7\x01\n" +
+	"\treordered\x18\x03 \x01(\rR\treordered\x12\x18\n" +
+	"\anotices\x18\x04 \x03(\tR\anotices\x12\x1f\n" +
+	"\vchecks_room\x18\x05 \x01(\bR\n" +
+	"checksRoom\"\xe4\x01\n" +
 	"\x04Move\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x12\n" +
@@ -3086,7 +3180,8 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\acopying\x18\x05 \x03(\tR\acopying\x12\x18\n" +
 	"\awaiting\x18\x06 \x01(\bR\awaiting\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12!\n" +
-	"\fcopied_bytes\x18\b \x01(\x04R\vcopiedBytes2\xe7\t\n" +
+	"\fcopied_bytes\x18\b \x01(\x04R\vcopiedBytes\x12\x1b\n" +
+	"\twaits_for\x18\t \x01(\tR\bwaitsFor2\xe7\t\n" +
 	"\fAdminService\x12B\n" +
 	"\tCreateLog\x12\x1e.commitlog.v1.CreateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12B\n" +
 	"\tUpdateLog\x12\x1e.commitlog.v1.UpdateLogRequest\x1a\x15.commitlog.v1.LogInfo\x12L\n" +
