@@ -95,7 +95,7 @@ func (g *Group) changeSeats(e *raftpb.Entry) {
 		Voters: members.GetVoters(), Learners: members.GetLearners(), Outgoing: members.GetVotersOutgoing(),
 		Index: e.GetIndex(), Roster: roster, Epoch: epoch,
 	}
-	g.Logger.Debug("the members have changed", "voters", g.seats.Voters, "learners", g.seats.Learners, "outgoing", g.seats.Outgoing)
+	g.Logger.Debug("the members have changed", "group", g.ID, "index", g.seats.Index, "voters", g.seats.Voters, "learners", g.seats.Learners, "outgoing", g.seats.Outgoing)
 
 	// Each later acknowledgement of this member comes after this write. A leader's messages do not,
 	// so it may announce a commit that it then forgets. See seatNews.
