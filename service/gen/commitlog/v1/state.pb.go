@@ -91,6 +91,7 @@ type Command struct {
 	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
 	Nonce         uint64 `protobuf:"fixed64,14,opt,name=nonce,proto3" json:"nonce,omitempty"`                  // lets the member that has proposed it recognize it
 	TimeMs        int64  `protobuf:"zigzag64,15,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // of a change of a group; 0 counts as the moment when it is applied
+	Principal     string `protobuf:"bytes,30,opt,name=principal,proto3" json:"principal,omitempty"`            // that has asked for a change of a group
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -261,6 +262,13 @@ func (x *Command) GetTimeMs() int64 {
 	return 0
 }
 
+func (x *Command) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
 type isCommand_Command interface {
 	isCommand_Command()
 }
@@ -346,6 +354,7 @@ type LogCommand struct {
 	Uuid          []byte                 `protobuf:"bytes,5,opt,name=uuid,proto3" json:"uuid,omitempty"`             // of a restored log; that of any other log is computed
 	Restores      []*Restore             `protobuf:"bytes,6,rep,name=restores,proto3" json:"restores,omitempty"`     // the last few, oldest first
 	Placements    []*Placement           `protobuf:"bytes,7,rep,name=placements,proto3" json:"placements,omitempty"` // by partition. A missing one counts as empty
+	Principal     string                 `protobuf:"bytes,30,opt,name=principal,proto3" json:"principal,omitempty"`  // that has last made it grow. It counts for the share of that principal
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +436,13 @@ func (x *LogCommand) GetPlacements() []*Placement {
 		return x.Placements
 	}
 	return nil
+}
+
+func (x *LogCommand) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
 }
 
 // Placement says which members have a partition. It names each replica by its id in raft, which is
@@ -938,6 +954,7 @@ type Roster struct {
 	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                     // all members have had Hello.kafka4 at one time
 	Places        bool                   `protobuf:"varint,6,opt,name=places,proto3" json:"places,omitempty"`                     // all members have Hello.places
 	MoveRate      uint64                 `protobuf:"varint,7,opt,name=move_rate,json=moveRate,proto3" json:"move_rate,omitempty"` // the bytes a second that a member takes for new replicas; 0: the default
+	Owners        bool                   `protobuf:"varint,30,opt,name=owners,proto3" json:"owners,omitempty"`                    // entries may have an owner, and all members have Hello.owners
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1019,6 +1036,13 @@ func (x *Roster) GetMoveRate() uint64 {
 		return x.MoveRate
 	}
 	return 0
+}
+
+func (x *Roster) GetOwners() bool {
+	if x != nil {
+		return x.Owners
+	}
+	return false
 }
 
 type Peer struct {
@@ -1636,6 +1660,7 @@ type GroupState struct {
 	Offsets       []*GroupOffset         `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"` // sorted by log and partition
 	Membership    *Membership            `protobuf:"bytes,4,opt,name=membership,proto3" json:"membership,omitempty"`
 	UsedMs        int64                  `protobuf:"zigzag64,5,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"` // see GroupInfo; 0 counts as the moment when the snapshot is loaded
+	Principal     string                 `protobuf:"bytes,6,opt,name=principal,proto3" json:"principal,omitempty"`            // as in LogCommand
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1696,6 +1721,13 @@ func (x *GroupState) GetUsedMs() int64 {
 		return x.UsedMs
 	}
 	return 0
+}
+
+func (x *GroupState) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
 }
 
 // Membership is the last stable generation of a group. Its members go on after a restart.
@@ -2026,6 +2058,7 @@ type ProducerState struct {
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Batches       []*ProducedBatch       `protobuf:"bytes,3,rep,name=batches,proto3" json:"batches,omitempty"` // the last five, oldest first
+	Owner         uint64                 `protobuf:"fixed64,4,opt,name=owner,proto3" json:"owner,omitempty"`   // see package entry
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2079,6 +2112,13 @@ func (x *ProducerState) GetBatches() []*ProducedBatch {
 		return x.Batches
 	}
 	return nil
+}
+
+func (x *ProducerState) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
 }
 
 type ProducedBatch struct {
@@ -2205,7 +2245,7 @@ var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xe7\x06\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\x85\a\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
@@ -2227,8 +2267,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x0eset_placements\x18\x11 \x01(\v2\x18.commitlog.v1.PlacementsH\x00R\rsetPlacements\x12\x18\n" +
 	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x0e \x01(\x06R\x05nonce\x12\x17\n" +
-	"\atime_ms\x18\x0f \x01(\x12R\x06timeMsB\t\n" +
-	"\acommand\"\x9c\x02\n" +
+	"\atime_ms\x18\x0f \x01(\x12R\x06timeMs\x12\x1c\n" +
+	"\tprincipal\x18\x1e \x01(\tR\tprincipalB\t\n" +
+	"\acommand\"\xba\x02\n" +
 	"\n" +
 	"LogCommand\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x10\n" +
@@ -2239,7 +2280,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\brestores\x18\x06 \x03(\v2\x15.commitlog.v1.RestoreR\brestores\x127\n" +
 	"\n" +
 	"placements\x18\a \x03(\v2\x17.commitlog.v1.PlacementR\n" +
-	"placements\"\xcd\x01\n" +
+	"placements\x12\x1c\n" +
+	"\tprincipal\x18\x1e \x01(\tR\tprincipal\"\xcd\x01\n" +
 	"\tPlacement\x12\x1a\n" +
 	"\breplicas\x18\x01 \x03(\x04R\breplicas\x12\x18\n" +
 	"\arenewed\x18\x02 \x03(\x04R\arenewed\x12\x14\n" +
@@ -2282,7 +2324,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
 	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12\x16\n" +
-	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\xdb\x01\n" +
+	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\xf3\x01\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
@@ -2290,7 +2332,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x16\n" +
 	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\x12\x16\n" +
 	"\x06places\x18\x06 \x01(\bR\x06places\x12\x1b\n" +
-	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\"\xc0\x02\n" +
+	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\x12\x16\n" +
+	"\x06owners\x18\x1e \x01(\bR\x06owners\"\xc0\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -2342,7 +2385,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\ahistory\x18d \x01(\v2\x15.commitlog.v1.HistoryR\ahistory\"P\n" +
 	"\rGroupSnapshot\x12)\n" +
 	"\x05seats\x18\x01 \x01(\v2\x13.commitlog.v1.SeatsR\x05seats\x12\x14\n" +
-	"\x05state\x18\x02 \x01(\fR\x05state\"\xaa\x01\n" +
+	"\x05state\x18\x02 \x01(\fR\x05state\"\xc8\x01\n" +
 	"\n" +
 	"GroupState\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
@@ -2350,7 +2393,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
 	"membership\x18\x04 \x01(\v2\x18.commitlog.v1.MembershipR\n" +
 	"membership\x12\x17\n" +
-	"\aused_ms\x18\x05 \x01(\x12R\x06usedMs\"\xba\x01\n" +
+	"\aused_ms\x18\x05 \x01(\x12R\x06usedMs\x12\x1c\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xba\x01\n" +
 	"\n" +
 	"Membership\x12\x1e\n" +
 	"\n" +
@@ -2383,11 +2427,12 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\tproducers\x18\a \x03(\v2\x1b.commitlog.v1.ProducerStateR\tproducers\x12\x14\n" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12\x18\n" +
 	"\acovered\x18\f \x01(\x04R\acovered\x12\x1c\n" +
-	"\tcompacted\x18\r \x01(\bR\tcompactedJ\x04\bd\x10e\"l\n" +
+	"\tcompacted\x18\r \x01(\bR\tcompactedJ\x04\bd\x10e\"\x82\x01\n" +
 	"\rProducerState\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x125\n" +
-	"\abatches\x18\x03 \x03(\v2\x1b.commitlog.v1.ProducedBatchR\abatches\"{\n" +
+	"\abatches\x18\x03 \x03(\v2\x1b.commitlog.v1.ProducedBatchR\abatches\x12\x14\n" +
+	"\x05owner\x18\x04 \x01(\x06R\x05owner\"{\n" +
 	"\rProducedBatch\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\rR\bsequence\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1f\n" +
