@@ -86,6 +86,17 @@ func (c *Codec) Reload() error {
 	return nil
 }
 
+// ReloadIf is [Codec.Reload] with a check, such as [Codec.MissingKeys]. It passes accept a Codec that has
+// only the new keys. If accept returns an error, so does ReloadIf, and the key in use goes on. accept must
+// not call c or its logs.
+func (c *Codec) ReloadIf(accept func(next *Codec) error) error {
+	return (*codec.Codec)(c).ReloadIf(func(next *codec.Codec) error { return accept((*Codec)(next)) })
+}
+
+// KeyIDs returns the ids of the keys that NewCodec or the last successful reload has got, in their
+// order. The last one encrypts. A Codec that does not encrypt has none.
+func (c *Codec) KeyIDs() []segment.KeyID { return (*codec.Codec)(c).KeyIDs() }
+
 // EncodeFile appends the encoded form of data to dst. It is for a file that an engine keeps beside
 // its log, such as a snapshot. data has at most 32 GiB. label is not stored, and DecodeFile needs the
 // same one. If it is the name of the file, nobody can swap two encrypted files.

@@ -70,6 +70,8 @@ type ring struct {
 	readers [64]atomic.Pointer[subkey] // by the last byte of the salt
 	keys    sync.Map                   // segment.KeyID: Key
 
+	listed atomic.Pointer[[]segment.KeyID] // by the last reload that has succeeded
+
 	// mu is held during supply.
 	mu struct {
 		sync.Mutex
@@ -116,7 +118,7 @@ func derive(key Key, salt []byte, purpose string, size int) []byte {
 
 // reload refuses a list that lacks the key in use. That is the wrong file, or somebody has replaced it
 // instead of adding to it. The next start would lack the key.
-func (r *ring) reload() error {
+func (r *ring) reload(accept func([]Key) error) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	keys, err := r.learn()
@@ -126,6 +128,14 @@ func (r *ring) reload() error {
 	if w := r.writer.Load(); w != nil && !slices.Contains(keys, w.key) {
 		return fmt.Errorf("%w: the new keys lack the key %v, which has encrypted the newest data", ErrKey, w.key.ID())
 	}
+	if err := accept(keys); err != nil {
+		return err
+	}
+	ids := make([]segment.KeyID, len(keys))
+	for i, key := range keys {
+		ids[i] = key.ID()
+	}
+	r.listed.Store(&ids)
 	r.writer.Store(drawSubkey(keys[len(keys)-1]))
 	return nil
 }

@@ -5,6 +5,7 @@
 package codec
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -41,6 +42,7 @@ type Codec struct {
 	visible func(meta []byte) int // see ForLog; may be nil
 	ofSet   bool                  // see ForSet
 	stored  bool                  // see AsStored
+	heads   bool                  // see ForHeads
 }
 
 // New returns a Codec. keys and compressor may be nil.
@@ -87,6 +89,21 @@ func (c *Codec) ForKeyCheck() *Codec {
 	return &Codec{compressor: zeros{}, keys: c.keys, acceptPlain: true}
 }
 
+// ForHeads is ForKeyCheck, but decodes no record. It returns the head in its place: the id of the key,
+// and the salt. A record that is not encrypted has an empty head.
+func (c *Codec) ForHeads() *Codec {
+	own := cmp.Or(c, new(Codec)).ForKeyCheck()
+	own.heads = true
+	return own
+}
+
+func headOf(form segment.Codec, stored []byte) []byte {
+	if form&segment.CodecEncrypted == 0 {
+		return nil
+	}
+	return stored[:min(headSize, len(stored))]
+}
+
 // zeros is the Compressor of ForKeyCheck.
 type zeros struct{}
 
@@ -107,7 +124,29 @@ func (c *Codec) Reload() error {
 	if !c.Encrypts() {
 		return nil
 	}
-	return c.keys.reload()
+	return c.keys.reload(func([]Key) error { return nil })
+}
+
+// ReloadIf is Reload. It first passes accept a Codec that has only the new keys.
+func (c *Codec) ReloadIf(accept func(next *Codec) error) error {
+	if !c.Encrypts() {
+		return nil
+	}
+	return c.keys.reload(func(keys []Key) error {
+		next, err := New(func() ([]Key, error) { return keys, nil }, c.compressor, c.acceptPlain)
+		if err != nil {
+			return err
+		}
+		return accept(next)
+	})
+}
+
+// KeyIDs returns the ids of the keys of the last reload that has succeeded.
+func (c *Codec) KeyIDs() []segment.KeyID {
+	if !c.Encrypts() {
+		return nil
+	}
+	return slices.Clone(*c.keys.listed.Load())
 }
 
 // Overhead returns the most bytes that c adds to a record.
@@ -222,6 +261,9 @@ func (c *Codec) encode(dst []byte, k kind, label, data []byte, compress bool) (_
 
 // Decode returns the record with that stored form. The result is stored itself, or is in buf.
 func (c *Codec) Decode(buf *Buffer, form segment.Codec, stored []byte) ([]byte, error) {
+	if c != nil && c.heads {
+		return headOf(form, stored), nil
+	}
 	if form == 0 && len(stored) == 0 && c != nil && c.ofSet {
 		return stored, nil
 	}
