@@ -17,6 +17,7 @@
 //	logs/<id>/<partition>.damaged     that replica has met damage, and must not run again; also with a generation
 //	ballast                           space that a member frees when its disk is full
 //	damaged                           a member has met damage in its meta log or its journal, and must not start again
+//	checked-key-ids                   saves Open from checking the same keys against all logs again
 //	restoring                         a restore has not ended, so Open refuses the directory
 //	*.diverged                        records that the leader lacks, as lines of JSON
 //	logs/<id>/*.kept                  a damaged replica that may have such records
@@ -25,7 +26,7 @@
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
 // Until the first append on a single server, the name of an empty file there has the owner instead.
 //
-// [Options.Codec] encrypts all of these except server.json, the checkpoints, the manifests of the runs
+// [Options.Codec] encrypts all of these except server.json, checked-key-ids, the checkpoints, the manifests of the runs
 // and the marks of damage. Those have ids, offsets and times, and no record.
 //
 // # What a crash can leave

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/member"
@@ -64,8 +65,15 @@ type Options struct {
 
 	// Codec encrypts the entries, the runs, the meta log, the snapshots, the files *.diverged and the
 	// backups. It must have Keys, and AcceptPlain for a directory that has been used without it.
-	// Open fails with [wal.ErrKey] if it meets data without its key. Members may have different keys.
+	// Open fails with [wal.ErrKey] if stored data needs another key. To rotate, call [Engine.ReloadKeys].
+	//
+	// Give all members the same keys. Otherwise [Engine.Status] warns, and [Engine.AddMember] refuses
+	// a server that has none of the keys with which the members encrypt.
 	Codec *wal.Codec
+
+	// LostKeys are keys that Codec may lack although records need them. Reads of those records fail, and
+	// a member stops if it must send one. A key without which a log does not open is still required.
+	LostKeys []segment.KeyID
 
 	Cluster *Cluster     // nil: a single server
 	Logger  *slog.Logger // nil: no lines
@@ -161,6 +169,10 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 		}
 	}()
 
+	keys := e.keyCheck(options.Codec)
+	if err := keys.RunIfChanged(); err != nil { // before the first write, so that the earlier keys still suffice
+		return nil, err
+	}
 	if options.Cluster == nil {
 		s, err := single.Open(e.logs)
 		if err != nil {
@@ -174,6 +186,9 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 		}
 		e.mode, e.roster, e.admin, e.member = m, m.Peers, member.Admin{Member: m}, m
 	}
+	if err := keys.Remember(); err != nil {
+		options.Logger.Warn("the next start checks the keys again", "error", err)
+	}
 	e.queue.State, e.queue.Log = e.meta, e.mode
 	if !stepped {
 		maintain := func(ctx context.Context) {
@@ -185,6 +200,22 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 		e.working.Go(func() { repeat(ctx, options.MaintainEvery, e.logs.Clean) })
 	}
 	return e, nil
+}
+
+func (e *Engine) keyCheck(codec *wal.Codec) *storage.KeyCheck {
+	return &storage.KeyCheck{Dir: e.dir, Codec: codec, Lost: e.options.LostKeys}
+}
+
+// ReloadKeys is [wal.Codec.Reload] for Options.Codec. If stored data needs a key that the new ones lack,
+// the error is [wal.ErrKey], and the earlier keys stay in use. Appends and reads go on during the check.
+func (e *Engine) ReloadKeys() error {
+	return e.options.Codec.ReloadIf(func(next *wal.Codec) error {
+		keys := e.keyCheck(next)
+		if err := keys.RunIfChanged(); err != nil {
+			return err
+		}
+		return keys.Remember()
+	})
 }
 
 func repeat(ctx context.Context, every time.Duration, work func(context.Context)) {

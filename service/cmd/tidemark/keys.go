@@ -1,17 +1,25 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"os/signal"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/mounts"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -35,8 +43,20 @@ func loadKeys(path string) (*wal.Codec, error) {
 
 // keyInUse returns the id of the key that encrypts.
 func keyInUse(codec *wal.Codec) string {
-	probe, _ := codec.EncodeFile(nil, nil, nil) // it fails only for a large file
-	return segment.KeyOf(segment.Codec(probe[0]), probe[1:]).String()
+	ids := codec.KeyIDs()
+	return ids[len(ids)-1].String()
+}
+
+// parseLostKeys returns the ids of --lost-keys. No error quotes the text, which may be a key.
+func parseLostKeys(text string) (ids []segment.KeyID, _ error) {
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		id, err := strconv.ParseUint(word, 16, 32)
+		if err != nil || len(word) != 8 {
+			return nil, errors.New("--lost-keys wants ids of 8 hexadecimal digits, such as 6e4ef3ee,eedc14e1")
+		}
+		ids = append(ids, segment.KeyID(id))
+	}
+	return ids, nil
 }
 
 // keyRefusal has the error of the last reload of the key file.
@@ -49,9 +69,32 @@ func (r *keyRefusal) Err() error {
 	return nil
 }
 
-// reloadKeys takes the newest key. If the file is refused, the status says so until a reload succeeds.
-func (s *settings) reloadKeys(refusal *keyRefusal) {
-	if err := s.engine.Codec.Reload(); err != nil {
+// watchKeys reloads the keys after each SIGHUP, until ctx ends. The check needs the engine, so a signal
+// during the start waits until the caller has passed that to opened.
+func (s *settings) watchKeys(ctx context.Context) (opened func(*engine.Engine)) {
+	mount := mounts.Of(s.keys)
+	refusal, hangups := new(keyRefusal), make(chan os.Signal, 1)
+	s.server.Keys = refusal
+	if s.keys != "" {
+		signal.Notify(hangups, syscall.SIGHUP)
+		context.AfterFunc(ctx, func() { signal.Stop(hangups) })
+	}
+	watch := func(logs *engine.Engine) {
+		for {
+			select {
+			case <-hangups:
+				s.reportReload(cmp.Or(logs.ReloadKeys(), mount.Err()), refusal)
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+	return func(logs *engine.Engine) { go watch(logs) }
+}
+
+// reportReload logs the result of a reload. If the file is refused, the status says so until a reload succeeds.
+func (s *settings) reportReload(err error, refusal *keyRefusal) {
+	if err != nil {
 		refusal.Store(new(fmt.Errorf("the key file is refused, and the next start may fail: %w", err)))
 		s.server.Logger.Error("the key file is refused; the earlier keys stay in use", "error", err)
 		return

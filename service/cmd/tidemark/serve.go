@@ -50,12 +50,11 @@ func (c *serveCommand) Run(t *tool) error {
 	if s.peers != nil {
 		s.server.PeerTLS = s.peers.tls
 	}
-	var keys keyRefusal
-	s.server.Keys = &keys
-	go s.reloadAfter(hangups, &keys)
+	go s.reloadAfter(hangups)
 
 	// The probes get their answers while the engine opens.
 	ctx, stop := context.WithCancel(t.untilDevEnds())
+	s.onOpen = s.watchKeys(ctx)
 	front, served := server.New(s.server), make(chan error, 1)
 	defer stop()
 	go func() { served <- front.Serve(ctx, l.clients) }()
@@ -81,15 +80,12 @@ func (c *serveCommand) Run(t *tool) error {
 	return awaitEnd(s.server.Engine, ended, stop)
 }
 
-func (s *settings) reloadAfter(hangups <-chan os.Signal, keys *keyRefusal) {
+func (s *settings) reloadAfter(hangups <-chan os.Signal) {
 	for range hangups {
 		s.server.Logger.Info("SIGHUP: reloading the certificates, the tokens and the ACL")
 		s.server.Guard.Reload() // logs its errors
 		if peers := s.server.PeerTLS; peers != nil {
 			peers.Reload()
-		}
-		if s.keys != "" {
-			s.reloadKeys(keys)
 		}
 	}
 }
@@ -168,6 +164,7 @@ func (s *settings) openEngine(ctx context.Context, peers net.Listener) (closeAll
 		disconnect()
 		return nil, explainOpen(err)
 	}
+	s.onOpen(logs.Engine)
 	closeAll = func() error {
 		defer disconnect()
 		return logs.Close()
@@ -218,6 +215,7 @@ type checkCommand struct{ serveFlags }
 
 func (*checkCommand) Help() string {
 	return "It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. " +
+		"It refuses a key file that lacks a key of the stored data. " +
 		"It opens no port and takes no lock, so it works beside a running server."
 }
 

@@ -49,6 +49,7 @@ type serveFlags struct {
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
 	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%. The default is 5 % of the disk, and at most 5GiB."`
 	Keys        string `group:"Storage" env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"Encrypt the data and its backups with the last key in this file. See \"tidemark keys add\"."`
+	LostKeys    string `group:"Storage" env:"TIDEMARK_LOST_KEYS" placeholder:"ID,..." help:"Start although records need these keys, and the file lacks them. Reads of those records fail."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
 	MemoryLimit size   `group:"Storage" env:"TIDEMARK_MEMORY_LIMIT" default:"1GiB" help:"With --memory, refuse appends above this size."`
 
@@ -85,6 +86,8 @@ type settings struct {
 	auth    auth.Config
 	engine  engine.Options
 	server  server.Config // without Engine; load sets Guard
+
+	onOpen func(*engine.Engine) // openEngine calls it before it waits for a cluster
 }
 
 // settings checks the flags against each other. It reads no file.
@@ -115,6 +118,10 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 	if err != nil {
 		return nil, err
 	}
+	lostKeys, err := parseLostKeys(f.LostKeys)
+	if err != nil {
+		return nil, err
+	}
 	logger, loopback := f.logger(logs), address.IP.IsLoopback() && (kafka == nil || kafka.IP.IsLoopback())
 	s := &settings{
 		address: address, kafka: kafka, keys: f.Keys,
@@ -122,7 +129,9 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			CertFile: f.TLSCert, KeyFile: f.TLSKey, ClientCAFile: f.ClientCA, CommonName: f.CommonName,
 			TokensFile: f.Tokens, TokensWithoutTLS: loopback || f.Insecure, ACLFile: f.ACL, Logger: logger,
 		},
-		engine: engine.Options{Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions)},
+		engine: engine.Options{
+			Dir: f.Data, Name: f.Name, Logger: logger, ExpireGroups: time.Duration(f.ExpireGroups), PartitionLimit: int(f.MaxPartitions), LostKeys: lostKeys,
+		},
 		server: server.Config{
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -167,7 +168,7 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 }
 
 // CheckDirectory is engine.CheckDirectory. A server that joins a cluster founds none.
-func CheckDirectory(path, name string, codec *wal.Codec, clustered, joins bool) error {
+func CheckDirectory(path, name string, codec *wal.Codec, lost []segment.KeyID, clustered, joins bool) error {
 	d := &directory{Outside: storage.Inspect(path, name, codec)}
 	defer d.Close()
 	id, err := d.ReadIdentity()
@@ -175,7 +176,9 @@ func CheckDirectory(path, name string, codec *wal.Codec, clustered, joins bool) 
 		return d.CheckUnused()
 	} else if err = cmp.Or(err, d.CheckName()); err != nil {
 		return err
-	} else if err := d.checkAllKeys(); err != nil {
+	}
+	keys := storage.KeyCheck{Dir: storage.New(storage.Options{Path: path}), Codec: codec, Lost: lost}
+	if err := keys.Run(); err != nil {
 		return err
 	}
 	if _, err := os.Stat(d.JournalDir()); err != nil && id.HasJournal() {

@@ -2,7 +2,6 @@ package inspect
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -38,29 +37,6 @@ func (d *directory) checkKeys(dir string) error {
 	return err
 }
 
-// checkAllKeys returns an error if the codec lacks a key that opens a partition or a run.
-func (d *directory) checkAllKeys() error {
-	if d.Codec == nil {
-		return nil
-	}
-	for _, log := range d.logsOnDisk() {
-		for _, held := range d.copiesToCheck(log, new(Report)) {
-			at := d.LocateCopy(log, held)
-			dirs := []string{at.WALDir}
-			m, _ := d.Manifest(at.RunsDir()) // other errors do not stop a single server
-			for _, run := range m.Runs {
-				dirs = append(dirs, filepath.Join(at.RunsDir(), run.Name))
-			}
-			for _, dir := range dirs {
-				if err := d.checkKeys(dir); errors.Is(err, wal.ErrKey) {
-					return storage.Translate(at.Name, err)
-				}
-			}
-		}
-	}
-	return nil
-}
-
 // noteMissingKey marks a report. A missing key is a finding only if the caller has passed some keys.
 func (d *directory) noteMissingKey(r *Report, cause error) {
 	if r.Encrypted = true; d.Codec != nil {
@@ -72,8 +48,8 @@ func (d *directory) noteMissingKey(r *Report, cause error) {
 func (d *directory) checkSnapshots(r *Report) {
 	names, _ := d.List(r.Dir) // examine has listed it
 	for _, name := range names {
-		var index uint64
-		if _, err := fmt.Sscanf(name+"\n", "snapshot-%d\n", &index); err != nil {
+		index, ok := storage.SnapshotIndex(name)
+		if !ok {
 			continue
 		}
 		_, err := etcdraft.ReadEncodedSnapshot(files.OS(), r.Dir, index, d.Codec)

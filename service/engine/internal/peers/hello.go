@@ -37,11 +37,12 @@ func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 	c, id, self := t.contact(to.Id), t.dir.Identity(), t.Self()
 	moved, half := t.mu.moved, t.Bonds.half(c)
 	if h := c.hello; h == nil || h.From != self || h.ToServerId != to.ServerId || h.Claims != t.claims() || h.Removed != c.gone || h.Behind != t.Behind() ||
-		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || !slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
+		h.Room != t.mu.room || h.Bond != half || h.Leads != t.mu.leads || h.Keys != t.mu.keys ||
+		!slices.EqualFunc(h.Moved, moved, func(a, b *pb.Peer) bool { return proto.Equal(a, b) }) {
 		c.hello = &pb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
-			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads,
+			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
 		}
 	}
 	return c.hello
@@ -100,6 +101,7 @@ func (t *Table) Ping(survey func() ([]raft.Standing, bool)) {
 	if !due {
 		return
 	}
+	t.Keys().refresh()
 	if len(leaving) > 0 {
 		t.noteDepartures(leaving, survey)
 	}

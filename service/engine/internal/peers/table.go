@@ -83,6 +83,9 @@ type Table struct {
 		offline   bool     // it drops all packets, during a takeover
 		promoting int      // running calls of Promote
 		eager     int      // until this tick, it campaigns without the election timeout
+
+		keys        *pb.KeyIds // of this member; replaced, never changed
+		keyWarnings []string   // that it has logged
 	}
 }
 
@@ -90,6 +93,7 @@ type Table struct {
 func New(life context.Context, dir *storage.Dir, o Options, deliver func([]raft.Message)) *Table {
 	t := &Table{options: o, dir: dir, life: life, deliver: deliver}
 	t.mu.contacts = map[uint64]*contact{}
+	t.mu.keys = t.Keys().Own()
 	t.Bonds.draw()
 	t.ReadSelf()
 	return t
