@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -52,23 +53,31 @@ const (
 	// maxWindow is the window of Zstandard's highest level, and the most that consumers accept. The
 	// reader allocates no window: the capacity of the caller's buffer is its limit.
 	maxWindow = 128 << 20
+
+	// Each of these keeps its memory for good: about 10 MiB for an encoder, and 1 MiB for a decoder.
+	maxZstdEncoders = 4
+	maxZstdDecoders = 16
 )
 
 var (
-	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
-	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
+	gzipWriters pool[gzip.Writer]
+	gzipReaders pool[gzip.Reader]
 
 	// The constructors fail only for invalid options.
 	zstdWriter = sync.OnceValue(func() *zstd.Encoder {
-		w, _ := zstd.NewWriter(nil, zstd.WithWindowSize(MaxPayload), zstd.WithEncoderCRC(false))
+		w, _ := zstd.NewWriter(nil, zstd.WithWindowSize(MaxPayload), zstd.WithEncoderCRC(false),
+			zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxZstdEncoders)))
 		return w
 	})
 	zstdReader = sync.OnceValue(func() *zstd.Decoder {
 		r, _ := zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxWindow), zstd.WithDecodeAllCapLimit(true),
-			zstd.WithDecoderConcurrency(0)) // GOMAXPROCS; the default is at most 4
+			zstd.WithDecoderConcurrency(min(runtime.GOMAXPROCS(0), maxZstdDecoders)))
 		return r
 	})
 )
+
+func newGzipReader() *gzip.Reader { return new(gzip.Reader) }
+func newGzipWriter() *gzip.Writer { return gzip.NewWriter(nil) }
 
 // compress returns the compressed payload for batch, or nil if that would not be smaller.
 func (c Compression) compress(batch []byte) []byte {
@@ -96,8 +105,8 @@ func (c Compression) appendCompressed(dst, src []byte) []byte {
 	switch c {
 	case Gzip:
 		buffer := bytes.NewBuffer(dst)
-		w := gzipWriters.Get().(*gzip.Writer)
-		defer gzipWriters.Put(w)
+		w := gzipWriters.get(newGzipWriter)
+		defer gzipWriters.put(w)
 		w.Reset(buffer)
 		w.Write(src) // a Buffer never fails
 		w.Close()
@@ -110,8 +119,9 @@ func (c Compression) appendCompressed(dst, src []byte) []byte {
 	panic(fmt.Sprintf("entry: unknown %v", c))
 }
 
-// expand undoes compress, by section 3 of the format. Unless c is None, the result is in s.
-func (c Compression) expand(s *scratch, payload []byte, limit int) ([]byte, error) {
+// expand undoes compress, by section 3 of the format. The result is valid until close.
+func (s *scanner) expand(payload []byte, limit int) ([]byte, error) {
+	c := s.header.Compression
 	size := uint64(len(payload))
 	if c != None {
 		if len(payload) < sizePrefix {
@@ -125,9 +135,8 @@ func (c Compression) expand(s *scratch, payload []byte, limit int) ([]byte, erro
 	if c == None {
 		return payload, nil
 	}
-	s.data = s.data[:0]
-	s.reserve(int(size))
-	batch, err := c.expandInto(s.data[:size:size], payload[sizePrefix:])
+	s.scratch = newScratch(int(size))
+	batch, err := c.expandInto(s.scratch.data[:size:size], payload[sizePrefix:])
 	if err != nil {
 		return nil, fmt.Errorf("%v: %v", c, err)
 	}
@@ -139,25 +148,30 @@ func (c Compression) expand(s *scratch, payload []byte, limit int) ([]byte, erro
 
 var errLonger = errors.New("the batch is longer than its size says")
 
+// wantEnd returns nil if r has no further byte.
+func wantEnd(r io.Reader) error {
+	n, err := io.ReadFull(r, make([]byte, 1))
+	if n > 0 {
+		return errLonger
+	} else if err != io.EOF {
+		return err
+	}
+	return nil
+}
+
 // expandInto decompresses src into dst, and never allocates a larger buffer.
 func (c Compression) expandInto(dst, src []byte) ([]byte, error) {
 	switch c {
 	case Gzip:
-		r := gzipReaders.Get().(*gzip.Reader)
-		defer gzipReaders.Put(r)
+		r := gzipReaders.get(newGzipReader)
+		defer gzipReaders.put(r)
 		if err := r.Reset(bytes.NewReader(src)); err != nil {
 			return nil, err
 		}
 		if _, err := io.ReadFull(r, dst); err != nil {
 			return nil, err
 		}
-		n, err := io.ReadFull(r, make([]byte, 1))
-		if n > 0 {
-			return nil, errLonger
-		} else if err != io.EOF {
-			return nil, err
-		}
-		return dst, nil
+		return dst, wantEnd(r)
 	case Snappy:
 		if size, err := snappy.DecodedLen(src); err == nil && size > len(dst) {
 			return nil, errLonger

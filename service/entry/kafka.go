@@ -235,7 +235,7 @@ func (s *scanner) openKafka(batch []byte) (err error) {
 	s.left, s.baseTime = be.Uint32(batch[atRecordCount:]), int64(be.Uint64(batch[atBaseTime:]))
 	s.rest, s.appendTime = batch[atRecords:], hasAppendTime(batch)
 	if c := KafkaCompression(batch); c != None {
-		s.scratch = scratches.Get().(*scratch)
+		s.scratch = newScratch(c.kafkaBound(s.rest))
 		s.rest, err = s.scratch.expandKafka(c, s.rest)
 	}
 	return err

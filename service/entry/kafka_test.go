@@ -246,7 +246,7 @@ func TestMaxItemsDoesNotLimitKafkaRecords(t *testing.T) {
 }
 
 // maxAllocated is the most that one walk over a batch allocates, in bytes, if all pools are empty:
-// a buffer that doubles up to MaxKafkaExpanded, two blocks of LZ4, and some change.
+// a buffer of MaxKafkaExpanded, a larger one with zstd, and some change.
 const maxAllocated = 3 * MaxKafkaExpanded
 
 func TestKafkaBombsAreRefusedWithLittleMemory(t *testing.T) {

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync"
 
-	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/snappy"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
@@ -17,7 +15,6 @@ import (
 
 const (
 	maxKafkaRecords = MaxKafkaExpanded - atRecords // bytes, after decompression
-	firstScratch    = 64 << 10                     // bytes
 	zstdBlock       = 128 << 10                    // bytes; the most that one block expands to
 
 	xerialMagic  = "\x82SNAPPY\x00"
@@ -28,13 +25,17 @@ var (
 	errExpands = reason.New(reason.TooLarge, "the batch expands to more than the limit of %d bytes",
 		MaxKafkaExpanded).WithExpected(MaxKafkaExpanded, MaxKafkaExpanded+1)
 
-	lz4Readers = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
-	lz4Writers = sync.Pool{New: func() any {
-		w := lz4.NewWriter(nil)
-		w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false)) // what Java writes; both are valid
-		return w
-	}}
+	lz4Readers pool[lz4.Reader]
+	lz4Writers pool[lz4.Writer]
 )
+
+func newLZ4Reader() *lz4.Reader { return lz4.NewReader(nil) }
+
+func newLZ4Writer() *lz4.Writer {
+	w := lz4.NewWriter(nil)
+	w.Apply(lz4.BlockSizeOption(lz4.Block64Kb), lz4.ChecksumOption(false)) // what Java writes; both are valid
+	return w
+}
 
 // appendKafka compresses records in a form that all Kafka clients read, and appends the result.
 func (c Compression) appendKafka(dst, records []byte) []byte {
@@ -43,8 +44,8 @@ func (c Compression) appendKafka(dst, records []byte) []byte {
 		return append(dst, records...)
 	case LZ4:
 		buffer := bytes.NewBuffer(dst)
-		w := lz4Writers.Get().(*lz4.Writer)
-		defer lz4Writers.Put(w)
+		w := lz4Writers.get(newLZ4Writer)
+		defer lz4Writers.put(w)
 		w.Reset(buffer)
 		w.Write(records) // a Buffer never fails
 		w.Close()
@@ -53,17 +54,37 @@ func (c Compression) appendKafka(dst, records []byte) []byte {
 	return c.appendCompressed(dst, records)
 }
 
-// expandKafka decompresses the records of a Kafka batch, by section 5 of the format. The result is
-// valid until the next use of s.
-func (s *scratch) expandKafka(c Compression, src []byte) (records []byte, err error) {
-	s.data = s.data[:0]
-	s.source.Reset(src)
-	defer s.source.Reset(nil)
+// kafkaBound returns the size of a buffer that holds the records of a valid Kafka batch. It reads
+// only the framing, and leaves its errors to expandKafka.
+func (c Compression) kafkaBound(src []byte) int {
+	var bound uint64
 	switch c {
 	case Gzip:
-		err = s.expandGzip()
+		if len(src) >= 4 { // a member ends with its size
+			bound = uint64(le.Uint32(src[len(src)-4:]))
+		}
 	case Snappy:
-		err = s.expandSnappy(src)
+		eachSnappyBlock(src, func(block []byte) error {
+			size, err := snappy.DecodedLen(block)
+			bound += uint64(size)
+			return err
+		})
+	case LZ4:
+		bound, _ = checkLZ4Frame(src)
+	case Zstd:
+		bound = zstdBound(src) + zstdBlock // the decoder finds a wrong size only after the block
+	}
+	return int(min(bound, MaxKafkaExpanded))
+}
+
+// expandKafka decompresses the records of a Kafka batch, by section 5 of the format. s must be empty,
+// with room for kafkaBound.
+func (s *scratch) expandKafka(c Compression, src []byte) (records []byte, err error) {
+	switch c {
+	case Gzip:
+		err = s.expandGzip(src)
+	case Snappy:
+		err = eachSnappyBlock(src, s.expandSnappyBlock)
 	case LZ4:
 		err = s.expandLZ4(src)
 	case Zstd:
@@ -79,19 +100,9 @@ func (s *scratch) expandKafka(c Compression, src []byte) (records []byte, err er
 	return s.data, nil
 }
 
-// reserve makes room for size bytes in all. It at least doubles the buffer, but not beyond the most
-// that a batch needs.
-func (s *scratch) reserve(size int) {
-	if size > cap(s.data) {
-		size = max(size, firstScratch, min(2*cap(s.data), MaxKafkaExpanded))
-		s.data = append(make([]byte, 0, size), s.data...)
-	}
-}
-
 // fill reads r to its end.
 func (s *scratch) fill(r io.Reader) error {
-	for len(s.data) <= maxKafkaRecords {
-		s.reserve(len(s.data) + 1)
+	for len(s.data) < cap(s.data) {
 		n, err := r.Read(s.data[len(s.data):cap(s.data)])
 		s.data = s.data[:len(s.data)+n]
 		if err == io.EOF {
@@ -100,25 +111,26 @@ func (s *scratch) fill(r io.Reader) error {
 			return err
 		}
 	}
-	return errExpands
+	return wantEnd(r)
 }
 
-func (s *scratch) expandGzip() error {
-	r := gzipReaders.Get().(*gzip.Reader)
-	defer gzipReaders.Put(r)
-	if err := r.Reset(&s.source); err != nil {
+func (s *scratch) expandGzip(src []byte) error {
+	source := bytes.NewReader(src)
+	r := gzipReaders.get(newGzipReader)
+	defer gzipReaders.put(r)
+	if err := r.Reset(source); err != nil {
 		return err
 	}
 	r.Multistream(false) // librdkafka reads only one member
-	if err := s.fill(r); err != nil || s.source.Len() == 0 {
+	if err := s.fill(r); err != nil || source.Len() == 0 {
 		return err
 	}
 	return errors.New("bytes follow the first member")
 }
 
-func (s *scratch) expandSnappy(src []byte) error {
+func eachSnappyBlock(src []byte, visit func(block []byte) error) error {
 	if len(src) < xerialHeader || string(src[:len(xerialMagic)]) != xerialMagic {
-		return s.expandSnappyBlock(src)
+		return visit(src)
 	}
 	if version := int32(be.Uint32(src[len(xerialMagic):])); version < 1 { // Java's consumer would refuse it
 		return fmt.Errorf("the framing has version %d, want at least 1", version)
@@ -128,7 +140,7 @@ func (s *scratch) expandSnappy(src []byte) error {
 			return io.ErrUnexpectedEOF
 		}
 		end := 4 + int(be.Uint32(src))
-		if err := s.expandSnappyBlock(src[4:end]); err != nil {
+		if err := visit(src[4:end]); err != nil {
 			return err
 		}
 		src = src[end:]
@@ -145,26 +157,33 @@ func (s *scratch) expandSnappyBlock(block []byte) error {
 	if size > maxKafkaRecords-start {
 		return errExpands
 	}
-	s.reserve(start + size)
 	s.data = s.data[:start+size]
 	_, err = snappy.DecodeStrict(s.data[start:], block) // Decode also takes S2, which no other client reads
 	return err
 }
 
 func (s *scratch) expandLZ4(src []byte) error {
-	if err := checkLZ4Frame(src); err != nil {
+	if _, err := checkLZ4Frame(src); err != nil {
 		return err
 	}
-	r := lz4Readers.Get().(*lz4.Reader)
-	defer lz4Readers.Put(r)
-	r.Reset(&s.source)
+	r := lz4Readers.get(newLZ4Reader)
+	defer lz4Readers.put(r)
+	r.Reset(bytes.NewReader(src))
 	defer r.Reset(nil) // frees its two buffers of the frame's block size, which is 4 MiB at most
 	return s.fill(r)
 }
 
+// lz4BlockSize returns the most that a block of the frame expands to.
+func lz4BlockSize(frame []byte) int {
+	if len(frame) < 6 {
+		return 0
+	}
+	return 256 << (2 * (frame[5] >> 4 & 7))
+}
+
 // checkLZ4Frame checks that src is exactly one frame of independent blocks. The library accepts
-// other forms too, but Java's consumer does not.
-func checkLZ4Frame(src []byte) error {
+// other forms too, but Java's consumer does not. It returns the most that the frame expands to.
+func checkLZ4Frame(src []byte) (bound uint64, err error) {
 	const (
 		magic           = 0x184d2204
 		contentChecksum = 1 << 2
@@ -172,9 +191,10 @@ func checkLZ4Frame(src []byte) error {
 		blockChecksums  = 1 << 4
 		independent     = 1 << 5
 		stored          = 1 << 31 // in the size of a block
+		bestRatio       = 255
 	)
 	if len(src) < 5 || le.Uint32(src) != magic || src[4]&independent == 0 {
-		return errors.New("want a frame of independent blocks")
+		return 0, errors.New("want a frame of independent blocks")
 	}
 	optional := func(flag byte, size uint64) uint64 { return uint64(min(src[4]&flag, 1)) * size }
 	end := uint64(len(src))
@@ -182,31 +202,55 @@ func checkLZ4Frame(src []byte) error {
 		word := le.Uint32(src[at:])
 		if word&^stored == 0 {
 			if word != 0 || at+4+optional(contentChecksum, 4) != end {
-				return errors.New("the frame does not end where the batch does")
+				return 0, errors.New("the frame does not end where the batch does")
 			}
-			return nil
+			return bound, nil
 		}
+		bound += min(bestRatio*uint64(word&^stored), uint64(lz4BlockSize(src)))
 		at += 4 + uint64(word&^stored) + optional(blockChecksums, 4)
 	}
-	return io.ErrUnexpectedEOF
+	return 0, io.ErrUnexpectedEOF
 }
 
-// expandZstd decodes straight into the buffer, so the window that a frame declares costs nothing. A
-// streamed frame does not say its size. If the buffer is too small for it, the next try uses a
-// larger one. An error may not tell that cause from others.
-func (s *scratch) expandZstd(src []byte) error {
-	const largest = MaxKafkaExpanded + 2*zstdBlock // the block that exceeds the limit still fits
-	s.reserve(min(4*len(src), MaxPayload))
-	out, err := zstdReader().DecodeAll(src, s.data)
-	for _, size := range []int{MaxPayload, largest} {
-		if err != nil && cap(s.data) < size {
-			s.reserve(size)
-			out, err = zstdReader().DecodeAll(src, s.data)
+// zstdBound returns the most that the frames in src expand to. A streamed frame does not say its
+// size, so each of its blocks counts as full. See RFC 8878, section 3.1.
+func zstdBound(src []byte) (bound uint64) {
+	const blockHeader, checksum, repeatedByte = 3, 4, 1
+	skip := func(size uint32) { src = src[min(uint64(size), uint64(len(src))):] }
+	var h zstd.Header
+	for h.Decode(src) == nil {
+		skip(uint32(h.HeaderSize))
+		skip(h.SkippableSize)
+		var size uint64
+		for last := h.Skippable; !last && len(src) >= blockHeader; size += zstdBlock {
+			word := uint32(le.Uint16(src)) | uint32(src[2])<<16
+			last = word&1 != 0
+			if word>>1&3 == repeatedByte {
+				skip(blockHeader + 1)
+			} else {
+				skip(blockHeader + word>>3)
+			}
 		}
+		if h.HasCheckSum {
+			skip(checksum)
+		}
+		if h.HasFCS {
+			size = h.FrameContentSize
+		}
+		bound += min(size, MaxKafkaExpanded)
 	}
-	if len(out) > maxKafkaRecords || errors.Is(err, zstd.ErrDecoderSizeExceeded) {
+	return bound
+}
+
+// expandZstd decodes straight into the buffer, so the window that a frame declares costs nothing.
+func (s *scratch) expandZstd(src []byte) error {
+	out, err := zstdReader().DecodeAll(src, s.data)
+	if len(out) > maxKafkaRecords || errors.Is(err, zstd.ErrDecoderSizeExceeded) && cap(s.data) == largestScratch {
 		return errExpands
+	} else if err != nil {
+		return err
 	}
-	s.data = out
-	return err
+	s.data = s.data[:len(out)]
+	copy(s.data, out) // they are the same bytes, unless the decoder has wanted more room for a while
+	return nil
 }

@@ -88,10 +88,7 @@ func (s *scanner) openProtobuf(payload []byte) (err error) {
 	if s.header.Compacted {
 		limit = maxCompacted
 	}
-	if s.header.Compression != None {
-		s.scratch = scratches.Get().(*scratch)
-	}
-	if s.rest, err = s.header.Compression.expand(s.scratch, payload, limit); err != nil {
+	if s.rest, err = s.expand(payload, limit); err != nil {
 		return err
 	}
 	var f field

@@ -88,10 +88,8 @@ func Keep(e Entry, keep func(offset uint64) bool) (Entry, error) {
 	}
 	s := scan(e)
 	defer s.close()
-	kept := scratches.Get().(*scratch)
-	defer scratches.Put(kept)
-	kept.data = kept.data[:0]
-	kept.reserve(len(s.rest))
+	kept := newScratch(len(s.rest))
+	defer kept.recycle()
 
 	var deltas []byte
 	count, maxTime := 0, int64(math.MinInt64)

@@ -1,9 +1,7 @@
 package entry
 
 import (
-	"bytes"
 	"fmt"
-	"sync"
 
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -19,14 +17,6 @@ type record struct {
 	headerCount int
 	size        int // see RecordSize
 }
-
-// scratch is the memory for one decompressed batch.
-type scratch struct {
-	data   []byte
-	source bytes.Reader
-}
-
-var scratches = sync.Pool{New: func() any { return new(scratch) }}
 
 // scanner steps through the records of an entry. All readers of records use it.
 type scanner struct {
@@ -114,6 +104,6 @@ func (s *scanner) err() error {
 
 func (s *scanner) close() {
 	if s.scratch != nil {
-		scratches.Put(s.scratch)
+		s.scratch.recycle()
 	}
 }

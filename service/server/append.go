@@ -119,10 +119,25 @@ func (a api) prepare(c *call, req *pb.AppendRequest) (p engine.Partition, b entr
 		}
 	}
 	if err == nil {
-		b, err = log.Pack(req.Records)
+		b, err = c.pack(log, req.Records)
 		err = cmp.Or(err, checkReadable(req.Records, b))
 	}
 	return p, b, err
+}
+
+// pack borrows the memory for the compression of the log, if it has one.
+func (c *call) pack(log *engine.Log, records []*pb.Record) (b entry.Batch, err error) {
+	if compression, _ := entry.ParseCompression(log.Config.Compression); compression == entry.None {
+		return log.Pack(records)
+	}
+	size := 0
+	for _, r := range records {
+		size += entry.RecordSize(r)
+	}
+	if c.in.Borrow(c.ctx, size+entry.CompressionCost(size), func() { b, err = log.Pack(records) }) != nil {
+		return b, context.Cause(c.ctx)
+	}
+	return b, err
 }
 
 // ready reports whether answer would return at once.

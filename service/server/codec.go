@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"runtime"
 
 	"connectrpc.com/connect/v2"
 	"connectrpc.com/connect/v2/connectgzip"
@@ -200,8 +199,9 @@ type boundedGzip struct {
 	turns chan struct{}
 }
 
-func newGzip() connect.Compressor {
-	return boundedGzip{connectgzip.New(), make(chan struct{}, runtime.GOMAXPROCS(0))}
+func newGzip(requestBytes int64) connect.Compressor {
+	const perTurn = 8 * maxRequest // bytes of the budget; a buffer that doubles takes up to half of that
+	return boundedGzip{connectgzip.New(), make(chan struct{}, max(1, requestBytes/perTurn))}
 }
 
 func (g boundedGzip) Decompress(src io.Reader) (io.ReadCloser, error) {

@@ -12,6 +12,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -85,7 +86,8 @@ func (r *reading) collect(room *budget.Room) error {
 		if err != nil {
 			return err
 		}
-		if err := r.add(e, maxBytes, room); err != nil || r.full {
+		r.call.out.Borrow(context.Background(), entry.ExpansionCost(e), func() { err = r.add(e, maxBytes, room) })
+		if err != nil || r.full {
 			return err
 		}
 		r.cursor.Advance(min(e.Next(), r.stopAt))
@@ -98,10 +100,6 @@ func (r *reading) collect(room *budget.Room) error {
 
 // add adds records of e until the answer is full.
 func (r *reading) add(e entry.Entry, maxBytes int, room *budget.Room) error {
-	if e.Codec == entry.Kafka && entry.KafkaCompression(e.Payload) != entry.None {
-		r.call.server.expanding <- struct{}{}
-		defer func() { <-r.call.server.expanding }()
-	}
 	for record, err := range entry.RecordsFrom(e, r.cursor.Offset()) {
 		if err != nil {
 			return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
@@ -165,10 +163,12 @@ func (r *reading) debt() time.Duration { return r.call.server.readRate.Debt(r.ca
 
 // search runs find within the caller's share. To find an offset or a time, the engine reads whole
 // batches, so many searches at once would take much memory.
-func search[T any](c *call, find func() (T, error)) (found T, err error) {
+func search[T any](c *call, log *engine.Log, find func() (T, error)) (found T, err error) {
 	refusal := c.out.Fill(c.ctx, func(*budget.Room) {
-		c.server.searching <- struct{}{}
-		defer func() { <-c.server.searching }()
+		if log.Config.MaxRecordBytes > entry.MaxPayload {
+			c.server.searching <- struct{}{}
+			defer func() { <-c.server.searching }()
+		}
 		found, err = find()
 	})
 	return found, cmp.Or(refusal, err)
@@ -203,7 +203,7 @@ func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
 	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords}
-	if r.cursor, err = search(c, func() (engine.Cursor, error) { return p.Cursor(req.Offset) }); err != nil {
+	if r.cursor, err = search(c, log, func() (engine.Cursor, error) { return p.Cursor(req.Offset) }); err != nil {
 		return nil, err
 	}
 	defer r.cursor.Close()
@@ -239,7 +239,7 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 		return err
 	}
 	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
-	if r.cursor, err = search(c, func() (engine.Cursor, error) { return startOfTail(ctx, p, req) }); err != nil {
+	if r.cursor, err = search(c, log, func() (engine.Cursor, error) { return startOfTail(expand.With(ctx, &c.out), p, req) }); err != nil {
 		return err
 	}
 	defer r.cursor.Close()
@@ -301,13 +301,14 @@ func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (
 }
 
 func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.GetOffsetsResponse, error) {
-	_, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
+	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
 	if err != nil {
 		return nil, err
 	}
 	answer := new(pb.GetOffsetsResponse)
 	if req.TimestampMs != nil {
-		offset, err := search(callOf(ctx), func() (uint64, error) { return p.FindTime(ctx, *req.TimestampMs) })
+		c := callOf(ctx)
+		offset, err := search(c, log, func() (uint64, error) { return p.FindTime(expand.With(ctx, &c.out), *req.TimestampMs) })
 		if err != nil {
 			return nil, err
 		}

@@ -41,7 +41,7 @@ func (s *Server) mountRPC() {
 	connecthttp.Mount(rpcMux{s.mux}, methods,
 		connecthttp.WithCodecs(newBinaryCodec(), newJSONCodec()),
 		connecthttp.WithReadMaxBytes(maxRequest),
-		connecthttp.WithCompressors(newGzip()),
+		connecthttp.WithCompressors(newGzip(s.requests.Limit)),
 		connecthttp.WithCompressMinBytes(math.MaxInt32), // many clients accept gzip unasked, and it would cost more than the read
 	)
 }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -121,8 +120,8 @@ type Server struct {
 
 	appendRate, readRate *budget.Rate // set by New; nil: no limit
 
-	// A batch may take far more than a read has booked. These bound the reads that expand one, and those that may meet one.
-	expanding, searching chan struct{}
+	// A batch may take far more than a read has booked. This bounds the reads that may meet one.
+	searching chan struct{}
 
 	// Set by attach, with config.Engine. Use them only once attached is closed.
 	groups *group.Coordinator // closed by Serve
@@ -167,7 +166,7 @@ func New(config Config) *Server {
 	s.answers = budget.Budget{Name: "answers", Limit: limits.AnswerBytes, Patience: limits.Stall / 6}
 	s.appendRate, s.readRate = budget.NewRate("appends", limits.AppendRate), budget.NewRate("reads", limits.ReadRate)
 	s.mu.calls, s.mu.silent = map[*call]struct{}{}, map[net.Conn]struct{}{}
-	s.expanding, s.searching = make(chan struct{}, runtime.GOMAXPROCS(0)), make(chan struct{}, 4*runtime.GOMAXPROCS(0))
+	s.searching = make(chan struct{}, s.answers.Searches())
 	s.mu.idle = map[net.Conn]idleness{}
 	s.slots.limit, s.slots.logger = limits.Connections, config.Logger
 	s.opened, s.attached, s.stopped = make(chan *engine.Engine, 1), make(chan struct{}), make(chan struct{})

@@ -4,11 +4,15 @@ import "context"
 
 // Sizes, in booked bytes.
 const (
-	tightRoom = 80 << 10  // an answer that a caller still gets when its large ones have stalled
-	roomStep  = 256 << 10 // by which a Room grows
-	readCost  = 4 << 20   // the buffers of the stored batch, while a read runs
-	unknown   = 1         // stands for a record that no read has seen
+	tightRoom  = 80 << 10  // an answer that a caller still gets when its large ones have stalled
+	roomStep   = 256 << 10 // by which a Room grows
+	readCost   = 4 << 20   // the buffers of the stored batch, while a read runs
+	searchCost = 32 << 20  // the largest stored batch, and a copy
+	unknown    = 1         // stands for a record that no read has seen
 )
+
+// Searches returns how many reads may run at a time if each may meet a stored batch of the largest size.
+func (b *Budget) Searches() int64 { return max(2, b.Limit/searchCost) }
 
 // Room is the memory that one read may add to an answer.
 type Room struct {

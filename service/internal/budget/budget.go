@@ -53,6 +53,7 @@ type Budget struct {
 		used    int64                // the sum of held
 		held    map[Caller]int64     // never 0
 		waiting map[Caller][]*waiter // oldest first, and never empty
+		loans   loans
 	}
 }
 

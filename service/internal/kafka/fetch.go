@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -278,7 +279,7 @@ func (f *fetching) collect(log *engine.Log, cursor engine.Cursor, left int, room
 			cursor.Advance(e.Next())
 			continue
 		}
-		batches, err := entry.AppendKafka(f.batches.bytes, e)
+		batches, err := f.withBatch(e)
 		if err != nil {
 			return reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
 		}
@@ -303,6 +304,17 @@ func (f *fetching) collect(log *engine.Log, cursor engine.Cursor, left int, room
 	return nil
 }
 
+// withBatch returns the batches so far, and e after them.
+func (f *fetching) withBatch(e entry.Entry) ([]byte, error) {
+	if e.Compression == entry.None { // a Kafka batch leaves as it is stored
+		return entry.AppendKafka(f.batches.bytes, e)
+	}
+	var batches []byte
+	var err error
+	f.out.Borrow(context.Background(), entry.ExpansionCost(e), func() { batches, err = entry.AppendKafka(f.batches.bytes, e) })
+	return batches, err
+}
+
 // hasRecord reports whether e has a record at offset from or later. Several clients mishandle a
 // batch without one: kafka-go rewinds, and sarama crosses the gap very slowly. Compaction keeps the
 // last record of a partition, so a consumer reaches the end without such a batch.
@@ -310,12 +322,8 @@ func (f *fetching) hasRecord(e entry.Entry, from uint64) bool {
 	if from <= e.Base {
 		return e.Codec != entry.NoCodec
 	}
-	f.expanding.Acquire(context.Background(), 1)
-	defer f.expanding.Release(1)
-	for key, err := range entry.Keys(e) {
-		if err != nil || key.Offset >= from {
-			return true
-		}
+	for range expand.Records(&f.out, e, from) {
+		return true
 	}
 	return false
 }

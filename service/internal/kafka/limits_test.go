@@ -88,9 +88,11 @@ func TestWithoutMemoryAFetchWaitsOnceAndIsEmpty(t *testing.T) {
 
 func TestDecompressionAndSearchesTakeTurns(t *testing.T) {
 	c, _ := bareConn(t)
-	for c.expanding.TryAcquire(1) || c.searching.TryAcquire(1) {
+	for c.searching.TryAcquire(1) {
 	}
 	synctest.Test(t, func(t *testing.T) {
+		go (&budget.Booking{Budget: c.Requests}).Borrow(t.Context(), int(c.Requests.Limit), func() { <-t.Context().Done() })
+		synctest.Wait()
 		var stop context.CancelFunc
 		c.ctx, stop = context.WithTimeout(t.Context(), time.Second)
 		defer stop()

@@ -9,8 +9,8 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -98,6 +98,7 @@ func (c *conn) locate(ctx context.Context, p engine.Partition, ms int64) (place,
 		return nowhere, err
 	}
 	defer c.searching.Release(1)
+	ctx = expand.With(ctx, &c.out)
 	if ms == maxTimestamp {
 		return newest(ctx, p, bounds)
 	}
@@ -166,7 +167,7 @@ func records(ctx context.Context, p engine.Partition, from uint64) iter.Seq2[*pb
 				yield(nil, err)
 				return
 			}
-			for r, err := range entry.RecordsFrom(e, from) {
+			for r, err := range expand.Records(expand.LenderOf(ctx), e, from) {
 				if err != nil {
 					err = reason.New(reason.Corrupt, "the batch at offset %d: %w", e.Base, err)
 				}

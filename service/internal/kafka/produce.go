@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -149,14 +151,15 @@ func (c *conn) enter(o *ordered, p engine.Partition, refusal error) error {
 	return refusal
 }
 
-func (c *conn) admitBatch(log *engine.Log, batch []byte) (entry.Batch, entry.Producer, error) {
-	if entry.KafkaCompression(batch) != entry.None || log.Config.GetRecompress() {
-		if err := c.expanding.Acquire(c.ctx, 1); err != nil {
-			return entry.Batch{}, entry.Producer{}, err
-		}
-		defer c.expanding.Release(1)
+// admitBatch borrows the memory to expand a batch, and to compress it again.
+func (c *conn) admitBatch(log *engine.Log, batch []byte) (b entry.Batch, producer entry.Producer, err error) {
+	cost := entry.ExpansionCost(entry.Entry{Header: entry.Header{Codec: entry.Kafka}, Payload: batch})
+	if log.Config.GetRecompress() {
+		cost += entry.CompressionCost(max(cost, len(batch)))
 	}
-	return log.AdmitKafka(batch)
+	memory := budget.Booking{Budget: c.Requests, Caller: c.out.Caller}
+	ended := memory.Borrow(c.ctx, cost, func() { b, producer, err = log.AdmitKafka(batch) })
+	return b, producer, cmp.Or(ended, err)
 }
 
 // refusedBatch gives an error of AdmitKafka its code.

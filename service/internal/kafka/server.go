@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -80,17 +79,15 @@ type broker struct {
 	reached  marks          // how far any consumer has fetched
 	sessions *budget.Budget // the memory of all fetch sessions
 
-	// Even for a tiny request, decompression or a search by time may take a few MiB outside the
-	// budgets. So only a few run at a time.
-	expanding, searching *semaphore.Weighted
+	// Even for a tiny request, a search reads whole batches outside the budgets. So only a few run at a time.
+	searching *semaphore.Weighted
 }
 
 func newBroker(config Config) *broker {
-	cores := int64(runtime.GOMAXPROCS(0))
 	return &broker{
 		Config: config, tls: config.Guard.TLSConfig(), maxElements: maxElements(config.Engine.Usage().PartitionLimit),
 		sessions:  &budget.Budget{Name: "fetch sessions", Limit: config.Answers.Limit / 4},
-		expanding: semaphore.NewWeighted(cores), searching: semaphore.NewWeighted(2 * cores),
+		searching: semaphore.NewWeighted(config.Answers.Searches()),
 	}
 }
 

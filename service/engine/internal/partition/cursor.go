@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/internal/expand"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -292,7 +293,7 @@ func (p *Log) findTime(ctx context.Context, ms int64) (uint64, error) {
 		if err != nil {
 			return 0, err
 		}
-		for r, err := range entry.RecordsFrom(e, c.offset) {
+		for r, err := range expand.Records(expand.LenderOf(ctx), e, c.offset) {
 			if err != nil {
 				return 0, storage.Translate(p.Name, err)
 			} else if r.TimestampMs >= ms {
