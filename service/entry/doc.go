@@ -13,7 +13,7 @@
 //	 0     1  format: 1
 //	 1     1  kind: 1 records, 2 noop, 3 conf, 4 trim, 5 command
 //	 2     1  codec of the payload: 0 none, 1 protobuf, 2 Kafka
-//	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression
+//	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression, bit 5 owner
 //	 4     4  count: the number of offsets that the entry takes; below 2^31
 //	 8     8  term of the leader that wrote the entry; 1 on a single server
 //	16     8  base: the first offset that it takes, or the next offset if it takes none
@@ -25,6 +25,10 @@
 //	40     8  id of the producer; never 0
 //	48     4  epoch of the producer
 //	52     4  sequence number of the first record; below 2^31
+//
+// The owner flag is defined only beside the producer flag. If it is set, 8 more bytes follow:
+//
+//	56     8  owner of the producer; never 0. Producers with one id and different owners are unrelated
 //
 // The rest of the entry is the payload.
 //
@@ -139,7 +143,7 @@
 //  1. it is at least as long as its header;
 //  2. format, kind, codec and flags have values that section 1 defines;
 //  3. base plus count is below 2^63;
-//  4. the producer, if there is one, has an id and a sequence in range;
+//  4. the producer, if there is one, has its id, its sequence and its owner in range;
 //  5. count is below 2^31, and codec, flags, count and payload are as section 2 says for its kind.
 //
 // If rule 2 fails, the error is [ErrVersion], and otherwise [ErrMalformed]. Decode does not look

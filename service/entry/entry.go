@@ -94,6 +94,7 @@ type Header struct {
 	Time        int64
 	MaxTime     int64
 	Producer    Producer
+	Owner       uint64 // of the producer; 0: it has none
 }
 
 // Next returns the offset after the last one that the entry takes.
@@ -109,12 +110,14 @@ const (
 	format       = 1
 	headerSize   = 40
 	producerSize = 16
+	ownerSize    = 8
 	trimSize     = 8
 
 	flagCompacted    = 1 << 0
 	flagProducer     = 1 << 1
 	compressionShift = 2
 	flagsCompression = 7 << compressionShift
+	flagOwner        = 1 << 5
 )
 
 var le = binary.LittleEndian
@@ -135,17 +138,25 @@ func (e Entry) Start() uint64 {
 
 // Size returns the number of bytes that Append adds.
 func (e Entry) Size() int {
+	if e.hasOwner() {
+		return headerSize + producerSize + ownerSize + len(e.Payload)
+	}
 	if e.Producer.ID != 0 {
 		return headerSize + producerSize + len(e.Payload)
 	}
 	return headerSize + len(e.Payload)
 }
 
+func (h Header) hasOwner() bool { return h.Producer.ID != 0 && h.Owner != 0 }
+
 // Append appends the encoded entry to dst and returns the result.
 func (e Entry) Append(dst []byte) []byte {
 	flags := byte(e.Compression) << compressionShift
 	if e.Producer.ID != 0 {
 		flags |= flagProducer
+	}
+	if e.hasOwner() {
+		flags |= flagOwner
 	}
 	if e.Compacted {
 		flags |= flagCompacted
@@ -160,6 +171,9 @@ func (e Entry) Append(dst []byte) []byte {
 		dst = le.AppendUint64(dst, e.Producer.ID)
 		dst = le.AppendUint32(dst, e.Producer.Epoch)
 		dst = le.AppendUint32(dst, e.Producer.Sequence)
+	}
+	if e.hasOwner() {
+		dst = le.AppendUint64(dst, e.Owner)
 	}
 	return append(dst, e.Payload...)
 }
@@ -183,7 +197,8 @@ func Decode(data []byte) (Entry, error) {
 		MaxTime:     int64(le.Uint64(data[32:])),
 	}}
 	knownKind := KindRecords <= e.Kind && e.Kind <= KindCommand
-	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression) == 0 && e.Compression <= Zstd
+	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression|flagOwner) == 0 && e.Compression <= Zstd &&
+		flags&(flagProducer|flagOwner) != flagOwner
 	if data[0] != format || !knownKind || e.Codec > Kafka || !knownFlags { // rule 2
 		return Entry{}, fmt.Errorf("%w: it starts with % x", ErrVersion, data[:4])
 	}
@@ -199,6 +214,12 @@ func Decode(data []byte) (Entry, error) {
 		if e.Producer.ID == 0 || e.Producer.Sequence > MaxSequence { // rule 4
 			return Entry{}, malformed("producer %d with sequence %d", e.Producer.ID, e.Producer.Sequence)
 		}
+	}
+	if flags&flagOwner != 0 {
+		if len(e.Payload) < ownerSize || le.Uint64(e.Payload) == 0 { // rules 1 and 4
+			return Entry{}, malformed("producer %d lacks its owner", e.Producer.ID)
+		}
+		e.Owner, e.Payload = le.Uint64(e.Payload), e.Payload[ownerSize:]
 	}
 	if !e.fitsKind() { // rule 5
 		return Entry{}, malformed("%s with codec %d, flags %#x, count %d, base %d and a payload of %d bytes",

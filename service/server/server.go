@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/descriptors"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -139,9 +140,10 @@ type Server struct {
 
 	mu struct {
 		sync.Mutex
-		calls  map[*call]struct{}
-		silent map[net.Conn]struct{} // connections that have not sent a request yet
-		idle   map[net.Conn]idleness // connections without a call
+		calls   map[*call]struct{}
+		callers share.Ledger          // the admitted calls of each principal
+		silent  map[net.Conn]struct{} // connections that have not sent a request yet
+		idle    map[net.Conn]idleness // connections without a call
 	}
 }
 
