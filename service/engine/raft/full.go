@@ -29,6 +29,8 @@ const (
 type stall struct {
 	cause atomic.Pointer[error] // nil: no write waits
 	again chan struct{}         // ends the wait
+
+	refused atomic.Int64 // the bytes for which a copy waits: see pausesCopy
 }
 
 // IsShortage reports whether err says that space or descriptors are lacking.
@@ -129,12 +131,17 @@ func (g *Group) lacksRoomFor(m *raftpb.Message) bool {
 	case raftpb.MsgHeartbeatResp: // it would make the leader read and send the same entries again
 		return g.isFull(m.GetFrom()) && g.ID != 0 && g.ticks%fullProbeTicks >= heartbeatTicks &&
 			g.progress(m.GetFrom()).State == tracker.StateProbe
+	case raftpb.MsgHeartbeat:
+		return g.pausesCopy(m, 0)
 	case raftpb.MsgApp:
 		room := l.policy.Room
 		if g.ID == 0 {
 			room = l.policy.CommandRoom
 		}
 		size := bulkOf(m.GetEntries())
+		if g.pausesCopy(m, size) {
+			return true
+		}
 		if g.Stall() != nil || size > 0 && room != 0 && l.taken+size > room { // in a stall, answers would pile up
 			return true
 		}

@@ -395,6 +395,10 @@ func (g *Group) send(m *raftpb.Message) {
 	if m.GetTo() == etcd.None || MemberOf(m.GetTo()) == MemberOf(g.Self) || m.GetType() == raftpb.MsgPreVote && !g.loop.policy.Campaign || g.repeatsAck(m) || g.invitesProbe(m) {
 		return
 	}
+	if g.declinesCopy(m) {
+		return
+	}
+	g.markCopy(m)
 	g.noteRefusal(m)
 	g.nameBond(m)
 	g.tellSeats(m)

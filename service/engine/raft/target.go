@@ -127,6 +127,7 @@ func (g *Group) followTarget() {
 	epoch := g.target.Placement.GetEpoch()
 	if l, versions := &g.asLeader, [2]uint64{g.roster().Version, epoch}; l.roster != versions {
 		l.roster, l.rosterAt, l.witnesses = versions, g.ticks, nil
+		l.mark = g.node.BasicStatus().GetCommit() // a group that has slept has an old one
 	}
 	if g.isSeated() {
 		return
@@ -175,7 +176,7 @@ func (g *Group) stepToRoster() *raftpb.ConfChangeV2 {
 //
 // A voter becomes a learner before it is removed. A removed member stops, and the voters that have
 // not learned of the commit would wait for its vote. The second change proves that a majority of
-// them knows the first.
+// them knows the first. A sound voter also stays until the new voters have their votes.
 func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeType, ok bool) {
 	switch seat := seatOf(g.seats, id); {
 	case seat == role, id == g.Self:
@@ -183,11 +184,12 @@ func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeT
 	case seat == pb.Peer_REMOVED:
 		return raftpb.ConfChangeAddLearnerNode, true
 	case role == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.answers)
+		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.canCommit) && !g.crowdsRack(id)
 	case seat == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddLearnerNode, g.majorityWithout(id)
+		needed := g.caughtUp(id) && slices.ContainsFunc(g.newVoters(), g.isLive)
+		return raftpb.ConfChangeAddLearnerNode, !needed && g.majorityWithout(id, g.canCommit)
 	default:
-		return raftpb.ConfChangeRemoveNode, g.majorityWithout(id)
+		return raftpb.ConfChangeRemoveNode, g.majorityWithout(id, g.answers)
 	}
 }
 
@@ -202,13 +204,13 @@ func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
 	}
 	leaving := without(s.Voters, wanted)
 	ready := slices.DeleteFunc(slices.Clone(s.Learners), func(id uint64) bool { return !g.caughtUp(id) })
-	if leaving != nil && len(ready) < len(s.Learners) { // a repair does not wait for a move
+	if copying := without(s.Learners, ready); leaving != nil && copying != nil || slices.ContainsFunc(copying, g.isLive) { // a repair does not wait for a move
 		ready = slices.DeleteFunc(ready, func(id uint64) bool { return g.voterOn(MemberOf(id)) == 0 })
 		leaving = slices.DeleteFunc(leaving, func(id uint64) bool {
 			return !slices.ContainsFunc(ready, func(fresh uint64) bool { return MemberOf(fresh) == MemberOf(id) })
 		})
 	}
-	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.answers) {
+	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.canCommit) {
 		return nil
 	}
 	swap := changeOf(raftpb.ConfChangeAddNode, ready...)
@@ -230,9 +232,48 @@ func (g *Group) endJointChange() {
 	}
 }
 
-// majorityWithout reports whether a majority of the other voters answers.
-func (g *Group) majorityWithout(leaving uint64) bool {
-	return g.isMajorityOf(without(g.seats.Voters, []uint64{leaving}), g.answers)
+// majorityWithout reports whether a majority of the other voters counts.
+func (g *Group) majorityWithout(leaving uint64, counts func(id uint64) bool) bool {
+	return g.isMajorityOf(without(g.seats.Voters, []uint64{leaving}), counts)
+}
+
+// newVoters returns the replicas that lack the vote which the roster gives them.
+func (g *Group) newVoters() (ids []uint64) {
+	for id, role := range g.roles {
+		if role == pb.Peer_VOTER && seatOf(g.seats, id) != role {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// crowdsRack reports whether a vote for a replica would give half of the votes to its rack, while the
+// new voters that make up for it are not ready.
+func (g *Group) crowdsRack(id uint64) bool {
+	racks := map[uint64]string{}
+	for _, p := range g.roster().GetMembers() {
+		racks[p.Id] = p.Rack
+	}
+	elsewhere := func(ids []uint64) []uint64 {
+		return slices.DeleteFunc(slices.Clone(ids), func(other uint64) bool { return racks[MemberOf(other)] == racks[MemberOf(id)] })
+	}
+	voters, awaited := len(g.seats.Voters)+1, elsewhere(g.newVoters())
+	return voters > 2 && 2*len(elsewhere(g.seats.Voters)) == voters && len(awaited) > 0 && !slices.ContainsFunc(awaited, g.caughtUp)
+}
+
+// canCommit reports whether a replica would acknowledge the next entry without delay.
+func (g *Group) canCommit(id uint64) bool { return g.answers(id) && g.caughtUp(id) }
+
+// Lagging returns the members with a voter that has not caught up. Only a leader knows any.
+func (g *Group) Lagging() (members []uint64) {
+	g.loop.turn.Lock()
+	defer g.loop.turn.Unlock()
+	for _, id := range g.seats.Voters {
+		if g.leadership.Here && id != g.Self && !g.caughtUp(id) {
+			members = append(members, MemberOf(id))
+		}
+	}
+	return members
 }
 
 // answers reports whether a replica has answered since the target changed. One that has failed just
