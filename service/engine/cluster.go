@@ -151,10 +151,11 @@ func (e *Engine) AddMember(ctx context.Context, req *pb.AddMemberRequest) error 
 }
 
 // SetRole makes a member a voter or a learner, or removes it. It returns once the roster is
-// durable. A group keeps a voter until most of its other voters are live.
+// durable. A group keeps a voter until most of its other voters have caught up.
 //
 // A member that no longer votes gives its placed partitions to the other voters. If those have them
-// already, the partitions have fewer replicas until there is another voter.
+// already, the partitions have fewer replicas until there is another voter. If the member is live and the
+// others lack room, the reason is NoSpace.
 func (e *Engine) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
 	return e.admin.SetRole(ctx, name, role)
 }

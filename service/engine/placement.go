@@ -36,8 +36,10 @@ func (p Placement) DefaultFactor() int {
 }
 
 // Rebalance gives each partition its replication factor, and evens out the racks, the replicas and the
-// preferred leaders. It plans from the state after all present moves, and returns all moves. It leaves
-// the replicas of learners, and of members that are down or short of space, where they are.
+// preferred leaders. It plans from the state after all present moves, and returns all moves. It first takes
+// replicas from the members that lack room. It leaves those of learners and of members that are down where they are.
+//
+// A drain whose copies do not fit fails with the reason NoSpace.
 func (p Placement) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.MoveList, error) {
 	if p.e.member == nil {
 		return nil, single.ErrAlone

@@ -160,7 +160,7 @@ func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
 		require.Len(t, plan.Moves, 18)
 		require.Zero(t, a.Status(ctx).Moves)
 
-		g.isolate() // it still looks live
+		f.drop(func(to string, m Message) bool { return to == "g" && m.Group != 0 })
 		for range 2 {
 			begun, err := placement.Rebalance(ctx, new(pb.RebalanceRequest))
 			require.NoError(t, err)
@@ -170,7 +170,7 @@ func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
 		running, err := placement.Moves(ctx)
 		require.NoError(t, err)
 		require.Len(t, slices.DeleteFunc(running.Moves, (*pb.Move).GetWaiting), catalog.MaxCopies)
-		g.connect()
+		f.dropNothing()
 		f.rest()
 		f.awaitLeads(slices.Repeat([]uint32{6}, 7)...)
 		for _, dirs := range f.copies() {

@@ -11,7 +11,7 @@ import (
 func (a api) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.MoveList, error) {
 	return a.moves(ctx, auth.Cluster, func(p engine.Placement, ctx context.Context) (*pb.MoveList, error) {
 		list, err := p.Rebalance(ctx, req)
-		callOf(ctx).logChange(err, "rebalance", "drain", req.Drain, "bytes_per_second", req.BytesPerSecond, "dry_run", req.DryRun, "moves", len(list.GetMoves()))
+		callOf(ctx).logChange(err, "rebalance", "drain", req.Drain, "remove", req.Remove, "bytes_per_second", req.BytesPerSecond, "dry_run", req.DryRun, "moves", len(list.GetMoves()))
 		return list, err
 	})
 }

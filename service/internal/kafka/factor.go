@@ -74,6 +74,16 @@ func (c *conn) checkReplicas(nodes []int32) error {
 	return nil
 }
 
+// checkNewReplicas is checkReplicas for a new partition. Its creator may not override a drain.
+func (c *conn) checkNewReplicas(nodes []int32) error {
+	for _, m := range c.Engine.Members() {
+		if m.Draining && slices.Contains(nodes, int32(m.Id)) {
+			return invalid(kerr.InvalidReplicaAssignment, "broker %d is drained, and gets no new partitions", m.Id)
+		}
+	}
+	return c.checkReplicas(nodes)
+}
+
 func (c *conn) count(match func(*pb.Peer) bool) (n int) {
 	for _, m := range c.Engine.Members() {
 		if match(m) {

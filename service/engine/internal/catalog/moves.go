@@ -26,6 +26,7 @@ const (
 type Editor struct {
 	Roster *pb.Roster               // a copy, which the caller may change
 	Usable func(member uint64) bool // it answers, and has room
+	Census Census
 
 	all     *Catalog
 	view    View
@@ -34,7 +35,7 @@ type Editor struct {
 
 // Edit begins a command. The editor lives only as long as the call of its plan.
 func (all *Catalog) Edit(usable func(member uint64) bool) *Editor {
-	return &Editor{proto.CloneOf(all.Roster), usable, all, all.view(), map[uint64]*pb.Placement{}}
+	return &Editor{Roster: proto.CloneOf(all.Roster), Usable: usable, all: all, view: all.view(), changed: map[uint64]*pb.Placement{}}
 }
 
 func (e *Editor) changes() *pb.Placements {
@@ -114,8 +115,8 @@ func (e *Editor) retarget(p *pb.Placement, replicas, running []uint64) {
 	p.Next, p.Renewed, p.Epoch, p.Moving = nil, nil, e.epoch(), true
 }
 
-// Advance ends the moves that have arrived, and begins those that have room. arrived has an epoch for
-// each of its groups. A partition without a leader makes no progress, so it takes no room.
+// Advance ends the moves that have arrived, and begins those that have their turn and fit. arrived has an
+// epoch for each of its groups. A partition without a leader makes no progress, so no other waits for it.
 func (e *Editor) Advance(arrived map[uint64]uint64, isLed func(Slot) bool) {
 	moves, copies := 0, map[uint64]int{}
 	var waiting []Slot
@@ -142,10 +143,18 @@ func (e *Editor) Advance(arrived map[uint64]uint64, isLed func(Slot) bool) {
 	for _, id := range emptied {
 		PeerByID(e.Roster, id).Draining = false
 	}
+	room := e.Census.Room(e.view)
 	for _, s := range waiting {
-		p := e.get(s)
-		gets := slices.DeleteFunc(slices.Clone(p.Next), func(member uint64) bool { return s.ReplicaOn(member) != 0 })
-		if p.Moving || moves < maxMoves && !slices.ContainsFunc(gets, func(member uint64) bool { return copies[member] >= MaxCopies }) {
+		if e.changed[s.Group()] != nil { // it has just arrived, and the census counts the replicas that go now
+			continue
+		}
+		gets := s.newcomers()
+		busy := moves >= maxMoves || slices.ContainsFunc(gets, func(member uint64) bool { return copies[member] >= MaxCopies })
+		if busy && !s.Placement().Moving {
+			continue
+		}
+		obstacle := e.Census.admit(s, e.Roster, room)
+		if obstacle == nil {
 			e.begin(s)
 			for _, member := range gets {
 				copies[member]++

@@ -51,6 +51,25 @@ func (s Slot) Placement() *pb.Placement {
 // IsPlaced reports whether only some members have the partition.
 func (s Slot) IsPlaced() bool { return len(s.Placement().Replicas) > 0 }
 
+// MayMove reports whether the partition is placed, or a rebalance would place it.
+func (s Slot) MayMove() bool { return s.IsPlaced() || s.Log.Config.GetReplicationFactor() > 0 }
+
+// Moves reports whether a move or a repair runs, or waits.
+func (s Slot) Moves() bool { return s.Placement().Moving || len(s.Placement().Next) > 0 }
+
+// Voters returns the members that vote until a move has ended.
+func (s Slot) Voters(r *pb.Roster) []uint64 {
+	if s.IsPlaced() {
+		return Before(s.Placement())
+	}
+	return idsOf(r, isVoter)
+}
+
+// newcomers returns the members that get a new replica when the waiting move begins.
+func (s Slot) newcomers() []uint64 {
+	return slices.DeleteFunc(slices.Clone(s.Placement().Next), func(member uint64) bool { return s.ReplicaOn(member) != 0 })
+}
+
 func (s Slot) Target() raft.Target {
 	turn := s.Log.LogId
 	if f := s.Founding(); f.Turn != nil {
@@ -136,7 +155,7 @@ type Replicas struct {
 
 func (s Slot) Replicas(r *pb.Roster) Replicas {
 	p := s.Placement()
-	all := Replicas{Placed: len(p.Replicas)+len(p.Next) > 0, Members: final(p), Moving: p.Moving || len(p.Next) > 0}
+	all := Replicas{Placed: len(p.Replicas)+len(p.Next) > 0, Members: final(p), Moving: s.Moves()}
 	had := Before(p)
 	if len(had) == 0 {
 		had = idsOf(r, func(m *pb.Peer) bool { return m.Role != pb.Peer_REMOVED })
@@ -162,6 +181,12 @@ func (s Slot) Replicas(r *pb.Roster) Replicas {
 		}
 	}
 	return all
+}
+
+// Whole returns the members that need no copy of the partition.
+func (s Slot) Whole(r *pb.Roster) []uint64 {
+	all := s.Replicas(r)
+	return slices.DeleteFunc(slices.Concat(all.Members, all.Leaving), func(id uint64) bool { return slices.Contains(all.Adding, id) })
 }
 
 // NeedsPlaces reports whether a version without Hello.places would misread the meta log.

@@ -3,9 +3,12 @@ package catalog
 import (
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/tidemark/tidemark/service/engine/internal/placement"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // plan queues the moves of a planner. want gets the final state of each partition, and reports whether it has changed that.
@@ -27,11 +30,7 @@ func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []
 			}
 			continue
 		}
-		for i := len(p.Replicas) - 1; i >= 0 && len(p.Replicas) > p.Factor; i-- { // the planner would keep a member that is down
-			if !e.Usable(p.Replicas[i]) {
-				p.Replicas = slices.Delete(p.Replicas, i, i+1)
-			}
-		}
+		e.dropUnfit(s, p)
 		if slots = append(slots, s); p.Factor > len(p.Replicas) {
 			most = max(most, p.Factor)
 		}
@@ -44,11 +43,35 @@ func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []
 	for _, move := range planner(members, partitions) {
 		partitions[move.Partition].Replicas, changed = move.To, append(changed, move.Partition)
 	}
-	for _, i := range changed {
+	slices.Sort(changed)
+	var proposals []proposal
+	for _, i := range slices.Compact(changed) {
 		if to := partitions[i].Replicas; len(to) > 0 {
-			e.queue(slots[i], slices.Clone(to))
+			proposals = append(proposals, proposal{slots[i], slices.Clone(to)})
 		}
 	}
+	e.queueFitted(proposals)
+}
+
+// dropUnfit takes surplus replicas from the members that are down, short of space, behind or still
+// copying, since the planner would keep those. It keeps one that the partition needs for a third rack.
+func (e *Editor) dropUnfit(s Slot, p *placement.Partition) {
+	for i := len(p.Replicas) - 1; i >= 0 && len(p.Replicas) > p.Factor; i-- {
+		member := p.Replicas[i]
+		if e.Usable(member) && e.Census.missing(s, member) == 0 && !slices.Contains(e.Census.Partitions[s.Group()].Lagging, member) {
+			continue
+		}
+		votes := votesByRack(e.Roster, p.Replicas)
+		if p.Factor < safeRacks || len(votes) != safeRacks || votes[PeerByID(e.Roster, member).GetRack()] > 1 {
+			p.Replicas = slices.Delete(p.Replicas, i, i+1)
+		}
+	}
+}
+
+// avoid makes some members not usable.
+func (e *Editor) avoid(match func(member uint64) bool) {
+	usable := e.Usable
+	e.Usable = func(member uint64) bool { return usable(member) && !match(member) }
 }
 
 // open returns the members that may get replicas of a partition that needs so many. A member that is not usable
@@ -68,9 +91,11 @@ func (e *Editor) open(replicas int) []uint64 {
 	return append(usable, idsOf(e.Roster, func(m *pb.Peer) bool { return takesReplicas(m) && !racks[m.Rack] })...)
 }
 
-// Rebalance gives each partition its factor, and evens the replicas and the preferred leaders out. It
-// returns the number of partitions that only get another preferred leader.
+// Rebalance relieves the members that lack room, gives each partition its factor, and evens the replicas and
+// the preferred leaders out. It returns the number of partitions that only get another preferred leader.
 func (e *Editor) Rebalance() (reordered int) {
+	e.avoid(func(member uint64) bool { return e.Census.Spare[member] < 0 })
+	e.relieve()
 	gone := idsOf(e.Roster, func(m *pb.Peer) bool { return m.Draining || m.Role == pb.Peer_REMOVED })
 	voters := len(idsOf(e.Roster, takesReplicas))
 	e.plan(placement.Balance, func(s Slot, p *placement.Partition) bool {
@@ -122,6 +147,25 @@ func (e *Editor) Refill() {
 	})
 }
 
+// Replans reports whether an update gives the partitions of a log their factor. It does if it changes the
+// factor. After a cancel, it also does if replicas are missing, or if it only repeats the settings. old may be nil.
+func Replans(old *pb.LogCommand, config *pb.LogConfig) bool {
+	factor := int(config.GetReplicationFactor())
+	if old == nil || factor == 0 {
+		return false
+	} else if factor != int(old.Config.GetReplicationFactor()) {
+		return true
+	}
+	repeats := proto.Equal(withPartitions(config, old.Config.Partitions), old.Config)
+	for n := range int(old.Config.Partitions) {
+		p := Slot{old, n}.Placement()
+		if has := len(final(p)); p.Factor == 0 && has != factor && (repeats || 0 < has && has < factor) {
+			return true
+		}
+	}
+	return false
+}
+
 // PlaceLog gives a log that is being created or updated its foundings and its placements. voters begin
 // each new partition that is on all members. assigned has the members of the new partitions, or is nil.
 func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64) error {
@@ -146,16 +190,28 @@ func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64
 	for i, members := range assigned {
 		if err := e.Assign(Slot{c, have + i}, members); err != nil {
 			return err
+		} else if drained := among(members, idsOf(e.Roster, (*pb.Peer).GetDraining)); len(drained) > 0 {
+			return reason.New(reason.Invalid, "log %s, partition %d: a drain keeps new replicas off %s", c.Log, have+i, namesOf(e.Roster, drained))
 		}
 	}
+	if have > 0 && !(Slot{old, 0}).IsPlaced() { // the planner chooses among all members
+		lags := e.Census.laggards()
+		e.avoid(func(member uint64) bool { return lags[member] })
+	}
+	replans := Replans(old, c.Config)
 	e.plan(placement.Fill, func(s Slot, p *placement.Partition) bool {
-		if s.Log != c || s.N >= have && assigned != nil || s.N < have && !changes {
+		if s.Log != c || s.N >= have && assigned != nil || s.N < have && (!replans || !changes && e.get(s).Factor != 0) {
 			return false
 		} else if p.Factor = factor; e.get(s).Factor != 0 {
 			e.edit(s).Factor = 0
 		}
 		return true
 	})
+	if changes {
+		if err := e.CheckRoom(); err != nil {
+			return err
+		}
+	}
 	c.Placements = withPlacements(c).Placements
 	for n := range c.Placements {
 		p := e.get(Slot{c, n})

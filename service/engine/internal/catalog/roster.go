@@ -17,6 +17,7 @@ const (
 	OldMaxMembers = 15  // without Roster.places
 	MaxReplicas   = 15  // of a placed partition
 	maxMetaVoters = 5
+	safeRacks     = 3 // the fewest racks of which any may fail
 	FounderID     = 1 // of the first member
 
 	// A takeover may lose versions of the catalog and of the roster. The next ones are far above those,
@@ -111,32 +112,45 @@ func Rotation(r *pb.Roster) []uint64 {
 	return idsOf(r, func(m *pb.Peer) bool { return r.Places && takesReplicas(m) })
 }
 
-// MetaRoster returns the roster for the meta log, in which at most five members vote. Each command
-// waits for a majority of those. They are the promoted member, and then the oldest ones of the racks in turn.
+// MetaVoters returns the members that vote in the meta log. They are the promoted member, and then the oldest
+// ones of the racks in turn. Each command waits for a majority, so there are at most five. With
+// three racks or more, there are so few that no rack has half of the votes.
+func MetaVoters(r *pb.Roster) []uint64 {
+	voters := idsOf(r, isVoter)
+	if !r.GetPlaces() {
+		return voters
+	}
+	if i := slices.Index(voters, r.Promoted); i > 0 {
+		voters = slices.Concat(voters[i:i+1], voters[:i], voters[i+1:])
+	}
+	inRack, rank := map[string]int{}, map[uint64]int{}
+	for _, id := range voters {
+		rack := PeerByID(r, id).Rack
+		rank[id] = inRack[rack]
+		inRack[rack]++
+	}
+	slices.SortStableFunc(voters, func(a, b uint64) int { return cmp.Compare(rank[a], rank[b]) })
+	voters = voters[:min(maxMetaVoters, len(voters))]
+	for len(inRack) >= safeRacks && criticalRacks(r, voters) != nil {
+		voters = voters[:len(voters)-1]
+	}
+	return voters
+}
+
+// MetaRoster returns the roster for the meta log, in which only [MetaVoters] vote.
 //
 // A removed member stays a learner there while it has placed partitions. It may lead them, and must learn of their moves.
 func MetaRoster(r *pb.Roster) *pb.Roster {
-	if !r.GetPlaces() || len(idsOf(r, isVoter)) <= maxMetaVoters && !slices.ContainsFunc(r.Members, IsEmptying) {
+	voters := MetaVoters(r)
+	learns := func(m *pb.Peer) bool { return IsEmptying(m) || isVoter(m) && !slices.Contains(voters, m.Id) }
+	if !r.GetPlaces() || !slices.ContainsFunc(r.Members, learns) {
 		return r
 	}
 	r = proto.CloneOf(r)
 	for _, m := range r.Members {
-		if IsEmptying(m) {
+		if learns(m) {
 			m.Role = pb.Peer_LEARNER
 		}
-	}
-	voters := slices.DeleteFunc(slices.Clone(r.Members), func(m *pb.Peer) bool { return !isVoter(m) })
-	if i := slices.IndexFunc(voters, func(m *pb.Peer) bool { return m.Id == r.Promoted }); i > 0 {
-		voters = slices.Concat(voters[i:i+1], voters[:i], voters[i+1:])
-	}
-	inRack, rank := map[string]int{}, map[uint64]int{}
-	for _, m := range voters {
-		rank[m.Id] = inRack[m.Rack]
-		inRack[m.Rack]++
-	}
-	slices.SortStableFunc(voters, func(a, b *pb.Peer) int { return cmp.Compare(rank[a.Id], rank[b.Id]) })
-	for _, m := range voters[min(maxMetaVoters, len(voters)):] {
-		m.Role = pb.Peer_LEARNER
 	}
 	return r
 }

@@ -25,32 +25,41 @@ const (
 // Admin has the calls of an operator. The methods of engine.Engine describe them.
 type Admin struct{ *Member }
 
-// changeRoster calls change on a copy of the roster, and commits the result. A member that no longer
-// votes gives up its placed partitions in the same step: to the member that replaces it, or else to the others.
+// changeRoster calls change on a copy of the roster, and commits the result.
 func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) error {
 	_, err := m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
-		e := m.edit(c)
-		if err := change(e.Roster); err != nil || proto.Equal(e.Roster, c.Roster) {
+		e := m.edit(c, catalog.Census{})
+		if err := m.editRoster(e, change); err != nil {
 			return nil, err
 		} else if !e.Roster.Places && c.Roster.Places && c.NeedsPlaces() {
 			return nil, reason.New(reason.Unsupported, "the server has an older version, which cannot read the placements of this cluster: upgrade it")
 		}
-		for i, was := range c.Roster.Members {
-			if now := e.Roster.Members[i]; now.Role != was.Role && now.Role != pb.Peer_VOTER {
-				heir, _ := catalog.PeerByName(e.Roster, now.Name)
-				if heir.GetRole() != pb.Peer_VOTER {
-					heir = nil
-				}
-				e.Vacate(now.Id, heir.GetId())
-			}
-		}
-		if len(catalog.Rotation(e.Roster)) > len(catalog.Rotation(c.Roster)) {
-			e.Refill()
-		}
-		m.Peers.Prune(e.Roster)
 		return e.Command(), nil
 	})
 	return err
+}
+
+// editRoster calls change on the roster of an editor. A member that no longer votes gives up its placed
+// partitions in the same step: to the member that replaces it, or else to the others.
+func (m Admin) editRoster(e *catalog.Editor, change func(*pb.Roster) error) error {
+	old := proto.CloneOf(e.Roster)
+	if err := change(e.Roster); err != nil || proto.Equal(e.Roster, old) {
+		return err
+	}
+	for i, was := range old.Members {
+		if now := e.Roster.Members[i]; now.Role != was.Role && now.Role != pb.Peer_VOTER {
+			heir, _ := catalog.PeerByName(e.Roster, now.Name)
+			if heir.GetRole() != pb.Peer_VOTER {
+				heir = nil
+			}
+			e.Vacate(now.Id, heir.GetId())
+		}
+	}
+	if len(catalog.Rotation(e.Roster)) > len(catalog.Rotation(old)) {
+		e.Refill()
+	}
+	m.Peers.Prune(e.Roster)
+	return nil
 }
 
 func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
@@ -70,14 +79,29 @@ func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 }
 
 func (m Admin) SetRole(ctx context.Context, name string, role pb.Peer_Role) error {
-	return m.changeRoster(ctx, func(r *pb.Roster) error {
-		p, err := catalog.PeerByName(r, name)
-		if err != nil {
-			return err
-		}
+	census, err := m.censusForPlan(ctx)
+	if err != nil {
+		return err
+	}
+	_, _, err = Mover(m).change(ctx, false, census, func(e *catalog.Editor) error { return m.editRole(e, name, role) })
+	return err
+}
+
+// editRole refuses to take the vote of a live member if the others lack room. A lost member must always
+// be removable, so its moves wait instead.
+func (m Admin) editRole(e *catalog.Editor, name string, role pb.Peer_Role) error {
+	p, err := catalog.PeerByName(e.Roster, name)
+	if err != nil {
+		return err
+	}
+	err = m.editRoster(e, func(r *pb.Roster) error {
 		p.Role = role
 		return m.checkRoster(r)
 	})
+	if err != nil || role == pb.Peer_VOTER || !slices.Contains(m.Peers.Live(), p.Id) {
+		return err
+	}
+	return e.CheckRoom()
 }
 
 // identify asks the server that a request names who it is.

@@ -24,6 +24,11 @@ func (m *Member) Decide(p catalog.Plan) (*pb.Command, error) {
 
 // decide commits the command of a plan, and returns it. If another command overtakes it, it makes the plan again.
 func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error) {
+	return m.decideWith(ctx, catalog.Census{}, p)
+}
+
+// decideWith is decide for a plan that may move the partitions of a log that it updates.
+func (m *Member) decideWith(ctx context.Context, census catalog.Census, p catalog.Plan) (*pb.Command, error) {
 	for {
 		l, err := m.Confirm(ctx)
 		if err != nil {
@@ -39,7 +44,7 @@ func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error
 			if command.GetFreeNames() != nil {
 				err = m.versions().CheckAllFreeNames(c.Roster)
 			} else if log := catalog.ChangedLog(command); log != nil && err == nil {
-				err = m.place(c, log, l.Group.State().Seats)
+				err = m.place(c, log, l.Group.State().Seats, census)
 			}
 			return command, err
 		})
@@ -95,7 +100,15 @@ func (m *Member) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*
 			return nil, err
 		}
 	}
-	if _, err := m.Decide(p); err != nil {
+	var census catalog.Census
+	if config.GetReplicationFactor() > 0 {
+		if _, err := m.Confirm(context.Background()); err != nil {
+			return nil, err
+		} else if catalog.Replans(m.Catalog.Find(name), config) {
+			census = m.census(m.Life, m.Catalog.View(), func(s catalog.Slot) bool { return s.Log.Log == name })
+		}
+	}
+	if _, err := m.decideWith(context.Background(), census, p); err != nil {
 		return nil, err
 	}
 	log, err := m.set.Get(name)
@@ -114,7 +127,7 @@ var errManual = reason.New(reason.Invalid, "with --elect manual, one member lead
 
 // place gives a log that is being created or updated its placements, and checks that its members can
 // take it. Until then, a Placement.next in the command asks for those members.
-func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats) error {
+func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats, census catalog.Census) error {
 	old, voters := all.Logs[c.Log], len(catalog.Rotation(all.Roster))
 	have := int(old.GetConfig().GetPartitions())
 	var assigned [][]uint64
@@ -133,7 +146,7 @@ func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats) e
 		return reason.New(reason.Invalid, "log %s: replication_factor is %d, and the cluster has %d voters that take partitions", c.Log, factor, voters)
 	}
 	added, total := all.Growth(c)
-	if err := m.edit(all).PlaceLog(c, m.founders(all.Roster, meta), assigned); err != nil {
+	if err := m.edit(all, census).PlaceLog(c, m.founders(all.Roster, meta), assigned); err != nil {
 		return err
 	}
 	return cmp.Or(m.set.CheckVersions(c), all.CheckSize(c), m.Peers.CheckFit(c, int(added), int(total)))
@@ -149,9 +162,11 @@ func (m *Member) mayPlace(r *pb.Roster) error {
 	return nil
 }
 
-func (m *Member) edit(all *catalog.Catalog) *catalog.Editor {
+func (m *Member) edit(all *catalog.Catalog, census catalog.Census) *catalog.Editor {
 	fit := m.Peers.Fit()
-	return all.Edit(func(member uint64) bool { return slices.Contains(fit, member) })
+	e := all.Edit(func(member uint64) bool { return slices.Contains(fit, member) })
+	e.Census = census
+	return e
 }
 
 // founders returns the first voters of a new partition on all members. They are the voters that the meta log

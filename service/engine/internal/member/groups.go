@@ -55,6 +55,7 @@ type groups struct {
 		moving             []*replica.Replica
 		strays             map[uint64][]string // by the id of a log: see catalog.Slot.IsStray
 		queued             bool                // some move waits for its turn
+		noCensusBeforeTick int                 // after a census that has let no move begin
 	}
 }
 

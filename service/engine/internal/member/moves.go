@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	advanceTicks = 4 // between two looks at the moves. Those that end meanwhile share a command
+	advanceTicks = 4  // between two looks at the moves. Those that end meanwhile share a command
+	censusTicks  = 20 // between two looks at the moves that cannot begin
 	claimTimeout = 5 * time.Second
 )
 
@@ -28,6 +29,7 @@ func (m *Member) advanceIfDue(now int) {
 	}
 	m.groups.mu.Lock()
 	moving, queued := m.groups.mu.moving, m.groups.mu.queued
+	resting := now < m.groups.mu.noCensusBeforeTick
 	m.groups.mu.Unlock()
 	arrived, takeover := map[uint64]uint64{}, m.Dir.Identity().Takeover
 	for _, p := range moving {
@@ -36,24 +38,37 @@ func (m *Member) advanceIfDue(now int) {
 		}
 	}
 	roster, _ := m.Peers.Roster()
-	if len(arrived) == 0 && (!m.Coordinator().Here || !queued && !slices.ContainsFunc(roster.GetMembers(), catalog.IsEmptying)) {
+	if len(arrived) == 0 && (resting || !m.Coordinator().Here || !queued && !slices.ContainsFunc(roster.GetMembers(), catalog.IsEmptying)) {
 		return
 	}
+	var census catalog.Census
 	advance := func(c *catalog.Catalog) (*pb.Command, error) {
 		if m.Dir.Identity().Takeover != takeover { // the groups may have other seats now
 			return nil, nil
 		}
-		e := m.edit(c)
+		e := m.edit(c, census)
 		e.Advance(arrived, func(s catalog.Slot) bool {
 			p := m.replicaOf(s.Group())
 			return p != nil && p.Group.Current() || m.leaders().Of(s.Group(), s.Placement()).Leader != 0
 		})
 		return e.Command(), nil
 	}
+	hasWork := func() bool { // that costs no barrier
+		command, _, _ := m.Catalog.Plan(advance)
+		return command != nil
+	}
 	m.Once(&m.advancing, func() {
-		if command, _, _ := m.Catalog.Plan(advance); command != nil { // that costs no barrier
-			m.decide(m.Life, advance) // after an error, a later tick tries again
+		if !hasWork() {
+			return
 		}
+		census = m.census(m.Life, m.Catalog.View(), catalog.Slot.Moves)
+		if hasWork() {
+			m.decide(m.Life, advance) // after an error, a later tick tries again
+			return
+		}
+		m.groups.mu.Lock()
+		defer m.groups.mu.Unlock()
+		m.groups.mu.noCensusBeforeTick = now + censusTicks
 	})
 }
 
@@ -61,9 +76,9 @@ func (m *Member) advanceIfDue(now int) {
 type Mover struct{ *Member }
 
 // change commits an edit, unless dry is set. It returns the logs and the roster after it.
-func (m Mover) change(ctx context.Context, dry bool, edit func(*catalog.Editor) error) (after catalog.View, roster *pb.Roster, err error) {
+func (m Mover) change(ctx context.Context, dry bool, census catalog.Census, edit func(*catalog.Editor) error) (after catalog.View, roster *pb.Roster, err error) {
 	_, err = m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
-		e := m.edit(c)
+		e := m.edit(c, census)
 		if err := edit(e); err != nil {
 			return nil, err
 		} else if after, roster = e.Preview(), e.Roster; dry {
@@ -83,15 +98,32 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	if n := req.BytesPerSecond; n != 0 && (n < catalog.MinMoveRate || n > 1<<50) {
 		return nil, reason.New(reason.Invalid, "the rate is %d bytes a second, want %d to 2^50", n, catalog.MinMoveRate)
 	}
+	if req.Remove != "" && (!req.DryRun || req.Drain != "" || req.RateOnly) {
+		return nil, reason.New(reason.Invalid, "remove needs dry_run, and goes with neither drain nor rate_only")
+	} else if req.RateOnly && (req.BytesPerSecond == 0 || req.Drain != "") {
+		return nil, reason.New(reason.Invalid, "rate_only needs a rate, and does not go with drain")
+	}
+	census, err := m.censusForPlan(ctx)
+	if err != nil {
+		return nil, err
+	}
 	var reordered int
-	view, roster, err := m.change(ctx, req.DryRun, func(e *catalog.Editor) error {
-		if err := m.mayPlace(e.Roster); err != nil {
+	var short []string
+	view, roster, err := m.change(ctx, req.DryRun, census, func(e *catalog.Editor) error {
+		if req.Remove != "" {
+			return Admin(m).editRole(e, req.Remove, pb.Peer_REMOVED)
+		} else if err := m.mayPlace(e.Roster); err != nil {
 			return err
-		} else if e.Roster.MoveRate = cmp.Or(req.BytesPerSecond, e.Roster.MoveRate); req.Drain != "" {
+		}
+		e.Roster.MoveRate = cmp.Or(req.BytesPerSecond, e.Roster.MoveRate)
+		if req.RateOnly {
+			return nil
+		} else if req.Drain != "" {
 			return drain(e, req.Drain)
 		}
 		e.Roster.Version++ // a new roster ends the effect of a transfer
 		reordered = e.Rebalance()
+		short = e.StayShort()
 		return nil
 	})
 	if err != nil {
@@ -99,6 +131,10 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	}
 	list := m.list(ctx, view, roster)
 	list.Reordered = uint32(reordered)
+	list.Notices = outcome(view, roster)
+	for _, name := range short {
+		list.Notices = append(list.Notices, name+" stays short of space: add a member in its rack, trim a log, or give a replication factor to a log that is on all members")
+	}
 	return list, nil
 }
 
@@ -112,7 +148,14 @@ func drain(e *catalog.Editor, name string) error {
 	} else if s := e.Vacate(p.Id, 0); s != nil {
 		return reason.New(reason.Invalid, "%s has no other member to go to: add one, or lower the replication factor", storage.PartitionName(s.Log, s.N))
 	}
-	return nil
+	return e.CheckRoom()
+}
+
+// outcome returns what the status will say about the replicas and the racks once all moves have ended.
+func outcome(view catalog.View, roster *pb.Roster) []string {
+	view = view.AfterMoves()
+	warnings, notices := view.Differences(roster)
+	return append(abridge(append(warnings, notices...), moreDifferences), view.RackRisks(roster)...)
 }
 
 func (m Mover) Moves(ctx context.Context) (*pb.MoveList, error) {
@@ -124,52 +167,41 @@ func (m Mover) Moves(ctx context.Context) (*pb.MoveList, error) {
 }
 
 func (m Mover) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
-	view, roster, err := m.change(ctx, false, func(e *catalog.Editor) error {
+	view, roster, err := m.change(ctx, false, catalog.Census{}, func(e *catalog.Editor) error {
 		e.CancelAll()
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	return m.list(ctx, view, roster), nil
+	list := m.list(ctx, view, roster)
+	list.Notices = outcome(view, roster)
+	return list, nil
 }
 
 // list describes the moves in a view. It asks the members for the sizes of their copies.
 func (m Mover) list(ctx context.Context, view catalog.View, roster *pb.Roster) *pb.MoveList {
-	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), catalog.DefaultMoveRate)}
-	live, groups := m.Peers.Live(), map[uint64][]uint64{}
-	var slots []catalog.Slot
-	for s := range view.Slots {
-		if p := s.Placement(); p.Moving || len(p.Next) > 0 {
-			slots = append(slots, s)
-			for _, id := range live {
-				if s.ReplicaOn(id) != 0 {
-					groups[id] = append(groups[id], s.Group())
-				}
-			}
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, electionTimeout)
-	defer cancel()
-	sizes := m.probe(ctx, groups, false)
+	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), catalog.DefaultMoveRate), ChecksRoom: true}
+	census := m.census(ctx, view, catalog.Slot.Moves)
 	names := func(ids []uint64) (all []string) {
 		for _, id := range ids {
 			all = append(all, catalog.PeerByID(roster, id).GetName())
 		}
 		return all
 	}
-	for _, s := range slots {
+	for s, obstacle := range census.Moves(view, roster) {
 		p, r := s.Placement(), s.Replicas(roster)
 		move := &pb.Move{Log: s.Log.Log, Partition: uint32(s.N), From: names(catalog.Before(p)), Copying: names(r.Adding), Waiting: len(p.Next) > 0}
 		if r.Placed {
 			move.To = names(r.Members)
 		}
-		var size uint64
-		for _, id := range live {
-			size = max(size, sizes[[2]uint64{id, s.Group()}].GetBytes())
+		if obstacle != nil {
+			move.WaitsFor = obstacle.Error()
 		}
+		measured := census.Partitions[s.Group()]
 		for _, id := range r.Adding {
-			move.Bytes, move.CopiedBytes = move.Bytes+size, move.CopiedBytes+sizes[[2]uint64{id, s.Group()}].GetBytes()
+			move.Bytes += uint64(measured.Size)
+			move.CopiedBytes += uint64(measured.Held[id])
 		}
 		list.Moves = append(list.Moves, move)
 	}
@@ -188,7 +220,7 @@ var ErrNoMove = errors.New("has no move that can be cancelled")
 
 func (m Mover) Assign(ctx context.Context, all []Assignment) ([]error, error) {
 	results := make([]error, len(all))
-	_, _, err := m.change(ctx, false, func(e *catalog.Editor) error {
+	_, _, err := m.change(ctx, false, catalog.Census{}, func(e *catalog.Editor) error {
 		for i, a := range all {
 			s, err := e.Find(a.Log, a.Partition)
 			if err == nil && a.Members != nil {

@@ -55,7 +55,7 @@ func (m *Member) reportFor(req *pb.PeerRequest) *pb.Report {
 }
 
 func (m *Member) report() *pb.Report {
-	report := &pb.Report{Behind: m.staysBehind(), Warnings: m.damageWarnings()}
+	report := &pb.Report{Behind: m.staysBehind(), Warnings: append(m.damageWarnings(), m.pauseWarnings()...)}
 	for _, g := range m.Loop.Survey() {
 		report.Groups = append(report.Groups, &pb.GroupReport{Group: g.Group, Term: g.Term, Leader: g.Leader, Applied: g.Applied})
 	}
@@ -80,7 +80,10 @@ func (m *Member) answerProbe(req *pb.Probe) *pb.Report {
 		describe := func() error {
 			if p != nil && (!req.Barrier || p.ReadBarrier(m.Life) == nil) {
 				if s := p.Log.Stats(); s.Err == nil {
-					report.Groups[i] = &pb.GroupReport{Group: group, Start: s.Start, HighWatermark: s.HighWatermark, Bytes: uint64(s.Bytes), Segments: uint32(s.Segments)}
+					report.Groups[i] = &pb.GroupReport{Group: group, Start: s.Start, HighWatermark: s.HighWatermark, Bytes: uint64(s.Bytes + p.Staged()), Segments: uint32(s.Segments)}
+					if s.Leader.Here && !req.Barrier {
+						report.Groups[i].Lagging = p.Group.Lagging()
+					}
 				}
 			}
 			return nil
@@ -92,6 +95,9 @@ func (m *Member) answerProbe(req *pb.Probe) *pb.Report {
 		}
 	}
 	barriers.Wait()
+	if g, known := m.Dir.Space.Gauge(); known { // after the sizes, so that no byte of a copy is missing from both
+		report.Spare = new(g.Spare())
+	}
 	report.Groups = slices.DeleteFunc(report.Groups, func(g *pb.GroupReport) bool { return g == nil })
 	for _, id := range req.Producers {
 		report.AppendedMs[id] = 0

@@ -29,13 +29,22 @@ func (m *Member) repair() {
 	if roster, _ := m.Peers.Roster(); !roster.GetPlaces() {
 		return
 	}
-	room := catalog.MaxCopies - m.copying()
+	turns, self := catalog.MaxCopies-m.copying(), m.Peers.Self().Id
 	view, damages, groups := m.Catalog.View(), map[[2]uint64]*replica.Damage{}, map[uint64][]uint64{}
+	census := m.census(m.Life, view, func(s catalog.Slot) bool { return m.Damages.Of(s.Group()) != nil })
+	room := census.Room(view)
 	for _, d := range m.Damages.All() {
 		s, found := view.Slot(d.Group())
-		if !found || len(damages) >= room || slices.Contains(s.Placement().Leaving, d.Replica) {
+		if !found || len(damages) >= turns || slices.Contains(s.Placement().Leaving, d.Replica) {
 			continue
-		} else if leader := m.leaders().Of(d.Group(), s.Placement()).Leader; leader != 0 {
+		}
+		leader := m.leaders().Of(d.Group(), s.Placement()).Leader
+		if _, measured := census.Partitions[d.Group()].Held[leader]; !measured {
+			continue
+		}
+		d.Lacks.Store(room.Lacks(self, census.CopySize(s)))
+		if d.Lacks.Load() == 0 {
+			room.Take(self, census.CopySize(s))
 			damages[[2]uint64{leader, d.Group()}], groups[leader] = d, append(groups[leader], d.Group())
 		}
 	}
@@ -46,7 +55,7 @@ func (m *Member) repair() {
 		return
 	}
 	command, _ := m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) { // the next attempt follows soon
-		e := m.edit(c)
+		e := m.edit(c, census)
 		for key, d := range damages {
 			if confirmed[key] != nil && m.Damages.Of(d.Group()) == d {
 				e.Renew(d.Group(), d.Replica)
@@ -75,7 +84,7 @@ func (m *Member) copying() (n int) {
 func (m *Member) isRepairing() bool {
 	roster, _ := m.Peers.Roster()
 	return m.copying() > 0 || roster.GetPlaces() && slices.ContainsFunc(m.Damages.All(), func(d *replica.Damage) bool {
-		return m.leaders().Of(d.Group(), d.Placement()).Leader != 0 && !slices.Contains(d.Placement().Leaving, d.Replica)
+		return d.Lacks.Load() == 0 && m.leaders().Of(d.Group(), d.Placement()).Leader != 0 && !slices.Contains(d.Placement().Leaving, d.Replica)
 	})
 }
 
@@ -93,6 +102,9 @@ func (m *Member) damageWarnings() (warnings []string) {
 			next = fmt.Sprintf("The others (%s) are no sound majority, so it keeps the files. ", m.othersOf(s, roster)) + m.Dir.CopyAdvice(d.At, reason.InfoOf(d.Cause).Message)
 		} else if !roster.GetPlaces() {
 			next = "It copies the partition again once all members are upgraded"
+		} else if lacks := d.Lacks.Load(); lacks > 0 {
+			next = fmt.Sprintf("The new copy waits for %v. Free space, or delete the damaged files in %s: the others are a majority",
+				catalog.NeedsRoom(name, lacks), d.At.Dir)
 		}
 		warnings = append(warnings, reason.Text(fmt.Sprintf("%s is damaged on %s: %s. %s", d.At.Name, name, reason.InfoOf(d.Cause).Message, next)))
 	}

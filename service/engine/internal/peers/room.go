@@ -34,6 +34,7 @@ type outlook struct {
 func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble error) {
 	own := &pb.Room{NewPartitions: catalog.MaxPartitionLimit}
 	if known {
+		p.Spare = cmp.Or(g.SpareToFinish(), -1)
 		own.Disk, own.NewPartitions = g.Level(), uint32(min(max(0, g.Free-g.Reserve)/storage.NewPartitionSize, catalog.MaxPartitionLimit))
 	}
 	if trouble != nil {

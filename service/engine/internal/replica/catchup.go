@@ -54,6 +54,7 @@ func (p *Replica) install(o raft.Offer) error {
 	if err != nil {
 		return err
 	}
+	defer p.staged.Store(0)
 	runs, err := p.installOrOpenRuns(o, s)
 	if runs == nil {
 		return err
@@ -122,9 +123,34 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		if err == nil && p.Group.Joining() {
 			err = h.Await(ctx, func() bool { return h.Loop.MayCopy(proto.Size(got)) })
 		}
-		return chunk, err
+		if err != nil {
+			return chunk, err
+		}
+		return chunk, p.takeChunk(ctx, int64(proto.Size(got)))
 	})
 }
+
+// takeChunk counts size more bytes of runs. A replica without a vote first waits until they leave room for appends.
+func (p *Replica) takeChunk(ctx context.Context, size int64) error {
+	defer p.paused.Store(false)
+	votes := slices.Contains(p.Group.State().Seats.GetVoters(), p.Group.Self)
+	err := p.host.Await(ctx, func() bool {
+		g, known := p.host.Dir.Space.Gauge()
+		fits := votes || !known || size <= g.SpareToFinish()
+		p.paused.Store(!fits)
+		return fits
+	})
+	if err == nil {
+		p.staged.Add(size)
+	}
+	return err
+}
+
+// Staged returns the bytes of the runs that are being copied. Stats has them only once all have arrived.
+func (p *Replica) Staged() int64 { return p.staged.Load() }
+
+// CopyIsPaused reports whether this replica has no vote, and lacks the room to catch up.
+func (p *Replica) CopyIsPaused() bool { return p.paused.Load() || p.Group.CopyIsPaused() }
 
 // CopyRuns answers a member that copies the runs of one of the replicas.
 func CopyRuns(replicas []*Replica, req *pb.CopyRuns) (*pb.RunRecords, error) {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,6 +25,7 @@ type Damage struct {
 	Replica      uint64
 	At           storage.Location
 	Cause        error
+	Lacks        atomic.Int64 // the bytes that the disk lacks for a new copy
 }
 
 // Damages are those of a member, at most one for each group.
@@ -61,7 +63,7 @@ func (h *Host) IsDamage(err error) bool {
 
 // NoteDamage notes that a replica does not run.
 func (h *Host) NoteDamage(s catalog.Slot, replica uint64, cause error) *Damage {
-	d := &Damage{s, replica, h.locate(s, replica), cause}
+	d := &Damage{Slot: s, Replica: replica, At: h.locate(s, replica), Cause: cause}
 	if reason.Of(cause) != reason.Corrupt {
 		d.Cause = reason.New(reason.Corrupt, "%w", cause)
 	}

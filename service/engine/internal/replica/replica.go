@@ -30,7 +30,9 @@ type Replica struct {
 	log        *pb.LogCommand         // as it was when the partition was opened
 	remote     atomic.Pointer[Remote] // has the present slot, and answers while the replica is joining
 	Group      *raft.Group
-	installing atomic.Bool // a snapshot of the leader
+	installing atomic.Bool  // a snapshot of the leader
+	staged     atomic.Int64 // the bytes of its runs that have arrived
+	paused     atomic.Bool  // the next ones wait for room
 
 	own struct { // is taken before the lock of the partition
 		sync.Mutex

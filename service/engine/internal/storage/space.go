@@ -115,6 +115,7 @@ type Gauge struct {
 	Free    int64 // after the ballast has its size again
 	Reserve int64 // at least the floor
 	Floor   int64 // for the writes that a member cannot refuse; 0 on a single server
+	Margin  int64 // beside the reserve: the room for appends that a copy of a partition leaves
 	usable  int64 // of the reserve, for logs with ignore_reserve
 }
 
@@ -130,8 +131,14 @@ func (s *Space) gaugeOf(free, total int64) Gauge {
 	s.Ballast.want.Store(min(ballastBase+int64(s.Load.Partitions())*ballastPerPartition, total/ballastShare))
 	floor := min(total/floorShare, maxFloor)
 	reserve := max(s.reserved(total), floor)
-	return Gauge{free - s.Ballast.Missing(), reserve, floor, reserve - floor}
+	return Gauge{Free: free - s.Ballast.Missing(), Reserve: reserve, Floor: floor, Margin: min(total/reserveShare, maxReserve), usable: reserve - floor}
 }
+
+// Spare returns the bytes that new copies of partitions may take.
+func (g Gauge) Spare() int64 { return g.Free - g.Reserve - g.Margin }
+
+// SpareToFinish is Spare for the copies that run. It is larger, since their sizes were estimates.
+func (g Gauge) SpareToFinish() int64 { return g.Spare() + g.Margin/2 }
 
 func (g Gauge) Level() pb.Room_Disk {
 	switch {
