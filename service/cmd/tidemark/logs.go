@@ -274,7 +274,9 @@ func (c *updateCommand) Run(t *tool) error {
 		if err != nil {
 			return err
 		}
-		if config.GetReplicationFactor() != factor && isPlaced(log) {
+		resized := !slices.EqualFunc(old.Partitions, log.Partitions[:min(len(old.Partitions), len(log.Partitions))],
+			func(a, b *client.PartitionInfo) bool { return len(a.Replicas) == len(b.Replicas) })
+		if resized || config.GetReplicationFactor() != factor && isPlaced(log) {
 			note = "\nThe partitions move now. \"tidemark rebalance --show\" shows how far they are."
 		}
 		return t.putLog("Updated", log, note)

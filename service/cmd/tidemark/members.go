@@ -88,6 +88,14 @@ func role(m *client.Member) string {
 	return wantedRole(m)
 }
 
+// describeChange says how far a member is that has not settled.
+func describeChange(m *client.Member) string {
+	if m.WaitsFor == "" {
+		return fmt.Sprintf("%s is %s", m.Id, role(m))
+	}
+	return fmt.Sprintf("%s is %s, and waits for %s", m.Id, role(m), m.WaitsFor)
+}
+
 // memberChange is the common part of the commands that change a member.
 type memberChange struct {
 	Name string `arg:"" help:"The name of the member."`
@@ -150,7 +158,7 @@ func settling(want *client.Member) goal {
 		case m.LagEntries > 0:
 			return fmt.Sprintf("%s has a lag of %d", m.Id, m.LagEntries)
 		default:
-			return fmt.Sprintf("%s is %s", m.Id, role(m))
+			return describeChange(m)
 		}
 	}
 }
@@ -177,8 +185,8 @@ func (c *memberChange) await(t *tool, server *client.Client, status *client.Stat
 	return wait{missing, moves, c.Name, c.Timeout, changeGoesOn}.run(t, server, status)
 }
 
-// maxMetaVoters is the number of voters that the meta log has at most.
-const maxMetaVoters = 5
+// metaVoters returns the number of voters that the meta log has at most. An older server does not tell it.
+func metaVoters(status *client.Status) int { return cmp.Or(int(status.MetaVoters), 5) }
 
 // tolerance says how many voters may fail.
 func tolerance(status *client.Status) string {
@@ -191,7 +199,7 @@ func tolerance(status *client.Status) string {
 	if voters < 3 {
 		return fmt.Sprintf("The cluster has %s, and stops if one fails.", count(voters, "voter"))
 	}
-	text := fmt.Sprintf("The cluster has %d voters, and %d of them may fail", voters, (min(voters, maxMetaVoters)-1)/2)
+	text := fmt.Sprintf("The cluster has %d voters, and %d of them may fail", voters, (min(voters, uint64(metaVoters(status)))-1)/2)
 	if hasPlacedLogs(status) {
 		return text + " as long as each partition keeps a majority of its replicas."
 	}
@@ -297,14 +305,36 @@ func (c *memberDemoteCommand) Run(t *tool) error {
 	})
 }
 
-type memberRemoveCommand struct{ memberChange }
+type memberRemoveCommand struct {
+	memberChange
+	DryRun bool `help:"Only print the moves, and what would be amiss afterwards."`
+}
 
 func (*memberRemoveCommand) Help() string {
 	return "The member need not run. If it runs, it stops by itself. To add that server again, empty its directory first.\n\n" +
-		"Its partitions of logs with a replication factor move to the other members, and the command waits for that."
+		"Its partitions of logs with a replication factor move to the other members, and the command waits for that. " +
+		"If the member runs and the others lack room, the command fails, and changes nothing."
+}
+
+func (c *memberRemoveCommand) dryRun(t *tool) error {
+	if c.Name == "" { // the server would plan a rebalance
+		return errors.New("want the name of a member")
+	}
+	return c.call(func(server *client.Client) error {
+		plan, err := server.Rebalance(t.ctx, &client.RebalanceRequest{DryRun: true, Remove: c.Name})
+		if err != nil {
+			return err
+		} else if !plan.ChecksRoom {
+			return tooOldFor("members remove --dry-run")
+		}
+		return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), afterwards(plan))
+	})
 }
 
 func (c *memberRemoveCommand) Run(t *tool) error {
+	if c.DryRun {
+		return c.dryRun(t)
+	}
 	var status *client.Status
 	err := c.call(func(server *client.Client) (err error) {
 		status, err = server.RemoveMember(t.ctx, c.Name)
@@ -328,7 +358,9 @@ func (c *memberRemoveCommand) Run(t *tool) error {
 	}
 	return c.call(func(server *client.Client) error {
 		status, err := c.await(t, server, status, func(status *client.Status) string {
-			if len(status.Members) == 0 || slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Id == c.Name }) {
+			if m := findMember(status, c.Name); m.GetWaitsFor() != "" {
+				return describeChange(m)
+			} else if len(status.Members) == 0 || m != nil {
 				return "some partitions still have " + c.Name
 			}
 			return ""

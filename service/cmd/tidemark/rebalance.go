@@ -25,8 +25,9 @@ const movesGoOn = `The cluster goes on with the moves. "tidemark rebalance --sho
 
 type rebalanceCommand struct {
 	planFlags
-	Show   bool `help:"Only print the moves and repairs that run or wait."`
-	Cancel bool `help:"Send the moving partitions back, and end each drain."`
+	Show     bool `help:"Only print the moves and repairs that run or wait."`
+	Cancel   bool `help:"Send the moving partitions back, and end each drain."`
+	RateOnly bool `help:"Only change --rate, and plan no moves."`
 	waitFlags
 	remote
 }
@@ -40,8 +41,13 @@ func (c *rebalanceCommand) Run(t *tool) error {
 	if c.Show && c.Cancel || (c.Show || c.Cancel) && c.planFlags != (planFlags{}) {
 		return errors.New("--show and --cancel go neither with each other, nor with --dry-run or --rate")
 	}
+	if c.RateOnly && (c.Rate == 0 || c.DryRun) {
+		return errors.New("--rate-only needs --rate, and does not go with --dry-run")
+	}
 	return c.call(func(server *client.Client) error {
-		if !c.Show && !c.Cancel {
+		if c.RateOnly {
+			return c.setRate(t, server)
+		} else if !c.Show && !c.Cancel {
 			return c.rebalance(t, server)
 		}
 		call, head := server.ListMoves, ""
@@ -52,8 +58,34 @@ func (c *rebalanceCommand) Run(t *tool) error {
 		if err != nil {
 			return err
 		}
-		return t.put(list, "%s%s", head, moveTable(list))
+		return t.put(list, "%s%s%s", head, moveTable(list), afterwards(list))
 	})
+}
+
+func (c *rebalanceCommand) setRate(t *tool, server *client.Client) error {
+	list, err := server.ListMoves(t.ctx)
+	if err != nil {
+		return err
+	} else if !list.ChecksRoom { // it would rebalance
+		return tooOldFor("--rate-only")
+	}
+	list, err = server.Rebalance(t.ctx, &client.RebalanceRequest{BytesPerSecond: uint64(c.Rate), RateOnly: true})
+	if err != nil {
+		return err
+	}
+	return t.put(list, "Each member takes up to %s a second.", size(list.BytesPerSecond))
+}
+
+func tooOldFor(feature string) error {
+	return reason.New(reason.Unsupported, "the server is too old for %s: upgrade it. Nothing has changed", feature)
+}
+
+// afterwards returns a line for each notice of a plan.
+func afterwards(plan *client.MoveList) (lines string) {
+	for _, notice := range plan.Notices {
+		lines += "\nNotice: " + harmless(notice) + "."
+	}
+	return lines
 }
 
 func (c *rebalanceCommand) rebalance(t *tool, server *client.Client) error {
@@ -61,22 +93,23 @@ func (c *rebalanceCommand) rebalance(t *tool, server *client.Client) error {
 	if err != nil {
 		return err
 	}
-	leaders := ""
+	notes := ""
 	if plan.Reordered > 0 {
-		leaders = "\nWithout a move, the preferred leader changes for " + count(uint64(plan.Reordered), "partition") + "."
+		notes = "\nWithout a move, the preferred leader changes for " + count(uint64(plan.Reordered), "partition") + "."
 	}
+	notes += afterwards(plan)
 	switch {
 	case c.DryRun:
-		return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), leaders)
+		return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), notes)
 	case len(plan.Moves) == 0:
-		return t.put(plan, "No partition has to move.%s", leaders)
+		return t.put(plan, "No partition has to move.%s", notes)
 	case c.NoWait:
-		return t.put(plan, "Planned %s.%s\n%s", sumOfMoves(plan.Moves), leaders, movesGoOn)
+		return t.put(plan, "Planned %s.%s\n%s", sumOfMoves(plan.Moves), notes, movesGoOn)
 	}
 	if _, err := c.awaitMoves(t, server, func(*client.Move) bool { return true }); err != nil {
 		return err
 	}
-	return t.put(plan, "No move is left. The plan had %s.%s", sumOfMoves(plan.Moves), leaders)
+	return t.put(plan, "No move is left. The plan had %s.%s", sumOfMoves(plan.Moves), notes)
 }
 
 func (f waitFlags) awaitMoves(t *tool, server *client.Client, awaited func(*client.Move) bool) (*client.Status, error) {
@@ -116,7 +149,7 @@ func (c *memberDrainCommand) Run(t *tool) error {
 		left := int(findMember(before, c.Name).GetReplicas()) - len(away)
 		switch {
 		case c.DryRun:
-			return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), c.keeps(left))
+			return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), c.keeps(left)+afterwards(plan))
 		case c.NoWait:
 			return t.put(plan, "%s is draining, with %s. \"tidemark rebalance --show\" lists them.%s\n%s", c.Name, sumOfMoves(away), c.keeps(left), drainEnds)
 		}
@@ -175,6 +208,9 @@ func moveTable(list *client.MoveList) string {
 		}
 		if m.Waiting {
 			copied = "not begun"
+		}
+		if m.WaitsFor != "" {
+			copied += "; waits for " + m.WaitsFor
 		}
 		rows = append(rows, fmt.Sprintf("%s\t%s\t%s\t%s\t%s\t%s", name, memberList(m.From), memberList(m.To), cell(strings.Join(m.Copying, ",")), size(m.Bytes), copied))
 	}

@@ -12,7 +12,7 @@ import (
 type statusCommand struct{ remote }
 
 func (*statusCommand) Help() string {
-	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up and caught up, and a leader for each partition.\n\n" +
+	return "The exit code is 1 unless the health is good. In a cluster, that needs all members up and caught up, and a leader for each partition. Notices do not count.\n\n" +
 		"LEADS and REPLICAS count partitions. LAG counts the batches that other members have applied, and this one has not."
 }
 
@@ -47,7 +47,11 @@ func (c *statusCommand) Run(t *tool) error {
 		if status.Failed != "" {
 			problems = slices.Insert(problems, 0, status.Failed)
 		}
-		text := columns(append(rows, "Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good"))...)
+		rows = append(rows, "Health\t"+cmp.Or(strings.Join(problems, "\n\t"), "good"))
+		if notices := noticesOf(status); len(notices) > 0 {
+			rows = append(rows, "Notices\t"+strings.Join(notices, "\n\t"))
+		}
+		text := columns(rows...)
 		if len(status.Members) > 0 {
 			text += "\n\n" + memberTable(status)
 		}
@@ -56,6 +60,15 @@ func (c *statusCommand) Run(t *tool) error {
 		}
 		return nil
 	})
+}
+
+func noticesOf(status *client.Status) (notices []string) {
+	for _, m := range status.Members {
+		if m.WaitsFor != "" {
+			notices = append(notices, describeChange(m))
+		}
+	}
+	return append(notices, status.Notices...)
 }
 
 func clusterProblems(status *client.Status) (problems []string) {
@@ -80,7 +93,7 @@ func clusterProblems(status *client.Status) (problems []string) {
 	}
 	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
 	switch {
-	case 2*up <= voters && status.LeaderId != "" && voters > maxMetaVoters:
+	case 2*up <= voters && status.LeaderId != "" && voters > metaVoters(status):
 		problems = append(problems, fmt.Sprintf("%d of %d voters up, and the logs on all members need %d", up, voters, voters/2+1), "start the voters that are down")
 	case 2*up <= voters:
 		problems = append(problems, fmt.Sprintf("no majority: %d of %s up, and appends need %d", up, count(uint64(voters), "voter"), voters/2+1),
@@ -90,8 +103,8 @@ func clusterProblems(status *client.Status) (problems []string) {
 		problems = append(problems, "start the promoted member, or choose another with \"tidemark promote NAME\"")
 	case status.LeaderId == "":
 		problems = append(problems, "no coordinator, so logs, groups and members cannot change")
-		if voters-up > maxMetaVoters/2 && voters > maxMetaVoters {
-			problems = append(problems, fmt.Sprintf("only %d voters elect it: start those that are down", maxMetaVoters), adviceOnLostVoters(status))
+		if electors := metaVoters(status); voters-up > electors/2 && voters > electors {
+			problems = append(problems, fmt.Sprintf("only %d voters elect it: start those that are down", electors), adviceOnLostVoters(status))
 		}
 	}
 	return problems

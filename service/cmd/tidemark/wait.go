@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/service/client"
@@ -53,6 +55,7 @@ func (w wait) run(t *tool, server *client.Client, status *client.Status) (*clien
 		case missing == "":
 			return status, nil
 		case w.timeout > 0 && time.Since(progressAt) >= w.timeout:
+			missing = strings.Join(append([]string{missing}, status.Warnings...), "; ")
 			return nil, advise(fmt.Errorf("no progress for %v (--timeout): %s", w.timeout, missing), "%s", w.advice)
 		case missing != said && time.Since(saidAt) >= time.Second && !t.json:
 			said, saidAt = missing, time.Now()
@@ -86,8 +89,18 @@ func (w wait) look(ctx context.Context, server *client.Client, status *client.St
 		if status.Leaderless > 0 {
 			missing += ", and there is no leader for " + count(uint64(status.Leaderless), "partition")
 		}
+		if i := slices.IndexFunc(left, func(m *client.Move) bool { return m.WaitsFor != "" }); i >= 0 {
+			missing += fmt.Sprintf("; %s waits for %s", moveName(left[i]), left[i].WaitsFor)
+		}
 	}
 	return missing, b, err
+}
+
+func moveName(m *client.Move) string {
+	if m.Log == "" { // the caller has no right to it
+		return "a move"
+	}
+	return fmt.Sprintf("log %s, partition %d", m.Log, m.Partition)
 }
 
 func pause(ctx context.Context, d time.Duration) {
