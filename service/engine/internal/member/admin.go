@@ -69,6 +69,9 @@ func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 	} else if !req.Replace && m.Peers.Recognize(newcomer) && m.Coordinator().Peer == nil {
 		return nil
 	}
+	if err := m.Peers.Keys().CheckNewcomer(newcomer); err != nil {
+		return err
+	}
 	return m.changeRoster(ctx, func(r *pb.Roster) error {
 		if added, err := catalog.AddMember(r, req, newcomer); !added {
 			return err

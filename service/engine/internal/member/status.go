@@ -82,6 +82,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 	}
 	proto.Merge(status, <-placements)
 	status.Warnings = append(status.Warnings, m.auditor.Warnings()...)
+	status.Warnings = append(status.Warnings, m.Peers.Keys().Warnings()...)
 	status.Warnings = append(status.Warnings, m.orphanWarnings(view, groups)...)
 	if voters := catalog.Rotation(roster); len(voters) == 1 && len(m.Peers.Members()) > 1 && roster.Incarnation > 0 && m.Peers.Placed.Load() {
 		status.Warnings = append(status.Warnings, "since a forced promotion, only "+m.Peers.Peer(voters[0]).GetName()+
