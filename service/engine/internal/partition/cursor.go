@@ -213,7 +213,7 @@ func (s *bisection) narrow(low, high wal.LSN) (bounded bool, err error) {
 		middle := low + (high-low)/2
 		h, err := s.partition.Header(middle, &s.buffer)
 		switch {
-		case reason.Of(err) == reason.Corrupt:
+		case isUnreadable(err):
 			damage := err
 			if after, err := s.passDamage(middle, high); after || err != nil {
 				return true, err
@@ -230,11 +230,16 @@ func (s *bisection) narrow(low, high wal.LSN) (bounded bool, err error) {
 	return bounded, nil
 }
 
+// isUnreadable reports whether an entry is damaged, or has a lost key. The other entries may be readable.
+func isUnreadable(err error) bool {
+	return reason.Of(err) == reason.Corrupt || errors.Is(err, wal.ErrKey)
+}
+
 // passDamage is narrow for the entries after a damaged one. It doubles its steps while it finds
 // damage, which may be a whole segment.
 func (s *bisection) passDamage(damaged, high wal.LSN) (bounded bool, err error) {
 	for step := wal.LSN(1); damaged+step < high; step *= 2 {
-		if _, err := s.partition.Header(damaged+step, &s.buffer); reason.Of(err) != reason.Corrupt {
+		if _, err := s.partition.Header(damaged+step, &s.buffer); !isUnreadable(err) {
 			break
 		}
 		damaged += step
