@@ -22,6 +22,11 @@ type patience struct {
 	answered atomic.Bool // a call has reached the store, so its address and credentials are right
 }
 
+// Patient returns a store that ends each call of store that hangs, and repeats a Get or List that fails.
+// It tries three times, or for two minutes if the fault may pass. Its errors name the call and the object.
+// It is for programs that keep objects of their own in a store: [Restore] is patient by itself.
+func Patient(store Store) Store { return patient(store) }
+
 // patient returns store for a restore.
 func patient(store Store) timed { return timed{store, new(patience)} }
 
