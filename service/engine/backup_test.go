@@ -35,6 +35,7 @@ type vault struct {
 	from     *rig
 	between  func() // runs before each call of the server; may be nil
 	afterPut func() error
+	faults   map[string]func(name string) error // by the method of the store
 	warnings []string
 }
 
@@ -60,6 +61,9 @@ func withVault(t *testing.T, config *pb.LogConfig, test func(*rig, *vault)) {
 }
 
 func (v *vault) Put(_ context.Context, name string, data []byte, _ string) (string, error) {
+	if err := v.fault("Put", name); err != nil {
+		return "", err
+	}
 	if v.objects[name] != nil {
 		return "", archive.ErrConflict
 	}
@@ -70,6 +74,9 @@ func (v *vault) Put(_ context.Context, name string, data []byte, _ string) (stri
 }
 
 func (v *vault) Get(_ context.Context, name string, _ int, dst []byte) ([]byte, string, error) {
+	if err := v.fault("Get", name); err != nil {
+		return dst, "", err
+	}
 	if v.objects[name] == nil {
 		return dst, "", fs.ErrNotExist
 	}
@@ -82,6 +89,9 @@ func (v *vault) List(_ context.Context, _, after string) ([]string, error) {
 }
 
 func (v *vault) Delete(_ context.Context, name string) error {
+	if err := v.fault("Delete", name); err != nil {
+		return err
+	}
 	delete(v.objects, name)
 	return nil
 }

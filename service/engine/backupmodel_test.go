@@ -116,6 +116,7 @@ func (m *backupModel) history() (restores int) {
 		time.Sleep(time.Second)
 		at, before := time.Now(), m.leader().bounds()
 		time.Sleep(time.Millisecond)
+		m.Full = m.random.IntN(4) == 0
 		if _, err := m.Run(ctx); errors.Is(err, errLostAnswer) {
 			continue
 		} else {
@@ -141,6 +142,7 @@ func TestEachRestoreIsTheLogAtOneMoment(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				config := compacting()
 				config.DeleteRetentionMs = 1000
+				config.Delete, config.RetentionBytes = seed%3 > 0, 1<<30 // with a limit, the restore compacts
 				m := &backupModel{random: rand.New(rand.NewPCG(uint64(seed), 0))}
 				if seed%4 == 3 {
 					f := newFleet(t).grow(3, config)

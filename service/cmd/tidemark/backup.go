@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"time"
 
@@ -38,6 +39,8 @@ type backupCommand struct {
 	Every period `placeholder:"DURATION" help:"Go on, and begin a run at this interval, such as 10s."`
 	Keep  period `placeholder:"DURATION" help:"Delete what a restore to this long ago does not need, such as 7d. That takes a full copy at this interval. By default all stays."`
 	Full  bool   `help:"Begin a new series with a full copy. The older ones stay."`
+
+	TrustStore bool `help:"Read no piece back, and accept a store that cannot keep two backups apart."`
 	remote
 }
 
@@ -45,7 +48,7 @@ func (*backupCommand) Help() string {
 	return "The backup gets all logs, their settings, the producers, the offsets of the groups, and every record that was acknowledged " +
 		"before the run. The next run adds only what is new. If the server has --keys, the backup is encrypted; this command needs no key.\n\n" +
 		"If a partition cannot be read, the run copies the others, and the exit code is 2. " +
-		"With --every, only an error of the first run ends the command.\n\n" + bucketHelp
+		"With --every, only an error of the first run ends the command, or the expiry of temporary credentials.\n\n" + bucketHelp
 }
 
 func (c *backupCommand) Run(t *tool) error {
@@ -53,15 +56,18 @@ func (c *backupCommand) Run(t *tool) error {
 	if err != nil {
 		return err
 	}
-	var damaged error // of the backup. call would give advice for the server's files
+	var ofStore error // call would give advice for the server
 	err = c.call(func(server *client.Client) error {
-		w := &backup.Writer{Store: store, Read: server.ReadBackup, Full: c.Full, Keep: time.Duration(c.Keep), Warn: t.warn}
+		w := &backup.Writer{
+			Store: store, Read: server.ReadBackup, Warn: t.warn,
+			Full: c.Full, Keep: time.Duration(c.Keep), PruneFor: time.Duration(c.Every) / 2, Trust: c.TrustStore,
+		}
 		tick := time.Tick(time.Duration(c.Every))
 		incomplete, err := c.runOnce(t, w)
-		if reason.Of(err) == reason.Corrupt {
-			damaged, err = err, nil
+		if reason.Of(err) == reason.Corrupt || isOfBucket(err) {
+			ofStore, err = err, nil
 		}
-		if err != nil || damaged != nil {
+		if err != nil || ofStore != nil {
 			return err
 		}
 		for c.Every > 0 {
@@ -70,7 +76,14 @@ func (c *backupCommand) Run(t *tool) error {
 			case <-t.ctx.Done():
 				return nil
 			}
-			if _, err := c.runOnce(t, w); err != nil && t.ctx.Err() == nil {
+			_, err := c.runOnce(t, w)
+			if hasExpired(err) { // the credentials of a role may just have been renewed
+				_, err = c.runOnce(t, w)
+			}
+			if hasExpired(err) {
+				return advise(err, "The credentials of the bucket have expired. Start the command with new ones, or use a role with ?credentials=default.")
+			}
+			if err != nil && t.ctx.Err() == nil {
 				t.warn(fmt.Sprint("the run has failed, and the next one tries again: ", err))
 			}
 		}
@@ -79,7 +92,21 @@ func (c *backupCommand) Run(t *tool) error {
 		}
 		return nil
 	})
-	return cmp.Or(damaged, err)
+	return cmp.Or(ofStore, err)
+}
+
+// isOfBucket reports whether err comes from the SDK for S3.
+func isOfBucket(err error) bool { return errors.As(err, new(interface{ Service() string })) }
+
+// hasExpired reports whether a bucket has refused temporary credentials.
+func hasExpired(err error) bool {
+	var answer interface{ ErrorCode() string }
+	if !errors.As(err, &answer) {
+		return false
+	}
+	code := answer.ErrorCode()
+	isUnknown := code == "InvalidToken" || code == "InvalidTokenId" || code == "InvalidAccessKeyId" // a server may forget expired ones
+	return code == "ExpiredToken" || code == "TokenRefreshRequired" || isUnknown && os.Getenv("AWS_SESSION_TOKEN") != ""
 }
 
 func (c *backupCommand) runOnce(t *tool, w *backup.Writer) (incomplete bool, err error) {
@@ -109,6 +136,7 @@ type restoreCommand struct {
 	Data        string  `required:"" placeholder:"DIR" predictor:"dir" help:"The new data directory. It must be empty, or missing."`
 	At          *moment `placeholder:"TIME" help:"Leave out the records that were appended later. The default is the end of the last run."`
 	NoRetention bool    `help:"Turn off retention by age in all logs, so that the server keeps the old records."`
+	NoSizeLimit bool    `help:"Turn off retention by size in all logs."`
 	keysFlag
 }
 
@@ -127,7 +155,7 @@ func (c *restoreCommand) Run(t *tool) error {
 		return err
 	}
 	bar := t.progress("restore", -1)
-	o := engine.RestoreOptions{Dir: c.Data, NoRetention: c.NoRetention, Progress: func(size int) { bar.Add(size) }}
+	o := engine.RestoreOptions{Dir: c.Data, NoRetention: c.NoRetention, NoSizeLimit: c.NoSizeLimit, Progress: func(size int) { bar.Add(size) }}
 	if c.At != nil {
 		o.At = c.At.time
 	}
@@ -153,7 +181,7 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 	text := fmt.Sprintf("Restored series %d into %s: %s with %s, and %s.\nIt has the records that were acknowledged before %s.\n",
 		r.Series, c.Data, count(uint64(r.Logs), "log"), count(r.Offsets, "offset"), count(uint64(r.Groups), "group"), formatTime(r.AsOf.UnixMilli()))
 	if c.At != nil && c.At.time.UnixMilli() > r.AsOf.UnixMilli() {
-		text += fmt.Sprintf("That is %v before the time of --at. No later run of this series has stored anything.\n", c.At.time.Sub(r.AsOf).Round(time.Millisecond))
+		text += fmt.Sprintf("That is %v before the time of --at. The backup has no later point of this server.\n", c.At.time.Sub(r.AsOf).Round(time.Millisecond))
 	}
 	if len(r.Short) > 0 {
 		text += fmt.Sprintf("\nIn %s, later records may be MISSING:\n", count(uint64(len(r.Short)), "partition"))
@@ -167,6 +195,13 @@ func (c *restoreCommand) describe(t *tool, r engine.Restored) string {
 	if n := len(r.Expired); n > 0 {
 		text += fmt.Sprintf("\nThe server will DROP records of %s at once, since they are older than the retention: %s.\n"+
 			"To keep them, restore with --no-retention.\n", count(uint64(n), "log"), strings.Join(r.Expired[:min(n, maxListed)], ", "))
+	}
+	if n := len(r.Oversized); n > 0 {
+		text += fmt.Sprintf("\nThe server will DROP the oldest records of %s at once, to keep the retention size: %s.\n"+
+			"To keep them, restore with --no-size-limit.\n", count(uint64(n), "log"), strings.Join(r.Oversized[:min(n, maxListed)], ", "))
+	}
+	if r.OwnedByRoot {
+		text += "\nThe files belong to root. If the server runs as another user, first run: chown -R USER: " + quote(c.Data) + "\n"
 	}
 	start := t.program + " serve --data " + quote(c.Data)
 	if c.Keys != "" {

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -31,8 +30,6 @@ const (
 	PieceSize = 4 << 20
 
 	maxCursorFields = 1<<16 + 100 // a server has at most 65,536 partitions
-
-	callTime = 5 * time.Minute // ends a call of the store on a connection that hangs
 )
 
 // Piece is a stored piece.
@@ -40,6 +37,7 @@ type Piece struct {
 	Name   string
 	Cursor *pb.BackupCursor
 	Stored *pb.BackupPiece
+	Late   bool // it comes after the point that is being restored
 }
 
 // Partition names a partition by the id of its log.
@@ -124,12 +122,11 @@ type series struct {
 
 func (s *series) name(number uint64) string { return fmt.Sprintf(nameFormat, s.id, number) }
 
-// list returns all series, oldest first. It ignores other objects.
-func list(ctx context.Context, store archive.Store) (all []*series, err error) {
-	for after := ""; ; {
-		within, cancel := context.WithTimeout(ctx, callTime)
-		names, err := store.List(within, namePrefix, after)
-		if cancel(); err != nil {
+// list returns the series of the pieces after a name, oldest first. It ignores other objects.
+func list(ctx context.Context, store archive.Store, after string) (all []*series, err error) {
+	for {
+		names, err := store.List(ctx, namePrefix, after)
+		if err != nil {
 			return nil, fmt.Errorf("list the backup: %w", err)
 		} else if len(names) == 0 {
 			return all, nil
@@ -150,15 +147,22 @@ func list(ctx context.Context, store archive.Store) (all []*series, err error) {
 	}
 }
 
+// get reads a damaged piece twice, since the damage may have happened on the way.
 func (s *series) get(ctx context.Context, number uint64) (Piece, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
-	defer cancel()
+	p, err := s.read(ctx, number)
+	if reason.Of(err) == reason.Corrupt {
+		return s.read(ctx, number)
+	}
+	return p, err
+}
+
+func (s *series) read(ctx context.Context, number uint64) (Piece, error) {
 	name := s.name(number)
 	object, _, err := s.store.Get(ctx, name, 0, nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Piece{}, Damaged(name, "it is missing")
 	} else if err != nil {
-		return Piece{}, fmt.Errorf("read %s: %w", name, err)
+		return Piece{}, err
 	}
 	p, err := decode(name, object)
 	if err == nil && p.Cursor.Number != number {
@@ -167,43 +171,16 @@ func (s *series) get(ctx context.Context, number uint64) (Piece, error) {
 	return p, err
 }
 
-func (s *series) has(ctx context.Context, number uint64) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, callTime)
-	defer cancel()
-	_, _, err := s.store.Get(ctx, s.name(number), 1, nil)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
 // add stores the next piece.
 func (s *series) add(ctx context.Context, p *pb.BackupPiece) (size int, err error) {
-	within, cancel := context.WithTimeout(ctx, callTime)
-	defer cancel()
-	name, object := s.name(s.last+1), encode(p)
-	_, err = s.store.Put(within, name, object, "")
+	object := encode(p)
+	_, err = s.store.Put(ctx, s.name(s.last+1), object, "")
 	if errors.Is(err, archive.ErrConflict) { // the store may have repeated a put that had succeeded
-		var has Piece
-		if has, err = s.get(ctx, s.last+1); err == nil && !bytes.Equal(encode(has.Stored), object) {
-			return 0, reason.New(reason.Conflict, "another backup has written %s: run only one for each destination", name)
-		}
+		err = s.compare(ctx, s.last+1, p)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("write %s: %w", name, err)
+		return 0, err
 	}
 	s.last++
 	return len(object), nil
-}
-
-// remove deletes the last piece first. So an interrupted removal leaves a series that is only shorter.
-func (s *series) remove(ctx context.Context) error {
-	for ; s.last > 0; s.last-- {
-		within, cancel := context.WithTimeout(ctx, callTime)
-		err := s.store.Delete(within, s.name(s.last))
-		if cancel(); err != nil {
-			return fmt.Errorf("delete %s: %w", s.name(s.last), err)
-		}
-	}
-	return nil
 }

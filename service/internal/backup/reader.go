@@ -18,12 +18,13 @@ type Point struct {
 	Cursor *pb.BackupCursor
 	series *series
 	older  []*series
+	newer  []*series
 	at     time.Time
 }
 
 // Find returns the newest point that is not after the time at. If at is zero, it returns the newest one.
 func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error) {
-	all, err := list(ctx, store)
+	all, err := list(ctx, archive.Patient(store), "")
 	if err != nil {
 		return nil, err
 	} else if len(all) == 0 {
@@ -45,7 +46,7 @@ func Find(ctx context.Context, store archive.Store, at time.Time) (*Point, error
 		case unsure != nil && at.UnixMilli() > c.TimeMs && c.Number == s.last:
 			return nil, withEarlier(unsure, c)
 		default:
-			return &Point{c, s, all[:i], at}, nil
+			return &Point{c, s, all[:i], all[i+1:], at}, nil
 		}
 	}
 	if unsure != nil {
@@ -123,28 +124,41 @@ func (p *Point) Catalog(ctx context.Context) (Piece, error) {
 	return p.series.get(ctx, p.Cursor.Catalog)
 }
 
-// Pieces yields the pieces of the series up to the point. If the time of Find is after the point, it
-// goes on until a run has copied all records before that time, or until the series ends.
+// Pieces yields the pieces of the series up to the point. If the time of Find is after the point, it goes
+// on until a run has copied all records before that time. That run may begin a later series of the cluster.
 func (p *Point) Pieces(ctx context.Context) iter.Seq2[Piece, error] {
 	return func(yield func(Piece, error) bool) {
-		var previous uint64
-		var point *pb.BackupCursor
-		for number := uint64(1); number <= p.series.last; number++ {
-			piece, err := p.series.get(ctx, number)
-			if err == nil && piece.Cursor.Previous != previous {
-				err = Damaged(piece.Name, "it does not continue the piece before it")
-			}
-			if err != nil {
-				yield(piece, withEarlier(err, point))
-				return
-			} else if !yield(piece, nil) {
-				return
-			}
-			if previous = Link(piece.Stored.Cursor); IsPoint(piece.Cursor) {
-				point = piece.Cursor
-			}
-			if at := p.at.UnixMilli(); number == p.Cursor.Number && at <= point.GetTimeMs() || number > p.Cursor.Number && at < point.GetBeganMs() {
-				return
+		var reached *pb.BackupCursor // the last point up to p
+		at := p.at.UnixMilli()
+		for _, s := range append([]*series{p.series}, p.newer...) {
+			var previous uint64
+			for number := uint64(1); number <= s.last; number++ {
+				piece, err := s.get(ctx, number)
+				c := piece.Cursor
+				if err == nil && c.Previous != previous {
+					err = Damaged(piece.Name, "it does not continue the piece before it")
+				}
+				if err != nil {
+					yield(piece, withEarlier(err, reached))
+					return
+				}
+				if s != p.series && c.ClusterId != p.Cursor.ClusterId {
+					break
+				}
+				previous = Link(piece.Stored.Cursor)
+				piece.Late = s != p.series || number > p.Cursor.Number
+				switch {
+				case !yield(piece, nil):
+					return
+				case piece.Late:
+					if IsPoint(c) && at < c.BeganMs {
+						return
+					}
+				case number == p.Cursor.Number && at <= c.TimeMs:
+					return
+				case IsPoint(c):
+					reached = c
+				}
 			}
 		}
 	}

@@ -52,6 +52,8 @@ func Read(ctx context.Context, set *logset.Set, others Members, req *pb.ReadBack
 		} else if !req.Full {
 			c = proto.CloneOf(old)
 			c.Previous = backup.Link(req.Cursor)
+		} else {
+			c.EarlierSeries = old.EarlierSeries + 1
 		}
 	}
 	c.Number++

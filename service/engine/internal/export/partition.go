@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -25,6 +26,7 @@ type copying struct {
 // After any error, the position still matches the parts.
 func (c *copying) run(ctx context.Context) error {
 	c.part = &pb.BackupPart{LogId: c.at.LogId, Partition: c.at.Partition}
+	defer c.noteCompaction()
 	defer func() {
 		if c.part.State != nil || len(c.part.Entries) > 0 {
 			c.data.Parts, c.room = append(c.data.Parts, c.part), c.room-proto.Size(c.part.State)
@@ -54,6 +56,16 @@ func (c *copying) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// noteCompaction lets a restore bring the partition back to its size. The offsets never fall, so a run
+// through a member that has compacted less finds nothing new.
+func (c *copying) noteCompaction() {
+	config, m := c.Config(), c.Manifest()
+	if partition.SizeLimit(config) > 0 && (config.Compact || m.End > 0) {
+		c.at.Compacted = new(max(c.at.GetCompacted(), m.End))
+		c.at.Purged = max(c.at.Purged, m.PurgedBelow())
 	}
 }
 
@@ -104,6 +116,7 @@ func (c *copying) restart() {
 	clean, state := c.Manifest().End, c.CommittedState()
 	at := c.at
 	at.Start, at.Next, at.Since, at.Clean, at.Overtaken, at.TimeMs = state.StartOffset, state.StartOffset, c.cursor.Number, clean, false, state.TimeMs
+	at.Compacted, at.Purged = nil, 0
 	c.part.First, c.part.State, c.part.Entries = &state.StartOffset, state, nil
 	if c.cursor.End == nil || *c.cursor.End > state.NextOffset {
 		c.cursor.End = &state.NextOffset

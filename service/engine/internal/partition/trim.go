@@ -196,16 +196,16 @@ func (p retention) expired() (before uint64, err error) {
 		}
 	}
 	if limit := config.GetRetentionBytes(); limit > 0 {
-		base, err := p.startForSize(int64(limit))
+		_, last, _ := p.view()
+		base, err := p.startForSize(int64(limit), last)
 		return max(before, base), err
 	}
 	return before, nil
 }
 
 // startForSize counts segments and runs from the newest to the oldest, until they hold at least
-// size bytes. It returns the first offset in them.
-func (p retention) startForSize(size int64) (uint64, error) {
-	_, last, _ := p.view()
+// size bytes. It returns the first offset in them. It reads no entry after last.
+func (p *Files) startForSize(size int64, last wal.LSN) (uint64, error) {
 	m, segments := p.Manifest(), p.WAL.Segments()
 	for i := len(segments) - 1; i >= 0 && segments[i].First >= m.Tail; i-- {
 		if size -= segments[i].Size; size <= 0 && i > 0 && segments[i].First <= last {

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -35,6 +36,9 @@ type Options struct {
 	// NoRetention sets retention_ms to 0 in all logs. Otherwise the server drops the records that are too old by now.
 	NoRetention bool
 
+	// NoSizeLimit sets retention_bytes to 0 in all logs. The restore then compacts none.
+	NoSizeLimit bool
+
 	Progress func(size int) // is called for each piece; may be nil
 }
 
@@ -48,6 +52,9 @@ type Result struct {
 	Groups   int       `json:"groups"`
 	Short    []Short   `json:"short,omitempty"`
 	Expired  []string  `json:"expired,omitempty"` // the logs with records that are older than their retention_ms
+
+	Oversized   []string `json:"oversized,omitempty"`     // the logs with records beyond their retention_bytes
+	OwnedByRoot bool     `json:"owned_by_root,omitempty"` // a server of another user cannot open the files
 
 	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
 	Older time.Time `json:"older,omitzero"`
@@ -107,13 +114,16 @@ func Run(ctx context.Context, from archive.Store, o Options, disk *storage.Disk)
 	if err = r.dir.BeginRestore(); err == nil {
 		err = r.write(ctx, point)
 	}
+	var ownedByRoot bool
 	if err == nil {
+		ownedByRoot = r.dir.GiveRestored()
 		err = r.dir.EndRestore() // the commit point
 	}
 	if err != nil {
 		return Result{}, errors.Join(err, r.dir.UndoRestore())
 	}
 	result := r.result()
+	result.OwnedByRoot = ownedByRoot
 	result.Series, result.Older = point.Series(), point.Older(ctx)
 	return result, nil
 }
@@ -160,6 +170,11 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 		return err
 	}
 	r.settleCatalog()
+	for _, t := range r.targets { // one at a time, since a compaction takes much memory
+		if err := t.fit(ctx, time.UnixMilli(r.point.TimeMs)); err != nil {
+			return fmt.Errorf("%w; with --no-size-limit, the restore needs no compaction", err)
+		}
+	}
 	payload, err := catalog.Encode(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: r.catalog}})
 	if err == nil {
 		header := entry.Header{Kind: entry.KindCommand, Term: partition.LocalTerm, Time: time.Now().UnixMilli()}
@@ -201,11 +216,17 @@ func (r *restoring) addTargets(c *pb.LogCommand, positions map[backup.Partition]
 
 func (r *restoring) apply(piece backup.Piece) error {
 	data, err := r.decode(piece)
-	if err != nil {
+	if err != nil && piece.Late { // a later series may have another key
+		return fmt.Errorf("%w; for an earlier point, use --at %s", err, time.UnixMilli(r.point.TimeMs).UTC().Format(time.RFC3339Nano))
+	} else if err != nil {
 		return err
 	}
-	c := piece.Cursor
-	late := c.Number > r.point.Number
+	c, late := piece.Cursor, piece.Late
+	if late && c.Number == 1 {
+		for _, t := range r.targets {
+			t.expectsCopy = c.Incarnation == r.point.Incarnation && c.TakenBy == r.point.TakenBy
+		}
+	}
 	if late && data.Catalog != nil {
 		r.noteLater(data.Catalog)
 	}
@@ -221,7 +242,7 @@ func (r *restoring) apply(piece backup.Piece) error {
 			return err
 		}
 	}
-	if c.Number >= r.point.Number && backup.IsPoint(c) {
+	if (late || c.Number == r.point.Number) && backup.IsPoint(c) {
 		if err := r.reach(piece); err != nil {
 			return err
 		}
@@ -235,18 +256,23 @@ func (r *restoring) apply(piece backup.Piece) error {
 // reach checks the targets at the end of a run, from the point on.
 func (r *restoring) reach(piece backup.Piece) error {
 	c := piece.Cursor
-	if c.Number > r.point.Number {
+	if piece.Late {
 		r.asOf = min(c.BeganMs, r.At.UnixMilli())
 	}
 	for _, at := range c.Positions {
 		switch t := r.targets[backup.Partition{Log: at.LogId, N: at.Partition}]; {
 		case t == nil:
-		case c.Number == r.point.Number && t.next != at.Next:
+		case !piece.Late && t.next != at.Next:
 			return backup.Damaged(piece.Name, "%s ends at offset %d, want %d", t.Name, t.next, at.Next)
+		case t.stopped:
 		case at.State == pb.BackupPosition_INCOMPLETE:
-			t.stop(unreadable)
+			t.short = unreadable // unless a later run has the rest
 		case at.State == pb.BackupPosition_DELETED:
 			t.stop(deleted)
+		case at.Next < t.next:
+			t.stop(overtaken)
+		default:
+			t.short = ""
 		}
 	}
 	return nil
@@ -259,7 +285,7 @@ func (r *restoring) noteLater(s *pb.MetaState) {
 		r.later[c.LogId] = c
 	}
 	for key, t := range r.targets {
-		if r.later[key.Log] == nil {
+		if r.later[key.Log].GetLog() != t.log.Log {
 			t.stop(deleted)
 		}
 	}
@@ -311,6 +337,9 @@ func (r *restoring) settleCatalog() {
 		if c.Foundings, c.Placements = nil, nil; r.NoRetention {
 			c.Config.RetentionMs = 0
 		}
+		if r.NoSizeLimit {
+			c.Config.RetentionBytes = 0
+		}
 		ids[c.Log] = c.LogId
 	}
 	for _, p := range s.Producers {
@@ -335,13 +364,17 @@ func (r *restoring) settleCatalog() {
 func (r *restoring) result() Result {
 	result := Result{ServerID: r.dir.Identity().ServerID, AsOf: time.UnixMilli(r.asOf).UTC(), Logs: len(r.catalog.Logs), Groups: len(r.catalog.Groups)}
 	for _, c := range r.catalog.Logs {
-		expired := false
+		expired, oversized := false, false
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
 			if result.Offsets += t.next - t.at.GetStart(); t.short != "" {
 				result.Short = append(result.Short, Short{c.Log, n, t.next, t.short})
 			}
 			expired = expired || t.oldest != 0 && time.Now().UnixMilli()-t.oldest > int64(c.Config.RetentionMs)
+			oversized = oversized || t.oversized
+		}
+		if oversized {
+			result.Oversized = append(result.Oversized, c.Log)
 		}
 		if expired && c.Config.Delete && c.Config.RetentionMs > 0 {
 			result.Expired = append(result.Expired, c.Log)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
@@ -24,7 +25,7 @@ const (
 )
 
 // target is a partition that is being restored. All entries go into its write-ahead log, also the
-// compacted ones. The server compacts them again.
+// compacted ones. The server compacts them again, or fit does.
 type target struct {
 	storage.Location
 	dir    *storage.Dir
@@ -35,14 +36,20 @@ type target struct {
 	wal           *wal.Log // nil before the first write
 	lsn           wal.LSN  // of the next entry
 	next          uint64   // offset
+	lastBase      uint64   // the first offset of the last entry
 	time, maxTime int64
 	oldest        int64 // the time of the first record, or 0
 
 	producers dedup.Table
 	covered   uint64 // producers has the entries below this offset
 
-	stopped bool   // it takes no more entries
-	short   string // see Short.Why
+	// A later series copies the partition again. The target takes new entries from that copy only after it
+	// has seen its own last entry there. Otherwise the server may have gone back, and have another history.
+	expectsCopy, awaitsMatch bool
+
+	oversized bool   // retention by size will drop records
+	stopped   bool   // it takes no more entries
+	short     string // see Short.Why
 }
 
 func newTarget(dir *storage.Dir, w *writes, log *pb.LogCommand, n uint32, at *pb.BackupPosition) *target {
@@ -72,17 +79,36 @@ func (t *target) apply(part *pb.BackupPart) error {
 // applyUntil takes a part after the point. A compaction may have dropped records from before that
 // time, for newer ones. So the partition ends before the first compacted entry.
 func (t *target) applyUntil(part *pb.BackupPart, ms int64) error {
-	if part.First != nil && (t.next > 0 || *part.First > 0) {
-		t.stop(overtaken)
+	if part.First != nil {
+		if *part.First > t.next || t.next > 0 && !t.expectsCopy {
+			t.stop(overtaken)
+		}
+		t.expectsCopy = false
+		t.awaitsMatch = t.next > t.at.GetStart() || *part.First < t.next
 	}
-	return t.add(part.Entries, func(e entry.Entry) bool {
+	return t.add(t.skipKnown(part.Entries), func(e entry.Entry) bool {
 		if e.Time > ms && e.Codec != entry.NoCodec { // a gap has no time of its own
 			t.stop("")
-		} else if e.Compacted {
+		} else if e.Compacted || t.awaitsMatch {
 			t.stop(overtaken)
 		}
 		return !t.stopped
 	})
+}
+
+// skipKnown returns the entries of a second copy from the first one on that the target lacks.
+func (t *target) skipKnown(entries [][]byte) [][]byte {
+	for ; t.awaitsMatch && len(entries) > 0; entries = entries[1:] {
+		e, err := entry.Decode(entries[0])
+		if err == nil && e.Base < t.next && e.Time > t.time && e.Codec != entry.NoCodec {
+			t.stop(overtaken)
+		}
+		if err != nil || e.Next() > t.next { // add reports the error
+			break
+		}
+		t.awaitsMatch = e.Base != t.lastBase || e.Next() != t.next || e.Time != t.time || e.Codec == entry.NoCodec
+	}
+	return entries
 }
 
 // add writes entries while they are wanted.
@@ -108,6 +134,7 @@ func (t *target) add(entries [][]byte, wanted func(entry.Entry) bool) error {
 		} else if e.Codec != entry.NoCodec {
 			t.oldest = cmp.Or(t.oldest, t.time)
 		}
+		t.lastBase = e.Base
 		t.next, t.maxTime = e.Next(), max(t.maxTime, e.MaxTime)
 		if t.stamp(&t.writes.batch, e); t.writes.batch.Size() >= limit {
 			if err := t.flush(); err != nil {
@@ -153,6 +180,11 @@ func (t *target) finish(now int64) error {
 	if err := t.open(); err != nil || t.next == 0 {
 		return err
 	}
+	if c := t.log.Config; c.Compact && partition.SizeLimit(c) > 0 { // so that fit can free the last segment
+		if err := t.wal.Rotate(); err != nil {
+			return storage.Translate(t.Name, err)
+		}
+	}
 	var b wal.Batch
 	trim := entry.Trim(t.at.GetStart())
 	trim.Base, t.time = t.next, cmp.Or(t.time, now)
@@ -167,6 +199,15 @@ func (t *target) finish(now int64) error {
 		TimeMs: t.time, MaxTimeMs: t.maxTime, Producers: t.producers.Encode(),
 	}
 	return storage.Translate(t.Name, t.dir.Replace(t.CheckpointFile(), partition.CheckpointFile(c, t.Owner)))
+}
+
+// fit brings a finished partition back to the size that it had on the old server.
+func (t *target) fit(ctx context.Context, point time.Time) (err error) {
+	if t.next > 0 {
+		p := partition.Restored{Config: t.log.Config, Copied: t.at, Point: point}
+		t.oversized, err = p.Fit(ctx, t.dir, t.Location, t.wal)
+	}
+	return err
 }
 
 func (t *target) close() error {

@@ -15,6 +15,9 @@ import (
 // restoringFile is durable before all other files of a restore, and is removed after them.
 const restoringFile = "restoring"
 
+// restoredNames are the other files and directories that a restore makes.
+var restoredNames = []string{LogsDir, metaDir, journal.Dir, identityFile}
+
 // BeginRestore marks an empty or new directory, so that only d opens it.
 func (d *Dir) BeginRestore() error {
 	names, err := d.List(d.Path)
@@ -55,7 +58,7 @@ func (d *Dir) UndoRestore() error {
 	} else if err := errors.Join(d.Touch(filepath.Join(d.Path, restoringFile)), d.SyncDir(d.Path)); err != nil { // EndRestore may have failed
 		return err
 	}
-	for _, name := range []string{LogsDir, metaDir, journal.Dir, identityFile} {
+	for _, name := range restoredNames {
 		if err := d.Remove(filepath.Join(d.Path, name)); err != nil {
 			return err
 		}

@@ -216,19 +216,20 @@ func (x *BackupPiece) GetIncomplete() bool {
 
 // BackupCursor says what a series has, up to and with one piece. It is never encrypted.
 type BackupCursor struct {
-	state        protoimpl.MessageState `protogen:"open.v1"`
-	Number       uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                 // of the piece, from 1 on
-	Previous     uint64                 `protobuf:"fixed64,2,opt,name=previous,proto3" json:"previous,omitempty"`            // the XXH64 of the cursor before it
-	TimeMs       int64                  `protobuf:"zigzag64,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // when the piece was made; it rises along a series
-	ClusterId    string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	Incarnation  uint32                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the last Takeover
-	TakenBy      uint64                 `protobuf:"varint,6,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
-	Encrypted    bool                   `protobuf:"varint,7,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
-	Point        uint64                 `protobuf:"varint,8,opt,name=point,proto3" json:"point,omitempty"`                                       // the number of the last piece that has ended a run, or 0
-	FirstWholeMs int64                  `protobuf:"zigzag64,9,opt,name=first_whole_ms,json=firstWholeMs,proto3" json:"first_whole_ms,omitempty"` // the time of the first such piece with no incomplete partition, or 0
-	Catalog      uint64                 `protobuf:"varint,10,opt,name=catalog,proto3" json:"catalog,omitempty"`                                  // the number of the piece with the newest catalog
-	CatalogLsn   uint64                 `protobuf:"varint,11,opt,name=catalog_lsn,json=catalogLsn,proto3" json:"catalog_lsn,omitempty"`          // with its size, this tells whether it has changed
-	CatalogBytes uint64                 `protobuf:"varint,12,opt,name=catalog_bytes,json=catalogBytes,proto3" json:"catalog_bytes,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`                 // of the piece, from 1 on
+	Previous      uint64                 `protobuf:"fixed64,2,opt,name=previous,proto3" json:"previous,omitempty"`            // the XXH64 of the cursor before it
+	TimeMs        int64                  `protobuf:"zigzag64,3,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // when the piece was made; it rises along a series
+	ClusterId     string                 `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Incarnation   uint32                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of the last Takeover
+	TakenBy       uint64                 `protobuf:"varint,6,opt,name=taken_by,json=takenBy,proto3" json:"taken_by,omitempty"`
+	Encrypted     bool                   `protobuf:"varint,7,opt,name=encrypted,proto3" json:"encrypted,omitempty"`
+	EarlierSeries uint64                 `protobuf:"varint,18,opt,name=earlier_series,json=earlierSeries,proto3" json:"earlier_series,omitempty"` // at least so many series directly before this one are of the same cluster
+	Point         uint64                 `protobuf:"varint,8,opt,name=point,proto3" json:"point,omitempty"`                                       // the number of the last piece that has ended a run, or 0
+	FirstWholeMs  int64                  `protobuf:"zigzag64,9,opt,name=first_whole_ms,json=firstWholeMs,proto3" json:"first_whole_ms,omitempty"` // the time of the first such piece with no incomplete partition, or 0
+	Catalog       uint64                 `protobuf:"varint,10,opt,name=catalog,proto3" json:"catalog,omitempty"`                                  // the number of the piece with the newest catalog
+	CatalogLsn    uint64                 `protobuf:"varint,11,opt,name=catalog_lsn,json=catalogLsn,proto3" json:"catalog_lsn,omitempty"`          // with its size, this tells whether it has changed
+	CatalogBytes  uint64                 `protobuf:"varint,12,opt,name=catalog_bytes,json=catalogBytes,proto3" json:"catalog_bytes,omitempty"`
 	// The last run. It has ended if pending is the number of the positions.
 	BeganMs       int64             `protobuf:"zigzag64,13,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"`
 	Positions     []*BackupPosition `protobuf:"bytes,14,rep,name=positions,proto3" json:"positions,omitempty"` // one for each partition of the catalog, by log id and partition
@@ -318,6 +319,13 @@ func (x *BackupCursor) GetEncrypted() bool {
 	return false
 }
 
+func (x *BackupCursor) GetEarlierSeries() uint64 {
+	if x != nil {
+		return x.EarlierSeries
+	}
+	return 0
+}
+
 func (x *BackupCursor) GetPoint() uint64 {
 	if x != nil {
 		return x.Point
@@ -389,16 +397,19 @@ func (x *BackupCursor) GetLaps() uint32 {
 }
 
 type BackupPosition struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	LogId         uint64                 `protobuf:"varint,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Start         uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`                   // the start offset of the partition
-	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                     // the series has the entries from start up to here
-	Since         uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`                   // the number of the piece with the first part of this copy. Earlier parts do not count; 0: none does
-	TimeMs        int64                  `protobuf:"zigzag64,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // no copied entry was appended later
-	Clean         uint64                 `protobuf:"varint,7,opt,name=clean,proto3" json:"clean,omitempty"`                   // the copy has each key at most once below this offset
-	Overtaken     bool                   `protobuf:"varint,8,opt,name=overtaken,proto3" json:"overtaken,omitempty"`           // compaction has dropped records, and the copy may still lack their successors
-	State         BackupPosition_State   `protobuf:"varint,9,opt,name=state,proto3,enum=commitlog.v1.BackupPosition_State" json:"state,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	LogId     uint64                 `protobuf:"varint,1,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`
+	Partition uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Start     uint64                 `protobuf:"varint,3,opt,name=start,proto3" json:"start,omitempty"`                   // the start offset of the partition
+	Next      uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                     // the series has the entries from start up to here
+	Since     uint64                 `protobuf:"varint,5,opt,name=since,proto3" json:"since,omitempty"`                   // the number of the piece with the first part of this copy. Earlier parts do not count; 0: none does
+	TimeMs    int64                  `protobuf:"zigzag64,6,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"` // no copied entry was appended later
+	Clean     uint64                 `protobuf:"varint,7,opt,name=clean,proto3" json:"clean,omitempty"`                   // the copy has each key at most once below this offset
+	Overtaken bool                   `protobuf:"varint,8,opt,name=overtaken,proto3" json:"overtaken,omitempty"`           // compaction has dropped records, and the copy may still lack their successors
+	State     BackupPosition_State   `protobuf:"varint,9,opt,name=state,proto3,enum=commitlog.v1.BackupPosition_State" json:"state,omitempty"`
+	// How far the server had got. Only a compacted log with a limit on its size has these, and older servers leave them out.
+	Compacted     *uint64 `protobuf:"varint,10,opt,name=compacted,proto3,oneof" json:"compacted,omitempty"` // it had compacted the offsets below this one
+	Purged        uint64  `protobuf:"varint,11,opt,name=purged,proto3" json:"purged,omitempty"`             // no tombstone had expired from this offset on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -494,6 +505,20 @@ func (x *BackupPosition) GetState() BackupPosition_State {
 		return x.State
 	}
 	return BackupPosition_WHOLE
+}
+
+func (x *BackupPosition) GetCompacted() uint64 {
+	if x != nil && x.Compacted != nil {
+		return *x.Compacted
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetPurged() uint64 {
+	if x != nil {
+		return x.Purged
+	}
+	return 0
 }
 
 type BackupData struct {
@@ -642,7 +667,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\bas_of_ms\x18\x04 \x01(\x12R\x06asOfMs\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x05 \x01(\bR\n" +
-	"incomplete\"\x95\x04\n" +
+	"incomplete\"\xbc\x04\n" +
 	"\fBackupCursor\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x1a\n" +
 	"\bprevious\x18\x02 \x01(\x06R\bprevious\x12\x17\n" +
@@ -651,7 +676,8 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12 \n" +
 	"\vincarnation\x18\x05 \x01(\rR\vincarnation\x12\x19\n" +
 	"\btaken_by\x18\x06 \x01(\x04R\atakenBy\x12\x1c\n" +
-	"\tencrypted\x18\a \x01(\bR\tencrypted\x12\x14\n" +
+	"\tencrypted\x18\a \x01(\bR\tencrypted\x12%\n" +
+	"\x0eearlier_series\x18\x12 \x01(\x04R\rearlierSeries\x12\x14\n" +
 	"\x05point\x18\b \x01(\x04R\x05point\x12$\n" +
 	"\x0efirst_whole_ms\x18\t \x01(\x12R\ffirstWholeMs\x12\x18\n" +
 	"\acatalog\x18\n" +
@@ -664,7 +690,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\apending\x18\x0f \x01(\rR\apending\x12\x15\n" +
 	"\x03end\x18\x10 \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x12\n" +
 	"\x04laps\x18\x11 \x01(\rR\x04lapsB\x06\n" +
-	"\x04_end\"\xbd\x02\n" +
+	"\x04_end\"\x86\x03\n" +
 	"\x0eBackupPosition\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -674,12 +700,17 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\atime_ms\x18\x06 \x01(\x12R\x06timeMs\x12\x14\n" +
 	"\x05clean\x18\a \x01(\x04R\x05clean\x12\x1c\n" +
 	"\tovertaken\x18\b \x01(\bR\tovertaken\x128\n" +
-	"\x05state\x18\t \x01(\x0e2\".commitlog.v1.BackupPosition.StateR\x05state\"/\n" +
+	"\x05state\x18\t \x01(\x0e2\".commitlog.v1.BackupPosition.StateR\x05state\x12!\n" +
+	"\tcompacted\x18\n" +
+	" \x01(\x04H\x00R\tcompacted\x88\x01\x01\x12\x16\n" +
+	"\x06purged\x18\v \x01(\x04R\x06purged\"/\n" +
 	"\x05State\x12\t\n" +
 	"\x05WHOLE\x10\x00\x12\x0e\n" +
 	"\n" +
 	"INCOMPLETE\x10\x01\x12\v\n" +
-	"\aDELETED\x10\x02\"o\n" +
+	"\aDELETED\x10\x02B\f\n" +
+	"\n" +
+	"_compacted\"o\n" +
 	"\n" +
 	"BackupData\x121\n" +
 	"\acatalog\x18\x01 \x01(\v2\x17.commitlog.v1.MetaStateR\acatalog\x12.\n" +
@@ -743,6 +774,7 @@ func file_commitlog_v1_backup_proto_init() {
 	}
 	file_commitlog_v1_state_proto_init()
 	file_commitlog_v1_backup_proto_msgTypes[2].OneofWrappers = []any{}
+	file_commitlog_v1_backup_proto_msgTypes[3].OneofWrappers = []any{}
 	file_commitlog_v1_backup_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
