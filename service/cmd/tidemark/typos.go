@@ -32,8 +32,8 @@ func checkDirs(command *kong.Node) error {
 }
 
 // otherVariable matches the variables that no flag has, and that are no mistake. Kubernetes sets some for
-// each service whose name begins with tidemark.
-var otherVariable = regexp.MustCompile(`^(TIDEMARK_TOKEN|` + childVariable + `|TIDEMARK_(TEST|FAULTS)_\w+)=|^\w+_(SERVICE_(HOST|PORT)|PORT_\d+_|PORT=tcp://)`)
+// each service whose name begins with tidemark. Scripts use others to name the program.
+var otherVariable = regexp.MustCompile(`^(TIDEMARK_(TOKEN|BIN|BINARY|IMAGE|VERSION)|` + childVariable + `|TIDEMARK_(TEST|FAULTS)_\w+)=|^\w+_(SERVICE_(HOST|PORT)|PORT_\d+_|PORT=tcp://)`)
 
 // unknownVariables returns the names with the prefix TIDEMARK_ that no command reads.
 func unknownVariables(environ []string) (names []string) {

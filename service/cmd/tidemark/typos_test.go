@@ -18,7 +18,7 @@ func TestAPlaceOnAnotherHostIsNoDirectory(t *testing.T) {
 }
 
 func TestAMisspeltVariableAndAFutureTimeGetAWarning(t *testing.T) {
-	require.Empty(t, unknownVariables([]string{"TIDEMARK_TOKEN=x", "TIDEMARK_RACK=a", "TIDEMARK_SERVER=s", "HOME=/",
+	require.Empty(t, unknownVariables([]string{"TIDEMARK_TOKEN=x", "TIDEMARK_RACK=a", "TIDEMARK_SERVER=s", "TIDEMARK_BIN=/bin/tidemark", "HOME=/",
 		"TIDEMARK_SERVICE_HOST=10.0.0.1", "TIDEMARK_PORT=tcp://10.0.0.1:80", "TIDEMARK_PEERS_PORT_80_TCP_ADDR=10.0.0.1"}))
 	t.Setenv("TIDEMARK_REPLICATON_FACTOR", "3")
 	r := tidemark("config", "check", "--data", t.TempDir(), "--append-rate", "50MiB/s")
