@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -206,7 +207,7 @@ func transcode(dst []byte, e Entry) ([]byte, error) {
 	s := scan(e)
 	defer s.close()
 	start := len(dst)
-	dst = append(dst, blankKafka[:]...)
+	dst = append(slices.Grow(dst, atRecords+len(s.rest)), blankKafka[:]...)
 	count, baseTime, maxTime := uint32(0), int64(absent), int64(absent)
 	for ; s.next(); count++ {
 		if count == 0 {

@@ -200,7 +200,7 @@ type boundedGzip struct {
 }
 
 func newGzip(requestBytes int64) connect.Compressor {
-	const perTurn = 8 * maxRequest // bytes of the budget; a buffer that doubles takes up to half of that
+	const perTurn = 16 * maxRequest // bytes of the budget; a buffer that doubles takes up to a quarter of that
 	return boundedGzip{connectgzip.New(), make(chan struct{}, max(1, requestBytes/perTurn))}
 }
 

@@ -7,7 +7,7 @@ const (
 	tightRoom  = 80 << 10  // an answer that a caller still gets when its large ones have stalled
 	roomStep   = 256 << 10 // by which a Room grows
 	readCost   = 4 << 20   // the buffers of the stored batch, while a read runs
-	searchCost = 32 << 20  // the largest stored batch, and a copy
+	searchCost = 40 << 20  // the largest stored batch, and a copy that grows
 	unknown    = 1         // stands for a record that no read has seen
 )
 

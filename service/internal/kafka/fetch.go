@@ -311,7 +311,8 @@ func (f *fetching) withBatch(e entry.Entry) ([]byte, error) {
 	}
 	var batches []byte
 	var err error
-	f.out.Borrow(context.Background(), entry.ExpansionCost(e), func() { batches, err = entry.AppendKafka(f.batches.bytes, e) })
+	cost := 2 * entry.ExpansionCost(e) // the copy is not booked yet
+	f.out.Borrow(context.Background(), cost, func() { batches, err = entry.AppendKafka(f.batches.bytes, e) })
 	return batches, err
 }
 
