@@ -71,6 +71,7 @@ func init() {
 	add(0, 5, (*conn).describeGroups, array(text), since(3, i8))
 	add(0, 5, (*conn).listGroups, since(4, array(text)), since(5, array(text)))
 	add(0, 2, (*conn).deleteGroups, array(text))
+	add(0, 1, (*conn).consumerGroupHeartbeat, text, text, i32, text, text, i32, array(text), since(1, text), text, objects(uuid, array(i32)))
 
 	acl := []shape{i8, text, i8, text, text, i8, i8}
 	add(1, 3, (*conn).describeACLs, acl...)
@@ -105,6 +106,15 @@ func listAPIs(version int16) *kmsg.ApiVersionsResponse {
 	for _, key := range slices.Sorted(maps.Keys(apis)) {
 		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: key.Int16(), MinVersion: apis[key].oldest, MaxVersion: apis[key].newest})
 	}
+	return resp
+}
+
+// consumerGroupHeartbeat refuses KIP-848, as Kafka does if that is turned off. If the API were not
+// listed, librdkafka would send nothing, and neither side would report why it gets no records.
+func (c *conn) consumerGroupHeartbeat(_ context.Context, req *kmsg.ConsumerGroupHeartbeatRequest) kmsg.Response {
+	resp := req.ResponseKind().(*kmsg.ConsumerGroupHeartbeatResponse)
+	err := reason.New(reason.Unsupported, "group %.249q: Tidemark does not have group.protocol=consumer (KIP-848): set group.protocol=classic", req.Group)
+	resp.ErrorCode, resp.ErrorMessage = c.code(err), message(err)
 	return resp
 }
 

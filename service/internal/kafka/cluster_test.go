@@ -133,7 +133,6 @@ func TestEachMemberIsABroker(t *testing.T) {
 
 	w := c.at(c.Others(leader)[0]).dial()
 	requireCode(t, kerr.NotLeaderForPartition, produced(w.ask(producing("orders", batchOf("a")))).ErrorCode)
-	requireCode(t, kerr.NotLeaderForPartition, fetched(w.ask(waiting(fetching("orders", 0))))[0].ErrorCode)
 	requireCode(t, kerr.NotLeaderForPartition, endCode(w.ask(askingForTheEnd())))
 	requireCode(t, kerr.NotCoordinator, w.ask(&kmsg.HeartbeatRequest{Group: "g"}).(*kmsg.HeartbeatResponse).ErrorCode)
 	creating := describing("new")

@@ -88,7 +88,7 @@ func describeTopic(config *pb.LogConfig, voters int) []description {
 		s := &settings[i]
 		if value := set[s.name]; value != nil {
 			all = append(all, description{Name: s.name, Value: value, ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDynamicTopicConfig})
-		} else if s.name != testSegment {
+		} else if !slices.Contains(unlisted, s.name) {
 			all = append(all, description{Name: s.name, Value: s.defaultFor(voters), ConfigType: s.syntax.kind, Source: kmsg.ConfigSourceDefaultConfig})
 		}
 	}

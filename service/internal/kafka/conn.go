@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"log/slog"
 	"net"
 	"os"
 	"runtime/debug"
@@ -65,8 +66,7 @@ type conn struct {
 
 	fetchedLogs, groupLogs marks // the logs that it has fetched from, and those of its group's offsets
 
-	due    atomic.Int32  // answers
-	logged atomic.Uint64 // one bit for each reason that is in the server's log
+	due atomic.Int32 // answers
 }
 
 // turn is a request that waits for its answer.
@@ -150,7 +150,12 @@ func (c *conn) close(socket net.Conn) {
 	c.hangUp(nil)
 	if cause := context.Cause(c.ctx); reason.Of(cause) != reason.None {
 		c.Metrics.Rejected(cause)
-		c.logger().Info("closing a Kafka connection", "error", cause)
+		const closing = "closing a Kafka connection"
+		if reason.Of(cause) == reason.Unauthenticated { // an audit needs each failed login
+			c.logger().Info(closing, "error", cause)
+		} else {
+			c.logRefusal(slog.LevelInfo, closing, cause)
+		}
 	}
 	socket.SetDeadline(time.Now().Add(linger))
 	if half, ok := c.socket.(interface{ CloseWrite() error }); ok && half.CloseWrite() == nil {

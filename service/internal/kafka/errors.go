@@ -45,18 +45,16 @@ func (c *conn) code(err error) int16 {
 	}
 	c.Metrics.Rejected(err)
 
-	// Most responses have no room for a message, so the operator finds it here. Clients repeat failed
-	// requests many times a second, so a connection logs each reason only once.
+	// Most responses have no room for a message, so the operator finds it here. Many clients also hide
+	// the code, or try again in silence.
 	r, level := reason.Of(err), slog.LevelDebug
 	switch r {
-	case reason.Unauthenticated, reason.Denied, reason.Unsupported, reason.Invalid, reason.TooLarge, reason.NoSpace:
+	case reason.Unauthenticated, reason.Denied, reason.Unsupported, reason.Invalid, reason.TooLarge, reason.NoSpace, reason.Overloaded:
 		level = slog.LevelInfo
 	case reason.Corrupt, reason.Failed:
 		level = slog.LevelError
 	}
-	if c.Logger.Enabled(c.ctx, level) && c.logged.Or(1<<r)&(1<<r) == 0 {
-		c.logger().Log(c.ctx, level, "a Kafka request has failed", "error", err)
-	}
+	c.logRefusal(level, "a Kafka request has failed", err)
 
 	if e, ok := errors.AsType[exact](err); ok {
 		return e.code.Code

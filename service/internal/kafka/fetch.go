@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/internal/budget"
@@ -31,6 +30,7 @@ type fetching struct {
 	*conn
 	session *session
 	byID    bool
+	by      servedBy
 	aborted []kmsg.FetchResponseTopicPartitionAbortedTransaction // empty for read_committed, otherwise null
 	sources []*source
 	spare   []source // so that many sources take one allocation
@@ -58,7 +58,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 	} else if session.ranks == 0 { // a client without any right could otherwise hold memory while it waits
 		return resp
 	}
-	f := &fetching{conn: c, session: session, byID: req.Version >= fetchByID, maxBytes: c.ReadRate.Trim(min(int(req.MaxBytes), largestAnswer))}
+	f := &fetching{conn: c, session: session, byID: req.Version >= fetchByID, by: serversOf(req), maxBytes: c.ReadRate.Trim(min(int(req.MaxBytes), largestAnswer))}
 	if req.IsolationLevel == 1 {
 		f.aborted = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
 	}
@@ -115,7 +115,7 @@ func (f *fetching) round(ctx context.Context) {
 		s := in.source
 		// If there is an error after some batches, the next request finds it again.
 		if err := f.fill(ctx, s); err != nil {
-			if reason.Of(err) == reason.Corrupt { // clients repeat a fetch after KAFKA_STORAGE_ERROR, and do not report it
+			if _, coded := err.(exact); !coded && reason.Of(err) == reason.Corrupt { // clients repeat a fetch after KAFKA_STORAGE_ERROR, and do not report it
 				err = as(kerr.CorruptMessage, err)
 			}
 			if f.ready = true; len(s.result.RecordBatches) == 0 {
@@ -156,12 +156,15 @@ func (f *fetching) fill(ctx context.Context, s *source) error {
 		return err
 	}
 	s.watch(p)
-	if leader := p.Leader(); !leader.Here { // it has changed just now, and the watch will not tell
+	leader := p.Leader()
+	deposed := s.led && !leader.Here // one error makes the consumer follow the leader
+	s.led = leader.Here
+	if deposed || !f.mayServe(f.by, p, leader) { // it may have changed just now, and the watch will not tell
 		return leader.Err("log " + log.Name)
 	} else if _, err := checkEpoch(log, leader, s.epoch); err != nil {
 		return err
 	}
-	bounds, err := p.Bounds()
+	bounds, err := f.boundsFor(ctx, p, leader, s.offset)
 	if err == nil {
 		err = f.checkFetch(s, log)
 	}
@@ -178,21 +181,24 @@ func (f *fetching) fill(ctx context.Context, s *source) error {
 	default:
 		err = f.read(ctx, s, log, p)
 	}
+	if !leader.Here && reason.Of(err) == reason.Corrupt { // the leader may have the batch
+		return as(kerr.NotLeaderForPartition, err)
+	}
 	end := int64(bounds.HighWatermark)
 	if err == nil && !f.starved && s.result.DivergingEpoch.EndOffset < 0 {
 		s.result.AbortedTransactions = f.aborted
 		f.reached.raise(topicPartition{log.Name, s.partition}, mark{log.ID, s.offset})
-		end = max(end, s.offset) // the cursor may have seen later appends
-		s.settled = s.from == end
+		end = max(end, s.offset)                 // the cursor may have seen later appends
+		s.settled = s.from == end && leader.Here // nothing tells a session that a follower has fallen behind
 	}
 	s.result.HighWatermark, s.result.LastStableOffset, s.result.LogStartOffset = end, end, int64(bounds.Start)
 	return err
 }
 
-// resolve returns the partition of s, which this server must lead.
+// resolve returns the partition of s, if this server may serve it.
 func (f *fetching) resolve(ctx context.Context, s *source) (*engine.Log, engine.Partition, error) {
 	if !f.byID {
-		return f.led(ctx, auth.Read, s.topic, s.partition)
+		return f.servable(ctx, f.by, s.topic, s.partition)
 	}
 	if s.name == "" {
 		var err error
@@ -200,7 +206,7 @@ func (f *fetching) resolve(ctx context.Context, s *source) (*engine.Log, engine.
 			return nil, nil, err
 		}
 	}
-	log, p, err := f.led(ctx, auth.Read, s.name, s.partition)
+	log, p, err := f.servable(ctx, f.by, s.name, s.partition)
 	if err == nil && log.UUID != s.id { // another log has taken the name
 		err = as(kerr.InconsistentTopicID, reason.New(reason.NoSuchLog, "log %s has been deleted and created again", s.name))
 	}

@@ -138,15 +138,37 @@ func TestAStrangerTakesNothingOfTheBudget(t *testing.T) {
 	}
 }
 
-func TestAConnectionLogsEachReasonOnce(t *testing.T) {
-	c, _ := bareConn(t)
+func TestEachHiddenRefusalGetsOneLineForAllConnections(t *testing.T) {
+	first, _ := bareConn(t)
 	var lines strings.Builder
-	c.Logger = slog.New(slog.NewTextHandler(&lines, nil))
+	first.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 	for range 3 {
-		c.code(reason.New(reason.Invalid, "one"))
-		c.code(reason.New(reason.Denied, "two"))
+		c := &conn{broker: first.broker, socket: first.socket, principal: first.principal, ctx: first.ctx}
+		apis[kmsg.ConsumerGroupHeartbeat].serve(c, c.ctx, &kmsg.ConsumerGroupHeartbeatRequest{Group: "billing"})
+		c.initProducerID(c.ctx, &kmsg.InitProducerIDRequest{TransactionalID: new("t")})
+		c.code(c.Answers.Exhausted())
 	}
-	require.Equal(t, 2, strings.Count(lines.String(), "\n"))
+	require.Regexp(t, `^.*billing.*group.protocol=classic.*\n.*transactional.id.*\n.*used up.*\n$`, lines.String())
+}
+
+func TestAFloodOfRefusalsLeavesLinesForOthers(t *testing.T) {
+	var r refusals
+	var now time.Time
+	flood := func(caller rune, why reason.Reason) (lines int) {
+		for i := range 2 * linesOfCaller {
+			if r.admit(budget.Caller(caller), reason.New(why, "%d", i), now) {
+				lines++
+			}
+		}
+		return lines
+	}
+	for caller := range rune(linesOfAll / linesOfCaller) {
+		require.Equal(t, linesOfCaller, flood(caller, reason.Denied))
+	}
+	require.Zero(t, flood('z', reason.Denied))
+	require.Equal(t, linesOfCaller, flood(0, reason.Corrupt))
+	now = now.Add(time.Minute)
+	require.Equal(t, linesOfCaller, flood(0, reason.Denied))
 }
 
 // inSession asks for n partitions that do not exist, from first on.

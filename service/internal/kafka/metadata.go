@@ -30,6 +30,7 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 		log, err := c.lookUp(asked, wanted)
 		if topic.ErrorCode = c.code(noLeaderAs(kerr.LeaderNotAvailable, err)); err == nil {
 			topic.Topic, topic.TopicID = &log.Name, log.UUID
+			topic.IsInternal = isInternal(log.Name)
 			logs, places = append(logs, log), append(places, len(resp.Topics))
 		}
 		resp.Topics = append(resp.Topics, topic)
@@ -105,6 +106,9 @@ func (c *conn) lookUp(asked kmsg.MetadataRequestTopic, wanted bool) (*engine.Log
 		return c.visible(name)
 	}
 	log, err := c.visible(*asked.Topic)
+	if reason.Of(err) == reason.NoSuchLog && isInternal(*asked.Topic) {
+		return nil, refuseInternal(kerr.UnknownTopicOrPartition, *asked.Topic)
+	}
 	if reason.Of(err) == reason.NoSuchLog && wanted && c.AutoCreate && c.allow(auth.Append, *asked.Topic) == nil {
 		return c.autoCreate(*asked.Topic)
 	}

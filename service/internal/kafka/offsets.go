@@ -49,7 +49,7 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 			if times[at] == 0 {
 				continue
 			}
-			log, p, err := c.current(ctx, auth.Read, topic.Topic, asked.Partition)
+			log, p, err := c.listable(ctx, req, topic.Topic, asked.Partition)
 			if times[at] > 1 {
 				times[at], err = 0, invalid(kerr.InvalidRequest, "ListOffsets: the request names a partition twice")
 			} else if oldest, known := timestampSince[asked.Timestamp]; asked.Timestamp < 0 && (!known || req.Version < oldest) {
@@ -71,6 +71,14 @@ func (c *conn) listOffsets(ctx context.Context, req *kmsg.ListOffsetsRequest) km
 		resp.Topics = append(resp.Topics, results)
 	}
 	return resp
+}
+
+// listable returns a partition if this server may list its offsets.
+func (c *conn) listable(ctx context.Context, req *kmsg.ListOffsetsRequest, topic string, n int32) (*engine.Log, engine.Partition, error) {
+	if req.ReplicaID == debuggingReplica {
+		return c.servable(ctx, allReplicas, topic, n)
+	}
+	return c.current(ctx, auth.Read, topic, n)
 }
 
 // current is like led, but also makes sure that no newer leader has a higher end.

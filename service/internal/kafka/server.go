@@ -78,6 +78,7 @@ type broker struct {
 	altering sync.Mutex     // held from reading the configuration of a log until its update
 	reached  marks          // how far any consumer has fetched
 	sessions *budget.Budget // the memory of all fetch sessions
+	refusals refusals
 
 	// Even for a tiny request, a search reads whole batches outside the budgets. So only a few run at a time.
 	searching *semaphore.Weighted

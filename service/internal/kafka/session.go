@@ -65,6 +65,7 @@ type interest struct {
 	start     int64  // the start offset in the last answer
 	rank      uint64 // the lowest is read first
 	forgotten bool
+	led       bool   // by this server, at the last look
 	name      string // of the topic, once its id has been found
 	watched   watchable
 	source    *source // nil unless the present request has looked at the partition

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -30,25 +32,37 @@ type effect struct {
 }
 
 const (
-	cleanupPolicy = "cleanup.policy"
-	minInSync     = "min.insync.replicas"
-	testSegment   = "internal.segment.bytes" // listed only if it is set
+	cleanupPolicy  = "cleanup.policy"
+	minInSync      = "min.insync.replicas"
+	testSegment    = "internal.segment.bytes"
+	downconversion = "message.downconversion.enable"
+	formatVersion  = "message.format.version"
+	timeDifference = "message.timestamp.difference.max.ms"
 
 	never = "9223372036854775807"
 
-	synced   = "every append is synced"
-	noIndex  = "the index has no settings"
-	noLevels = "each algorithm has one level"
-	oneRate  = "all moves share the limit of `tidemark rebalance --rate`"
-	noTiers  = "there is no tiered storage"
+	synced    = "every append is synced"
+	noIndex   = "the index has no settings"
+	noLevels  = "each algorithm has one level"
+	oneRate   = "all moves share the limit of `tidemark rebalance --rate`"
+	oneFormat = "of Kafka 3. All batches have the format of Kafka 0.11 and later"
+	noTiers   = "there is no tiered storage"
+
+	useTwoLimits = "set message.timestamp.before.max.ms and message.timestamp.after.max.ms"
 )
 
 var (
 	none      effect
 	throttled = listOf(`|\*|\d+:\d+(,\d+:\d+)*`, "*, or a list of partition:broker")
+
+	kafkaVersion = syntax{kmsg.ConfigTypeString, listOf(`\d+(\.\d+)+(-IV\d+)?`, "a version of Kafka, such as 3.0-IV1").parse}
+	noDifference = syntax{kmsg.ConfigTypeLong, listOf(never, "no limit here: "+useTwoLimits).parse}
+
+	// unlisted has the configs that a topic lists only if they are set.
+	unlisted = []string{testSegment, downconversion, formatVersion, timeDifference}
 )
 
-// settings has the topic configs of Kafka 4.4, sorted by name. docs/server/kafka-configs.md is made from it.
+// settings has the topic configs of Kafka 4.4 and 3, sorted by name. docs/server/kafka-configs.md is made from it.
 var settings = []setting{
 	{cleanupPolicy, "log.cleanup.policy", "delete", listOf(`|(compact|delete)(,(compact|delete))?`, "compact, delete, both or neither"), effect{getPolicy, setPolicy},
 		"`compact`, `delete`, both or neither"},
@@ -75,10 +89,13 @@ var settings = []setting{
 		optional(func(c *pb.LogConfig) **uint32 { return &c.MaxExpandedRecordBytes }), "limits each record of a compressed batch, when it is appended"},
 	{"max.message.bytes", "message.max.bytes", fmt.Sprint(engine.DefaultMaxBatch), intIn(0, entry.MaxKafkaBatch), effect{maxRecord.get, setMaxMessage},
 		"limits a batch with its compression; at most 16 MiB. If it is not set, a batch of up to 4 MiB also passes if no record has more than 1 MiB"},
+	{downconversion, "", "true", boolean, none, oneFormat},
+	{formatVersion, "", "3.0-IV1", kafkaVersion, none, oneFormat},
 	{"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", fmt.Sprint(engine.DefaultMaxAhead.Milliseconds()), longFrom(0),
 		optional(func(c *pb.LogConfig) **uint64 { return &c.MaxAheadMs }), "a timestamp far in the future makes later searches by time slow"},
 	{"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", never, longFrom(0), optional(func(c *pb.LogConfig) **uint64 { return &c.MaxBehindMs }),
 		"an older timestamp is refused"},
+	{timeDifference, "", never, noDifference, none, "of Kafka 3. A limit is refused: " + useTwoLimits},
 	{"message.timestamp.type", "log.message.timestamp.type", "CreateTime", oneOf("CreateTime", "LogAppendTime"), effect{getTimestamps, setTimestamps},
 		"`LogAppendTime` holds for all protocols"},
 	{"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", "0.5", ratio, effect{getRatio, setRatio},

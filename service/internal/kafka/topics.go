@@ -74,6 +74,8 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic, plan spread) (*pb.
 		return nil, reason.New(reason.LogExists, "log %s exists already", topic.Topic)
 	case reason.Of(err) != reason.NoSuchLog:
 		return nil, err
+	case isInternal(topic.Topic):
+		return nil, refuseInternal(kerr.InvalidTopicException, topic.Topic)
 	}
 	var voters []int
 	for _, size := range plan.sizes {
@@ -85,6 +87,20 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic, plan spread) (*pb.
 	}
 	config.Partitions = uint32(cmp.Or(max(int(topic.NumPartitions), len(topic.ReplicaAssignment)), c.NumPartitions))
 	return config, nil
+}
+
+// isInternal reports whether Kafka keeps its own state in a topic of that name.
+func isInternal(name string) bool {
+	switch name {
+	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata":
+		return true
+	}
+	return false
+}
+
+// refuseInternal refuses to create such a topic. A monitor would wait there for records that never come.
+func refuseInternal(code *kerr.Error, name string) error {
+	return invalid(code, "%s is an internal topic of Kafka, which Tidemark neither has nor creates", name)
 }
 
 func givenConfigs(topic kmsg.CreateTopicsRequestTopic) map[string]*string {
@@ -113,7 +129,7 @@ func (c *conn) checkLayout(topic kmsg.CreateTopicsRequestTopic) error {
 	for _, assigned := range topic.ReplicaAssignment {
 		if n := int(assigned.Partition); n < 0 || n >= len(seen) || seen[n] {
 			return invalid(kerr.InvalidReplicaAssignment, "the assignment has partition %d, want each of 0 to %d once", n, len(seen)-1)
-		} else if err := c.checkReplicas(assigned.Replicas); err != nil {
+		} else if err := c.checkNewReplicas(assigned.Replicas); err != nil {
 			return err
 		}
 		seen[assigned.Partition] = true
@@ -210,7 +226,7 @@ func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogC
 		return nil, invalid(kerr.InvalidReplicaAssignment, "log %s: got the replicas of %d partitions, want those of the %d new ones", log.Name, len(topic.Assignment), topic.Count-have)
 	}
 	for _, assigned := range topic.Assignment {
-		if err := c.checkReplicas(assigned.Replicas); err != nil {
+		if err := c.checkNewReplicas(assigned.Replicas); err != nil {
 			return nil, err
 		}
 	}

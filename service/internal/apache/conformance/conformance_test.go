@@ -71,6 +71,9 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	r.marker = newMarker(t, r.kafka.plain)
 	for _, api := range ask[*kmsg.ApiVersionsResponse](t, dial(t, r.tidemark.plain), &kmsg.ApiVersionsRequest{}).ApiKeys {
 		key := kmsg.Key(api.ApiKey)
+		if key == kmsg.ConsumerGroupHeartbeat { // Tidemark lists it only to refuse it
+			continue
+		}
 		require.Contains(t, generators, key, "%s has no generator", key.Name())
 		r.versions[key], r.deck = api, append(r.deck, slices.Repeat([]kmsg.Key{key}, generators[key].weight)...)
 	}
