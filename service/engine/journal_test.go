@@ -403,3 +403,36 @@ func TestStoredJournalsOpenWhole(t *testing.T) {
 		})
 	}
 }
+
+// swapJournal gives a stopped server another journal, as a wrong volume would. It returns the way back.
+func (r *rig) swapJournal() (undo func()) {
+	const dir, aside = "data/" + journalName, "data/aside"
+	require.NoError(r.t, r.disk.Rename(dir, aside))
+	other, err := journal.Open("data", &journal.Options{FS: r.disk.FS(), AcceptLoss: true})
+	require.NoError(r.t, err)
+	require.NoError(r.t, other.Close())
+	return func() { require.NoError(r.t, errors.Join(r.disk.RemoveAll(dir), r.disk.Rename(aside, dir))) }
+}
+
+func TestCrashedServerRefusesAnotherJournal(t *testing.T) {
+	for _, alone := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newFleet(t)
+			f.tuning.sharing = journal.Always
+			a := &node{fleet: f, rig: simulated(t, nil).tune(f.tuning)}
+			if !alone {
+				a = f.grow(1, nil).nodes[0]
+			}
+			for range 3 {
+				a.fill(1, 1)
+			}
+			a.crash()
+			undo := a.swapJournal()
+			require.Contains(t, requireReason(t, reason.Corrupt, a.tryStart()).Message, "only in a journal")
+			undo()
+			a.start()
+			f.settle()
+			a.holds(0, 3)
+		})
+	}
+}

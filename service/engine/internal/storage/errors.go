@@ -36,7 +36,7 @@ func ReasonOf(err error) reason.Reason {
 		return reason.Failed
 	case errors.Is(err, wal.ErrNoSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
 		return reason.NoSpace
-	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, entry.ErrMalformed):
+	case errors.Is(err, wal.ErrCorrupt), errors.Is(err, wal.ErrNeedsJournal), errors.Is(err, entry.ErrMalformed):
 		return reason.Corrupt
 	case errors.Is(err, wal.ErrVersion), errors.Is(err, entry.ErrVersion):
 		return reason.Unsupported
