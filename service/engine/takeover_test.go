@@ -213,3 +213,44 @@ func TestMemberThatForgetsItsPromotionInACrashComesToLead(t *testing.T) {
 		f.await("b to lead", func() bool { return b.a().Leader().Here })
 	})
 }
+
+// missForce stops the primary, and promotes its standby by force.
+func (f *fleet) missForce() (a, b *node) {
+	a, b = f.nodes[0], f.standby()
+	require.NoError(f.t, a.stop())
+	b.force()
+	return a, b
+}
+
+func (n *node) awaitRemoval() {
+	n.t.Helper()
+	n.fleet.await("the stop", func() bool { return n.Err() != nil })
+	require.ErrorIs(n.t, n.stop(), ErrRemoved)
+}
+
+func TestRemovedMemberThatHasMissedATakeoverStopsAndKeepsItsLogs(t *testing.T) {
+	withManualFleet(t, 1, func(f *fleet) {
+		a, b := f.missForce()
+		require.NoError(f.t, b.SetRole(ctx, "a", pb.Peer_REMOVED))
+		f.settle()
+		for range 2 {
+			a.start()
+			a.awaitRemoval()
+			require.False(f.t, a.IsNew())
+		}
+	})
+}
+
+func TestMemberThatIsRemovedWhileItRejoinsStops(t *testing.T) {
+	withManualFleet(t, 1, func(f *fleet) {
+		a, b := f.missForce()
+		a.disk.SetSyncTime(time.Second / 4)
+		a.start()
+		f.await("the rejoin", func() bool { return a.Identity().Rejoining })
+		a.isolate()
+		require.NoError(f.t, b.SetRole(ctx, "a", pb.Peer_REMOVED))
+		f.settle()
+		a.connect()
+		a.awaitRemoval()
+	})
+}

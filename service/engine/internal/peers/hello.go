@@ -109,6 +109,24 @@ func (t *Table) Ping(survey func() ([]raft.Standing, bool)) {
 	for _, id := range slices.Sorted(maps.Keys(ids)) {
 		t.Send(id, nil)
 	}
+	if len(ids) == 0 {
+		t.pingInviter()
+	}
+}
+
+// pingInviter is for a member that has no roster yet. If it has been removed meanwhile, the others send
+// to it only while they hear it.
+func (t *Table) pingInviter() {
+	t.mu.Lock()
+	to := t.mu.inviter
+	var hello *pb.Hello
+	if to != nil && len(t.mu.roster.GetMembers()) == 0 && t.Self().Id != 0 && !t.mu.offline {
+		hello = t.helloFor(to)
+	}
+	t.mu.Unlock()
+	if hello != nil {
+		t.options.Network.Send(to, Packet{Hello: hello})
+	}
 }
 
 var (
@@ -169,9 +187,12 @@ func (t *Table) Receive(p Packet) error {
 	case err == nil:
 		t.hear(c, p)
 		leaves = h.Removed && !t.isNeeded()
+	case err == ErrInvited: // a rejoin empties the meta log, and nobody fills that of a removed member
+		t.mu.inviter = h.From
+		leaves = h.Removed
 	case err == ErrFenced && len(p.Messages) == 0: // the roster may lack it, and then it gets no pings
 		answer = t.helloFor(h.From)
-	case err != ErrInvited && err != errBusy && err != ErrFenced && t.mu.ticks >= c.quiet:
+	case err != errBusy && err != ErrFenced && t.mu.ticks >= c.quiet:
 		c.quiet = t.mu.ticks + warnTicks
 		t.dir.Logger.Warn("refusing a server", "name", h.GetFrom().GetName(), "error", err)
 	}

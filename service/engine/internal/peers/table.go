@@ -77,6 +77,7 @@ type Table struct {
 		moved     []*pb.Peer    // as of the last tick
 		leads     *pb.Leads     // of this member
 		heardLead chan struct{} // is closed when those of another one change; may be nil
+		inviter   *pb.Peer      // the last member that has told this one to join or to rejoin; may be nil
 		contacts  map[uint64]*contact
 		room      *pb.Room // of this member; replaced, never changed
 		fullFor   int      // ticks
