@@ -42,7 +42,7 @@ func (t *Table) helloFor(to *pb.Peer) *pb.Hello {
 		c.hello = &pb.Hello{
 			ClusterId: id.ClusterID, From: self, ToId: to.Id, ToServerId: to.ServerId, ToName: to.Name, Version: t.options.Version,
 			Takeover: id.Takeover, Manual: t.options.Manual, Claims: t.claims(), Removed: c.gone, Moved: moved, Behind: t.Behind(),
-			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
+			FreesNames: true, ManyPartitions: true, Kafka4: true, Places: true, Owners: true, Room: t.mu.room, Bond: half, Leads: t.mu.leads, Keys: t.mu.keys,
 		}
 	}
 	return c.hello

@@ -93,7 +93,8 @@ type Hello struct {
 	Kafka4         bool    `protobuf:"varint,31,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                                       // the sender knows leader epochs, LogConfig.append_time, and batches above 4 MiB
 	Places         bool    `protobuf:"varint,32,opt,name=places,proto3" json:"places,omitempty"`                                       // the sender knows placements, preferred leaders, and repairs
 	Leads          *Leads  `protobuf:"bytes,33,opt,name=leads,proto3" json:"leads,omitempty"`
-	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"` // absent if the sender's version does not tell
+	Keys           *KeyIds `protobuf:"bytes,34,opt,name=keys,proto3" json:"keys,omitempty"`      // absent if the sender's version does not tell
+	Owners         bool    `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"` // the sender reads entries that have an owner
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -268,6 +269,13 @@ func (x *Hello) GetKeys() *KeyIds {
 	return nil
 }
 
+func (x *Hello) GetOwners() bool {
+	if x != nil {
+		return x.Owners
+	}
+	return false
+}
+
 // KeyIds names the keys of a server, and does not reveal them.
 type KeyIds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -315,9 +323,13 @@ func (x *KeyIds) GetIds() []uint32 {
 
 // Leads lists the partitions that a member leads. So a member without a replica knows the leader too.
 type Leads struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Groups        []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"` // rising
-	Terms         []uint64               `protobuf:"varint,2,rep,packed,name=terms,proto3" json:"terms,omitempty"`   // one for each group
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Groups []uint64               `protobuf:"varint,1,rep,packed,name=groups,proto3" json:"groups,omitempty"` // rising
+	Terms  []uint64               `protobuf:"varint,2,rep,packed,name=terms,proto3" json:"terms,omitempty"`   // one for each group
+	// These let a member name the leaders beyond a broken link.
+	Meta          bool              `protobuf:"varint,3,opt,name=meta,proto3" json:"meta,omitempty"`                                                                                 // the member leads the meta log
+	Silent        []uint64          `protobuf:"varint,4,rep,packed,name=silent,proto3" json:"silent,omitempty"`                                                                      // the members that it does not hear
+	Relayed       map[uint64]*Leads `protobuf:"bytes,5,rep,name=relayed,proto3" json:"relayed,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by id, of the members that it hears and another does not; without silent and relayed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +374,27 @@ func (x *Leads) GetGroups() []uint64 {
 func (x *Leads) GetTerms() []uint64 {
 	if x != nil {
 		return x.Terms
+	}
+	return nil
+}
+
+func (x *Leads) GetMeta() bool {
+	if x != nil {
+		return x.Meta
+	}
+	return false
+}
+
+func (x *Leads) GetSilent() []uint64 {
+	if x != nil {
+		return x.Silent
+	}
+	return nil
+}
+
+func (x *Leads) GetRelayed() map[uint64]*Leads {
+	if x != nil {
+		return x.Relayed
 	}
 	return nil
 }
@@ -897,6 +930,7 @@ type Identify struct {
 	ClusterId     string                 `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // empty if it waits to be added
 	Places        bool                   `protobuf:"varint,3,opt,name=places,proto3" json:"places,omitempty"`                       // see Hello
 	Keys          *KeyIds                `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"`                            // see Hello
+	Owners        bool                   `protobuf:"varint,40,opt,name=owners,proto3" json:"owners,omitempty"`                      // see Hello
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +991,13 @@ func (x *Identify) GetKeys() *KeyIds {
 		return x.Keys
 	}
 	return nil
+}
+
+func (x *Identify) GetOwners() bool {
+	if x != nil {
+		return x.Owners
+	}
+	return false
 }
 
 // Join asks a member with seeds to add the sender, which is empty.
@@ -1504,7 +1545,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\x83\x05\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\x9b\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1529,12 +1570,19 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x06kafka4\x18\x1f \x01(\bR\x06kafka4\x12\x16\n" +
 	"\x06places\x18  \x01(\bR\x06places\x12)\n" +
 	"\x05leads\x18! \x01(\v2\x13.commitlog.v1.LeadsR\x05leads\x12(\n" +
-	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\"\x1a\n" +
+	"\x04keys\x18\" \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
+	"\x06owners\x18( \x01(\bR\x06owners\"\x1a\n" +
 	"\x06KeyIds\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\aR\x03ids\"5\n" +
+	"\x03ids\x18\x01 \x03(\aR\x03ids\"\xee\x01\n" +
 	"\x05Leads\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\x04R\x06groups\x12\x14\n" +
-	"\x05terms\x18\x02 \x03(\x04R\x05terms\"\xbe\x01\n" +
+	"\x05terms\x18\x02 \x03(\x04R\x05terms\x12\x12\n" +
+	"\x04meta\x18\x03 \x01(\bR\x04meta\x12\x16\n" +
+	"\x06silent\x18\x04 \x03(\x04R\x06silent\x12:\n" +
+	"\arelayed\x18\x05 \x03(\v2 .commitlog.v1.Leads.RelayedEntryR\arelayed\x1aO\n" +
+	"\fRelayedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12)\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.commitlog.v1.LeadsR\x05value:\x028\x01\"\xbe\x01\n" +
 	"\x04Room\x12+\n" +
 	"\x04disk\x18\x01 \x01(\x0e2\x17.commitlog.v1.Room.DiskR\x04disk\x12%\n" +
 	"\x0enew_partitions\x18\x02 \x01(\rR\rnewPartitions\x12 \n" +
@@ -1574,13 +1622,14 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\abarrier\x18\x02 \x01(\bR\abarrier\x12\x1c\n" +
 	"\tproducers\x18\x03 \x03(\x06R\tproducers\"\x1f\n" +
 	"\x05Claim\x12\x16\n" +
-	"\x06groups\x18\x01 \x03(\x04R\x06groups\"\x93\x01\n" +
+	"\x06groups\x18\x01 \x03(\x04R\x06groups\"\xab\x01\n" +
 	"\bIdentify\x12&\n" +
 	"\x04peer\x18\x01 \x01(\v2\x12.commitlog.v1.PeerR\x04peer\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x16\n" +
 	"\x06places\x18\x03 \x01(\bR\x06places\x12(\n" +
-	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\"\x06\n" +
+	"\x04keys\x18\x04 \x01(\v2\x14.commitlog.v1.KeyIdsR\x04keys\x12\x16\n" +
+	"\x06owners\x18( \x01(\bR\x06owners\"\x06\n" +
 	"\x04Join\"\x9a\x02\n" +
 	"\x06Report\x121\n" +
 	"\x06groups\x18\x01 \x03(\v2\x19.commitlog.v1.GroupReportR\x06groups\x12\x16\n" +
@@ -1642,7 +1691,7 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_commitlog_v1_peer_proto_goTypes = []any{
 	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
 	(*Hello)(nil),        // 1: commitlog.v1.Hello
@@ -1663,49 +1712,52 @@ var file_commitlog_v1_peer_proto_goTypes = []any{
 	(*CopyRuns)(nil),     // 16: commitlog.v1.CopyRuns
 	(*RunRecords)(nil),   // 17: commitlog.v1.RunRecords
 	(*RunRecord)(nil),    // 18: commitlog.v1.RunRecord
-	nil,                  // 19: commitlog.v1.Report.AppendedMsEntry
-	(*Peer)(nil),         // 20: commitlog.v1.Peer
-	(*Takeover)(nil),     // 21: commitlog.v1.Takeover
-	(*BackupCursor)(nil), // 22: commitlog.v1.BackupCursor
-	(*BackupPart)(nil),   // 23: commitlog.v1.BackupPart
-	(*History)(nil),      // 24: commitlog.v1.History
+	nil,                  // 19: commitlog.v1.Leads.RelayedEntry
+	nil,                  // 20: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),         // 21: commitlog.v1.Peer
+	(*Takeover)(nil),     // 22: commitlog.v1.Takeover
+	(*BackupCursor)(nil), // 23: commitlog.v1.BackupCursor
+	(*BackupPart)(nil),   // 24: commitlog.v1.BackupPart
+	(*History)(nil),      // 25: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	20, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	21, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	20, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	21, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	22, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	21, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
 	4,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
 	3,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
 	2,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
-	0,  // 6: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
-	1,  // 7: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	10, // 8: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	12, // 9: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	16, // 10: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	14, // 11: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	11, // 12: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	8,  // 13: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
-	9,  // 14: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
-	7,  // 15: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
-	10, // 16: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	12, // 17: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	17, // 18: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	14, // 19: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	7,  // 20: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
-	22, // 21: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
-	23, // 22: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
-	20, // 23: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	2,  // 24: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
-	13, // 25: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	19, // 26: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
-	15, // 27: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	24, // 28: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	18, // 29: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	19, // 6: commitlog.v1.Leads.relayed:type_name -> commitlog.v1.Leads.RelayedEntry
+	0,  // 7: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
+	1,  // 8: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
+	10, // 9: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	12, // 10: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	16, // 11: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	14, // 12: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	11, // 13: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	8,  // 14: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	9,  // 15: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	7,  // 16: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
+	10, // 17: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	12, // 18: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	17, // 19: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	14, // 20: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	7,  // 21: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
+	23, // 22: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
+	24, // 23: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
+	21, // 24: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	2,  // 25: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
+	13, // 26: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	20, // 27: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	15, // 28: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	25, // 29: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	18, // 30: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	3,  // 31: commitlog.v1.Leads.RelayedEntry.value:type_name -> commitlog.v1.Leads
+	32, // [32:32] is the sub-list for method output_type
+	32, // [32:32] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1732,7 +1784,7 @@ func file_commitlog_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
