@@ -381,6 +381,9 @@ func TestACancelEndsASlowCopyOfRuns(t *testing.T) {
 		require.NoError(t, err)
 		f.assign(2)
 		time.Sleep(time.Minute)
+		list, err := placement.Moves(ctx)
+		require.NoError(t, err)
+		require.Greater(t, list.Moves[0].CopiedBytes, uint64(100<<10), "the progress")
 		f.assign()
 		f.await("the copy to go", func() bool { return f.copies()["b"] == nil })
 	})
@@ -528,9 +531,11 @@ func TestTheLastVoterThatIsNotDrainedKeepsItsVote(t *testing.T) {
 func TestAReplicaThatNoLongerAnswersGetsNoVote(t *testing.T) {
 	withPlaced(t, 5, []uint64{1}, func(f *fleet) {
 		a, c := f.nodes[0], f.nodes[2]
-		c.crash()
+		f.starve("c")
 		f.assign(2, 3) // b catches up, and the move waits for c
 		time.Sleep(5 * time.Second)
+		c.crash()
+		time.Sleep(2 * time.Second)
 		f.drop(func(to string, m Message) bool { return to == "b" && m.Group != 0 })
 		f.assign(1, 2, 3)
 		time.Sleep(5 * time.Second)

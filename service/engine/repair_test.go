@@ -168,9 +168,10 @@ func TestAStandbyKeepsItsFilesUntilItHasTheCopyAndCanThenBePromoted(t *testing.T
 func TestARepairDoesNotWaitForAMoveToADeadMember(t *testing.T) {
 	withPlaced(t, 4, []uint64{1, 2, 3}, func(f *fleet) {
 		f.leader().fill(900, 1)
-		f.nodes[3].crash()
+		f.starve("d")
 		f.assign(1, 2, 4)
 		time.Sleep(2 * time.Second)
+		f.nodes[3].crash()
 		f.nodes[1].flipBit(3)
 		time.Sleep(time.Minute)
 		f.nodes[2].crash()

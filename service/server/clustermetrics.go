@@ -17,6 +17,7 @@ var (
 	replicas    = prometheus.NewDesc("tidemark_replicas", "Partitions that this member has and serves.", nil, nil)
 	incomplete  = prometheus.NewDesc("tidemark_incomplete_replicas", "Partitions that this member should have, but that are damaged here or not copied yet.", nil, nil)
 	moving      = prometheus.NewDesc("tidemark_moving_partitions", "Partitions of the cluster that move, wait to move, or are being repaired.", nil, nil)
+	lacking     = prometheus.NewDesc("tidemark_lacking_replicas", "Replicas that placed partitions lack for their replication factor, and that no move will bring.", nil, nil)
 	leads       = perPartition("leader", "1 if this member leads the partition.")
 	diverged    = perPartition("diverged", "1 if this member does not serve the partition, because its copy differs from that of another member.")
 	epoch       = perPartition("epoch", "Epoch of the leader. It rises with each election.")
@@ -26,7 +27,7 @@ var (
 type clusterMetrics struct{ *Server }
 
 func (clusterMetrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{liveMembers, leaderless, coordinates, caughtUp, replicas, incomplete, moving, leads, diverged, epoch} {
+	for _, desc := range []*prometheus.Desc{liveMembers, leaderless, coordinates, caughtUp, replicas, incomplete, moving, lacking, leads, diverged, epoch} {
 		ch <- desc
 	}
 }
@@ -36,11 +37,12 @@ func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), labels...)
 	}
 	e := m.config.Engine
-	var without, served, missing, moves int64
+	var without, served, missing, moves, unplanned int64
 	for _, log := range e.Logs() {
 		placed := log.Replicas()
 		for n, s := range log.Stats() {
 			without += boolToInt(!m.inTouch(s.Leader)) // also if all members with a replica are down
+			unplanned += int64(placed[n].Lacking)
 			if moves += boolToInt(placed[n].Moving); s.Remote {
 				missing += boolToInt(slices.Contains(placed[n].Members, e.Self().Id))
 				continue
@@ -58,6 +60,7 @@ func (m clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(replicas, served)
 	gauge(incomplete, missing)
 	gauge(moving, moves)
+	gauge(lacking, unplanned)
 	gauge(liveMembers, int64(len(e.Peers())))
 	gauge(coordinates, boolToInt(e.Coordinator().Here))
 }

@@ -151,7 +151,7 @@ func (c *memberDrainCommand) Run(t *tool) error {
 		case c.DryRun:
 			return t.put(plan, "Nothing has changed. This is the plan:\n\n%s%s", moveTable(plan), c.keeps(left)+afterwards(plan))
 		case c.NoWait:
-			return t.put(plan, "%s is draining, with %s. \"tidemark rebalance --show\" lists them.%s\n%s", c.Name, sumOfMoves(away), c.keeps(left), drainEnds)
+			return t.put(plan, "%s is draining, with %s. \"tidemark rebalance --show\" lists them.%s\n%s", c.Name, sumOfMoves(away), c.keeps(left)+afterwards(plan), drainEnds)
 		}
 		status, err := c.awaitMoves(t, server, leaves(c.Name))
 		if err != nil {
@@ -161,7 +161,7 @@ func (c *memberDrainCommand) Run(t *tool) error {
 		if !m.GetDraining() {
 			return reason.New(reason.Conflict, "the drain was cancelled in the meantime, or %s was removed", c.Name)
 		}
-		return t.put(plan, "%s is drained, after %s.%s\n%s", c.Name, sumOfMoves(away), c.keeps(int(m.Replicas)), drainEnds)
+		return t.put(plan, "%s is drained, after %s.%s\n%s", c.Name, sumOfMoves(away), c.keeps(int(m.Replicas))+afterwards(plan), drainEnds)
 	})
 }
 

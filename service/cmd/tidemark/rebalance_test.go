@@ -28,6 +28,8 @@ func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
 	third := c.StartSpare()
 	d.note("members", "add", "c", third.PeerAddr)
 	d.note("rebalance", "--dry-run")
+	d.note("rebalance", "--rate=50MiB", "--rate-only")
+	d.run("rebalance", "--rate-only").fails(t, exitError, "needs --rate")
 	d.note("rebalance", "--show")
 	d.note("rebalance")
 	d.note("members", "drain", "b", "--dry-run")
@@ -36,6 +38,7 @@ func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
 	c.Settle()
 	d.note("status")
 	d.note("rebalance", "--cancel")
+	d.note("members", "remove", "a", "--dry-run")
 	d.note("members", "remove", "a") // b gets the partitions back
 	d.server = third.URL
 	d.note("rebalance", "--show")

@@ -51,6 +51,11 @@ func (s Slot) Placement() *pb.Placement {
 // IsPlaced reports whether only some members have the partition.
 func (s Slot) IsPlaced() bool { return len(s.Placement().Replicas) > 0 }
 
+// factor returns the number of replicas that the operator has asked for, or 0.
+func (s Slot) factor() int {
+	return int(cmp.Or(s.Placement().Factor, s.Log.Config.GetReplicationFactor()))
+}
+
 // MayMove reports whether the partition is placed, or a rebalance would place it.
 func (s Slot) MayMove() bool { return s.IsPlaced() || s.Log.Config.GetReplicationFactor() > 0 }
 
@@ -151,11 +156,15 @@ type Replicas struct {
 	Adding  []uint64 // those of them that have no whole copy yet, as far as the catalog knows
 	Leaving []uint64 // the others that still have it
 	Moving  bool     // a move or a repair runs, or waits
+	Lacking int      // the replicas that a placed partition has fewer than its factor, once all moves have ended
 }
 
 func (s Slot) Replicas(r *pb.Roster) Replicas {
 	p := s.Placement()
 	all := Replicas{Placed: len(p.Replicas)+len(p.Next) > 0, Members: final(p), Moving: s.Moves()}
+	if all.Placed {
+		all.Lacking = max(0, s.factor()-len(all.Members))
+	}
 	had := Before(p)
 	if len(had) == 0 {
 		had = idsOf(r, func(m *pb.Peer) bool { return m.Role != pb.Peer_REMOVED })

@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +42,7 @@ type difference struct {
 
 func (s Slot) difference(r *pb.Roster, takers []uint64) difference {
 	p, setting := s.Placement(), int(s.Log.Config.GetReplicationFactor())
-	factor := cmp.Or(int(p.Factor), setting)
+	factor := s.factor()
 	if factor == 0 {
 		return difference{}
 	}

@@ -61,7 +61,10 @@ func (m *Member) advanceIfDue(now int) {
 		if !hasWork() {
 			return
 		}
-		census = m.census(m.Life, m.Catalog.View(), catalog.Slot.Moves)
+		census.Spare = map[uint64]int64{} // no copy begins unmeasured
+		if queued {
+			census = m.census(m.Life, m.Catalog.View(), catalog.Slot.Moves)
+		}
 		if hasWork() {
 			m.decide(m.Life, advance) // after an error, a later tick tries again
 			return
