@@ -35,3 +35,11 @@ func TestStoredBackupsAndAnEncryptedMemberOpenWhole(t *testing.T) {
 	}
 	require.Equal(t, `{"offset":7,"value":"lost"}`+"\n", tidemark("dump", "saved.diverged", "--keys", "keys").ok(t))
 }
+
+// The sample has the values 1, 3 and 4 of one key, and 2 of another. Its log has a limit on its size, and was compacted before the 4.
+func TestAStoredBackupSaysHowFarItsLogWasCompacted(t *testing.T) {
+	from, dir := sample.Unpack(t, "df6d7d7e-compacted-backup", "af1cf815f5f5ed293447e364dfa4bc8a89d020e69749f6bf9c9f2b68d349164c"), t.TempDir()
+	tidemark("restore", from, "--data", dir).ok(t)
+	tidemark("verify", dir).ok(t)
+	require.Equal(t, "2\n3\n4\n", tidemark("dump", dir, "--log=kv", "--values").ok(t))
+}
