@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -74,18 +75,27 @@ func (c *conn) led(ctx context.Context, action auth.Action, name string, n int32
 // awaitLeaders waits until each partition has a leader that is alive, or the request's time is up.
 // After a leader dies, its followers still name it until they elect another. A client that gets the
 // old name, or none, may wait for seconds before it asks again: franz-go waits 5 s.
-func (c *conn) awaitLeaders(ctx context.Context, logs []*engine.Log) {
+//
+// It returns the members that may be named as leaders. If the time is up, a member must have given a sign of life since began.
+func (c *conn) awaitLeaders(ctx context.Context, logs []*engine.Log, began engine.Hearsay) (alive map[uint64]bool) {
 	ctx, cancel := c.waits.election.limit(ctx, electionTime)
 	defer cancel()
-	alive := map[uint64]bool{}
+	alive = map[uint64]bool{}
 	for _, log := range logs {
 		for n := uint32(0); n < log.Config.Partitions && ctx.Err() == nil; n++ {
-			if p, _ := log.Partition(n); !alive[p.Leader().Peer.GetId()] {
+			p, _ := log.Partition(n)
+			if _, beyond := began.Leader(log, n); !beyond && !alive[p.Leader().Peer.GetId()] {
 				peer := c.liveLeader(ctx, log, n)
 				alive[peer.GetId()] = peer != nil
 			}
 		}
 	}
+	for _, peer := range c.Engine.Peers() {
+		if ctx.Err() == nil || began.HeardAgain(peer.Id) || peer.Id == c.Engine.Self().Id {
+			alive[peer.Id] = true
+		}
+	}
+	return alive
 }
 
 // liveLeader returns the leader of a partition once a majority has confirmed it, or nil.
@@ -95,7 +105,7 @@ func (c *conn) liveLeader(ctx context.Context, log *engine.Log, n uint32) *pb.Pe
 		p, _ := log.Partition(n)
 		changed, leader := p.Changed(), p.Leader().Peer
 		switch {
-		case leader == nil && !c.mayElect(log.ReplicasOf(n)):
+		case !mayElect(log.ReplicasOf(n), c.Engine.Peers()):
 			return nil
 		case !p.Stats().Remote:
 			if p.ReadBarrier(ctx) == nil {
@@ -118,14 +128,14 @@ func (c *conn) liveLeader(ctx context.Context, log *engine.Log, n uint32) *pb.Pe
 
 // mayElect reports false if too few members of a placed partition are live. That may last for hours while the
 // other partitions work, so no request must wait for it.
-func (c *conn) mayElect(r engine.Replicas) bool {
-	live := 0
-	for _, peer := range c.Engine.Peers() {
-		if slices.Contains(r.Members, peer.Id) || slices.Contains(r.Leaving, peer.Id) {
-			live++
-		}
+// A move may need a majority of the old members, and one of the new.
+func mayElect(r engine.Replicas, live []*pb.Peer) bool {
+	hasMajority := func(members []uint64) bool {
+		down := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return hasPeer(live, id) })
+		return 2*len(down) < len(members)
 	}
-	return !r.Placed || r.Moving && live > 0 || live > len(r.Members)/2
+	old := slices.DeleteFunc(slices.Concat(r.Members, r.Leaving), func(id uint64) bool { return slices.Contains(r.Adding, id) })
+	return !r.Placed || hasMajority(old) && hasMajority(r.Members)
 }
 
 // remoteStats asks the member that serves a partition. It gives up early, since that member may be dead.
@@ -182,15 +192,16 @@ type layout struct {
 	brokers      []node
 	live, inSync []int32
 	controller   int32
+	hearsay      engine.Hearsay
 }
 
 func (c *conn) layout() *layout {
 	// Any member takes the requests for the controller.
-	l := &layout{conn: c, controller: int32(c.Engine.Self().Id)}
+	l := &layout{conn: c, controller: int32(c.Engine.Self().Id), hearsay: engine.HearsayOf(c.Engine)}
 	heard, caughtUp, coordinator := c.Engine.Peers(), c.Engine.InSync(), c.Engine.Coordinator().Peer
 	for _, m := range c.Engine.Members() {
 		same := func(p *pb.Peer) bool { return p.Id == m.Id }
-		if !slices.ContainsFunc(heard, same) {
+		if !slices.ContainsFunc(heard, same) && !l.hearsay.Has(m.Id) {
 			if coordinator == nil { // this server may be the one that is cut off
 				l.list(m)
 			}
@@ -202,10 +213,24 @@ func (c *conn) layout() *layout {
 		}
 	}
 	l.list(c.Engine.Self()) // a new member may not have the roster yet
+	coordinator = cmp.Or(coordinator, l.hearsay.Coordinator())
 	if l.list(coordinator) {
 		l.controller = int32(coordinator.Id)
 	}
 	return l
+}
+
+// leader returns the leader of a partition. It has no peer if that member may be dead.
+func (l *layout) leader(log *engine.Log, n uint32, alive map[uint64]bool) engine.Leader {
+	if leader, beyond := l.hearsay.Leader(log, n); beyond {
+		return leader
+	}
+	p, _ := log.Partition(n)
+	leader := p.Leader()
+	if l.Engine.Clustered() && !alive[leader.Peer.GetId()] {
+		leader.Peer = nil
+	}
+	return leader
 }
 
 // list makes sure that peer is among the brokers. It reports false if clients cannot reach it.

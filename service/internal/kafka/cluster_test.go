@@ -22,6 +22,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/kafka"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 	"github.com/tidemark/tidemark/service/server"
 )
@@ -182,6 +183,37 @@ func TestTheFirstAnswerAfterACrashNamesNoDeadLeader(t *testing.T) {
 	second.send(finding)
 	require.NotEqual(t, id, first.metadata("orders").Topics[0].Partitions[0].Leader)
 	require.NotEqual(t, id, second.receive(finding).(*kmsg.FindCoordinatorResponse).NodeID)
+}
+
+func TestAnAnswerThatCannotWaitNamesNoDeadLeader(t *testing.T) {
+	c := startTrio(t, 1)
+	dead := c.gather()
+	id, other := idOf(dead), c.Others(dead)[0]
+	other.Isolate()
+	require.NotEqual(t, id, kafka.LeaderWithoutWaiting(other.Engine, "orders"))
+}
+
+func TestABrokenLinkHidesNoLeader(t *testing.T) {
+	c := startTrio(t, 1)
+	leader := c.gather()
+	other := c.Others(leader)[0]
+	w := c.at(other).dial()
+	requireCode(t, nil, w.create("far", -1, idOf(leader)).ErrorCode)
+	c.await(func() bool { return w.first("far").Leader == idOf(leader) })
+	leader.Deafen(other)
+	other.Deafen(leader)
+	c.await(func() bool { return len(other.Engine.Peers()) == 2 })
+	c.await(func() bool {
+		return w.first("far").Leader == idOf(leader) && w.first("orders").Leader > 0 && w.findCoordinator().NodeID > 0
+	})
+}
+
+func TestADrainedBrokerGetsNoNewTopic(t *testing.T) {
+	c := startMembers(t, 4, engine.Cluster{})
+	s := c.Members[3]
+	_, err := engine.PlacementOf(s.Engine).Rebalance(c.ctx, &pb.RebalanceRequest{Drain: s.Name()})
+	require.NoError(t, err)
+	requireCode(t, kerr.InvalidReplicaAssignment, c.at(s).dial().create("new", -1, idOf(s)).ErrorCode)
 }
 
 func TestALeaderThatIsCutOffSendsItsClientsAway(t *testing.T) {

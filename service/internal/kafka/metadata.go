@@ -21,6 +21,7 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 	if req.Version < 12 && slices.ContainsFunc(req.Topics, func(t kmsg.MetadataRequestTopic) bool { return t.Topic == nil || t.TopicID != noID }) {
 		return c.refuseIDs(req)
 	}
+	began := engine.HearsayOf(c.Engine)
 	wanted := len(req.Topics) > 0 && (req.Version < 4 || req.AllowAutoTopicCreation)
 	var logs []*engine.Log
 	var places []int // of the logs in resp.Topics
@@ -35,12 +36,13 @@ func (c *conn) metadata(ctx context.Context, req *kmsg.MetadataRequest) kmsg.Res
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
+	var alive map[uint64]bool
 	if c.Engine.Clustered() {
-		c.awaitLeaders(ctx, logs)
+		alive = c.awaitLeaders(ctx, logs, began)
 	}
 	l := c.layout()
 	for i, log := range logs {
-		resp.Topics[places[i]].Partitions = l.partitions(c.newest(log))
+		resp.Topics[places[i]].Partitions = l.partitions(c.newest(log), alive)
 	}
 	for _, b := range l.brokers {
 		resp.Brokers = append(resp.Brokers, kmsg.MetadataResponseBroker{NodeID: b.id, Host: b.Host, Port: b.Port, Rack: b.rack})
@@ -127,12 +129,11 @@ func (c *conn) autoCreate(name string) (*engine.Log, error) {
 }
 
 // partitions describes the partitions of a log, and adds their leaders to the brokers.
-func (l *layout) partitions(log *engine.Log) []kmsg.MetadataResponseTopicPartition {
+func (l *layout) partitions(log *engine.Log, alive map[uint64]bool) []kmsg.MetadataResponseTopicPartition {
 	all := make([]kmsg.MetadataResponseTopicPartition, log.Config.Partitions)
 	for n, r := range log.Replicas() {
 		d := kmsg.MetadataResponseTopicPartition{Partition: int32(n), Leader: -1, LeaderEpoch: noEpoch, Replicas: brokerIDs(r.Members, r.Leaving)}
-		p, _ := log.Partition(uint32(n))
-		if leader := p.Leader(); l.list(leader.Peer) {
+		if leader := l.leader(log, uint32(n), alive); l.list(leader.Peer) {
 			d.Leader, d.LeaderEpoch = int32(leader.Peer.Id), log.LeaderEpoch(leader.Epoch)
 		} else {
 			d.ErrorCode = kerr.LeaderNotAvailable.Code
@@ -242,6 +243,9 @@ func (c *conn) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCo
 
 // groupCoordinator waits for an election, so that it does not name a dead coordinator.
 func (c *conn) groupCoordinator() (node, error) {
+	if found, ok := c.nodeOf(engine.HearsayOf(c.Engine).Coordinator()); ok {
+		return found, nil
+	}
 	err := c.catchUp()
 	found, ok := c.nodeOf(c.Engine.Coordinator().Peer)
 	if err == nil && !ok {

@@ -155,10 +155,14 @@ func (s *Server) Isolate() { s.isolated.Store(true) }
 // Starve makes a member lose all entries that the others send, also across a restart.
 func (s *Server) Starve() { s.starved.Store(true) }
 
-// Rejoin undoes Isolate and Starve.
+// Deafen makes a member lose the packets and calls of one other member.
+func (s *Server) Deafen(to *Server) { s.deafTo.Store(to.Engine.Self().Id) }
+
+// Rejoin undoes Isolate, Deafen and Starve.
 func (s *Server) Rejoin() {
 	s.isolated.Store(false)
 	s.starved.Store(false)
+	s.deafTo.Store(0)
 }
 
 // Wipe restarts a member with an empty directory. It then waits to be added as a replacement.
@@ -197,17 +201,22 @@ type inlet struct {
 	engine *engine.Engine
 }
 
+func (i inlet) passes(h *pb.Hello) bool {
+	from := h.GetFrom().GetId()
+	return !i.to.isolated.Load() && (from == 0 || from != i.to.deafTo.Load())
+}
+
 func (i inlet) Receive(p engine.Packet) {
 	if i.to.starved.Load() {
 		p.Messages = slices.DeleteFunc(p.Messages, func(m engine.Message) bool { return len(m.Entries) > 0 })
 	}
-	if !i.to.isolated.Load() {
+	if i.passes(p.Hello) {
 		i.engine.Receive(p)
 	}
 }
 
 func (i inlet) Answer(ctx context.Context, req *pb.PeerRequest) *pb.PeerResponse {
-	if i.to.isolated.Load() {
+	if !i.passes(req.Hello) {
 		return &pb.PeerResponse{Error: errIsolated.Error()}
 	}
 	return i.engine.Answer(ctx, req)

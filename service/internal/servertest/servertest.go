@@ -42,6 +42,7 @@ type Server struct {
 	ports    *ports.Set
 	stop     func()
 	isolated atomic.Bool
+	deafTo   atomic.Uint64 // the id of a member
 	starved  atomic.Bool
 }
 

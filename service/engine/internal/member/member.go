@@ -178,6 +178,7 @@ func (m *Member) Tick() {
 		m.elected = stamp
 		m.leaders().Announce(leads)
 	}
+	m.leaders().Relay(m.Meta.Load().Leadership())
 	m.Peers.SeekIfDue(m.Once)
 	m.Peers.Ping(m.groups.survey)
 	m.groups.reconcileIfDue()

@@ -14,7 +14,8 @@ type Leaders struct{ *Table }
 func (t Leaders) Announce(leads *pb.Leads) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.leads = leads
+	old := t.mu.leads
+	t.mu.leads = &pb.Leads{Groups: leads.Groups, Terms: leads.Terms, Meta: old.GetMeta(), Silent: old.GetSilent(), Relayed: old.GetRelayed()}
 }
 
 // Of returns the live member that says it leads a partition, in the highest term. It is never this member.
@@ -23,9 +24,8 @@ func (t Leaders) Of(group uint64, p *pb.Placement) (l raft.Leadership) {
 	defer t.mu.Unlock()
 	ask := func(id uint64) {
 		if c := t.mu.contacts[id]; c.heardSince(t.mu.ticks - bondTicks) {
-			terms := c.heard.Leads.GetTerms()
-			if i, found := slices.BinarySearch(c.heard.Leads.GetGroups(), group); found && i < len(terms) && terms[i] > l.Term {
-				l.Leader, l.Term = id, terms[i]
+			if term := termOf(c.heard.Leads, group); term > l.Term {
+				l.Leader, l.Term = id, term
 			}
 		}
 	}
@@ -40,6 +40,14 @@ func (t Leaders) Of(group uint64, p *pb.Placement) (l raft.Leadership) {
 		}
 	}
 	return l
+}
+
+// termOf returns 0 if leads does not have the group.
+func termOf(leads *pb.Leads, group uint64) uint64 {
+	if i, found := slices.BinarySearch(leads.GetGroups(), group); found && i < len(leads.Terms) {
+		return leads.Terms[i]
+	}
+	return 0
 }
 
 // Changed returns a channel that is closed when a member names other partitions.
