@@ -191,6 +191,21 @@ func TestANewMemberDoesNotFillItsDiskWithTheLogsOnAllMembers(t *testing.T) {
 	})
 }
 
+func TestALowerFactorDropsTheReplicaWhoseRepairWaits(t *testing.T) {
+	t.Parallel()
+	for damaged := 1; damaged <= 2; damaged++ {
+		withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, m []*machine) {
+			f.leader().fill(10, 1)
+			m[damaged].leaveSpare(0)
+			m[damaged].flipBit(3)
+			f.awaitWarning("The new copy waits for room")
+			_, err := m[0].UpdateLog("a", factor(1, 2))
+			require.NoError(t, err)
+			f.isOn(10, "a", m[3-damaged].name)
+		})
+	}
+}
+
 func TestARepairWithoutRoomWaitsUntilTheOperatorDeletesTheDamagedFiles(t *testing.T) {
 	t.Parallel()
 	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, m []*machine) {

@@ -162,9 +162,19 @@ func (g *Group) proposeSeats(c *raftpb.ConfChangeV2, roster, epoch uint64) {
 	g.asLeader.changing = g.node.ProposeConfChange(c) == nil
 }
 
-// stepToRoster changes one seat at a time. It returns nil if no change is possible now.
+// stepToRoster changes one seat at a time, except for votersTogether. It returns nil if no change is possible now.
 func (g *Group) stepToRoster() *raftpb.ConfChangeV2 {
+	next := g.votersTogether()
+	if coming := g.newVoters(); next != nil && !slices.ContainsFunc(coming, func(id uint64) bool { return !g.caughtUp(id) }) {
+		if swap := g.swapVoters(coming, without(g.seats.Voters, next)); swap != nil {
+			return swap
+		}
+	}
 	for id, role := range g.roles {
+		seat := seatOf(g.seats, id)
+		if next != nil && (seat == pb.Peer_LEARNER && role == pb.Peer_VOTER || seat == pb.Peer_VOTER && g.isLive(id)) {
+			continue // only a voter that is down may go alone
+		}
 		if change, ok := g.stepFor(id, role); ok {
 			return changeOf(change, id)
 		}
@@ -184,7 +194,7 @@ func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeT
 	case seat == pb.Peer_REMOVED:
 		return raftpb.ConfChangeAddLearnerNode, true
 	case role == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.canCommit) && !g.crowdsRack(id)
+		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.canCommit)
 	case seat == pb.Peer_VOTER:
 		needed := g.caughtUp(id) && slices.ContainsFunc(g.newVoters(), g.isLive)
 		return raftpb.ConfChangeAddLearnerNode, !needed && g.majorityWithout(id, g.canCommit)
@@ -210,7 +220,12 @@ func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
 			return !slices.ContainsFunc(ready, func(fresh uint64) bool { return MemberOf(fresh) == MemberOf(id) })
 		})
 	}
-	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(s.Voters, leaving), ready...), g.canCommit) {
+	return g.swapVoters(ready, leaving)
+}
+
+// swapVoters returns a joint change, or nil if it would be empty or the next voters could not commit.
+func (g *Group) swapVoters(ready, leaving []uint64) *raftpb.ConfChangeV2 {
+	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(g.seats.Voters, leaving), ready...), g.canCommit) {
 		return nil
 	}
 	swap := changeOf(raftpb.ConfChangeAddNode, ready...)
@@ -247,18 +262,30 @@ func (g *Group) newVoters() (ids []uint64) {
 	return ids
 }
 
-// crowdsRack reports whether a vote for a replica would give half of the votes to its rack, while the
-// new voters that make up for it are not ready.
-func (g *Group) crowdsRack(id uint64) bool {
-	racks := map[uint64]string{}
+// votersTogether returns the next voters, if they must come in one joint change. That is so if the group
+// bears the loss of any rack before and afterwards. Single steps could give half of the votes to one rack.
+func (g *Group) votersTogether() []uint64 {
+	if !g.roster().Places || g.loop.policy.Favorite != 0 || g.target.Placement.GetMoving() { // a repair waits for no other change
+		return nil
+	}
+	staying := slices.DeleteFunc(slices.Clone(g.seats.Voters), func(id uint64) bool { return !g.staysVoter(id) })
+	next := append(staying, g.newVoters()...)
+	if !g.bearsRackLoss(g.seats.Voters) || !g.bearsRackLoss(next) {
+		return nil
+	}
+	return next
+}
+
+// bearsRackLoss reports whether no rack has half of some voters.
+func (g *Group) bearsRackLoss(voters []uint64) bool {
+	votes, most := map[string]int{}, 0
 	for _, p := range g.roster().GetMembers() {
-		racks[p.Id] = p.Rack
+		if slices.Contains(voters, ReplicaOn(g.target.Placement, p.Id)) {
+			votes[p.Rack]++
+			most = max(most, votes[p.Rack])
+		}
 	}
-	elsewhere := func(ids []uint64) []uint64 {
-		return slices.DeleteFunc(slices.Clone(ids), func(other uint64) bool { return racks[MemberOf(other)] == racks[MemberOf(id)] })
-	}
-	voters, awaited := len(g.seats.Voters)+1, elsewhere(g.newVoters())
-	return voters > 2 && 2*len(elsewhere(g.seats.Voters)) == voters && len(awaited) > 0 && !slices.ContainsFunc(awaited, g.caughtUp)
+	return 2*most < len(voters)
 }
 
 // canCommit reports whether a replica would acknowledge the next entry without delay.

@@ -32,7 +32,7 @@ type Measured struct {
 	Size    int64            // bytes, of the largest replica
 	Held    map[uint64]int64 // bytes, for each member that has answered
 	Whole   []uint64         // the members that need no copy
-	Lagging []uint64         // the members with a voter that has not caught up
+	Lagging []uint64         // the members with a replica that has stopped, or with a voter that has not caught up
 }
 
 // emptyCopy is the bytes of a replica without records.

@@ -52,6 +52,13 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 				c.Partitions[g.Group] = p
 			}
 		}
+		for _, group := range groups[id] {
+			p := c.Partitions[group]
+			if _, runs := p.Held[id]; !runs && slices.Contains(p.Whole, id) { // its leader may not have noticed
+				p.Lagging = append(p.Lagging, id)
+				c.Partitions[group] = p
+			}
+		}
 	}
 	return c
 }
