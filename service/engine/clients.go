@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
-	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -36,14 +35,7 @@ func (e *Engine) Group(name string) *pb.GroupState { return e.meta.Group(name) }
 // for metadata above MaxOffsetMetadata. A new group also gets TooLarge once all groups together
 // take 16 MiB. An existing group may grow up to 18 MiB, and with members up to 20 MiB.
 func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
-	if err := e.Coordinator().Err(storage.MetaName); err != nil {
-		return err
-	}
-	change, err := e.meta.CommitOffsets(group, offsets)
-	if err != nil {
-		return err
-	}
-	return e.changeGroup(change)
+	return TenantOf(e, "").CommitOffsets(group, offsets)
 }
 
 // DeleteOffsets drops the offsets that the group has for these logs and partitions, and returns once
@@ -150,6 +142,9 @@ func expireGroups(e *Engine, idle time.Duration) error {
 // A server keeps up to 10,000 names. At that limit, a new name frees the least recently used ones,
 // as [Engine.FreeProducerNames] does. A name that has appended within seven days stays. If all
 // have, the reason of the error is TooLarge.
+//
+// If a name has a line break, the text before it is its principal: see [Tenant]. A new name frees no
+// name of a principal that has fewer.
 func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	if name == "" {
 		return entry.Producer{ID: catalog.RandomID()}, nil
@@ -158,7 +153,7 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	}
 	c, err := e.mode.Decide(catalog.NextEpoch(name))
 	for err == catalog.ErrNoRoomForName {
-		if err = e.makeRoomForName(); err == nil {
+		if err = e.makeRoomForName(name); err == nil {
 			c, err = e.mode.Decide(catalog.NextEpoch(name))
 		}
 	}
@@ -169,8 +164,8 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 }
 
 // makeRoomForName frees the least recently used names, unless another caller has made room.
-func (e *Engine) makeRoomForName() error {
-	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), dedup.Life)
+func (e *Engine) makeRoomForName(name string) error {
+	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), name, dedup.Life)
 	if len(names) == 0 {
 		return err
 	}

@@ -231,7 +231,7 @@ func TestOpenRefusesADirectoryThatIsNotItsOwn(t *testing.T) {
 		return func(r *rig) { require.NoError(t, os.RemoveAll(filepath.Join(r.options.Dir, name))) }
 	}
 	for want, spoil := range map[string]func(*rig){
-		"use a newer tidemark":    write(identityName, `{"format":5,"server_id":{}}`),
+		"use a newer tidemark":    write(identityName, `{"format":7,"server_id":{}}`),
 		"restore it from a copy":  write(identityName, `{"form`),
 		"put the right directory": write(identityName, `{"format":1,"server_id":"other"}`),
 		"but no server.json":      remove(identityName),

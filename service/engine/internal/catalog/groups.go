@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -51,6 +52,12 @@ type GroupChange struct {
 	idle    *time.Duration    // the group must be idle for that long
 	epoch   uint64            // of the coordinator that has asked for it
 	done    chan error
+}
+
+// For notes the principal that asks for the change, and returns c.
+func (c *GroupChange) For(principal string) *GroupChange {
+	c.command.Principal = principal
+	return c
 }
 
 // CommitOffsets returns the change that stores offsets of existing partitions.
@@ -215,7 +222,9 @@ func (q *Queue) stage(draft *groupDraft, c *GroupChange, epoch uint64) (changed 
 		return false, reason.New(reason.GroupInUse, "group %q has members, or was used within the last %v", c.group, *c.idle)
 	}
 	next := nextState(old, c.command)
-	if size, limit := draft.size+growth(old, next), limitFor(old, next); size > max(draft.size, limit) {
+	size := draft.size + growth(old, next)
+	limit, weight := limitFor(old, next)
+	if size > max(draft.size, limit) && !share.InReserve(next.Principal, weight*draft.heldWith(old, next), size, maxActiveBytes) {
 		return false, groupsTooLarge(c.group, size, limit)
 	}
 	draft.set(c.group, next)
@@ -245,15 +254,16 @@ const (
 // useResolution is how old the time of use may get before an unchanged commit is written again.
 const useResolution = time.Minute
 
-// limitFor returns the limit for a change of a group from old to next.
-func limitFor(old, next *pb.GroupState) int {
+// limitFor returns the limit for a change of a group from old to next. Beyond it, the bytes of the
+// principal count weight times. So the reserve too keeps room for existing groups, and for their members.
+func limitFor(old, next *pb.GroupState) (limit, weight int) {
 	switch {
 	case old == nil:
-		return maxGroupBytes
+		return maxGroupBytes, 4
 	case !hasMembers(next):
-		return maxGrowingBytes
+		return maxGrowingBytes, 2
 	}
-	return maxActiveBytes
+	return maxActiveBytes, 1
 }
 
 func hasMembers(g *pb.GroupState) bool { return len(g.GetMembership().GetMembers()) > 0 }
@@ -267,6 +277,7 @@ type groupTable struct {
 	mu struct {
 		sync.RWMutex     // there is one writer at a time
 		size         int // of all groups, in bytes
+		held         share.Ledger
 		byName       map[string]*pb.GroupState
 	}
 }
@@ -281,6 +292,12 @@ func (t *groupTable) size() int {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.mu.size
+}
+
+func (t *groupTable) largest() string {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.mu.held.Largest()
 }
 
 func (t *groupTable) all() []*pb.GroupState {
@@ -302,7 +319,7 @@ func (t *groupTable) dropLog(log string) {
 	ofLog := func(o *pb.GroupOffset) bool { return o.Log == log }
 	for _, g := range t.all() {
 		if slices.ContainsFunc(g.Offsets, ofLog) {
-			d.set(g.Group, newState(g.Group, slices.DeleteFunc(slices.Clone(g.Offsets), ofLog), g.Membership, g.UsedMs))
+			d.set(g.Group, newState(g.Group, slices.DeleteFunc(slices.Clone(g.Offsets), ofLog), g.Membership, g.UsedMs, g.Principal))
 		}
 	}
 	d.publish()
@@ -325,13 +342,14 @@ func (t *groupTable) restore(groups []*pb.GroupState) {
 type groupDraft struct {
 	table   *groupTable
 	size    int
+	gained  share.Ledger              // bytes
 	changed map[string]*pb.GroupState // a nil state: the group is gone
 }
 
 func (t *groupTable) draft() *groupDraft {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
-	return &groupDraft{t, t.mu.size, map[string]*pb.GroupState{}}
+	return &groupDraft{t, t.mu.size, nil, map[string]*pb.GroupState{}}
 }
 
 func (d *groupDraft) get(name string) *pb.GroupState {
@@ -342,8 +360,26 @@ func (d *groupDraft) get(name string) *pb.GroupState {
 }
 
 func (d *groupDraft) set(name string, g *pb.GroupState) {
-	d.size += growth(d.get(name), g)
+	old := d.get(name)
+	grown := growth(old, g)
+	if old.GetPrincipal() != g.GetPrincipal() {
+		d.gained.Add(old.GetPrincipal(), growth(old, nil))
+		d.gained.Add(g.GetPrincipal(), growth(nil, g))
+	} else if grown != 0 {
+		d.gained.Add(g.GetPrincipal(), grown)
+	}
+	d.size += grown
 	d.changed[name] = g
+}
+
+// heldWith returns the bytes that the principal of next holds once next has replaced old.
+func (d *groupDraft) heldWith(old, next *pb.GroupState) int {
+	if old.GetPrincipal() != next.Principal {
+		old = nil
+	}
+	d.table.mu.RLock()
+	defer d.table.mu.RUnlock()
+	return d.table.mu.held[next.Principal] + d.gained[next.Principal] + growth(old, next)
 }
 
 func (d *groupDraft) publish() {
@@ -351,6 +387,9 @@ func (d *groupDraft) publish() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.mu.size = d.size
+	for principal, size := range d.gained {
+		t.mu.held.Add(principal, size)
+	}
 	for name, g := range d.changed {
 		if t.mu.byName[name] = g; g == nil {
 			delete(t.mu.byName, name)
@@ -361,13 +400,22 @@ func (d *groupDraft) publish() {
 // nextState returns the state of a group after a command. A group that does not exist has the state
 // nil. If the command leaves the offsets as they are, and the time of use is recent, the result is old itself.
 func nextState(old *pb.GroupState, c *pb.Command) *pb.GroupState {
+	next := nextContent(old, c)
+	if next != nil && next != old && next.Principal != c.Principal && (next.Principal == "" || growth(old, next) > 0) {
+		next.Principal = c.Principal
+	}
+	return next
+}
+
+// nextContent is nextState without a change of the principal.
+func nextContent(old *pb.GroupState, c *pb.Command) *pb.GroupState {
 	var name string
 	offsets, now := slices.Clone(old.GetOffsets()), orNow(c.TimeMs)
 	switch c := c.Command.(type) {
 	case *pb.Command_DeleteGroup:
 		return nil
 	case *pb.Command_SetMembership:
-		return newState(c.SetMembership.Group, offsets, c.SetMembership.Membership, now)
+		return newState(c.SetMembership.Group, offsets, c.SetMembership.Membership, now, old.GetPrincipal())
 	case *pb.Command_CommitOffsets:
 		name = c.CommitOffsets.Group
 		for _, o := range c.CommitOffsets.Offsets {
@@ -388,7 +436,7 @@ func nextState(old *pb.GroupState, c *pb.Command) *pb.GroupState {
 	if slices.Equal(offsets, old.GetOffsets()) && now-old.GetUsedMs() < useResolution.Milliseconds() {
 		return old
 	}
-	return newState(name, offsets, old.GetMembership(), now)
+	return newState(name, offsets, old.GetMembership(), now, old.GetPrincipal())
 }
 
 func sameOffset(a, b *pb.GroupOffset) bool {
@@ -396,11 +444,11 @@ func sameOffset(a, b *pb.GroupOffset) bool {
 		a.GetLeaderEpoch() == b.GetLeaderEpoch() && (a.LeaderEpoch == nil) == (b.LeaderEpoch == nil)
 }
 
-func newState(name string, offsets []*pb.GroupOffset, m *pb.Membership, used int64) *pb.GroupState {
+func newState(name string, offsets []*pb.GroupOffset, m *pb.Membership, used int64, principal string) *pb.GroupState {
 	if len(offsets) == 0 && len(m.GetMembers()) == 0 {
 		return nil
 	}
-	return &pb.GroupState{Group: name, Offsets: offsets, Membership: m, UsedMs: used}
+	return &pb.GroupState{Group: name, Offsets: offsets, Membership: m, UsedMs: used, Principal: principal}
 }
 
 func byPartition(a, b *pb.GroupOffset) int {

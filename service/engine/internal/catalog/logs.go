@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -32,12 +33,14 @@ func sizeOf(c *pb.LogCommand) int {
 	if c == nil {
 		return 0
 	}
-	size := 64 + len(c.Log) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
+	size := 64 + len(c.Log) + len(c.Principal) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
 	for _, p := range c.Placements {
 		size += sizeOfPlacement(p)
 	}
 	return size
 }
+
+func partitionsOf(c *pb.LogCommand) int { return int(c.GetConfig().GetPartitions()) }
 
 // View is the logs of the catalog at one moment.
 type View struct {
@@ -66,6 +69,8 @@ func (all *Catalog) setLog(c *pb.LogCommand) {
 	all.Logs[c.Log], all.byID = c, slices.Insert(all.byID, i, c)
 	all.partitions += uint64(c.GetConfig().GetPartitions())
 	all.size, all.Placed = all.size+sizeOf(c), all.Placed || len(c.Placements) > 0
+	all.held.partitions.Add(c.Principal, partitionsOf(c))
+	all.held.size.Add(c.Principal, sizeOf(c))
 }
 
 func (all *Catalog) dropLog(name string) {
@@ -74,6 +79,8 @@ func (all *Catalog) dropLog(name string) {
 		all.byID = slices.Concat(all.byID[:i], all.byID[i+1:])
 		all.partitions -= uint64(old.GetConfig().GetPartitions())
 		all.size -= sizeOf(old)
+		all.held.partitions.Add(old.Principal, -partitionsOf(old))
+		all.held.size.Add(old.Principal, -sizeOf(old))
 		delete(all.Logs, name)
 	}
 }
@@ -105,17 +112,27 @@ func (m *State) Find(name string) *pb.LogCommand {
 
 // CreateLog returns the plan for a new log. All logs together may then have limit partitions.
 func CreateLog(name string, config *pb.LogConfig, limit int) Plan {
+	return CreateLogFor("", name, config, limit)
+}
+
+// CreateLogFor is CreateLog for a principal, which may use the reserves.
+func CreateLogFor(principal, name string, config *pb.LogConfig, limit int) Plan {
 	return func(all *Catalog) (*pb.Command, error) {
 		if all.Logs[name] != nil {
 			return nil, reason.New(reason.LogExists, "log %s exists already", name)
 		}
-		c := &pb.LogCommand{LogId: all.nextLogID, Log: name, Config: withPartitions(config, 1)}
+		c := &pb.LogCommand{LogId: all.nextLogID, Log: name, Config: withPartitions(config, 1), Principal: principal}
 		return &pb.Command{Command: &pb.Command_CreateLog{CreateLog: c}}, all.check(c, uint64(limit))
 	}
 }
 
 // UpdateLog returns the plan for new settings. The limit applies only if they add partitions.
 func UpdateLog(name string, config *pb.LogConfig, limit int) Plan {
+	return UpdateLogFor("", name, config, limit)
+}
+
+// UpdateLogFor is UpdateLog for a principal. If the log grows, all of it counts for that principal.
+func UpdateLogFor(principal, name string, config *pb.LogConfig, limit int) Plan {
 	return func(all *Catalog) (*pb.Command, error) {
 		old := all.Logs[name]
 		if old == nil {
@@ -125,6 +142,10 @@ func UpdateLog(name string, config *pb.LogConfig, limit int) Plan {
 		c := &pb.LogCommand{LogId: old.LogId, Log: name, Config: withPartitions(config, have), Uuid: old.Uuid, Restores: old.Restores, Placements: old.Placements}
 		if c.Config.GetReplicationFactor() == 0 {
 			c.Config.ReplicationFactor = old.Config.ReplicationFactor
+		}
+		c.Principal = old.Principal
+		if c.Config.Partitions > have || sizeOf(c) > sizeOf(old) {
+			c.Principal = principal
 		}
 		if c.Config.Partitions < have {
 			return nil, reason.New(reason.Invalid, "log %s has %d partitions, and cannot have fewer", name, have)
@@ -153,18 +174,30 @@ func (all *Catalog) Growth(c *pb.LogCommand) (added, total uint64) {
 
 func (all *Catalog) check(c *pb.LogCommand, limit uint64) error {
 	err := CheckConfig(c.Config)
-	if added, total := all.Growth(c); err == nil && added > 0 && total > limit {
-		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d; delete a log, or raise --max-partitions",
-			c.Log, total, limit).WithExpected(limit, total)
+	added, total := all.Growth(c)
+	fits := added <= limit && share.Fits(c.Principal, all.heldWith(c, all.held.partitions, partitionsOf), int(total), int(limit))
+	if err == nil && added > 0 && !fits {
+		return reason.New(reason.TooLarge, "log %s: the server would have %d partitions, and its limit is %d; %s",
+			c.Log, total, limit, partitionsAdvice).WithExpected(limit, total)
 	}
 	return cmp.Or(err, all.CheckSize(c))
 }
 
+// heldWith returns the amount that the principal of log c holds once c is applied.
+func (all *Catalog) heldWith(c *pb.LogCommand, held share.Ledger, amount func(*pb.LogCommand) int) int {
+	n := held[c.Principal] + amount(c)
+	if old := all.Logs[c.Log]; old.GetPrincipal() == c.Principal {
+		n -= amount(old)
+	}
+	return n
+}
+
 // CheckSize refuses a log for which a snapshot has no room.
 func (all *Catalog) CheckSize(c *pb.LogCommand) error {
-	if growth := sizeOf(c) - sizeOf(all.Logs[c.Log]); growth > 0 && all.size+growth > maxLogsBytes {
-		return reason.New(reason.TooLarge, "log %s: the settings of all logs would take more than %d MiB; delete a log, or some of Kafka's configs",
-			c.Log, maxLogsBytes>>20)
+	growth := sizeOf(c) - sizeOf(all.Logs[c.Log])
+	if growth > 0 && !share.Fits(c.Principal, all.heldWith(c, all.held.size, sizeOf), all.size+growth, maxLogsBytes) {
+		return reason.New(reason.TooLarge, "log %s: the settings of all logs would take more than %d MiB; %s",
+			c.Log, maxLogsBytes>>20, settingsAdvice)
 	}
 	return nil
 }

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -47,12 +49,16 @@ type ProducerName struct {
 	appended time.Time
 }
 
+// principalOf returns the text before the first line break of a name, or "" if it has none.
+func principalOf(name string) string { return name[:max(0, strings.IndexByte(name, '\n'))] }
+
 // NextEpoch plans the next epoch of a named producer.
 func NextEpoch(name string) Plan {
 	return func(c *Catalog) (*pb.Command, error) {
 		p := &pb.NamedProducer{Name: name, Id: RandomID(), BeganMs: time.Now().UnixMilli()}
+		principal := principalOf(name)
 		switch old := c.named[name]; {
-		case old == nil && len(c.named) >= MaxNamedProducers:
+		case old == nil && !share.Fits(principal, c.held.names[principal]+1, len(c.named)+1, MaxNamedProducers):
 			return nil, ErrNoRoomForName
 		case old.GetEpoch() == math.MaxUint32:
 			return nil, reason.New(reason.TooLarge, "the producer has used all its epochs: choose another name")
@@ -79,18 +85,31 @@ func (m *State) ProducerNames(noteAppends func(map[uint64]int64)) (names []Produ
 	return names
 }
 
-// LeastUsed chooses the names that make room at the limit. One that has appended within life stays.
-func LeastUsed(names []ProducerName, life time.Duration) ([]ProducerName, error) {
-	if len(names) < MaxNamedProducers { // another caller has made room
+// LeastUsed chooses the names that make room for a new one. They are names of the principals that have most, and
+// another principal keeps at least as many as that of the newcomer. A name that has appended within life stays.
+func LeastUsed(names []ProducerName, newcomer string, life time.Duration) ([]ProducerName, error) {
+	ownerOf := func(n ProducerName) string { return principalOf(n.Name) }
+	principal, held := principalOf(newcomer), map[string]int{}
+	for _, n := range names {
+		held[ownerOf(n)]++
+	}
+	if share.Fits(principal, held[principal]+1, len(names)+1, MaxNamedProducers) { // another caller has made room
 		return nil, nil
 	}
-	names = slices.DeleteFunc(names, func(n ProducerName) bool { return time.Since(n.appended) < life })
-	if len(names) == 0 {
-		return nil, reason.New(reason.TooLarge, "the server has %d named producers, which is its limit, and all have appended within seven days; %s",
+	slices.SortFunc(names, func(a, b ProducerName) int { return cmp.Or(a.Used.Compare(b.Used), cmp.Compare(a.Name, b.Name)) })
+	var unused []ProducerName
+	left := maps.Clone(held)
+	for _, n := range names {
+		if owner := ownerOf(n); time.Since(n.appended) >= life && (owner == principal || left[owner] > held[principal]) {
+			unused = append(unused, n)
+			left[owner]--
+		}
+	}
+	if len(unused) == 0 {
+		return nil, reason.New(reason.TooLarge, "the server has %d named producers, which is its limit, and all have appended within seven days, or belong to principals with fewer names; %s",
 			MaxNamedProducers, namesAdvice)
 	}
-	slices.SortFunc(names, func(a, b ProducerName) int { return cmp.Or(a.Used.Compare(b.Used), cmp.Compare(a.Name, b.Name)) })
-	return names[:min(len(names), freedAtOnce)], nil
+	return share.Evict(unused, ownerOf, held, freedAtOnce), nil
 }
 
 // FreeNames plans to free the names that have not begun another epoch meanwhile. It stores those in freed.
@@ -128,6 +147,9 @@ func (m *State) CheckEpoch(ref entry.Producer) error {
 
 func (m *State) setProducer(p *pb.NamedProducer) {
 	p.BeganMs = orNow(p.BeganMs)
+	if m.named[p.Name] == nil {
+		m.held.names.Add(principalOf(p.Name), 1)
+	}
 	m.named[p.Name] = p
 	m.epochs.Store(p.Id, p.Epoch)
 }
@@ -136,6 +158,7 @@ func (m *State) freeNames(names []string) {
 	for _, name := range names {
 		if p := m.named[name]; p != nil {
 			delete(m.named, name)
+			m.held.names.Add(principalOf(name), -1)
 			m.freed = append(m.freed, p.Id)
 			m.epochs.Store(p.Id, freedName{})
 		}

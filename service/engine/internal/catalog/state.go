@@ -15,12 +15,13 @@ import (
 	"math"
 	"slices"
 	"sync"
-	"time"
+	"sync/atomic"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -44,7 +45,8 @@ const (
 // concurrent use, but only one caller at a time may apply commands.
 type State struct {
 	groups groupTable
-	epochs sync.Map // the id of a named producer to its epoch, or to freedName; appends read it
+	epochs sync.Map    // the id of a named producer to its epoch, or to freedName; appends read it
+	owners atomic.Bool // Roster.owners; appends read it
 
 	mu sync.Mutex // guards the fields below
 	Catalog
@@ -62,6 +64,7 @@ type Catalog struct {
 	byID       []*pb.LogCommand // the same logs. Views share it, so only its end may change in place
 	partitions uint64           // of all logs
 	size       int              // the sum of their sizeOf
+	held       struct{ partitions, size, names share.Ledger }
 	nextLogID  uint64
 	named      map[string]*pb.NamedProducer
 	freed      []uint64   // see pb.MetaState
@@ -180,6 +183,7 @@ func (m *State) apply(command *pb.Command) error {
 	case *pb.Command_FreeNames:
 		m.freeNames(c.FreeNames.Names)
 	case *pb.Command_SetRoster:
+		m.owners.Store(c.SetRoster.Owners)
 		if m.Roster = c.SetRoster; m.Roster.Places {
 			m.Version = max(m.Version, uint64(m.Roster.Incarnation)*versionsPerIncarnation)
 		}
@@ -202,6 +206,7 @@ func (m *State) restore(s *pb.MetaState) {
 	for _, log := range slices.SortedFunc(slices.Values(s.Logs), func(a, b *pb.LogCommand) int { return compareID(a, b.LogId) }) {
 		m.setLog(log)
 	}
+	m.owners.Store(s.Roster.GetOwners())
 	m.restoreProducers(s)
 	m.groups.restore(s.Groups)
 }
@@ -276,40 +281,5 @@ func (m *State) Current() (uint64, *pb.Roster) {
 	return m.Version, m.Roster
 }
 
-const (
-	crowdedPercent = 80 // of a limit
-
-	groupsAdvice = "list unused groups with: tidemark groups delete --idle 7d --dry-run"
-	namesAdvice  = "list unused names with: tidemark producers delete --idle 1d --dry-run"
-)
-
-// Usage says how much room the partitions, the consumer groups and the names of producers take. They stay after their clients have gone.
-type Usage struct {
-	GroupBytes, GroupBytesLimit       int // at the limit, new groups are refused
-	ProducerNames, ProducerNamesLimit int // see Engine.InitProducer
-	Partitions, PartitionLimit        int // of all logs together
-
-	ExpireGroups time.Duration // see Options.ExpireGroups
-}
-
-// Warnings returns an error for each limit that is used to 80 % or more.
-func (u Usage) Warnings() (warnings []error) {
-	if percent := 100 * int64(u.GroupBytes) / int64(max(u.GroupBytesLimit, 1)); percent >= crowdedPercent {
-		warnings = append(warnings, fmt.Errorf("the consumer groups take %d %% of their %d MiB, and new groups are refused at that limit; %s",
-			percent, u.GroupBytesLimit>>20, groupsAdvice))
-	}
-	if 100*u.ProducerNames/max(u.ProducerNamesLimit, 1) >= crowdedPercent {
-		warnings = append(warnings, fmt.Errorf("the server has %d of %d producer names, and at that limit a new name fences unused ones, or is refused; %s",
-			u.ProducerNames, u.ProducerNamesLimit, namesAdvice))
-	}
-	return warnings
-}
-
-func (m *State) Usage() Usage {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return Usage{
-		GroupBytes: m.groups.size(), GroupBytesLimit: maxGroupBytes, ProducerNames: len(m.named), ProducerNamesLimit: MaxNamedProducers,
-		Partitions: int(m.partitions),
-	}
-}
+// AllowsOwners returns Roster.owners. It takes no lock.
+func (m *State) AllowsOwners() bool { return m.owners.Load() }

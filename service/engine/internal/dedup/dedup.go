@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/share"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -18,7 +19,7 @@ import (
 const (
 	rememberedBatches = 5
 	Life              = 7 * 24 * time.Hour // after its last batch
-	maxProducers      = 100_000            // of a partition; beyond it the oldest eighth is forgotten
+	maxProducers      = 100_000            // of a partition; beyond it, the owners that have most lose their oldest ones
 )
 
 // Batch is a batch that a partition remembers.
@@ -67,27 +68,63 @@ func (p Producer) Check(where string, ref entry.Producer, count uint32) (origina
 	return nil, nil
 }
 
-// Table has the producers of a partition, by id. They depend only on the entries, so a replay builds the same ones.
-type Table map[uint64]Producer
+// Key identifies a producer.
+type Key struct{ ID, Owner uint64 }
+
+// KeyOf returns the key of the producer of an entry.
+func KeyOf(h entry.Header) Key { return Key{h.Producer.ID, h.Owner} }
+
+// Table has the producers of a partition. They depend only on the entries, so a replay builds the same ones.
+//
+// A producer may have begun before entries had owners. So a new producer with an owner starts as a copy of
+// the one with its id and no owner. The original stays, since the table cannot tell which owner is the true
+// one. This guarantees that no entry changes the state that another owner sees.
+type Table map[Key]Producer
 
 // Apply notes entry h. before is the time of the entry before it.
 func (all Table) Apply(h entry.Header, before int64) {
 	if hour := time.Hour.Milliseconds(); h.Time/hour != before/hour {
 		expired := h.Time - Life.Milliseconds()
-		maps.DeleteFunc(all, func(id uint64, p Producer) bool { return p.batches[0].Time < expired && id != h.Producer.ID })
+		maps.DeleteFunc(all, func(k Key, p Producer) bool { return p.batches[0].Time < expired && k.ID != h.Producer.ID })
 	}
 	if h.Producer.ID == 0 {
 		return
 	}
-	all[h.Producer.ID] = all[h.Producer.ID].With(h)
+	key := KeyOf(h)
+	p, known := all[key]
+	if !known {
+		p = all[Key{ID: key.ID}]
+	}
+	all[key] = p.With(h)
 	if len(all) > maxProducers {
-		oldest := slices.SortedFunc(maps.Keys(all), func(a, b uint64) int {
-			return cmp.Compare(all[a].batches[0].Base, all[b].batches[0].Base)
-		})
-		for _, id := range oldest[:maxProducers/8] {
-			delete(all, id)
+		all.evict(maxProducers / 8)
+	}
+}
+
+func (all Table) evict(n int) {
+	type aged struct {
+		Key
+		base uint64
+	}
+	list, held := make([]aged, 0, len(all)), map[uint64]int{}
+	for key, p := range all {
+		list = append(list, aged{key, p.Last().Base})
+		held[key.Owner]++
+	}
+	slices.SortFunc(list, func(a, b aged) int { return cmp.Or(cmp.Compare(a.base, b.base), cmp.Compare(a.Owner, b.Owner)) })
+	for _, p := range share.Evict(list, func(p aged) uint64 { return p.Owner }, held, n) {
+		delete(all, p.Key)
+	}
+}
+
+// HasOwners reports whether some producer has an owner.
+func (all Table) HasOwners() bool {
+	for key := range all {
+		if key.Owner != 0 {
+			return true
 		}
 	}
+	return false
 }
 
 // ForgetFrom forgets the batches with that offset or a higher one.
@@ -101,11 +138,12 @@ func (all Table) ForgetFrom(offset uint64) {
 	}
 }
 
-// Encode returns the table as a checkpoint has it.
+// Encode returns the table as a checkpoint has it: by id, and then by owner.
 func (all Table) Encode() (list []*pb.ProducerState) {
-	for _, id := range slices.Sorted(maps.Keys(all)) {
-		p := all[id]
-		saved := &pb.ProducerState{Id: id, Epoch: p.epoch}
+	byID := func(a, b Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Owner, b.Owner)) }
+	for _, key := range slices.SortedFunc(maps.Keys(all), byID) {
+		p := all[key]
+		saved := &pb.ProducerState{Id: key.ID, Owner: key.Owner, Epoch: p.epoch}
 		for _, b := range slices.Backward(p.batches[:]) {
 			if b.count > 0 {
 				saved.Batches = append(saved.Batches, &pb.ProducedBatch{Sequence: b.sequence, Count: b.count, BaseOffset: b.Base, TimeMs: b.Time})
@@ -120,9 +158,10 @@ func (all Table) Encode() (list []*pb.ProducerState) {
 func Decode(list []*pb.ProducerState) Table {
 	all := Table{}
 	for _, p := range list {
+		key := Key{p.Id, p.Owner}
 		for _, b := range p.Batches {
 			h := entry.Header{Producer: entry.Producer{Epoch: p.Epoch, Sequence: b.Sequence}, Count: b.Count, Base: b.BaseOffset, Time: b.TimeMs}
-			all[p.Id] = all[p.Id].With(h)
+			all[key] = all[key].With(h)
 		}
 	}
 	return all

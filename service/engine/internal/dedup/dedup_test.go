@@ -18,11 +18,11 @@ func TestProducersAreForgotten(t *testing.T) {
 		all.Apply(batch(id+1, 0), 0)
 	}
 	require.Len(t, all, maxProducers+1-maxProducers/8)
-	require.Zero(t, all[maxProducers/8])
-	require.NotZero(t, all[maxProducers/8+1])
+	require.Zero(t, all[Key{ID: maxProducers / 8}])
+	require.NotZero(t, all[Key{ID: maxProducers/8 + 1}])
 
 	all.Apply(batch(1, Life), 0)
-	require.NotZero(t, all[maxProducers])
+	require.NotZero(t, all[Key{ID: maxProducers}])
 	all.Apply(batch(2, Life+time.Hour), Life.Milliseconds())
 	require.Len(t, all, 2)
 }
@@ -32,4 +32,15 @@ func TestSequenceWraps(t *testing.T) {
 	original, err := p.Check("", entry.Producer{Sequence: 2}, 1)
 	require.NoError(t, err)
 	require.Nil(t, original)
+}
+
+func TestTheOwnerWithMostProducersLosesSome(t *testing.T) {
+	all := Table{}
+	for i, owner := range []uint64{1, 2, 2, 2, 2} {
+		all.Apply(entry.Header{Count: 1, Base: uint64(i), Owner: owner, Producer: entry.Producer{ID: uint64(i + 1)}}, 0)
+	}
+	all.evict(3)
+	require.Len(t, all, 2)
+	require.Contains(t, all, Key{ID: 1, Owner: 1})
+	require.Contains(t, all, Key{ID: 5, Owner: 2})
 }

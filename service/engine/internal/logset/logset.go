@@ -107,6 +107,8 @@ type Set struct {
 	// Elsewhere is NoteAppends for the partitions of the other members. It is nil on a single server.
 	Elsewhere func(last map[uint64]int64)
 
+	HasTenants atomic.Bool // see engine.ExpectTenants
+
 	logs atomic.Pointer[index] // replaced, never changed
 }
 
@@ -144,8 +146,10 @@ func (s *Set) ByUUID(id [16]byte) *Log {
 
 // Env returns what the partitions share. admit is Env.Admit.
 func (s *Set) Env(admit func(string, int64, *pb.LogConfig) error) partition.Env {
-	return partition.Env{Dir: s.Dir, CheckpointEvery: s.CheckpointEvery, CheckEpoch: s.Catalog.CheckEpoch, Admit: admit}
+	return partition.Env{Dir: s.Dir, CheckpointEvery: s.CheckpointEvery, CheckEpoch: s.Catalog.CheckEpoch, Admit: admit, AllowsOwners: s.allowsOwners}
 }
+
+func (s *Set) allowsOwners() bool { return s.Dir.Identity().MemberID == 0 || s.Catalog.AllowsOwners() }
 
 func (s *Set) Get(name string) (*Log, error) {
 	if log := s.byName()[name]; log != nil {

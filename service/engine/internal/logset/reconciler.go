@@ -26,6 +26,9 @@ type Kind interface {
 // The caller orders the steps, since a crash must leave different things. A single server opens
 // new partitions before it commits their command, and a member after that.
 type Reconciler[P Kind] struct {
+	// Aside runs the work on the files, for Open, its undo, and Remove. It may let calls for other logs in meanwhile.
+	Aside func(work func())
+
 	set       *Set
 	open      map[uint64]*openLog[P] // by id
 	published atomic.Pointer[[]P]
@@ -40,7 +43,7 @@ type openLog[P Kind] struct {
 }
 
 func NewReconciler[P Kind](set *Set) *Reconciler[P] {
-	r := &Reconciler[P]{set: set, open: map[uint64]*openLog[P]{}}
+	r := &Reconciler[P]{Aside: func(work func()) { work() }, set: set, open: map[uint64]*openLog[P]{}}
 	r.Withdraw()
 	return r
 }
@@ -108,30 +111,32 @@ func (r *Reconciler[P]) Open(slots []catalog.Slot, open func(catalog.Slot) (P, e
 	results := make([]P, len(slots))
 	workers, failed := errgroup.WithContext(context.Background())
 	workers.SetLimit(r.set.Dir.Workers(len(slots)))
-	for i, s := range slots {
-		workers.Go(func() error {
-			if failed.Err() != nil {
-				return nil
-			}
-			p, err := open(s)
-			if err == nil {
-				results[i] = p
-			}
-			return err
-		})
-	}
-	err = workers.Wait()
+	r.Aside(func() {
+		for i, s := range slots {
+			workers.Go(func() error {
+				if failed.Err() != nil {
+					return nil
+				}
+				p, err := open(s)
+				if err == nil {
+					results[i] = p
+				}
+				return err
+			})
+		}
+		err = workers.Wait()
+	})
 	for i, p := range results {
 		if r.Put(slots[i], p); p != none {
 			opened = append(opened, p)
 		}
 	}
 	return opened, func(cause error) {
-		r.closeAll(opened, cause) // the next attempt finds what is wrong with the files
 		for _, s := range slots {
 			r.Put(s, none)
 		}
 		maps.DeleteFunc(r.open, func(_ uint64, l *openLog[P]) bool { return l.log == nil && len(l.opened()) == 0 })
+		r.Aside(func() { r.closeAll(opened, cause) }) // the next attempt finds what is wrong with the files
 	}, err
 }
 
@@ -188,9 +193,10 @@ func (r *Reconciler[P]) newLog(c *pb.LogCommand, absent func(catalog.Slot) parti
 // Remove closes the partitions of a log, and removes its files. Callers still find the log.
 func (r *Reconciler[P]) Remove(id uint64) {
 	if l := r.open[id]; l != nil {
-		r.CloseLog(id, catalog.WasDeleted(l.name))
+		opened := l.opened()
+		r.Aside(func() { r.closeAll(opened, catalog.WasDeleted(l.name)) })
 	}
-	r.set.Dir.RemoveLog(id)
+	r.Aside(func() { r.set.Dir.RemoveLog(id) })
 }
 
 // Close closes and forgets all partitions. They stay published, and their calls return cause.

@@ -80,17 +80,27 @@ func (q *proposals) head(s *State) Position {
 	return s.Position
 }
 
-// producer returns a producer as it will be after the proposals, which follow s.
-func (q *proposals) producer(s *State, id uint64) dedup.Producer {
-	if ahead, ok := q.ahead[id]; ok {
-		return ahead
+// find returns a producer as it will be after the proposals, which follow s.
+func (q *proposals) find(s *State, key dedup.Key) (p dedup.Producer, known bool) {
+	if ahead, ok := q.ahead[key]; ok {
+		return ahead, true
 	}
-	return s.producers[id]
+	p, known = s.producers[key]
+	return p, known
+}
+
+// producer is like find, but lets a new producer inherit as in a dedup.Table.
+func (q *proposals) producer(s *State, key dedup.Key) dedup.Producer {
+	p, known := q.find(s, key)
+	if !known {
+		p, _ = q.find(s, dedup.Key{ID: key.ID})
+	}
+	return p
 }
 
 func (q *proposals) add(s *State, f *Proposal) {
-	if id := f.header.Producer.ID; id != 0 {
-		q.ahead[id] = q.producer(s, id).With(f.header)
+	if key := dedup.KeyOf(f.header); key.ID != 0 {
+		q.ahead[key] = q.producer(s, key).With(f.header)
 	}
 	q.list, q.bytes = append(q.list, f), q.bytes+f.size
 }
@@ -134,6 +144,7 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 		Kind: entry.KindRecords, Codec: b.Codec, Compression: b.Compression, Count: b.Count, Producer: c.Producer,
 	}}
 	return p.submit(func(at Position, now int64) (entry.Entry, *ticket, error) {
+		e.Owner = p.ownerOf(c)
 		if repeated, err := p.admit(e, c, at); repeated != nil || err != nil {
 			return e, repeated, err
 		}
@@ -143,6 +154,22 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 		}
 		return e, nil, nil
 	})
+}
+
+// ownerOf returns the owner for the entry of an append, or 0 while a member may be unable to read one.
+// A producer that has an owner keeps it, even at a new leader whose meta log lags.
+func (p *Log) ownerOf(c Conditions) uint64 {
+	if c.Owner == 0 || c.Producer.ID == 0 {
+		return 0
+	} else if p.env.AllowsOwners() {
+		return c.Owner
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, known := p.mu.proposals.find(&p.mu.committed, dedup.Key{ID: c.Producer.ID, Owner: c.Owner}); known {
+		return c.Owner
+	}
+	return 0
 }
 
 // admit decides whether batch e may follow position at. For a repeated batch it returns the ticket
@@ -167,7 +194,7 @@ func (p *Log) admit(e entry.Entry, c Conditions, at Position) (*ticket, error) {
 func (p *Log) recognize(h entry.Header, resume bool) (*ticket, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	known := p.mu.proposals.producer(&p.mu.committed, h.Producer.ID)
+	known := p.mu.proposals.producer(&p.mu.committed, dedup.KeyOf(h))
 	if resume && known == (dedup.Producer{}) && time.Since(p.mu.handover) > deliveryTime {
 		return nil, nil
 	}
@@ -302,8 +329,8 @@ func (p *Log) Abort(cause func(*Proposal) error) int {
 // commit shows the next entry to readers. The caller holds mu.
 func (p *Log) commit(h entry.Header, start uint64, size int) {
 	p.mu.committed.apply(h, start)
-	if id := h.Producer.ID; id != 0 && p.mu.proposals.ahead[id].Last().Base == h.Base {
-		delete(p.mu.proposals.ahead, id)
+	if key := dedup.KeyOf(h); key.ID != 0 && p.mu.proposals.ahead[key].Last().Base == h.Base {
+		delete(p.mu.proposals.ahead, key)
 	}
 	p.mu.unsaved += replayCost(size)
 	p.wake()

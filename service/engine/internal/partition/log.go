@@ -23,9 +23,10 @@ type Env struct {
 	Dir             *storage.Dir
 	CheckpointEvery int64 // bytes
 
-	CheckEpoch func(entry.Producer) error                            // refuses a producer that is fenced
-	Admit      func(where string, size int64, c *pb.LogConfig) error // books the bytes of an append
-	Annex      func(wal.LSN) []byte                                  // more fields for a checkpoint; may be nil
+	AllowsOwners func() bool                                           // all members can read an entry with an owner
+	CheckEpoch   func(entry.Producer) error                            // refuses a producer that is fenced
+	Admit        func(where string, size int64, c *pb.LogConfig) error // books the bytes of an append
+	Annex        func(wal.LSN) []byte                                  // more fields for a checkpoint; may be nil
 }
 
 // Leadership says who leads a partition, as raft.Leadership does.
@@ -204,9 +205,9 @@ func (p *Log) Stats() Stats {
 func (p *Log) NoteAppends(last map[uint64]int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for id, producer := range p.mu.committed.producers {
-		if at, wanted := last[id]; wanted {
-			last[id] = max(at, producer.Last().Time)
+	for key, producer := range p.mu.committed.producers {
+		if at, wanted := last[key.ID]; wanted {
+			last[key.ID] = max(at, producer.Last().Time)
 		}
 	}
 }
@@ -239,6 +240,11 @@ func (p *Log) checkpoint() error {
 	}
 	if err := p.committer.Sync(); err != nil {
 		return err
+	}
+	if s.producers.HasOwners() {
+		if err := p.dir.NoteOwners(); err != nil {
+			return err
+		}
 	}
 	if s.Annex = nil; p.env.Annex != nil {
 		s.Annex = p.env.Annex(s.LSN)

@@ -63,6 +63,10 @@ type Conditions struct {
 	// and has the result of the original.
 	Producer entry.Producer
 
+	// Owner, unless it is 0, keeps the producer apart from those of all other owners, whatever its id.
+	// A cluster needs ExpectTenants for that.
+	Owner uint64
+
 	// Expect is the offset that the first record must get. Earlier appends count even if they are not durable yet.
 	Expect *uint64
 

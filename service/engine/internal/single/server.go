@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
@@ -31,11 +32,16 @@ type Server struct {
 	backlog backlog
 	time    int64 // of the last entry of the meta log
 	closed  error
+	newIDs  map[uint64]bool // of the logs whose files are being made
+
+	byPrincipal, byLog gate.Named // see decide; they come before Mutex
+	deciding           sync.WaitGroup
+	closing            gate.Mutex
 }
 
 // Open locks the directory of set, replays the meta log into its catalog, and opens the logs.
 func Open(set *logset.Set) (_ *Server, err error) {
-	s := &Server{Mutex: gate.New(), set: set, dir: set.Dir, logs: logset.NewReconciler[partition.Managed](set)}
+	s := &Server{Mutex: gate.New(), closing: gate.New(), newIDs: map[uint64]bool{}, set: set, dir: set.Dir, logs: logset.NewReconciler[partition.Managed](set)}
 	if s.MetaLog, err = s.dir.Claim(); err != nil {
 		return nil, err
 	}
@@ -53,11 +59,12 @@ func Open(set *logset.Set) (_ *Server, err error) {
 		return nil, err
 	}
 	s.logs.Reconcile(view, nil, nil)
+	s.logs.Aside = s.unlocked
 	return s, nil
 }
 
 // sweep removes the directories of deleted logs. It refuses any that the meta log cannot know,
-// except for the empty one of an interrupted CreateLog.
+// except for the empty ones of interrupted creations.
 func (s *Server) sweep(view catalog.View) error {
 	ids, others, err := s.dir.LogIDs()
 	if err != nil {
@@ -67,7 +74,7 @@ func (s *Server) sweep(view catalog.View) error {
 		s.dir.Logger.Warn("ignoring a file that is not a log", "path", path)
 	}
 	for _, id := range ids {
-		if id > view.NextLogID || id == view.NextLogID && s.dir.HasRecords(id) {
+		if id >= view.NextLogID && s.dir.HasRecords(id) {
 			return storage.UnknownRecords(s.dir.LogDir(id))
 		}
 	}
@@ -92,80 +99,6 @@ func (s *Server) openOrBreak(at catalog.Slot) (partition.Managed, error) {
 
 func (s *Server) Coordinator() partition.Leader {
 	return partition.Leader{Peer: Alone{s.dir}.Self(), Epoch: partition.LocalTerm, Here: true}
-}
-
-// Decide makes a change of the catalog durable, and returns its command.
-func (s *Server) Decide(p catalog.Plan) (*pb.Command, error) {
-	s.Lock()
-	defer s.Unlock()
-	return s.decide(p)
-}
-
-// ChangeLog is Decide for the plan that creates or updates a log.
-func (s *Server) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
-	s.Lock()
-	defer s.Unlock()
-	if n := config.GetReplicationFactor(); n > 1 && n != s.set.Catalog.Find(name).GetConfig().GetReplicationFactor() {
-		return nil, reason.New(reason.Invalid, "log %s: replication_factor is %d, and this server is not in a cluster", name, n)
-	}
-	if _, err := s.decide(p); err != nil {
-		return nil, err
-	}
-	return s.set.Get(name)
-}
-
-func (s *Server) decide(p catalog.Plan) (*pb.Command, error) {
-	command, _, err := s.set.Catalog.Plan(p)
-	if command == nil || err != nil {
-		return nil, err
-	}
-	payload, err := catalog.Encode(command)
-	if err != nil {
-		return nil, err
-	}
-	commit := func() error { return s.commit([][]byte{payload}) }
-	if c := catalog.ChangedLog(command); c != nil {
-		return command, s.commitLog(c, commit)
-	} else if c := command.GetDeleteLog(); c != nil {
-		return command, s.commitDeletion(c, commit)
-	}
-	return command, commit()
-}
-
-// commitLog makes the partitions that a log lacks, and then commits its command.
-func (s *Server) commitLog(c *pb.LogCommand, commit func() error) (err error) {
-	if err := s.refusal(); err != nil {
-		return err
-	}
-	_, undo, err := s.logs.Open(s.logs.Closed(c), func(at catalog.Slot) (_ partition.Managed, err error) {
-		p := s.newLocal(c, at.N)
-		p.WAL, err = s.dir.CreatePartition(p.Location, c.Config)
-		return p, err
-	})
-	if err == nil {
-		err = commit() // the commit point
-	}
-	if err != nil {
-		undo(catalog.NoSuchLog(c.Log))
-		return err
-	}
-	s.logs.Reconcile(s.set.Catalog.View(), nil, nil)
-	return nil
-}
-
-// commitDeletion commits the command, and then removes the files. A full disk reverses that order.
-func (s *Server) commitDeletion(c *pb.LogCommand, commit func() error) error {
-	err := commit() // the commit point
-	if reason.Of(err) == reason.NoSpace {
-		s.logs.Remove(c.LogId)
-		err = commit()
-	}
-	if reason.Of(err) == reason.UnknownOutcome { // the next Open may delete whatever is appended now
-		s.logs.CloseLog(c.LogId, reason.New(reason.Failed, "log %s may have been deleted: restart the server", c.Log))
-	} else if err == nil {
-		s.logs.Reconcile(s.set.Catalog.View(), []uint64{c.LogId}, nil)
-	}
-	return err
 }
 
 // GroupWriter implements catalog.GroupLog.
@@ -243,12 +176,15 @@ func (s *Server) Release(scan bool) (err error) {
 
 // Close closes all files. Further calls do nothing.
 func (s *Server) Close() error {
+	s.closing.Lock()
+	defer s.closing.Unlock()
 	s.Lock()
 	defer s.Unlock()
 	if s.closed != nil {
 		return nil
 	}
 	s.closed = storage.ErrStopping
+	s.unlocked(s.deciding.Wait)
 	return errors.Join(s.logs.Close(s.closed), storage.Translate(storage.MetaName, s.MetaLog.Close()))
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/internal/descriptors"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -44,13 +45,14 @@ type Dir struct {
 	disk     *Disk            // has no fields set in memory
 	journal  *journal.Journal // nil in memory, and before OpenJournal
 	identity atomic.Pointer[Identity]
+	saving   gate.Mutex // is held while server.json changes
 
 	restoring bool // BeginRestore has marked it
 }
 
 // New changes no file. Call Claim or ReadIdentity next.
 func New(o Options) *Dir {
-	d := &Dir{store: memory{}, Options: o, disk: new(Disk)}
+	d := &Dir{store: memory{}, Options: o, disk: new(Disk), saving: gate.New()}
 	if o.Memory <= 0 {
 		d.disk = cmp.Or(o.Disk, osDisk())
 		d.store = d.disk

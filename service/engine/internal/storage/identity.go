@@ -20,10 +20,12 @@ import (
 )
 
 const (
-	// The formats of the data directory. A journal adds withJournal to each.
+	// The formats of the data directory. A journal adds withJournal to each, and NoteOwners then adds withOwners.
 	singleFormat = 1
 	memberFormat = 2
 	withJournal  = 2
+	withOwners   = 2
+	newestFormat = memberFormat + withJournal + withOwners
 
 	identityFile = "server.json"
 	metaDir      = "meta"
@@ -51,6 +53,8 @@ type Identity struct {
 // HasJournal reports whether the directory is whole only with its journal.
 func (id Identity) HasJournal() bool { return id.Format > memberFormat }
 
+func (id Identity) hasOwners() bool { return id.Format > memberFormat+withJournal }
+
 var ErrMember = errors.New("belongs to a member of a cluster")
 
 func NeedsCluster(dir string) error {
@@ -62,12 +66,34 @@ func (d *Dir) Identity() *Identity { return d.identity.Load() }
 
 // SaveIdentity replaces server.json, durably. It sets the format.
 func (d *Dir) SaveIdentity(id Identity) error {
+	d.saving.Lock()
+	defer d.saving.Unlock()
 	if id.Format = singleFormat; id.MemberID != 0 {
 		id.Format = memberFormat
 	}
 	if d.journal != nil {
 		id.Format += withJournal
 	}
+	if d.journal != nil && d.Identity().hasOwners() {
+		id.Format += withOwners
+	}
+	return d.writeIdentity(id)
+}
+
+// NoteOwners raises the format before a checkpoint gets producers with owners. An older version refuses
+// their entries, but it would mix up the producers of a checkpoint.
+func (d *Dir) NoteOwners() error {
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	id := *d.Identity()
+	if id.hasOwners() || !id.HasJournal() {
+		return nil
+	}
+	id.Format += withOwners
+	return d.writeIdentity(id)
+}
+
+func (d *Dir) writeIdentity(id Identity) error {
 	data, _ := json.Marshal(id) // it has only numbers and strings
 	err := d.Replace(filepath.Join(d.Path, identityFile), append(data, '\n'))
 	if err == nil {
@@ -100,8 +126,8 @@ func (d *Dir) ReadIdentity() (id Identity, err error) {
 	}
 	err = json.Unmarshal(data, &id)
 	switch {
-	case id.Format > memberFormat+withJournal:
-		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, memberFormat+withJournal)
+	case id.Format > newestFormat:
+		return id, reason.New(reason.Unsupported, "%s has format %d, and this version reads format %d: use a newer tidemark", path, id.Format, newestFormat)
 	case err != nil:
 		return id, reason.New(reason.Corrupt, "%s: %w; restore it from a copy", path, err)
 	case id.Format < singleFormat || id.ServerID == "" || (id.Format%withJournal == 0) != (id.ClusterID != "" && id.MemberID != 0):
