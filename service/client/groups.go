@@ -58,3 +58,10 @@ func (c *Client) DeleteIdleGroup(ctx context.Context, group string, idle time.Du
 	_, err := change(ctx, c, coordinator, (*server).DeleteGroup, &pb.DeleteGroupRequest{Group: group, IdleMs: uint64(max(idle, 0).Milliseconds())})
 	return err
 }
+
+// ForceDeleteGroup is like [Client.DeleteGroup], but first removes the members. A consumer that still
+// runs joins again, and finds no offsets.
+func (c *Client) ForceDeleteGroup(ctx context.Context, group string) error {
+	_, err := change(ctx, c, coordinator, (*server).DeleteGroup, &pb.DeleteGroupRequest{Group: group, Force: true})
+	return err
+}

@@ -49,7 +49,7 @@ func (a api) CreateLog(ctx context.Context, req *pb.CreateLogRequest) (*pb.LogIn
 }
 
 func (a api) create(c *call, name string, config *pb.LogConfig) (*engine.Log, error) {
-	log, err := a.config.Engine.CreateLog(name, config)
+	log, err := c.tenant().CreateLog(name, config, nil)
 	if err == nil {
 		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
 	}
@@ -61,7 +61,7 @@ func (a api) UpdateLog(ctx context.Context, req *pb.UpdateLogRequest) (*pb.LogIn
 	if err := a.administer(c, req.Log); err != nil {
 		return nil, err
 	}
-	log, err := a.config.Engine.UpdateLog(req.Log, req.Config)
+	log, err := c.tenant().UpdateLog(req.Log, req.Config, nil)
 	if err != nil {
 		return nil, err
 	}

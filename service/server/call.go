@@ -131,6 +131,9 @@ func (c *call) finish(began time.Time) {
 	c.out.Release()
 	s.mu.Lock()
 	delete(s.mu.calls, c)
+	if tenant := c.principal.Tenant(); tenant != "" && c.admitted.Load() {
+		s.mu.callers.Add(tenant, -1)
+	}
 	s.mu.Unlock()
 
 	level := slog.LevelDebug
@@ -204,28 +207,33 @@ func (c *call) admit() (err error) {
 		return reason.New(reason.Denied, "a page from another origin may not change anything here")
 	}
 
-	c.credentials.TLS = r.TLS
-	if header := r.Header.Get("Authorization"); header != "" {
-		scheme, token, _ := strings.Cut(header, " ")
-		if c.credentials.Token = strings.TrimSpace(token); !strings.EqualFold(scheme, "Bearer") || c.credentials.Token == "" {
-			return reason.New(reason.Unauthenticated, `the Authorization header is not "Bearer" and a token`)
-		}
+	if c.credentials, err = credentialsOf(r); err != nil {
+		return err
 	}
 	if c.principal, err = s.config.Guard.Identify(c.credentials); err != nil {
 		return err
 	}
 	caller := budget.CallerOf(c.principal, r.RemoteAddr)
 	c.in.Caller, c.out.Caller = caller, caller
-	limit, spare := s.config.Limits.Calls, 0
+	spare := 0
 	if isMonitoring(r) {
 		spare = spareCalls
 	}
-	if s.admitted.Add(1) > int64(limit+spare) {
-		s.admitted.Add(-1)
-		return budget.Overloaded("the server has %d calls, which is its limit", limit)
+	if err := s.takeCall(c.principal.Tenant(), spare); err != nil {
+		return err
 	}
 	c.admitted.Store(true)
 	return nil
+}
+
+func credentialsOf(r *http.Request) (auth.Credentials, error) {
+	header := r.Header.Get("Authorization")
+	scheme, token, _ := strings.Cut(header, " ")
+	token = strings.TrimSpace(token)
+	if header != "" && (!strings.EqualFold(scheme, "Bearer") || token == "") {
+		return auth.Credentials{}, reason.New(reason.Unauthenticated, `the Authorization header is not "Bearer" and a token`)
+	}
+	return auth.Credentials{TLS: r.TLS, Token: token}, nil
 }
 
 func isLoopback(host string) bool {

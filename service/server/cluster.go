@@ -26,6 +26,8 @@ func (a api) status(ctx context.Context) *pb.Status {
 	}
 	warnings = append(warnings, a.config.Engine.CompactionErr())
 	warnings = append(warnings, a.config.Engine.Usage().Warnings()...)
+	warnings = append(warnings, a.groups.Warnings()...)
+	warnings = append(warnings, a.crowding()...)
 	warnings = append(warnings, a.laggards(status)...)
 	for _, err := range warnings {
 		if err != nil {

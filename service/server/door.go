@@ -50,7 +50,7 @@ func (s *Server) door(w http.ResponseWriter, r *http.Request) {
 	c.http1.Store(r.ProtoMajor == 1)
 	if isMonitoring(r) {
 		c.noteMonitoring()
-	} else if !c.promote() {
+	} else if !s.seat(c, r) {
 		c.noteRefusal()
 		s.turnAway(w, r, reason.New(reason.Overloaded, "the server has %d connections, which is its limit; try again soon", s.slots.limit))
 		return
@@ -60,6 +60,16 @@ func (s *Server) door(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.serveHTTP(w, r)
+}
+
+// seat reports whether the connection of r has a slot.
+func (s *Server) seat(c *socket, r *http.Request) bool {
+	if c.claimed.Load() {
+		return c.promote()
+	}
+	credentials, _ := credentialsOf(r) // admit reports both errors
+	principal, _ := s.config.Guard.Identify(credentials)
+	return c.Claim(principal.Tenant())
 }
 
 // hasEngine reports whether config.Engine and groups may be used.

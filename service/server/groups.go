@@ -53,7 +53,7 @@ func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*
 	}
 	if err := a.checkEnds(ctx, commits); err != nil {
 		return nil, err
-	} else if err := a.groups.Commit(req.Group, req.Offsets); err != nil {
+	} else if err := a.groups.Commit(c.principal.Tenant(), req.Group, req.Offsets); err != nil {
 		return nil, err
 	}
 	return new(pb.CommitOffsetsResponse), nil
@@ -82,6 +82,11 @@ func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.D
 		if !a.mayRead(c, o.Log) { // the error must not name that log
 			return nil, reason.New(reason.Denied, "group %q has offsets of a log that the ACL does not allow %q to read", req.Group, c.principal)
 		}
+	}
+	if req.Force && req.IdleMs > 0 {
+		return nil, reason.New(reason.Invalid, "a group with members is not idle: want either force or idle_ms")
+	} else if req.Force {
+		a.groups.Evict(req.Group)
 	}
 	var err error
 	if req.IdleMs > 0 {

@@ -27,7 +27,7 @@ func (s *Server) serveKafka(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	listener := kafkaListener{c.Kafka, &s.slots}
+	listener := kafkaListener{c.Kafka, &s.slots, s.hasTenants()}
 	defer listener.Close()
 	if err := c.CheckAddress(listener.Addr()); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"container/list"
 	"crypto/tls"
 	"errors"
 	"log/slog"
@@ -31,9 +32,10 @@ type slots struct {
 
 	mu struct {
 		sync.Mutex
-		taken  int
-		spare  []*socket
-		warned time.Time
+		taken    int
+		byTenant map[string]*list.List // the sockets with a slot, oldest first
+		spare    []*socket
+		warned   time.Time
 	}
 }
 
@@ -45,6 +47,10 @@ type socket struct {
 	hasSlot atomic.Bool // written under slots.mu
 	claim   time.Time   // under slots.mu: until when a spare one should stay
 	refused atomic.Bool // slots.refused has counted it
+
+	claimed atomic.Bool   // tenant is not empty
+	tenant  string        // under slots.mu
+	place   *list.Element // under slots.mu: in the list of tenant
 
 	http1   atomic.Bool // it has had a request of HTTP/1
 	leaving sync.Mutex  // held while its GOAWAY is written
@@ -79,7 +85,8 @@ func (l webListener) Accept() (net.Conn, error) {
 // kafkaListener closes new connections at the limit. Kafka's protocol has no error for that.
 type kafkaListener struct {
 	net.Listener
-	slots *slots
+	slots      *slots
+	hasTenants bool // a connection then stays as a spare one, until its principal is known
 }
 
 func (l kafkaListener) Accept() (net.Conn, error) {
@@ -92,6 +99,10 @@ func (l kafkaListener) Accept() (net.Conn, error) {
 		if l.slots.take(c) {
 			limitUnsent(conn)
 			return c, nil
+		} else if l.hasTenants {
+			limitUnsent(conn)
+			l.slots.addSpare(c)
+			return c, nil
 		}
 		c.noteRefusal()
 		conn.Close()
@@ -101,7 +112,7 @@ func (l kafkaListener) Accept() (net.Conn, error) {
 // take gives a new connection a slot, and reports whether there was one.
 func (s *slots) take(c *socket) bool {
 	s.mu.Lock()
-	taken := s.assign(c)
+	taken := s.assign(c, "")
 	warn := !taken && time.Since(s.mu.warned) >= limitQuiet
 	if warn {
 		s.mu.warned = time.Now()
@@ -115,13 +126,22 @@ func (s *slots) take(c *socket) bool {
 }
 
 // assign gives c a slot if one is free. The caller holds mu.
-func (s *slots) assign(c *socket) bool {
+func (s *slots) assign(c *socket, tenant string) bool {
 	if s.mu.taken >= s.limit {
 		return false
 	}
 	s.mu.taken++
 	c.hasSlot.Store(true)
+	s.enlist(c, tenant)
 	return true
+}
+
+// release frees the slot of c, if it has one. The caller holds mu.
+func (s *slots) release(c *socket) {
+	if c.hasSlot.Swap(false) {
+		s.mu.taken--
+		s.unlist(c)
+	}
 }
 
 // addSpare makes room for c. It waits at most for newClaim, since a probe may be next in the queue
@@ -165,7 +185,7 @@ func (c *socket) promote() bool {
 	s := c.slots
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.Contains(s.mu.spare, c) && s.assign(c) {
+	if slices.Contains(s.mu.spare, c) && s.assign(c, "") {
 		s.dropSpare(c)
 	}
 	return c.hasSlot.Load()
@@ -188,9 +208,8 @@ func (c *socket) Close() error {
 	err, s := c.Conn.Close(), c.slots
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dropSpare(c); c.hasSlot.Swap(false) {
-		s.mu.taken--
-	}
+	s.dropSpare(c)
+	s.release(c)
 	return err
 }
 

@@ -31,21 +31,22 @@ func (a api) DeleteProducers(ctx context.Context, req *pb.ProducerFilter) (*pb.P
 	c := callOf(ctx)
 	if err := c.allow(auth.Cluster, ""); err != nil {
 		return nil, err
-	} else if req.Name == "" && req.Prefix == "" && req.IdleMs == 0 {
-		return nil, reason.New(reason.Invalid, "the filter is empty: want a name, a prefix or an idle time")
+	} else if req.Name == "" && req.Prefix == "" && req.IdleMs == 0 && req.Principal == "" {
+		return nil, reason.New(reason.Invalid, "the filter is empty: want a name, a prefix, a principal or an idle time")
 	}
 	names, err := a.config.Engine.FreeProducerNames(ctx, matcher(req))
 	if err != nil {
 		return nil, err
 	}
-	c.logger().Info("producer names deleted", "names", len(names), "name", req.Name, "prefix", req.Prefix, "idle", idleTime(req.IdleMs))
+	c.logger().Info("producer names deleted", "names", len(names), "name", req.Name, "prefix", req.Prefix, "of", req.Principal, "idle", idleTime(req.IdleMs))
 	return describeProducers(names), nil
 }
 
 func matcher(f *pb.ProducerFilter) func(engine.ProducerName) bool {
 	return func(n engine.ProducerName) bool {
-		_, name := splitProducerName(n.Name)
-		return (f.Name == "" || name == f.Name) && strings.HasPrefix(name, f.Prefix) && (f.IdleMs == 0 || time.Since(n.Used) >= idleTime(f.IdleMs))
+		principal, name := splitProducerName(n.Name)
+		return (f.Principal == "" || principal == f.Principal) &&
+			(f.Name == "" || name == f.Name) && strings.HasPrefix(name, f.Prefix) && (f.IdleMs == 0 || time.Since(n.Used) >= idleTime(f.IdleMs))
 	}
 }
 

@@ -48,21 +48,24 @@ func (s choice) summary(rows []string, noun string) string {
 
 type deleteGroupCommand struct {
 	choice
+	Force bool `help:"Also delete groups with members. Stop their consumers or revoke their credentials first, or they join again."`
 	remote
 }
 
 func (*deleteGroupCommand) Help() string {
-	return "With --prefix and --idle, a group must match both, and groups with members stay. " +
+	return "With --prefix and --idle, a group must match both. Without --force, groups with members stay. " +
 		"A commit is a use, and so is a member that joins or leaves. The time of use is exact to a minute."
 }
 
 func (c *deleteGroupCommand) Run(t *tool) error {
 	if err := c.check(); err != nil {
 		return err
+	} else if c.Force && c.Idle > 0 {
+		return errors.New("a group with members is not idle: want either --force or --idle")
 	}
 	return c.call(func(server *client.Client) error {
 		if c.choice == (choice{Name: c.Name}) {
-			if err := server.DeleteGroup(t.ctx, c.Name); err != nil {
+			if err := c.delete(t.ctx, server, c.Name); err != nil {
 				return adviseOnGroup(err)
 			}
 			return t.put(map[string]string{"deleted": c.Name}, "Deleted the group %s.", c.Name)
@@ -89,6 +92,13 @@ func (c *deleteGroupCommand) Run(t *tool) error {
 	})
 }
 
+func (c *deleteGroupCommand) delete(ctx context.Context, server *client.Client, group string) error {
+	if c.Force {
+		return server.ForceDeleteGroup(ctx, group)
+	}
+	return server.DeleteIdleGroup(ctx, group, time.Duration(c.Idle))
+}
+
 func lastUsed(ms int64) string {
 	if ms == 0 {
 		return "-"
@@ -96,12 +106,12 @@ func lastUsed(ms int64) string {
 	return formatTime(ms)
 }
 
-// find returns the selected groups that have no members.
+// find returns the selected groups. Those with members need --force.
 func (c *deleteGroupCommand) find(ctx context.Context, server *client.Client) (found []*client.GroupInfo, _ error) {
 	groups, err := server.ListGroups(ctx, max(c.Prefix, c.Name))
 	for _, g := range groups {
 		switch {
-		case len(g.Members) > 0, c.Name != "" && g.Group != c.Name, !strings.HasPrefix(g.Group, c.Prefix):
+		case len(g.Members) > 0 && !c.Force, c.Name != "" && g.Group != c.Name, !strings.HasPrefix(g.Group, c.Prefix):
 		case c.Idle > 0 && g.UsedMs == 0:
 			return nil, errors.New("--idle: the server does not know when its groups were used; upgrade it")
 		case c.Idle == 0 || time.Since(time.UnixMilli(g.UsedMs)) >= time.Duration(c.Idle):
@@ -122,10 +132,10 @@ func (c *deleteGroupCommand) deleteAll(ctx context.Context, server *client.Clien
 			if going.Err() != nil {
 				return going.Err()
 			}
-			switch err := server.DeleteIdleGroup(ctx, g.Group, time.Duration(c.Idle)); {
+			switch err := c.delete(ctx, server, g.Group); {
 			case err == nil:
 				deleted[i] = g
-			case reason.Of(err) == reason.Denied:
+			case reason.Of(err) == reason.Denied, reason.Of(err) == reason.GroupInUse && c.Force:
 				denied[i] = err
 			case reason.Of(err) != reason.GroupInUse && reason.Of(err) != reason.NoSuchGroup:
 				return err
@@ -164,16 +174,17 @@ func (c *listProducersCommand) Run(t *tool) error {
 
 type deleteProducersCommand struct {
 	choice
+	Principal string `help:"All of this principal, such as user:ann."`
 	remote
 }
 
 func (*deleteProducersCommand) Help() string {
-	return "It covers the names of all principals. A name must match all flags. A running producer with such a name gets FENCED, " +
+	return "Without --principal, it covers the names of all principals. A name must match all flags. A running producer with such a name gets FENCED, " +
 		"and must start again. The start of a producer is a use, and so is an append in the last seven days."
 }
 
 func (c *deleteProducersCommand) Run(t *tool) error {
-	if err := c.check(); err != nil {
+	if err := c.check(); err != nil && c.Principal == "" {
 		return err
 	}
 	return c.call(func(server *client.Client) error {
@@ -181,7 +192,7 @@ func (c *deleteProducersCommand) Run(t *tool) error {
 		if c.DryRun {
 			act = server.ListProducers
 		}
-		producers, err := act(t.ctx, &client.ProducerFilter{Name: c.Name, Prefix: c.Prefix, IdleMs: uint64(time.Duration(c.Idle).Milliseconds())})
+		producers, err := act(t.ctx, &client.ProducerFilter{Name: c.Name, Prefix: c.Prefix, Principal: c.Principal, IdleMs: uint64(time.Duration(c.Idle).Milliseconds())})
 		if err != nil {
 			return err
 		} else if c.Name != "" && c.Idle == 0 && len(producers) == 0 {

@@ -34,13 +34,17 @@ func TestGroupsAndProducerNamesAreDeletedInBulk(t *testing.T) {
 		groups delete --prefix job- --idle 1h
 		groups delete --prefix job-
 		groups
+		groups delete --force --idle 1h
+		groups delete --force --prefix job-
 		producers delete
 		producers delete --prefix job- --dry-run
 		producers delete --idle 1h
 		producers delete job-1 --json
 		producers delete job-1
 		producers delete --prefix job-
-		producers`)))
+		producers
+		producers delete --principal user:ann
+		producers delete --principal anonymous`)))
 }
 
 func TestDroppingADamagedRecordMakesACompactedLogHealthy(t *testing.T) {

@@ -81,7 +81,7 @@ func TestANewerOrForeignDirectoryIsRefusedAndUnchanged(t *testing.T) {
 		code  int
 		want  string
 	}{
-		"newer":          {func(dir string) { write(t, dir+"/server.json", `{"format": 5}`) }, exitError, "use a newer tidemark"},
+		"newer":          {func(dir string) { write(t, dir+"/server.json", `{"format": 7}`) }, exitError, "use a newer tidemark"},
 		"another name":   {func(string) { t.Setenv("TIDEMARK_NAME", "b") }, exitError, `belongs to the server "a"`},
 		"another server": {func(dir string) { write(t, dir+"/server.json", `{"format": 1, "server_id": "x"}`) }, exitDamaged, "belongs to"},
 		"other files": {func(dir string) {

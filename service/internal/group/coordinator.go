@@ -18,6 +18,7 @@ const (
 	MinSession   = time.Second
 	MaxSession   = 30 * time.Minute
 	maxRebalance = 24 * time.Hour // a longer timeout is lowered, since some clients send 2^31-1 ms
+	maxPending   = time.Minute    // for an offered id. It takes room, and no listing shows it to the operator
 
 	maxProtocols = 32  // of one member
 	maxName      = 255 // bytes of an instance id, a client id, a protocol or a protocol type
@@ -45,11 +46,20 @@ type store interface {
 	Log(name string) (*engine.Log, error)
 	Groups() []*pb.GroupState
 	Group(name string) *pb.GroupState
-	CommitOffsets(group string, offsets []*pb.GroupOffset) error
+	For(principal string) tenant
 	DeleteOffsets(group string, offsets []*pb.GroupOffset) error
-	SetMembership(group string, m *pb.Membership) error
 	DeleteGroup(name string) error
 }
+
+// tenant has the writes that may make a group grow.
+type tenant interface {
+	CommitOffsets(group string, offsets []*pb.GroupOffset) error
+	SetMembership(group string, m *pb.Membership) error
+}
+
+type engineStore struct{ *engine.Engine }
+
+func (e engineStore) For(principal string) tenant { return engine.TenantOf(e.Engine, principal) }
 
 // Coordinator coordinates all groups of an engine. Its methods are safe for concurrent use. They
 // keep no byte slice of a request. The caller must not change the byte slices of an answer.
@@ -68,6 +78,7 @@ type Coordinator struct {
 	mu      sync.Mutex
 	groups  map[string]*group // only those with members, pending members or a write in flight
 	size    int               // the sum of their sizes
+	held    ledgers
 	emptied emptied
 	warned  time.Time // of the last line about a limit
 	leads   bool      // the groups are loaded
@@ -77,7 +88,9 @@ type Coordinator struct {
 
 // New returns a coordinator with the members that e has saved. Close it before e. If logger is nil,
 // the coordinator logs nothing.
-func New(e *engine.Engine, logger *slog.Logger) *Coordinator { return start(e, logger, defaultLimits) }
+func New(e *engine.Engine, logger *slog.Logger) *Coordinator {
+	return start(engineStore{e}, logger, defaultLimits)
+}
 
 func start(s store, logger *slog.Logger, l limits) *Coordinator {
 	c := &Coordinator{store: s, logger: cmp.Or(logger, slog.New(slog.DiscardHandler)), limits: l, groups: map[string]*group{}}
@@ -112,6 +125,7 @@ func (c *Coordinator) open(name string) *group {
 		g = &group{
 			c: c, name: name, state: Empty, generation: saved.GetGeneration(), protocolType: saved.GetProtocolType(),
 			byID: map[string]*member{}, byInstance: map[string]*member{}, pending: map[string]*alarm{},
+			principal: c.store.Group(name).GetPrincipal(),
 		}
 		if left, ok := c.emptied.get(name); ok && saved == nil {
 			g.generation, g.protocolType = left.generation, left.protocolType

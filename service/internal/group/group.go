@@ -39,6 +39,7 @@ type group struct {
 	byInstance map[string]*member
 	pending    map[string]*alarm // ids from MEMBER_ID_REQUIRED that have not joined yet
 	size       int               // bytes of members and pending members at the last advance
+	principal  string            // that has last made it grow
 
 	unsaved bool // the membership needs a save that has not started
 	saving  bool // at most one save is in flight, so saves reach the disk in order
@@ -72,8 +73,7 @@ func (g *group) advance() {
 	for _, m := range g.members {
 		size += m.size
 	}
-	c.size += size - g.size
-	g.size = size
+	g.book(g.principal, size)
 	if size == 0 && !g.saving && g.writes == 0 {
 		delete(c.groups, g.name)
 	}
@@ -228,10 +228,10 @@ func (g *group) membership() *pb.Membership {
 
 // save writes the membership in the background.
 func (g *group) save() {
-	c, s := g.c, g.membership()
+	c, s, tenant := g.c, g.membership(), g.c.store.For(g.principal)
 	g.unsaved, g.saving = false, true
 	c.running.Go(func() {
-		err := c.store.SetMembership(g.name, s) // the commit point of a generation
+		err := tenant.SetMembership(g.name, s) // the commit point of a generation
 		if err != nil {
 			c.logger.Warn("the members of a group cannot be saved", "group", g.name, "generation", s.Generation, "error", err)
 		}
@@ -289,29 +289,4 @@ func (g *group) refuseNewcomers() {
 			g.renew(m)
 		}
 	}
-}
-
-// admit checks that the additional members and bytes stay within the limits. If other groups use up
-// the server's memory, the error is retriable.
-func (g *group) admit(members, bytes int) (refusal *kerr.Error) {
-	c := g.c
-	var what string
-	var limit int
-	switch {
-	case members > 0 && len(g.members)+len(g.pending)+members > c.limits.members:
-		refusal, what, limit = kerr.GroupMaxSizeReached, "members of a group", c.limits.members
-	case bytes > 0 && g.size+bytes > c.limits.groupBytes:
-		refusal, what, limit = kerr.GroupMaxSizeReached, "bytes of a group", c.limits.groupBytes
-	case bytes > 0 && c.size+bytes > c.limits.totalBytes:
-		refusal, what, limit = kerr.CoordinatorNotAvailable, "bytes of all groups", c.limits.totalBytes
-	case g.size == 0 && len(c.groups) > c.limits.groups:
-		refusal, what, limit = kerr.CoordinatorNotAvailable, "groups with members", c.limits.groups
-	default:
-		return nil
-	}
-	if now := time.Now(); now.Sub(c.warned) >= time.Second {
-		c.warned = now
-		c.logger.Warn("refusing a member at a limit", "group", g.name, "of", what, "limit", limit)
-	}
-	return refusal
 }

@@ -16,12 +16,12 @@ import (
 )
 
 // Client describes the connection of a member.
-type Client struct{ ID, Host string }
+type Client struct{ ID, Host, Principal string }
 
 // Join answers a JoinGroup. It blocks until the next generation begins, if the request needs one.
 // If ctx ends first, the answer is NOT_COORDINATOR, and the member still counts as joined.
 func (c *Coordinator) Join(ctx context.Context, client Client, req *kmsg.JoinGroupRequest) *kmsg.JoinGroupResponse {
-	w := &joinWait{answer: make(chan *kmsg.JoinGroupResponse, 1), version: req.Version, memberID: req.MemberID}
+	w := &joinWait{answer: make(chan *kmsg.JoinGroupResponse, 1), version: req.Version, principal: client.Principal, memberID: req.MemberID}
 	refusal := checkJoin(req)
 	if refusal == nil {
 		refusal = c.join(w, req.Group, req.ProtocolType, stateOf(client, req))
@@ -118,12 +118,12 @@ func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberS
 // offerID makes a client come back with an id (KIP-394). Otherwise each JoinGroup whose answer is
 // lost would leave a member behind.
 func (g *group) offerID(w *joinWait, s *pb.MemberState) *kerr.Error {
-	if refusal := g.admit(1, memberCost); refusal != nil {
+	if refusal := g.admit(w.principal, 1, memberCost); refusal != nil {
 		return refusal
 	}
 	id, expiry := s.Member.Id, new(alarm)
 	w.memberID, g.pending[id] = id, expiry
-	expiry.set(g, milliseconds(s.SessionTimeoutMs), func() { g.dropPending(id) })
+	expiry.set(g, min(milliseconds(s.SessionTimeoutMs), maxPending), func() { g.dropPending(id) })
 	return kerr.MemberIDRequired
 }
 
@@ -133,7 +133,7 @@ func (g *group) enter(w *joinWait, protocolType string, s *pb.MemberState) *kerr
 	if g.dropPending(s.Member.Id) {
 		size -= memberCost // g.size still counts it
 	}
-	if refusal := g.admit(1, size); refusal != nil {
+	if refusal := g.admit(w.principal, 1, size); refusal != nil {
 		return refusal
 	}
 	g.protocolType = protocolType
@@ -146,7 +146,7 @@ func (g *group) enter(w *joinWait, protocolType string, s *pb.MemberState) *kerr
 func (g *group) rejoin(w *joinWait, m *member, s *pb.MemberState) *kerr.Error {
 	old := m.state
 	s.Member.InstanceId, s.Assignment = m.instance(), old.Assignment
-	if refusal := g.admit(0, sizeOf(s)-m.size); refusal != nil {
+	if refusal := g.admit(w.principal, 0, sizeOf(s)-m.size); refusal != nil {
 		return refusal
 	}
 	if w.memberID == "" {

@@ -32,7 +32,7 @@ func TestAnotherServerRefusesEverything(t *testing.T) {
 		r.has(kerr.NotCoordinator, a.leave())
 		_, describing := r.Describe("g")
 		_, listing := r.Views()
-		for _, err := range []error{describing, listing, a.commit(1).answer(), r.Commit("h", at("a", 1)), r.Delete("g"), r.Confirm(t.Context())} {
+		for _, err := range []error{describing, listing, a.commit(1).answer(), r.Commit("", "h", at("a", 1)), r.Delete("g"), r.Confirm(t.Context())} {
 			require.Equal(t, reason.NotLeader, reason.Of(err))
 			require.Equal(t, "other", reason.InfoOf(err).LeaderId)
 		}

@@ -30,10 +30,11 @@ type member struct {
 
 // joinWait is a JoinGroup that waits for its answer.
 type joinWait struct {
-	answer   chan *kmsg.JoinGroupResponse
-	version  int16
-	memberID string // as in the request
-	replaced string // the id of the static member whose place it takes
+	answer    chan *kmsg.JoinGroupResponse
+	version   int16
+	principal string
+	memberID  string // as in the request
+	replaced  string // the id of the static member whose place it takes
 }
 
 func (w *joinWait) refuse(refusal *kerr.Error) {

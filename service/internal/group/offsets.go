@@ -12,14 +12,14 @@ import (
 
 // Commit stores offsets for a caller that is not a member, and returns once they are durable. While
 // the group has members, the reason is GroupInUse. The other errors are those of the engine.
-func (c *Coordinator) Commit(name string, offsets []*pb.GroupOffset) error {
-	return c.write(name, (*group).checkEmpty, func() error { return c.store.CommitOffsets(name, offsets) })
+func (c *Coordinator) Commit(principal, name string, offsets []*pb.GroupOffset) error {
+	return c.write(name, (*group).checkEmpty, func() error { return c.store.For(principal).CommitOffsets(name, offsets) })
 }
 
 // CommitAs stores offsets for an OffsetCommit, and returns once that is durable.
 // A member of the present generation may commit, except in CompletingRebalance. Any other caller
 // may commit while the group is empty.
-func (c *Coordinator) CommitAs(caller Caller, offsets []*pb.GroupOffset) error {
+func (c *Coordinator) CommitAs(principal string, caller Caller, offsets []*pb.GroupOffset) error {
 	var committer *member
 	check := func(g *group) error {
 		if caller.Generation < 0 && g.state == Empty {
@@ -48,7 +48,7 @@ func (c *Coordinator) CommitAs(caller Caller, offsets []*pb.GroupOffset) error {
 		if len(offsets) == 0 {
 			return nil
 		}
-		return c.store.CommitOffsets(caller.Group, offsets)
+		return c.store.For(principal).CommitOffsets(caller.Group, offsets)
 	})
 }
 

@@ -32,7 +32,7 @@ func TestWhoMayCommitDependsOnTheState(t *testing.T) {
 
 		a, b := r.stable(r.consumer(), r.consumer())
 		require.Equal(t, kerr.UnknownMemberID, outsider.commit(9).answer())
-		require.Equal(t, reason.GroupInUse, reason.Of(r.Commit("g", at("a", 9))))
+		require.Equal(t, reason.GroupInUse, reason.Of(r.Commit("", "g", at("a", 9))))
 		require.NoError(t, b.commit(2).answer())
 		joining := a.join()
 		require.NoError(t, b.commit(3).answer(), "a member commits before it joins")
@@ -77,7 +77,7 @@ func TestOnlyAnEmptyGroupIsDeleted(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		require.Equal(t, reason.NoSuchGroup, reason.Of(r.Delete("g")))
 		require.Equal(t, reason.Invalid, reason.Of(r.Delete("")))
-		require.NoError(t, r.Commit("g", at("a", 1)))
+		require.NoError(t, r.Commit("", "g", at("a", 1)))
 		a := r.consumer()
 		r.settle(a)
 		require.Equal(t, reason.GroupInUse, reason.Of(r.Delete("g")))
@@ -93,7 +93,7 @@ func TestOffsetsOfSubscribedLogsAreNotDeleted(t *testing.T) {
 		both := slices.Concat(at("a", 1), at("b", 2))
 		_, err := r.DeleteOffsets("g", both)
 		require.Equal(t, reason.NoSuchGroup, reason.Of(err))
-		require.NoError(t, r.Commit("g", both))
+		require.NoError(t, r.Commit("", "g", both))
 
 		worker := r.consumer()
 		worker.req.ProtocolType = "connect"
@@ -130,7 +130,7 @@ func TestDescribeShowsOwnersOffsetsAndHighWatermarks(t *testing.T) {
 		ticket, err := p.Append(batch, engine.Conditions{})
 		require.NoError(t, err)
 		require.NoError(t, ticket.Wait(t.Context()))
-		require.NoError(t, r.Commit("g", at("b", 2)))
+		require.NoError(t, r.Commit("", "g", at("b", 2)))
 
 		a, b := r.stable(r.consumer(), r.static("b"))
 		r.rejoin(a, b)

@@ -68,7 +68,7 @@ func (g *group) assign(assignments []kmsg.SyncGroupRequestGroupAssignment) *kerr
 		size -= len(m.state.Assignment)
 		m.assign(nil)
 	}
-	if refusal := g.admit(0, size); refusal != nil {
+	if refusal := g.admit(g.principal, 0, size); refusal != nil {
 		return refusal
 	}
 	for _, a := range assignments {

@@ -57,18 +57,27 @@ func (d *disk) setHook(hook func(write, group string) error) {
 	d.hook = hook
 }
 
-func (d *disk) SetMembership(group string, m *pb.Membership) error {
+type hookedTenant struct {
+	*disk
+	tenant engine.Tenant
+}
+
+func (d *disk) For(principal string) tenant {
+	return hookedTenant{d, engine.TenantOf(d.Engine, principal)}
+}
+
+func (d hookedTenant) SetMembership(group string, m *pb.Membership) error {
 	if err := d.before("save", group); err != nil {
 		return err
 	}
-	return d.Engine.SetMembership(group, m)
+	return d.tenant.SetMembership(group, m)
 }
 
-func (d *disk) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
+func (d hookedTenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 	if err := d.before("commit", group); err != nil {
 		return err
 	}
-	return d.Engine.CommitOffsets(group, offsets)
+	return d.tenant.CommitOffsets(group, offsets)
 }
 
 // stall blocks one kind of write of group "g", until resume gives the result of all of them.
@@ -233,6 +242,7 @@ type consumer struct {
 	id         string
 	generation int32
 	joining    bool
+	principal  string
 }
 
 // consumer returns a dynamic consumer of group "g" that reads log "a".
@@ -264,7 +274,7 @@ func subscription(userData string, topics ...string) []byte {
 func (c *consumer) send() call[*kmsg.JoinGroupResponse] {
 	req, coordinator, ctx := c.req, c.r.Coordinator, c.ctx
 	req.MemberID, c.joining = c.id, true
-	return begin(c.r.t, func() *kmsg.JoinGroupResponse { return coordinator.Join(ctx, Client{"test", "::1"}, &req) },
+	return begin(c.r.t, func() *kmsg.JoinGroupResponse { return coordinator.Join(ctx, Client{"test", "::1", c.principal}, &req) },
 		func(resp *kmsg.JoinGroupResponse) {
 			c.id, c.joining = resp.MemberID, false
 			if resp.ErrorCode == 0 {
@@ -311,7 +321,7 @@ func (c *consumer) leave() int16 {
 
 func (c *consumer) commit(offset uint64) call[error] {
 	caller, coordinator := Caller{c.req.Group, c.generation, c.id, c.req.InstanceID}, c.r.Coordinator
-	return begin(c.r.t, func() error { return coordinator.CommitAs(caller, at("a", offset)) }, nil)
+	return begin(c.r.t, func() error { return coordinator.CommitAs(c.principal, caller, at("a", offset)) }, nil)
 }
 
 // at returns an offset for partition 0.

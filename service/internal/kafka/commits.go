@@ -66,7 +66,7 @@ func (c *conn) offsetCommit(_ context.Context, req *kmsg.OffsetCommitRequest) km
 		offsets = append(offsets, o)
 	}
 	caller := group.Caller{Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
-	code := c.groupCode(c.Groups.CommitAs(caller, offsets))
+	code := c.groupCode(c.Groups.CommitAs(c.principal.Tenant(), caller, offsets))
 	if code == kerr.UnknownMemberID.Code {
 		if _, err := c.Groups.View(req.Group); reason.Of(err) == reason.NoSuchGroup && req.Version < 9 {
 			code = kerr.IllegalGeneration.Code

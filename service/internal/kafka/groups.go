@@ -46,7 +46,7 @@ func (c *conn) joinGroup(ctx context.Context, req *kmsg.JoinGroupRequest) kmsg.R
 	if err := c.allowGroup(req.Group); err != nil {
 		return &kmsg.JoinGroupResponse{Version: req.Version, ErrorCode: c.code(err), Generation: -1, MemberID: req.MemberID}
 	}
-	return c.Groups.Join(ctx, group.Client{ID: c.clientID, Host: c.host}, req)
+	return c.Groups.Join(ctx, group.Client{ID: c.clientID, Host: c.host, Principal: c.principal.Tenant()}, req)
 }
 
 func (c *conn) syncGroup(ctx context.Context, req *kmsg.SyncGroupRequest) kmsg.Response {

@@ -75,7 +75,14 @@ func (c *conn) producersOf(p engine.Partition) (active []activeProducer, err err
 	} else if err := c.out.Grow(int64(stats.Producers)*producerCost, budget.TwoThirds); err != nil {
 		return nil, err
 	}
-	for _, producer := range opened.CommittedState().Producers {
+	all, owner := opened.CommittedState().Producers, c.principal.Owner()
+	for i, producer := range all {
+		if i > 0 && all[i-1].Id == producer.Id { // clients keep one producer for each id: their own, or the heir of one without an owner
+			if producer.Owner != owner && all[i-1].Owner != 0 {
+				continue
+			}
+			active = active[:len(active)-1]
+		}
 		last := producer.Batches[len(producer.Batches)-1]
 		active = append(active, activeProducer{
 			ProducerID: int64(c.principal.ScopeProducer(producer.Id)), ProducerEpoch: int32(producer.Epoch),
