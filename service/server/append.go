@@ -85,6 +85,7 @@ func (a api) order(c *call, req *pb.AppendRequest) ordered {
 	conditions := engine.Conditions{Expect: req.ExpectNextOffset}
 	if ref := req.Producer; ref != nil {
 		conditions.Producer = entry.Producer{ID: c.principal.ScopeProducer(ref.Id), Epoch: ref.Epoch, Sequence: ref.Sequence}
+		conditions.Owner = c.principal.Owner()
 	}
 	o.count, o.size = batch.Count, len(batch.Payload)
 	o.warning = a.warnOfSeconds(c, cmp.Or(req.Log, DefaultLog), req.Records)

@@ -67,13 +67,14 @@ type Limits struct {
 	// Connections is the number of open connections of both listeners. The default is 16,384, or less
 	// if the process would run out of descriptors for its logs. Further ones get Overloaded, or are
 	// closed on Kafka's port. Up to 64 of them still get the probes, the metrics and the status.
+	// A principal with fewer connections than another takes the place of one of those.
 	//
 	// An HTTP/2 connection may hold up to 1 MiB of unread requests and 1,000 streams, beside the
 	// budgets below. So on a network with strangers, lower this limit to what the memory allows.
 	Connections int
 
 	// Calls is the number of requests and streams of identified callers at one time. Further ones
-	// get Overloaded. The default is 20,000.
+	// get Overloaded. The default is 20,000. Principals with few calls share a reserve of one more eighth.
 	Calls int
 
 	// RequestBytes is the budget for requests, encoded and decoded. Each caller gets a share of it. A
@@ -190,6 +191,9 @@ func (s *Server) Attach(e *engine.Engine) { s.opened <- e }
 
 func (s *Server) attach(e *engine.Engine) {
 	s.config.Engine, s.groups = e, group.New(e, s.config.Logger)
+	if s.hasTenants() {
+		engine.ExpectTenants(e)
+	}
 	s.metrics.attach(s)
 	close(s.attached)
 }

@@ -159,11 +159,12 @@ func configure(config *pb.LogConfig, old, set map[string]*string, voters ...int)
 	return as(kerr.InvalidConfig, engine.CheckConfig(config))
 }
 
-// alter changes the configs of a topic. edit gets those that are set. The caller holds altering.
+// alter changes the configs of a topic. edit gets those that are set.
 func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly bool, edit func(set map[string]*string) error) error {
 	if kind != kmsg.ConfigResourceTypeTopic {
 		return invalid(kerr.InvalidRequest, "only the configs of topics can be changed: set it on each topic, or see the flags of tidemark serve")
 	}
+	defer c.lockTopic(name)()
 	log, err := c.topic(name)
 	switch set := map[string]*string{}; { // Kafka checks the changes, the name, the values, and then the topic
 	case name == "":
@@ -191,8 +192,6 @@ func (c *conn) alter(kind kmsg.ConfigResourceType, name string, validateOnly boo
 // alterConfigs replaces all configs of each topic.
 func (c *conn) alterConfigs(_ context.Context, req *kmsg.AlterConfigsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.AlterConfigsResponse)
-	c.altering.Lock()
-	defer c.altering.Unlock()
 	for r, err := range once(req.Resources, func(r kmsg.AlterConfigsRequestResource) string { return resourceKey(r.ResourceType, r.ResourceName) }) {
 		if err == nil {
 			err = c.alter(r.ResourceType, r.ResourceName, req.ValidateOnly, func(set map[string]*string) error {
@@ -214,8 +213,6 @@ func (c *conn) alterConfigs(_ context.Context, req *kmsg.AlterConfigsRequest) km
 
 func (c *conn) incrementalAlterConfigs(_ context.Context, req *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.IncrementalAlterConfigsResponse)
-	c.altering.Lock()
-	defer c.altering.Unlock()
 	for r, err := range once(req.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) string {
 		return resourceKey(r.ResourceType, r.ResourceName)
 	}) {

@@ -37,6 +37,7 @@ type conn struct {
 	// Set by serve.
 	*broker
 	socket net.Conn
+	slot   slot // nil if the listener has no limit
 	in     *bufio.Reader
 	host   string  // of the client
 	self   Address // as the client reaches it
@@ -69,6 +70,9 @@ type conn struct {
 	due atomic.Int32 // answers
 }
 
+// slot is a connection that counts against a limit. Claim reports whether a principal may use it.
+type slot interface{ Claim(tenant string) bool }
+
 // turn is a request that waits for its answer.
 type turn struct {
 	correlation int32
@@ -83,6 +87,7 @@ func (b *broker) serve(ctx context.Context, socket net.Conn) {
 	b.Metrics.KafkaConnections(1)
 	defer b.Metrics.KafkaConnections(-1)
 	c := &conn{broker: b, socket: socket, self: b.Advertise}
+	c.slot, _ = socket.(slot)
 	c.out.Budget = b.Answers
 	c.host, _, _ = net.SplitHostPort(socket.RemoteAddr().String())
 	c.ctx, c.hangUp = context.WithCancelCause(ctx)
@@ -182,6 +187,9 @@ func (c *conn) read(queue chan<- *turn) error {
 		}
 		if previous != nil {
 			<-previous
+		}
+		if c.slot != nil && c.principal != "" && !c.slot.Claim(c.principal.Tenant()) {
+			return budget.Overloaded("the server is at its limit of connections")
 		}
 		t := new(turn)
 		t.memory.Budget, t.memory.Caller = c.Requests, c.out.Caller

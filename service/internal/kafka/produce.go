@@ -131,7 +131,7 @@ func (c *conn) order(o *ordered, req *kmsg.ProduceRequest, records []byte) error
 		producer.ID = c.principal.ScopeProducer(producer.ID)
 	}
 	o.partition, o.count, o.size, o.stamped = p, batch.Count, len(batch.Payload), log.Config.GetAppendTime()
-	if o.ticket, err = p.Append(batch, engine.Conditions{Producer: producer, Resume: o.resume}); reason.Of(err) == reason.NotLeader {
+	if o.ticket, err = p.Append(batch, engine.Conditions{Producer: producer, Owner: c.principal.Owner(), Resume: o.resume}); reason.Of(err) == reason.NotLeader {
 		c.pipeline.fail(o.at)
 	}
 	return err

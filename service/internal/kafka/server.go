@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/budget"
+	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/internal/group"
 )
 
@@ -75,7 +76,7 @@ type broker struct {
 	tls         *tls.Config // nil: plain text
 	maxElements int         // of a request
 
-	altering sync.Mutex     // held from reading the configuration of a log until its update
+	altering gate.Named     // held from reading the configuration of a log until its update
 	reached  marks          // how far any consumer has fetched
 	sessions *budget.Budget // the memory of all fetch sessions
 	refusals refusals

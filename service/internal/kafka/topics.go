@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/plain"
@@ -139,11 +140,7 @@ func (c *conn) checkLayout(topic kmsg.CreateTopicsRequestTopic) error {
 
 // create creates a log. members may be nil.
 func (c *conn) create(name string, config *pb.LogConfig, members [][]uint64) (log *engine.Log, err error) {
-	if members == nil {
-		log, err = c.Engine.CreateLog(name, config)
-	} else {
-		log, err = c.placement().CreateLog(name, config, members)
-	}
+	log, err = engine.TenantOf(c.Engine, c.principal.Tenant()).CreateLog(name, config, members)
 	if err == nil {
 		c.logger().Info("log created", "log", name, "partitions", log.Config.Partitions)
 	}
@@ -199,20 +196,36 @@ func (c *conn) deleteTopic(t *kmsg.DeleteTopicsResponseTopic) (err error) {
 
 func (c *conn) createPartitions(_ context.Context, req *kmsg.CreatePartitionsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
-	c.altering.Lock()
-	defer c.altering.Unlock()
 	for topic, repeated := range once(req.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic }) {
-		config, err := c.planPartitions(topic)
-		if err = cmp.Or(repeated, err); err == nil && !req.ValidateOnly {
-			var lists [][]int32
-			for _, assigned := range topic.Assignment {
-				lists = append(lists, assigned.Replicas)
-			}
-			err = c.update(topic.Topic, config, c.placeable(lists))
+		err := repeated
+		if err == nil {
+			err = c.addPartitions(topic, req.ValidateOnly)
 		}
 		resp.Topics = append(resp.Topics, kmsg.CreatePartitionsResponseTopic{Topic: topic.Topic, ErrorCode: c.adminCode(err), ErrorMessage: message(err)})
 	}
 	return resp
+}
+
+func (c *conn) addPartitions(topic kmsg.CreatePartitionsRequestTopic, validateOnly bool) error {
+	defer c.lockTopic(topic.Topic)()
+	config, err := c.planPartitions(topic)
+	if err != nil || validateOnly {
+		return err
+	}
+	var lists [][]int32
+	for _, assigned := range topic.Assignment {
+		lists = append(lists, assigned.Replicas)
+	}
+	return c.update(topic.Topic, config, c.placeable(lists))
+}
+
+// lockTopic takes altering for one topic. A client that may not change the topic must not hold up one that may.
+func (c *conn) lockTopic(name string) (unlock func()) {
+	if c.allow(auth.Admin, name) != nil {
+		return func() {}
+	}
+	c.altering.Lock(name)
+	return func() { c.altering.Unlock(name) }
 }
 
 func (c *conn) planPartitions(topic kmsg.CreatePartitionsRequestTopic) (*pb.LogConfig, error) {
@@ -240,11 +253,7 @@ func (c *conn) update(name string, config *pb.LogConfig, members [][]uint64) (er
 	if err := c.ctx.Err(); err != nil { // a request may ask for thousands of syncs
 		return err
 	}
-	if members == nil {
-		_, err = c.Engine.UpdateLog(name, config)
-	} else {
-		_, err = c.placement().UpdateLog(name, config, members)
-	}
+	_, err = engine.TenantOf(c.Engine, c.principal.Tenant()).UpdateLog(name, config, members)
 	if err == nil {
 		c.logger().Info("log updated", "log", name, "config", string(plain.Marshal(config)))
 	}

@@ -204,7 +204,7 @@ func (m *Member) Receive(p peers.Packet) {
 
 func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
 	if req.GetIdentify() != nil {
-		return &pb.PeerResponse{Identify: &pb.Identify{Peer: m.Peers.Self(), ClusterId: m.Peers.ClusterID(), Places: true, Keys: m.Peers.Keys().Own()}}, nil
+		return &pb.PeerResponse{Identify: &pb.Identify{Peer: m.Peers.Self(), ClusterId: m.Peers.ClusterID(), Places: true, Owners: true, Keys: m.Peers.Keys().Own()}}, nil
 	}
 	switch err := m.Peers.Admit(req.GetHello()); {
 	case err == peers.ErrInvited:
