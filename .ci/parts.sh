@@ -45,7 +45,7 @@ part service 'the server at scale ci, with Chromium' service_at_ci service "$bel
 part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"
-part deploy 'the unit, the chart and the Compose file, as processes' deployments service/deploy "$below_service service"
+part deploy 'the unit, the chart and the Compose file as processes, and updates on the API server of Kubernetes' deployments service/deploy "$below_service service"
 part tagging 'a release in a scratch clone, with its packages' 'bash .ci/try-release' '.ci .goreleaser.yaml *go.mod *go.sum *go.work'
 part race-log 'the race detector for the core' 'race .' "$root"
 part race-adapters 'the race detector for the adapters' race_adapters adapter "$log"
@@ -223,14 +223,18 @@ long_conformance() {
 	TEST_SCALE=long service/internal/apache/run.sh -run AnswersEqualKafkas -timeout 0 -v
 }
 
-# rig ARGUMENT... runs the fault rig. Its row "upgrade" begins with the first release that had a server.
+# rig ARGUMENT... runs the fault rig. Its row "upgrade" begins once with each release that has a server.
 rig() {
+	local release
 	need nft nftables
 	need ip iproute2
-	mkdir "$work/old"
-	git archive 2797597 | tar -x -C "$work/old"
-	go build -C "$work/old/service" -buildvcs=false -o "$work/old/tidemark" ./cmd/tidemark
-	go run -C service ./faults -old "$work/old/tidemark" "$@"
+	for release in 2797597 c99afd1c; do
+		mkdir "$work/$release"
+		git archive $release | tar -x -C "$work/$release"
+		go build -C "$work/$release/service" -buildvcs=false -o "$work/$release/tidemark" ./cmd/tidemark
+	done
+	go run -C service ./faults -old "$work/2797597/tidemark" "$@"
+	go run -C service ./faults -old "$work/c99afd1c/tidemark" "$@" -row upgrade
 }
 
 short_rig() { rig -row all -size 0.1; }
