@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -34,8 +36,8 @@ func publish(t *testing.T, from, to string) {
 	}()
 }
 
-func TestComposeRunsThreeMembersAndSurvivesTheLossOfOne(t *testing.T) {
-	dir := begin(t)
+// composeUp starts the members of a Compose file.
+func composeUp(t *testing.T, dir, file string) []*container {
 	var project struct {
 		Services map[string]struct {
 			Command          []string
@@ -49,8 +51,7 @@ func TestComposeRunsThreeMembersAndSurvivesTheLossOfOne(t *testing.T) {
 		}
 		Secrets map[string]struct{ File string }
 	}
-	shell(t, dir, `tidemark certs dev --members a,b,c; tidemark token admin --tokens tidemark-certs/tokens >tidemark-certs/admin.token`)
-	require.NoError(t, json.Unmarshal([]byte(shell(t, ".", `docker-compose --project-directory "$1" -f compose.yaml config --format json`, dir)), &project))
+	require.NoError(t, json.Unmarshal([]byte(shell(t, ".", `docker-compose --project-directory "$1" -f "$2" config --format json`, dir, file)), &project))
 
 	var all []*container
 	for _, name := range []string{"a", "b", "c"} {
@@ -60,8 +61,12 @@ func TestComposeRunsThreeMembersAndSurvivesTheLossOfOne(t *testing.T) {
 			c.env = append(c.env, key+"="+value)
 		}
 		for _, s := range service.Secrets {
-			c.mount(project.Secrets[s.Source].File, "/run/secrets/"+path.Base(s.Target))
+			c.bind(project.Secrets[s.Source].File, "/run/secrets/"+path.Base(s.Target))
 		}
+		for _, v := range service.Volumes[1:] {
+			c.bind(v.Source, v.Target)
+		}
+		shell(t, c.root, `mkdir proc; mount -t proc proc proc`)
 		c.volume = service.Volumes[0].Target
 		c.newVolume()
 		all = append(all, c)
@@ -76,10 +81,52 @@ func TestComposeRunsThreeMembersAndSurvivesTheLossOfOne(t *testing.T) {
 	for _, c := range all {
 		c.awaitOutput("Ctrl-C")
 	}
-	const client = "export TIDEMARK_CA=tidemark-certs/ca.pem TIDEMARK_TOKEN_FILE=tidemark-certs/admin.token; "
-	shell(t, dir, client+`for port in 8080 8081 8082; do tidemark append -s localhost:$port $port; done`)
-	all[0].stop(os.Kill)
-	require.Contains(t, shell(t, dir, client+`tidemark append -s localhost:8081,localhost:8082 more`), "offset 3")
+	return all
+}
+
+const (
+	composeClient  = "export TIDEMARK_CA=tidemark-certs/ca.pem TIDEMARK_TOKEN_FILE=tidemark-certs/admin.token; "
+	composeSecrets = `tidemark certs dev --members a,b,c; cd tidemark-certs
+		for name in admin gone; do tidemark token $name --tokens tokens >$name.token; done; chmod a+r *; chmod 700 .`
+)
+
+// The two files publish the same ports, so the subtests take turns.
+func TestCompose(t *testing.T) {
+	dir := begin(t)
+	appendToEach := composeClient + `for port in 8080 8081 8082; do tidemark append -s localhost:$port $port; done`
+	shell(t, dir, composeSecrets)
+
+	t.Run("the released file runs, and reports a replaced file", func(t *testing.T) {
+		all := composeUp(t, dir, "compose.yaml")
+		shell(t, dir, appendToEach)
+		shell(t, dir, `cd tidemark-certs; sed -i '' tokens; sed -i.old '' peer-ca.pem`)
+		for _, c := range all {
+			c.awaitOutput("/run/secrets/tokens has been replaced")
+			c.awaitOutput("/run/secrets/peer-ca has been replaced")
+		}
+		require.Contains(t, shell(t, dir, composeClient+`! tidemark status -s localhost:8080 2>&1`), "restart the container")
+		shell(t, dir, appendToEach)
+	})
+
+	t.Run("three members follow their files, and survive the loss of one", func(t *testing.T) {
+		shell(t, dir, `cd tidemark-certs; mkdir members; mv server* peer-* tokens members; chmod -R a+rX members`)
+		all := composeUp(t, dir, "compose/compose.yaml")
+		const asGone = `tidemark offsets -s localhost:$1 --token-file tidemark-certs/gone.token 2>&1`
+		shell(t, dir, composeClient+asGone, "8080")
+		shell(t, dir, `sed -i '/^gone /d' tidemark-certs/members/tokens
+			tidemark certs dev renewed; chmod a+r renewed/*; mv renewed/server* tidemark-certs/members; mv renewed/ca.pem tidemark-certs`)
+		renewed := &tls.Config{RootCAs: x509.NewCertPool()}
+		renewed.RootCAs.AppendCertsFromPEM([]byte(shell(t, dir, `cat tidemark-certs/ca.pem`)))
+		for i, c := range all {
+			c.awaitOutput("reloaded the tokens file")
+			eventually(t, func() error { return get(fmt.Sprint("https://localhost:", 8080+i, "/readyz"), renewed, nil) })
+			require.Contains(t, shell(t, dir, composeClient+"! "+asGone, fmt.Sprint(8080+i)), "token")
+			require.NotContains(t, c.output(), "has been replaced")
+		}
+		shell(t, dir, appendToEach)
+		all[0].stop(os.Kill)
+		require.Contains(t, shell(t, dir, composeClient+`tidemark append -s localhost:8081,localhost:8082 more`), "offset 3")
+	})
 }
 
 func TestTheUnitsCommandNeedsOnlyItsStateDirectory(t *testing.T) {

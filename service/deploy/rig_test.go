@@ -104,6 +104,11 @@ func (c *container) mount(source, target string) {
 	shell(c.t, ".", `install -D -m 440 -g "$1" "$2" "$3"`, group, source, c.root+target)
 }
 
+// bind mounts a file or a directory of the host, as a container engine does.
+func (c *container) bind(source, target string) {
+	shell(c.t, ".", `if [ -d "$1" ]; then install -d "$2"; else install -D /dev/null "$2"; fi; mount --bind -o ro "$1" "$2"`, source, c.root+target)
+}
+
 // newVolume gives the container an empty volume, the only place that it can write.
 func (c *container) newVolume() {
 	shell(c.t, ".", `rm -rf "$2"; mkdir -p "$2/lost+found"; chmod 700 "$2/lost+found"; chown "$1" "$2"`, c.user, c.root+c.volume)
