@@ -3,9 +3,9 @@
 #
 #	service/deploy/test.sh [arguments of go test]
 #
-# It installs helm and docker-compose with micromamba, into the user's cache. It runs kube-linter only if
-# that is in the PATH, since it takes minutes to compile. If anything else is missing, it says NOT TESTED.
-# With CI=true it then fails.
+# It installs helm, docker-compose, etcd and Kubernetes with micromamba, into the user's cache. It runs
+# kube-linter only if that is in the PATH, since it takes minutes to compile. If anything else is missing, it
+# says NOT TESTED. With CI=true it then fails.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
@@ -14,11 +14,13 @@ missing() {
 	[ "${CI:-}" != true ] || exit 1
 }
 have() { command -v "$1" >/dev/null; }
+have_tools() { hash helm docker-compose etcd kubectl kube-apiserver kube-controller-manager 2>/dev/null; }
 
-tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-helm-4.2.0-compose-5.5.1
-PATH+=:$tools/bin
-if ! { have helm && have docker-compose; } && have micromamba; then
-	micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge kubernetes-helm=4.2.0 docker-compose=5.5.1
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-helm-4.2.0-compose-5.5.1-kubernetes-1.34.3
+PATH=$tools/bin:$PATH # the tests need Helm 4
+if ! have_tools && have micromamba; then
+	micromamba create --quiet --yes --prefix "$tools" --override-channels --channel conda-forge \
+		kubernetes-helm=4.2.0 docker-compose=5.5.1 kubernetes-{server,client}=1.34.3 etcd
 fi
 image=$(mktemp -d)
 trap 'rm -rf "$image"' EXIT
@@ -53,7 +55,7 @@ else
 fi
 
 echo '== the chart'
-have helm && have docker-compose || { missing 'without helm and docker-compose, the chart and the Compose file' && exit; }
+have_tools || { missing 'without helm, docker-compose, etcd and Kubernetes, the chart and the Compose file' && exit; }
 helm lint --strict --quiet chart --values testdata/values.yaml
 if have kube-linter; then
 	helm template tidemark chart --values testdata/values.yaml | kube-linter lint -
@@ -61,7 +63,7 @@ else
 	echo 'NOT TESTED: service/deploy: there is no kube-linter' >&2
 fi
 
-echo '== the chart, the Compose file and the unit, as processes'
+echo '== the chart, the Compose file and the unit, as processes and on Kubernetes'
 isolated='unshare --net --mount-proc --pid --kill-child'
 have ip && $isolated true || { missing 'without root and iproute2, the processes' && exit; }
-DEPLOY_IMAGE=$image go test -count=1 -exec "$isolated" . "$@"
+DEPLOY_IMAGE=$image go test -count=1 -timeout 25m -exec "$isolated" . "$@"

@@ -4,6 +4,10 @@ image: "" # required: build it from service/deploy/Dockerfile, and push it to yo
 imagePullSecrets: []
 replicas: 3
 
+# The updater is a small pod that replaces an outdated member while all others are ready.
+updaterImage: "" # the default is image. Set it if that image is too old to have the updater
+manualUpdate: false # true leaves out the updater and its role. After an upgrade, you then delete the pods yourself
+
 # The names of three secrets in the release's namespace. The members follow changes without a restart.
 tlsSecret: "" # for clients: tls.crt, tls.key and ca.crt
 peerSecret: "" # between the members, from a CA of their own: ca.crt, and the next two keys
@@ -18,21 +22,23 @@ clusterDomain: cluster.local
 advertisedHost: ""
 replicationFactor: 0 # --replication-factor; 0 leaves the server's default
 rackLabel: "" # the pod's label that has its --rack, such as topology.kubernetes.io/zone
-env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override those of the chart
+env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override the defaults of the chart, but not its ports
 
 storage:
   size: 10Gi
   className: ""
 resources:
   requests: {cpu: 500m, memory: 1Gi}
-  limits: {memory: 1Gi}
+  limits: {memory: 1Gi} # raise it with the request
 
 antiAffinity: kubernetes.io/hostname # no two pods share a value of this label of the nodes; "" lets them
 nodeSelector: {}
 tolerations: []
 podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
+podAnnotations: {} # of the members
+serviceAccountName: "" # an existing account for the members. They need no rights, and the chart mounts no token
 
 serviceMonitor:
-  enabled: false
+  # enabled: true
   labels: {}
   tokenSecret: "" # required with authSecret: its key "token" has a token with the action monitor

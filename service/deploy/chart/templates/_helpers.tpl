@@ -13,7 +13,7 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
 {{- /* The settings that may use $(TIDEMARK_NAME), and that the value env overrides. */}}
-{{- define "tidemark.env" -}}
+{{- define "tidemark.ownEnv" -}}
 {{- $scheme := include "tidemark.scheme" . }}
 {{- $pod := print "$(TIDEMARK_NAME)." (include "tidemark.domain" .) }}
 {{- with .Values }}
@@ -21,7 +21,7 @@ TIDEMARK_DATA: /data
 TIDEMARK_LOG_FORMAT: json
 TIDEMARK_PEER_ADVERTISE: {{ $pod }}:7070
 TIDEMARK_ADVERTISE: {{ $scheme }}://{{ .advertisedHost | default $pod }}:8080
-TIDEMARK_KAFKA_ADVERTISE: {{ .advertisedHost | default $pod }}:9092
+TIDEMARK_KAFKA_ADVERTISE: "{{ .advertisedHost | default $pod }}:9092"
 TIDEMARK_SERVER: {{ $scheme }}://{{ $pod }}:8080 # for kubectl exec, like TIDEMARK_CA
 {{- if .tlsSecret }}
 TIDEMARK_CA: /etc/tidemark/tls/ca.crt
@@ -44,4 +44,45 @@ TIDEMARK_INSECURE: true
 TIDEMARK_REPLICATION_FACTOR: {{ .replicationFactor }}
 {{- end }}
 {{- end }}
+{{- end }}
+
+{{- /* The settings of the chart and of the value env, in JSON. YAML reads a bare off as false. */}}
+{{- define "tidemark.env" -}}
+{{- $env := include "tidemark.texts" (include "tidemark.ownEnv" . | fromYaml) | fromJson }}
+{{- range $name, $value := include "tidemark.texts" .Values.env | fromJson }}
+  {{- $off := and (eq $value "false") (has $name (list "TIDEMARK_SCRUB_RATE" "TIDEMARK_KAFKA_LISTEN")) }}
+  {{- $_ := set $env $name ($off | ternary "off" $value) }}
+{{- end }}
+{{- toJson $env }}
+{{- end }}
+
+{{- /* A map in JSON, with each value as a string, and without the nulls. */}}
+{{- define "tidemark.texts" -}}
+{{- $texts := dict }}
+{{- range $name, $value := . }}
+  {{- if not (kindIs "invalid" $value) }}
+    {{- $_ := set $texts $name (kindIs "string" $value | ternary $value (toJson $value)) }}
+  {{- end }}
+{{- end }}
+{{- toJson $texts }}
+{{- end }}
+
+{{- /* The fields that the pods of the members and of the updater share. */}}
+{{- define "tidemark.pod" -}}
+{{- $security := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- range $name, $value := .Values.podSecurityContext }}
+  {{- $_ := set $security $name $value }}
+{{- end -}}
+enableServiceLinks: false # their variables could begin with TIDEMARK_
+imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
+nodeSelector: {{ include "tidemark.texts" .Values.nodeSelector }}
+tolerations: {{ toJson .Values.tolerations }}
+securityContext: {{ toJson $security }}
+{{- end }}
+
+{{- define "tidemark.container" -}}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 {{- end }}

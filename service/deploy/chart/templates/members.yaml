@@ -1,9 +1,6 @@
+{{- include "tidemark.check" . }}
 {{- $secrets := dict "tls" .Values.tlsSecret "peer" .Values.peerSecret "auth" .Values.authSecret }}
-{{- range $kind, $name := $secrets }}
-{{- if and (not $name) (not $.Values.insecure) }}
-{{- fail (printf "set %sSecret. If something else protects the network, set insecure=true" $kind) }}
-{{- end }}
-{{- end }}
+{{- $env := include "tidemark.env" . | fromJson }}
 {{- $seeds := list }}
 {{- range until (int .Values.replicas) }}
 {{- $seeds = append $seeds (printf "%s-%d=%[1]s-%[2]d.%s:7070" $.Release.Name . (include "tidemark.domain" $)) }}
@@ -25,22 +22,29 @@ metadata:
   labels: {{- include "tidemark.labels" . | nindent 4 }}
   annotations:
     ignore-check.kube-linter.io/unset-cpu-requirements: a limit would pause the member, and cause elections
+    ignore-check.kube-linter.io/deprecated-service-account-field: it equals serviceAccountName
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-members
   podManagementPolicy: Parallel # no pod is ready without the others
+  # A rolling update would stop a pod while one with a lower number is down. See updater.yaml.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   minReadySeconds: 10
   selector:
     matchLabels: {{- include "tidemark.labels" . | nindent 6 }}
   template:
     metadata:
       labels: {{- include "tidemark.labels" . | nindent 8 }}
+      {{- with .Values.podAnnotations }}
+      annotations: {{ include "tidemark.texts" . }}
+      {{- end }}
     spec:
+      {{- with .Values.serviceAccountName }}
+      serviceAccountName: {{ quote . }}
+      serviceAccount: {{ quote . }} # Kubernetes would fill this in, and restore the name from it after its removal
+      {{- end }}
       automountServiceAccountToken: false
-      enableServiceLinks: false # their variables could begin with TIDEMARK_
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
+      {{- include "tidemark.pod" . | nindent 6 }}
       {{- with .Values.antiAffinity }}
       affinity:
         podAntiAffinity:
@@ -49,15 +53,10 @@ spec:
               labelSelector:
                 matchLabels: {{- include "tidemark.labels" $ | nindent 18 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
-        {{- with .Values.podSecurityContext }}{{ toYaml . | nindent 8 }}{{ end }}
       containers:
         - name: tidemark
           image: {{ required "set image: build it from service/deploy/Dockerfile" .Values.image | quote }}
-          args: [serve, "--listen=:8080", "--kafka-listen=:9092", "--peer-listen=:7070"]
+          args: [serve, "--listen=:8080", "--kafka-listen={{ $env.TIDEMARK_KAFKA_LISTEN | default `:9092` }}", "--peer-listen=:7070"]
           envFrom:
             - configMapRef: {name: {{ .Release.Name }}-seeds}
           env:
@@ -67,9 +66,9 @@ spec:
             - name: TIDEMARK_RACK
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ . }}']"}}
             {{- end }}
-            {{- range $name, $value := mergeOverwrite (include "tidemark.env" . | fromYaml) .Values.env }}
-            - name: {{ $name }}
-              value: {{ kindIs "string" $value | ternary $value (toJson $value) | quote }}
+            {{- range $name, $value := $env }}
+            - name: {{ quote $name }}
+              value: {{ quote $value }}
             {{- end }}
           ports:
             - {name: api, containerPort: 8080}
@@ -85,10 +84,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- include "tidemark.container" . | nindent 10 }}
           volumeMounts:
             - {name: data, mountPath: /data}
             {{- range $kind, $name := $secrets }}{{ if $name }}

@@ -25,13 +25,13 @@ spec:
     - {name: api, port: 8080, targetPort: api}
     - {name: kafka, port: 9092, targetPort: kafka}
     - {name: peer, port: 7070, targetPort: peer}
-{{- if .Values.serviceMonitor.enabled }}
+{{- if (.Values.serviceMonitor).enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
   name: {{ .Release.Name }}
-  labels: {{- merge (include "tidemark.labels" . | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+  labels: {{- merge (include "tidemark.texts" .Values.serviceMonitor.labels | fromJson) (include "tidemark.labels" . | fromYaml) | toYaml | nindent 4 }}
 spec:
   selector:
     matchLabels: {{- include "tidemark.labels" . | nindent 6 }}
