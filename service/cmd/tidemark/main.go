@@ -166,9 +166,7 @@ func (t *tool) dispatch(args []string) error {
 	if err := checkDirs(line.Selected()); err != nil {
 		return err
 	}
-	for _, name := range unknownVariables(os.Environ()) {
-		t.warn(fmt.Sprintf("the variable %s has no effect: check its spelling", name))
-	}
+	t.warnOfVariables(line.Selected())
 	return line.Selected().Target.Addr().Interface().(command).Run(t)
 }
 

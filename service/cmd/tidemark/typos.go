@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -35,23 +36,52 @@ func checkDirs(command *kong.Node) error {
 // each service whose name begins with tidemark. Scripts use others to name the program.
 var otherVariable = regexp.MustCompile(`^(TIDEMARK_(TOKEN|BIN|BINARY|IMAGE|VERSION)|` + childVariable + `|TIDEMARK_(TEST|FAULTS)_\w+)=|^\w+_(SERVICE_(HOST|PORT)|PORT_\d+_|PORT=tcp://)`)
 
+// warnOfVariables names the variables that have no effect. A script may have variables of its own, and
+// read the output of a client. So only the commands with the server's flags name them all.
+func (t *tool) warnOfVariables(command *kong.Node) {
+	server := command.Path() == "serve" || command.Path() == "config check"
+	for _, name := range unknownVariables(os.Environ()) {
+		if server || misspelt(name) {
+			t.warn(fmt.Sprintf("the variable %s has no effect: check its spelling", name))
+		}
+	}
+}
+
 // unknownVariables returns the names with the prefix TIDEMARK_ that no command reads.
 func unknownVariables(environ []string) (names []string) {
 	for _, entry := range environ {
 		name, _, _ := strings.Cut(entry, "=")
-		if strings.HasPrefix(name, "TIDEMARK_") && !otherVariable.MatchString(entry) && !readsVariable(reflect.TypeFor[commands](), name) {
+		if strings.HasPrefix(name, "TIDEMARK_") && !otherVariable.MatchString(entry) && !slices.Contains(variablesOf(reflect.TypeFor[commands]()), name) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// readsVariable reports whether a flag in a part of the grammar has that variable.
-func readsVariable(grammar reflect.Type, name string) bool {
+// misspelt reports whether a name is close to the variable of a flag.
+func misspelt(name string) bool {
+	return slices.ContainsFunc(variablesOf(reflect.TypeFor[commands]()), func(known string) bool { return withinEdits(name, known, 2) })
+}
+
+// variablesOf returns the variables of the flags in a part of the grammar.
+func variablesOf(grammar reflect.Type) (names []string) {
 	for field := range grammar.Fields() {
-		if field.Tag.Get("env") == name || field.Type.Kind() == reflect.Struct && readsVariable(field.Type, name) {
-			return true
+		if name := field.Tag.Get("env"); name != "" {
+			names = append(names, name)
+		} else if field.Type.Kind() == reflect.Struct {
+			names = append(names, variablesOf(field.Type)...)
 		}
 	}
-	return false
+	return names
+}
+
+// withinEdits reports whether adding, dropping or changing at most n bytes turns a into b.
+func withinEdits(a, b string, n int) bool {
+	switch {
+	case a == "" || b == "":
+		return len(a)+len(b) <= n
+	case a[0] == b[0]:
+		return withinEdits(a[1:], b[1:], n)
+	}
+	return n > 0 && (withinEdits(a[1:], b, n-1) || withinEdits(a, b[1:], n-1) || withinEdits(a[1:], b[1:], n-1))
 }

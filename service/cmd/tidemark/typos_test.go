@@ -26,3 +26,11 @@ func TestAMisspeltVariableAndAFutureTimeGetAWarning(t *testing.T) {
 	require.Contains(t, r.stderr, "TIDEMARK_REPLICATON_FACTOR has no effect")
 	require.Contains(t, tidemark("restore", t.TempDir(), "--data", t.TempDir(), "--at", "Tue Jan  1 00:00:00 UTC 2999").stderr, "in the future")
 }
+
+func TestOnlyTheServerWarnsOfAScriptsOwnVariable(t *testing.T) {
+	t.Setenv("TIDEMARK_WORKSPACE", "x")
+	require.Empty(t, tidemark("version").stderr)
+	require.Contains(t, tidemark("config", "check", "--data", t.TempDir()).stderr, "TIDEMARK_WORKSPACE has no effect")
+	t.Setenv("TIDEMARK_SEVRER", "x")
+	require.Contains(t, tidemark("version").stderr, "TIDEMARK_SEVRER has no effect")
+}
