@@ -64,9 +64,9 @@ type serveFlags struct {
 	clusterFlags
 
 	ExpireGroups    period        `group:"Limits" env:"TIDEMARK_EXPIRE_GROUPS" placeholder:"DURATION" help:"Delete a group with its offsets after this time without a member or a commit, such as 30d. By default groups stay."`
-	MaxPartitions   uint32        `group:"Limits" env:"TIDEMARK_MAX_PARTITIONS" default:"10000" help:"Partitions of all logs together, up to 65536. Give all members the same value."`
+	MaxPartitions   uint32        `group:"Limits" env:"TIDEMARK_MAX_PARTITIONS" default:"10000" help:"Partitions of all logs together, up to 65536. Give all members the same value. Principals that hold little share one more eighth."`
 	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections; further ones are refused, except for probes. The default is 16384, or less if descriptors are short."`
-	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time."`
+	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time. Principals that hold little share one more eighth."`
 	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"256MiB" help:"Memory for arriving requests. Each caller gets a share of it."`
 	AnswerBudget    size          `group:"Limits" env:"TIDEMARK_ANSWER_BUDGET" default:"128MiB" help:"Memory for records on their way to clients. Each caller gets a share of it."`
 	AppendRate      rate          `group:"Limits" env:"TIDEMARK_APPEND_RATE" placeholder:"SIZE" help:"Bytes a second that each principal, or each address without one, may append. The default is no limit."`

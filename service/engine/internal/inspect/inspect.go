@@ -296,7 +296,7 @@ func (d *directory) verifyMeta() (Report, []*pb.LogCommand) {
 	}
 	for _, log := range onDisk {
 		// A member that has rejoined keeps its logs while its meta log catches up.
-		if d.Identity().MemberID == 0 && (log.LogId > view.NextLogID || log.LogId == view.NextLogID && used[log.LogId]) {
+		if d.Identity().MemberID == 0 && log.LogId >= view.NextLogID && used[log.LogId] {
 			report.add(Finding{
 				Verdict: Damaged, Problem: d.LogDir(log.LogId) + " is not in the meta log, which may be an older copy",
 				Advice: "Restore the newest meta log, or move that directory away.",
