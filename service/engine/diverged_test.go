@@ -10,7 +10,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -159,6 +161,28 @@ func TestMemberStopsThePartitionWhoseCommittedRecordsTheLeaderLacks(t *testing.T
 	}
 }
 
+// skipScan lets a stopped member start as after an upgrade with SkipScan: its checkpoint has no history.
+func (n *node) skipScan() {
+	data, err := n.disk.ReadFile(n.path("checkpoint"))
+	require.NoError(n.t, err)
+	const header = 8 // bytes
+	saved := new(pb.Checkpoint)
+	require.NoError(n.t, proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data[header:], saved))
+	replaceFile(n.t, n.disk, n.path("checkpoint"), partition.CheckpointFile(saved, saved.Owner))
+	n.options.Cluster.SkipScan = true
+}
+
+func TestSnapshotReplacesNoRecordsThatSkipScanHasLeftOut(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a, _, _ := rollback{known: true}.run(f)
+		trimAllOthers(f)
+		a.skipScan()
+		a.options.Cluster.Network = released{link{f, a.name}} // so no audit comes first
+		a.start()
+		a.requireStopped()
+	})
+}
+
 // trimAllOthers leaves the running members without entries, and restarts them.
 func trimAllOthers(f *fleet) {
 	leader := f.leader()
@@ -272,6 +296,11 @@ func (r released) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*
 }
 
 func TestMemberThatDiffersBeforeACommonEndIsOutvotedAtRest(t *testing.T) {
+	t.Run("scan", func(t *testing.T) { outvoteAtRest(t, func(*node) {}) })
+	t.Run("SkipScan", func(t *testing.T) { outvoteAtRest(t, (*node).skipScan) })
+}
+
+func outvoteAtRest(t *testing.T, upgrade func(*node)) {
 	withFleet(t, 3, func(f *fleet) {
 		for _, n := range f.nodes {
 			n.options.Cluster.Network = released{link{f, n.name}}
@@ -297,6 +326,7 @@ func TestMemberThatDiffersBeforeACommonEndIsOutvotedAtRest(t *testing.T) {
 		})
 
 		require.NoError(f.t, a.stop())
+		upgrade(a)
 		a.options.Cluster.Network = link{f, a.name}
 		a.start()
 		a.requireStopped()

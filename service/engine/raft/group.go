@@ -99,6 +99,7 @@ type Group struct {
 	last          uint64          // the index of the last entry that the storage has taken
 	recent        []*raftpb.Entry // up to last; none is applied
 	history       History         // of the applied entries
+	spotChecks    fingerprints    // that spotCheck has read
 	saved         tail            // the guard has a copy of it
 	saving        bool            // the guard is making a copy
 	writes        []write         // oldest first

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"iter"
@@ -128,7 +129,7 @@ func (g *Group) admitsEntries(m *raftpb.Message) bool {
 func (g *Group) admitsSnapshot(m *raftpb.Message) bool {
 	at, commit := m.GetSnapshot().GetMetadata(), g.node.BasicStatus().GetCommit()
 	mine, theirs := g.wholeHistory(), historyIn(g.unpack(m.GetSnapshot()).State)
-	fork := mine.Fork(theirs)
+	fork := cmp.Or(g.spotCheck(theirs), mine.Fork(theirs))
 	term, known := g.termAt(at.GetIndex())
 	stays := known && term == at.GetTerm()
 	lastTerm, _ := g.termAt(g.last)
@@ -199,7 +200,7 @@ func (g *Group) Diverge(index uint64) { g.takeTurn(func() { g.diverge(index) }) 
 func (g *Group) Fork(other History) (index uint64, err error) {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()
-	err = catch(func() { index = g.wholeHistory().Fork(other) })
+	err = catch(func() { index = cmp.Or(g.spotCheck(other), g.wholeHistory().Fork(other)) })
 	return index, err
 }
 

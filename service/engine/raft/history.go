@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"hash/crc32"
 	"slices"
 
@@ -173,6 +174,42 @@ type Account struct {
 	Last          uint64   // the index of its last entry
 	Voters        []uint64 // do not change them
 	Placement     *pb.Placement
+
+	group *Group
+}
+
+// Fork is [History.Fork], and also compares the applied entries that the history does not cover.
+func (a Account) Fork(other History) uint64 {
+	var early uint64
+	if slices.ContainsFunc(other.indexes, func(index uint64) bool { return index <= a.Applied && !a.History.Covers(index) }) {
+		a.group.loop.turn.Lock()
+		defer a.group.loop.turn.Unlock()
+		catch(func() { early = a.group.spotCheck(other) }) // the scrub reports damage
+	}
+	return cmp.Or(early, a.History.Fork(other))
+}
+
+// fingerprints are those of applied entries, by index. They never change.
+type fingerprints map[uint64]uint64
+
+// spotCheck returns the first mark of other that differs from an applied entry outside the group's
+// history, or 0. So a member that has skipped Scan still notices a fork, at one read for each mark.
+func (g *Group) spotCheck(other History) uint64 {
+	for i, index := range other.indexes {
+		if index > g.applied.index || g.history.Covers(index) {
+			continue
+		}
+		if g.spotChecks == nil {
+			g.spotChecks = fingerprints{}
+		}
+		if g.spotChecks[index] == 0 {
+			g.spotChecks[index] = g.fingerprintAt(index)
+		}
+		if mine := g.spotChecks[index]; mine != 0 && mine != other.fingerprints[i] {
+			return index
+		}
+	}
+	return 0
 }
 
 // Accounts returns the accounts of all groups, by id.
@@ -181,7 +218,7 @@ func (l *Loop) Accounts() []Account {
 	defer l.turn.Unlock()
 	all := make([]Account, len(l.groups))
 	for i, g := range l.groups {
-		all[i] = Account{g.ID, g.history, g.node.BasicStatus().GetTerm(), g.applied.index, g.leadership.Here, g.last, g.seats.Voters, g.target.Placement}
+		all[i] = Account{g.ID, g.history, g.node.BasicStatus().GetTerm(), g.applied.index, g.leadership.Here, g.last, g.seats.Voters, g.target.Placement, g}
 	}
 	return all
 }

@@ -151,7 +151,7 @@ func judge(self uint64, a raft.Account, answers []testimony) (fork uint64, other
 		if peer.same && isShared(a, peer.id) {
 			theirs = a.History
 		}
-		index := a.History.Fork(theirs)
+		index := a.Fork(theirs)
 		if g.GetLeads() >= max(1, a.Term) && g.Last < a.Applied { // a leader has all entries that were committed up to its term
 			return cmp.Or(index, g.Last+1), []string{peer.name}, outvoted
 		}
