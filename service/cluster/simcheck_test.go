@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -25,12 +26,20 @@ type ledger struct {
 	trims   map[stream]uint64    // the highest offset that a client has asked for
 	seats   map[stream]*pb.Seats // the newest ones, if replicas come and go
 
+	quorums map[uint64]*quorum // by raft group
+	racks   map[uint64]string  // by the id of a member
+	absent  map[uint64]bool    // the same; see noteAbsent
+	wishes  wishes
+
 	forced     bool // see forceAlone
 	rolledBack bool // a member has started on an older copy of its disk
 }
 
 func newLedger() ledger {
-	return ledger{eras: []*era{{histories: map[stream]*history{}}}, votes: map[ballot]uint64{}, trims: map[stream]uint64{}, seats: map[stream]*pb.Seats{}}
+	return ledger{
+		eras: []*era{{histories: map[stream]*history{}}}, votes: map[ballot]uint64{}, trims: map[stream]uint64{}, seats: map[stream]*pb.Seats{},
+		quorums: map[uint64]*quorum{}, racks: map[uint64]string{}, absent: map[uint64]bool{}, wishes: wishes{voters: math.MaxInt},
+	}
 }
 
 // stream names a partition. No name of a log is used twice.
@@ -101,6 +110,7 @@ func (p *process) observeViews() {
 	var partitions uint32
 	if p.sim.plan.shifts {
 		p.id = p.engine.Self().Id
+		p.sim.ledger.racks[p.id] = p.rack
 	}
 	for _, log := range p.engine.Logs() {
 		if partitions += log.Config.Partitions; partitions >= 50 && !p.wide {

@@ -54,6 +54,9 @@ func (s *sim) startClients() {
 	s.repeat(3*s.plan.think, appendIf)
 	s.repeat(2*s.plan.think, readSome)
 	s.repeat(2*s.plan.think, func(a *actor) { a.readFresh(a.anyProcess()) })
+	if s.plan.shifts {
+		s.repeat(time.Second/2, func(a *actor) { a.auditStatus(a.anyProcess()) })
+	}
 	if s.plan.trims {
 		s.repeat(600*time.Millisecond, trim)
 	}

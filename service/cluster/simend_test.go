@@ -32,6 +32,9 @@ func (a *actor) finish() {
 		a.compareEntries(v, first[v.stream])
 	}
 	a.checkEras()
+	if a.plan.shifts && !a.ledger.forced {
+		a.auditEnd()
+	}
 	a.over = true
 }
 

@@ -16,6 +16,7 @@ type simPlan struct {
 	copying bool // the disks do not write in place, so the journal puts no write off
 
 	servers    int
+	spares     int // servers that a scene adds
 	partitions uint32
 	length     time.Duration
 	manual     bool
@@ -30,6 +31,7 @@ type simPlan struct {
 	bornPlaced bool // it has the factor from the start
 	anyFactor  bool // the operator also gives it others, and drains members
 	losesRack  bool
+	uneven     bool // the racks have any sizes
 	scrubs     bool
 
 	latency, syncTime time.Duration
@@ -47,6 +49,7 @@ type simPlan struct {
 	think           time.Duration // between two requests of a client
 	padding         int           // most bytes of a value
 	checkpointEvery int64
+	segmentBytes    uint32 // of the main log; 0 means the least
 	trims, compacts bool
 	retains         bool
 	meta            bool   // clients create and delete logs, and commit offsets
@@ -57,7 +60,7 @@ type simPlan struct {
 var simFaults = map[string]func(*actor){
 	"split": split, "one-way": splitOneWay, "bridge": bridge, "isolate": isolate, "depose": depose,
 	"power": losePower, "blackout": blackout, "kill": kill, "stop": stop, "pause": pause, "doze": doze,
-	"sync": failSync, "full": fillDisk, "slow": slowDisk,
+	"sync": failSync, "full": fillDisk, "slow": slowDisk, "lag": lag,
 }
 
 func (s *sim) drawPlan() simPlan {
@@ -115,6 +118,7 @@ func (s *sim) heal() {
 	clear(s.cuts)
 	for _, server := range s.servers {
 		server.slowUntil = 0
+		server.lagsUntil = 0
 		if p := server.process; p != nil {
 			p.disk.KillAt(-1)
 			p.disk.Heal()

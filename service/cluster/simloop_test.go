@@ -72,9 +72,9 @@ func newSim(seed uint64, trace io.Writer) *sim {
 	if s.feature = featureOf(seed); s.feature.adjust != nil {
 		s.feature.adjust(s)
 	}
-	for i := range max(5, s.plan.servers) {
+	for i := range max(5, s.plan.servers+s.plan.spares) {
 		name := string(rune('A' + i))
-		s.servers = append(s.servers, &simServer{name: name, address: name, rack: fmt.Sprint("rack", i%3), role: pb.Peer_REMOVED, off: true})
+		s.servers = append(s.servers, &simServer{name: name, address: name, rack: s.drawRack(i), role: pb.Peer_REMOVED, off: true})
 	}
 	return s
 }

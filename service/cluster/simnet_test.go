@@ -23,6 +23,7 @@ func (p *process) Send(to *pb.Peer, packet engine.Packet) {
 		target, sent := s.at(to.PeerAddress), s.now()
 		s.counts["packets"]++
 		p.countSleeps(packet)
+		p.noteProgress(packet)
 		s.checkVotes(p, packet)
 		s.checkPromises(p, packet)
 		if s.onPacket != nil {
@@ -90,7 +91,7 @@ func (s *sim) deliver(to *simServer, packet engine.Packet) {
 			s.counts["snapshots of a partition"]++
 		}
 	}
-	p.engine.Receive(packet)
+	p.engine.Receive(p.unlessLagging(packet))
 	p.stepSoon()
 }
 

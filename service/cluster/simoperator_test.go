@@ -88,12 +88,13 @@ func (a *actor) eventually(goal string, try func() error) {
 }
 
 func (a *actor) beginMainLog(factor int) {
+	a.wishFactor(factor)
 	a.eventually("create the log", func() error { return a.createOnce(mainLog, a.mainConfig(factor)) })
 	a.startClients()
 }
 
 func (a *actor) mainConfig(factor int) *pb.LogConfig {
-	config := &pb.LogConfig{Partitions: a.plan.partitions, SegmentBytes: wal.MinSegmentSize, Compact: a.plan.compacts}
+	config := &pb.LogConfig{Partitions: a.plan.partitions, SegmentBytes: max(a.plan.segmentBytes, wal.MinSegmentSize), Compact: a.plan.compacts}
 	if a.plan.retains {
 		config.Delete, config.RetentionBytes = true, 10_000
 	}
@@ -194,6 +195,7 @@ func (a *actor) reconcileOne(server *simServer, peer *pb.Peer) error {
 	self := server.process.engine.Self()
 	switch {
 	case self.ServerId == peer.GetServerId() && server.role == peer.Role:
+		server.listed = server.role == pb.Peer_VOTER
 		return nil
 	case self.ServerId == peer.GetServerId() && server.role == pb.Peer_VOTER:
 		return a.setRole(server, peer, "members promoted")
@@ -215,10 +217,16 @@ func (a *actor) reconcileOne(server *simServer, peer *pb.Peer) error {
 
 func (a *actor) setRole(server *simServer, peer *pb.Peer, kind string) error {
 	role := server.role
+	if role != pb.Peer_VOTER {
+		a.wishAway(server)
+	}
 	err := a.command(kind, server, func(ctx context.Context, e *engine.Engine) error { return e.SetRole(ctx, server.name, role) })
 	// It is the last voter, or the promoted member. Or an earlier try has removed it meanwhile.
 	if reason.Of(err) == reason.Invalid && !strings.Contains(err.Error(), "has no member") {
 		server.role = peer.Role
+	}
+	if reason.Of(err) == reason.NoSpace {
+		a.note("members kept for lack of room")
 	}
 	return fmt.Errorf("%v was no %v: %v", server, role, err)
 }
@@ -234,6 +242,9 @@ func (a *actor) command(kind string, about any, f func(context.Context, *engine.
 		a.note(kind, about, "on", p)
 	} else {
 		a.logf("%s: %v on %v fails: %v", kind, about, p, err)
+	}
+	if err == errNoAnswer || reason.Of(err) == reason.UnknownOutcome {
+		a.ledger.wishes.unanswered = true
 	}
 	return err
 }

@@ -28,6 +28,15 @@ func (s *sim) planShifts(servers, factor int) {
 	p := &s.plan
 	p.shifts, p.servers, p.factor, p.votersOnly, p.bornPlaced = true, servers, factor, true, factor > 0 && s.oneIn(2)
 	p.producers = min(p.producers, 2)
+	p.uneven = s.oneIn(2)
+}
+
+// drawRack returns the rack of a server. The first three servers have different ones.
+func (s *sim) drawRack(server int) string {
+	if s.plan.uneven && server >= 3 {
+		return fmt.Sprint("rack", oneOf(s, 0, 0, 0, 1, 2, 3))
+	}
+	return fmt.Sprint("rack", server%3)
 }
 
 func planPlaced(s *sim) {
@@ -92,6 +101,7 @@ func (a *actor) assign(to []*simServer, partitions ...uint32) error {
 	for _, server := range to {
 		ids = append(ids, server.id)
 	}
+	a.wishAssignment(ids, partitions)
 	var all []engine.Assignment
 	for _, n := range partitions {
 		all = append(all, engine.Assignment{Log: mainLog, Partition: n, Members: ids})
@@ -103,6 +113,7 @@ func (a *actor) assign(to []*simServer, partitions ...uint32) error {
 }
 
 func (a *actor) cancelMoves() error {
+	a.ledger.wishes.cancelled = true
 	return a.command("cancellations", mainLog, func(ctx context.Context, e *engine.Engine) error {
 		_, err := engine.PlacementOf(e).CancelMoves(ctx)
 		return err
@@ -110,13 +121,22 @@ func (a *actor) cancelMoves() error {
 }
 
 func (a *actor) rebalance(kind string, req *pb.RebalanceRequest) error {
-	return a.command(kind, req.Drain, func(ctx context.Context, e *engine.Engine) error {
-		_, err := engine.PlacementOf(e).Rebalance(ctx, req)
+	if req.Drain != "" {
+		a.wishAway(a.server(req.Drain))
+	}
+	var plan *pb.MoveList
+	err := a.command(kind, req.Drain, func(ctx context.Context, e *engine.Engine) (err error) {
+		plan, err = engine.PlacementOf(e).Rebalance(ctx, req)
 		return err
 	})
+	if err == nil {
+		a.logf("the plan is %v", plan)
+	}
+	return err
 }
 
 func (a *actor) setFactor(n int) error {
+	a.wishFactor(n)
 	config := a.mainConfig(n)
 	return a.command("factors set", n, func(_ context.Context, e *engine.Engine) error {
 		_, err := e.UpdateLog(mainLog, config)
@@ -210,7 +230,7 @@ func crowd(a *actor) {
 }
 
 func planRack(s *sim) {
-	s.planShifts(oneOf(s, 5, 5, 6, 6, 7), 3)
+	s.planShifts(oneOf(s, 4, 4, 5, 5, 6, 7), 3)
 	s.plan.losesRack, s.plan.meta = true, false
 }
 
@@ -245,6 +265,9 @@ func (a *actor) spread() {
 func loseRack(a *actor) {
 	a.endFaultsSoon()
 	a.eventually("take a factor", func() error { return a.setFactor(3) })
+	if a.plan.uneven || a.plan.servers == 4 { // a log on all members may need one rack
+		a.rest()
+	}
 	idle, rack := a.oneIn(4), oneOf(a.sim, a.members()...).rack
 	if a.spread(); idle {
 		a.rest()

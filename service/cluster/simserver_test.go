@@ -45,6 +45,10 @@ type simServer struct {
 	onLeave    func()         // if it is set, the server does not start again after its removal
 	slowUntil  time.Duration
 	slowSync   time.Duration
+	lagsUntil  time.Duration
+	metaLags   bool // the lag includes the meta log
+	listed     bool // the operator has seen it as a voter in the roster
+	unwanted   bool // the operator has tried to drain, demote or remove it
 
 	limit           atomic.Int64 // of its disk, in bytes; 0 means none
 	nextDescriptors int          // the limit of its next process; 0 means none
@@ -78,6 +82,7 @@ type process struct {
 	engine      *engine.Engine // nil until Open returns
 	doomed      bool           // its disk has a fault, so it may stop
 	pausedUntil time.Duration
+	ticks       int
 	spoke       map[[2]uint64]time.Duration // when it sent the last message, by group and term
 	maintaining bool
 	wide        bool       // it has had 50 partitions
@@ -147,9 +152,11 @@ func (p *process) options() engine.Options {
 			options.Cluster.ScrubRate = oneOf[int64](s, 1<<20, 8<<20)
 		}
 	}
+	trace := slog.DiscardHandler
 	if s.trace != nil {
-		options.Logger = slog.New(slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		trace = slog.NewTextHandler(p, &slog.HandlerOptions{Level: slog.LevelDebug})
 	}
+	options.Logger = slog.New(seatWatcher{trace, p})
 	return options
 }
 
@@ -246,8 +253,12 @@ func (p *process) tick() {
 	if p.paused() {
 		return
 	}
+	p.ticks++
 	if !p.alone {
 		p.engine.Tick()
+	}
+	if s.plan.shifts && p.engine.Coordinator().Here {
+		p.noteAbsent()
 	}
 	if !p.maintaining && s.oneIn(s.plan.maintainEvery) {
 		p.maintaining = true
@@ -326,6 +337,9 @@ func (p *process) awaitSync(name string) {
 func (p *process) onCall(c vfs.Call, do func(int) (int, error)) (int, error) {
 	if c.Op == vfs.Sync {
 		p.awaitSync(c.Name)
+	}
+	if p.sim.plan.smallDisks {
+		return p.checkRoom(c, do)
 	}
 	return p.countDescriptors(c, do)
 }

@@ -1,0 +1,174 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/engine/raft"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Sizes, in bytes.
+const (
+	reserve  = diskSize / 20 // appends leave it free
+	headroom = diskSize / 20 // above the reserve; a plan leaves it for appends
+	copySize = 600 << 10     // of a large partition
+)
+
+// planTight has partitions that are large for their disks, and that nothing shrinks.
+func planTight(s *sim) {
+	s.planShifts(oneOf(s, 3, 4, 4), oneOf(s, 1, 2, 3, 3))
+	s.dropFaults("sync", "full", "slow")
+	p := &s.plan
+	p.smallDisks = true
+	p.bornPlaced = true
+	p.scrubs = p.factor == 3 && s.oneIn(2)
+	p.partitions = oneOf[uint32](s, 2, 3)
+	p.segmentBytes = oneOf[uint32](s, 0, 256<<10, 64<<20)
+	p.padding = 20
+	p.trims, p.compacts, p.retains, p.meta, p.earlyKills = false, false, false, false, false
+	s.lull = time.Hour
+}
+
+// fillPartitions returns when each replica has its records.
+func (a *actor) fillPartitions() {
+	for n := range a.plan.partitions {
+		id, size := stream{mainLog, n}, oneOf(a.sim, copySize, copySize, copySize/4)
+		for range 4 {
+			a.eventually("take a large append", func() error { return a.appendPadded(id, size/4) })
+		}
+		end := a.ledger.newest().history(id).end()
+		a.eventually("copy the large appends", func() error {
+			if slices.ContainsFunc(a.serving(id), func(v *view) bool { return v.bounds.HighWatermark < end }) {
+				return fmt.Errorf("a replica of %v is behind", id)
+			}
+			return nil
+		})
+	}
+}
+
+// leaveFree lets other files take the rest of a disk.
+func (s *sim) leaveFree(server *simServer, bytes int64) {
+	s.logf("%v uses %d bytes, and has %d left", server, server.disk.Used(), bytes)
+	server.setLimit(server.disk.Used() + bytes)
+}
+
+// moveOnTightDisks asks for moves and repairs that may not fit. Each member has room for appends, and must keep it.
+func moveOnTightDisks(a *actor) {
+	a.fillPartitions()
+	for _, server := range a.members() {
+		a.leaveFree(server, reserve+headroom+oneOf[int64](a.sim, 0, 0, copySize/2, copySize*5/4, copySize*5/2))
+	}
+	var w wound
+	if a.plan.scrubs {
+		w = a.wound(oneOf(a.sim, a.serving(a.anyStream())...), "bits flipped")
+	}
+	if w.file != "" { // a lower factor could otherwise keep only the damaged replica
+		a.eventually("find damage", func() error {
+			if a.counts["damage found"] > 0 {
+				a.note("repairs on tight disks")
+				return nil
+			}
+			return w.healed()
+		})
+	}
+	if a.oneIn(2) {
+		a.lull = 0
+		a.endFaultsSoon()
+	}
+	for range 1 + a.IntN(3) {
+		a.changeSomething()
+		a.sleep(a.about(oneOf(a.sim, 20*time.Millisecond, time.Second/2)))
+	}
+	a.eventually("end its moves, or say why they wait", a.explainsMoves)
+	a.takeAppends("on tight disks")
+	a.note("changes on tight disks")
+	a.freeDisks()
+}
+
+func (s *sim) freeDisks() {
+	for _, server := range s.servers {
+		if server.disk != nil {
+			s.leaveFree(server, diskSize)
+		}
+	}
+}
+
+// explainsMoves returns nil if each move that is left waits for room, and the status says so.
+func (a *actor) explainsMoves() error {
+	var list *pb.MoveList
+	var status *pb.Status
+	_, err := a.ask(a.anyProcess(), func(ctx context.Context, e *engine.Engine) (err error) {
+		if err := e.Barrier(ctx); err != nil {
+			return err
+		}
+		status = e.Status(ctx)
+		list, err = engine.PlacementOf(e).Moves(ctx)
+		return err
+	})
+	if err != nil || len(list.Moves) == 0 {
+		return err
+	}
+	if !mentions(status.Warnings, "for room") || slices.ContainsFunc(list.Moves, func(m *pb.Move) bool { return m.WaitsFor == "" }) {
+		return fmt.Errorf("the moves are %v, and the warnings %q", list.Moves, status.Warnings)
+	}
+	a.note("moves that wait for room", list.Moves)
+	return nil
+}
+
+func planRelief(s *sim) {
+	planTight(s)
+	s.plan.servers = 3
+	s.plan.spares = 3
+	s.plan.uneven = false // each rack needs an empty member
+	s.plan.scrubs = false
+}
+
+// relieve adds empty members to those that have only their reserve left. One rebalance must bring the appends back.
+func relieve(a *actor) {
+	a.fillPartitions()
+	for _, server := range a.members() {
+		a.leaveFree(server, oneOf[int64](a.sim, reserve*9/10, reserve/2))
+	}
+	for _, server := range a.servers[a.plan.servers:][:a.plan.factor] {
+		server.role = pb.Peer_VOTER
+		a.wipe(server)
+	}
+	a.eventually("add members to full ones", a.reconcile)
+	a.eventually("rebalance", func() error { return a.rebalance("rebalances", new(pb.RebalanceRequest)) })
+	a.takeAppends("after a rebalance to empty members")
+	a.note("full members relieved")
+	a.freeDisks()
+}
+
+// checkRoom makes a call of a write-ahead log. If that is a copy without a vote, it must leave room for appends.
+func (p *process) checkRoom(c vfs.Call, do func(int) (int, error)) (int, error) {
+	used := p.disk.Used()
+	n, err := p.countDescriptors(c, do)
+	free, _, _ := p.space("")
+	if dir := filepath.Dir(filepath.Dir(c.Name)); p.disk.Used() > used && free < reserve+headroom/8 && strings.Contains(filepath.Base(dir), ".") {
+		p.sim.post(p, "room", func() {
+			p.sim.check(p.ended() || p.hasVoted(dir), "no room for appends: %v has %d bytes above its reserve after %v of %s", p, free-reserve, c.Op, c.Name)
+		})
+	}
+	return n, err
+}
+
+// hasVoted reports whether the replica in a directory is or was a voter.
+func (p *process) hasVoted(dir string) bool {
+	for n := range p.sim.plan.partitions {
+		q := p.sim.ledger.quorum(1<<16 | uint64(n))
+		for _, id := range append(slices.Concat(q.former...), q.seats.GetVoters()...) {
+			if raft.MemberOf(id) == p.id && copyDir(n, id) == dir {
+				return true
+			}
+		}
+	}
+	return false
+}
