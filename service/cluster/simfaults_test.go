@@ -22,7 +22,6 @@ type simPlan struct {
 	manual     bool
 	votersOnly bool
 	smallDisks bool
-	scans      bool // no member starts with SkipScan
 	inPlace    bool // the first server has records before it becomes a cluster
 	early      bool // the faults begin before the cluster is complete
 

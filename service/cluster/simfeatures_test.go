@@ -35,6 +35,7 @@ var simFeatures = []feature{
 		"replicas removed", "assignments", "cancellations", "rebalances", "drains", "factors set", "power losses of a target", "balanced ends",
 		"members added", "members demoted", "members removed", "members replaced",
 	}},
+	{"keys", 3, planKeys, useKeys, []string{"clusters encrypted", "reloads of keys", "lost keys named", "strangers refused"}},
 	{"crowd", 1, planCrowd, crowd, []string{"crowds moved", "members with the most copies"}},
 	{"rack", 3, planRack, loseRack, []string{"racks lost", "racks lost in a move", "members of a rack replaced", "cancellations"}},
 	{"repair", 7, planRepair, repair, []string{

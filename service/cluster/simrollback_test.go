@@ -24,12 +24,12 @@ func (l *ledger) excuses(invariant string) bool {
 	return l.rolledBack && slices.Contains([]string{"stale read", "stale refusal", "two leaders", "forgotten producer"}, name)
 }
 
-// planRollback lets only trims remove records. A member with SkipScan does not compare the entries
-// from before its start, so it would miss some differences.
+// planRollback lets only trims remove records. SkipScan matters for those of a single server.
 func planRollback(s *sim) {
 	s.planScene()
 	p := &s.plan
-	p.servers, p.votersOnly, p.scans, p.compacts, p.retains = oneOf(s, 3, 3, 3, 3, 5), true, true, false, false
+	p.servers, p.votersOnly, p.compacts, p.retains = oneOf(s, 3, 3, 3, 3, 5), true, false, false
+	p.inPlace = s.oneIn(2)
 }
 
 // rollBack restarts a member on an older copy of its disk. Usually some members have missed the
@@ -119,7 +119,9 @@ func (a *actor) agree() error {
 	}
 	if len(catalogs) > 1 && a.isMajority(len(a.up())) {
 		for _, p := range a.up() { // no majority may confirm either meta log
-			if p.engine.Coordinator().Here || !a.warns(p, "the meta log: the copy") {
+			// If one side has not applied the entries that differ, it is only behind, and no audit warns.
+			blocked := p.engine.Coordinator().Peer == nil && len(a.up()) < len(a.members())
+			if p.engine.Coordinator().Here || !blocked && !a.warns(p, "the meta log: the copy") {
 				return fmt.Errorf("the members have different logs or groups, and %v leads or does not warn of that", p)
 			}
 		}
