@@ -128,6 +128,7 @@ func planRelief(s *sim) {
 	s.plan.spares = 3
 	s.plan.uneven = false // each rack needs an empty member
 	s.plan.scrubs = false
+	s.plan.dropEvery, s.plan.delayEvery = 0, 0 // a plan passes over a member that does not answer
 }
 
 // relieve adds empty members to those that have only their reserve left. One rebalance must bring the appends back.
@@ -141,6 +142,7 @@ func relieve(a *actor) {
 		a.wipe(server)
 	}
 	a.eventually("add members to full ones", a.reconcile)
+	a.sleep(time.Second / 2) // all members hear the new ones
 	a.eventually("rebalance", func() error { return a.rebalance("rebalances", new(pb.RebalanceRequest)) })
 	a.takeAppends("after a rebalance to empty members")
 	a.note("full members relieved")
