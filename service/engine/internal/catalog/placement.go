@@ -214,7 +214,9 @@ func (all *Catalog) setPlacements(c *pb.Placements) {
 			all.byID[i], all.Logs[log.Log], all.size = log, log, all.size+sizeOf(log)-sizeOf(old)
 		}
 		if n := int(uint16(change.Group)); n < len(log.Placements) {
-			all.size += sizeOfPlacement(change.To) - sizeOfPlacement(log.Placements[n])
+			growth := sizeOfPlacement(change.To) - sizeOfPlacement(log.Placements[n])
+			all.size += growth
+			all.held.size.Add(log.Principal, growth)
 			log.Placements[n] = cmp.Or(change.To, everywhere)
 		}
 	}
@@ -223,7 +225,7 @@ func (all *Catalog) setPlacements(c *pb.Placements) {
 
 // withPlacements returns a copy of a log with a new list of placements, which has one for each partition.
 func withPlacements(c *pb.LogCommand) *pb.LogCommand {
-	next := &pb.LogCommand{LogId: c.LogId, Log: c.Log, Config: c.Config, Foundings: c.Foundings, Uuid: c.Uuid, Restores: c.Restores}
+	next := &pb.LogCommand{LogId: c.LogId, Log: c.Log, Config: c.Config, Foundings: c.Foundings, Uuid: c.Uuid, Restores: c.Restores, Principal: c.Principal}
 	for n := range int(c.Config.GetPartitions()) {
 		next.Placements = append(next.Placements, Slot{c, n}.Placement())
 	}

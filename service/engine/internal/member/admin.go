@@ -76,6 +76,9 @@ func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 		if added, err := catalog.AddMember(r, req, newcomer); !added {
 			return err
 		}
+		if r.Owners && !newcomer.Owners {
+			return reason.New(reason.Unsupported, "the server has an older version, which cannot read the producers of this cluster: upgrade it")
+		}
 		r.Places = r.Places && newcomer.Places
 		return m.checkRoster(r)
 	})

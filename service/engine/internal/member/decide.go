@@ -56,6 +56,8 @@ func (m *Member) decideWith(ctx context.Context, census catalog.Census, p catalo
 			err = l.Propose(ctx, 0, version, payload)
 		}
 		switch {
+		case err == nil && (command.GetNamedProducer() != nil || command.GetFreeNames() != nil): // names wait for no files
+			return command, nil
 		case err == nil && !amends:
 			m.groups.awaitPublished(ctx) // the change is durable, even if this member fails now
 			return command, nil
@@ -188,7 +190,8 @@ func (m *Member) founders(r *pb.Roster, meta *pb.Seats) []uint64 {
 }
 
 func (m *Member) amendment(old *pb.Roster) *pb.Command {
-	return catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, !old.GetPlaces() && m.versions().AreUpgraded(old))
+	command := catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, !old.GetPlaces() && m.versions().AreUpgraded(old))
+	return cmp.Or(command, m.allowOwners(old))
 }
 
 func (m *Member) versions() peers.Versions { return peers.Versions{Table: m.Peers} }
