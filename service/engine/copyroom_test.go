@@ -151,6 +151,13 @@ func TestARebalanceNamesTheMemberThatItCannotRelieve(t *testing.T) {
 	})
 }
 
+func TestARebalanceNamesTheMemberThatHasNotAnswered(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		f.nodes[2].crash()
+		require.Contains(t, fmt.Sprint(f.rebalance().Notices), "c has not answered")
+	})
+}
+
 func TestACopyPausesWhenItsRoomGoes(t *testing.T) {
 	for _, form := range []string{"entries", "runs"} {
 		t.Run(form, func(t *testing.T) {

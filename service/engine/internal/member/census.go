@@ -19,6 +19,7 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 	c := catalog.Census{Spare: map[uint64]int64{}, Partitions: map[uint64]catalog.Measured{}}
 	roster, _ := m.Peers.Roster()
 	live, fit, groups := m.Peers.Live(), m.Peers.Fit(), map[uint64][]uint64{}
+	c.Short = slices.DeleteFunc(slices.Clone(live), func(id uint64) bool { return slices.Contains(fit, id) })
 	for s := range view.Slots {
 		if !s.Moves() && !match(s) {
 			continue
@@ -40,8 +41,7 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 		if report.Spare != nil {
 			c.Spare[id] = *report.Spare
 		}
-		if !slices.Contains(fit, id) {
-			c.Short = append(c.Short, id)
+		if slices.Contains(c.Short, id) {
 			c.Spare[id] = min(c.Spare[id], -1)
 		}
 		for _, g := range report.Groups {

@@ -135,6 +135,11 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	list := m.list(ctx, view, roster)
 	list.Reordered = uint32(reordered)
 	list.Notices = outcome(view, roster)
+	for _, id := range catalog.Rotation(roster) {
+		if _, answers := census.Spare[id]; !answers && !req.RateOnly {
+			list.Notices = append(list.Notices, catalog.PeerByID(roster, id).Name+" has not answered, so the plan does not know its room: run tidemark rebalance once it is up")
+		}
+	}
 	for _, name := range short {
 		list.Notices = append(list.Notices, name+" stays short of space: add a member in its rack, trim a log, or give a replication factor to a log that is on all members")
 	}
