@@ -88,8 +88,9 @@ func TestKeyOfRecordsInTheJournalIsNeeded(t *testing.T) {
 		require.NoError(t, f.reload(numbers...))
 		r.fill(1, 1)
 	}
-	r.options.Disk = diskOf(r.disk.Kill().State().Oldest().Disk())
-	requireMissingKey(t, 2, r.openWithKeys(1))
+	crashed := Options{Dir: t.TempDir(), Codec: codecOf(t, wal.Key{1})}
+	copyOut(t, r.disk.Kill().State().Oldest().Disk(), "data", crashed.Dir)
+	requireMissingKey(t, 2, CheckDirectory(crashed))
 }
 
 func TestKeyOfARunIsNeededUntilItsLogIsDeleted(t *testing.T) {
