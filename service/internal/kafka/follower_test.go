@@ -26,9 +26,10 @@ func TestAFollowerServesFetchesUntilItFallsBehind(t *testing.T) {
 	requireCode(t, kerr.NotLeaderForPartition, fetch(12, 3, 0).ErrorCode, "a broker")
 	c.await(func() bool { return fetch(12, -1, 2).ErrorCode == kerr.OffsetOutOfRange.Code })
 
-	follower.Isolate()
+	follower.Starve()
 	producer.put("orders", batchOf("b"))
 	requireCode(t, kerr.NotLeaderForPartition, fetch(12, -1, 2).ErrorCode, "the leader has that offset")
+	follower.Isolate()
 	c.await(func() bool { return fetch(12, -1, 1).ErrorCode == kerr.NotLeaderForPartition.Code })
 	require.Len(t, valuesIn(t, fetch(12, -2, 0)), 1)
 	listing := askingForTheEnd()
