@@ -25,6 +25,15 @@ func (e *Engine) Groups() []*pb.GroupState { return e.meta.Groups() }
 // while it has offsets or members.
 func (e *Engine) Group(name string) *pb.GroupState { return e.meta.Group(name) }
 
+// GroupBarrier is [Engine.Barrier] for the groups alone. It does not wait for the files of new or deleted logs.
+func GroupBarrier(ctx context.Context, e *Engine) error {
+	if e.member == nil {
+		return nil
+	}
+	_, err := e.member.Confirm(ctx)
+	return err
+}
+
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent
 // changes of groups share a sync. If a partition is named twice, the last offset counts. In the
 // metadata, U+FFFD replaces bytes that are not UTF-8. An offset may be below the start or above the end of its partition.

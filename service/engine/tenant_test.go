@@ -4,8 +4,10 @@ import (
 	"io/fs"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
@@ -205,5 +207,26 @@ func TestCreationsSideBySideKeepNamesAndLimits(t *testing.T) {
 		require.NoError(t, r.disk.MkdirAll(r.dir.LogDir(4), 0o700)) // a crash has ended two creations
 		r.open()
 		require.Len(t, r.Logs(), 2)
+	})
+}
+
+func TestTheFilesOfAMemberHoldUpNoGroupAndNoName(t *testing.T) {
+	withFleet(t, 1, func(f *fleet) {
+		a, done := f.nodes[0], make(chan error, 1)
+		held := &heldFiles{a.disk, make(chan struct{})}
+		synctest.Wait()
+		a.options.Disk.Files = held
+		resume := sync.OnceFunc(func() { close(held.resume) })
+		defer resume()
+		time.AfterFunc(time.Minute, resume)
+		go func() { done <- a.creating("ann", "wide", 1)() }()
+		f.await("the log is committed", func() bool { return a.meta.Find("wide") != nil })
+
+		require.NoError(a.t, a.CommitOffsets("g", []*pb.GroupOffset{{Log: "a"}}))
+		require.NoError(a.t, GroupBarrier(ctx, a.Engine))
+		a.named("p")
+		require.Len(a.t, a.Logs(), 1)
+		resume()
+		require.NoError(a.t, <-done)
 	})
 }

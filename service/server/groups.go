@@ -83,15 +83,15 @@ func (a api) DeleteGroup(ctx context.Context, req *pb.DeleteGroupRequest) (*pb.D
 			return nil, reason.New(reason.Denied, "group %q has offsets of a log that the ACL does not allow %q to read", req.Group, c.principal)
 		}
 	}
-	if req.Force && req.IdleMs > 0 {
-		return nil, reason.New(reason.Invalid, "a group with members is not idle: want either force or idle_ms")
-	} else if req.Force {
-		a.groups.Evict(req.Group)
-	}
 	var err error
-	if req.IdleMs > 0 {
+	switch {
+	case req.Force && req.IdleMs > 0:
+		err = reason.New(reason.Invalid, "a group with members is not idle: want either force or idle_ms")
+	case req.Force:
+		err = a.groups.ForceDelete(req.Group)
+	case req.IdleMs > 0:
 		err = a.config.Engine.DeleteIdleGroup(req.Group, idleTime(req.IdleMs))
-	} else {
+	default:
 		err = a.groups.Delete(req.Group)
 	}
 	if err != nil {

@@ -59,6 +59,8 @@ type tenant interface {
 
 type engineStore struct{ *engine.Engine }
 
+func (e engineStore) Barrier(ctx context.Context) error { return engine.GroupBarrier(ctx, e.Engine) }
+
 func (e engineStore) For(principal string) tenant { return engine.TenantOf(e.Engine, principal) }
 
 // Coordinator coordinates all groups of an engine. Its methods are safe for concurrent use. They

@@ -90,13 +90,17 @@ func (c *Coordinator) deleteOffsets(name string, offsets []*pb.GroupOffset) erro
 
 // Delete deletes a group with its offsets, and returns once that is durable. The reasons of an error
 // include GroupInUse and NoSuchGroup.
-func (c *Coordinator) Delete(name string) error {
+func (c *Coordinator) Delete(name string) error { return c.delete(name, (*group).checkEmpty) }
+
+// delete deletes a group if ensureEmpty succeeds.
+func (c *Coordinator) delete(name string, ensureEmpty func(*group) error) error {
 	check := func(g *group) error {
-		if err := g.checkEmpty(); err != nil {
+		missing := g.checkExists()
+		if err := ensureEmpty(g); err != nil {
 			return err
 		}
-		defer delete(c.emptied.groups, name)
-		return g.checkExists()
+		delete(c.emptied.groups, name)
+		return missing
 	}
 	return c.write(name, check, func() error {
 		if err := c.store.DeleteGroup(name); reason.Of(err) != reason.NoSuchGroup { // it may only have been emptied

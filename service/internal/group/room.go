@@ -96,19 +96,18 @@ func (c *Coordinator) Warnings() (warnings []error) {
 // ledgers has the bytes of each principal's members, and the number of its groups with members.
 type ledgers struct{ bytes, groups share.Ledger }
 
-// Evict removes all members of a group. A consumer that still runs joins again.
-func (c *Coordinator) Evict(name string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	g, refusal := c.find(name)
-	if refusal != nil {
-		return
-	}
+// ForceDelete is like [Coordinator.Delete], but first removes all members. A consumer that still runs joins again.
+func (c *Coordinator) ForceDelete(name string) error { return c.delete(name, (*group).evict) }
+
+func (g *group) evict() error {
 	for id := range g.pending {
 		g.dropPending(id)
 	}
 	for len(g.members) > 0 {
 		g.remove(g.members[0], "its group is deleted by force")
 	}
-	g.advance()
+	if g.state != Empty {
+		g.beginGeneration()
+	}
+	return nil
 }

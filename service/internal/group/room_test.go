@@ -32,8 +32,7 @@ func TestMembersOfOnePrincipalLeaveRoomForAnother(t *testing.T) {
 			r.settle(r.consumerOf("bob", "b"))
 
 			for _, name := range []string{"a0", "a1", "a2"} {
-				r.Evict(name)
-				require.NoError(t, r.Delete(name))
+				require.NoError(t, r.ForceDelete(name))
 			}
 			r.restart()
 			r.settle(r.consumerOf("ann", "more"))
