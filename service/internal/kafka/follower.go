@@ -71,7 +71,8 @@ func hasPeer(peers []*pb.Peer, id uint64) bool {
 }
 
 // boundsFor returns the bounds of p. If offset is beyond the end of a follower, the follower first
-// catches up. A wrong OFFSET_OUT_OF_RANGE would make the consumer skip or repeat records.
+// catches up. Otherwise its lag would look like a diverging epoch. A cursor catches up too, but may take
+// seconds for each partition.
 func (c *conn) boundsFor(ctx context.Context, p engine.Partition, leader engine.Leader, offset int64) (engine.Bounds, error) {
 	bounds, err := p.Bounds()
 	if err != nil || leader.Here || offset <= int64(bounds.HighWatermark) {

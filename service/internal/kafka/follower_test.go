@@ -13,6 +13,7 @@ func TestAFollowerServesFetchesUntilItFallsBehind(t *testing.T) {
 	leader := c.gather()
 	follower := c.Others(leader)[0]
 	producer, w := c.at(leader).dial(), c.at(follower).dial()
+	epoch := producer.first("orders").LeaderEpoch
 	fetch := func(version int16, replica int32, offset int64) kmsg.FetchResponseTopicPartition {
 		request := fetching("orders", offset)
 		request.Version, request.ReplicaID = version, replica
@@ -28,7 +29,9 @@ func TestAFollowerServesFetchesUntilItFallsBehind(t *testing.T) {
 
 	follower.Starve()
 	producer.put("orders", batchOf("b"))
-	requireCode(t, kerr.NotLeaderForPartition, fetch(12, -1, 2).ErrorCode, "the leader has that offset")
+	ahead := fetching("orders", 2)
+	ahead.Topics[0].Partitions[0].LastFetchedEpoch = epoch
+	requireCode(t, kerr.NotLeaderForPartition, fetched(w.ask(ahead))[0].ErrorCode, "the leader has that offset")
 	follower.Isolate()
 	c.await(func() bool { return fetch(12, -1, 1).ErrorCode == kerr.NotLeaderForPartition.Code })
 	require.Len(t, valuesIn(t, fetch(12, -2, 0)), 1)
