@@ -80,6 +80,9 @@ func (t *Transport) serve(raw net.Conn, m Member) error {
 	if err != nil {
 		return err
 	}
+	if _, err := conn.Write([]byte{receiptByte}); err != nil {
+		return err
+	}
 	t.working.Go(func() {
 		t.pulse(ctx, conn, hello.GetFrom().GetName())
 		cancel()
@@ -100,7 +103,7 @@ func (t *Transport) parseHello(conn net.Conn, body []byte) (*pb.Hello, error) {
 // pulse returns when the connection has ended, or when its certificate is no longer valid.
 func (t *Transport) pulse(ctx context.Context, conn net.Conn, name string) {
 	for sleep(ctx, pulseEvery) && t.verify(conn, name) == nil {
-		if _, err := conn.Write([]byte{0}); err != nil {
+		if _, err := conn.Write([]byte{pulseByte}); err != nil {
 			return
 		}
 	}
@@ -108,23 +111,30 @@ func (t *Transport) pulse(ctx context.Context, conn net.Conn, name string) {
 
 func (t *Transport) receive(conn net.Conn, hello *pb.Hello, m Member) error {
 	frames := frameReader{from: bufio.NewReaderSize(conn, 64<<10)}
+	arriving := unfinished{pieces: map[uint64][][]byte{}}
 	for {
 		conn.SetReadDeadline(time.Now().Add(2 * idleAfter))
-		kind, body, err := frames.next(kindPacket, kindHello)
+		kind, body, err := frames.next(kindPacket, kindHello, kindMark, kindPiece, kindLastPiece)
 		if err != nil {
 			return err
 		}
-		if kind == kindHello {
-			if hello, err = t.parseHello(conn, body); err != nil {
-				return err
-			}
-			continue
+		var messages []engine.Message
+		switch kind {
+		case kindHello:
+			hello, err = t.parseHello(conn, body)
+		case kindMark:
+			_, err = conn.Write([]byte{receiptByte})
+		case kindPacket:
+			messages, err = parsePacket(body)
+		default:
+			messages, err = arriving.add(kind, body)
 		}
-		messages, err := parsePacket(body)
 		if err != nil {
 			return err
 		}
-		m.Receive(engine.Packet{Hello: hello, Messages: messages})
+		if kind == kindPacket || kind == kindLastPiece {
+			m.Receive(engine.Packet{Hello: hello, Messages: messages})
+		}
 	}
 }
 

@@ -10,11 +10,14 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// A full backlog still takes the messages up to quietRank, in a reserve. Both are in bytes.
+// A full backlog still takes quietBytes of each flow, in a reserve.
 const (
-	quietRank    = 64 << 10
+	quietBytes   = 64 << 10
 	quietReserve = 16 << 20
 )
+
+// maxPassing is the size of the largest message that passes others, in bytes.
+const maxPassing = 300 << 10
 
 // backlog has the messages that wait for a busy connection, and decides their order. It does no I/O.
 // The zero value is empty.
@@ -22,9 +25,9 @@ const (
 // A flow is the messages of one type in one group. They keep their order. The rank of a message is the
 // number of bytes that its flow has added since the oldest waiting message came, with its own.
 //
-// Half of the bytes go to the lowest rank. So the groups take turns, and a quiet one goes first. The
-// other half goes to the oldest message, so that none starves. A rank never changes. Followers behind
-// equal links therefore get the entries in about the same order, and neither falls behind the other.
+// The message with the lowest rank passes the oldest one, if it is small beside that one's rank. So a quiet
+// group goes first. Such messages get at most half of the bytes, and none starves. The loaded groups keep
+// the order of their turns in the engine. It is the same on all links, so no follower falls behind another.
 type backlog struct {
 	hello *pb.Hello // the newest one; it holds for all messages
 	held  int       // bytes of memory
@@ -43,9 +46,10 @@ type flowID struct {
 }
 
 type flow struct {
-	id    flowID
-	bytes int     // of its messages in byAge
-	last  *waiter // nil if none waits
+	id      flowID
+	bytes   int     // of its messages in byAge
+	waiting int     // the bytes of those that have not left
+	last    *waiter // nil if none waits
 }
 
 type waiter struct {
@@ -101,7 +105,7 @@ func (b *backlog) addMessage(m engine.Message) {
 		return
 	}
 	size := wireSizeOf(m)
-	fits := b.held < maxQueuedBytes || f.bytes+size <= quietRank && b.held < maxQueuedBytes+quietReserve
+	fits := b.held < maxQueuedBytes || f.waiting+size <= quietBytes && b.held < maxQueuedBytes+quietReserve
 	if id.kind == raftpb.MsgApp && len(m.Entries) > 0 {
 		// The follower would refuse the entries after a gap.
 		if last, gap := b.dropped[m.Group]; !fits || gap && last == m.GetIndex() {
@@ -117,6 +121,7 @@ func (b *backlog) addMessage(m engine.Message) {
 	b.added++
 	b.held += sizeOf(m)
 	f.bytes += size
+	f.waiting += size
 	w := &waiter{message: m, number: b.added, size: size, rank: f.bytes, flow: f}
 	if f.last == nil {
 		heap.Push(&b.byRank, w)
@@ -140,7 +145,7 @@ func repeats(m, previous engine.Message) bool {
 // next removes a part of at most limit bytes. The backlog must not be empty.
 func (b *backlog) next(limit int) (p part, err error) {
 	w, sign := b.byRank[0], 1
-	if b.ahead > 0 {
+	if b.ahead > 0 || w.size > min(b.byAge[0].rank/3, maxPassing) {
 		w, sign = b.byAge[0], -1
 	}
 	if w.rest == nil && w.size > limit {
@@ -153,7 +158,7 @@ func (b *backlog) next(limit int) (p part, err error) {
 		p.size = min(limit, len(w.rest))
 		p.piece, w.rest = w.rest[:p.size], w.rest[p.size:]
 	}
-	b.ahead += sign * p.size
+	b.ahead = max(b.ahead+sign*p.size, -maxPassing)
 	p.last = len(w.rest) == 0
 	if p.last {
 		b.remove(w)
@@ -168,6 +173,7 @@ func (b *backlog) remove(w *waiter) {
 	} else {
 		heap.Push(&b.byRank, w.next)
 	}
+	w.flow.waiting -= w.size
 	b.held -= sizeOf(w.message)
 	w.message, w.rest = engine.Message{}, nil
 
@@ -181,6 +187,7 @@ func (b *backlog) remove(w *waiter) {
 	}
 	if b.isEmpty() {
 		b.byAge, b.ahead = nil, 0
+		clear(b.dropped)
 	}
 }
 

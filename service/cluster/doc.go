@@ -9,9 +9,16 @@
 // own. Two members that stay in touch need almost no heartbeats: their pings stand for those of all
 // partitions, as engine/raft/sleep.go explains.
 //
-// Packets go from the dialer to the acceptor only. The acceptor sends back one byte every 500 ms.
+// Packets go from the dialer to the acceptor only. The acceptor sends back the byte 0 every 500 ms.
 // After 2 s without one, the dialer gives the connection up, and dials again every 100 ms. Packets
 // that cannot be sent are dropped, since raft repeats what it needs.
+//
+// # A busy link
+//
+// The connection for entries keeps only so many bytes in flight as the link carries in a round trip
+// and 80 ms: see window.go. Further messages wait in a backlog, where quiet groups go first: see
+// backlog.go. A large message leaves in pieces, so small ones can pass it. The engine asks for the size of
+// the backlog, and holds entries back before it overflows: see engine/raft/links.go.
 //
 // # Wire format, version 1
 //
@@ -32,4 +39,9 @@
 // Its context and its snapshot follow, each with its size in front. The snapshot is in protobuf.
 // Then come the number of entries, and for each its term, index and type, and its data with the
 // size in front.
+//
+// An acceptor answers the first hello with the byte 1. The dialer may then send three more kinds,
+// which older acceptors do not know. A mark (kind 5) is empty, and also gets the byte 1. A piece
+// (kind 6) has a number as an unsigned varint, and then some bytes of a message. A last piece (kind 7)
+// completes the message with that number.
 package cluster

@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -20,6 +22,15 @@ const (
 	kindResponse
 	kindHello
 	kindPacket
+	kindMark
+	kindPiece
+	kindLastPiece
+)
+
+// The bytes that an acceptor sends.
+const (
+	pulseByte byte = iota
+	receiptByte
 )
 
 const (
@@ -27,6 +38,8 @@ const (
 	maxSmall   = 4 << 20  // of a request or a hello, in bytes. Each has up to 65,537 forks of at most 46 bytes
 	maxLarge   = 80 << 20 // of a response or a packet. A snapshot has up to 64 MiB
 	writeSize  = 1 << 20  // at which a sender stops collecting messages, and writes
+
+	maxUnfinished = maxQueuedBytes + quietReserve + maxLarge // a backlog never holds more
 )
 
 var (
@@ -35,7 +48,7 @@ var (
 )
 
 func maxBody(kind byte) int {
-	if kind == kindResponse || kind == kindPacket {
+	if kind == kindResponse || kind == kindPacket || kind == kindPiece || kind == kindLastPiece {
 		return maxLarge
 	}
 	return maxSmall
@@ -69,13 +82,13 @@ type frameReader struct {
 	header [headerSize]byte
 }
 
-// next returns a frame of one of two kinds. The caller owns the body.
-func (r *frameReader) next(either, or byte) (kind byte, body []byte, err error) {
+// next returns a frame of one of these kinds. The caller owns the body.
+func (r *frameReader) next(kinds ...byte) (kind byte, body []byte, err error) {
 	if _, err := io.ReadFull(r.from, r.header[:]); err != nil {
 		return 0, nil, err
 	}
 	size, want := binary.LittleEndian.Uint32(r.header[:]), binary.LittleEndian.Uint32(r.header[4:])
-	if kind = r.header[8]; kind != either && kind != or {
+	if kind = r.header[8]; !slices.Contains(kinds, kind) {
 		return 0, nil, fmt.Errorf("%w: unexpected kind %d", errMalformed, kind)
 	} else if size > uint32(maxBody(kind)) {
 		return 0, nil, fmt.Errorf("%w: %d bytes, want at most %d", errMalformed, size, maxBody(kind))
@@ -102,16 +115,17 @@ type packetWriter struct {
 
 // write joins packets with the same hello in one frame, and all frames in one write, up to about
 // writeSize.
-func (w *packetWriter) write(packets []engine.Packet) (err error) {
+func (w *packetWriter) write(packets []engine.Packet) error {
+	if err := w.addPackets(packets); err != nil {
+		return err
+	}
+	return w.flush()
+}
+
+func (w *packetWriter) addPackets(packets []engine.Packet) error {
 	for _, p := range packets {
-		if p.Hello != w.hello {
-			if err := w.seal(); err != nil {
-				return err
-			}
-			if w.buffer, err = appendFrame(w.buffer, kindHello, p.Hello); err != nil {
-				return err
-			}
-			w.hello, w.sealed = p.Hello, len(w.buffer)
+		if err := w.addHello(p.Hello); err != nil {
+			return err
 		}
 		w.begin()
 		for _, m := range p.Messages {
@@ -120,7 +134,38 @@ func (w *packetWriter) write(packets []engine.Packet) (err error) {
 			}
 		}
 	}
-	return w.flush()
+	return nil
+}
+
+func (w *packetWriter) addHello(hello *pb.Hello) error {
+	if hello == w.hello {
+		return nil
+	}
+	body, err := proto.Marshal(hello)
+	if err != nil {
+		return err
+	}
+	w.hello = hello
+	return w.addFrame(kindHello, body)
+}
+
+func (w *packetWriter) addPart(p part) error {
+	switch {
+	case p.piece == nil:
+		return w.add(p.message)
+	case p.last:
+		return w.addFrame(kindLastPiece, p.piece, p.number)
+	}
+	return w.addFrame(kindPiece, p.piece, p.number)
+}
+
+// addFrame adds a whole frame. Its body has the numbers, and then the data.
+func (w *packetWriter) addFrame(kind byte, data []byte, numbers ...uint64) error {
+	if err := w.seal(); err != nil {
+		return err
+	}
+	w.buffer = append(appendNumbers(beginFrame(w.buffer, kind), numbers...), data...)
+	return w.seal()
 }
 
 func (w *packetWriter) begin() {
@@ -205,6 +250,30 @@ func parsePacket(body []byte) ([]engine.Message, error) {
 		return nil, fmt.Errorf("%w: message %d is cut short or invalid", errMalformed, len(messages))
 	}
 	return messages, nil
+}
+
+// unfinished has the pieces of the messages that are arriving on one connection.
+type unfinished struct {
+	pieces map[uint64][][]byte // by the number of the message
+	size   int                 // bytes
+}
+
+// add takes the frame of a piece. After a last piece, it returns the message.
+func (u *unfinished) add(kind byte, body []byte) ([]engine.Message, error) {
+	p := parser{rest: body}
+	number := p.number()
+	if len(p.rest) == 0 || u.size+len(p.rest) > maxUnfinished {
+		return nil, fmt.Errorf("%w: a piece of %d bytes after %d, want at least 1, and at most %d in all", errMalformed, len(p.rest), u.size, maxUnfinished)
+	}
+	u.pieces[number] = append(u.pieces[number], p.rest)
+	u.size += len(p.rest)
+	if kind != kindLastPiece {
+		return nil, nil
+	}
+	whole := bytes.Join(u.pieces[number], nil)
+	delete(u.pieces, number)
+	u.size -= len(whole)
+	return parsePacket(whole)
 }
 
 // parser returns zeros after its first error.

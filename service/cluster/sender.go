@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -55,6 +56,8 @@ type sender struct {
 	queued int             // bytes
 	pushed bool            // a packet has come since the last call of retire
 
+	held atomic.Int64 // bytes that run has taken from the queue, and has not written
+
 	// Owned by run.
 	spare   []engine.Packet
 	warned  time.Time
@@ -73,6 +76,10 @@ func (s *sender) push(p engine.Packet) {
 			s.queued += sizeOf(m)
 		}
 	}
+	s.signal()
+}
+
+func (s *sender) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -92,15 +99,16 @@ func sizeOf(m engine.Message) int {
 func (s *sender) take() []engine.Packet {
 	s.transport.mu.Lock()
 	defer s.transport.mu.Unlock()
+	s.held.Add(int64(s.queued))
 	s.queue, s.spare, s.queued = s.spare[:0], s.queue, 0
 	return s.spare
 }
 
-// retire removes the sender if it got no packet since the last call.
+// retire removes the sender if it got no packet since the last call, and has written all.
 func (s *sender) retire() bool {
 	s.transport.mu.Lock()
 	defer s.transport.mu.Unlock()
-	idle := !s.pushed
+	idle := !s.pushed && s.held.Load() == 0
 	if s.pushed = false; idle {
 		delete(s.transport.mu.senders, s.route)
 	}
@@ -123,6 +131,7 @@ func (s *sender) run() {
 			pause = time.Second // a refusal needs an operator, and a handshake is expensive
 		}
 		clear(s.take()) // stale
+		s.held.Store(0)
 		sleep(ctx, pause-time.Since(began))
 	}
 }
@@ -158,15 +167,21 @@ func (s *sender) connect(idle <-chan time.Time) error {
 	if err != nil {
 		return err
 	}
-	t.working.Go(func() { fail(s.watch(conn)) })
+	out := &outlet{frames: packetWriter{to: conn, lane: s.lane}}
+	t.working.Go(func() { fail(s.watch(conn, &out.window)) })
 
-	frames := packetWriter{to: conn, lane: s.lane}
 	for began := time.Now(); ; {
 		packets := s.take()
-		if err := frames.write(packets); err != nil {
-			fail(err)
-		}
+		more, err := out.send(packets)
 		clear(packets)
+		if err != nil {
+			fail(err)
+			return context.Cause(ctx)
+		}
+		s.held.Store(int64(out.backlog.held))
+		if more {
+			s.signal()
+		}
 		if s.down && time.Since(began) > pulseEvery && ctx.Err() == nil {
 			// A refusal would have come by now.
 			s.down = false
@@ -178,13 +193,25 @@ func (s *sender) connect(idle <-chan time.Time) error {
 	}
 }
 
-// watch returns when the acceptor's bytes stop, or when its certificate is no longer valid.
-func (s *sender) watch(conn net.Conn) error {
-	for pulses := make([]byte, 64); ; {
+// watch passes the acceptor's bytes to w. It returns when they stop, or when the certificate is no longer valid.
+func (s *sender) watch(conn net.Conn, w *window) error {
+	var verified time.Time
+	for buffer := make([]byte, 64); ; {
 		conn.SetReadDeadline(time.Now().Add(patience))
-		if _, err := conn.Read(pulses); err != nil {
+		n, err := conn.Read(buffer)
+		if err != nil {
 			return fmt.Errorf("the connection is lost: %w", err)
 		}
+		for _, b := range buffer[:n] {
+			w.hear(b, time.Now())
+		}
+		if s.held.Load() > 0 {
+			s.signal()
+		}
+		if time.Since(verified) < pulseEvery/2 { // receipts may come by the thousand
+			continue
+		}
+		verified = time.Now()
 		if err := s.transport.verify(conn, s.name); err != nil {
 			return err
 		}

@@ -123,6 +123,18 @@ func (t *Transport) Send(to *pb.Peer, p engine.Packet) {
 	}
 }
 
+// Queued returns about the bytes of the entries and snapshots that wait for the link to a member. An
+// engine sends less while there are many.
+func (t *Transport) Queued(to *pb.Peer) int {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	s := t.mu.senders[route{to.GetName(), to.GetPeerAddress(), bulk}]
+	if s == nil {
+		return 0
+	}
+	return s.queued + int(s.held.Load())
+}
+
 // Call returns the answer of the server with that name and peer address. It dials once, and waits
 // for a minute at most.
 func (t *Transport) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
@@ -153,7 +165,7 @@ func (t *Transport) call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) 
 	if _, err := conn.Write(frame); err != nil {
 		return nil, err
 	}
-	_, body, err := (&frameReader{from: conn}).next(kindResponse, kindResponse)
+	_, body, err := (&frameReader{from: conn}).next(kindResponse)
 	if err != nil {
 		return nil, fmt.Errorf("no answer, see the log of that server: %w", err)
 	}
