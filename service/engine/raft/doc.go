@@ -47,5 +47,6 @@
 //	seats.go    the ids of replicas, and how a group applies a change of its seats
 //	target.go   how a leader chooses the next change of the seats
 //	prefer.go   how the leadership returns to the preferred member
+//	links.go    how the groups take turns at a crowded link; probe.go sends each probe once
 //	pace.go     the limit on the bytes that joining replicas take
 package raft

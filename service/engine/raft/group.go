@@ -117,6 +117,10 @@ type Group struct {
 	probed        []uint64    // members, in this tick: see postpones
 	read          int         // bytes of entries that raft has read from the disk
 
+	probes map[uint64]*probe // by replica
+	lines  []*link           // it waits for a turn at these
+	turnAt *link             // nil outside its turn
+
 	mu struct {
 		sync.Mutex
 		saved     *pb.ReplicaState
@@ -176,7 +180,7 @@ func (g *Group) Load(m Machine, index uint64, at entry.Header) error {
 		g.shown, g.durableSeats = index, g.seats
 		g.joining.Store(GenerationOf(g.Self) != 0 && !g.State().Joined)
 		g.node, err = etcd.NewRawNode(&etcd.Config{
-			ID: g.Self, Storage: storage{g}, Applied: index, Logger: logger{g.Logger},
+			ID: g.Self, Storage: rationed{storage{g}}, Applied: index, Logger: logger{g.Logger},
 			HeartbeatTick: heartbeatTicks, ElectionTick: electionTicks, PreVote: true, CheckQuorum: true,
 			MaxSizePerMsg: maxMessage, MaxInflightMsgs: maxInflight, MaxInflightBytes: maxInflightBytes,
 			AsyncStorageWrites: true, DisableProposalForwarding: !g.Forward, StepDownOnRemoval: true,
@@ -303,6 +307,18 @@ func (g *Group) receive(m *raftpb.Message) {
 		if g.postpones(m) {
 			return
 		}
+		if m.GetType() == raftpb.MsgAppResp {
+			m = g.settleProbe(m)
+		}
+	case raftpb.MsgApp:
+		m = g.skipCommitted(m)
+	case raftpb.MsgTimeoutNow:
+		// Raft drops it while a committed change of the seats is not applied. The news of that commit
+		// often comes in the same packet.
+		g.finishWrites()
+		for g.node.HasReady() {
+			g.ready()
+		}
 	case raftpb.MsgSnap:
 		if !g.accept(m) {
 			return
@@ -322,7 +338,7 @@ func (g *Group) advance() {
 	}
 	g.finishWrites()
 	if !g.gathers() {
-		g.propose()
+		g.proposeInTurn()
 	}
 	g.beginRead()
 	if g.node.HasReady() {
@@ -338,11 +354,26 @@ func (g *Group) advance() {
 	}
 }
 
-func (g *Group) propose() {
+// takeProposals removes the oldest proposals, up to limit bytes unless the first is larger. The others get another step.
+func (g *Group) takeProposals(limit int) []proposal {
 	g.mu.Lock()
-	proposals := g.mu.proposals
+	defer g.mu.Unlock()
+	all, size := g.mu.proposals, 0
+	for i, p := range all {
+		if i > 0 && size+len(p.data) > limit {
+			g.mu.proposals = slices.Clone(all[i:])
+			g.mu.proposed -= size
+			g.loop.schedule(g)
+			return all[:i]
+		}
+		size += len(p.data)
+	}
 	g.mu.proposals, g.mu.proposed = nil, 0
-	g.mu.Unlock()
+	return all
+}
+
+func (g *Group) propose(limit int) {
+	proposals := g.takeProposals(limit)
 	if len(proposals) == 0 {
 		return
 	}
@@ -374,6 +405,10 @@ func (g *Group) ready() {
 				requests = append(requests, m)
 			} else {
 				g.send(m)
+			}
+		case raftpb.MsgApp:
+			if limited := g.limitProbes(m); limited != nil {
+				g.send(limited)
 			}
 		case raftpb.MsgStorageAppend:
 			m.Responses = append(requests, m.GetResponses()...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/bits"
 	"slices"
 
@@ -227,9 +228,12 @@ func (g *Group) transfer(to uint64) bool {
 		to == g.Self || !slices.Contains(g.seats.Voters, to) || !g.caughtUp(to) {
 		return false
 	}
+	if g.asLeader.changing && !g.staysVoter(to) { // it may be a learner when it is told to campaign
+		return false
+	}
 	g.asLeader.rest = g.ticks + transferTicks
 	g.announce(Leadership{Term: status.GetTerm()})
-	g.propose() // the machine has given these their offsets
+	g.propose(math.MaxInt) // the machine has given these their offsets
 	g.node.TransferLeader(to)
 	return true
 }

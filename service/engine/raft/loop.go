@@ -106,6 +106,9 @@ type Loop struct {
 	queued  []*Group // wait to begin their copies
 	owed    int64    // bytes that joining replicas have taken, less Policy.CopyRoom for each tick
 
+	links     []*link
+	queuedFor func(member uint64) int // see WatchLinks
+
 	mu struct {
 		sync.Mutex
 		inbox []Message
@@ -122,7 +125,7 @@ type batch struct {
 // messages for. It calls fail once, if a group cannot go on. After that, no group sends anything.
 // Neither function may block or call the loop.
 func NewLoop(send func(to uint64, messages []Message), fail func(error)) *Loop {
-	return &Loop{send: send, fail: fail, wake: make(chan struct{}, 1), crowd: crowd}
+	return &Loop{send: send, fail: fail, wake: make(chan struct{}, 1), crowd: crowd, queuedFor: func(uint64) int { return 0 }}
 }
 
 // Wake returns the channel that has a value when Step has work.
@@ -187,6 +190,8 @@ func (l *Loop) Step() (worked bool) {
 		l.mu.Unlock()
 		worked = len(inbox)+len(woken) > 0
 
+		l.measureLinks(crowdedBytes / 2)
+		l.giveTurns()
 		for _, g := range woken {
 			if g.running {
 				l.touch(g)
@@ -215,6 +220,8 @@ func (l *Loop) Tick(policy Policy) {
 		}
 		l.policy, l.read, l.taken = policy, 0, 0
 		l.feedCopies()
+		l.measureLinks(0)
+		l.giveTurns()
 		if l.skips > 0 {
 			l.skips--
 			return
@@ -294,6 +301,7 @@ func (l *Loop) flush() {
 
 func (l *Loop) post(m Message) {
 	to := MemberOf(m.GetTo())
+	l.linkTo(to).book(m.Entries)
 	i := slices.IndexFunc(l.outbox, func(p batch) bool { return p.to == to })
 	if i < 0 {
 		i, l.outbox = len(l.outbox), append(l.outbox, batch{to: to})

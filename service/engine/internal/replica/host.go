@@ -55,6 +55,7 @@ func NewHost(dir *storage.Dir, state *catalog.State, o peers.Options) *Host {
 	h := &Host{Options: o, Dir: dir, Catalog: state, down: make(chan struct{}), copies: make(chan struct{}, maxCopies)}
 	h.Life, h.end = context.WithCancel(context.Background())
 	h.Loop = raft.NewLoop(func(to uint64, messages []raft.Message) { h.Peers.Send(to, messages) }, h.Fail)
+	h.Loop.WatchLinks(func(member uint64) int { return h.Peers.Queued(member) })
 	h.Peers = peers.New(h.Life, dir, o, h.Loop.Receive)
 	return h
 }
