@@ -38,6 +38,8 @@ var rows = map[string]struct {
 	"19":      {"members replace after transfer", replacements},
 	"20":      {"rebalance, cancel and drain, with kills", rebalances},
 	"21":      {"damage on all members, in different partitions", repairs},
+	"22":      {"a catch-up behind a slow link", slowCatchUps},
+	"23":      {"an import fills slow links", slowImports},
 	"upgrade": {"upgrade one member at a time", upgrades},
 	"control": {"the rig must notice disks that ignore syncs", control},
 	"smoke":   {"many faults, once each", smoke},
