@@ -1,10 +1,13 @@
 package cluster_test
 
 import (
+	"bytes"
+	"fmt"
 	"time"
 
 	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // simLink is the way of limited speed from one server to another. Heartbeats, votes, pings and calls
@@ -12,6 +15,7 @@ import (
 type simLink struct {
 	rate    int // bytes a second; 0: any
 	carried int // bytes
+	weight  int // of a byte in Queued, so that a few records can crowd the link
 
 	sender  *process // of the backlog
 	backlog cluster.Backlog
@@ -75,4 +79,89 @@ func (s *sim) transmit(l *simLink, to *simServer) {
 		}
 		s.transmit(l, to)
 	})
+}
+
+// Queued is Transport.Queued. Only steps and ticks call it.
+func (p *process) Queued(to *pb.Peer) int {
+	l := p.sim.links[[2]*simServer{p.simServer, p.sim.at(to.PeerAddress)}]
+	if l == nil || l.sender != p {
+		return 0
+	}
+	return l.weight * l.backlog.Held()
+}
+
+// planSlow puts the faults off, since each of them makes a link carry more.
+func planSlow(s *sim) {
+	s.planScene()
+	p := &s.plan
+	p.servers, p.partitions, p.votersOnly = 3, oneOf[uint32](s, 1, 2, 4), true
+	p.trims, p.compacts, p.retains, p.meta = false, false, false, false
+	p.producers, p.think, p.padding = 1, 400*time.Millisecond, 20
+	p.dropEvery, p.repeatEvery, p.delayEvery = 0, 0, 0
+	s.lull = time.Hour
+}
+
+// catchUpSlowly lets a member catch up over slow links. Then the faults meet crowded links.
+func catchUpSlowly(a *actor) {
+	const rate, missed = 100_000, 200_000
+	a.takeAppends("before the split")
+	late := oneOf(a.sim, a.members()...)
+	a.separate("splits", []*simServer{late}, a.servers, time.Hour)
+	a.sleep(6 * time.Second) // the preferred leaders have taken over
+	a.takeAppends("in the split")
+	ends := map[stream]uint64{}
+	for n := range a.plan.partitions {
+		id := stream{mainLog, n}
+		for range 10 {
+			a.eventually("take a large append", func() error { return a.appendLarge(id, missed/10/int(a.plan.partitions)) })
+		}
+		for _, p := range a.up() {
+			if v := p.view(id); v != nil {
+				ends[id] = v.end()
+			}
+		}
+	}
+
+	weight := oneOf(a.sim, 1, 1<<10, 1<<14)
+	for _, from := range a.members() {
+		for _, to := range a.members() {
+			a.setRate(from, to, rate)
+			a.links[[2]*simServer{from, to}].weight = weight
+		}
+	}
+	clear(a.cuts)
+	a.eventually("catch up", func() error {
+		for n := range a.plan.partitions {
+			id := stream{mainLog, n}
+			if v := late.process.view(id); v == nil || v.bounds.HighWatermark < ends[id] {
+				return fmt.Errorf("%v lags in %v", late, id)
+			}
+		}
+		return nil
+	})
+	sent := 0
+	for _, from := range a.members() {
+		l := a.links[[2]*simServer{from, late}]
+		sent += l.carried + l.backlog.Held()
+	}
+	a.check(sent <= missed*1.3, "flooded link: %v has missed %d bytes, and gets %d", late, missed, sent)
+	a.note("slow catch-ups", late, sent)
+
+	a.lull = 0
+	a.repeat(200*time.Millisecond, func(a *actor) { a.appendLarge(a.anyStream(), 20_000) })
+	a.sleep(a.about(3 * time.Second))
+}
+
+func (a *actor) appendLarge(id stream, size int) error {
+	v := a.leaderOf(id)
+	if v == nil {
+		return fmt.Errorf("%v has no leader", id)
+	}
+	b := a.newBatch(id, engine.Conditions{})
+	b.records[0].Value = append(b.records[0].Value, bytes.Repeat([]byte("~"), size)...)
+	a.pack(b)
+	if t := a.send(v, b); !a.await(t, time.Second) {
+		return fmt.Errorf("%v: %v", v, t.err)
+	}
+	return nil
 }
