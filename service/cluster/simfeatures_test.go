@@ -42,8 +42,12 @@ var simFeatures = []feature{
 		"damage found", "bits flipped", "segments lost", "directories lost", "damage while down", "damage undone", "forced promotions after damage",
 	}},
 	{"uncovered", 4, planUncovered, forceInAMove, []string{"forced promotions with moves or repairs", "uncovered partitions"}},
-	{"lag", 3, planLag, changeWhileLagging, []string{"changes while a member lags", "changes beside a voter that lags", "factors repeated", "wrong factors named"}},
-	{"tight", 3, planTight, moveOnTightDisks, []string{"changes on tight disks", "repairs on tight disks", "moves that wait for room", "members kept for lack of room"}},
+	{"lag", 3, planLag, changeWhileLagging, []string{
+		"changes while a member lags", "changes beside a voter that lags", "factors repeated", "wrong factors named",
+	}},
+	{"tight", 3, planTight, moveOnTightDisks, []string{
+		"changes on tight disks", "repairs on tight disks", "moves that wait for room", "members kept for lack of room", "new members that wait for room",
+	}},
 	{"relief", 1, planRelief, relieve, []string{"full members relieved"}},
 }
 

@@ -19,16 +19,18 @@ const (
 	reserve  = diskSize / 20 // appends leave it free
 	headroom = diskSize / 20 // above the reserve; a plan leaves it for appends
 	copySize = 600 << 10     // of a large partition
+
+	emptyMember = 900 << 10 // its ballast, its journal and its meta log
 )
 
 // planTight has partitions that are large for their disks, and that nothing shrinks.
 func planTight(s *sim) {
-	s.planShifts(oneOf(s, 3, 4, 4), oneOf(s, 1, 2, 3, 3))
+	s.planShifts(oneOf(s, 3, 4, 4), oneOf(s, 0, 1, 2, 3, 3))
 	s.dropFaults("sync", "full", "slow")
 	p := &s.plan
 	p.smallDisks = true
 	p.bornPlaced = true
-	p.scrubs = p.factor == 3 && s.oneIn(2)
+	p.scrubs = (p.factor == 0 || p.factor == 3) && s.oneIn(2)
 	p.partitions = oneOf[uint32](s, 2, 3)
 	p.segmentBytes = oneOf[uint32](s, 0, 256<<10, 64<<20)
 	p.padding = 20
@@ -62,12 +64,16 @@ func (s *sim) leaveFree(server *simServer, bytes int64) {
 // moveOnTightDisks asks for moves and repairs that may not fit. Each member has room for appends, and must keep it.
 func moveOnTightDisks(a *actor) {
 	a.fillPartitions()
+	views := a.serving(a.anyStream())
 	for _, server := range a.members() {
-		a.leaveFree(server, reserve+headroom+oneOf[int64](a.sim, 0, 0, copySize/2, copySize*5/4, copySize*5/2))
+		a.leaveFree(server, a.drawRoom())
+	}
+	if a.plan.factor == 0 || a.oneIn(4) {
+		a.addTightMember()
 	}
 	var w wound
 	if a.plan.scrubs {
-		w = a.wound(oneOf(a.sim, a.serving(a.anyStream())...), "bits flipped")
+		w = a.wound(oneOf(a.sim, views...), "bits flipped")
 	}
 	if w.file != "" { // a lower factor could otherwise keep only the damaged replica
 		a.eventually("find damage", func() error {
@@ -90,6 +96,27 @@ func moveOnTightDisks(a *actor) {
 	a.takeAppends("on tight disks")
 	a.note("changes on tight disks")
 	a.freeDisks()
+}
+
+// drawRoom returns the free bytes of a disk that takes appends, and up to two large partitions.
+func (s *sim) drawRoom() int64 {
+	return reserve + headroom + oneOf[int64](s, 0, 0, copySize/2, copySize*5/4, copySize*5/2)
+}
+
+// addTightMember adds a voter with a small disk. It copies a log that is on all members without any plan.
+func (a *actor) addTightMember() {
+	server := a.servers[a.plan.servers]
+	server.role = pb.Peer_VOTER
+	a.wipe(server)
+	server.setLimit(emptyMember + a.drawRoom())
+	a.eventually("seat a member, or say why it waits", func() error {
+		err := a.reconcile()
+		if err != nil && mentions(a.auditStatus(a.anyProcess()).GetWarnings(), "for room on "+server.name) {
+			a.note("new members that wait for room")
+			return nil
+		}
+		return err
+	})
 }
 
 func (s *sim) freeDisks() {
@@ -115,7 +142,11 @@ func (a *actor) explainsMoves() error {
 	if err != nil || len(list.Moves) == 0 {
 		return err
 	}
-	if !mentions(status.Warnings, "for room") || slices.ContainsFunc(list.Moves, func(m *pb.Move) bool { return m.WaitsFor == "" }) {
+	unexplained := func(m *pb.Move) bool {
+		name := strings.TrimSuffix(fmt.Sprintf("log %s, partition %d", m.Log, m.Partition), ", partition 0")
+		return m.WaitsFor == "" && !mentions(status.Warnings, name+" waits for room")
+	}
+	if !mentions(status.Warnings, "for room") || slices.ContainsFunc(list.Moves, unexplained) {
 		return fmt.Errorf("the moves are %v, and the warnings %q", list.Moves, status.Warnings)
 	}
 	a.note("moves that wait for room", list.Moves)
@@ -126,6 +157,7 @@ func planRelief(s *sim) {
 	planTight(s)
 	s.plan.servers = 3
 	s.plan.spares = 3
+	s.plan.factor = max(s.plan.factor, 1)
 	s.plan.uneven = false // each rack needs an empty member
 	s.plan.scrubs = false
 	s.plan.dropEvery, s.plan.delayEvery = 0, 0 // a plan passes over a member that does not answer
@@ -154,21 +186,21 @@ func (p *process) checkRoom(c vfs.Call, do func(int) (int, error)) (int, error) 
 	used := p.disk.Used()
 	n, err := p.countDescriptors(c, do)
 	free, _, _ := p.space("")
-	if dir := filepath.Dir(filepath.Dir(c.Name)); p.disk.Used() > used && free < reserve+headroom/8 && strings.Contains(filepath.Base(dir), ".") {
+	if dir := filepath.Dir(filepath.Dir(c.Name)); p.disk.Used() > used && free < reserve+headroom/8 && filepath.Dir(dir) == mainDir {
 		p.sim.post(p, "room", func() {
-			p.sim.check(p.ended() || p.hasVoted(dir), "no room for appends: %v has %d bytes above its reserve after %v of %s", p, free-reserve, c.Op, c.Name)
+			p.sim.check(p.ended() || !p.isCopy(dir), "no room for appends: %v has %d bytes above its reserve after %v of %s", p, free-reserve, c.Op, c.Name)
 		})
 	}
 	return n, err
 }
 
-// hasVoted reports whether the replica in a directory is or was a voter.
-func (p *process) hasVoted(dir string) bool {
+// isCopy reports whether the replica in a directory is a learner that waits for its first vote.
+func (p *process) isCopy(dir string) bool {
 	for n := range p.sim.plan.partitions {
 		q := p.sim.ledger.quorum(1<<16 | uint64(n))
-		for _, id := range append(slices.Concat(q.former...), q.seats.GetVoters()...) {
+		for _, id := range q.seats.GetLearners() {
 			if raft.MemberOf(id) == p.id && copyDir(n, id) == dir {
-				return true
+				return !slices.Contains(slices.Concat(q.former...), id) && (raft.GenerationOf(id) > 0 || p.role == pb.Peer_VOTER && !p.unwanted)
 			}
 		}
 	}

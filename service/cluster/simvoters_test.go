@@ -88,7 +88,8 @@ func (w seatWatcher) Handle(ctx context.Context, r slog.Record) error {
 		for a := range r.Attrs {
 			values[a.Key] = a.Value
 		}
-		seats := &pb.Seats{Index: values["index"].Uint64(), Voters: values["voters"].Any().([]uint64), Outgoing: values["outgoing"].Any().([]uint64)}
+		ids := func(key string) []uint64 { return values[key].Any().([]uint64) }
+		seats := &pb.Seats{Index: values["index"].Uint64(), Voters: ids("voters"), Learners: ids("learners"), Outgoing: ids("outgoing")}
 		w.p.sim.post(w.p, "seats", func() { w.p.noteChange(values["group"].Uint64(), seats) })
 	}
 	return w.Handler.Handle(ctx, r)
