@@ -30,7 +30,7 @@ type Cluster struct {
 	Manual bool
 
 	// Open reads all entries of a partition that an older version or a single server has closed last.
-	// With SkipScan it does not. The members then cannot compare those entries.
+	// With SkipScan it does not. Members that all use it cannot compare those entries.
 	SkipScan bool
 
 	// Stepped is for simulations. The engine then does no work by itself. The caller calls

@@ -193,8 +193,13 @@ func TestANewMemberDoesNotFillItsDiskWithTheLogsOnAllMembers(t *testing.T) {
 		f.awaitWarning("the copy of log a waits for room on b")
 		_, err := m[0].CreateLog("other", nil)
 		require.NoError(t, err)
-		b.freeSpace()
-		f.settle()
+
+		_, err = m[0].UpdateLog("a", factor(1, 2))
+		requireReason(t, reason.NoSpace, err)
+		_, err = m[0].UpdateLog("a", factor(1, 1))
+		require.NoError(t, err)
+		f.rest()
+		require.Equal(t, []uint64{1}, f.membersOf("a", 0))
 	})
 }
 

@@ -291,11 +291,11 @@ func (g *Group) bearsRackLoss(voters []uint64) bool {
 // canCommit reports whether a replica would acknowledge the next entry without delay.
 func (g *Group) canCommit(id uint64) bool { return g.answers(id) && g.caughtUp(id) }
 
-// Lagging returns the members with a voter that has not caught up. Only a leader knows any.
+// Lagging returns the members with a replica that has not caught up. Only a leader knows any.
 func (g *Group) Lagging() (members []uint64) {
 	g.loop.turn.Lock()
 	defer g.loop.turn.Unlock()
-	for _, id := range g.seats.Voters {
+	for _, id := range seated(g.seats) {
 		if g.leadership.Here && id != g.Self && !g.caughtUp(id) {
 			members = append(members, MemberOf(id))
 		}

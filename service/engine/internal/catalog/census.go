@@ -31,8 +31,8 @@ const Unlimited = 1 << 62
 type Measured struct {
 	Size    int64            // bytes, of the largest replica
 	Held    map[uint64]int64 // bytes, for each member that has answered
-	Whole   []uint64         // the members that need no copy
-	Lagging []uint64         // the members with a replica that has stopped, or with a voter that has not caught up
+	Whole   []uint64         // the members that need no copy, as far as the catalog knows
+	Lagging []uint64         // the members with a replica that has stopped, or has not caught up
 }
 
 // emptyCopy is the bytes of a replica without records.
@@ -44,17 +44,17 @@ func (c Census) CopySize(s Slot) int64 { return c.Partitions[s.Group()].Size + e
 // missing returns the bytes that a member has to copy until it has a partition.
 func (c Census) missing(s Slot, member uint64) int64 {
 	m, found := c.Partitions[s.Group()]
-	if !found || slices.Contains(m.Whole, member) {
+	if !found || slices.Contains(m.Whole, member) && !slices.Contains(m.Lagging, member) {
 		return 0
 	}
 	return c.CopySize(s) - m.Held[member]
 }
 
-// laggards returns the members that lag in some partition.
-func (c Census) laggards() map[uint64]bool {
+// laggards returns the members that lag in some partition of a log.
+func (c Census) laggards(log *pb.LogCommand) map[uint64]bool {
 	all := map[uint64]bool{}
-	for _, m := range c.Partitions {
-		for _, id := range m.Lagging {
+	for n := range int(log.Config.Partitions) {
+		for _, id := range c.Partitions[GroupID(log.LogId, n)].Lagging {
 			all[id] = true
 		}
 	}
@@ -152,7 +152,14 @@ func (c Census) obstacle(s Slot, r *pb.Roster, room Room) error {
 			return NeedsRoom(PeerByID(r, member).GetName(), room.Lacks(member, 0))
 		}
 	}
-	if lagging := among(replicas.Members, c.Partitions[s.Group()].Lagging); blocks(len(lagging), len(replicas.Members)) {
+	m := c.Partitions[s.Group()]
+	lagging := among(among(replicas.Members, m.Whole), m.Lagging)
+	for _, member := range lagging {
+		if c.Spare[member] < 0 {
+			return NeedsRoom(PeerByID(r, member).GetName(), room.Lacks(member, 0))
+		}
+	}
+	if blocks(len(lagging), len(replicas.Members)) || len(lagging) > 0 && len(replicas.Adding) == 0 {
 		return fmt.Errorf("%s to catch up", namesOf(r, lagging))
 	}
 	return nil

@@ -58,7 +58,7 @@ func (e *Editor) plan(planner func([]placement.Member, []placement.Partition) []
 func (e *Editor) dropUnfit(s Slot, p *placement.Partition) {
 	for i := len(p.Replicas) - 1; i >= 0 && len(p.Replicas) > p.Factor; i-- {
 		member := p.Replicas[i]
-		if e.Usable(member) && e.Census.missing(s, member) == 0 && !slices.Contains(e.Census.Partitions[s.Group()].Lagging, member) {
+		if e.Usable(member) && e.Census.missing(s, member) == 0 {
 			continue
 		}
 		votes := votesByRack(e.Roster, p.Replicas)
@@ -195,7 +195,7 @@ func (e *Editor) PlaceLog(c *pb.LogCommand, voters []uint64, assigned [][]uint64
 		}
 	}
 	if have > 0 && !(Slot{old, 0}).IsPlaced() { // the planner chooses among all members
-		lags := e.Census.laggards()
+		lags := e.Census.laggards(old)
 		e.avoid(func(member uint64) bool { return lags[member] })
 	}
 	replans := Replans(old, c.Config)

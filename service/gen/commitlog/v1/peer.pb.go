@@ -1125,7 +1125,7 @@ type GroupReport struct {
 	HighWatermark uint64   `protobuf:"varint,6,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
 	Bytes         uint64   `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	Segments      uint32   `protobuf:"varint,8,opt,name=segments,proto3" json:"segments,omitempty"`
-	Lagging       []uint64 `protobuf:"varint,10,rep,packed,name=lagging,proto3" json:"lagging,omitempty"` // from the leader: the members with a voter that has not caught up
+	Lagging       []uint64 `protobuf:"varint,10,rep,packed,name=lagging,proto3" json:"lagging,omitempty"` // from the leader: the members with a replica that has not caught up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
