@@ -120,6 +120,14 @@ type heldFiles struct {
 	resume chan struct{}
 }
 
+// hold begins the wait. It ends by itself after a minute, so a failing test does not hang.
+func (h *heldFiles) hold() (resume func()) {
+	h.resume = make(chan struct{})
+	resume = sync.OnceFunc(func() { close(h.resume) })
+	time.AfterFunc(time.Minute, resume)
+	return resume
+}
+
 func (h *heldFiles) wait(dir string) {
 	_, id, _ := strings.Cut(filepath.ToSlash(dir), "logs/")
 	if h.resume != nil && strings.HasPrefix(strings.TrimLeft(id, "0"), "2") {
@@ -142,13 +150,15 @@ func (r *rig) whileHeld(change func() error, others func()) error {
 	held := &heldFiles{FS: r.disk}
 	r.options.Disk = &Disk{Files: held, Logs: r.disk.FS()}
 	r.restart()
-	held.resume = make(chan struct{})
+	resume := held.hold()
+	defer resume()
 	done := make(chan error, 1)
 	go func() { done <- change() }()
 	synctest.Wait()
 	others()
+	synctest.Wait()
 	require.Empty(r.t, done)
-	close(held.resume)
+	resume()
 	return <-done
 }
 
@@ -213,12 +223,11 @@ func TestCreationsSideBySideKeepNamesAndLimits(t *testing.T) {
 func TestTheFilesOfAMemberHoldUpNoGroupAndNoName(t *testing.T) {
 	withFleet(t, 1, func(f *fleet) {
 		a, done := f.nodes[0], make(chan error, 1)
-		held := &heldFiles{a.disk, make(chan struct{})}
+		held := &heldFiles{FS: a.disk}
 		synctest.Wait()
 		a.options.Disk.Files = held
-		resume := sync.OnceFunc(func() { close(held.resume) })
+		resume := held.hold()
 		defer resume()
-		time.AfterFunc(time.Minute, resume)
 		go func() { done <- a.creating("ann", "wide", 1)() }()
 		f.await("the log is committed", func() bool { return a.meta.Find("wide") != nil })
 
