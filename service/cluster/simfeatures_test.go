@@ -48,6 +48,7 @@ var simFeatures = []feature{
 	{"tight", 3, planTight, moveOnTightDisks, []string{
 		"changes on tight disks", "repairs on tight disks", "moves that wait for room", "members kept for lack of room", "new members that wait for room",
 	}},
+	{"slow", 2, planSlow, catchUpSlowly, []string{"slow catch-ups"}},
 	{"relief", 1, planRelief, relieve, []string{"full members relieved"}},
 }
 
