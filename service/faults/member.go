@@ -98,6 +98,17 @@ func (r *rig) begin(n int) {
 	r.settle()
 }
 
+// beginIdle makes voters of all prepared members, and starts no load. The logs come last, so their
+// preferred leaders are spread.
+func (r *rig) beginIdle() {
+	r.found(r.members[0])
+	for _, m := range r.members[1:] {
+		r.add(m)
+	}
+	r.createLogs(1 << 20)
+	r.settle()
+}
+
 func (r *rig) found(m *member) {
 	m.joined = true
 	r.launch(m, "--peer-listen", m.peerAddress(), "--bootstrap")

@@ -25,6 +25,7 @@ const (
 )
 
 func slowCatchUps(r *rig) {
+	r.prepare(3)
 	r.beginIdle()
 	r.catchUpSlowly(1, r.scaled(5), 1e6)
 	r.catchUpSlowly(16, r.scaled(10), 100e3)
@@ -55,7 +56,9 @@ func (r *rig) catchUpSlowly(partitions, records, size int) {
 }
 
 func slowImports(r *rig) {
+	r.prepare(3)
 	r.beginIdle()
+	r.createLog(quietName, 0)
 	r.importSlowly(12, 1e6)
 	r.importSlowly(120, 100e3)
 	r.startLoad()
@@ -96,18 +99,6 @@ func (r *rig) importSlowly(partitions, size int) {
 	r.bar(use >= 0.9, "an import into %d partitions takes %.0f %% of a link; want >= 90 %%", partitions, 100*use)
 	r.bar(took.quantile(1) <= 500*time.Millisecond, "appends to a quiet log: %v; want max <= 0.5 s", took)
 	r.bar(unready == 0, "a follower was not ready in %d of %d looks", unready, len(took))
-}
-
-// beginIdle starts three voters without the load, which would fill a slow link by itself.
-func (r *rig) beginIdle() {
-	r.prepare(3)
-	r.found(r.members[0])
-	r.createLogs(1 << 20)
-	r.createLog(quietName, 0)
-	for _, m := range r.members[1:] {
-		r.add(m)
-	}
-	r.settle()
 }
 
 func (r *rig) createBulk(partitions int) {

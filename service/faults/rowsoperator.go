@@ -185,7 +185,9 @@ func upgrades(r *rig) {
 	for _, m := range r.members {
 		m.program = r.old
 	}
-	r.begin(3)
+	r.beginIdle()
+	r.startLoad()
+	r.settle()
 	r.hold(r.between(2, 3))
 	for i, at := range r.random.Perm(len(r.members)) {
 		m := r.members[at]
