@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -235,5 +236,36 @@ func TestARepairWithoutRoomWaitsUntilTheOperatorDeletesTheDamagedFiles(t *testin
 		f.await("the repair", func() bool { return !m[0].warns("") })
 		f.rest()
 		require.Equal(t, m[0].bounds().HighWatermark, m[1].bounds().HighWatermark)
+	})
+}
+
+func TestPausedCopiesHoldUpNoVoter(t *testing.T) {
+	t.Parallel()
+	const paused = 4 // as many as may copy runs at a time
+	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, m []*machine) {
+		config := compacting()
+		config.Partitions = paused
+		_, err := f.placement().CreateLog("bulk", config, slices.Repeat([][]uint64{{1}}, paused))
+		require.NoError(t, err)
+		require.NoError(t, f.flood("bulk", paused, paused*64<<10))
+		require.NoError(t, m[0].CompactLog(ctx, "bulk"))
+		f.drop(func(_ string, m Message) bool { return m.Group>>16 == 2 })
+		for n := range uint32(paused) {
+			f.moveBulk(n, 3)
+		}
+		m[2].leaveSpare(-margin / 2)
+		f.dropNothing()
+		f.await("all copies pause", func() bool { return strings.Count(fmt.Sprint(m[0].Status(ctx).Warnings), "the copy of") == paused })
+
+		_, err = m[0].UpdateLog("a", compacting())
+		require.NoError(t, err)
+		m[2].isolate()
+		time.Sleep(5 * time.Second)
+		f.leader().setMany("k", 5)
+		for _, other := range m[:2] {
+			require.NoError(t, other.CompactLog(ctx, "a"))
+		}
+		m[2].connect()
+		f.await("c has the runs", func() bool { return m[2].log().Manifest().End > 0 })
 	})
 }

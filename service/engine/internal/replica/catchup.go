@@ -24,7 +24,7 @@ import (
 // compact.Log.Stage. If the copy fails, it starts again with the leader's next snapshot.
 
 const (
-	maxCopies   = 4                // of runs to one member at a time
+	maxCopies   = 4                // of runs to the voters on one member at a time, and as many to its learners
 	chunkSize   = 1 << 20          // bytes
 	copyTimeout = 30 * time.Second // for one chunk
 
@@ -97,9 +97,14 @@ func (p *Replica) installOrOpenRuns(o raft.Offer, s partition.State) (*compact.L
 // stage copies the runs that belong to snapshot s from another member.
 func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error {
 	h := p.host
+	votes := slices.Contains(p.Group.State().Seats.GetVoters(), p.Group.Self)
+	turns := h.copyingLearners
+	if votes {
+		turns = h.copyingVoters
+	}
 	select {
-	case h.copies <- struct{}{}:
-		defer func() { <-h.copies }()
+	case turns <- struct{}{}:
+		defer func() { <-turns }()
 	case <-h.Life.Done():
 		return storage.ErrStopping
 	}
@@ -126,14 +131,13 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		if err != nil {
 			return chunk, err
 		}
-		return chunk, p.takeChunk(ctx, int64(proto.Size(got)))
+		return chunk, p.takeChunk(ctx, int64(proto.Size(got)), votes)
 	})
 }
 
 // takeChunk counts size more bytes of runs. A replica without a vote first waits until they leave room for appends.
-func (p *Replica) takeChunk(ctx context.Context, size int64) error {
+func (p *Replica) takeChunk(ctx context.Context, size int64, votes bool) error {
 	defer p.paused.Store(false)
-	votes := slices.Contains(p.Group.State().Seats.GetVoters(), p.Group.Self)
 	err := p.host.Await(ctx, func() bool {
 		g, known := p.host.Dir.Space.Gauge()
 		fits := votes || !known || size <= g.SpareToFinish()

@@ -44,15 +44,18 @@ type Host struct {
 
 	end     context.CancelFunc
 	down    chan struct{}
-	copies  chan struct{} // a semaphore for the partitions that copy runs
 	working sync.WaitGroup
+
+	// Semaphores for the replicas that copy runs. A learner may pause for good, so no voter waits for one.
+	copyingVoters, copyingLearners chan struct{}
 
 	mu      sync.Mutex // is held while Life ends, and guards failure
 	failure error
 }
 
 func NewHost(dir *storage.Dir, state *catalog.State, o peers.Options) *Host {
-	h := &Host{Options: o, Dir: dir, Catalog: state, down: make(chan struct{}), copies: make(chan struct{}, maxCopies)}
+	h := &Host{Options: o, Dir: dir, Catalog: state, down: make(chan struct{})}
+	h.copyingVoters, h.copyingLearners = make(chan struct{}, maxCopies), make(chan struct{}, maxCopies)
 	h.Life, h.end = context.WithCancel(context.Background())
 	h.Loop = raft.NewLoop(func(to uint64, messages []raft.Message) { h.Peers.Send(to, messages) }, h.Fail)
 	h.Loop.WatchLinks(func(member uint64) int { return h.Peers.Queued(member) })
