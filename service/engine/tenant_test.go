@@ -239,3 +239,12 @@ func TestTheFilesOfAMemberHoldUpNoGroupAndNoName(t *testing.T) {
 		require.NoError(a.t, <-done)
 	})
 }
+
+func TestARefusedCreationLeavesNoFiles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := simulated(t, nil)
+		r.options.PartitionLimit = 4
+		requireReason(t, reason.TooLarge, r.whileHeld(r.creating("ann", "b", 3), func() { require.NoError(t, r.creating("bob", "c", 3)()) }))
+		require.ElementsMatch(t, []string{"1", "3"}, r.names("data/logs"))
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -76,7 +77,8 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 		return nil, err
 	}
 	c := catalog.ChangedLog(command)
-	if command.GetCreateLog() != nil {
+	isNew := command.GetCreateLog() != nil
+	if isNew {
 		for s.newIDs[c.LogId] {
 			c.LogId++
 		}
@@ -99,10 +101,20 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 	}
 	if err != nil {
 		undo(catalog.NoSuchLog(c.Log))
+		if isNew && storage.Failure(storage.MetaName, s.MetaLog) == nil { // otherwise the next Open may find the command
+			s.unlocked(func() { s.discard(c.LogId) })
+		}
 		return nil, err
 	}
 	s.logs.Reconcile(s.set.Catalog.View(), nil, nil)
 	return s.set.Get(c.Log)
+}
+
+// discard removes the files of a creation that has failed, since the next log may get a higher id.
+func (s *Server) discard(id uint64) {
+	if !s.dir.HasRecords(id) {
+		s.dir.RemoveLog(id)
+	}
 }
 
 // commitDeletion commits the command, and then removes the files. A full disk reverses that order.
