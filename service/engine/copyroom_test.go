@@ -269,3 +269,20 @@ func TestPausedCopiesHoldUpNoVoter(t *testing.T) {
 		f.await("c has the runs", func() bool { return m[2].log().Manifest().End > 0 })
 	})
 }
+
+func TestATrimEndsThePauseOfACopyOfRuns(t *testing.T) {
+	withBulk(t, 2, [][]uint64{{1}}, func(f *fleet, m []*machine) {
+		_, err := m[0].UpdateLog("bulk", compacting())
+		require.NoError(t, err)
+		require.NoError(t, m[0].CompactLog(ctx, "bulk"))
+		f.drop(func(_ string, m Message) bool { return m.Group>>16 == 2 })
+		f.moveBulk(0, 2)
+		m[1].leaveSpare(0)
+		f.dropNothing()
+		f.awaitWarning("the copy of log bulk waits for room on b")
+		_, err = f.lead("bulk", 0).Trim(ctx, bulkSize>>16)
+		require.NoError(t, err)
+		time.Sleep(3 * time.Minute)
+		require.Zero(t, m[0].Status(ctx).Moves)
+	})
+}

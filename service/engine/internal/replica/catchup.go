@@ -31,6 +31,9 @@ const (
 	// spareFor is how long a leader keeps compacted entries for a live follower that lacks them.
 	// For a follower that copies the runs, it counts from the last chunk.
 	spareFor = time.Minute
+
+	// pauseFor is the time between two looks of a paused copy at its source. Each renews spareFor, which must run out.
+	pauseFor = 2 * spareFor
 )
 
 // spared is a truncation that is put off, because a follower still needs the entries.
@@ -55,6 +58,7 @@ func (p *Replica) install(o raft.Offer) error {
 		return err
 	}
 	defer p.staged.Store(0)
+	defer p.paused.Store(false)
 	runs, err := p.installOrOpenRuns(o, s)
 	if runs == nil {
 		return err
@@ -131,13 +135,30 @@ func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error
 		if err != nil {
 			return chunk, err
 		}
-		return chunk, p.takeChunk(ctx, int64(proto.Size(got)), votes)
+		for {
+			err := p.takeChunk(ctx, int64(proto.Size(got)), votes)
+			if !errors.Is(err, context.DeadlineExceeded) {
+				return chunk, err
+			} else if p.startOn(ctx, from, s.Next) > offset {
+				return chunk, errors.New("a trim has overtaken the paused copy")
+			}
+		}
 	})
 }
 
-// takeChunk counts size more bytes of runs. A replica without a vote first waits until they leave room for appends.
+// startOn returns the start of the runs on another member, up to end. It is 0 if that does not answer.
+func (p *Replica) startOn(ctx context.Context, member, end uint64) uint64 {
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
+	defer cancel()
+	nothing := &pb.CopyRuns{Group: p.Group.ID, From: end, End: end}
+	response, _ := p.host.Peers.Call(ctx, member, &pb.PeerRequest{Request: &pb.PeerRequest_CopyRuns{CopyRuns: nothing}})
+	return response.GetRunRecords().GetStart()
+}
+
+// takeChunk counts size more bytes of runs. A replica without a vote waits up to pauseFor until they leave room for appends.
 func (p *Replica) takeChunk(ctx context.Context, size int64, votes bool) error {
-	defer p.paused.Store(false)
+	ctx, cancel := context.WithTimeout(ctx, pauseFor)
+	defer cancel()
 	err := p.host.Await(ctx, func() bool {
 		g, known := p.host.Dir.Space.Gauge()
 		fits := votes || !known || size <= g.SpareToFinish()
