@@ -49,6 +49,7 @@ var simFeatures = []feature{
 		"changes on tight disks", "repairs on tight disks", "moves that wait for room", "members kept for lack of room", "new members that wait for room",
 	}},
 	{"slow", 2, planSlow, catchUpSlowly, []string{"slow catch-ups"}},
+	{"spread", 2, planSpread, movePartitions, []string{"changes that keep the racks", "rebalances", "members removed"}},
 	{"relief", 1, planRelief, relieve, []string{"full members relieved"}},
 }
 

@@ -234,6 +234,14 @@ func planRack(s *sim) {
 	s.plan.losesRack, s.plan.meta = true, false
 }
 
+// planSpread is planPlaced with an operator who always asks for three replicas in three racks.
+func planSpread(s *sim) {
+	s.planShifts(oneOf(s, 4, 5, 6), 3)
+	s.plan.partitions = 2
+	s.plan.losesRack = true
+	s.plan.chores = someOf(s, simChores, 2)
+}
+
 // spread rebalances while a partition has two of its three replicas in a rack. A plan passes over the members that are down.
 func (a *actor) spread() {
 	crowded := false

@@ -139,6 +139,9 @@ func (s *sim) checkWishes(group uint64, before []uint64, seats *pb.Seats) {
 		dropsAbsent := group == 0 && slices.ContainsFunc(before, func(id uint64) bool { return s.ledger.absent[id] && !slices.Contains(after, id) })
 		s.check(vitalRacks(had) != nil || vitalRacks(has) == nil || dropsAbsent,
 			"a rack is vital: group %x goes from the voters %x in %v to %x in %v", group, before, had, after, has)
+		if placed && vitalRacks(had) == nil {
+			s.note("changes that keep the racks")
+		}
 	}
 }
 
