@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 type membersCommand struct {
@@ -338,6 +339,13 @@ func (c *memberRemoveCommand) Run(t *tool) error {
 	var status *client.Status
 	err := c.call(func(server *client.Client) (err error) {
 		status, err = server.RemoveMember(t.ctx, c.Name)
+		if reason.Of(err) != reason.Invalid {
+			return err
+		}
+		status, _ = server.Status(t.ctx)
+		if status != nil && findMember(status, c.Name).GetLeaving() { // the command is repeated, and waits again
+			return nil
+		}
 		return err
 	})
 	if err != nil {

@@ -82,6 +82,19 @@ func TestAPlanOutlastsItsCommandUntilItIsCancelled(t *testing.T) {
 	require.Regexp(t, " "+holder+"\n$", d.run("logs", "--prefix=orders").ok(t))
 }
 
+func TestARemovalThatWaitsSaysForWhatAndCanBeRepeated(t *testing.T) {
+	t.Parallel()
+	c, d := startCluster(t, 3, engine.Cluster{})
+	c.Members[2].Stop()
+	d.run("members", "remove", "b", "--no-wait").ok(t)
+	d.run("members", "remove", "b", "--timeout=1ms").fails(t, exitError, "b is leaving, and waits for ")
+}
+
+func TestALeavingVoterThatTheMajorityNeedsGetsNoAdviceToForce(t *testing.T) {
+	status := &client.Status{LeaderId: "a", Members: []*client.Member{{Id: "a", Live: true}, {Id: "b", Live: true, Leaving: true, WaitsFor: "c"}, {Id: "c"}}}
+	require.Equal(t, []string{"c does not answer", "the majority needs b: keep it running, and start the voters that are down"}, clusterProblems(status))
+}
+
 // interrupter is a user who presses Ctrl-C at the first line.
 type interrupter struct {
 	interrupt func()

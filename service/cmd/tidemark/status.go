@@ -92,7 +92,10 @@ func clusterProblems(status *client.Status) (problems []string) {
 		problems = append(problems, "no leader for "+count(uint64(status.Leaderless), "partition"))
 	}
 	promotedIsDown := slices.ContainsFunc(status.Members, func(m *client.Member) bool { return m.Promoted && !m.Live })
+	stillVotes := slices.IndexFunc(status.Members, func(m *client.Member) bool { return (m.Leaving || m.Learner) && m.Live && m.WaitsFor != "" })
 	switch {
+	case 2*up <= voters && status.LeaderId != "" && stillVotes >= 0:
+		problems = append(problems, "the majority needs "+status.Members[stillVotes].Id+": keep it running, and start the voters that are down")
 	case 2*up <= voters && status.LeaderId != "" && voters > metaVoters(status):
 		problems = append(problems, fmt.Sprintf("%d of %d voters up, and the logs on all members need %d", up, voters, voters/2+1), "start the voters that are down")
 	case 2*up <= voters:

@@ -69,7 +69,12 @@ func (w wait) run(t *tool, server *client.Client, status *client.Status) (*clien
 }
 
 func (w wait) look(ctx context.Context, server *client.Client, status *client.Status) (missing string, b backlog, err error) {
-	if b.lag = findMember(status, w.member).GetLagEntries(); w.goal != nil {
+	for _, m := range status.Members {
+		if m.Id == w.member || m.Behind { // a change may wait for any laggard
+			b.lag += m.LagEntries
+		}
+	}
+	if w.goal != nil {
 		missing = w.goal(status)
 	}
 	if status.Moves == 0 || w.moves == nil {
