@@ -148,7 +148,7 @@ func TestOneEmptyMemberRelievesThreeFullOnes(t *testing.T) {
 func TestARebalanceNamesTheMemberThatItCannotRelieve(t *testing.T) {
 	withBulk(t, 2, [][]uint64{{1, 2}}, func(f *fleet, m []*machine) {
 		m[1].leaveSpare(-margin - 100<<10)
-		require.Contains(t, fmt.Sprint(f.rebalance().Notices), "b stays short of space")
+		require.Contains(t, fmt.Sprint(f.rebalance().Notices), "b keeps little room")
 	})
 }
 
@@ -156,6 +156,30 @@ func TestARebalanceNamesTheMemberThatHasNotAnswered(t *testing.T) {
 	withFleet(t, 3, func(f *fleet) {
 		f.nodes[2].crash()
 		require.Contains(t, fmt.Sprint(f.rebalance().Notices), "c has not answered")
+	})
+}
+
+func TestNoHandOverGoesToAMemberThatIsShortOfSpace(t *testing.T) {
+	withBulk(t, 4, [][]uint64{{1}}, func(f *fleet, m []*machine) {
+		m[0].leaveSpare(-margin - 100<<10)
+		f.await("another leader", func() bool { return f.leader() != m[0].node })
+		requireReason(t, reason.Conflict, m[0].TransferLeadership(ctx, "a"))
+		f.leader().Resign(ctx)
+		require.NotEqual(t, "a", f.leader().name)
+		f.leader().fill(1, 1)
+	})
+}
+
+func TestANewVoterThatIsShortOfSpaceStopsNoAppend(t *testing.T) {
+	withBulk(t, 4, [][]uint64{{1}}, func(f *fleet, m []*machine) {
+		require.NoError(t, m[0].SetRole(ctx, "d", pb.Peer_LEARNER))
+		m[2].leaveSpare(-margin - 100<<10)
+		m[3].leaveSpare(-margin - 100<<10)
+		require.NoError(t, m[0].SetRole(ctx, "d", pb.Peer_VOTER))
+		require.Equal(t, 3, f.votersAfterAWhile())
+		f.leader().fill(1, 1)
+		m[3].freeSpace()
+		require.Equal(t, 4, f.votersAfterAWhile())
 	})
 }
 
@@ -197,6 +221,7 @@ func TestANewMemberDoesNotFillItsDiskWithTheLogsOnAllMembers(t *testing.T) {
 
 		_, err = m[0].UpdateLog("a", factor(1, 2))
 		requireReason(t, reason.NoSpace, err)
+		m[0].leaveSpare(-margin - 100<<10) // it still has the only whole copy
 		_, err = m[0].UpdateLog("a", factor(1, 1))
 		require.NoError(t, err)
 		f.rest()

@@ -206,3 +206,16 @@ func TestAMemberThatIsLostDuringItsDrainCanBeRemoved(t *testing.T) {
 		require.Equal(t, []string{"a", "b", "d"}, f.nodes[0].roles())
 	})
 }
+
+func TestARepeatedDemotionDoesWhatACancelHasEnded(t *testing.T) {
+	withPlaced(t, 3, []uint64{1, 2}, func(f *fleet) {
+		f.starve("c")
+		require.NoError(t, f.nodes[0].SetRole(ctx, "b", pb.Peer_LEARNER))
+		_, err := f.placement().CancelMoves(ctx)
+		require.NoError(t, err)
+		f.dropNothing()
+		f.isOn(0, "a", "b")
+		require.NoError(t, f.nodes[0].SetRole(ctx, "b", pb.Peer_LEARNER))
+		f.isOn(0, "a", "c")
+	})
+}

@@ -31,8 +31,9 @@ func (g *Group) markCopy(m *raftpb.Message) {
 // pausesCopy reports whether to drop a message with size bytes of records, since a copy has no room for them.
 func (g *Group) pausesCopy(m *raftpb.Message, size int64) bool {
 	spare := g.loop.policy.Spare
+	g.stall.isCopy = m.GetReject()
 	switch {
-	case !m.GetReject() || spare == 0:
+	case !g.stall.isCopy || spare == 0:
 		g.stall.refused.Store(0)
 	case size > max(spare, 0):
 		g.stall.refused.Store(size)
@@ -42,6 +43,16 @@ func (g *Group) pausesCopy(m *raftpb.Message, size int64) bool {
 		return g.loop.taken+size > spare
 	}
 	return false
+}
+
+// unwrittenCopies returns the bytes that copies have taken, and that the free space may not show yet.
+func (l *Loop) unwrittenCopies() (size int64) {
+	for _, g := range l.awake {
+		if g.running && g.stall.isCopy && len(g.writes) > 0 {
+			size += bulkOf(g.recent)
+		}
+	}
+	return size
 }
 
 // declinesCopy reports whether m would make the leader send again what a paused copy has no room for.

@@ -31,6 +31,7 @@ type stall struct {
 	again chan struct{}         // ends the wait
 
 	refused atomic.Int64 // the bytes for which a copy waits: see pausesCopy
+	isCopy  bool         // the leader's last message has said so; guarded by Loop.turn
 }
 
 // IsShortage reports whether err says that space or descriptors are lacking.
@@ -108,9 +109,28 @@ func (l *Loop) Stall() error {
 
 func (g *Group) isFull(id uint64) bool { return slices.Contains(g.loop.policy.Full, MemberOf(id)) }
 
-// tickShortage retries a stalled write, and lets a member with a full disk hand over.
+func (g *Group) isShort(id uint64) bool { return slices.Contains(g.loop.policy.Short, MemberOf(id)) }
+
+// lacksRoomToLead reports whether this member refuses appends that another leader would take.
+func (g *Group) lacksRoomToLead() bool {
+	if g.isFull(g.Self) {
+		return true
+	} else if g.ID == 0 || !g.isShort(g.Self) || g.loop.policy.Favorite != 0 { // commands may use the reserve
+		return false
+	}
+	next := g.successor()
+	return next != 0 && !g.isShort(next) && g.haveRoom(g.seats.Voters)
+}
+
+// haveRoom reports whether a majority of some voters is live, and has room for appends.
+func (g *Group) haveRoom(voters []uint64) bool {
+	roomy := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { return g.isShort(id) || !g.isLive(id) })
+	return 2*len(roomy) > len(voters)
+}
+
+// tickShortage retries a stalled write, and lets a member without room hand over.
 func (g *Group) tickShortage() {
-	if g.loop.policy.Favorite == 0 && g.isFull(g.Self) {
+	if g.loop.policy.Favorite == 0 && g.lacksRoomToLead() {
 		g.transfer(g.successor())
 	}
 	if g.Stall() == nil {

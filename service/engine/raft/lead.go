@@ -205,11 +205,18 @@ func (g *Group) isLive(id uint64) bool { return slices.Contains(g.loop.policy.Li
 // successor returns the other voter that is best suited to lead, or 0.
 func (g *Group) successor() (best uint64) {
 	for _, id := range g.seats.Voters {
-		if id != g.Self && g.caughtUp(id) && g.staysVoter(id) && !g.isFull(id) && (best == 0 || g.progress(id).Match > g.progress(best).Match) {
+		if id != g.Self && g.caughtUp(id) && g.staysVoter(id) && !g.isFull(id) && (best == 0 || g.leadsBetter(id, best)) {
 			best = id
 		}
 	}
 	return best
+}
+
+func (g *Group) leadsBetter(id, other uint64) bool {
+	if g.isShort(id) != g.isShort(other) {
+		return g.isShort(other)
+	}
+	return g.progress(id).Match > g.progress(other).Match
 }
 
 func (g *Group) requestTransfer(to uint64) {

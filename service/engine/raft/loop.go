@@ -57,6 +57,7 @@ type Policy struct {
 	Favorite uint64     // leaders hand over to this member; 0: to none
 	Resign   bool       // leaders hand over to any member
 	Full     []uint64   // the members with a full disk, if a majority has room without them
+	Short    []uint64   // the members that would refuse appends as leaders, for lack of space
 
 	// Bonds has the other members that were heard within an election timeout. A value other than 0
 	// is a bond: a number that both members know. It must change if one of them has missed the other,
@@ -218,7 +219,7 @@ func (l *Loop) Tick(policy Policy) {
 			}
 			l.skips = 0
 		}
-		l.policy, l.read, l.taken = policy, 0, 0
+		l.policy, l.read, l.taken = policy, 0, l.unwrittenCopies()
 		l.feedCopies()
 		l.measureLinks(0)
 		l.giveTurns()

@@ -70,6 +70,9 @@ func roleIn(s *pb.Seats, is func(replica uint64) bool) pb.Peer_Role {
 	return pb.Peer_REMOVED
 }
 
+// Voters returns the replicas that vote. The caller must not change them.
+func (g *Group) Voters() []uint64 { return g.State().Seats.GetVoters() }
+
 // voterOn returns the newest voter on a member, or 0.
 func (g *Group) voterOn(member uint64) (newest uint64) {
 	for _, id := range g.seats.Voters {

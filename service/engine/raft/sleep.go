@@ -48,7 +48,7 @@ type orphan struct {
 // wakes reports whether sleeping groups must look at policy p, which follows old.
 func (p *Policy) wakes(old *Policy) bool {
 	return p.Roster != old.Roster || p.Favorite != old.Favorite || p.Resign != old.Resign ||
-		!slices.Equal(p.Full, old.Full) || !maps.Equal(p.Bonds, old.Bonds)
+		!slices.Equal(p.Full, old.Full) || !slices.Equal(p.Short, old.Short) || !maps.Equal(p.Bonds, old.Bonds)
 }
 
 // rouse gives a group its ticks again, and counts those that it has missed.
@@ -82,7 +82,7 @@ func (g *Group) followerRests() bool {
 
 func (g *Group) leaderRests() bool {
 	p := &g.loop.policy
-	if g.hears(g.voterOn(p.Favorite)) || p.Resign || g.isFull(g.Self) || !g.leadership.Here || !g.isBacked() || !g.isSeated() {
+	if g.hears(g.voterOn(p.Favorite)) || p.Resign || g.lacksRoomToLead() || !g.leadership.Here || !g.isBacked() || !g.isSeated() {
 		return false
 	}
 	rests := true

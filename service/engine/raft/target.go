@@ -194,12 +194,12 @@ func (g *Group) stepFor(id uint64, role pb.Peer_Role) (change raftpb.ConfChangeT
 	case seat == pb.Peer_REMOVED:
 		return raftpb.ConfChangeAddLearnerNode, true
 	case role == pb.Peer_VOTER:
-		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.isMajorityOf(append(slices.Clip(g.seats.Voters), id), g.canCommit)
+		return raftpb.ConfChangeAddNode, g.caughtUp(id) && g.mayTakeOver(append(slices.Clip(g.seats.Voters), id))
 	case seat == pb.Peer_VOTER:
 		needed := g.caughtUp(id) && slices.ContainsFunc(g.newVoters(), g.isLive)
-		return raftpb.ConfChangeAddLearnerNode, !needed && g.majorityWithout(id, g.canCommit)
+		return raftpb.ConfChangeAddLearnerNode, !needed && g.mayTakeOver(without(g.seats.Voters, []uint64{id}))
 	default:
-		return raftpb.ConfChangeRemoveNode, g.majorityWithout(id, g.answers)
+		return raftpb.ConfChangeRemoveNode, g.isMajorityOf(g.seats.Voters, g.answers)
 	}
 }
 
@@ -225,7 +225,7 @@ func (g *Group) stepToPlacement() *raftpb.ConfChangeV2 {
 
 // swapVoters returns a joint change, or nil if it would be empty or the next voters could not commit.
 func (g *Group) swapVoters(ready, leaving []uint64) *raftpb.ConfChangeV2 {
-	if len(ready)+len(leaving) == 0 || !g.isMajorityOf(append(without(g.seats.Voters, leaving), ready...), g.canCommit) {
+	if len(ready)+len(leaving) == 0 || !g.mayTakeOver(append(without(g.seats.Voters, leaving), ready...)) {
 		return nil
 	}
 	swap := changeOf(raftpb.ConfChangeAddNode, ready...)
@@ -240,16 +240,17 @@ func (g *Group) endJointChange() {
 		g.proposeSeats(new(raftpb.ConfChangeV2), g.seats.Roster, g.seats.Epoch)
 		return
 	}
-	for _, id := range append([]uint64{g.preferred(), g.successor()}, g.seats.Voters...) {
+	best := slices.DeleteFunc([]uint64{g.preferred(), g.successor()}, g.isShort)
+	for _, id := range append(best, g.seats.Voters...) {
 		if g.transfer(id) {
 			return
 		}
 	}
 }
 
-// majorityWithout reports whether a majority of the other voters counts.
-func (g *Group) majorityWithout(leaving uint64, counts func(id uint64) bool) bool {
-	return g.isMajorityOf(without(g.seats.Voters, []uint64{leaving}), counts)
+// mayTakeOver reports whether the next voters can commit at once, and have room if the present ones do.
+func (g *Group) mayTakeOver(next []uint64) bool {
+	return g.isMajorityOf(next, g.canCommit) && (g.haveRoom(next) || !g.haveRoom(g.seats.Voters))
 }
 
 // newVoters returns the replicas that lack the vote which the roster gives them.

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -11,6 +12,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // A Census is what the members have just said about their disks, and about some partitions. A plan
@@ -38,16 +40,26 @@ type Measured struct {
 // emptyCopy is the bytes of a replica without records.
 const emptyCopy = 32 << 10
 
-// CopySize returns the bytes that a new replica of a partition takes.
-func (c Census) CopySize(s Slot) int64 { return c.Partitions[s.Group()].Size + emptyCopy }
+// size returns the bytes of a partition's records.
+func (c Census) size(s Slot) int64 { return c.Partitions[s.Group()].Size }
+
+// CopySize estimates the bytes that a new replica takes on a member. A log allocates about one segment ahead, but
+// less if it is small or the disk is nearly full.
+func (c Census) CopySize(s Slot, member uint64) int64 {
+	segment := cmp.Or(int64(s.Log.Config.SegmentBytes), wal.DefaultSegmentSize)
+	return c.size(s) + max(emptyCopy, min(segment, c.size(s), c.Spare[member]/16))
+}
 
 // missing returns the bytes that a member has to copy until it has a partition.
 func (c Census) missing(s Slot, member uint64) int64 {
 	m, found := c.Partitions[s.Group()]
-	if !found || slices.Contains(m.Whole, member) && !slices.Contains(m.Lagging, member) {
-		return 0
+	switch {
+	case found && !slices.Contains(m.Whole, member):
+		return c.CopySize(s, member) - m.Held[member]
+	case slices.Contains(m.Lagging, member):
+		return max(1, m.Size-m.Held[member])
 	}
-	return c.CopySize(s) - m.Held[member]
+	return 0
 }
 
 // laggards returns the members that lag in some partition of a log.
@@ -106,11 +118,14 @@ func (c Census) Moves(v View, r *pb.Roster) iter.Seq2[Slot, error] {
 	return func(yield func(Slot, error) bool) {
 		room := c.Room(v)
 		for s := range v.Slots {
-			judge := c.obstacle
-			if len(s.Placement().Next) > 0 {
-				judge = c.admit
+			if !s.Moves() {
+				continue
 			}
-			if s.Moves() && !yield(s, judge(s, r, room)) {
+			var obstacle error
+			if len(s.Placement().Next) > 0 {
+				obstacle = c.admit(s, r, room)
+			}
+			if !yield(s, cmp.Or(obstacle, c.obstacle(s, r, room))) {
 				return
 			}
 		}
@@ -129,7 +144,7 @@ func (c Census) admit(s Slot, r *pb.Roster, room Room) error {
 	for _, member := range gets {
 		if err := c.checkAnswers(r, member); err != nil {
 			return err
-		} else if lacks := room.Lacks(member, c.CopySize(s)); lacks > 0 {
+		} else if lacks := room.Lacks(member, c.CopySize(s, member)); lacks > 0 {
 			return NeedsRoom(PeerByID(r, member).GetName(), lacks)
 		}
 	}
@@ -137,29 +152,27 @@ func (c Census) admit(s Slot, r *pb.Roster, room Room) error {
 		return err
 	}
 	for _, member := range gets {
-		room.Take(member, c.CopySize(s))
+		room.Take(member, c.CopySize(s, member))
 	}
 	return nil
 }
 
-// obstacle returns what the running move of a partition waits for, or nil.
+// obstacle returns what the move of a partition waits for once it has begun, or nil.
 func (c Census) obstacle(s Slot, r *pb.Roster, room Room) error {
-	replicas := s.Replicas(r)
-	for _, member := range replicas.Adding {
+	replicas, m := s.Replicas(r), c.Partitions[s.Group()]
+	lagging := among(among(replicas.Members, m.Whole), m.Lagging)
+	// If a move runs without a copy, its laggard may be a learner. Then a majority is not enough.
+	if !blocks(len(lagging), len(replicas.Members)) && (len(replicas.Adding) > 0 || !s.Placement().Moving) {
+		lagging = nil
+	}
+	for _, member := range slices.Concat(replicas.Adding, lagging) {
 		if err := c.checkAnswers(r, member); err != nil {
 			return err
 		} else if c.Spare[member] < 0 {
 			return NeedsRoom(PeerByID(r, member).GetName(), room.Lacks(member, 0))
 		}
 	}
-	m := c.Partitions[s.Group()]
-	lagging := among(among(replicas.Members, m.Whole), m.Lagging)
-	for _, member := range lagging {
-		if c.Spare[member] < 0 {
-			return NeedsRoom(PeerByID(r, member).GetName(), room.Lacks(member, 0))
-		}
-	}
-	if blocks(len(lagging), len(replicas.Members)) || len(lagging) > 0 && len(replicas.Adding) == 0 {
+	if len(lagging) > 0 {
 		return fmt.Errorf("%s to catch up", namesOf(r, lagging))
 	}
 	return nil

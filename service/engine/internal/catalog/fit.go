@@ -54,17 +54,24 @@ func (l ledger) fits(s Slot, member uint64) bool {
 	return slices.Contains(final(l.get(s)), member) || l.room.Lacks(member, l.Census.missing(s, member)) == 0
 }
 
-// substitute returns a member that can take the place of members[i], or 0. The partition is then
-// spread over the racks at least as well.
-func (l ledger) substitute(s Slot, members []uint64, i int) (best uint64) {
+func (l ledger) hasRoom(s Slot, member uint64) bool { return l.Usable(member) && l.fits(s, member) }
+
+func (l ledger) hasCopy(s Slot, member uint64) bool {
+	_, answers := l.Census.Partitions[s.Group()].Held[member]
+	return answers && l.Census.missing(s, member) == 0
+}
+
+// substitute returns a member that suits, to take the place of members[i], or 0. The partition is then
+// spread over the racks at least as well. It prefers a member that needs no copy, and then one with few replicas.
+func (l ledger) substitute(s Slot, members []uint64, i int, suits func(Slot, uint64) bool) (best uint64) {
 	others := votesByRack(l.Roster, slices.Concat(members[:i], members[i+1:]))
 	most := others[PeerByID(l.Roster, members[i]).GetRack()]
 	var least []int64
 	for _, m := range l.Roster.Members {
-		if !takesReplicas(m) || !l.Usable(m.Id) || slices.Contains(members, m.Id) || others[m.Rack] > most || !l.fits(s, m.Id) {
+		if !takesReplicas(m) || slices.Contains(members, m.Id) || others[m.Rack] > most || !suits(s, m.Id) {
 			continue
 		}
-		cost := []int64{int64(others[m.Rack]), l.Census.missing(s, m.Id), int64(l.replicas[m.Id])}
+		cost := []int64{int64(others[m.Rack]), min(1, l.Census.missing(s, m.Id)), int64(l.replicas[m.Id])}
 		if best == 0 || slices.Compare(cost, least) < 0 {
 			best, least = m.Id, cost
 		}
@@ -88,12 +95,17 @@ func (e *Editor) queueFitted(all []proposal) {
 		return
 	}
 	l := e.ledger()
-	slices.SortStableFunc(all, func(a, b proposal) int { return cmp.Compare(e.Census.CopySize(b.Slot), e.Census.CopySize(a.Slot)) })
+	slices.SortStableFunc(all, func(a, b proposal) int { return cmp.Compare(e.Census.size(b.Slot), e.Census.size(a.Slot)) })
 	for _, p := range all {
 		for i, member := range p.members {
-			if !l.fits(p.Slot, member) {
-				p.members[i] = cmp.Or(l.substitute(p.Slot, p.members, i), member)
+			if l.fits(p.Slot, member) {
+				continue
 			}
+			other := l.substitute(p.Slot, p.members, i, l.hasRoom)
+			if other == 0 && !l.hasCopy(p.Slot, member) {
+				other = l.substitute(p.Slot, p.members, i, l.hasCopy)
+			}
+			p.members[i] = cmp.Or(other, member)
 		}
 		l.move(p.Slot, p.members)
 	}
@@ -116,7 +128,7 @@ func (e *Editor) relieve() {
 	c := e.Census
 	for member, slots := range offers {
 		slices.SortStableFunc(slots, func(a, b Slot) int {
-			return cmp.Or(cmp.Compare(c.missing(b, member), c.missing(a, member)), cmp.Compare(c.CopySize(b), c.CopySize(a)))
+			return cmp.Or(cmp.Compare(c.missing(b, member), c.missing(a, member)), cmp.Compare(c.size(b), c.size(a)))
 		})
 	}
 	average := total / max(1, len(idsOf(e.Roster, takesReplicas)))
@@ -137,7 +149,7 @@ func (l ledger) giveOne(member uint64, offers []Slot) []Slot {
 	for n, s := range offers {
 		members := final(l.get(s))
 		i := slices.Index(members, member)
-		if to := l.substitute(s, members, i); to != 0 {
+		if to := l.substitute(s, members, i, l.hasRoom); to != 0 {
 			members[i] = to
 			l.move(s, members)
 			return offers[n+1:]
@@ -146,11 +158,11 @@ func (l ledger) giveOne(member uint64, offers []Slot) []Slot {
 	return nil
 }
 
-// StayShort names the members that will still be short of space after all planned moves.
+// StayShort names the members that will still have less than their margin after all planned moves.
 func (e *Editor) StayShort() (names []string) {
 	l := e.ledger()
 	for _, m := range e.Roster.Members {
-		if slices.Contains(e.Census.Short, m.Id) && l.room[m.Id]+l.freed[m.Id] < 0 {
+		if e.Census.Spare[m.Id] < 0 && l.room[m.Id]+l.freed[m.Id] < 0 {
 			names = append(names, m.Name)
 		}
 	}

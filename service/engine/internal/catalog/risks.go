@@ -56,6 +56,9 @@ func (s Slot) difference(r *pb.Roster, takers []uint64) difference {
 	}
 	switch {
 	case len(planned) > 0 && len(planned) != factor:
+		if len(planned) != has {
+			advice = fmt.Sprintf("it will be %d after their moves; %s", len(planned), advice)
+		}
 		return difference{text: differs(factor, advice), warns: len(planned) < factor}
 	case has != factor && len(planned) == 0:
 		return difference{text: differs(factor, advice)}

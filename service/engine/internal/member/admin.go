@@ -100,6 +100,9 @@ func (m Admin) editRole(e *catalog.Editor, name string, role pb.Peer_Role) error
 	if err != nil {
 		return err
 	}
+	if role == pb.Peer_LEARNER && p.Role == role { // a cancel may have ended the moves of the first call
+		e.Vacate(p.Id, 0)
+	}
 	err = m.editRoster(e, func(r *pb.Roster) error {
 		p.Role = role
 		return m.checkRoster(r)
@@ -163,6 +166,8 @@ func (m Admin) TransferLeadership(ctx context.Context, name string) error {
 		return reason.New(reason.Invalid, "%s is a learner, and cannot lead: first run tidemark members promote %[1]s", name)
 	} else if !slices.ContainsFunc(m.Peers.LivePeers(), func(p *pb.Peer) bool { return p.Id == to.Id }) {
 		return reason.New(reason.Conflict, "%s does not answer, and cannot lead", name)
+	} else if fit := m.Peers.Fit(); len(fit) > 0 && !slices.Contains(fit, to.Id) {
+		return reason.New(reason.Conflict, "%s is short of space, and would refuse appends as the leader", name)
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()

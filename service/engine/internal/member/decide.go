@@ -86,7 +86,7 @@ func (m *Member) GroupWriter() (func([][]byte) error, uint64, error) {
 		for _, payload := range payloads {
 			size += len(payload)
 		}
-		if err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}, nil); err != nil { // keep room for a deletion
+		if err := m.Peers.AdmitBytes(storage.MetaName, int64(size), &pb.LogConfig{IgnoreReserve: true}, l.Group.Voters); err != nil { // keep room for a deletion
 			return err
 		}
 		return l.Propose(context.Background(), lead.Term, version, payloads...)

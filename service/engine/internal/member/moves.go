@@ -137,11 +137,11 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	list.Notices = outcome(view, roster)
 	for _, id := range catalog.Rotation(roster) {
 		if _, answers := census.Spare[id]; !answers && !req.RateOnly {
-			list.Notices = append(list.Notices, catalog.PeerByID(roster, id).Name+" has not answered, so the plan does not know its room: run tidemark rebalance once it is up")
+			list.Notices = append(list.Notices, catalog.PeerByID(roster, id).Name+" has not answered, so the plan may leave it out, or wait for it")
 		}
 	}
 	for _, name := range short {
-		list.Notices = append(list.Notices, name+" stays short of space: add a member in its rack, trim a log, or give a replication factor to a log that is on all members")
+		list.Notices = append(list.Notices, name+" keeps little room for appends. Only logs with a replication factor can move: set one, add a member in its rack, or trim a log")
 	}
 	return list, nil
 }

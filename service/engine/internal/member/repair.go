@@ -42,9 +42,9 @@ func (m *Member) repair() {
 		if _, measured := census.Partitions[d.Group()].Held[leader]; !measured {
 			continue
 		}
-		d.Lacks.Store(room.Lacks(self, census.CopySize(s)))
+		d.Lacks.Store(room.Lacks(self, census.CopySize(s, self)))
 		if d.Lacks.Load() == 0 {
-			room.Take(self, census.CopySize(s))
+			room.Take(self, census.CopySize(s, self))
 			damages[[2]uint64{leader, d.Group()}], groups[leader] = d, append(groups[leader], d.Group())
 		}
 	}

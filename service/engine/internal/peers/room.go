@@ -20,7 +20,7 @@ import (
 // its commit. New partitions need room on all their members. An append needs it on the leader and on a
 // majority: a full follower falls behind, and stops no other member.
 
-const handOverTicks = 20 // a leader hands over once its disk has been full so long
+const handOverTicks = 20 // a leader hands over once its disk has been full, or short of space, so long
 
 // outlook says what the disks of the voters allow.
 type outlook struct {
@@ -46,6 +46,10 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	if t.mu.fullFor++; own.Disk != pb.Room_FULL {
 		t.mu.fullFor = 0
 	}
+	t.mu.shortFor++
+	if own.Disk == pb.Room_ROOMY {
+		t.mu.shortFor = 0
+	}
 	var voters []uint64
 	for _, peer := range t.mu.roster.GetMembers() {
 		if peer.Role == pb.Peer_VOTER {
@@ -58,6 +62,9 @@ func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble
 	for _, id := range p.Live {
 		if v.short == "" && t.roomOf(id).GetDisk() == pb.Room_FULL && (id != self || t.mu.fullFor >= handOverTicks) {
 			p.Full = append(p.Full, id)
+		}
+		if t.roomOf(id).GetDisk() != pb.Room_ROOMY && (id != self || t.mu.shortFor >= handOverTicks) {
+			p.Short = append(p.Short, id)
 		}
 	}
 	needed := t.Placed.Load() && slices.ContainsFunc(voters, func(id uint64) bool { // some partition may have few others
@@ -117,12 +124,13 @@ func (t *Table) judge(voters, live []uint64) *outlook {
 	return v
 }
 
-// AdmitBytes books size bytes for an append, or refuses it. replicas are those of a placed partition, or nil.
-func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, replicas []uint64) error {
+// AdmitBytes books size bytes for an append, or refuses it. voters returns the replicas that vote now.
+func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, voters func() []uint64) error {
 	v, err := t.outlook.Load(), t.dir.Space.Take(where, size, config)
-	if v != nil && len(replicas) > 0 && (v.tight || err != nil) {
+	if v != nil && (v.tight || err != nil) {
+		members := catalog.MembersOf(voters())
 		t.mu.Lock()
-		v = t.judge(catalog.MembersOf(replicas), t.live())
+		v = t.judge(members, t.live())
 		t.mu.Unlock()
 	}
 	switch {

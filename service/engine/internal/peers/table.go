@@ -81,6 +81,7 @@ type Table struct {
 		contacts  map[uint64]*contact
 		room      *pb.Room // of this member; replaced, never changed
 		fullFor   int      // ticks
+		shortFor  int      // ticks
 		offline   bool     // it drops all packets, during a takeover
 		promoting int      // running calls of Promote
 		eager     int      // until this tick, it campaigns without the election timeout

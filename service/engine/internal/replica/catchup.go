@@ -101,7 +101,7 @@ func (p *Replica) installOrOpenRuns(o raft.Offer, s partition.State) (*compact.L
 // stage copies the runs that belong to snapshot s from another member.
 func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error {
 	h := p.host
-	votes := slices.Contains(p.Group.State().Seats.GetVoters(), p.Group.Self)
+	votes := slices.Contains(p.Group.Voters(), p.Group.Self)
 	turns := h.copyingLearners
 	if votes {
 		turns = h.copyingVoters

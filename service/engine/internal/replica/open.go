@@ -23,7 +23,7 @@ func (h *Host) OpenReplica(s catalog.Slot, id uint64, mustExist bool) (*Replica,
 	p := &Replica{host: h, log: c}
 	env.Annex = func(lsn wal.LSN) []byte { return p.Group.HistoryUpTo(uint64(lsn)) }
 	env.Admit = func(where string, size int64, c *pb.LogConfig) error {
-		return h.Peers.AdmitBytes(where, size, c, p.Slot().Placement().Replicas)
+		return h.Peers.AdmitBytes(where, size, c, p.Group.Voters)
 	}
 	p.Log = partition.New(env, at, c.Config, &committer{Replica: p, Mutex: gate.New()})
 	saved, err := p.LoadCheckpoint()

@@ -85,7 +85,7 @@ func (d *Dir) openJournal(mustExist bool) (err error) {
 	}
 	g, _ := d.Space.Gauge()
 	d.journal, err = journal.Open(d.Path, &journal.Options{
-		FS: d.disk.Logs, MustExist: mustExist, KeepFree: g.Reserve, Descriptors: d.descriptors(), Sharing: d.Sharing, Logger: d.Logger,
+		FS: d.disk.Logs, MustExist: mustExist, KeepFree: g.Reserve + g.Margin, Descriptors: d.descriptors(), Sharing: d.Sharing, Logger: d.Logger,
 		AcceptLoss: !mustExist, // the logs have had no journal so far, so those that have crashed lack nothing
 	})
 	if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {

@@ -42,7 +42,7 @@ func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	g, _ := d.Space.Gauge()
 	return wal.Options{
 		FS: d.logFS(), SegmentSize: int64(config.GetSegmentBytes()), FirstSegmentSize: wal.MinSegmentSize, GrowTo: growTo,
-		MaxRecordSize: maxEntry, Headroom: g.Reserve, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
+		MaxRecordSize: maxEntry, Headroom: g.Reserve + g.Margin, Codec: d.Codec, Logger: d.Logger, Name: at.Name,
 	}
 }
 
