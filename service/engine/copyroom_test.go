@@ -178,6 +178,7 @@ func TestANewVoterThatIsShortOfSpaceStopsNoAppend(t *testing.T) {
 		require.NoError(t, m[0].SetRole(ctx, "d", pb.Peer_VOTER))
 		require.Equal(t, 3, f.votersAfterAWhile())
 		f.leader().fill(1, 1)
+		require.Equal(t, "room on its disk", m[0].Status(ctx).Members[3].WaitsFor)
 		m[3].freeSpace()
 		require.Equal(t, 4, f.votersAfterAWhile())
 	})

@@ -37,8 +37,10 @@ type Measured struct {
 	Lagging []uint64         // the members with a replica that has stopped, or has not caught up
 }
 
-// emptyCopy is the bytes of a replica without records.
-const emptyCopy = 32 << 10
+const (
+	emptyCopy  = 32 << 10 // bytes, of a replica without records
+	aheadShare = 32       // a segment takes at most 1/16 of the room that is left, so half of that while copies fill it
+)
 
 // size returns the bytes of a partition's records.
 func (c Census) size(s Slot) int64 { return c.Partitions[s.Group()].Size }
@@ -47,7 +49,7 @@ func (c Census) size(s Slot) int64 { return c.Partitions[s.Group()].Size }
 // less if it is small or the disk is nearly full.
 func (c Census) CopySize(s Slot, member uint64) int64 {
 	segment := cmp.Or(int64(s.Log.Config.SegmentBytes), wal.DefaultSegmentSize)
-	return c.size(s) + max(emptyCopy, min(segment, c.size(s), c.Spare[member]/16))
+	return c.size(s) + max(emptyCopy, min(segment, c.size(s), c.Spare[member]/aheadShare))
 }
 
 // missing returns the bytes that a member has to copy until it has a partition.

@@ -73,7 +73,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 		member.Replicas, member.LagEntries = lagOf(view, p.Id, report, furthest)
 		member.Settled = member.Settled && !catalog.IsEmptying(listed)
 		if !member.Settled {
-			member.WaitsFor = waitOf(listed, view, groups, unsettled)
+			member.WaitsFor = m.waitOf(listed, view, groups, unsettled)
 		}
 		if !member.Leaving || !member.Settled && !gone {
 			status.Members = append(status.Members, member)
@@ -119,7 +119,7 @@ func countMoves(view catalog.View) (n uint32) {
 
 // waitOf names a group in which a member does not have its role yet, and the cause. unsettled is the
 // index of such a group on all members, or -1.
-func waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing, unsettled int) string {
+func (m Admin) waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing, unsettled int) string {
 	if unsettled < 0 {
 		for s := range view.Slots {
 			if catalog.IsEmptying(member) && s.IsPlaced() && s.ReplicaOn(member.Id) != 0 {
@@ -137,6 +137,8 @@ func waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing, unsettle
 		return "a leader of " + name
 	case raft.Seat(g.Seats, member.Id) == pb.Peer_VOTER:
 		return "the other voters of " + name + " to catch up"
+	case member.Role == pb.Peer_VOTER && slices.Contains(m.Peers.Live(), member.Id) && !slices.Contains(m.Peers.Fit(), member.Id):
+		return "room on its disk"
 	}
 	return name
 }
