@@ -245,6 +245,21 @@ func TestALowerFactorDropsTheReplicaWhoseRepairWaits(t *testing.T) {
 	}
 }
 
+func TestAMemberWithADamagedReplicaCallsNoVoterOfItRemoved(t *testing.T) {
+	withBulk(t, 3, [][]uint64{{1}}, func(f *fleet, m []*machine) {
+		f.leader().fill(10, 1)
+		m[1].leaveSpare(0)
+		m[1].flipBit(3)
+		f.awaitWarning("The new copy waits for room")
+		require.NoError(t, m[0].SetRole(ctx, "c", pb.Peer_REMOVED))
+		require.Equal(t, 3, f.votersAfterAWhile())
+		require.Equal(t, []string{"a", "b", "c leaving"}, m[1].roles())
+		require.Equal(t, "the repair of log a on b", m[1].Status(ctx).Members[2].WaitsFor)
+		m[1].freeSpace()
+		f.await("c to leave", func() bool { return len(m[1].roles()) == 2 })
+	})
+}
+
 func TestARepairWithoutRoomWaitsUntilTheOperatorDeletesTheDamagedFiles(t *testing.T) {
 	t.Parallel()
 	withMachines(t, []int64{smallDisk, smallDisk, smallDisk}, func(f *fleet, m []*machine) {

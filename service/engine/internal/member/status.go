@@ -124,6 +124,8 @@ func (m Admin) waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing
 		for s := range view.Slots {
 			if catalog.IsEmptying(member) && s.IsPlaced() && s.ReplicaOn(member.Id) != 0 {
 				return "the move of " + storage.PartitionName(s.Log, s.N)
+			} else if member.Role == pb.Peer_REMOVED && !s.IsPlaced() && m.Damages.Of(s.Group()) != nil {
+				return "the repair of " + storage.PartitionName(s.Log, s.N) + " on " + m.Dir.Name
 			}
 		}
 		return ""

@@ -316,10 +316,11 @@ func (t *Table) noteDepartures(leaving []uint64, survey func() ([]raft.Standing,
 
 // HasLeft reports whether another member has left all groups. A new member replays the changes of
 // the seats from the start. Until it has reached its own seat, a missing seat proves nothing.
+// Neither does a group without voters: it is damaged here, so its seats are unknown.
 func (t *Table) HasLeft(id uint64, groups []raft.Standing) bool {
 	self := t.Self().Id
 	return !slices.ContainsFunc(groups, func(g raft.Standing) bool {
-		return g.Leader == id || raft.Seat(g.Seats, id) != pb.Peer_REMOVED ||
+		return g.Leader == id || len(g.Seats.Voters) == 0 || raft.Seat(g.Seats, id) != pb.Peer_REMOVED ||
 			!g.Placed && (g.Leader == 0 || raft.Seat(g.Seats, self) == pb.Peer_REMOVED)
 	})
 }
