@@ -11,6 +11,8 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // Times, in ticks.
@@ -111,9 +113,23 @@ func (g *Group) noteLeader(m *raftpb.Message) {
 // askLeaderToHandOver asks for the leadership if the roster no longer lists the leader as a voter.
 // That leader may never learn the roster, since the meta log may have removed that member already.
 func (g *Group) askLeaderToHandOver(leader uint64) {
-	if leader != 0 && g.ticks%transferTicks == 0 && !g.isPlaced() && g.knowsTarget() && !g.staysVoter(leader) && g.staysVoter(g.Self) {
+	if leader == 0 || g.ticks%transferTicks != 0 || !g.knowsTarget() {
+		return
+	}
+	mayLead := g.staysVoter
+	if g.isPlaced() { // it may have been on all members when the leader was removed
+		mayLead = g.followsMetaLog
+	}
+	if !mayLead(leader) && mayLead(g.Self) {
 		g.node.TransferLeader(g.Self)
 	}
+}
+
+// followsMetaLog reports whether the member of a replica still learns of new targets.
+func (g *Group) followsMetaLog(id uint64) bool {
+	return !slices.ContainsFunc(g.roster().GetMembers(), func(p *pb.Peer) bool {
+		return p.Id == MemberOf(id) && p.Role == pb.Peer_REMOVED && !p.Draining
+	})
 }
 
 // waiting returns the age of the oldest write, in ticks. A paused process has no ticks, so a pause
