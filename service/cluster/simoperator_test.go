@@ -171,6 +171,7 @@ func (a *actor) reconcile() (err error) {
 		switch {
 		case peer == nil && seated:
 		case peer == nil && server.role == pb.Peer_REMOVED:
+			a.checkHasLeft(server)
 			a.switchOff(server)
 		default:
 			err = errors.Join(err, a.reconcileOne(server, peer))

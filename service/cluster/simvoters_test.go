@@ -145,6 +145,18 @@ func (s *sim) checkWishes(group uint64, before []uint64, seats *pb.Seats) {
 	}
 }
 
+// checkHasLeft checks a server that the status no longer lists. The operator may now switch it off, so it must have no vote.
+func (s *sim) checkHasLeft(server *simServer) {
+	for n := range s.plan.partitions {
+		seats := s.ledger.seats[stream{mainLog, n}]
+		votes := seats != nil && raft.Seat(seats, server.id) == pb.Peer_VOTER
+		if applied := s.ledger.quorum(1<<16 | uint64(n)).seats; applied != nil {
+			votes = raft.Seat(applied, server.id) == pb.Peer_VOTER
+		}
+		s.check(!votes || s.ledger.forced, "early removal: the status drops %v, which votes in partition %d", server, n)
+	}
+}
+
 // noteAbsent notes the voters of the meta log that its leader does not hear. Their votes may go at any time.
 func (p *process) noteAbsent() {
 	live := p.engine.Peers()
