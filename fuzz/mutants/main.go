@@ -21,8 +21,8 @@
 //   - copies: backups, checkpoints, archives, exports and restores
 //   - access: locks, keys, authentication and rights
 //
-// Each guard of internal/compat has one too. Rules about speed, memory, disk space, messages and the
-// parsing of input get only a test.
+// The guards of internal/compat and the checks of the simulation have some too. Other rules about speed,
+// memory, disk space, messages and the parsing of input get only a test.
 //
 // # A mutant
 //

@@ -57,6 +57,7 @@ type conn struct {
 
 	waits    waits // of the last request; the answer to a Produce must not use them
 	pipeline pipeline
+	inFlight inFlight // only the reader uses it
 
 	// Owned by the writer.
 	out       budget.Booking // of the present answer; its Caller changes with principal

@@ -78,6 +78,13 @@ func (p *pipeline) leave(at topicPartition) {
 	}
 }
 
+// isIdle reports whether no batch waits for its answer.
+func (p *pipeline) isIdle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.lanes) == 0
+}
+
 // isFirst reports whether no earlier batch of this connection may still come before s.
 func (p *pipeline) isFirst(at topicPartition, s sequence) bool {
 	p.mu.Lock()

@@ -55,12 +55,16 @@ func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 		total += len(topic.Partitions)
 	}
 	batches := make([]ordered, 0, total)
+	lone, limit := total == 1 && c.Engine.Clustered() && c.pipeline.isIdle(), c.pacer.limit(began)
 	for _, topic := range req.Topics {
 		results := make([]kmsg.ProduceResponseTopicPartition, len(topic.Partitions))
 		for i, p := range topic.Partitions {
 			o := ordered{at: topicPartition{topic.Topic, p.Partition}, err: refusal}
 			if refusal == nil {
 				o.err = c.order(&o, req, p.Records)
+			}
+			if o.err == nil {
+				c.inFlight.add(c.ctx, o.ticket, limit)
 			}
 			o.result = &results[i]
 			o.result.Default()
@@ -74,6 +78,10 @@ func (c *conn) produce(req *kmsg.ProduceRequest) func() kmsg.Response {
 			for _, o := range batches {
 				if o.err == nil { // the first wait starts the syncs of all partitions
 					o.err = o.ticket.Wait(context.Background())
+				}
+				if lone && o.err == nil && !o.ticket.Result().Duplicate {
+					now := time.Now()
+					c.pacer.observe(now.Sub(began), now)
 				}
 				o.err = explainGap(o)
 				c.report(o, began)

@@ -80,6 +80,7 @@ type broker struct {
 	reached  marks          // how far any consumer has fetched
 	sessions *budget.Budget // the memory of all fetch sessions
 	refusals refusals
+	pacer    pacer
 
 	// Even for a tiny request, a search reads whole batches outside the budgets. So only a few run at a time.
 	searching *semaphore.Weighted
