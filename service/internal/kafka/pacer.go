@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	minWindow, maxWindow = 32, 512 // batches
+	minWindow, maxWindow = 16, 512 // batches
 
 	tolerableDelay = 100 * time.Millisecond
 	adjustEvery    = 250 * time.Millisecond

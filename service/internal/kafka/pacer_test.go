@@ -27,7 +27,7 @@ func TestTheWindowIsNarrowOnlyWhileLoneAppendsQueue(t *testing.T) {
 	require.Zero(t, after(10, time.Minute, roundTrip), "only one partition is slow")
 	require.Equal(t, minWindow, after(10, time.Second))
 	require.Zero(t, p.limit(now.Add(2*windowLife)), "the lone appends have ended")
-	require.Zero(t, after(30, roundTrip))
+	require.Zero(t, after(40, roundTrip))
 }
 
 type countedTicket struct {
