@@ -146,5 +146,5 @@ func DumpDiverged(w io.Writer, r io.Reader, codec *wal.Codec) error {
 // meta log, its keys, foreign files or damage that a member has met. It changes nothing, and ignores the lock of a running server.
 func CheckDirectory(options Options) error {
 	clustered := options.Cluster != nil
-	return inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.LostKeys, clustered, clustered && !options.Cluster.Bootstrap)
+	return inspect.CheckDirectory(options.Dir, options.Name, options.Codec, options.lostKeys(), clustered, clustered && !options.Cluster.Bootstrap)
 }

@@ -73,7 +73,8 @@ type Options struct {
 
 	// LostKeys are keys that Codec may lack although records need them. Reads of those records fail, and
 	// a member stops if it must send one. A key without which a log does not open is still required.
-	LostKeys []segment.KeyID
+	// It is a pointer, so that Options stays comparable.
+	LostKeys *[]segment.KeyID
 
 	Cluster *Cluster     // nil: a single server
 	Logger  *slog.Logger // nil: no lines
@@ -203,7 +204,14 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 }
 
 func (e *Engine) keyCheck(codec *wal.Codec) *storage.KeyCheck {
-	return &storage.KeyCheck{Dir: e.dir, Codec: codec, Lost: e.options.LostKeys}
+	return &storage.KeyCheck{Dir: e.dir, Codec: codec, Lost: e.options.lostKeys()}
+}
+
+func (o Options) lostKeys() []segment.KeyID {
+	if o.LostKeys == nil {
+		return nil
+	}
+	return *o.LostKeys
 }
 
 // ReloadKeys is [wal.Codec.Reload] for Options.Codec. If stored data needs a key that the new ones lack,
