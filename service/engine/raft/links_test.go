@@ -94,6 +94,16 @@ func TestProbeIsRepeatedOnlyOnceItIsLost(t *testing.T) {
 	})
 }
 
+// After a rollback, a term may have two leaders. The follower's entry 3 is then another one.
+func TestAFollowerGetsTheEntriesThatItHasCommittedBeyondAProbe(t *testing.T) {
+	withLeader(t, func(t *testing.T, l *leading) {
+		l.write(1, 100)
+		l.ack(1, 3, 3)
+		require.EqualValues(t, 2, l.groups[0].progress(3).Match)
+		require.Equal(t, []uint64{1}, l.got[3])
+	})
+}
+
 func TestGroupsCatchUpInTurnOverACrowdedLink(t *testing.T) {
 	withLeader(t, func(t *testing.T, l *leading) {
 		l.leaveRoom(3, 0)

@@ -69,6 +69,13 @@ func (g *Group) settleProbe(m *raftpb.Message) *raftpb.Message {
 	case p == nil || p.term != m.GetTerm():
 	case !m.GetReject() && m.GetIndex() >= p.index:
 		delete(g.probes, m.GetFrom())
+		if m.GetIndex() <= p.last {
+			break
+		}
+		// Unless it has got a snapshot, the follower names its commit index. It has not compared the entries after the probe.
+		if _, kept := g.termAt(p.last); kept && g.progress(m.GetFrom()).State == tracker.StateProbe {
+			return &raftpb.Message{Type: m.Type, From: m.From, Term: m.Term, Index: new(p.last)}
+		}
 	case m.GetReject() && m.GetIndex() == p.last && p.checked:
 		p.checked, p.lost = false, true
 		if m.GetRejectHint() >= p.index {
