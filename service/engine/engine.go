@@ -68,7 +68,7 @@ type Options struct {
 	// Open fails with [wal.ErrKey] if stored data needs another key. To rotate, call [Engine.ReloadKeys].
 	//
 	// Give all members the same keys. Otherwise [Engine.Status] warns, and [Engine.AddMember] refuses
-	// a server that has none of the keys with which the members encrypt.
+	// a server that lacks the key with which the members encrypt.
 	Codec *wal.Codec
 
 	// LostKeys are keys that Codec may lack although records need them. Reads of those records fail, and

@@ -63,3 +63,15 @@ func TestNewcomerNeedsAKeyWithWhichTheClusterEncrypts(t *testing.T) {
 		require.NoError(f.t, b.AddMember(ctx, &pb.AddMemberRequest{Id: "a", PeerAddress: "a"}), "a plain member may tell its address")
 	})
 }
+
+func TestTheOldKeyOfASilentMemberAdmitsNoNewcomer(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		a, c, d := f.nodes[0], f.nodes[2], f.spare(waltest.New(512))
+		a.restartWithKeys(1, 2)
+		c.restartWithKeys(1)
+		c.isolate()
+		d.useKeys(1, 9)
+		d.wipe()
+		require.ErrorContains(f.t, a.AddMember(ctx, &pb.AddMemberRequest{Id: "d", PeerAddress: "d"}), wal.Key{2}.ID().String())
+	})
+}

@@ -52,10 +52,13 @@ func (t Keys) holders() (all []keyHolder, inUse []uint32) {
 	return all, inUse
 }
 
-// CheckNewcomer refuses an empty server that has none of the keys with which the members encrypt. One
-// of them is enough, since a rotation may be under way.
+// CheckNewcomer refuses an empty server that lacks the key with which this member encrypts. The keys of
+// the others count only if it has none, since their hellos may be from before a rotation.
 func (t Keys) CheckNewcomer(who *pb.Identify) error {
 	_, inUse := t.holders()
+	if own := t.Own().Ids; len(own) > 0 {
+		inUse = own[len(own)-1:]
+	}
 	name, ids := who.Peer.GetName(), who.Keys.GetIds()
 	switch {
 	case len(inUse) == 0 || who.ClusterId != "":
