@@ -117,7 +117,7 @@ func (s *slots) unlist(c *socket) {
 	}
 }
 
-// crowding returns a warning for the connections and one for the calls, if tenants use them to 80 % or more.
+// crowding returns a warning for each pool that tenants use to 80 % or more: connections, calls and memory.
 func (s *Server) crowding() (warnings []error) {
 	if !s.hasTenants() {
 		return nil
@@ -137,7 +137,23 @@ func (s *Server) crowding() (warnings []error) {
 	s.slots.mu.Unlock()
 
 	s.mu.Lock()
-	defer s.mu.Unlock()
 	warn("calls", int(s.admitted.Load()), s.config.Limits.Calls, s.mu.callers)
-	return warnings
+	s.mu.Unlock()
+
+	return slices.Concat(warnings, crowdedBudget(&s.requests, "--request-budget"), crowdedBudget(&s.answers, "--answer-budget"))
+}
+
+// crowdedBudget returns one warning or none.
+func crowdedBudget(b *budget.Budget, flag string) []error {
+	var held share.Ledger
+	var total int64
+	for caller, size := range b.Held() {
+		held.Add(string(caller), int(size))
+		total += size
+	}
+	if !share.Crowded(int(total), int(b.Limit)) {
+		return nil
+	}
+	return []error{fmt.Errorf("%s take %d %% of their memory%s; stop the clients, lower --stall-timeout, or raise %s",
+		b.Name, 100*total/b.Limit, held.Largest(), flag)}
 }

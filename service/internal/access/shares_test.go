@@ -4,6 +4,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -15,12 +17,17 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	rpc "github.com/tidemark/tidemark/service/gen/commitlog/v1/commitlogv1connect"
 	"github.com/tidemark/tidemark/service/internal/servertest"
+	"github.com/tidemark/tidemark/service/server"
 )
 
-func (s *site) overKafka(name string) *kgo.Client {
+func (s *site) clientTLS() *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(s.ca.CertPEM)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.KafkaAddr), kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
+	return &tls.Config{RootCAs: roots}
+}
+
+func (s *site) overKafka(name string) *kgo.Client {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.KafkaAddr), kgo.DialTLSConfig(s.clientTLS()),
 		kgo.SASL(plain.Auth{User: name, Pass: s.tokens[name]}.AsMechanism()), kgo.DefaultProduceTopic("default"), kgo.ProducerLinger(0))
 	require.NoError(s.t, err)
 	s.t.Cleanup(client.Close)
@@ -83,6 +90,37 @@ func TestCallsOfOnePrincipalLeaveRoomForAnother(t *testing.T) {
 	require.Equal(t, "OVERLOADED", a.produce(1, 0, 0))
 	require.Equal(t, "appended", shop(s).produce(1, 0, 0))
 	require.Contains(t, s.warnings(), "of 16 calls (user:ann")
+}
+
+func TestTheStatusNamesWhoHoldsTheMemory(t *testing.T) {
+	for name, c := range map[string]struct{ request, warning string }{
+		"requests": {
+			"POST /v1/logs/default/records HTTP/1.1\r\n%sContent-Length: 300000\r\n\r\n" + strings.Repeat("x", 200_000),
+			`requests take \d+ % of their memory \(user:ann has \d+ % of that\).*--request-budget`,
+		},
+		"answers": {
+			"GET /v1/logs/default/tail?from=0 HTTP/1.1\r\n%s\r\n",
+			`answers take \d+ % of their memory \(user:ann has \d+ % of that\).*--answer-budget`,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := start(t, allowAll, func(o *servertest.Options) {
+				o.Server.Limits = server.Limits{RequestBytes: 240_000, AnswerBytes: 240_000, Stall: patience}
+			})
+			for range 40 { // more than the buffers of a socket take
+				s.put("default", strings.Repeat("x", 500_000))
+			}
+			stalled, err := tls.Dial("tcp", s.Addr, s.clientTLS())
+			require.NoError(t, err)
+			defer stalled.Close()
+			fmt.Fprintf(stalled, c.request, "Host: localhost\r\nAuthorization: Bearer "+s.tokens["ann"]+"\r\n")
+			warning := regexp.MustCompile(c.warning)
+			require.Eventually(t, func() bool { return warning.MatchString(s.warnings()) }, patience, tick)
+
+			stalled.Close()
+			require.Eventually(t, func() bool { return !strings.Contains(s.warnings(), "memory") }, patience, tick)
+		})
+	}
 }
 
 func TestLogsAndGroupsCountForTheirCaller(t *testing.T) {

@@ -8,6 +8,7 @@ package budget
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -70,6 +71,13 @@ func (b *Budget) Used() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.used
+}
+
+// Held returns the booked bytes of each caller that has some.
+func (b *Budget) Held() map[Caller]int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return maps.Clone(b.mu.held)
 }
 
 // Exhausted returns the error for a call that finds no room.
