@@ -39,6 +39,24 @@ func responses(a *etcdraft.Appender) (names string) {
 // rest lets the log finish its work in the background.
 func rest() { time.Sleep(time.Minute) }
 
+func TestTheOptionGoStartsTheWriter(t *testing.T) {
+	onBoth(t, func(t *testing.T, k kind) {
+		started := 0
+		d := waltest.New(512)
+		o := on(d)
+		o.Go = func(write func()) {
+			started++
+			go write()
+		}
+		s := k.open(t, o)
+		p, err := s.SaveAsync(update{Entries: entries(1, 1)})
+		require.NoError(t, err)
+		require.NoError(t, p.Wait(t.Context()))
+		require.Equal(t, 1, started)
+		require.Equal(t, dump(s), dump(k.open(t, on(d.State().Oldest().Disk()))))
+	})
+}
+
 func TestMessagesDuringASyncShareTheNextOne(t *testing.T) {
 	onBoth(t, func(t *testing.T, k kind) {
 		synctest.Test(t, func(t *testing.T) {

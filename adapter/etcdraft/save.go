@@ -44,7 +44,10 @@ func (s *Storage) SaveAsync(u Update) (Pending, error) {
 	if err != nil {
 		w = ended(err)
 	}
-	if writer {
+	switch {
+	case writer && s.spawn != nil:
+		s.spawn(s.writeAll)
+	case writer:
 		go s.writeAll()
 	}
 	return Pending{w}, err
@@ -169,7 +172,7 @@ func (s *Storage) queue(p step) {
 	s.mu.queue = append(s.mu.queue, s.mu.newest)
 }
 
-// writeAll runs on a new goroutine.
+// writeAll runs on a goroutine of its own.
 func (s *Storage) writeAll() {
 	growStack(0)
 	for s.writeNext() {

@@ -58,6 +58,10 @@ type Options struct {
 	// call the storage. Calls may overlap, and the last one may come after Close has returned.
 	Notify func()
 
+	// Go, if not nil, replaces the go statement with which [Storage.SaveAsync] starts to write. With it,
+	// many storages can reuse their goroutines. It must start write on another goroutine, and not wait.
+	Go func(write func())
+
 	// Retry, if not nil, is called after a write of the queue has failed, and the log has not.
 	// attempts counts the failures of that write, from 1. If Retry returns true, the storage tries
 	// again. Otherwise the save fails. So a node can wait for space on a full disk, and keep running.
@@ -114,6 +118,7 @@ type Storage struct {
 	limits    limits
 	logger    *slog.Logger
 	notify    func()
+	spawn     func(write func())
 	retry     func(error, int) bool
 	close     func() error
 
@@ -220,6 +225,7 @@ func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
 		limits:      limitsOf(&o.Log),
 		logger:      cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)),
 		notify:      o.Notify,
+		spawn:       o.Go,
 		retry:       o.Retry,
 	}
 }
