@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20270101135816-21e97626309e
+	github.com/tidemark/tidemark v0.0.0-20270101173332-c2e803286143
 	github.com/stretchr/testify v1.12.1
 )
 
