@@ -35,7 +35,7 @@
 //
 //	loop.go     the Loop: ticks, messages, and the stop after a failure
 //	group.go    a Group: its messages, proposals and applied entries
-//	writes.go   writes to the storage, and the answers that wait for them
+//	writes.go   writes to the storage, and the answers that wait for them; writers.go has their goroutines
 //	full.go     a disk without space
 //	gather.go   how a leader lets more proposals share a sync
 //	storage.go  the stored form of entries, and what raft reads

@@ -143,13 +143,14 @@ type proposal struct {
 	data []byte
 }
 
-// Open opens the storage of a group in dir. It sets the Format and Notify of options.
+// Open opens the storage of a group in dir. It sets the Format, Notify and Go of options.
 func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
 	g := &Group{Config: c, loop: l}
 	rand.Read(g.mu.readID[:])
 	g.alarm = time.AfterFunc(time.Hour, func() { l.schedule(g) })
 	g.alarm.Stop()
 	options.Format, options.Notify = format{}, func() { l.schedule(g) }
+	options.Go = l.writers.run
 	options.Log.KeepFree = cmp.Or(options.Log.KeepFree, -1) // the engine keeps a reserve of its own
 	g.outlastShortages(&options)
 	var err error
@@ -238,6 +239,7 @@ func (g *Group) stop() {
 // Close stops the group, and closes its storage.
 func (g *Group) Close() error {
 	g.Stop()
+	defer g.loop.writers.dismiss() // so none outlives the last group
 	return g.storage.Close()
 }
 

@@ -83,6 +83,8 @@ type Loop struct {
 	fail func(error)
 	wake chan struct{}
 
+	writers writers
+
 	// turn is held during a step. It guards these fields, and those of each Group.
 	turn   sync.Mutex
 	groups []*Group // by id
