@@ -5,7 +5,7 @@ import "sync"
 const maxIdleWriters = 256
 
 // writers are the goroutines on which the storages of a loop write. With many busy groups, most writes
-// have one entry. A new goroutine for each would cost a member about 3 % of its time, mostly for the stack.
+// have one entry. A new goroutine for each would have to grow a new stack.
 //
 // The zero value is ready, and safe for concurrent use.
 type writers struct {
