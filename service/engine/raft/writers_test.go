@@ -44,3 +44,13 @@ func TestWritersAreReusedUntilTheyAreDismissed(t *testing.T) {
 		w.dismiss()
 	})
 }
+
+func TestTheGroupsOfALoopShareTheirWriters(t *testing.T) {
+	withLeader(t, func(t *testing.T, l *leading) {
+		l.writers.dismiss()
+		for group := uint64(1); group <= 3; group++ {
+			l.write(group, 10)
+		}
+		require.Len(t, l.writers.idle, 1)
+	})
+}
