@@ -49,7 +49,7 @@ var serviceDiagram = []row{
 
 	{"compact", "internal/gate"},
 	{"internal/backup", "reason gen/commitlog/v1"},
-	{"internal/budget", "auth reason"},
+	{"internal/budget", "auth reason internal/share"},
 	{"auth/devcert", ""},
 	{"auth", "internal/mounts reason"},
 	{"internal/expand", messages},

@@ -145,13 +145,8 @@ func (s *Server) crowding() (warnings []error) {
 
 // crowdedBudget returns one warning or none.
 func crowdedBudget(b *budget.Budget, flag string) []error {
-	var held share.Ledger
-	var total int64
-	for caller, size := range b.Held() {
-		held.Add(string(caller), int(size))
-		total += size
-	}
-	if !share.Crowded(int(total), int(b.Limit)) {
+	total, held := b.Crowd()
+	if total == 0 {
 		return nil
 	}
 	return []error{fmt.Errorf("%s take %d %% of their memory%s; stop the clients, lower --stall-timeout, or raise %s",

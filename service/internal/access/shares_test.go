@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"regexp"
 	"strings"
 	"testing"
@@ -113,6 +114,7 @@ func TestTheStatusNamesWhoHoldsTheMemory(t *testing.T) {
 			stalled, err := tls.Dial("tcp", s.Addr, s.clientTLS())
 			require.NoError(t, err)
 			defer stalled.Close()
+			require.NoError(t, stalled.NetConn().(*net.TCPConn).SetReadBuffer(128<<10))
 			fmt.Fprintf(stalled, c.request, "Host: localhost\r\nAuthorization: Bearer "+s.tokens["ann"]+"\r\n")
 			warning := regexp.MustCompile(c.warning)
 			require.Eventually(t, func() bool { return warning.MatchString(s.warnings()) }, patience, tick)

@@ -8,7 +8,6 @@ package budget
 
 import (
 	"context"
-	"maps"
 	"net"
 	"slices"
 	"sync"
@@ -55,6 +54,8 @@ type Budget struct {
 		held    map[Caller]int64     // never 0
 		waiting map[Caller][]*waiter // oldest first, and never empty
 		loans   loans
+
+		crowdedAt time.Time // zero while the budget is not crowded
 	}
 }
 
@@ -71,13 +72,6 @@ func (b *Budget) Used() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.mu.used
-}
-
-// Held returns the booked bytes of each caller that has some.
-func (b *Budget) Held() map[Caller]int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return maps.Clone(b.mu.held)
 }
 
 // Exhausted returns the error for a call that finds no room.
@@ -218,6 +212,7 @@ func (b *Booking) add(size int64) {
 	}
 	b.size.Add(size)
 	mu.used += size
+	b.Budget.noteCrowd()
 	if mu.held[b.Caller] += size; mu.held[b.Caller] == 0 {
 		delete(mu.held, b.Caller)
 	}
