@@ -51,5 +51,5 @@
 //	next     no stream before covered has this number or a higher one
 //
 // A fifth number follows only if the set has given up damaged records that are still live. It is the
-// lowest of their positions. c99afd1c ignores it.
+// lowest of their positions. Older releases ignore it.
 package streamop

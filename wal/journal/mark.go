@@ -118,7 +118,7 @@ func removeMark(fsys vfs.FS, dir string) error {
 
 // checkNew returns an error if root has no journal, and a log below it shows that it had one.
 //
-// c99afd1c has left no marks. But if a directory waits for the journal, as a mount point does, then any
+// Older releases left no marks. But if a directory waits for the journal, as a mount point does, then any
 // log that was not closed is such a sign.
 func checkNew(fsys vfs.FS, root string) error {
 	dir := filepath.Join(root, Dir)

@@ -48,7 +48,7 @@ func MayNeedJournal(fsys vfs.FS, dir string, plan *recovery.Plan) bool {
 	case IsAtRest(plan):
 		return false
 	}
-	return len(Roots(fsys, dir)) > 0 // c99afd1c has left no marks
+	return len(Roots(fsys, dir)) > 0 // older releases left no marks
 }
 
 // IsAtRest reports whether the log is a checkpoint, has no segment, or has begun none since a Close.
