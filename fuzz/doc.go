@@ -1,4 +1,5 @@
-// Package fuzz tests the log on the disk states that a crash can leave.
+// Package fuzz tests the log on the disk states that a crash or damage can leave. README.md lists
+// each claim with its test.
 //
 // # Crash states
 //
@@ -47,6 +48,22 @@
 // returns must be durable in all cases.
 //
 // The tests of the oracle break a promise of the log, one at a time. The oracle must notice each.
+//
+// # Damage
+//
+// Other tests damage a log and open it. Three results are allowed, and package refdecoder tells the
+// test which one each case must have:
+//
+//   - Whole: all records are there.
+//   - Short: the newest records are missing, because the damage looks like an interrupted write.
+//     Open reports a torn or ambiguous tail.
+//   - Refused: the log reports the damage.
+//
+// A log may be short only if nothing on the disk proves the missing records durable. Damage to a whole
+// sector or file can destroy that proof, and the output counts such logs as lost. If one flipped bit
+// is the cause, Open must bring the records back.
+//
+// The tests of a rescue and of a repair compare them with a reader that tries every place of every file.
 package fuzz
 
 import "github.com/tidemark/tidemark/internal/vfs"

@@ -2,10 +2,28 @@
 //
 // The command is in cmd/tidemark, and the Go client is package client. To embed a server, see the
 // packages engine and server. The manual begins at docs/server/start.md in the repository, and a
-// test here runs the transcript of that page.
+// test here runs the transcripts of the server's pages.
 //
 // docs/architecture.md describes the packages. After a change in proto, run proto/generate.sh.
 //
 // The benchmarks in bench and the tests in server/browser are modules of their own. They are not
 // published, and the pattern ./... leaves them out.
+//
+// # Tests
+//
+// These tests prove the main promises. The comments of their packages say more.
+//
+//	internal/kill      SIGKILL loses and repeats no acknowledged record, and reuses no offset that was read.
+//	engine             The same holds for simulated power cuts (-run PowerCuts), also for the commits
+//	                   of groups, during compaction, and with many partitions.
+//	internal/kafka     Each protocol reads what the others wrote. A producer may be cut off after any
+//	                   byte of an answer. franz.sh runs franz-go's own test of consumer groups.
+//	internal/apache    Apache Kafka's clients, Streams, Connect and MirrorMaker work. The server answers
+//	                   generated requests as Kafka does, except for a list of differences. See run.sh.
+//	internal/access    Each caller has exactly its rights on each protocol. Revocation ends streams.
+//	internal/pressure  One caller's stalled tails and uploads leave memory for the others. Input past
+//	                   a limit is refused promptly.
+//	server             Each error is right on each protocol. In server/browser, Chromium uses the page.
+//	bench/soak         Memory stays flat under load, and no goroutine or descriptor leaks.
+//	cluster, faults    A cluster keeps its promises under simulated faults, and under real ones.
 package service

@@ -28,6 +28,17 @@ import (
 // records a second, relative to one file, and the flushes of the device for n records.
 //
 //	TMPDIR=DIR go test ./bench/load -run - -bench Flush -benchtime 15x
+//
+// Tidemark offers wal/streams and wal/journal instead of a shared flush, for these reasons:
+//
+//   - One log stays several times as fast. Each file needs a write of its own page, while one log
+//     writes all records side by side.
+//   - The kernel already joins the flushes that wait at the same time.
+//   - syncfs also waits for the pages of all other programs. On XFS it flushes the device only if
+//     it has metadata to write, so it does not make the records durable.
+//   - sync_file_range writes no metadata and does not flush the device. New blocks may be lost, and
+//     all blocks on btrfs. One fdatasync afterwards flushes the whole device on ext4 and XFS, but no
+//     documentation promises that.
 func BenchmarkFlush(b *testing.B) {
 	for _, n := range []int{1, 16, 200} {
 		b.Run(fmt.Sprintf("files=%d", n), func(b *testing.B) { flushes(b, n) })

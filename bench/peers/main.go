@@ -3,8 +3,17 @@
 //
 //	cd bench/peers && go run . -dir DIR
 //
-// Each log is used as its authors mean it. A log without group commit is measured a second time
-// behind a batcher, which adds it.
+// The comment in bench/main.go explains the method and the report.
+//
+// The rivals are Pebble's record writer, etcd's wal, raft-wal, tidwall/wal and the log of
+// Prometheus. RocksDB joins if db_bench is installed. These rules keep the comparison fair:
+//
+//   - Each log is used as its authors intend. Its options are in a file of its own, and go.mod has
+//     its version.
+//   - A log without group commit is measured a second time, "batched": with a batcher that adds it.
+//   - Pebble's writer and Tidemark are both measured on new files and on recycled ones.
+//   - The log of Prometheus does not sync its appends, so the durable workloads leave it out.
+//   - If a log promises less than the others, such as no checksum, the end of the report says so.
 package main
 
 import (

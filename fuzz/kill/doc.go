@@ -1,5 +1,7 @@
 // Package kill kills processes that write a log, or cuts the power of their file system. Then it
-// verifies that the log kept its promises.
+// verifies that the log kept its promises:
+//
+//	go test ./fuzz/kill -v
 //
 // # Processes
 //
@@ -31,7 +33,7 @@
 //   - The ioctl FS_IOC_SHUTDOWN shuts its file system down, ext4 or xfs. The page cache is lost, as
 //     after a power cut.
 //
-// The last way needs root, loop devices and the flag -powercut. It verifies the rules of package
-// vfs for file systems against a real kernel. It cannot find a missing flush of the device: the
-// device keeps all that the kernel has written to it.
+// The last way needs root, loop devices, e2fsprogs, xfsprogs and the flag -powercut. It tries four
+// journal modes of ext4, and verifies the rules of package vfs for file systems against a real kernel.
+// It cannot find a missing flush of the device: the device keeps all that the kernel has written to it.
 package kill

@@ -1,4 +1,7 @@
-// Package model compares the log with a simple model of itself. It has only tests.
+// Package model compares the log with a simple model of itself. It has only tests, and is a module
+// of its own:
+//
+//	go test -C fuzz/model . -v
 //
 // # Scripts
 //

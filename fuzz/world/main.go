@@ -15,6 +15,24 @@
 //
 // The situations are functions in space.go, mounts.go and directory.go. They call methods of scene:
 // those in scene.go use the log, and those in disk.go the file system.
+//
+// # How the log behaves
+//
+// While the disk is full, a quota is reached or no inode is free, appends return ErrNoSpace and are
+// not in the log. Later appends succeed without another Open. After a btrfs snapshot, TruncateFront
+// on a full disk returns ErrNoSpace too, because it needs a new block.
+//
+// In these situations the log returns ErrFailed, and takes no more appends. The next Open finds all
+// acknowledged records, unless the directory was removed.
+//
+//   - A thin disk has less space than it reports.
+//   - A tmpfs or another log is mounted over the log.
+//   - The file system is unmounted with -l, is shut down, or turns read-only after an error.
+//   - The directory is moved or removed, and another log is made there.
+//
+// If a backup replaces the directory or its files, a reader ends with ErrRewound. If a backup is
+// copied over newer files, Open returns ErrCorrupt. On a frozen file system the log waits. In the
+// other situations it goes on working.
 package main
 
 import (

@@ -2,6 +2,20 @@
 // the reason. With CI=true in the environment it fails, so that a green CI has run every test.
 //
 // A test that cannot apply to the operating system or to the file system calls t.Skip instead.
+//
+// # Tests on a busy machine
+//
+// A test that does not call [Night] must pass on a busy machine. These are the usual traps:
+//
+//   - A log writes a queued append after 1 ms, and a mark after 100 ms without appends. It may also
+//     write FRONT 100 ms after it begins a segment. If that would change the result, run the test in
+//     a bubble of testing/synctest.
+//   - The clusters in the tests of service/engine run in fake time, but have no seed. If a test needs
+//     a certain leader, or a member that has heard some news, it must wait for that.
+//   - Clusters on real sockets have real timers. If the machine stalls a leader for 500 ms, the test
+//     may meet an election.
+//
+// To find a rare failure, run the test alone with -count 1000, in more processes than there are processors.
 package need
 
 import (

@@ -85,11 +85,59 @@
 // # Many partitions
 //
 // Three more tables measure a topic with many partitions. The first has Apache Kafka as the rival,
-// and needs java and mvn. The file docs/testing/partitions.md of the repository has their method.
+// and needs mvn and Java 17 or later. Keep 25 GiB free in -dir.
 //
 //	go run ./bench -scale rates -svg FILE
-//	go run ./bench -scale life
+//	go run ./bench -scale life -idle 65s
 //	go run ./bench -scale elections -for 10m
+//
+// Clients and servers share the processors and one disk, and speak Kafka's protocol. Eight of a
+// record's 256 bytes are its key, which chooses the partition. The producers have the settings of
+// the Kafka rows. There are two loads:
+//
+//	closed     64 producers each send one record and wait for the answer. They use the messages of
+//	           franz-go, but not its client, which would take the processors from the server.
+//	pipelined  4 clients of franz-go each keep up to 10,240 records unacknowledged.
+//
+// # Rates
+//
+// The rows "closed" and "pipelined" have one server, and those with "members-" have three. The row
+// "latency" has one closed loop, and "large" has four with records of 256 KiB.
+//
+// Each number of partitions has its own Tidemark server or cluster. All servers of a row run at once,
+// and get the load in turns, after one turn to warm up. After a turn, the bench waits until the server
+// is quiet, for at most the length of a turn. It then writes all dirty pages. So no server pays for
+// work that another has put off. The wait counts for no rate and no CPU time, which favours a server
+// that puts work off.
+//
+// The bytes written are write_bytes of /proc/PID/io, from the warm-up to the end of the row. The
+// elections are the rise of all epochs, so a planned change of the leader counts too. The share of
+// busy processors is from /proc/stat. It includes the clients, and counts a wait for the disk as idle.
+//
+// Apache Kafka is one process in KRaft mode with its default settings: see apache.go. Maven gets it
+// once, into tidemark-bench in the user's cache directory. The process has all topics of a row, so
+// all profit from its warm-up. Each number of partitions has one topic without a sync, and one with
+// flush.messages=1.
+//
+// # Life
+//
+// One server, and then three members, go through these steps under "ulimit -n 1024":
+//
+//	create        The time runs from the request until each partition has a leader.
+//	memory, disk  The largest member counts, with its resident set and its files as in "disk".
+//	idle          The CPU time of all members counts for -idle, after a pause of the same length.
+//	              A pause of over a minute leaves out the checkpoint of the journal.
+//	scrape        One request reads all series in /metrics of a single server.
+//	SIGKILL       For a single server, the time runs from its start until /readyz succeeds, with a
+//	              warm page cache and no client. In a cluster, it runs from the kill of the member
+//	              that leads most partitions until each partition has acknowledged a record.
+//
+// The client looks for a new leader every 50 ms. By default, franz-go would wait for up to 5 s.
+//
+// # Elections
+//
+// Three members get both loads together. Nothing fails, so the load alone causes each election.
+// Segments and a retention of 1 MiB a partition bound the disk space.
 //
 // # Moves
 //
@@ -101,6 +149,9 @@
 // A step ends once nothing moves, and the leaders are within one of even. The usual p99 is the mean
 // of those before and after all steps. Shares and moved bytes are those of the replicas' segments,
 // without the zeros at their ends. The least possible move is a seventh of all replicas.
+//
+// All members share the machine, so the receivers of a step divide -rate among them. The run fails
+// if a writer gets an error, or if an offset is not acknowledged exactly once.
 package main
 
 import (

@@ -7,9 +7,51 @@ package cluster_test
 //	go test ./cluster -run Simulation -sim.seed 17          replays one seed, with a trace
 //	go test ./cluster -run Simulation -v -sim.feature wide  gives each seed that feature
 //
+// A process uses one core. Above 5,000 seeds, add -timeout 0. Any change of the engine or of the
+// simulation may give a seed another run. So a fix needs a test of its own, not only a seed.
+//
+// A run has 2 to 7 engines. The network drops, repeats, delays and reorders packets, and splits. Servers
+// lose power, pause, lag and are killed. Disks fail syncs, fill up and are slow. Meanwhile clients append,
+// read, trim and compact, and an operator changes members and leaders. simKinds lists these events.
+//
+// What must hold:
+//
+//   - An offset never has two values. An acknowledged batch is there once, and a refused one is not.
+//   - Linearizable reads and refusals are fresh.
+//   - A term has one leader. A vote or an acknowledgement is durable when it is sent.
+//   - No member stops without a fault. A full disk is an excuse only while a member joins, with manual
+//     elections, or if even a write in place fails.
+//   - Without a rollback, no partition stops as diverged. Without damage, no replica is called damaged.
+//   - The files of a replica go only after it has left its raft group. Its id then never votes or
+//     acknowledges again.
+//   - A forced promotion loses only the offsets that it printed. The dropped records are in *.diverged.
+//   - No command and no repair makes a partition less available than the operator has asked for, or
+//     takes the room for appends.
+//   - After the faults, the cluster takes appends, and has the same bytes, logs and groups on all
+//     members. All moves have ended, and no files of former replicas are left.
+//
+// A rollback, in which a member returns on an older copy of its disk, breaks what raft relies on.
+// simrollback_test.go has the weaker rules for such a run.
+//
+// What is not simulated:
+//
+//   - TCP, TLS, the servers' protocols and the clients' libraries
+//   - clocks that jump
+//   - damage in the meta log, the journal or the last segment of a partition
+//   - a forced promotion of a member that has missed a move
+//   - a rollback together with an upgrade, with compaction or with retention
+//   - compaction and retention on disks that moves can fill
+//   - members of an older release
+//   - named producers, and the rebalances of consumer groups
+//   - descriptors of sockets, and of files other than the logs
+//   - races within one step, and a leader that gathers proposals
+//
 // In the root of the repository, this command shows that it notices broken rules:
 //
 //	go run ./fuzz/mutants -patches service/cluster/testdata/mutants
+//
+// Only the check of the terms notices the mutant force-keeps-term. It loses no record, because the
+// fence between incarnations also stops the old leader.
 //
 // The files:
 //

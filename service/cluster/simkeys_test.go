@@ -29,7 +29,8 @@ type keyOperator struct {
 }
 
 // useKeys turns encryption on, and rotates twice, member by member. A key then goes missing, or a
-// server with other keys wants to join.
+// server with other keys wants to join. The status must warn while the keys differ. A read that
+// needs the lost key must name it, and the other server must be refused.
 func useKeys(a *actor) {
 	o := keyOperator{a, map[*simServer]*codectest.Keys{}}
 	a.after(a.about(2*time.Second), a.endFaultsSoon)

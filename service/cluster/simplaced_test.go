@@ -204,7 +204,7 @@ func planCrowd(s *sim) {
 	p.partitions, p.bornPlaced, p.meta, p.dropEvery, p.delayEvery, p.syncTime, s.lull = 15, true, false, 0, 0, time.Millisecond/2, time.Hour
 }
 
-// crowd moves all partitions to one member.
+// crowd moves all partitions to one member. It must copy at most MaxCopies at a time.
 func crowd(a *actor) {
 	to := a.pick(1)
 	var all []uint32

@@ -195,6 +195,7 @@ func planUncovered(s *sim) {
 }
 
 // forceInAMove promotes the coordinator by force, because only its catalog surely has all moves.
+// The partitions that the promotion does not cover must lose nothing.
 func forceInAMove(a *actor) {
 	a.endFaultsSoon()
 	for range a.IntN(3) {

@@ -1,5 +1,21 @@
 package cluster_test
 
+// On Linux, a seed takes the same course each time, also on a busy machine. On other systems, and
+// with -race, it may take several. These commands compare the courses:
+//
+//	go test ./cluster -run SeedReplays -scale ci
+//	go test ./cluster -run SeedReplays -sim.first 17 -sim.seeds 3000   tries a tenth of that number
+//
+// A runner fixes the order of the goroutines. But synctest fires the timers of one instant in a random
+// order. So their goroutines stop before they use a file of a log, and go on in the order of the files.
+//
+// New code must follow two rules:
+//
+//   - Go still picks at random among the ready cases of a select, the keys of a map, and other timers
+//     of one instant. Such a choice must not decide a write, a packet or a result. If it does,
+//     TestSeedReplays prints the first line that differs.
+//   - Print with logf, not with fmt.Println. A real system call wakes sysmon, Go's monitor thread.
+
 import (
 	"context"
 	cryptorand "crypto/rand"

@@ -1,5 +1,14 @@
 package cluster_test
 
+// A change of voters must do no harm. A failure begins with the name of the rule that it breaks:
+//
+//	the majority lags  A majority of the new voters has the entries that were committed a second before.
+//	too few replicas   A placed partition keeps the lowest factor that the operator has asked for.
+//	a rack is vital    If a placed partition or the meta log could lose any rack, it still can.
+//	early removal      Once the status drops a removed member, it votes in no partition.
+//
+// The operator may ask for less, such as two of three replicas in one rack: see wishes.
+
 import (
 	"context"
 	"log/slog"

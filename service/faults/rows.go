@@ -45,6 +45,7 @@ var rows = map[string]struct {
 	"smoke":   {"many faults, once each", smoke},
 }
 
+// killLeaders kills the leader every few seconds, and limits the write gap on each protocol.
 func killLeaders(r *rig) {
 	r.begin(3)
 	var kills []check.Span
@@ -75,6 +76,7 @@ func (r *rig) killLeader(period time.Duration) check.Span {
 	})
 }
 
+// killAll kills all members at once. Despite a large second log, they must take appends soon after each start.
 func killAll(r *rig) {
 	const ballast = "ballast"
 	r.begin(3)
@@ -96,6 +98,8 @@ func killAll(r *rig) {
 	r.bar(recoveries.quantile(1) <= 5*time.Second, "from the start to appends over both protocols: %v; want max <= 5 s", recoveries)
 }
 
+// partitions splits five members in several ways, and drops a share of their packets. An isolated leader
+// must acknowledge nothing and answer no probe, while its successor appends.
 func partitions(r *rig) {
 	r.begin(5)
 	for round := range r.scaled(2) {
@@ -140,6 +144,7 @@ func (r *rig) isolateLeader(name string, d time.Duration, how func(leader, rest 
 		leader.name, acks, tried, reads, elsewhere)
 }
 
+// pauses stops the leader with SIGSTOP. When it wakes up, it must acknowledge nothing and answer no probe.
 func pauses(r *rig) {
 	r.begin(3)
 	r.pauseLeader(15 * time.Second)
@@ -170,6 +175,8 @@ func (r *rig) pauseLeader(d time.Duration) {
 	r.figure("write gap %.2f s over gRPC, %.2f s over Kafka", r.gaps(all, grpc)[0].Seconds(), r.gaps(all, kafka)[0].Seconds())
 }
 
+// rollingRestarts restarts one member after another with SIGTERM. The idempotent writers must get no error,
+// and the pinned ones only errors that allow a retry.
 func rollingRestarts(r *rig) {
 	r.begin(3)
 	r.hold(time.Second)

@@ -30,6 +30,8 @@ func (r *rig) stuff(name string, mebibytes int) {
 	r.must(c.Log(name).Flush(ctx))
 }
 
+// slowSyncs delays the syncs of one member. A slow follower must hardly slow the appends, and a slow
+// leader must give up the lead.
 func slowSyncs(r *rig) {
 	r.begin(3)
 	r.pinLeader()
@@ -78,6 +80,8 @@ func (r *rig) slowLeader(d time.Duration) {
 	r.hold(2 * time.Second)
 }
 
+// failingDisks fails a sync or fills the disk, on the leader and on a follower. After EIO the member must
+// end with an error, and rejoin later. With a full disk it must stay up, and say so.
 func failingDisks(r *rig) {
 	r.prepareDisks(3)
 	r.begin(3)
@@ -149,6 +153,8 @@ func (r *rig) role(m *member) string {
 	return "follower"
 }
 
+// damages flips a bit, cuts a file or deletes one, in an old segment and in the newest. The victim must
+// stay up and keep its files. Once the leader is back, the victim must repair itself, and be able to lead.
 func damages(r *rig) {
 	r.begin(3)
 	old := func(s []segment) segment { return s[r.random.IntN(len(s)-1)] }
@@ -194,6 +200,8 @@ func (r *rig) damage(name string, harm func([]segment)) {
 	r.settle()
 }
 
+// powerCuts cuts the power of one member, and of all. A cut is SIGKILL, and then the shutdown ioctl of ext4
+// with NOLOGFLUSH. So the next mount sees nothing that was only in the page cache.
 func powerCuts(r *rig) {
 	r.prepareDisks(3)
 	r.begin(3)

@@ -24,6 +24,7 @@ const (
 	quietName  = "quiet"
 )
 
+// slowCatchUps brings a member back behind a slow link. The link must carry little more than it has missed.
 func slowCatchUps(r *rig) {
 	r.prepare(3)
 	r.beginIdle()
@@ -55,6 +56,7 @@ func (r *rig) catchUpSlowly(partitions, records, size int) {
 	r.deleteBulk()
 }
 
+// slowImports fills slow links with an import. Appends to a quiet log must stay fast, and the followers ready.
 func slowImports(r *rig) {
 	r.prepare(3)
 	r.beginIdle()

@@ -76,7 +76,8 @@ func values(log *client.Log) (all []string, err error) {
 	return all, err
 }
 
-// wideLogs uses three names in turn, and has two such logs at a time.
+// wideLogs creates, fills and deletes logs of 50 partitions, and a kill or a partition hits each step.
+// It uses three names in turn, and has two such logs at a time.
 func wideLogs(r *rig) {
 	const records = 10
 	r.crowd = 4
@@ -183,6 +184,8 @@ func (t *team) progress() (values, deliveries int, committed map[uint32]uint64) 
 	return len(t.seen), deliveries, maps.Clone(t.committed)
 }
 
+// consumerGroups lets Kafka consumers share a log under kills and partitions. The group must get every
+// record, and lose no acknowledged commit.
 func consumerGroups(r *rig) {
 	const name, records = "shared", 10
 	r.crowd = 4

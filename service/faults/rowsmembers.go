@@ -18,6 +18,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
+// churn adds, promotes, demotes and removes members. A kill or a partition hits each change, which must
+// still settle.
 func churn(r *rig) {
 	r.prepare(5)
 	r.begin(3)
@@ -73,6 +75,8 @@ func (r *rig) disturb() {
 	r.settle()
 }
 
+// catchUp turns a single server with data into three. An old leader with a diverging tail then needs a
+// snapshot, and is killed while it catches up. A follower is wiped, and must get a new id.
 func catchUp(r *rig) {
 	r.growFromOne()
 	for range r.scaled(3) {
@@ -165,6 +169,8 @@ func (r *rig) fallBehind() {
 		victim.name, last, diverging, first, reached, goal)
 }
 
+// manualDrills switches and promotes leaders under --elect manual. Only promote --force may lose records,
+// exactly from the offset that it prints. The old leader must save those in its *.diverged.
 func manualDrills(r *rig) {
 	r.flags = []string{"--elect", "manual"}
 	r.begin(3)

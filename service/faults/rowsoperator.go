@@ -16,7 +16,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// rollbacks has no load, since a loss is certain, and the checker would report it.
+// rollbacks brings a member back on an older copy. The last member with the lost records must never serve
+// them. The row has no load, since a loss is certain, and the checker would report it.
 func rollbacks(r *rig) {
 	r.prepare(3)
 	r.found(r.members[0])
@@ -91,6 +92,8 @@ func (r *rig) noticed(m *member, log string, records []string) string {
 	return ""
 }
 
+// moves restarts each member on the address of another, which must heal by itself. Then all get new
+// addresses, which must heal after "members add" at one member.
 func moves(r *rig) {
 	r.prepare(6)
 	r.begin(3)

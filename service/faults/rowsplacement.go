@@ -76,6 +76,8 @@ func (r *rig) awaitEven(when string) {
 	r.bar(even, "%s, the members that are not drained lead %v partitions and have %v", when, leads, replicas)
 }
 
+// rebalances kills members during a cancelled rebalance, a rebalance and a drain. Replicas and leaders must
+// end within one of even, and the old files must go.
 func rebalances(r *rig) {
 	r.crowd = 16
 	r.widen(15)
@@ -136,6 +138,8 @@ func (r *rig) killOne() {
 	r.settle()
 }
 
+// repairs damages members while they run, and while they are down. All replicas must be repaired without
+// an operator.
 func repairs(r *rig) {
 	r.widen(3)
 	r.begin(3)

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
+// fewDescriptors gives one member too many partitions and connections for its descriptors. It must stay up.
 func fewDescriptors(r *rig) {
 	const few = 1024
 	r.crowd = 4
@@ -46,6 +47,8 @@ func fewDescriptors(r *rig) {
 	r.finish()
 }
 
+// fullDisks fills the disks of all members. They must serve reads and the status. After "logs delete",
+// appends must resume without a restart.
 func fullDisks(r *rig) {
 	r.crowd, r.flags = 4, []string{"--reserve", "5%"}
 	r.prepareDisks(3)

@@ -1,6 +1,8 @@
 // Etcdraft compares package etcdraft with etcd's own wal, and raft loops with each other.
 //
 //	go run ./etcdraft -dir /on/the/disk
+//
+// The comments in save.go describe the stores, and those in node.go the loops.
 package main
 
 import (

@@ -4,6 +4,9 @@
 // only appends these bytes.
 //
 //	go run ./groups -dir /on/the/disk
+//
+// Pebble has memtables of 64 MiB and never stalls. So a short round ends before Pebble has done
+// most of its compactions.
 package main
 
 import (

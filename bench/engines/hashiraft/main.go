@@ -1,5 +1,6 @@
 // The command hashiraft compares adapter/hashiraft with raft-wal and raft-boltdb. Each result is
 // the mean time of one operation, or with -median the median.
+// For its best speed, raft-boltdb runs with NoFreelistSync.
 package main
 
 import (

@@ -4,6 +4,9 @@
 // which order the appends took effect, and no search is needed. [History.Check] looks at every
 // operation in O(n log n) time. [History.CrossCheck] gives the same history to porcupine.
 //
+// Check builds one log from the acknowledgements, the readers and the members' files. An append
+// without an answer may be in that log once, or not at all.
+//
 // The partition may be trimmed, but not compacted.
 package check
 
