@@ -68,4 +68,6 @@ need_test_programs() {
 	need mkfs.ext4 e2fsprogs
 	need curl curl
 	need kcat kcat
+	need jq jq
+	need openssl openssl
 }

@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -74,6 +74,7 @@ var diagram = []row{
 	{"internal/vfs/vfstest", "internal/vfs"},
 	{"internal/vfs", ""},
 	{"internal/child", ""},  // for tests
+	{"internal/manual", ""}, // for tests
 	{"internal/need", ""},   // for tests
 	{"internal/sample", ""}, // for tests
 	{"internal/scale", ""},
@@ -90,7 +91,7 @@ var diagram = []row{
 //
 // An entry is a package, a package with all packages below it (x/...), or a pattern of file names.
 var restricted = map[string]string{
-	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/need internal/sample internal/sampledisk internal/scale wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
+	"os":              "internal/vfs/... internal/codec/key.go internal/child internal/human internal/manual internal/need internal/sample internal/sampledisk internal/scale wal/files wal/archive fuzz/combined fuzz/kill fuzz/mutants " + programs,
 	"sync":            "wal/... internal/codec internal/codectest internal/spin internal/storetest internal/vfs/... fuzz/... " + programs,
 	"sync/atomic":     "wal/... internal/codec internal/vfs/... fuzz/... index " + programs,
 	"reflect":         "fuzz/... " + programs,

@@ -1,0 +1,24 @@
+//go:build unix
+
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/manual"
+	"github.com/tidemark/tidemark/internal/need"
+)
+
+func TestTranscripts(t *testing.T) {
+	t.Parallel()
+	need.Programs(t, "go", "bash")
+	bin := manual.Build(t, ".")
+	manual.EachTranscript(t, manual.WalctlDirs, func(t *testing.T, steps []manual.Step) {
+		shell := manual.Start(t, bin)
+		for _, step := range steps {
+			require.NoError(t, shell.Run(step))
+		}
+	})
+}
