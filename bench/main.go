@@ -28,6 +28,9 @@
 // The target "tidemark" writes new files. The target "tidemark, truncated" recycles its files: it
 // drops old records as it grows, and keeps about two segments.
 //
+// The workload "archive, restore" compares a restore with a synced copy of the log's segments. Both
+// read from the page cache. The archive is a directory, so no workload measures S3.
+//
 // # The report
 //
 //	vs disk         throughput relative to the disk

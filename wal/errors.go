@@ -71,6 +71,10 @@ var (
 	// was moved, replaced or removed. The error wraps the cause. To go on, close the log and open
 	// it again, at the path where its directory is now. An append that returns ErrFailed without
 	// ErrUnknownOutcome is certainly not in the log.
+	//
+	// The log also fails if its file system is unmounted, is hidden by another mount, or turns
+	// read-only. A thinly provisioned disk that runs out of space causes ErrFailed too, not
+	// ErrNoSpace. On a frozen file system the log only waits.
 	ErrFailed = commit.ErrFailed
 
 	// ErrUnknownOutcome: the append was under way when a write or a sync failed. Its records may or

@@ -96,7 +96,8 @@
 // the Kafka rows. There are two loads:
 //
 //	closed     64 producers each send one record and wait for the answer. They use the messages of
-//	           franz-go, but not its client, which would take the processors from the server.
+//	           franz-go, but not its client. That client's cost grows with the partitions, so it
+//	           would take the processors from the server.
 //	pipelined  4 clients of franz-go each keep up to 10,240 records unacknowledged.
 //
 // # Rates
@@ -113,6 +114,9 @@
 // The bytes written are write_bytes of /proc/PID/io, from the warm-up to the end of the row. The
 // elections are the rise of all epochs, so a planned change of the leader counts too. The share of
 // busy processors is from /proc/stat. It includes the clients, and counts a wait for the disk as idle.
+//
+// The journal puts writes off only on ext4 and XFS. With 1,000 partitions, a tmpfs loses more by that
+// than it saves in syncs. So the figure of -ceiling is no upper bound there.
 //
 // Apache Kafka is one process in KRaft mode with its default settings: see apache.go. Maven gets it
 // once, into tidemark-bench in the user's cache directory. The process has all topics of a row, so

@@ -6,6 +6,7 @@ import (
 )
 
 // A feature is a rare situation that some seeds add to their plan. A run has at most one.
+// The test fails if 10 runs with a feature never reach its situation, or if 100 runs miss one of its kinds.
 type feature struct {
 	name    string
 	percent uint64     // of the seeds

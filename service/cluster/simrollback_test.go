@@ -1,5 +1,15 @@
 package cluster_test
 
+// After a rollback an offset may have two values, and reads may be stale. But the cluster must report
+// that. These rules hold at the end of such a run:
+//
+//   - No two replicas that serve differ, also without a new append. If they are a majority, they take appends.
+//   - Each other replica has stopped with an error. If its member still runs, the status has a warning.
+//   - If a majority runs and differs in its logs or groups, the meta log has no leader. Each member
+//     then warns of that, or knows no leader.
+//   - Each acknowledged record is in the log, in a stopped replica, or in a *.diverged file. Only trimmed
+//     records may be missing.
+
 import (
 	"context"
 	"errors"

@@ -8,6 +8,7 @@ package cluster_test
 //	early removal      Once the status drops a removed member, it votes in no partition.
 //
 // The operator may ask for less, such as two of three replicas in one rack: see wishes.
+// After a forced promotion or a rollback, changes of voters are not checked.
 
 import (
 	"context"
