@@ -32,12 +32,19 @@ has dropped those records. "walctl restore" goes back to any of these points.
 
 archive cannot keep the program from dropping records. If the program drops some before
 they are uploaded, the archive gets a gap. archive says so, goes on, and exits with 2.
-It also exits with 2 if the store has lost an object.
+It also exits with 2 if the store has lost an object. Any missed byte of a dropped
+segment makes a gap, even if it belongs to no record.
+
+archive uploads only the records that the log's files prove durable. Under SyncNone it
+lags until the program syncs or begins a segment. It stores no snapshots.
 
 An archive has one writer. archive takes over from another one if the log has all that
 the archive has. The other one then stops with an error. archive never takes the place
 of the log's own program while that runs. It refuses an older copy of the log, unless
 "walctl restore" has just made it, or -new-timeline is given.
+
+The program counts as running until it closes its archiver, or has been silent for 90
+seconds. If archive has stood in during an outage, the program takes the archive back.
 
 With -follow, the first upload must succeed. After that archive goes on while the store is
 down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.`,

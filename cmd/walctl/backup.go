@@ -31,8 +31,12 @@ backup refuses an OUT with records that the log has lost, for example in a resto
 also refuses a set of streams that has given up damaged records: OUT may have them.
 
 The backup of a node of etcdraft has its snapshot file. Other files in DIR are not
-copied, and backup names them on stderr. It refuses a set of etcdraft groups that has
-snapshot files.
+copied, and backup names them on stderr, except for the files .repaired-TIME. It refuses
+a set of etcdraft groups that has snapshot files. The program can copy such a set with
+Groups.Checkpoint.
+
+If the log has a torn or ambiguous tail, the backup ends before it, and backup says so
+on stderr.
 
 On the same file system, finished segments are not copied: OUT gets hard links to
 them. That protects the records from a truncation or a deleted directory, but not from
@@ -41,8 +45,10 @@ a damaged disk. So copy OUT to another disk, with any tool, or choose an OUT the
 To restore a backup, stop the program and put a copy of OUT in the place of DIR.
 If you are root, give the copy to the user of the program: chown -R USER: DIR.
 
-Each run reads and verifies the whole backup, and replaces its damaged files. If backup
-says that the log is damaged, keep OUT, and use "walctl recover".`,
+Each run reads and verifies the whole backup, and replaces its damaged files. So it takes
+about as long as "walctl verify OUT", plus the time to copy. If backup says that the log
+is damaged, keep OUT, and run "walctl verify DIR". Damage to a dropped record counts too,
+until the log has removed its whole segment.`,
 	examples: []example{
 		{"walctl backup /var/lib/db/wal /backup/db-wal", "makes a backup, or brings it up to date"},
 	},

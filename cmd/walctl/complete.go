@@ -42,7 +42,7 @@ func (t *tool) bash() string {
 	for _, c := range all() {
 		names = append(names, c.name)
 	}
-	fmt.Fprintf(&s, "%s'\n\telse\n\t\tcase ${COMP_WORDS[1]} in\n\t\thelp) words='%[1]s' ;;\n", strings.Join(names, " "))
+	fmt.Fprintf(&s, "%s'\n\telse\n\t\tcase ${COMP_WORDS[1]} in\n\t\thelp) words='%[1]s input' ;;\n", strings.Join(names, " "))
 	for _, c := range all() {
 		if f := t.flagNames(c); len(f) > 0 {
 			fmt.Fprintf(&s, "\t\t%s) words='%s' ;;\n", c.name, strings.Join(f, " "))

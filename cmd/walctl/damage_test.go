@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -52,14 +51,13 @@ func quarantined(l *damage.Log) {
 	l.Files = must(damage.Read(fsys, dir)).Files
 }
 
-// TestTableOfDamage writes the table in docs/library/damage.md. "walctl recover" must save every record that
-// the second decoder finds.
+// TestTableOfDamage runs verify, recover and repair after each kind of damage. testdata/damage-table.golden
+// has the results, and -update writes it.
+//
+// The log has 1,000 records in ten segments. Its process has died, and its last 20 records are not yet known
+// to be durable. A second decoder tries every offset of every file. "walctl recover" runs before the repair,
+// and must save every record that this decoder finds.
 func TestTableOfDamage(t *testing.T) {
-	const path = "../../docs/library/damage.md"
-	doc, err := os.ReadFile(path)
-	require.NoError(t, err)
-	intro, _, found := strings.Cut(string(doc), "\n| damage |")
-	require.True(t, found)
 	var table strings.Builder
 	inFixedWorld(t, func(t *testing.T) {
 		sound := crashedLog(t, 1000, 100)
@@ -71,12 +69,8 @@ func TestTableOfDamage(t *testing.T) {
 			fmt.Fprintf(&table, "| %s | %s |\n", k.Name, strings.Join(treat(t, l), " | "))
 		}
 	})
-	got := intro + "\n| damage | `verify` says | exit code | `repair` does | `recover` saves |\n|---|---|---|---|---|\n" + table.String()
-	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(got), 0o666))
-		return
-	}
-	require.Equal(t, strings.ReplaceAll(string(doc), "\r\n", "\n"), got)
+	const head = "| damage | verify says | exit code | repair does | records that recover saves, of 1000 |\n|---|---|---|---|---|\n"
+	golden(t, "damage-table", head+table.String())
 }
 
 // treat runs the commands on a damaged log, and returns the cells of its row.

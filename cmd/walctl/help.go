@@ -9,16 +9,24 @@ import (
 	"runtime/debug"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/tidemark/tidemark/internal/human"
 )
 
 var helpCommand = command{
-	name: "help", args: "[COMMAND]", max: 1,
+	name: "help", args: "[COMMAND|input]", max: 1,
 	short: "describe a command, or list all",
-	long:  "Prints what a command does, its flags, examples, and the objects that it prints with -json.",
+	long: `
+Prints what a command does, its flags, examples, and the objects that it prints with -json.
+"walctl help input" prints the forms of numbers, times and text that the commands read.`,
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) {
 			if len(args) == 0 {
 				t.printCommands(t.stdout)
+				return exitSound, nil
+			}
+			if args[0] == "input" {
+				fmt.Fprintln(t.stdout, human.Forms)
 				return exitSound, nil
 			}
 			c, err := find(args[0])
@@ -42,8 +50,8 @@ const about = `Walctl is the operator's tool for the directory of a Tidemark log
 const aboutEnd = `Only append, truncate, rotate, repair and drop change a log. The other commands take no lock on it, and
 work while a program writes to it. Those that look at a log also work on a read-only medium.
 
-Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. All forms are in
-docs/library/input.md.`
+Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. "walctl help input"
+lists all forms. For scripts, add -json after the command. No environment variable sets a flag.`
 
 // printCommands prints all commands and the exit codes.
 func (t *tool) printCommands(w io.Writer) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/vfs"
 )
@@ -40,6 +41,12 @@ func TestManPageIsThatOfTheHelp(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestHelpHasTheFormsOfInput(t *testing.T) {
+	help := walctl(vfs.NewMem(), "", "help", "input")
+	require.Equal(t, exitSound, help.exit)
+	require.Equal(t, human.Forms+"\n", help.out)
 }
 
 func TestEveryCommandIsDescribed(t *testing.T) {

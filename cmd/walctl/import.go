@@ -25,7 +25,8 @@ var importCommand = command{
 	long: `
 Makes a new log in DIR from the file IN, or from the standard input if IN is "-". DIR
 must not exist, or be empty. The log gets the records with their LSNs, batches and metas.
-IN is from "walctl recover" or "walctl export", with or without -json.
+IN is from "walctl recover" or "walctl export", with or without -json. If import fails,
+it leaves no log. If new records will get LSNs that the saved log had, import says so.
 
 If records are missing in IN, import refuses it, unless you say what to do:
 
@@ -35,12 +36,14 @@ If records are missing in IN, import refuses it, unless you say what to do:
                       LSNs that a program has stored are then wrong
 
 A batch that is not complete is left out, unless you pass -renumber. If IN ends before
--from N, the log is empty, and its next record gets the LSN N.
+-from N, the log is empty, and its next record gets the LSN N. If IN begins after
+-from N, so does the log, and import names the records that it lacks.
 
 import refuses an IN that was cut off. JSON may lack both the first and the last line
 of an export, but not just one. Then import cannot notice a cut. A filter must keep the
-other lines without "data": they have the metas, the gaps and the snapshot. JSON may
-be in UTF-8 or UTF-16.
+other lines without "data": they have the metas, the gaps, the snapshot, and compressed
+or encrypted records. JSON may be in UTF-8 or UTF-16. It may have a byte-order mark,
+CRLF and blank lines.
 
 A set of streams needs all its LSNs. So import refuses the flags above, and fills each
 gap with empty records. The set takes them for damaged ones. Run "walctl verify" on the
@@ -49,7 +52,8 @@ new set: it says what the streams have lost.
 Compressed and encrypted records stay as they are, so import needs no key.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
-refuses to make a log with which the node cannot start.
+refuses to make a log with which the node cannot start. If IN has no whole snapshot,
+pass -snapshot with that file from the old directory or from a backup.
 
 The files get their owner and mode from DIR, as after Open. If you are root, first
 create DIR for the user of the program.`,

@@ -44,7 +44,7 @@ func TestInstalledBinaryHasTheExitCodes(t *testing.T) {
 	_, rest, _ := strings.Cut(document(t, "go.mod"), "module ")
 	module, _, _ := strings.Cut(rest, "\n")
 	path := module + "/cmd/walctl"
-	for _, name := range []string{"README.md", "docs/library/walctl.md", "docs/library/operating.md"} {
+	for _, name := range []string{"README.md", "docs/library/operating.md"} {
 		require.Contains(t, document(t, name), "go install "+path+"@latest")
 	}
 	bin := t.TempDir()

@@ -28,6 +28,7 @@ retire a key once no log and no backup lists it.
 
 Replaced metas, and records before the first LSN, count until their segment is gone.
 Records that were dropped at the end do not count, although a file may still have them.
+keys does not see earlier backups, or the blocks of deleted files.
 
 With -keys, it also decrypts every record, meta and snapshot, and says for each key
 where FILE has it. The exit code is 1 if a key is missing. It is 2 if records are
@@ -37,6 +38,12 @@ A key file has one key a line, in 64 hexadecimal digits. A # begins a comment. T
 key encrypts. To make the file, or to add a key at its end:
 
   openssl rand -hex 32 >> FILE
+
+The commands dump, cat, diff and append need -keys for an encrypted log. The others need
+keys only for the streams of a set, or for a snapshot in an archive. Copies and exports
+stay encrypted. This makes a plain copy, except of an etcdraft node with a snapshot:
+
+  walctl dump -keys FILE -json DIR | walctl import - NEW
 
 To show compressed records, walctl runs the program ` + decompress.Name + `. It looks for
 that beside itself, and in the PATH. To install it:

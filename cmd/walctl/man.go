@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/tidemark/tidemark/internal/human"
 )
 
 var manCommand = command{
@@ -34,6 +36,8 @@ func (t *tool) printMan(w io.Writer) {
 			c.printMan(t, w)
 		}
 	}
+	fmt.Fprint(w, ".SH INPUT\n")
+	roff(w, human.Forms)
 	fmt.Fprint(w, ".SH EXIT STATUS\n")
 	for _, e := range exitCodes {
 		fmt.Fprintf(w, ".TP\n%d\n", e.code)

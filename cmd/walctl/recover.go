@@ -16,7 +16,7 @@ var recoverCommand = command{
 Writes every record of the log in DIR whose checksum is right to the file OUT, or to
 the standard output if OUT is "-". It reads on after each damage, and does without a
 lost FRONT, lost segments and lost headers. Files may have wrong names. It writes
-nothing to DIR.
+nothing to DIR, and never replaces a file.
 
 OUT is a stream with the LSNs, the batches and the metas. It says which LSNs are
 missing. "walctl import" makes a log of it. With -json it has a line for each record,
@@ -51,7 +51,22 @@ describes. It has the whole log as it was when export began, or export fails and
 no file. export never replaces a file.
 
 If a record is damaged, use "walctl recover". If the program truncates records before
-export has read them, run export again, or export a copy that "walctl backup" has made.`,
+export has read them, run export again, or export a copy that "walctl backup" has made.
+
+With -json, each record is a line. The first and the last line let import notice a cut:
+
+  {"next":3,"export":"begin"}
+  {"lsn":3,"data":"dGhyZWU="}
+  {"next":4,"export":"end"}
+
+A program that reads the records should skip the lines without "data". To drop only the
+first and the last line, use jq -c 'select(.export | not)'.
+
+In PowerShell, pass a file name as OUT. Its > changes the bytes of the binary form, and
+import refuses the result.
+
+export refuses a set of etcdraft groups that has snapshot files. The program can copy
+such a set with Groups.Checkpoint.`,
 	examples: []example{
 		{"walctl export /var/lib/db/wal - | ssh backup 'walctl import - /srv/wal'", "copies the log to another machine"},
 	},

@@ -37,6 +37,17 @@ missing segments from COPY. That is a backup, a restored archive or any other co
 log. The log gets only its own bytes back, and no record that a truncation has dropped.
 So -from is safe for a raft node. It needs no key, and never changes COPY. If COPY does
 not help, repair says why. You can then run it again with another copy.
+If repair is interrupted, run it again too. -from has these limits:
+
+  - If FRONT is lost, or nothing is left of the newest segment, COPY cannot help.
+    Use "walctl recover", or restore the whole backup.
+  - If the log was restored, use a copy that was made after the restore.
+  - After a crash, nothing says where the newest segment ended. If that file is cut
+    short, COPY gives records back. But the log stays damaged until you accept the
+    loss of any later records.
+  - A backup lacks the mark that ends its newest segment. If the log has gone on and
+    then loses that mark, all records come back. But only "walctl recover" and
+    "walctl import" make a whole log of them.
 
 If durable records stay lost, repair prints which records a point-in-time recovery
 would give up. That recovery ends the log before the first damage. It needs
@@ -53,7 +64,8 @@ repair refuses -accept-loss for a set of streams, because that would undo the la
 truncations of all streams. "walctl recover" and "walctl import" keep all that can be
 read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
 it open again. After that, any stream may lack records or have truncated ones again, and
-a raft node must not go on under its old identity. The exit code is then 0.
+a raft node must not go on under its old identity. The exit code is then 0. The flag
+changes nothing while "walctl recover" would save more.
 
 The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if not.`,
 	examples: []example{

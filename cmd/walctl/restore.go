@@ -22,12 +22,19 @@ var restoreCommand = command{
 	long: `
 Makes DIR the log as it was at the newest point of the archive in STORE, or at an earlier
 one. DIR must be missing or empty. The log is whole, verified and durable, or restore
-fails and DIR has no log. restore changes nothing in the archive.
+fails and DIR has no log. restore changes nothing in the archive. If it is interrupted,
+Open refuses DIR until you have run it again.
 
 -time and -piece choose a point: see "walctl history". -lsn then ends the log with that
-record. If the program keeps its snapshots in the archive, -snapshot writes the one that
+record, which must be the last of its batch. To reach records that a truncation at the
+back, a reset or a restore has dropped, also name a time before that. For a set of streams,
+restore may refuse an LSN within the first upload or before the oldest point.
+
+If the program keeps its snapshots in the archive, -snapshot writes the one that
 fits, and the log has all records after it. To go without, pass -log-only. An archive
 lacks the snapshot files of etcdraft, so a log that names one needs -log-only too.
+In an encrypted set, restore sees those names only with -keys. Such a log can serve as
+the COPY of "walctl repair -from".
 
 If you pass keys, they must read the whole log. A set of streams must have all its live
 records. -accept-loss restores what is there all the same.

@@ -41,7 +41,8 @@ is damaged or missing, the verdict is corrupt.
 If the log is a set of streams, verify also opens the set and reads every record of
 every stream. It lists the records that the streams have lost. The verdict is corrupt
 if there are any, or if Open refuses the set. Only this needs -keys. Without them,
-verify checks all checksums, and says that it has not checked the streams.
+verify checks all checksums, and says that it has not checked the streams. In a set of
+etcdraft groups, verify checks the snapshot files too.
 
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 

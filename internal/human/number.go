@@ -1,7 +1,7 @@
 // Package human reads numbers, times and text in the forms that people type and editors save. Both
 // commands use it. It refuses a form that has two meanings, and the error names the cause.
 //
-// docs/library/input.md lists the forms. An error does not repeat the flag, but quotes the value.
+// [Forms] lists the forms. An error does not repeat the flag, but quotes the value.
 package human
 
 import (
