@@ -128,6 +128,26 @@
 //
 // A recovery may be interrupted at any call. The next one then finds the same log.
 //
+// # What damage costs
+//
+// An open log returns a CorruptError for each record that it cannot read. All other records read, and
+// TruncateFront passes the damage. The head of a segment is its two headers and its opening group.
+//
+//   - Damage within a segment costs the records in these bytes. A reader ends there with the error. A
+//     Seek to the error's field Next takes the reader past them.
+//   - Damage to both headers, to the opening group or to the whole file costs the records of that
+//     segment. [FindRepairs] can often restore a head.
+//   - If that segment is the first after an Open, or begins with a truncation, the damage costs the
+//     segment before it too. Only the damaged head said where that one ends.
+//
+// Open refuses a log if it cannot tell which files and records the log has: a file is missing, FRONT is
+// lost, or the newest segment has damage in synced data. It also needs the heads on both sides of a gap
+// in the ids of the segments. A crash or a truncation at the back may leave such a gap.
+//
+// A read-only log that follows a writer returns a CorruptError from Follow and Err about two seconds
+// after it has come to damage. It needs a later group as evidence. If the damage is older than its Open,
+// and no sync has covered it, that evidence is the writer's next record.
+//
 // # After damage
 //
 // A recovery ends or refuses a damaged log. Two functions do more, for the command walctl. [Rescue]

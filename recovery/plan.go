@@ -41,9 +41,9 @@ const (
 
 // Config says what to examine, and how.
 type Config struct {
-	FS   vfs.FS // nil: the operating system's
-	Dir  string
-	Mode Mode
+	FS   vfs.FS // the file system of Dir; nil: the operating system's
+	Dir  string // the directory of the log
+	Mode Mode   // how much damage the recovery accepts; the default is Strict
 
 	// Full verifies every segment. Without it, an examination reads only the segments that a crash
 	// can have damaged. Paranoid and PointInTime imply Full. If there are several processors,
@@ -59,7 +59,10 @@ type Config struct {
 
 	// KeepLSNs says that no record may get the LSN of a record that PointInTime gives up, unless
 	// that is CoveredLSN or lower. Then PointInTime refuses such a log.
-	KeepLSNs   bool
+	KeepLSNs bool
+
+	// CoveredLSN says that the caller has all records up to this one elsewhere, such as in a snapshot.
+	// PointInTime may give those records up despite KeepLSNs. 0: the caller has none.
 	CoveredLSN LSN
 
 	aheadLeast int64 // for tests: replaces the constant

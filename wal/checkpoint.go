@@ -22,6 +22,12 @@ import (
 // segments that are new, replaces damaged ones, and last removes those that the log has dropped. So
 // the disk needs room for both. An error leaves the earlier checkpoint, and a crash leaves either.
 //
+// A checkpoint follows TruncateFront, TruncateBack and Reset. It does not follow a loss: a restore of an
+// older copy, an ambiguous tail, or a power loss that took records before their sync. To tell them apart,
+// Checkpoint needs a note in the segment that a TruncateBack or a Reset begins. That note is missing if
+// TruncateFront has since removed the segment, or if an older release has truncated the log. Checkpoint
+// then refuses to drop records from dir, except for those below FirstLSN.
+//
 // Checkpoint ends the active segment, as [Log.Rotate] does, and gives each older segment a second
 // name in dir: a hard link. That copies no data. So damage to a file on the disk damages the log
 // and the copy, and the space of a dropped segment comes back only when the copy has dropped it
@@ -40,6 +46,10 @@ import (
 // To restore the log, put a copy of dir in its place, or open dir itself. The first Open for
 // writing needs some space, and returns ErrNoSpace if there is none. It makes an ordinary log of
 // the checkpoint, and Checkpoint then refuses dir. The file docs/library/backup.md says more.
+//
+// A read-only log may stay open during a restore, and shows the restored log afterwards. Its readers end
+// with [ErrRewound] if they have read records that the restored log lacks. If it cannot read its
+// directory for more than a second, [Log.Err] and [Log.Follow] return the reason.
 //
 // The errors:
 //   - [fs.ErrExist]: dir has other files, another log, or a checkpoint that was opened for writing.

@@ -13,20 +13,37 @@ import (
 // Codec compresses and encrypts the records of a log, and encrypts its meta: see Options.Codec. It is
 // safe for concurrent use, and many logs may share one. A nil Codec stores data as it is.
 //
+// The caller's goroutine encodes a record, before it takes the log's lock. A set of streams encrypts
+// under its own lock. A journal has only the encoded bytes.
+//
+// Before [Open] changes anything, it checks the keys of the file FRONT, of the meta, and of the last
+// record in the newest segment. If another key is missing, only the reads of its records fail. A set of
+// streams, or an engine that replays these records, may then fail to open. [Codec.MissingKeys] finds such
+// keys in advance.
+//
+// Open alone never makes a log need a new key, so you can still go back to the earlier keys. The
+// exception is a set of streams that has space to reclaim, since it writes by itself.
+//
+// A recycled file keeps its old bytes, which may be plain. So an encrypted log deletes the dropped files
+// from before Open, and recycles only newer ones.
+//
 // The file docs/library/codec.md says what stays visible, and what a writer of the files can still do.
 type Codec codec.Codec
 
 // CodecOptions are the options of [NewCodec].
 type CodecOptions struct {
 	// Keys turns encryption on. It returns all keys that the data needs. The last one encrypts new
-	// data. See [KeyFile].
+	// data. Pass the result of [KeyFile], or a function that asks your key service. If Keys is nil,
+	// the Codec does not encrypt.
 	//
 	// NewCodec and [Codec.Reload] call it. So does a read that needs an unknown key, at most once a
 	// second for that key. The calls do not overlap. Keys must not call the Codec or its logs.
 	Keys func() ([]Key, error)
 
 	// Compressor turns compression on. The module adapter/compress has one for zstd and one for s2.
-	// A record is compressed only if that saves space, and if it has at most 64 MiB.
+	// A record is compressed only if that saves space, and if it has at most 64 MiB. No file can make a
+	// record expand beyond that size. Metas are not compressed. Once a log has compressed records, each
+	// Open needs a Compressor.
 	Compressor Compressor
 
 	// AcceptPlain lets a Codec with Keys read data that is not encrypted. Set it while a log has

@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -47,4 +50,37 @@ func ExampleCodec() {
 	// 1 under the first key <nil>
 	// 2 under the second key <nil>
 	// true
+}
+
+// An encrypted log, with its keys in a file.
+func ExampleKeyFile() {
+	root, err := os.MkdirTemp("", "example")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(root)
+	dir, keyFile := filepath.Join(root, "log"), filepath.Join(root, "keys")
+	key := strings.Repeat("0123456789abcdef", 4) // make a real one with: openssl rand -hex 32
+	if err := os.WriteFile(keyFile, []byte(key), 0o600); err != nil {
+		log.Fatal(err)
+	}
+
+	codec, err := wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keyFile)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	l, err := wal.Open(dir, &wal.Options{Codec: codec})
+	if err != nil {
+		log.Fatal(err)
+	}
+	if _, err := l.Append([]byte("a secret")); err != nil {
+		log.Fatal(err)
+	}
+	if err := l.Close(); err != nil {
+		log.Fatal(err)
+	}
+
+	_, err = wal.Open(dir, nil)
+	fmt.Println("needs a key:", errors.Is(err, wal.ErrKey))
+	// Output: needs a key: true
 }

@@ -11,6 +11,7 @@ import (
 
 // MissingKeys returns the ids of the keys that records of the log in dir need, and that
 // [Codec.KeyIDs] lacks. It opens the log read-only. If fsys is nil, it uses the operating system.
+// Call it before [Open], and within [Codec.ReloadIf].
 //
 // MissingKeys reads few records. Each NewCodec and each Reload draws a salt, and a binary search finds
 // the places where the salt changes. An append that overlaps both a Reload and later appends can hide

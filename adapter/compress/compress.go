@@ -4,7 +4,7 @@
 //	log, err := wal.Open(dir, &wal.Options{Codec: c})
 //
 // Each Compressor reads both formats, so a log may change from one to the other. Each record is
-// compressed alone. The file docs/library/codec.md has sizes and speeds.
+// compressed alone. The file docs/performance.md has sizes and speeds.
 package compress
 
 import (

@@ -20,15 +20,20 @@ import (
 // Options are the options of [Start]. The zero value and a nil pointer lose nothing: the log keeps
 // all that the archive lacks, and the archive keeps all that it gets.
 type Options struct {
-	// Interval is the time between two uploads; 0: 1 s. Each takes two puts, unless nothing is new.
+	// Interval is the time between two uploads. The default is one second. A lost disk costs the records of
+	// about that time. An upload takes at least two puts, unless nothing is new.
 	Interval time.Duration
 
-	// MaxHeld is the most bytes of dropped segments that the log keeps for the archive; 0: any number,
-	// until the disk is full. A TruncateFront that would keep more deletes the oldest ones. If the archive
-	// lacks one of them, it gets a gap. A read-only log keeps none.
+	// MaxHeld is the most bytes of dropped segments that the log keeps until they are uploaded. With 0 it
+	// keeps all of them, until the disk is full. A TruncateFront that would keep more deletes the oldest ones.
+	// If the archive lacks one of them, it gets a gap. A read-only log keeps none.
 	MaxHeld int64
 
-	// Keep is how long a point can be restored; 0: for ever. See [Archiver.Prune].
+	// Keep is how long a point can be restored. With 0 the archive keeps all points. Otherwise
+	// [Archiver.Prune] deletes the objects that only older points need.
+	//
+	// Times come from the writer's clock, so a clock that jumps ahead expires points early. If it then goes
+	// back, new points get the right time, and retention goes on.
 	Keep time.Duration
 
 	// AwaitSnapshot says that the engine stores snapshots. Until the first one, retention then keeps all
@@ -74,7 +79,8 @@ type Archiver struct {
 
 // Start begins to copy log to the archive in store, in the background. Call it before the first
 // TruncateFront, or open the log with wal.Options.AwaitArchive. The log may be read-only, while
-// another process writes it.
+// another process writes it. For a set of streams, pass the result of Set.Log. Appends never wait for
+// the archive. If the store is empty, a new archive begins, unless Options.MustExist is set.
 //
 // Start does not use the store, so a program starts while its bucket is down. The only error is an
 // invalid option. To learn at once whether the archive works, call [Archiver.Sync].

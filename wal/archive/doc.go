@@ -5,6 +5,46 @@
 // as they are stored. So it needs no key, and metas and truncations come along. An engine adds its state
 // with [Archiver.Snapshot]. [Restore] makes a directory with the log, and returns the snapshot.
 //
+// Each upload stores the new bytes in numbered objects, the pieces. The log as it was after an upload is a
+// [Point]. The object HEAD names the newest piece.
+//
+// # One writer
+//
+// A log that has all that the archive has takes over at once. The earlier writer stops with [ErrFenced] at
+// its next upload, or within a minute. A log that lacks archived records gets [ErrDiverged], and does not
+// disturb the writer.
+//
+// The exception is a log whose own truncation or Reset explains why it lacks them. The archive cannot tell
+// whether such a log is an older copy. If it is on another host or path, it waits until the writer has
+// closed, or has been silent for 90 seconds. Then it takes over.
+//
+// # Checks of the store
+//
+// A writer first tests its store. It puts HEAD, reads it back, lists it, and provokes two conflicts. If the
+// store fails, the Archiver stops with [errors.ErrUnsupported], and the text names the flaw.
+//
+// An audit lists the pieces and the newest snapshot, to notice deleted objects. It runs at the first
+// [Archiver.Sync], and then every ten minutes. Up to 1,000 pieces, it also runs at each Sync. Above 60,000
+// pieces the pause grows by ten seconds for each 1,000. Only [Rehearse] and [Restore] notice a changed object.
+//
+// A call of the store fails after 20 seconds, plus one second for each 32 KiB.
+//
+// # Requests
+//
+// An upload puts one piece and HEAD. It puts one more piece for each 4 MiB, new segment or new FirstLSN. An
+// idle log takes one put a minute. Puts go one at a time. By calculation, 30 days take these requests:
+//
+//	log                            puts               deletes, with Options.Keep
+//	busy, an upload each second    5.2 million        2.6 million
+//	busy, an upload each minute    86,000 to 130,000  43,000
+//	idle                           43,000             none
+//
+// Audits and retention add up to 30,000 listings in a small archive, and 290,000 in a large one. At $5 for a
+// million puts, the first row costs about $26.
+//
+// A restore gets four pieces of a segment at once. So for a slow log in S3, a longer Options.Interval or
+// smaller segments make a restore faster. A restored segment has no index, so its first read scans it.
+//
 // # Format
 //
 // An archive has three kinds of object:

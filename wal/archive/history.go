@@ -28,7 +28,7 @@ type Point struct {
 	Time     time.Time // the log had all these records by then
 	Timeline int       // 1, and one more for each restored log that has written the archive
 
-	First, Last wal.LSN
+	First, Last wal.LSN // the log's FirstLSN and LastLSN at that point
 	Snapshot    wal.LSN // the last record in the snapshot that belongs to the point; 0: none does
 }
 

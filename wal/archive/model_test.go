@@ -24,7 +24,8 @@ import (
 var onlySeed = flag.Uint64("seed", 0, "run only this history of TestEachRestoreIsTheLogAsItWas, and print its steps")
 
 // TestEachRestoreIsTheLogAsItWas runs seeded histories of one or two machines that share a bucket. A model
-// knows each state that a log has had.
+// knows each state that a log has had. The histories have power losses, truncations, resets, rival writers,
+// puts that time out and arrive later, paged listings, a full bucket, and retention.
 func TestEachRestoreIsTheLogAsItWas(t *testing.T) {
 	histories := scale.Pick[uint64](t, 10, 100, 1_000, 10_000)
 	var mu sync.Mutex

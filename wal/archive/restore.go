@@ -18,15 +18,24 @@ import (
 
 // RestoreOptions are the options of [Restore]. The zero value and a nil pointer restore the newest point.
 type RestoreOptions struct {
-	// At most one of these chooses another point. See [History].
-	Time  time.Time // the newest point that is not later
-	Piece uint64    // the point with this number; the only way if the object HEAD is lost
+	// Time chooses the newest point that is not later than this time. That point may be much earlier, so
+	// check the Time of the result. While the store was down, the archive got only one point for each
+	// segment. If the log had already dropped records when the archive began, the first point is the end of
+	// the first upload.
+	Time time.Time
+
+	// Piece chooses the point with this number, which [History] lists. Do not set Time too. You need Piece if
+	// the object HEAD is lost, or if two points have the same time because the writer's clock went back.
+	Piece uint64
 
 	// LSN ends the log earlier, with that record of the point's history. It must be the last record of
-	// its batch.
+	// its batch. To reach records that TruncateBack, Reset or a restore has dropped, also choose a point
+	// from before that. For a set of streams, Restore may refuse an LSN within the first upload or before
+	// the oldest point.
 	LSN wal.LSN
 
-	// First begins the log with that record at the latest, even if it had been dropped at the front.
+	// First begins the log with that record at the latest, even if it had been dropped at the front. With 0
+	// the log begins where it began at that point, or right after the snapshot if that is earlier.
 	First wal.LSN
 
 	// Snapshot gets the newest snapshot that has no record after the log's end. It must make it durable.
@@ -50,7 +59,8 @@ type RestoreOptions struct {
 	// grows while the snapshot is read.
 	Progress func(bytes, total int64)
 
-	FS wal.FS // of the directory; nil: the operating system
+	// FS is the file system of the restored directory. The default is that of the operating system.
+	FS wal.FS
 }
 
 // Restore makes dir the log as it was at a point of the archive, and returns that point. dir must be
@@ -61,7 +71,8 @@ type RestoreOptions struct {
 // Restore begins again.
 //
 // New records get the LSNs that later records had. A raft node must not be restored: it has to join its
-// group again as a new node.
+// group again as a new node. It has lost votes, and may have entries that were never committed. The raft
+// adapters return [wal.ErrRestored] for such a log, unless their option AcceptRestored is set.
 //
 // The errors:
 //   - [ErrNoPoint]: the text says how far the archive reaches.

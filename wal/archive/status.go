@@ -24,7 +24,7 @@ type Status struct {
 
 	Uploaded uint64 // bytes of segments and snapshots
 	Failures uint64 // uploads and runs of retention that have failed
-	Gaps     uint64
+	Gaps     uint64 // times that the log has dropped segments before the archive had them
 
 	// Lost is the number of objects that the store lacked at the last audit. Points that need them cannot
 	// be restored.
