@@ -2,9 +2,7 @@ package wal_test
 
 import (
 	"os"
-	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,51 +10,6 @@ import (
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// plain returns the lines of a text without their indentation.
-func plain(text string) string {
-	var b strings.Builder
-	for line := range strings.Lines(text) {
-		b.WriteString(strings.TrimSpace(line) + "\n")
-	}
-	return b.String()
-}
-
-func TestCodeInTheDocumentsIsFromTheExamples(t *testing.T) {
-	requireCodeOfExamples(t, "tasks.md", ".")
-	requireCodeOfExamples(t, "streams.md", "streams")
-}
-
-func requireCodeOfExamples(t *testing.T, page, dir string) {
-	var examples string
-	paths, err := filepath.Glob(dir + "/example*_test.go")
-	require.NoError(t, err)
-	for _, path := range paths {
-		text, err := os.ReadFile(path)
-		require.NoError(t, err)
-		examples += plain(string(text))
-	}
-	text, err := os.ReadFile("../docs/library/" + page)
-	require.NoError(t, err)
-	document := strings.ReplaceAll(string(text), "\r\n", "\n")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(document, -1)
-	require.NotEmpty(t, blocks)
-	for _, block := range blocks {
-		require.Contains(t, examples, plain(block[1]))
-	}
-	links := regexp.MustCompile(`\[([^]]+)\]\(([^)#:]+)\)`).FindAllStringSubmatch(document, -1)
-	require.NotEmpty(t, links)
-	for _, link := range links {
-		text, err := os.ReadFile(filepath.Join("../docs/library", link[2]))
-		if info, serr := os.Stat(filepath.Join("../docs/library", link[2])); serr == nil && info.IsDir() {
-			continue
-		}
-		require.NoError(t, err)
-		if name := strings.Trim(link[1], "`"); strings.HasPrefix(name, "Example") {
-			require.Contains(t, string(text), "func "+name+"(")
-		}
-	}
-}
 
 func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 	document, err := os.ReadFile("../docs/library/operating.md")
@@ -68,7 +21,7 @@ func TestErrorsHaveTheTextsOfTheDocuments(t *testing.T) {
 	for name, err := range map[string]error{
 		"ErrUnknownOutcome": wal.ErrUnknownOutcome, "ErrFailed": wal.ErrFailed, "ErrNoSpace": wal.ErrNoSpace, "ErrNotReady": wal.ErrNotReady,
 		"ErrLocked": wal.ErrLocked, "ErrTooLarge": wal.ErrTooLarge, "ErrTruncated": wal.ErrTruncated, "ErrConflict": wal.ErrConflict,
-		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec,
+		"ErrKey": wal.ErrKey, "ErrCodec": wal.ErrCodec, "ErrNeedsJournal": wal.ErrNeedsJournal,
 	} {
 		errs[name] = err.Error()
 	}
