@@ -122,12 +122,14 @@ func exceptions(t *testing.T) map[exception]bool {
 }
 
 func TestCoreDocumentsEachException(t *testing.T) {
-	page := read(t, work.path("docs/compatibility.md"))
+	changelog := read(t, work.path("CHANGELOG.md"))
 	for e := range exceptions(t) {
 		lane, name, _ := strings.Cut(e.test, "/")
 		assert.NotNil(t, lanes[lane][name], "exceptions.txt names the test %s, which does not exist", e.test)
 		subject, _, _ := strings.Cut(e.message, ": ")
-		assert.True(t, strings.Contains(page, "`"+subject+"`"), "docs/compatibility.md does not name `%s`", subject)
+		newer, _, found := strings.Cut(changelog, "\n## "+e.release+" ")
+		assert.True(t, found, "CHANGELOG.md has no section for %s", e.release)
+		assert.True(t, strings.Contains(newer, "`"+subject+"`"), "CHANGELOG.md does not name `%s` above %s", subject, e.release)
 	}
 }
 

@@ -7,7 +7,7 @@
 // The file releases.txt lists the releases, as commits or tags. To add one, add its line. A guard
 // builds each release and the work tree, and asks both the same questions. It fails if the work
 // tree lacks an answer of the release, or gives another. The file exceptions.txt has the changes
-// that are tolerated.
+// that are tolerated. Each needs an entry in CHANGELOG.md.
 //
 // The guard "script" compares behaviour. It runs the commands and HTTP calls of script.txt, whose
 // head describes its format. A new command or route needs a step there.

@@ -161,11 +161,10 @@ func TestKubernetesNeverStopsASecondMember(t *testing.T) {
 	k := startKubernetes(t)
 
 	for name, steps := range map[string]struct{ install, update string }{
-		"helm":           {"upgrade new a", "upgrade new b"},
-		"released-helm":  {"upgrade released a", "upgrade new b --reuse-values --server-side=false"},
-		"released-apply": {"apply released a", "apply new b"},
-		"released-server-side": {"apply released a --server-side", `kubectl patch statefulset tidemark \
-			--patch '{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}'; apply new b --server-side`},
+		"helm":                 {"upgrade new a", "upgrade new b"},
+		"released-helm":        {"upgrade released a", "upgrade new b --reuse-values --server-side=false"},
+		"released-apply":       {"apply released a", "apply new b"},
+		"released-server-side": {"apply released a --server-side", endRollingUpdate + "; apply new b --server-side"},
 	} {
 		k.inNamespace("down-before-"+name, func(*testing.T) {
 			k.run(steps.install)
@@ -241,4 +240,13 @@ func TestKubernetesNeverStopsASecondMember(t *testing.T) {
 		k.run("upgrade new a")
 		k.await(pod, "^default $")
 	})
+}
+
+// endRollingUpdate prepares chart 0.1.0 for a server-side apply of a newer one.
+const endRollingUpdate = `kubectl patch statefulset tidemark --patch '{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}'`
+
+func TestChangelogHasTheTestedPatch(t *testing.T) {
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	require.NoError(t, err)
+	assert.Contains(t, string(changelog), endRollingUpdate)
 }
