@@ -86,7 +86,7 @@ func ExampleRestore() {
 	check(a.Sync(ctx)) // uploads now, and so checks the setup
 
 	beforeMistake := time.Now()
-	time.Sleep(20 * time.Millisecond) // longer than a tick of a coarse clock
+	time.Sleep(20 * time.Millisecond) // real time: the next point must be later, even on a coarse clock
 	_, err = l.Append([]byte("delete everything"))
 	check(err)
 	check(a.Close(ctx)) // uploads the rest
