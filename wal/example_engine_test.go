@@ -22,6 +22,10 @@ type counters struct {
 	dir string
 	log *wal.Log
 
+	// saving lets one snapshot run at a time. Otherwise an older one could replace a newer one, after
+	// the log has dropped the records between them. Take it before mu.
+	saving sync.Mutex
+
 	mu      sync.Mutex // guards the fields below
 	Applied wal.LSN    // the last record that Values contains
 	Values  map[string]int
@@ -86,6 +90,9 @@ func (c *counters) order(name string) (wal.Pending, error) {
 // snapshot makes the state durable in a file of its own. Only then the log can drop the records.
 // The file may have records that are not durable in the log yet: open passes CoveredLSN.
 func (c *counters) snapshot() error {
+	c.saving.Lock()
+	defer c.saving.Unlock()
+
 	c.mu.Lock()
 	data, err := json.Marshal(c)
 	applied := c.Applied
