@@ -20,6 +20,7 @@
 //	group       the records of one write
 //	segment     a file of the log. Appends go to the newest one, which is active. The log
 //	            syncs and seals the others, and never appends to them again
+//	FRONT       a small file that says where the log begins
 //	sync        makes all earlier writes durable (fsync)
 //	durable     survives a power loss
 //	visible     readers can see it. Under SyncAlways it is durable by then. A read-only log
@@ -86,7 +87,8 @@
 //
 // To save its state, the engine copies state and applied under its lock, and makes the copy
 // durable, for example with Replace of package files. Then it calls TruncateFront(applied+1). It
-// need not wait for the log.
+// need not wait for the log. Only one goroutine at a time may do these three steps. Otherwise an
+// older copy could replace a newer one, after the log has dropped the records between them.
 //
 // At the next start the engine first loads the copy, and syncs the copy's directory, since the last
 // process may have died before it did so. Then it opens the log with these [Options], and replays
@@ -130,6 +132,11 @@
 // certainly not in the log either. Options.Logger gets a line when the log fails, when it begins to
 // refuse appends, and when it takes appends again.
 //
+// If the process has no descriptor left, the log closes an idle file, and syncs it first if it was
+// written to. If that sync fails, the log takes appends until it next syncs that file, and fails then.
+// If the file has records that are not durable, that happens in Close at the latest. The log reports
+// nothing as durable that the failed sync may have lost.
+//
 // Do not move, replace or remove the directory of a log that is open for writing, and mount nothing
 // over it. Before the log begins its next segment, it checks that the directory is still in its
 // place. If it is not, the log fails with [ErrFailed]. Until then it writes to its own directory,
@@ -151,13 +158,29 @@
 // append or Sync, after 100 ms without one (except under SyncNone), or in Close. Package recovery
 // explains the rest.
 //
+// Open repairs flipped bits in up to four headers or records, and lists them in Report.Flipped. A
+// read-only log repairs nothing, and shows those records once a writer has opened the log. A flipped
+// bit can hide other damage, such as a lost segment. Open then refuses the log and changes nothing.
+// walctl verify calls that log ambiguous until walctl repair has flipped the bit back.
+//
 // After an ambiguous tail, a raft node starts and votes as usual. Up to half of the tails that
 // power losses leave are ambiguous, although nothing is damaged. But the node must never open its
 // log with PointInTime and go on under its old identity. It may have lost entries that it has
 // acknowledged, and its vote, and would vote twice. Let it join again as a new node.
 //
+// Open notices a missing or shortened file only if another file has a note of it, and appends do not
+// wait for the sync of that note. So if the newest file is lost or cut after one of these crashes, only
+// ExpectLSN detects it:
+//   - A power loss within 100 ms after the log has begun its first segment since Open, or a segment
+//     for a truncation. FRONT names such a segment before the first acknowledgement.
+//   - A crash after a full segment or a Rotate, before the background has written and synced the seal
+//     of the old segment. That seal names the new one.
+//   - A power loss just after the newest file has grown. The log notes the size in FRONT before a
+//     record in the new part counts as durable, but leaves that sync to the operating system. On a full
+//     disk the note may come later, or be left out.
+//
 // Open does not verify older records. Each read verifies its record and returns a [CorruptError]
-// if it is damaged. The other records still read: see docs/library/damage.md. To find such damage
+// if it is damaged. The other records still read: see package [recovery]. To find such damage
 // early, use [recovery.Inspect], the command walctl verify, or [Options.ScrubRate].
 //
 // If Open returns a CorruptError, run walctl repair: it repairs what it can without any loss. walctl

@@ -12,6 +12,9 @@ import (
 
 // outbox sends a message for each record of a log, in their order. A record has the changes of a
 // transaction and its message. So after a crash there are both or none.
+//
+// The outbox uses the meta of the log. If the service needs that too, put both values in it, and change
+// it under one lock.
 type outbox struct {
 	log  *wal.Log
 	sent wal.LSN   // the last message that was sent, as the meta of the log says
@@ -34,6 +37,9 @@ func openOutbox(l *wal.Log) (o *outbox, err error) {
 
 // run sends the messages until ctx ends or send fails. It notes each one after it was sent. After a crash
 // between the two, it sends the message again. The receiver ignores an LSN that it has seen.
+//
+// A note costs a sync, which other appends share, and takes space until TruncateFront drops its segment.
+// If you note only every tenth message, a crash repeats up to ten.
 func (o *outbox) run(ctx context.Context, send func(id wal.LSN, message string) error) error {
 	for r, err := range o.log.Follow(ctx, o.sent+1) {
 		if err == nil {
@@ -44,7 +50,7 @@ func (o *outbox) run(ctx context.Context, send func(id wal.LSN, message string) 
 		}
 		var note wal.Batch
 		note.SetMeta(strconv.AppendUint(nil, uint64(r.LSN), 10))
-		if _, err := o.log.AppendBatch(&note); err != nil { // a sync: or note only every tenth message
+		if _, err := o.log.AppendBatch(&note); err != nil {
 			return err
 		}
 		o.sent = r.LSN
@@ -65,7 +71,9 @@ func Example_outbox() {
 		log.Fatal(err)
 	}
 	for _, transaction := range []string{"ship 1", "ship 2", "ship 3"} {
-		l.Append([]byte(transaction)) // under the lock that orders the transactions
+		if _, err := l.Append([]byte(transaction)); err != nil { // under the lock that orders the transactions
+			log.Fatal(err)
+		}
 	}
 	fmt.Println(o.run(context.Background(), func(id wal.LSN, message string) error {
 		fmt.Println(id, message)
@@ -75,7 +83,9 @@ func Example_outbox() {
 		return nil
 	}))
 	fmt.Println(l.TruncateFront(l.LastLSN()+1), "the log begins with", l.FirstLSN())
-	l.Close()
+	if err := l.Close(); err != nil {
+		log.Fatal(err)
+	}
 
 	if l, err = wal.Open("log", &wal.Options{FS: fs}); err != nil {
 		log.Fatal(err)

@@ -83,7 +83,8 @@ func (s *raftStorage) append(state raftState) error {
 }
 
 // setCommit stores the commit index without a wait. Raft may forget it in a crash, so it needs no sync of
-// its own: the next one covers it, after Options.SyncEvery at the latest.
+// its own: the next one covers it, after Options.SyncEvery at the latest. With a SyncEvery of one second,
+// a quiet node syncs less often.
 func (s *raftStorage) setCommit(index uint64) error {
 	s.state.Commit = index
 	meta, err := json.Marshal(s.state)
@@ -108,7 +109,9 @@ func Example_raft() {
 	fmt.Println(s.save(2, 3, raftEntry{2, 2, "B"}), "last:", s.log.LastLSN()) // replaces b and c
 	fmt.Println(s.install(100, 2))
 	fmt.Println(s.save(2, 3, raftEntry{101, 2, "d"}), s.setCommit(101))
-	s.log.Close()
+	if err := s.log.Close(); err != nil {
+		log.Fatal(err)
+	}
 
 	s, err = openRaft("raft", wal.Options{FS: fs})
 	if err != nil {

@@ -22,12 +22,16 @@ func memory(records ...string) *wal.Log {
 	if err != nil {
 		log.Fatal(err)
 	}
+	mustAppend(l, records...)
+	return l
+}
+
+func mustAppend(l *wal.Log, records ...string) {
 	for _, r := range records {
 		if _, err := l.Append([]byte(r)); err != nil {
 			log.Fatal(err)
 		}
 	}
-	return l
 }
 
 // A log in memory runs the same code as one on disk. Two logs with the same FS and directory are the
@@ -41,7 +45,9 @@ func ExampleNewMemFS() {
 		}
 		lsn, err := l.Append(fmt.Append(nil, "run ", n))
 		fmt.Println(lsn, err)
-		l.Close()
+		if err := l.Close(); err != nil {
+			log.Fatal(err)
+		}
 	}
 	// Output:
 	// 1 <nil>
@@ -57,14 +63,14 @@ func Example_readOnly() {
 		log.Fatal(err)
 	}
 	defer writer.Close()
-	writer.Append([]byte("one"))
+	mustAppend(writer, "one")
 
 	reader, err := wal.Open("log", &wal.Options{FS: fs, ReadOnly: true})
 	if err != nil {
 		log.Fatal(err)
 	}
 	defer reader.Close()
-	writer.Append([]byte("two"))
+	mustAppend(writer, "two")
 	time.Sleep(2 * time.Millisecond) // real time: a read-only log looks at the directory every millisecond
 	data, err := reader.Read(2, nil)
 	fmt.Println(string(data), err)
@@ -83,7 +89,7 @@ func ExampleBatch_SetFirst() {
 	var b wal.Batch
 	b.SetFirst(l.LastLSN() + 1)
 	b.Add([]byte("balance 5"))
-	l.Append([]byte("balance 0")) // by somebody else
+	mustAppend(l, "balance 0") // by somebody else
 	_, err := l.AppendBatch(&b)
 	fmt.Println(errors.Is(err, wal.ErrConflict), err)
 	// Output:
@@ -112,11 +118,11 @@ func ExampleLog_Checkpoint() {
 		log.Fatal(err)
 	}
 	defer l.Close()
-	l.Append([]byte("one"))
-	l.Append([]byte("two"))
+	mustAppend(l, "one")
+	mustAppend(l, "two")
 	last, err := l.Checkpoint("backup")
 	fmt.Println("copied up to", last, err)
-	l.Append([]byte("three"))
+	mustAppend(l, "three")
 	last, err = l.Checkpoint("backup") // adds what is new
 	fmt.Println("copied up to", last, err)
 
@@ -189,10 +195,14 @@ func ExampleHooks() {
 		log.Fatal(err)
 	}
 	for range 5 {
-		l.Append([]byte("x"))
+		mustAppend(l, "x")
 	}
-	l.TruncateFront(4)
-	l.Close() // returns after the last call of a hook
+	if err := l.TruncateFront(4); err != nil {
+		log.Fatal(err)
+	}
+	if err := l.Close(); err != nil { // returns after the last call of a hook
+		log.Fatal(err)
+	}
 	// Output:
 	// records 4 to 5 are left
 }
@@ -210,7 +220,9 @@ func ExampleOptions_logger() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	l.Close()
+	if err := l.Close(); err != nil {
+		log.Fatal(err)
+	}
 	// Output:
 	// level=INFO msg="wal: open" wal=orders dir=log first=1 last=0 tail=clean
 }
@@ -256,7 +268,9 @@ func ExampleLog_Follow_truncation() {
 			}
 			fmt.Println(r.LSN, string(r.Data))
 			if next = r.LSN + 1; r.LSN == 1 {
-				l.TruncateFront(4)
+				if err := l.TruncateFront(4); err != nil {
+					log.Fatal(err)
+				}
 			} else {
 				stop()
 			}
@@ -277,13 +291,21 @@ func ExampleLog_Read_damage() {
 	}
 	defer l.Close()
 	for _, s := range []string{"first", "second", "third"} {
-		l.Append([]byte(s))
+		mustAppend(l, s)
 	}
 	path := l.Segments()[0].Path
-	data, _ := disk.ReadFile(path)
-	f, _ := disk.OpenFile(path, os.O_RDWR, 0)
-	f.WriteAt([]byte("S"), int64(bytes.Index(data, []byte("second")))) // the disk rots
-	f.Close()
+	data, err := disk.ReadFile(path)
+	if err != nil {
+		log.Fatal(err)
+	}
+	f, err := disk.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		log.Fatal(err)
+	}
+	_, err = f.WriteAt([]byte("S"), int64(bytes.Index(data, []byte("second")))) // the disk rots
+	if err := errors.Join(err, f.Close()); err != nil {
+		log.Fatal(err)
+	}
 
 	for lsn := l.FirstLSN(); lsn <= l.LastLSN(); lsn++ {
 		data, err := l.Read(lsn, nil)
@@ -327,4 +349,60 @@ func ExamplePending_Wait() {
 	// Output:
 	// context deadline exceeded
 	// <nil>
+}
+
+// Under SyncInterval an append returns before it is durable. Sync waits for all earlier appends.
+func ExampleLog_Sync() {
+	dir, err := os.MkdirTemp("", "log")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+
+	l, err := wal.Open(dir, &wal.Options{Sync: wal.SyncInterval})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+	if _, err := l.Append([]byte("put ann 100")); err != nil { // survives a crash of the process
+		log.Fatal(err)
+	}
+	if err := l.Sync(); err != nil { // now it also survives a power loss
+		log.Fatal(err)
+	}
+	fmt.Println("durable up to LSN", l.DurableLSN())
+	// Output:
+	// durable up to LSN 1
+}
+
+// With KeepFree, the log refuses records before the disk is full. The engine can still save a snapshot.
+func ExampleOptions_keepFree() {
+	disk := waltest.New(512) // a simulated disk
+	disk.SetLimit(10 << 20)
+	l, err := wal.Open("log", &wal.Options{FS: disk.FS(), KeepFree: 8 << 20})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+	_, err = l.Append(make([]byte, 4<<20))
+	fmt.Println(errors.Is(err, wal.ErrNoSpace)) // true: only 6 MiB would stay free
+	// Output:
+	// true
+}
+
+// These options suit thousands of quiet logs on one disk. Each begins with a small file that grows in place.
+func ExampleOptions_smallLogs() {
+	opts := &wal.Options{FirstSegmentSize: 8 << 10, GrowTo: 1 << 20, NoZeros: true, KeepFree: 1 << 30}
+	opts.FS = wal.NewMemFS() // or nil: the operating system
+	l, err := wal.Open("log", opts)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer l.Close()
+	for range 100 {
+		mustAppend(l, strings.Repeat("x", 1000))
+	}
+	fmt.Println(l.LastLSN(), "records in", l.Stats().Segments, "segment")
+	// Output:
+	// 100 records in 1 segment
 }

@@ -5,32 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log"
-	"os"
 
 	"github.com/tidemark/tidemark/wal"
 )
-
-// A log in a directory: what Append has returned survives a power loss.
-func Example() {
-	dir, _ := os.MkdirTemp("", "tidemark")
-	defer os.RemoveAll(dir)
-
-	l, err := wal.Open(dir, nil)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer l.Close()
-	if _, err := l.Append([]byte("first")); err != nil { // durable when it returns
-		log.Fatal(err)
-	}
-	l.Append([]byte("second"))
-	for r, err := range l.Records(l.FirstLSN()) {
-		fmt.Println(r.LSN, string(r.Data), err)
-	}
-	// Output:
-	// 1 first <nil>
-	// 2 second <nil>
-}
 
 // AppendAsync returns before the record is written. A Wait for the last record covers all before it.
 func ExampleLog_AppendAsync() {
@@ -101,7 +78,7 @@ func ExampleLog_Follow() {
 		log.Fatal(err)
 	}
 	defer l.Close()
-	l.Append([]byte("before"))
+	mustAppend(l, "before")
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
 	for r, err := range l.Follow(ctx, 1) {
@@ -112,7 +89,7 @@ func ExampleLog_Follow() {
 		fmt.Println(r.LSN, string(r.Data))
 		switch r.LSN {
 		case 1:
-			l.Append([]byte("while it is followed"))
+			mustAppend(l, "while it is followed")
 		case 2:
 			stop()
 		}
@@ -136,7 +113,7 @@ func ExampleReader() {
 	}
 	defer r.Close()
 	for range 2 {
-		l.Append([]byte("news"))
+		mustAppend(l, "news")
 		for r.Next() {
 			fmt.Println(r.Record().LSN, string(r.Record().Data))
 		}
@@ -157,7 +134,7 @@ func ExampleLog_Hold() {
 	}
 	defer l.Close()
 	for range 10 {
-		l.Append([]byte("x"))
+		mustAppend(l, "x")
 	}
 	h, err := l.Hold("replica 2", 4)
 	fmt.Println(err, l.TruncateFront(8), l.FirstLSN())

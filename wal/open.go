@@ -33,7 +33,7 @@ import (
 //   - [ErrLocked]: another Log has the directory open for writing.
 //   - [ErrOwned]: dir has a set of streams or a journal.
 //   - [ErrNeedsJournal]: the log is not whole without its journal.
-//   - [ErrRestored]: see Options.RefuseRestored.
+//   - [ErrRestored]: the log comes from an archive, and Options.RefuseRestored is set.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
 //     raft node that does one of these must join its group again as a new node.

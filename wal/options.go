@@ -37,10 +37,16 @@ const (
 // RecoveryMode decides how much Open verifies, and what it does about damage.
 type RecoveryMode = recovery.Mode
 
-// The modes: see package recovery.
+// The modes. Package [recovery] has their exact rules.
 const (
-	Strict      = recovery.Strict
-	Paranoid    = recovery.Paranoid
+	// Strict accepts every state that a crash can leave, and refuses damage to durable data.
+	Strict = recovery.Strict
+
+	// Paranoid verifies the whole log, and refuses even a torn tail. It is for tests.
+	Paranoid = recovery.Paranoid
+
+	// PointInTime verifies the whole log, ends it at the first damage, and gives up all later
+	// records. For that it needs Options.ReuseLSNs or Options.CoveredLSN.
 	PointInTime = recovery.PointInTime
 )
 
@@ -72,85 +78,182 @@ const (
 
 // Options are the options of [Open]. The zero value and a nil pointer are safe defaults: every
 // append is durable when it returns.
-//
-// Segments start at 128 KiB after each Open, and grow up to SegmentSize as the live data and the
-// free space allow. The log also keeps up to three files for the next segments. FirstSegmentSize,
-// GrowTo, NoZeros, KeepFree and Headroom change what it reserves: see docs/library/space.md.
-//
-// With KeepFree, an append of records returns [ErrNoSpace] if it would leave fewer bytes free on the
-// disk. Open, truncations and batches without records may take that space.
-// See also [Batch.UseKeptSpace].
-//
-// CoveredLSN is for an engine that saves its state without waiting for the log: see the package
-// comment. If the log ends before that LSN, Open drops the records that are left, which the engine
-// does not need. The next append gets the LSN CoveredLSN+1, and Report.Covered says that this has
-// happened. So the saved state must be durable before Open, with its name in the directory, and no
-// other process may replace it meanwhile. Open then needs space for a segment, and returns
-// [ErrNoSpace] if there is none. It ignores CoveredLSN with ReadOnly: a log that ends before it has
-// nothing to replay.
-//
-// ReuseLSNs is for [PointInTime]. If that recovery gives up records, new ones get their LSNs. A
-// replica, consumer or snapshot that refers to a lost record then finds another one. So Open returns a
-// [CorruptError] and changes nothing, unless ReuseLSNs is set or CoveredLSN is at least the last lost
-// LSN. Set ReuseLSNs once nothing refers to the lost records.
-//
-// SyncEvery is 100 ms by default, and 10 ms under SyncAlways. There it matters only for
-// AppendAsync, and only while no caller waits for an append: if one waits, its sync covers all
-// earlier writes too. Readers see such an append after its sync. SyncNone ignores SyncEvery.
-//
-// KeepReady is for raft. The first append after Open, and each batch that truncates, then waits for
-// one sync instead of three or four. docs/library/space.md says what that costs.
-//
-// With a ScrubRate the log verifies its files in the background, so that you learn of damage while
-// you still have a copy to restore from. This scrub verifies the file FRONT, and every record,
-// group and header of the segments that take no more appends. A pass starts at Open and then every
-// hour, or when the last pass ends if that is later. Hooks and Stats report damage, and the log
-// goes on.
 type Options struct {
-	FS            FS            // nil: the operating system
-	FilePerm      fs.FileMode   // of new files on Unix, with 0600 added, before the umask; 0: the directory's
-	SegmentSize   int64         // bytes, from MinSegmentSize to MaxSegmentSize; 0: 64 MiB
-	MaxRecordSize int           // bytes, at most 1 GiB; 0: 16 MiB
-	FirstLSN      LSN           // of a log that this Open creates; 0: 1. Ignored if there is a log
-	MustExist     bool          // if there is no log, return fs.ErrNotExist and create none
-	Sync          SyncPolicy    // when an append returns; the default is SyncAlways
-	SyncEvery     time.Duration // a sync starts so long after a write that no caller waits for; 0: see below
-	SlowSync      time.Duration // report a sync that takes longer; 0: 1 s
-	ScrubRate     int64         // bytes a second that the scrub reads at most; 0: no scrub
-	KeepReady     bool          // always have the next segment ready: see below
-	ReadOnly      bool          // change nothing on disk and take no lock; works beside a writer
-	Recovery      RecoveryMode  // the default is Strict
-	ExpectLSN     LSN           // this LSN was durable: if the log ends before it, return a CorruptError
-	CoveredLSN    LSN           // the caller has all records up to this one elsewhere: see below
-	ReuseLSNs     bool          // PointInTime may give the LSNs of lost records to new ones: see below
+	// FS is the file system of the log. The default is that of the operating system. NewMemFS,
+	// package waltest and package journal provide others.
+	FS FS
 
-	FirstSegmentSize int64         // bytes, from MinSegmentSize to SegmentSize; only live data makes later ones larger
-	GrowTo           int64         // bytes; a smaller segment grows in place up to this size, or SegmentSize, before it ends
-	NoZeros          bool          // do not fill segments with zeros to make small syncs faster
-	KeepFree         int64         // bytes of the disk that records must leave free: see above
-	Headroom         int64         // bytes of the disk that the log does not reserve in advance; records may take them
-	StuckAfter       time.Duration // call Hooks.Stuck when a write or sync has run so long; 0: 5 s
-	AwaitArchive     bool          // TruncateFront deletes no segment before archive.Start is called
+	// FilePerm has the permissions of new files on Unix, before the umask. The log adds 0600. By
+	// default the files get the permissions of the directory. FilePerm has no effect if FS is set.
+	FilePerm fs.FileMode
 
-	// RefuseRestored makes Open return [ErrRestored] for a log that package archive has restored, and that
-	// no program has opened for writing since. Set it if an older state does harm, as in a raft node.
+	// SegmentSize is the size of the largest segment in bytes, from MinSegmentSize to
+	// MaxSegmentSize. The default is 64 MiB.
+	//
+	// After each Open, segments start at 128 KiB, continue with 1 MiB, and then double. A new one
+	// has at most twice the size of the live data, and at most 1/16 of the free space. Live data
+	// is the records that were appended since Open and are not truncated. If the log had more just
+	// before its last truncation, that counts. So an engine that drops all records at each
+	// snapshot keeps its segment size, and reuses its files.
+	//
+	// Each segment costs syncs. So a log with little live data may have segments of 4 MiB, or
+	// 1/1024 of the free space if that is less. It may have 128 KiB on any disk with room for them.
+	//
+	// A segment exceeds SegmentSize only for a copy of the meta, for an append that needs more,
+	// and for the watermarks of 64 bytes that follow its last append.
+	SegmentSize int64
+
+	// MaxRecordSize is the size in bytes of the largest record that an append accepts, at most
+	// 1 GiB. The default is 16 MiB. A batch may have MaxRecordSize or SegmentSize bytes, whichever
+	// is larger. Larger appends return ErrTooLarge.
+	MaxRecordSize int
+
+	// FirstLSN is the LSN of the first record of a new log, at most MaxFirstLSN. The default is 1.
+	// Open ignores it if the log exists.
+	FirstLSN LSN
+
+	// MustExist makes Open return fs.ErrNotExist if there is no log. By default Open creates one.
+	MustExist bool
+
+	// Sync decides when an append returns, and so which appends a crash can lose. The default is
+	// SyncAlways, which loses none.
+	Sync SyncPolicy
+
+	// SyncEvery is the time after which the log starts a sync for an append that no caller waits
+	// for. The default is 100 ms under SyncInterval, and 10 ms under SyncAlways. SyncNone ignores it.
+	//
+	// Under SyncAlways it matters only for asynchronous appends, which readers see after their
+	// sync. If a caller waits for any append, that sync covers all earlier ones too.
+	SyncEvery time.Duration
+
+	// SlowSync is the duration above which the log reports a finished sync to Hooks.SlowSync and
+	// to Logger. The default is 1 s.
+	SlowSync time.Duration
+
+	// ScrubRate makes the log verify its files in the background, at up to so many bytes a second.
+	// So you learn of damage while you still have a copy to restore from. The default, 0, turns
+	// this scrub off. Open refuses a ScrubRate with ReadOnly.
+	//
+	// The scrub verifies the file FRONT, and every record, group and header of the segments that
+	// take no more appends. A pass starts at Open and then every hour, or when the last pass ends
+	// if that is later. Hooks and Stats report damage, and the log goes on.
+	ScrubRate int64
+
+	// KeepReady makes the log prepare the next segment as soon as it has begun one. It is for
+	// raft. The first append after Open, and each batch that truncates, begins a segment. By
+	// default such an append may wait for three or four syncs. With KeepReady it waits for one.
+	//
+	// The ready segment takes disk space and one descriptor. Open takes six syncs to begin a
+	// segment and to make the next. So each Open adds a segment, even if no append follows. Open
+	// still succeeds on a full disk.
+	KeepReady bool
+
+	// ReadOnly opens an existing log for reading. It takes no lock and changes nothing, so it
+	// works beside the writer, also from another process on the same machine. By default Open
+	// locks the log for writing.
+	//
+	// The writer cannot wake a read-only log, so that log polls. Read and LastLSN see a new record
+	// after 1 ms. Follow and Reader.Wait look every 50 ms. Appends, truncations and Hold return
+	// ErrReadOnly.
+	ReadOnly bool
+
+	// Recovery decides how much Open verifies, and what it does about damage. The default is
+	// Strict: Open recovers from any crash, and returns an error if it finds durable data damaged.
+	Recovery RecoveryMode
+
+	// ExpectLSN is the LSN of a record that the caller knows to have been durable. If the log ends
+	// before it, Open returns a CorruptError. That detects an older copy of the log, and damage
+	// that looks like a torn tail. The default, 0, expects nothing.
+	ExpectLSN LSN
+
+	// CoveredLSN is the LSN of the last record that the caller's saved state contains. It lets an
+	// engine save its state without waiting for the log. The default, 0, means no saved state.
+	//
+	// If the log ends before that LSN, Open drops the remaining records, which the engine does not
+	// need. The next append gets the LSN CoveredLSN+1, and Report.Covered says that this has
+	// happened. Open then needs space for a segment, and returns ErrNoSpace if there is none.
+	//
+	// The saved state must be durable before Open, with its name in the directory, and no other
+	// process may replace it meanwhile. With ReadOnly, Open ignores CoveredLSN: a log that ends
+	// before it has nothing to replay.
+	CoveredLSN LSN
+
+	// ReuseLSNs lets a PointInTime recovery give the LSNs of lost records to new ones. A replica,
+	// consumer or snapshot that refers to a lost record would then find another one. So set it
+	// only once nothing refers to the lost records.
+	//
+	// By default such an Open returns a CorruptError and changes nothing. It needs no ReuseLSNs if
+	// CoveredLSN is at least the last lost LSN.
+	ReuseLSNs bool
+
+	// FirstSegmentSize is the size in bytes of the first segment after Open, from MinSegmentSize
+	// to SegmentSize. The default is 128 KiB. If it is set, only live data makes later segments
+	// larger. For segments of one size on a roomy disk, set it to SegmentSize.
+	FirstSegmentSize int64
+
+	// GrowTo lets a full segment grow in place up to so many bytes, but not above SegmentSize.
+	// Each step makes it up to four times as large. A quiet log then needs little space, and no
+	// new files. With the default, 0, the log begins a new segment instead.
+	GrowTo int64
+
+	// NoZeros keeps the log from filling new segments with zeros in the background. Zeros make
+	// small syncs faster, but the disk writes twice as much. They take no extra space.
+	//
+	// By default the log writes them under SyncAlways, on ext4 and XFS, while a sync makes less
+	// than 32 KiB durable on average. A file system without fallocate, such as NTFS or UFS, gets
+	// zeros even with NoZeros, since they reserve the space there.
+	NoZeros bool
+
+	// KeepFree is the number of bytes on the disk that records must leave free. The default is 0.
+	// An append that would leave less returns ErrNoSpace, as on a full disk.
+	//
+	// Open, Rotate, truncations, batches without records and batches with UseKeptSpace may take
+	// that space. Each takes about 8 KiB at most, plus its data. A batch without records can fail
+	// if it is queued together with a refused append: try it again.
+	//
+	// KeepFree is no quota. Other programs can take the space, and the log notices that within
+	// 1 MiB of appends. Logs that make a segment at the same moment may together take too much.
+	// The index that ends a segment may take 0.2 % of that segment's size. Checkpoint ignores
+	// KeepFree. It has no effect on a system that does not report its free space.
+	KeepFree int64
+
+	// Headroom is the number of bytes on the disk that the log does not reserve in advance. The
+	// default is 0. Records may still take them, in segments of 1/1024 of the free space.
+	Headroom int64
+
+	// StuckAfter is the duration after which the log reports a write or sync that still runs to
+	// Hooks.Stuck and to Logger. The default is 5 s.
+	StuckAfter time.Duration
+
+	// AwaitArchive keeps the files of all segments from Open until archive.Start is called. By
+	// default a TruncateFront before Start may delete records that the archive lacks.
+	AwaitArchive bool
+
+	// RefuseRestored makes Open return ErrRestored for a log that package archive has restored, and
+	// that no program has opened for writing since. Set it if an older state does harm, as in a
+	// raft node. By default such a log opens like any other.
 	RefuseRestored bool
 
-	// Codec compresses and encrypts the records; nil: they are stored as they are. Once a log was open
-	// for writing with Keys or a Compressor, every later Open needs them too. With Keys, a record has
-	// at most 1 GiB less 40 bytes.
+	// Codec compresses and encrypts the records. By default the log stores them as they are. Once a
+	// log was open for writing with Keys or a Compressor, every later Open needs them too. With
+	// Keys, a record has at most 1 GiB less 40 bytes.
 	Codec *Codec
 
-	// VisibleMeta returns how many bytes at the start of a meta stay readable in an encrypted log; nil:
-	// none. They are authenticated. It is for tools that have no key, and must not call the log.
+	// VisibleMeta returns how many bytes at the start of a meta stay readable in an encrypted log,
+	// for tools that have no key. These bytes are still authenticated. By default the whole meta is
+	// encrypted. VisibleMeta must not call the log.
 	VisibleMeta func(meta []byte) int
 
 	// Logger gets a line for each thing that Open recovered, and for a failure, a full disk and a
-	// slow or stuck sync. If it is nil, the log writes none. Its handler may be slow, and may call
-	// the log: see Hooks.
+	// slow or stuck sync. By default the log writes no lines. The handler runs on the goroutine of
+	// the hooks. So it may be slow, and may call any method of the log except for Close.
 	Logger *slog.Logger
-	Hooks  Hooks
-	Name   string // names the log in these lines; "": the directory
+
+	// Hooks are functions that the log calls when something has happened. By default there are none.
+	Hooks Hooks
+
+	// Name names the log in the lines for Logger. The default is its directory.
+	Name string
 
 	// Direct allows writes past the page cache. The log makes none, and says so in a line for Logger.
 	// Appends are as durable as without Direct.
@@ -184,13 +287,17 @@ type Hooks struct {
 	Truncated func(first, last LSN)    // a truncation has changed FirstLSN or LastLSN to these
 	SlowSync  func(took time.Duration) // a sync took longer than Options.SlowSync
 	NoSpace   func(err error)          // the log ran out of space: appends fail with [ErrNoSpace]
-	Failed    func(err error)          // the log takes no more appends: see [ErrFailed]
+	Failed    func(err error)          // the log takes no more appends until it is opened again
 	Scrubbed  func(SegmentInfo)        // the scrub has verified a segment
 	Damaged   func(err error)          // the scrub has found a [CorruptError], or could not read a file
 
 	// Stuck is called once for each write or sync that has run for Options.StuckAfter, while it
 	// still runs. A raft leader should then resign. Stats.SyncAge says whether it still hangs.
 	// Stuck has its own goroutine, since another hook may be waiting for that sync.
+	//
+	// To resign, signal the raft loop through a buffered channel. The loop transfers the leadership
+	// to the follower with the most entries. It repeats that in each tick while SyncAge is above
+	// StuckAfter, and must not wait for the disk itself. adapter/etcdraft/election_test.go does this.
 	Stuck func(age time.Duration)
 }
 

@@ -21,7 +21,7 @@ type Stats struct {
 	Passes   uint64 // passes that the scrub has finished
 	Damaged  uint64 // damaged or missing files that the scrub has found; each pass counts them again
 
-	DroppedCalls uint64 // calls of hooks and of the Logger's handler that were dropped: see Hooks
+	DroppedCalls uint64 // calls of hooks and of the Logger's handler that were dropped, since too many waited
 
 	QueuedBytes int // bytes of appends that wait for their group commit, or are in one now
 	Segments    int // segments that the log has now
@@ -94,11 +94,11 @@ func (l *Log) Stats() Stats {
 
 // SegmentInfo describes one segment of the log.
 type SegmentInfo struct {
-	ID     uint64
-	Path   string
-	First  LSN   // of its first record, even if a TruncateFront has dropped that; if it is empty, of the next one
-	Size   int64 // bytes up to the end of its last record; 0: it has none yet, or could not be read
-	Sealed bool  // it is complete, and ends with an index
+	ID     uint64 // its number; a newer segment has a higher one
+	Path   string // of its file
+	First  LSN    // of its first record, even if a TruncateFront has dropped that; if it is empty, of the next one
+	Size   int64  // bytes up to the end of its last record; 0: it has none yet, or could not be read
+	Sealed bool   // it is complete, and ends with an index
 }
 
 // infoOf describes a segment without a look at its file.

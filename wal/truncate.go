@@ -22,6 +22,12 @@ import (
 //
 // The log deletes or reuses the files in the background. TruncateFront works on a full disk too,
 // and can free space there. Files that an archive still lacks stay until it has them: see package archive.
+// The log never reuses a file that has a hard link, and Close deletes the unused files. The newest
+// segment always stays. To get its space back too, call [Log.Rotate] first.
+//
+// If other programs fill the disk, the log deletes its unused files once they are twice as large as a
+// new segment may be. It looks at the free space for each new segment, at each truncation, and after
+// each MiB of appends. To make an idle log look, call TruncateFront(FirstLSN()).
 //
 // The errors:
 //   - [ErrUnknownOutcome]: the log has failed. When it is opened again, the records may be there or
@@ -98,7 +104,7 @@ func (l *Log) Hold(name string, lsn LSN) (*Hold, error) {
 
 // HoldInfo describes a [Hold].
 type HoldInfo struct {
-	Name  string
+	Name  string    // as passed to Log.Hold
 	LSN   LSN       // of the first record that it keeps
 	Since time.Time // when it began
 }

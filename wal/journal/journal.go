@@ -46,21 +46,26 @@ const (
 
 // Options are the options of [Open]. The zero value and a nil pointer are safe defaults.
 type Options struct {
-	FS        wal.FS // nil: the operating system
-	MustExist bool   // if there is no journal, return fs.ErrNotExist and create none
+	// FS is the file system of the journal and its logs. The default is that of the operating system.
+	FS wal.FS
+
+	// MustExist makes Open return fs.ErrNotExist if there is no journal. By default Open creates one.
+	MustExist bool
 
 	// AcceptLoss lets logs open that were not closed, although their journal is missing or is another
 	// one. They may lack acknowledged records. Without it, Open and wal.Open refuse them.
 	AcceptLoss bool
 
 	// KeepFree is the number of bytes on the disk that the journal leaves free. With less space, each
-	// log syncs for itself.
+	// log syncs for itself. The default is 0.
 	KeepFree int64
 
-	// Descriptors is the number of idle files that the logs keep open together. 0: a quarter of the
-	// limit of the process, and at most 512.
+	// Descriptors is the number of idle files that the logs keep open together. The default is a quarter
+	// of the limit of the process, and at most 512.
 	Descriptors int
 
+	// Sharing says which small syncs use the journal. With the default, WhenBusy, they use it while the
+	// syncs of several logs overlap.
 	Sharing Sharing
 
 	// Logger gets a line for a replay, and for a checkpoint that fails. If it is nil, there are none.
@@ -110,7 +115,8 @@ type Journal struct {
 // it writes the records to their segments, and returns once these are durable. It copies opts.
 //
 // If a segment cannot be written, or its directory is missing, Open succeeds and keeps the records.
-// That log cannot be opened until a later Open has written them: see [Journal.Drop].
+// That log cannot be opened until a later Open has written them: see [Journal.Drop]. A directory that
+// has neither the segment nor the file FRONT counts as missing.
 //
 // The errors are those of [wal.Open] and [wal.Log.Records]. On a file system that copies on write, a
 // replay needs space, and may return [wal.ErrNoSpace]. If the journal is missing, and a log below root

@@ -18,7 +18,16 @@ import (
 //
 // A read sees the bytes that only the journal has, beside the owner and after a crash. To open a log
 // for writing, Outside first opens its journal, and replays it. So that returns [wal.ErrLocked] while
-// the owner runs. Its methods are safe for concurrent use.
+// the owner runs. That log then holds the lock of the journal, so only one log of a root can be open
+// for writing at a time. The methods of Outside are safe for concurrent use.
+//
+// An ordinary log may have the name "journal" too. Outside and wal.Open know a journal by its meta,
+// which comes with the first record. If that log does not open, its first readable meta or record
+// decides. Outside changes no ordinary log, but in two cases it cannot tell:
+//   - DIR/journal is empty, and is open in a program or cannot be locked. The other logs below DIR
+//     then do not open for writing. Close that log, or append a record to it.
+//   - DIR/journal is damaged or unreadable, and shows no meta or record. It counts as a damaged
+//     journal. Repair it, or rename it.
 type Outside struct {
 	base     vfs.FS
 	journals *redo.Journals

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
@@ -315,7 +314,7 @@ func (p *Part) begin(s *Set, d *draft) (bounds, error) {
 	s.lock()
 	st := s.mu.byName[p.name]
 	if s.mu.Unlock(); st != nil && !st.accepted().deleted || s.order.creating[p.name] != 0 {
-		return bounds{}, fs.ErrExist
+		return bounds{}, errNameTaken
 	}
 	p.id = s.order.nextID + uint64(len(d.names))
 	d.names = append(d.names, p.name)

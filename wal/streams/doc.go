@@ -5,6 +5,18 @@
 // meta and truncations, with the same names, errors and promises. A [Batch] changes several streams
 // in one step. The file docs/library/streams.md has the costs, the limits and an example.
 //
+// # An engine on top
+//
+// Each shard follows the rules for an engine in package wal, with a snapshot of its own. Let applied be
+// the last LSN in that snapshot. A set has no options for a single stream, so these steps replace them:
+//
+//	MustExist   if there is a snapshot, call Set.Stream, and otherwise Set.OpenOrCreate
+//	CoveredLSN  if LastLSN is below applied, call Reset(applied+1) before the replay
+//	ExpectLSN   if LastLSN is below an LSN that was durable, refuse to start
+//
+// If batches change several shards, a shard must wait until record applied is durable before it saves
+// a snapshot. Otherwise a power loss can take a batch, and leave a part of it in the snapshot.
+//
 // # One log
 //
 // A set is one [wal.Log], and each change of a stream is a record in it. A position is an LSN of
@@ -12,11 +24,21 @@
 // log. So the streams share the log's fate: after a failed write or sync none takes appends, until
 // the set is opened again.
 //
+// After each MiB and each segment, the set writes a recap: a copy of the changes since the last one,
+// without the data of the records. From time to time it also writes an index, with the position of each
+// live record. For records of 256 bytes, both together take less than a tenth of the log. Open reads the
+// newest index and the recaps after it, so its time depends on the live records. After a crash it also
+// reads the newest segment, as any log does.
+//
 // # Space
 //
 // The set drops the oldest segments of the log in the background. If a slow or idle stream still
 // has records there, the set first copies them to the end of the log. It does so only when the log
 // has nearly as many dead bytes as live ones. [Set.Usage] says which streams hold the log.
+// In the worst case the set copies about 1.3 bytes for each appended byte, and four on a full disk.
+//
+// A hold or an archive may keep segments. The set drops them within a minute after that ends, or
+// within two seconds on a full disk.
 //
 // On a full disk, appends return [wal.ErrNoSpace]. Truncations, deletions and metas still succeed,
 // since they may take the space of Options.Log.KeepFree. Appends succeed again once the set has
@@ -24,15 +46,27 @@
 //
 // # Damage
 //
-// The log has each change a second time, without the data of the records, and Open reads these
-// recaps. So damage to a record costs only that record: its read returns a [wal.CorruptError]. A
-// damaged truncation, deletion or meta costs nothing. If Open finds no copy of a change, it returns
+// A recap lies at least a page away from the changes that it repeats. So damage to a record costs only
+// that record: its read returns a [wal.CorruptError]. Damage to a dead record, a truncation, a deletion,
+// a meta, a recap or a part of the index costs nothing. If Open finds no copy of a change, it returns
 // an error, since the change may have been a truncation: see Options.AcceptLoss.
+//
+// A damaged head of a segment hides all its records and changes, but walctl recover still reads them.
+// As for any log, Open refuses damage in the head of the newest segment, and after a crash also in its
+// durable records.
+//
+// The set cannot move a damaged record. It logs that, counts it in Stats.DamagedRecords, and drops the
+// segment. If more than 256 records are affected, it keeps the segment and reports Stats.ReclaimErr.
 //
 // # Concurrency
 //
 // Any goroutine may call any method of Set and Stream at any time, also in the body of a loop over
 // Records or Follow. A Batch is for one goroutine at a time.
+//
+// With Options.Log.ReadOnly, a set works beside its writer, also in another process. Each call first
+// reads the changes since the last call. If the writer has dropped some of them, the set loads itself
+// again. If a stream was truncated at the back meanwhile, all loops over it then end with
+// [wal.ErrRewound].
 //
 // # Where things are
 //
@@ -51,5 +85,6 @@
 //	view.go     a read-only set follows the writer
 //	stats.go    Stats, Usage
 //
-// Package internal/streamop documents the format.
+// Package internal/streamop documents the format. Beside the tests here, FuzzStreamOps feeds the set
+// arbitrary records, and "go run ./fuzz/mutants streams" checks that a broken rule fails a test.
 package streams

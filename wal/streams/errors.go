@@ -3,6 +3,7 @@ package streams
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -16,6 +17,9 @@ var (
 	// ErrForeign: the directory has a log that is not a set of streams.
 	ErrForeign = errors.New("the log is not a set of streams")
 )
+
+// errNameTaken is the fs.ErrExist of a stream. An error of the file system may be fs.ErrExist too.
+var errNameTaken = fmt.Errorf("%w", fs.ErrExist)
 
 // fail adds the name of st to err.
 func (st *Stream) fail(err error) error { return named(st.name, err) }

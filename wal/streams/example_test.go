@@ -1,9 +1,7 @@
 package streams_test
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"log"
 	"os"
 
@@ -16,16 +14,6 @@ func check(err error) {
 	}
 }
 
-// shard returns the stream of a shard, and creates it at the first start.
-func shard(set *streams.Set, name string) *streams.Stream {
-	st, err := set.Stream(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		st, err = set.Create(name, 1)
-	}
-	check(err)
-	return st
-}
-
 // Two shards have a log each, and share the syncs. One batch changes both.
 func Example() {
 	dir, err := os.MkdirTemp("", "streams")
@@ -34,7 +22,10 @@ func Example() {
 
 	set, err := streams.Open(dir, nil)
 	check(err)
-	east, west := shard(set, "east"), shard(set, "west")
+	east, err := set.OpenOrCreate("east", 1) // a new stream begins with LSN 1
+	check(err)
+	west, err := set.OpenOrCreate("west", 1)
+	check(err)
 	saved, err := east.Append([]byte("put ann 100"))
 	check(err)
 

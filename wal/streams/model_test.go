@@ -42,6 +42,7 @@ func (c coverage) rarest() int {
 // TestModel plays random histories with faults, and lets the power fail at the changes of the disk.
 // The set must then have all acknowledged changes, none that was refused, and each batch whole or not
 // at all. A seed fixes the choices of a history, but not the order of the goroutines.
+// With -model.states 1000000 it takes about 20 minutes.
 func TestModel(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // then Gosched decides the order, and most failures repeat
 	defer debug.SetGCPercent(debug.SetGCPercent(400))

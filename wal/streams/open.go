@@ -21,14 +21,16 @@ type Options struct {
 	// Open refuses FirstLSN, ExpectLSN and CoveredLSN, since each stream has its own LSNs. It ignores
 	// VisibleMeta: a Codec encrypts the names and the metas of all streams.
 	//
-	// KeepFree is the space that lets the set recover from a full disk. It copies at most half as
-	// many bytes there to drop a segment. 0: 1/16 of SegmentSize, and at least 64 KiB; negative: none.
+	// KeepFree is the number of bytes that let the set recover from a full disk. The set copies at most
+	// half as many there to drop a segment. The default is 1/16 of SegmentSize, and at least 64 KiB. A
+	// negative value keeps nothing free.
 	Log wal.Options
 
 	// AcceptLoss lets Open go on if it can read no copy of a change. Any stream may then lack
 	// records or its newest meta, or have records that were truncated. A deleted stream may be
 	// back. A batch may be there in part. A stream without a name is called lost+found/NUMBER.
-	// Stats.LostChanges counts such changes. Set it for one Open: later ones do not need it.
+	// Stats.LostChanges counts such changes. Set it for one Open: later ones do not need it. By default
+	// Open returns a wal.CorruptError for such a set.
 	//
 	// AcceptLoss also lets the set drop a segment in which more than 256 live records are damaged. And
 	// it accepts the loss of the records that the set has given up so far, so that copies succeed again.

@@ -135,6 +135,69 @@ func (s *Set) Stream(name string) (*Stream, error) {
 	}
 }
 
+// OpenOrCreate returns the stream with that name. If there is none, it creates one as [Set.Create]
+// does, and its first record gets the LSN first. It never changes an existing stream. Under any
+// policy, it returns once the creation of the stream is durable.
+//
+// Concurrent callers get the same stream. If an earlier call is still creating or deleting a stream of
+// that name, OpenOrCreate waits for the outcome. A concurrent Delete may delete the stream that it returns.
+//
+// The errors are those of Create, but a name that is taken or deleted causes none. An existing stream
+// opens on a full disk too. A read-only set creates nothing and waits for nothing: it answers as
+// [Set.Stream] does.
+func (s *Set) OpenOrCreate(name string, first LSN) (*Stream, error) {
+	p := Part{name: name, creates: true, start: first}
+	if err := p.check(s.sizes); err != nil {
+		return nil, p.fail(err)
+	}
+	if s.readOnly {
+		return s.Stream(name)
+	}
+	for {
+		st, changing, err := s.lookUp(name)
+		switch {
+		case err != nil:
+			return nil, err
+		case changing:
+			s.settle(s.newest())
+		case st != nil:
+			return s.onceDurable(st)
+		default:
+			st, err = s.Create(name, first)
+			if !errors.Is(err, errNameTaken) && !errors.Is(err, ErrDeleted) {
+				return st, err
+			}
+		}
+	}
+}
+
+// lookUp returns the visible stream with that name, or nil. changing says that the log has accepted a
+// creation or a deletion for that name, which is not visible yet.
+func (s *Set) lookUp(name string) (st *Stream, changing bool, err error) {
+	s.order.Lock()
+	defer s.order.Unlock()
+	s.lock()
+	defer s.mu.Unlock()
+	if s.closed.Load() {
+		return nil, false, wal.ErrClosed
+	}
+	st = s.mu.byName[name]
+	creating := s.order.creating[name] > s.mu.applied
+	deleting := st != nil && st.accepted().deleted
+	return st, creating || deleting, s.mu.viewErr
+}
+
+// onceDurable returns st once its creation is durable. A relaxed log shows a stream before that.
+func (s *Set) onceDurable(st *Stream) (*Stream, error) {
+	if st.createdAt <= s.log.DurableLSN() {
+		return st, nil
+	}
+	if err := s.log.WaitDurable(context.Background(), st.createdAt); err != nil {
+		return nil, st.fail(err)
+	}
+	return st, nil
+}
+
 // Streams returns all streams, sorted by name.
 func (s *Set) Streams() []*Stream {
 	s.look()

@@ -8,7 +8,7 @@ import (
 // Stats has the current state of a set, and counters since Open. [wal.Log.Stats] of [Set.Log] has
 // those of the writes and syncs.
 type Stats struct {
-	Streams  int
+	Streams  int   // streams that the set has now
 	Records  int64 // live records of all streams
 	Bytes    int64 // of their data, after compression
 	LogBytes int64 // of all segments, up to the end of their last records
@@ -16,7 +16,7 @@ type Stats struct {
 	MovedRecords   uint64 // records that were copied to the end of the log
 	MovedBytes     uint64 // of their data
 	DamagedRecords uint64 // records that could not be moved, and are lost
-	LostChanges    uint64 // changes that Open could not read: see Options.AcceptLoss
+	LostChanges    uint64 // changes that Open could not read, and has skipped because of Options.AcceptLoss
 
 	// ReclaimErr is why the last background work has failed, or nil. The set tries again. Until
 	// that succeeds, space may not come back. On a full disk, and for a minute after a change has found
@@ -40,9 +40,9 @@ func (s *Set) Stats() Stats {
 
 // Usage says how much of the log a stream takes.
 type Usage struct {
-	Name    string
-	Records int64 // live records
-	Bytes   int64 // of their data, after compression
+	Name    string // of the stream
+	Records int64  // live records
+	Bytes   int64  // of their data, after compression
 
 	// Oldest is the lowest position of these records, or 0 if the log has none of them. Holds is
 	// the number of bytes in the segment of that position and in all later ones. The set cannot

@@ -13,9 +13,10 @@ import (
 // return [ErrDeleted].
 type Stream struct {
 	// Set when the stream is created, then read-only.
-	set  *Set
-	id   uint64
-	name string
+	set       *Set
+	id        uint64
+	name      string
+	createdAt LSN // the position of the describe that has put it into the table
 
 	// Under set.mu.
 	state

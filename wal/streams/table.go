@@ -192,7 +192,9 @@ func (t *table) describe(known *Stream, pos LSN, o *op) error {
 	case known != nil:
 		t.delete(known)
 	}
-	t.pushUnknown(t.create(o.Stream, d, o.LSN), o.Arg)
+	st := t.create(o.Stream, d, o.LSN)
+	st.createdAt = pos
+	t.pushUnknown(st, o.Arg)
 	return nil
 }
 
