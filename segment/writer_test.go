@@ -303,7 +303,7 @@ func TestSegmentBeyondItsLimitIsRefused(t *testing.T) {
 	require.Equal(t, before, s.w.state())
 }
 
-// TestBytesPerRecord is what docs/library/limits.md promises: at most 16 bytes a record and
+// TestBytesPerRecord is what docs/library/space.md promises: at most 16 bytes a record and
 // 64 a group beside the data, and 1.07 bytes a byte with all there is.
 func TestBytesPerRecord(t *testing.T) {
 	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
