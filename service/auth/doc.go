@@ -29,6 +29,7 @@
 // For a login with [SCRAM], the comment of the line must have the word "scram1=..." that NewToken
 // writes. It holds the StoredKey and the ServerKey of RFC 5802, for SHA-256 and SHA-512. The word
 // counts only with the name and the hash that it was made for. [TokenLine] makes it for an existing token.
+// It is in a comment so that servers without SCRAM can share the file.
 //
 // An empty file is an error, because a file is empty for a moment while an editor saves it. To
 // revoke the last token, leave a comment in the file.
@@ -57,6 +58,13 @@
 // The action group applies to the consumer groups that a rule lists in "groups". If a rule has the
 // pattern * in "logs" and no "groups", it covers all groups. To commit, fetch or delete the offsets
 // of a log, a caller also needs read on that log.
+//
+// The action admin includes a change of the log's replication factor. That moves its replicas, and
+// does not need the action cluster.
+//
+// Every principal can see the brokers of a cluster. Kafka's DescribeLogDirs also shows it the size and
+// the free space of the disk. That answer and the list of moves name only the logs to which the caller
+// has a right.
 //
 // # Reloading and revoking
 //

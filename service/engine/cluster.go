@@ -122,6 +122,7 @@ func (e *Engine) Tick() { e.member.Tick() }
 func (e *Engine) CaughtUp() (once, lately bool) { return e.roster.CaughtUp() }
 
 // InSync returns those of [Engine.Peers] that have caught up lately: see [Engine.CaughtUp].
+// In Kafka's metadata, any other member is an in-sync replica only of the partitions that it leads.
 func (e *Engine) InSync() []*pb.Peer { return e.roster.InSync() }
 
 // Status describes the cluster as this server sees it, so it works without a majority. It asks the

@@ -32,7 +32,7 @@ func (s *Server) certificates() (all []watchedCertificate) {
 }
 
 // expiries returns an error for each certificate in the last fifth of its life, or at most its last
-// 14 days. Tools that renew short-lived certificates do so earlier.
+// 14 days. The notice is at least a minute. Tools that renew short-lived certificates do so earlier.
 func (s *Server) expiries() (warnings []error) {
 	for _, c := range s.certificates() {
 		notice := min(max(c.NotAfter.Sub(c.NotBefore)/5, time.Minute), 14*24*time.Hour)

@@ -11,7 +11,7 @@ import (
 
 var (
 	liveMembers = prometheus.NewDesc("tidemark_live_members", "This member, and those that it has heard from in the last second.", nil, nil)
-	leaderless  = prometheus.NewDesc("tidemark_leaderless_partitions", "Partitions for which this member is not in touch with a leader.", nil, nil)
+	leaderless  = prometheus.NewDesc("tidemark_leaderless_partitions", "Partitions for which this member is not in touch with a leader, also those of which it has no replica.", nil, nil)
 	coordinates = prometheus.NewDesc("tidemark_coordinator", "1 if this member leads the meta log, and so has the consumer groups.", nil, nil)
 	caughtUp    = prometheus.NewDesc("tidemark_caught_up", "1 if this member has applied all that was committed, in the last 10 s.", nil, nil)
 	replicas    = prometheus.NewDesc("tidemark_replicas", "Partitions that this member has and serves.", nil, nil)

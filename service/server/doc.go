@@ -13,6 +13,23 @@
 // share of a budget, the server refuses its large requests or sends it smaller answers. If a client
 // stalls in the middle of a message, the server ends its call and frees its bytes.
 //
+// A Kafka batch of a few KiB may expand to 32 MiB. The server reads that size from the batch's framing,
+// and waits until a budget has so many free bytes. Appends use the budget for requests, and reads and
+// searches that for answers. Such work takes at most a quarter of each budget, and a larger batch runs
+// alone. To expand more large batches at once, raise the budgets.
+//
+// # Metrics
+//
+// In the metrics tidemark_wal_*, the label log has the partition too, as in "orders/0". This query
+// gives such a metric the labels log and partition of the other metrics:
+//
+//	tidemark_wal_queued_bytes
+//	  * on (instance, log) group_left (wal) tidemark_wal_info
+//	  * on (instance, wal) group_left (log, partition) tidemark_partition_info
+//
+// The series with log="journal" count the shared syncs, which each partition also counts as its own.
+// [MetricsDetail] says how the server merges the series of many partitions.
+//
 // # Where things are
 //
 //	server.go   Config, Serve, and the order of a shutdown

@@ -11,6 +11,9 @@ import (
 
 // MetricsDetail says how many series /metrics has. With less detail, the metrics keep their names
 // and labels. A label that stands for several logs or partitions has the value "*".
+//
+// Most merged values are sums. A metric whose name ends in _ok has the lowest value. One that ends in
+// _info, _diverged, _ambiguous, _ratio or _age_seconds has the highest.
 type MetricsDetail int
 
 // The levels of detail.

@@ -159,7 +159,7 @@ func perPartition(name, help string) *prometheus.Desc {
 }
 
 var (
-	partitionOK      = perPartition("ok", "0 if the partition is damaged or has failed.")
+	partitionOK      = perPartition("ok", "0 if the partition is damaged or has failed. In a cluster, a damaged replica has 0 while no leader can repair it.")
 	partitionMetrics = []partitionMetric{
 		{perPartition("high_watermark", "Offset after the last readable record."), prometheus.GaugeValue,
 			func(s engine.Stats) float64 { return float64(s.HighWatermark) }},

@@ -80,6 +80,10 @@ type Limits struct {
 	// RequestBytes is the budget for requests, encoded and decoded. Each caller gets a share of it. A
 	// caller is a principal, or an address without one. If a caller holds more than is still free, its
 	// new large requests get Overloaded. The default is 256 MiB.
+	//
+	// A request is large above about 32 KiB. At twice the free bytes, the caller's large requests in
+	// progress get Overloaded too. At seven times, so do its small requests and answers. Requests of up
+	// to 2 KiB always pass. A share covers all protocols together.
 	RequestBytes int64
 
 	// AnswerBytes is the budget for records on their way to clients. If a caller holds twice as much as
@@ -89,6 +93,10 @@ type Limits struct {
 
 	// AppendRate and ReadRate limit each caller, in bytes a second. Beyond them its calls wait. A
 	// single request gets Overloaded if it would wait more than a sixth of Stall. The default is no limit.
+	//
+	// Appends count the bytes of their requests. Reads count those of their records, or of their Kafka
+	// batches. A caller can save up the bytes of one second. A message of any size passes, and the caller
+	// then pauses. During the pause a tail gets only heartbeats, and a Kafka client gets a throttle time.
 	AppendRate, ReadRate int64
 
 	// Stall is the time in which a client must send or take the next 64 KiB of a message. The default

@@ -18,4 +18,9 @@
 //
 // No object is ever replaced. So a crash leaves a shorter series, and of two writers only one stores
 // each piece. Each cursor has the hash of the one before it, so a piece of another series does not fit.
+//
+// # Costs
+//
+// A cursor has up to about 35 bytes for each partition of the server. If a group has committed since the
+// last run, a run also stores all settings and groups again. Pieces are read and stored one at a time.
 package backup

@@ -3,6 +3,7 @@
 //
 //	go test ./internal/pressure -v -scale long -run Stalled
 //	go test ./internal/pressure -v -scale long -run Limit
+//	go test ./internal/pressure -v -scale long -run Cores
 //
 // If a test cannot make a cgroup, it says so. It always checks the peak of the resident memory.
 package pressure

@@ -53,6 +53,9 @@ func (c *KeyCheck) RunIfChanged() error {
 
 // Run returns [wal.ErrKey] if stored data needs another key. It changes nothing, and works beside a
 // server. Damage is no error here, since it must not stop the other partitions.
+//
+// It covers the partitions with their runs and snapshots, the meta log, the journal and the files
+// *.diverged. Of each log it reads only a few records, around each earlier start or reload.
 func (c *KeyCheck) Run() error {
 	if c.Codec == nil { // no encrypted log opens then
 		return nil
