@@ -18,7 +18,8 @@ import (
 )
 
 const bucketHelp = "For s3://BUCKET/PREFIX, set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. " +
-	"Add ?endpoint=URL for another server than Amazon's, or ?credentials=default for profiles and roles."
+	"Add ?endpoint=URL for another server than Amazon's, or ?credentials=default for profiles and roles. " +
+	"The command repeats a failed read for up to two minutes."
 
 // openStore returns the store at a path or a URL. It sends no request, and makes no file.
 func openStore(ctx context.Context, place string) (archive.Store, error) {
@@ -36,19 +37,41 @@ func openStore(ctx context.Context, place string) (archive.Store, error) {
 
 type backupCommand struct {
 	Dest  string `arg:"" store:"" predictor:"dir" help:"A directory, or s3://BUCKET/PREFIX."`
-	Every period `placeholder:"DURATION" help:"Go on, and begin a run at this interval, such as 10s."`
+	Every period `placeholder:"DURATION" help:"Go on, and begin a run at this interval, such as 10s. With 10,000 partitions, prefer 1m to 1s."`
 	Keep  period `placeholder:"DURATION" help:"Delete what a restore to this long ago does not need, such as 7d. That takes a full copy at this interval. By default all stays."`
 	Full  bool   `help:"Begin a new series with a full copy. The older ones stay."`
 
-	TrustStore bool `help:"Read no piece back, and accept a store that cannot keep two backups apart."`
+	TrustStore bool `help:"Read no piece back, and accept a store that cannot keep two backups apart. Then make sure that only one command runs: two would damage the series."`
 	remote
 }
 
 func (*backupCommand) Help() string {
-	return "The backup gets all logs, their settings, the producers, the offsets of the groups, and every record that was acknowledged " +
-		"before the run. The next run adds only what is new. If the server has --keys, the backup is encrypted; this command needs no key.\n\n" +
-		"If a partition cannot be read, the run copies the others, and the exit code is 2. " +
-		"With --every, only an error of the first run ends the command, or the expiry of temporary credentials.\n\n" + bucketHelp
+	return `The backup gets all logs, their settings, the producers, the offsets of the groups, and every record that was acknowledged before the run. The next run adds only what is new, in objects called pieces. A series is a full copy with the runs after it. If the server has --keys, the backup is encrypted; this command needs no key.
+
+# Failures
+
+A failed run leaves the earlier ones whole, and the next run reuses its pieces. With --every, only an error of the first run ends the command, or the expiry of temporary credentials. The exit codes are:
+
+  - 1: The store does not list a new piece, or lets the command replace it. Or credentials from the environment have expired: start the command with new ones.
+  - 2, INCOMPLETE: A partition is damaged, has no leader, is on a member that has failed, or is compacted faster than it is copied. The run has copied the others.
+  - 2, otherwise: The store has lost or changed a piece. If that piece is of an earlier run, pass --full. With --every, the command notices a missing piece within an hour.
+  - 4: A second command writes to the destination, which does no harm to the data. Or the newest series is of another cluster, or differs in being encrypted. If you want that change, pass --full once.
+
+# Space
+
+--keep deletes an old series once the new one is whole, or earlier if the destination is full. With --every, it deletes for half of each interval. It never deletes the series of another cluster.
+
+A series keeps the records that the server has since trimmed, compacted or deleted. To erase such a record, run with --full, and delete the objects backup-SERIES-* of the older series.
+
+A run copies a partition again from its start if a trim or retention has dropped records that the backup lacks. It also does so after "promote --force", and if tombstones have expired since the last run. So run more often than a log's --keep-tombstones.
+
+# Buckets
+
+` + bucketHelp + `
+
+In a bucket with versioning, a delete frees nothing until a lifecycle rule expires the old version.
+
+A run reads the newest piece. If that is in cold storage, such as Glacier, pass --full. If --keep cannot tell the cluster of a cold series, a warning names the objects to delete.`
 }
 
 func (c *backupCommand) Run(t *tool) error {
@@ -141,9 +164,15 @@ type restoreCommand struct {
 }
 
 func (*restoreCommand) Help() string {
-	return "Records and groups keep their offsets. The server and its logs get new ids, so readers can tell them from the lost ones. " +
-		"With --keys, the new directory is encrypted with the last key.\n\n" +
-		"After an error the directory is empty. If the backup lacks records of a partition, the command restores the rest, and the exit code is 3.\n\n" + bucketHelp
+	return `Records and groups keep their offsets. The server and its logs get new ids, so readers can tell them from the lost ones. An encrypted backup needs --keys. With --keys, the new directory is encrypted with the last key.
+
+It takes the newest series, or the one for the time of --at, and checks all of it. It prints the time that it has reached. That may be earlier than the last run, because a run that finds nothing new stores nothing. If a log was deleted and created again between the two runs around --at, it takes the older log.
+
+After an error the directory is empty, and after a crash the server refuses it. If the backup lacks records of a partition, the command restores the rest, and the exit code is 3. If root restores into the directory of another user, that user gets the files.
+
+A backup keeps records that compaction has since dropped, and retention by size would count them. So the command shrinks each compacted log that has a --retention-size, as far as the old server had. If a partition still has more than half of its limit, the command compacts all that the settings allow. With --no-size-limit it compacts nothing.
+
+` + bucketHelp + " Thaw a series in cold storage first."
 }
 
 // maxListed is the most partitions that the text names. --json has all.

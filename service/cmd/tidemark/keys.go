@@ -116,8 +116,11 @@ type addKeyCommand struct {
 }
 
 func (*addKeyCommand) Help() string {
-	return "The last key of the file encrypts, and the earlier ones still read their data. A running server takes the new key after SIGHUP.\n\n" +
-		"Keep a copy of the file, apart from the data and the backups. Without it, nobody can read them."
+	return `The last key of the file encrypts, and the earlier ones still read their data. A running server takes the new key after SIGHUP. Only its owner can read a new file.
+
+Keep a copy of the file, apart from the data and the backups. Without it, nobody can read them.
+
+Give all members of a cluster the same file, because any of them may serve a backup. If a member lacks the key with which another one encrypts, the cluster runs, but "tidemark status" warns. A new server without that key cannot join: "members add" and "members replace" fail. With --seeds, the server waits, and logs the cause.`
 }
 
 func (c *addKeyCommand) Run(t *tool) error {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -74,7 +75,7 @@ const (
 	exitInterrupted = 130
 )
 
-// exitCodes is the table in the help and in docs/server/commands.md.
+// exitCodes is the table in the help.
 var exitCodes = []struct {
 	code int
 	text string
@@ -88,6 +89,29 @@ var exitCodes = []struct {
 	{exitUnavailable, "the server is unreachable, stopping or overloaded; try again later"},
 	{exitInterrupted, "interrupted by Ctrl-C or SIGTERM"},
 }
+
+// inputHelp is the text of "tidemark help input". It adds the rules that walctl does not have.
+const inputHelp = human.Forms + `
+
+To append the output of "tidemark read --values", use --raw too.
+
+tidemark reads these forms in flags, arguments, environment variables and the file of
+--config. It warns of a misspelt TIDEMARK_ variable. "serve" and "config check" warn of
+each such variable that no command reads.
+
+--reserve also takes a percentage of at most 100, such as 5% or 2.5 %, but not 2,5%.
+"groups reset --to" takes a number as an offset. It takes 13 digits as a time if they
+are more than twice the log's end.
+
+The configuration, the ACL, the tokens, --token-file and all PEM files may be in UTF-8,
+or in UTF-16 with a byte-order mark. Their lines may end in LF, CRLF or CR. You may join
+PEM files of one encoding, each with its mark. "tidemark token" adds its line in the
+encoding of the file.
+
+The configuration is JSON, so write a path of Windows as "C:\\new" or "C:/new".
+"C:\new" has a newline, and is refused.
+
+The HTTP API takes only plain decimal numbers as parameters, and only UTF-8 as JSON.`
 
 // exit is the error of a command that has said everything already.
 type exit int
@@ -143,6 +167,10 @@ func (t *tool) run(args []string) int {
 }
 
 func (t *tool) dispatch(args []string) error {
+	if slices.Equal(args, []string{"help", "input"}) {
+		_, err := fmt.Fprintln(t.out, inputHelp)
+		return err
+	}
 	if len(args) == 0 || args[0] == "help" {
 		args = slices.Concat(args[min(1, len(args)):], []string{"--help"})
 	}
@@ -186,7 +214,7 @@ func printHelp(options kong.HelpOptions, line *kong.Context) error {
 	if err := kong.DefaultHelpPrinter(options, line); err != nil || line.Selected() != nil {
 		return err
 	}
-	fmt.Fprintln(line.Stdout, "\nNumbers are decimal. docs/library/input.md lists the forms of sizes, durations, times and text.")
+	fmt.Fprintln(line.Stdout, "\nNumbers are decimal. \"tidemark help input\" lists the forms of sizes, durations, times and text.")
 	fmt.Fprintln(line.Stdout, "\nExit codes:")
 	for _, e := range exitCodes {
 		fmt.Fprintf(line.Stdout, "  %3d  %s\n", e.code, e.text)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/service/internal/manual"
+	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
@@ -158,17 +158,25 @@ func TestHelpListsCommandsAndExitCodes(t *testing.T) {
 	require.Equal(t, tidemark("trim", "--help").ok(t), tidemark("help", "trim").ok(t))
 }
 
-func TestTheManualHasAllCommandsServeFlagsAndExitCodes(t *testing.T) {
-	reference, configuration := manual.Page(t, "commands.md"), manual.Page(t, "configuration.md")
-	for _, node := range newParser(new(commands)).Model.Children {
-		require.Contains(t, reference, "| `"+node.Name)
+// The manual has no list of commands and flags. It sends the reader to the help.
+func TestTheHelpExplainsEveryCommandAndFlag(t *testing.T) {
+	for _, node := range newParser(new(commands)).Model.Leaves(false) {
+		require.NotEmpty(t, node.Help, node.Path())
+		for _, flag := range node.Flags {
+			require.NotEmpty(t, flag.Help, "%s --%s", node.Path(), flag.Name)
+		}
 	}
+	help := tidemark("serve", "--help").ok(t)
 	for _, flag := range flagsOfServe() {
-		require.Contains(t, configuration, "`--"+flag.Name+"`")
+		require.Regexp(t, `--(\[no-\])?`+flag.Name+`[= ]`, help)
+		require.Contains(t, help, "($"+flag.Envs[0]+")")
 	}
-	for _, e := range exitCodes {
-		require.Contains(t, reference, fmt.Sprintf("| %d | %s |", e.code, e.text))
-	}
+}
+
+func TestHelpInputPrintsTheFormsOfValuesAndFiles(t *testing.T) {
+	help := tidemark("help", "input").ok(t)
+	require.Contains(t, help, human.Forms)
+	require.Contains(t, help, "PEM files")
 }
 
 func TestTheShellGetsCompletions(t *testing.T) {

@@ -214,9 +214,11 @@ func awaitEnd(logs *engine.Engine, ended <-chan error, stop func()) error {
 type checkCommand struct{ serveFlags }
 
 func (*checkCommand) Help() string {
-	return "It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. " +
-		"It refuses a key file that lacks a key of the stored data. " +
-		"It opens no port and takes no lock, so it works beside a running server."
+	return `It reads the configuration, the keys, the certificates, the tokens, the ACL, and the identity and the meta log of the data directory. It opens no port and takes no lock, so it works beside a running server. It warns of a user in the ACL that no token has.
+
+Encrypted data needs --keys. The command refuses a key file that lacks a key of the stored data, but it does not see backups. Trimmed records count until their segment is gone, so an idle partition may need an old key for ever.
+
+The server checks its keys in the same way, but skips that if they are the same as at its last start. So run this command if another program or an older version has written with other keys in between.`
 }
 
 func (c *checkCommand) Run(t *tool) error {

@@ -31,23 +31,23 @@ const (
 // serveFlags are the flags of "serve" and of "config check". Each has an environment variable, and a
 // key in the file of --config.
 type serveFlags struct {
-	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it."`
-	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port."`
-	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it, and so may a Kafka client that asks for it. The default is on for loopback, and otherwise off."`
+	Config     string `env:"TIDEMARK_CONFIG" placeholder:"FILE" predictor:"file" help:"Read flags from a JSON object, such as {\"listen\": \":8443\"}. Flags and environment variables override it. An unknown key is an error."`
+	Listen     string `env:"TIDEMARK_LISTEN" default:"127.0.0.1:8080" help:"The address for gRPC and HTTP. Port 0 picks a free port. Beyond loopback it needs TLS or --insecure."`
+	AutoCreate *bool  `env:"TIDEMARK_AUTO_CREATE" negatable:"" help:"The first append to an unknown log creates it, and so may a Kafka client that asks for it, such as kcat -L -t. By default it is on only if both listeners are on loopback."`
 	Reflection bool   `env:"TIDEMARK_REFLECTION" help:"Serve gRPC server reflection, for tools such as grpcurl."`
 	LogLevel   string `env:"TIDEMARK_LOG_LEVEL" default:"info" enum:"debug,info,warn,error" help:"The lowest level of the lines on stderr: ${enum}. With debug, each request has a line."`
 	LogFormat  string `env:"TIDEMARK_LOG_FORMAT" default:"text" enum:"text,json" help:"The format of the lines on stderr: ${enum}."`
-	MetricsPer string `env:"TIDEMARK_METRICS_PER" default:"partition" enum:"partition,log,server" help:"Give each partition its own 50 series in /metrics, or merge them: ${enum}."`
+	MetricsPer string `env:"TIDEMARK_METRICS_PER" default:"partition" enum:"partition,log,server" help:"Give each partition its own 50 series in /metrics, or merge them: ${enum}. A merged label has the value *. With server, the deletion of a log lowers the counters, which Prometheus takes for a restart."`
 
 	IntegerEventIDs bool `name:"integer-event-ids" env:"TIDEMARK_INTEGER_EVENT_IDS" help:"Make the id of a server-sent event a bare offset, for clients that parse it as an integer. Such an id does not name its log."`
 
 	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0. It is off for a member whose peers are beyond loopback."`
 	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
-	NumPartitions  uint32 `group:"Kafka" env:"TIDEMARK_NUM_PARTITIONS" default:"1" placeholder:"N" help:"The number of partitions of a topic whose Kafka client names none, as with --auto-create. The default is 1."`
+	NumPartitions  uint32 `group:"Kafka" env:"TIDEMARK_NUM_PARTITIONS" default:"1" placeholder:"N" help:"The number of partitions of a topic whose Kafka client names none, as with --auto-create. This is Kafka's num.partitions. The default is 1."`
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
-	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%. The default is 5 % of the disk, and at most 5GiB."`
+	Reserve     *space `group:"Storage" env:"TIDEMARK_RESERVE" placeholder:"SIZE" help:"Disk space that appends leave free, such as 10GiB or 5%; 0 for none. The default is 5 % of the disk, and at most 5GiB."`
 	Keys        string `group:"Storage" env:"TIDEMARK_KEYS" placeholder:"FILE" predictor:"file" help:"Encrypt the data and its backups with the last key in this file. See \"tidemark keys add\"."`
 	LostKeys    string `group:"Storage" env:"TIDEMARK_LOST_KEYS" placeholder:"ID,..." help:"Start although records need these keys, and the file lacks them. Reads of those records fail."`
 	Memory      bool   `group:"Storage" env:"TIDEMARK_MEMORY" help:"Keep the logs in memory only. They are lost when the server stops."`
@@ -63,9 +63,9 @@ type serveFlags struct {
 
 	clusterFlags
 
-	ExpireGroups    period        `group:"Limits" env:"TIDEMARK_EXPIRE_GROUPS" placeholder:"DURATION" help:"Delete a group with its offsets after this time without a member or a commit, such as 30d. By default groups stay."`
-	MaxPartitions   uint32        `group:"Limits" env:"TIDEMARK_MAX_PARTITIONS" default:"10000" help:"Partitions of all logs together, up to 65536. Give all members the same value. Principals that hold little share one more eighth."`
-	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections; further ones are refused, except for probes. The default is 16384, or less if descriptors are short."`
+	ExpireGroups    period        `group:"Limits" env:"TIDEMARK_EXPIRE_GROUPS" placeholder:"DURATION" help:"Delete a group with its offsets after this time without a member or a commit, such as 30d. It must be 10m or more. By default groups stay."`
+	MaxPartitions   uint32        `group:"Limits" env:"TIDEMARK_MAX_PARTITIONS" default:"10000" help:"Partitions of all logs together, up to 65536. A server that has more still starts, and refuses only new ones. Give all members the same value: that of the coordinator counts. Principals that hold little share one more eighth."`
+	MaxConnections  uint32        `group:"Limits" env:"TIDEMARK_MAX_CONNECTIONS" placeholder:"N" help:"Open connections of both ports together; further ones are refused, except for probes. The default is 16384, or less if descriptors are short."`
 	MaxCalls        uint32        `group:"Limits" env:"TIDEMARK_MAX_CALLS" default:"20000" help:"Requests and streams at one time. Principals that hold little share one more eighth."`
 	RequestBudget   size          `group:"Limits" env:"TIDEMARK_REQUEST_BUDGET" default:"256MiB" help:"Memory for arriving requests. Each caller gets a share of it."`
 	AnswerBudget    size          `group:"Limits" env:"TIDEMARK_ANSWER_BUDGET" default:"128MiB" help:"Memory for records on their way to clients. Each caller gets a share of it."`

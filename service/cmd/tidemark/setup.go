@@ -132,9 +132,13 @@ func (*tokenCommand) Help() string {
 
 	tidemark token ann --tokens tokens.txt > ann.token
 
-If the line of a token has no SCRAM keys, replace it with the output of:
+A SCRAM login fails if the token's line lacks the comment "scram1=...", or if you have changed its name or its hash. The client gets the same error as for a wrong token. Replace such a line with the output of:
 
-	tidemark token ann --line-for ann.token`
+	tidemark token ann --line-for ann.token
+
+"kafka-configs.sh --describe --entity-type users" lists the names that have SCRAM keys. Kafka's tools cannot change users.
+
+A server with neither --tokens nor --client-ca accepts any PLAIN login, as anonymous. SCRAM fails there, because the server must prove that it knows the password too.`
 }
 
 func (c *tokenCommand) Run(t *tool) error {

@@ -36,9 +36,11 @@ type verifyCommand struct{ dataArgument }
 func (*verifyCommand) Help() string {
 	return `It checks every checksum, that each directory is in its place, that no batch is missing, that every batch decodes, and that the checkpoints match. It changes nothing, and works beside a running server.
 
-On a member of a cluster, it checks the partitions that this member has, and says how many of all these are.
+On a member of a cluster, it checks the partitions that this member has, and says how many of all these are. A copy that may lack records does not count. Notes about copies that arrive or leave do not change the exit code.
 
-For encrypted data it needs no key to check the checksums. The other checks need --keys.
+A move or a repair gives a member's copy a new generation, in logs/ID/PARTITION.GENERATION. Older generations are not checked. Without the meta log, verify and dump take the newest one. A file *.damaged beside a copy is the member's mark of damage, and keeps that copy from running.
+
+For encrypted data it needs no key to check the checksums. It then names a log by its id, such as #2, and notices no missing log. With --keys it makes all checks, and counts the entries that are still plain.
 
 The worst verdict decides the exit code:
 
@@ -215,7 +217,9 @@ func (*dumpCommand) Help() string {
 		"It skips damaged records, lists them on stderr, and has the exit codes of verify. " +
 		"On a member of a cluster, stderr also names the last records if they may not be committed. " +
 		"\"tidemark append --records\" reads the output of --json.\n\n" +
-		"In place of the directory, it takes a file *.diverged, and prints its lines of JSON."
+		"--log '#ID' reads the log in logs/ID, even if the meta log does not list it. " +
+		"Use --generation as a last resort, if no member has a better copy.\n\n" +
+		"In place of the directory, it takes a file *.diverged, and prints its lines of JSON. An encrypted directory or file needs --keys."
 }
 
 func (c *dumpCommand) Run(t *tool) error {
