@@ -1,6 +1,8 @@
 # Build it at the top of a clone:
 #
 #	docker build -f service/deploy/Dockerfile -t tidemark .
+#
+# The image has no shell, and writes only to /data. Without flags, the server listens on the container's loopback.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .

@@ -1,5 +1,5 @@
 # Use compose/compose.yaml. This file stays for the clusters that began with it. It mounts each secret as a
-# single file, so its members see a replaced file only after a restart. docs/cluster/deploy.md shows how to switch.
+# single file, so its members see a replaced file only after a restart. CHANGELOG.md shows how to switch.
 name: tidemark
 
 x-member: &member

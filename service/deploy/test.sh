@@ -3,6 +3,7 @@
 #
 #	service/deploy/test.sh [arguments of go test]
 #
+# It needs Linux and root.
 # It installs helm, docker-compose, etcd and Kubernetes with micromamba, into the user's cache. It runs
 # kube-linter only if that is in the PATH, since it takes minutes to compile. If anything else is missing, it
 # says NOT TESTED. With CI=true it then fails.

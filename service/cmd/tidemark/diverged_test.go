@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine"
 )
 
-// It follows docs/cluster/diverged.md.
+// It follows "Copies that differ" in docs/cluster/failures.md.
 func TestOperatorGetsTheRecordsOfAStoppedPartitionAndReplacesTheMember(t *testing.T) {
 	t.Parallel()
 	cluster, d := startCluster(t, 3, engine.Cluster{})

@@ -225,7 +225,8 @@ type memberAddCommand struct {
 func (*memberAddCommand) Help() string {
 	return "Start the server first, with --name and --peer-listen, and without --bootstrap. It copies the logs that are on all members, and votes once it has caught up. " +
 		"The command waits until it has them. \"tidemark rebalance\" then gives it a share of the logs with a replication factor.\n\n" +
-		"If the peer addresses of all members have changed, run it for each member, with the new address. That needs no majority."
+		"If the peer addresses of all members have changed, run it for each member, with the new address. That needs no majority. " +
+		"The members accept an address only if the server there has the name and the data of that member. They store it once they have a majority."
 }
 
 func (c *memberAddCommand) Run(t *tool) error {
@@ -281,7 +282,9 @@ type memberReplaceCommand struct {
 }
 
 func (*memberReplaceCommand) Help() string {
-	return "Use it if a member has lost its data, or stops for damage. Start the new server first, with the same --name, on an empty directory, and without --bootstrap."
+	return "Use it if a member has lost its data, or stops for damage. Start the new server first, with the same --name, on an empty directory, and without --bootstrap.\n\n" +
+		"It needs a majority of the voters without that member. The new member gets a new id, and the role and the partitions of the old one. " +
+		"The command waits until it has copied them."
 }
 
 func (c *memberReplaceCommand) Run(t *tool) error {
@@ -300,6 +303,10 @@ func (c *memberPromoteCommand) Run(t *tool) error {
 
 type memberDemoteCommand struct{ memberChange }
 
+func (*memberDemoteCommand) Help() string {
+	return "Its partitions of logs with a replication factor move to the other voters, as with \"tidemark members remove\"."
+}
+
 func (c *memberDemoteCommand) Run(t *tool) error {
 	return c.run(t, settling, func(server *client.Client) (*client.Status, error) {
 		return server.UpdateMember(t.ctx, &client.UpdateMemberRequest{Id: c.Name, Learner: true})
@@ -314,7 +321,9 @@ type memberRemoveCommand struct {
 func (*memberRemoveCommand) Help() string {
 	return "The member need not run. If it runs, it stops by itself. To add that server again, empty its directory first.\n\n" +
 		"Its partitions of logs with a replication factor move to the other members, and the command waits for that. " +
-		"If the member runs and the others lack room, the command fails, and changes nothing."
+		"If the member runs and the others lack room, the command fails, and changes nothing.\n\n" +
+		"Keep a running member up until the command succeeds: it keeps its votes until the others have caught up. After a timeout, repeat the command.\n\n" +
+		"If all other voters have a partition already, it has fewer replicas until there is another voter. One voter must stay that is not drained."
 }
 
 func (c *memberRemoveCommand) dryRun(t *tool) error {

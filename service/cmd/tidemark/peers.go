@@ -17,9 +17,9 @@ import (
 
 // clusterFlags are the flags of "serve" that make it a member of a cluster.
 type clusterFlags struct {
-	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name."`
+	PeerListen    string `group:"Cluster" env:"TIDEMARK_PEER_LISTEN" placeholder:"ADDRESS" help:"Be a member of a cluster, and listen here for the other members. It needs --name. Beyond loopback it needs --peer-cert or --insecure."`
 	PeerAdvertise string `group:"Cluster" env:"TIDEMARK_PEER_ADVERTISE" placeholder:"HOST:PORT" help:"The address at which the other members reach this one. The default is its address in --seeds, or that of --peer-listen."`
-	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen."`
+	Advertise     string `group:"Cluster" env:"TIDEMARK_ADVERTISE" placeholder:"URL" help:"The address to which the other members send clients. The default is that of --listen. A listener on all interfaces gets the host of the peer address."`
 	Bootstrap     bool   `group:"Cluster" env:"TIDEMARK_BOOTSTRAP" help:"Found a cluster with this server and its logs. Set it on one server, for one start. The others wait for \"tidemark members add\"."`
 	Seeds         string `group:"Cluster" env:"TIDEMARK_SEEDS" placeholder:"NAME=HOST:PORT,..." help:"Found or join a cluster without a command. Give all servers the same three or more peer addresses. An empty server then adds itself, or replaces the member of its name."`
 	Elect         string `group:"Cluster" env:"TIDEMARK_ELECT" default:"raft" enum:"raft,manual" help:"With raft, the members elect the leaders. With manual, you choose them with \"tidemark promote\". Set it on all members alike."`
@@ -29,7 +29,7 @@ type clusterFlags struct {
 	PeerCA        string `group:"Cluster" env:"TIDEMARK_PEER_CA" placeholder:"FILE" predictor:"file" help:"The CAs of the members' certificates. They must not issue certificates to clients."`
 
 	Rack              string     `group:"Cluster" env:"TIDEMARK_RACK" placeholder:"NAME" help:"The rack or zone of this member. The replicas of a partition go to different racks."`
-	ReplicationFactor uint32     `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike."`
+	ReplicationFactor uint32     `group:"Cluster" env:"TIDEMARK_REPLICATION_FACTOR" placeholder:"N" help:"How many members have each partition of a new log that names no number. The default, 0, is all. Set it on all members alike. It has no effect with --elect manual."`
 	ScrubRate         *rateOrOff `group:"Cluster" env:"TIDEMARK_SCRUB_RATE" placeholder:"SIZE" help:"The bytes a second at which the member reads its records to find damage; 0 or off for not at all. The default is 8MiB."`
 }
 

@@ -34,7 +34,13 @@ type rebalanceCommand struct {
 
 func (*rebalanceCommand) Help() string {
 	return "It moves only the partitions of logs with a replication factor. Run it after you have added a member. " +
-		"Appends and reads go on meanwhile. The cluster carries out the plan, also if you stop the command."
+		"Appends and reads go on meanwhile. The cluster carries out the plan, also if you stop the command.\n\n" +
+		"It moves as few replicas as it can, until racks, replicas and preferred leaders are even. " +
+		"It first relieves the members that are short of space, and leaves out those that are down. A second rebalance plans from the end of the first.\n\n" +
+		"A member copies at most 8 partitions at a time. --rate also applies to running moves and to repairs, but not to records that arrive during a move. " +
+		"The sizes in a plan are estimates, so an accepted move may still wait for room.\n\n" +
+		"--cancel stops neither repairs nor the moves away from a removed member. " +
+		"A new replication factor stays in the settings of its log: repeat \"tidemark logs update\" later, or set the old factor."
 }
 
 func (c *rebalanceCommand) Run(t *tool) error {

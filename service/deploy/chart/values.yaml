@@ -1,16 +1,20 @@
-# docs/cluster/deploy.md shows an installation.
+# docs/cluster/deploy.md shows an installation. The chart refuses an unknown value, and two that contradict each other.
 
 image: "" # required: build it from service/deploy/Dockerfile, and push it to your registry
 imagePullSecrets: []
+# "helm upgrade" refuses a lower number while a surplus pod is ready. "helm template" and "helm rollback" do not check that.
 replicas: 3
 
-# The updater is a small pod that replaces an outdated member while all others are ready.
+# The updater is a small pod that replaces an outdated member once all others have been ready for 10 s. It replaces a
+# Pending pod at once. It also works after "helm rollback" and "kubectl apply". "helm --wait" waits for it, but
+# "kubectl rollout status" does not work for the StatefulSet.
 updaterImage: "" # the default is image. Set it if that image is too old to have the updater
 manualUpdate: false # true leaves out the updater and its role. After an upgrade, you then delete the pods yourself
 
 # The names of three secrets in the release's namespace. The members follow changes without a restart.
 tlsSecret: "" # for clients: tls.crt, tls.key and ca.crt
 peerSecret: "" # between the members, from a CA of their own: ca.crt, and the next two keys
+# Each pod mounts the whole peer secret. So one certificate for all pods is as safe as one for each.
 peerCert: tls.crt # has each pod's name as a DNS name. For one certificate a pod, use $(TIDEMARK_NAME) in these two
 peerKey: tls.key
 authSecret: "" # tokens and acl.json
@@ -18,16 +22,18 @@ insecure: false # true lets you leave secrets out. Anyone on the network may the
 
 clusterDomain: cluster.local
 # The host to which the members send clients, such as $(TIDEMARK_NAME).log.example. The default is the
-# pod's name in the headless service.
+# pod's name in the headless service. Set it for clients outside Kubernetes. The chart does not route their traffic.
 advertisedHost: ""
 replicationFactor: 0 # --replication-factor; 0 leaves the server's default
+# From 1.35 on, Kubernetes can copy the zone's label from the node to the pod. A pod without the label has no rack.
 rackLabel: "" # the pod's label that has its --rack, such as topology.kubernetes.io/zone
+# To encrypt, add the key "keys" to authSecret, and set TIDEMARK_KEYS: /etc/tidemark/auth/keys.
 env: {} # more settings, such as TIDEMARK_LOG_LEVEL: debug. They override the defaults of the chart, but not its ports
 
-storage:
+storage: # the volume of each pod. Kubernetes does not let an upgrade change it
   size: 10Gi
   className: ""
-resources:
+resources: # there is no CPU limit, since a throttled member can lose its leadership
   requests: {cpu: 500m, memory: 1Gi}
   limits: {memory: 1Gi} # raise it with the request
 
@@ -38,7 +44,7 @@ podSecurityContext: {runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532}
 podAnnotations: {} # of the members
 serviceAccountName: "" # an existing account for the members. They need no rights, and the chart mounts no token
 
-serviceMonitor:
+serviceMonitor: # lets the Prometheus operator scrape each pod
   # enabled: true
   labels: {}
   tokenSecret: "" # required with authSecret: its key "token" has a token with the action monitor

@@ -9,6 +9,9 @@ import (
 // Each partition has a preferred leader. That member asks the leader to hand over, since only it knows
 // whether it is fit to lead. Its request has a context, which sets it apart from that of an operator.
 // A leader that the operator has chosen is pinned: it ignores such requests until the next election, or the next roster.
+//
+// A member does not ask in the first 5 s after its start, or with manual elections. Nor does it ask while it is behind, is short of
+// space, or hears no majority.
 
 const (
 	sweptPerTick  = 256 // groups that a member looks at

@@ -8,6 +8,8 @@
 //  2. No server takes clients until [Min] members vote. So once a record is acknowledged, a seed
 //     that loses its disk still finds one that is not empty.
 //  3. A server asks to join only while it is empty. So a removed member stays removed.
+//
+// A server that is no seed may join too. A member without a list of seeds admits nobody.
 package seeds
 
 import (

@@ -14,6 +14,15 @@ import (
 
 // A move waits in Placement.next, begins when its members have room for it, and ends when the leader of
 // its group has the new seats. Each of these steps is a command, so a plan outlasts any member.
+//
+// The partition takes appends during the whole move:
+//
+//  1. The new replica copies it as a learner. It has a new id and a new directory, even on a member that had the partition before.
+//  2. Once a majority of the final voters has caught up, one joint change makes it a voter, and the old replica a learner.
+//  3. The leader removes the old replica, and commits that fact in the meta log.
+//  4. Only then the old member deletes its files.
+//
+// Each command makes each member look at all partitions. So moves get slow before a cluster reaches its limit of partitions.
 
 const (
 	MaxCopies       = 8        // that go to one member at a time

@@ -22,6 +22,8 @@ import (
 //
 // The leader may be the one that differs, so the voters decide. A group stops on this member if no
 // majority can have its entry. It goes on if a majority has it. In between, it keeps voting and serves no client.
+//
+// At rest, a member audits about every 5 s. With 10,000 partitions, it does so about every minute.
 
 // Each call opens a connection. So the pause between two audits doubles while no member comes, goes or catches up.
 const (

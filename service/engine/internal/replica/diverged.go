@@ -162,6 +162,9 @@ func (p *Replica) isOpen() bool {
 // The id keeps two logs apart on a file system that ignores letter case. The checksum is that of the
 // entries. So a file never replaces one with other records, and a crash leaves no second copy.
 // With a codec, the checksum covers only their headers and sizes, since it could betray a short value.
+//
+// A file may also have records that the new leader has. That happens if the log was compacted, or if the member has missed an
+// earlier takeover. A leader that only loses its leadership leaves no file.
 
 const divergedSuffix = ".diverged"
 
