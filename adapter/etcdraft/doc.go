@@ -1,6 +1,7 @@
 // Package etcdraft stores a node of go.etcd.io/raft/v3 on disk: its entries, term, vote, members
 // and snapshot. One [Storage] does the work of raft.MemoryStorage and of etcd's packages wal and
-// snap. It keeps no entries in memory, and [Open] does not replay them.
+// snap. It keeps no entries in memory, and [Open] does not replay them. The package imports nothing
+// of etcd's server.
 //
 // # Start
 //
@@ -17,12 +18,19 @@
 // For each raft.Ready, call [Storage.Save] with its HardState, Entries and Snapshot. Then send the
 // messages, apply the committed entries, and call Advance. The example of Storage does that.
 //
+// Proposals pile up during a sync, and then share one message. A leader may also send its messages
+// before it saves. With one writer, that is the fastest loop.
+//
 // # The pipelined loop
 //
 // With AsyncStorageWrites in raft.Config, raft goes on while the disk syncs, and the leader syncs
 // at the same time as its followers. Pass the Messages of each Ready to [Appender.Submit], and send
 // or apply the ones that it returns. [Appender.Responses] returns the others once they may be sent.
 // The program in examples/kv is a whole server of this kind.
+//
+// Let proposals wait while [Appender.Done] is not nil, and then pass them to Step as one MsgProp.
+// Otherwise raft sends many more messages for each commit. On a disk with slow syncs, it can be a
+// little faster to join proposals without waiting for Done.
 //
 // # Elections
 //
@@ -106,12 +114,28 @@
 // [OpenGroups] keeps the storages of any number of groups in one directory, where they share each
 // sync. Each is a [Storage], and all of the above holds for it. A loop that serves many groups
 // passes the updates of one step to [Groups.Save] or [Groups.SaveAsync]. The example of Groups does
-// that.
+// that. An [Appender] for each group works too. Replacing the entries of a group takes one sync.
 //
 // # A log of your own
 //
 // With [Options.Format], the records of the log have the application's format, and its readers can
 // use [Storage.Log]. [Options.Adopt] turns an existing log into a storage, without a copy.
+//
+// # Memory and space
+//
+// An idle storage from Open takes at most 4 file descriptors, 1 goroutine and 32 KiB of heap, without
+// raft's own memory. A busy one takes a second goroutine. A long log takes more descriptors, memory
+// for its index, and spare files, as any log of package [wal] does.
+//
+// An idle storage of Groups takes no descriptor and no goroutine. It takes at most 3 KiB of heap, plus
+// the memory that package streams needs to find its entries.
+//
+// A snapshot must fit in memory, as raft's interface demands. With a codec, it is there twice for a
+// moment.
+//
+// Each new term or vote is a write to the log. A storage without entries drops the old ones. Otherwise
+// they stay until Compact drops the entries before them. Set PreVote, so that a node without contact to
+// its group writes nothing.
 //
 // # Files
 //

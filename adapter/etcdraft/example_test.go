@@ -189,7 +189,8 @@ func ExampleStorage_Compact() {
 	check(err)
 	check(storage.Save(etcdraft.NewGroup(&raftpb.ConfState{Voters: []uint64{1}}, nil)))
 	commitOne := func() error {
-		last, _ := storage.LastIndex()
+		last, err := storage.LastIndex()
+		check(err)
 		e := &raftpb.Entry{Index: new(last + 1), Term: new(uint64(1)), Data: make([]byte, 10<<10)}
 		return storage.Save(etcdraft.Update{Entries: []*raftpb.Entry{e}, HardState: &raftpb.HardState{Term: e.Term, Commit: e.Index}})
 	}

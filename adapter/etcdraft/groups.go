@@ -42,6 +42,9 @@ type Groups struct {
 // The options hold for all groups, and Adopt must be nil. Log.KeepFree has the meaning and the
 // default of [streams.Options]. New snapshot files of all groups take that space too.
 //
+// On a full disk, votes, Compact and Delete still succeed. The votes of all groups share a quarter of
+// KeepFree. By default that is enough for about 3,000 votes.
+//
 // The errors are those of [streams.Open], and:
 //   - [ErrForeign]: dir has a single log, a stream of another program, or the files of etcd's wal.
 //   - [wal.ErrVersion]: a newer version of this package has written a group.

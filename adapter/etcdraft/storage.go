@@ -37,9 +37,11 @@ type Options struct {
 	// Log has the options of the log. Open refuses the options that could lose an entry or a vote:
 	// any Sync except for SyncAlways, PointInTime, ReuseLSNs, CoveredLSN, FirstLSN and ReadOnly.
 	//
-	// With KeepReady, a Save that replaces entries waits for one sync. FilePerm also applies to
-	// snapshots, which by default only their owner can read. So does Codec. It leaves terms, votes,
-	// indexes and the members in a snapshot visible. VisibleMeta is ignored.
+	// With KeepReady, a Save that replaces entries waits for one sync. One that installs a snapshot
+	// waits for three: two for its file, and one for the log.
+	//
+	// FilePerm also applies to snapshots, which by default only their owner can read. So does Codec. It
+	// leaves terms, votes, indexes and the members in a snapshot visible. VisibleMeta is ignored.
 	//
 	// KeepFree leaves room for the snapshot that frees a full disk: see [Storage.Compact]. Set it
 	// above the size of your snapshots. 0: 1/64 of SegmentSize, by default 1 MiB; negative: nothing.

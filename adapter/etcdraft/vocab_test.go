@@ -1,3 +1,23 @@
+// Run a part of the tests with: go test -v ./... -scale ci -run NAME
+// Without -scale ci they are smaller. Most run on a storage from Open and on one of Groups.
+//
+//	Contract, Agrees  The storage answers as MemoryStorage does, in raft's cases and in random calls.
+//	Interactions      Raft's interaction scripts pass, although the storages are reopened between commands.
+//	PowerLoss         A power loss at any call of the file system loses no acknowledged update.
+//	Trouble           Nor does a kill, an I/O error or a full disk, with a power loss after it.
+//	Simulation        Three or five fixed members use Submit or Append. They meet slow disks, partitions,
+//	                  power losses, snapshots, and lost, late and duplicated messages. Replicas never
+//	                  differ, and no committed entry is lost. -scale long runs 10,000 seeds.
+//	FullDisk          A snapshot and Compact free a disk that entries have filled.
+//	SIGKILL           Kills of examples/kv lose no acknowledged write. No read is stale, and the logs agree.
+//	Joins             A node that joins a group from NewGroup learns all members.
+//	Bad               Each misuse gets an error that names it.
+//	Footprint         On Linux, idle groups keep their limits, and Open reads little of a long log.
+//
+// In the root of the repository, this command breaks one rule at a time, and checks that a test fails:
+//
+//	go run ./fuzz/mutants -patches adapter/etcdraft/testdata/mutants
+
 package etcdraft_test
 
 import (

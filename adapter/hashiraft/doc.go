@@ -34,6 +34,18 @@
 // One case needs a restart: the last conflicting entry has exactly the index of the snapshot. Raft
 // then does not ask the store. It installs that snapshot until the leader has a newer one.
 //
+// # Costs
+//
+// StoreLogs and Set each take one sync. A store from Open takes the memory and disk space of a log. It
+// always keeps its next segment ready, so that no vote or append waits for a new file. Open therefore
+// makes two files, and is slower than that of raft-boltdb or raft-wal.
+//
+// Replacing entries begins a new file. If replacements follow each other at once, each waits for its
+// file. Raft replaces a suffix at most once in a term. In a set, a replacement costs as much as an append.
+//
+// Each Set writes all keys again. A store without entries frees the old copies by itself. Otherwise
+// they stay until raft deletes the entries before them.
+//
 // # Errors
 //
 // If an entry is absent, GetLog returns raft.ErrLogNotFound itself. Test all other errors with

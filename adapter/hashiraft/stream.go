@@ -22,8 +22,11 @@ type StreamOptions struct {
 // OpenStream opens the store of one raft group in the named stream of set, or creates it. The stores
 // of a set share its writes and syncs. snapshots is the snapshot store of that group, as in [Open].
 //
-// Close the store before the set. To delete the group, close the store and call
-// [streams.Stream.Delete]. The node must not join that group again under its old ID.
+// Concurrent calls that create stores share a sync. To reopen all groups, call OpenStream with
+// MustExist for the name of each stream in [streams.Set.Streams]. Open refuses the directory of a set.
+//
+// Close the store before the set. To delete the group, close the store, call [streams.Stream.Delete],
+// and remove its snapshots. The node must not join that group again under its old ID.
 //
 // The options of the set apply. MaxRecordSize limits an entry, by default to 16 MiB. OpenStream
 // refuses a set with AcceptLoss, ReadOnly, PointInTime, or any policy other than SyncAlways.

@@ -1,3 +1,21 @@
+// Run a part of the tests with: go test -v -scale ci -run NAME
+// Most run on a log and on a stream.
+//
+//	RandomSteps           Random steps leave the same state as in raft's InmemStore.
+//	PowerLossAtEveryCall  The store keeps every acknowledged step, and all or nothing of any other.
+//	ErrorAtEveryCall      The same holds after a full disk or an I/O error.
+//	KilledNodes           Three processes get SIGKILL under load. Each keeps every acknowledged command.
+//	Groups                Six groups on three nodes share their syncs, and survive power losses.
+//	Snapshot              A follower goes on after an interrupted snapshot, or with conflicting entries.
+//	                      Restore and RecoverCluster work.
+//	Bad                   Each misuse gets an error that names it.
+//
+// "go test -run - -bench Raft" runs raft's own benchmarks. "go test -C migrate ./..." migrates from
+// raft-boltdb and raft-wal and back, and runs raft-wal's verifier on the store.
+//
+// Raft's fuzzy cluster tests are not part of the suite. To run them on this store, turn pre-vote off,
+// since their transport lacks it.
+
 package hashiraft
 
 import (

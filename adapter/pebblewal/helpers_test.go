@@ -1,3 +1,14 @@
+// Run a part of the tests with: go test -v . -scale ci -run NAME
+// Without -scale ci they are smaller.
+//
+//	SIGKILL            Kills under 64 writers lose no acknowledged batch, and repeat no Merge.
+//	TestPowerLoss$     The same holds for two power losses in a row, of one disk with Pebble and the log.
+//	KillThenPowerLoss  The same holds for a kill, and then a power loss during the next start.
+//	AttachAndDetach    A migration can be repeated after a power loss at any call.
+//	Salvage            Open passes damage only if no batch is lost, also with a power loss at any call.
+//	SameAsPlainPebble  Random writes, flushes and restarts give the same keys as plain Pebble.
+//	FuzzBatch          Pebble can replay and flush odd batches that the log accepts. -fuzz tries more.
+
 package pebblewal_test
 
 import (

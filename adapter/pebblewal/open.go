@@ -33,6 +33,8 @@ const manySegments = 32
 //
 // If the log is damaged only in batches that Pebble has flushed, Open flushes the later ones, and
 // goes on. Options.Log.Logger gets a warning. For other damage the error is wal.ErrCorrupt.
+// Open may also return that error if the start of a segment is damaged, since that part says whose log
+// it is. After Open has passed damage, a replica that lags may need a new checkpoint.
 func Open(dir string, opts *Options) (*DB, error) {
 	db, err := open(dir, opts, toUse)
 	if err != nil {

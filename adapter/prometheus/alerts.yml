@@ -1,5 +1,5 @@
 # Alert rules for Tidemark logs. Name this file under rule_files in prometheus.yml.
-# They need a scrape at least once a minute. The steps for each fault are in
+# They need a scrape at least once a minute. Each description says what to do. More is in
 # https://github.com/tidemark/tidemark/blob/main/docs/library/operating.md
 groups:
   - name: tidemark
@@ -31,6 +31,7 @@ groups:
 
       # A sync that never ends is in no histogram. Its age shows it even if no append waits. The
       # second part finds appends that wait for anything else. sgn joins both parts into one alert.
+      # It fires a minute or two after a sync begins to hang. Hooks.Stuck tells the program after 5 s.
       - alert: TidemarkAppendsStuck
         expr: |
           sgn(tidemark_wal_sync_age_seconds > 5)
@@ -145,6 +146,7 @@ groups:
 
       # Not increase(): a gap may come before the first scrape. The alert ends after an hour. If an
       # earlier Archiver had as many gaps, the reset of a counter shows the new Archiver.
+      # A restart ends the alert too. Until the archive has a new snapshot, tidemark_wal_archive_snapshot_lsn stays 0.
       - alert: TidemarkArchiveGap
         expr: |
           tidemark_wal_archive_gaps_total > 0 unless (

@@ -38,10 +38,13 @@
 // On a nearly full disk, small appends may succeed while large ones fail. The state is then "ok",
 // and no_space_total rises.
 //
+// No series has the bytes of a plain log on disk, since counting them would take I/O.
+//
 // # Sets
 //
 // A set from [Collector.AddSet] has the series of its log, and 9 more, however many streams it has.
 // The records of that log are the changes of all streams.
+// To see which streams keep old segments, run walctl map.
 //
 //	tidemark_wal_set_streams                streams that the set has now
 //	tidemark_wal_set_live_records           records that all streams have now

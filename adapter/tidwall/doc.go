@@ -24,6 +24,7 @@
 // # Differences from tidwall/wal
 //
 //   - Open locks the directory. A second Open fails until the first Log is closed.
+//     No option turns the lock off: a second Open would take a write under way for an interrupted one.
 //   - Open reports damage with Tidemark's ErrCorrupt, and not with that of this package.
 //   - Open creates no log in a directory with other files or directories, except for hidden ones.
 //   - An entry or a batch has at most 1 GiB of data.
@@ -32,6 +33,10 @@
 //   - After an I/O error in a write or a sync, all writes fail until the log is opened again. A
 //     full disk does not have this effect.
 //   - A Log has goroutines, which end with Close.
+//   - Each Read takes its entry from the file, and verifies it. tidwall/wal keeps segments in memory,
+//     so it reads a small log faster.
+//   - The log makes and syncs a new segment after each Open. So tidwall/wal is faster if a program
+//     opens a log for a single write.
 //
 // Never open the directory with tidwall/wal. It ignores these files, and begins an empty log.
 package wal

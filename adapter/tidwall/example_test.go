@@ -26,7 +26,7 @@ func Example() {
 	check(err)
 	check(l.Write(1, []byte("ebb")))
 
-	var b Batch
+	var b Batch // wal.Batch in your program
 	b.Write(2, []byte("flood"))
 	b.Write(3, []byte("slack"))
 	check(l.WriteBatch(&b)) // one sync; a crash keeps both or none

@@ -66,6 +66,8 @@ var errChanged = errors.New("stop the program that writes the old log, and impor
 // format, a damaged size in the newest file may also look like a torn tail, and spoil all later
 // entries.
 //
+// If an interrupted truncation has left a .START or .END file, the new log is as after that truncation.
+//
 // Test the errors with errors.Is:
 //   - [ErrCorrupt]: the old log is damaged, lacks a file, or has the other format. The error says
 //     where.

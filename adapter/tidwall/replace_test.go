@@ -42,8 +42,9 @@ func TestThePublishedModuleReplacesTheOriginal(t *testing.T) {
 	put(t, filepath.Join(app, "main.go"), []byte(program))
 
 	_, section, _ := strings.Cut(string(must(os.ReadFile("../../docs/adapters/tidwall.md"))), "## Code that you do not own")
-	for command := range strings.Lines(strings.TrimSpace(strings.Split(section, "```")[1])) {
-		run(t, app, strings.Fields(command)...)
+	t.Setenv("VERSION", "v0.1.0")
+	for command := range strings.Lines(strings.TrimPrefix(strings.Split(section, "```")[1], "sh\n")) {
+		run(t, app, strings.Fields(os.ExpandEnv(command))...)
 	}
 	require.Contains(t, run(t, app, "go", "list", "-deps"), root+"/wal\n")
 	if scale.Of(t) >= scale.CI { // it compiles Tidemark again

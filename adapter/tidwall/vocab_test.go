@@ -1,3 +1,15 @@
+// Run a part of the tests with: go test -v -scale ci -run NAME
+//
+//	TheTestsOfTheOriginal  The tests of tidwall/wal pass, except for five about its files.
+//	RandomSteps            Random steps have the same results and errors as in tidwall/wal.
+//	EveryCall              A power loss loses no durable step. An interrupted import leaves all or nothing.
+//	Import                 Import handles both formats, torn tails, truncations, damage and a changing log.
+//	Published              The manual's commands replace tidwall/wal with the published module.
+//	Damage                 Open leaves a damaged log unchanged, and does not report an interrupted write.
+//	BadUse                 Each misuse gets an error that names it.
+//
+// "go test -run - -fuzz Source" compares the importer's parser with tidwall/wal.
+
 package wal
 
 import (

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"regexp"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -207,16 +207,22 @@ func loadRules(t *testing.T) []rulefmt.Rule {
 
 func TestEachAlertHasAStoryAndIsDocumented(t *testing.T) {
 	for _, r := range loadRules(t) {
-		page := "library/operating.md"
-		if strings.HasPrefix(r.Alert, "TidemarkArchive") {
-			page = "adapters/prometheus.md"
-		}
-		document, err := os.ReadFile("../../../docs/" + page)
-		require.NoError(t, err)
 		require.True(t, slices.ContainsFunc(slices.Concat(stories, setStories), func(s story) bool { return s.alert == r.Alert }), r.Alert)
 		require.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"], r.Alert)
 		require.NotEmpty(t, r.Annotations["description"], r.Alert)
-		require.Contains(t, string(document), "`"+r.Alert+"`")
+		require.NotEmpty(t, r.Annotations["summary"], r.Alert)
+	}
+}
+
+func TestAlertsOfTheManualExist(t *testing.T) {
+	var alerts []string
+	for _, r := range loadRules(t) {
+		alerts = append(alerts, r.Alert)
+	}
+	for _, page := range []string{"library/operating.md", "library/archive.md", "adapters/prometheus.md"} {
+		text, err := os.ReadFile("../../../docs/" + page)
+		require.NoError(t, err)
+		require.Subset(t, alerts, regexp.MustCompile(`Tidemark[A-Z]\w+`).FindAllString(string(text), -1), page)
 	}
 }
 

@@ -1,11 +1,14 @@
 // Kv is a replicated key-value store with linearizable reads. It needs only raft, package etcdraft
 // and net/http. Found a group of three nodes, and talk to any of them:
 //
-//	kv -id 1 -new & kv -id 2 -new & kv -id 3 -new &
-//	curl -X PUT -d blue 127.0.0.1:7001/keys/sky
+//	go build ./examples/kv   # in adapter/etcdraft
+//	./kv -id 1 -new & ./kv -id 2 -new & ./kv -id 3 -new &
+//	curl --retry 5 --retry-connrefused -X PUT -d blue 127.0.0.1:7001/keys/sky
 //	curl 127.0.0.1:7003/keys/sky
 //	curl -X DELETE 127.0.0.1:7002/keys/sky
 //	curl 127.0.0.1:7002/status
+//
+// Until the nodes have elected a leader, curl prints "raft proposal dropped" and tries again.
 //
 // Start a node again without -new. It then refuses to run if its directory is lost.
 //

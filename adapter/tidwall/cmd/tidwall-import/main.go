@@ -24,6 +24,9 @@ Copies the log of tidwall/wal in the directory OLD to a Tidemark log in NEW,
 and compares every entry. OLD does not change. Stop the program that uses the
 log first, and run this command as its user. If it is interrupted, run it again.
 
+If the newest file ends inside an entry, the command leaves that entry out, and
+says so. If an older file is cut, or one in the middle is missing, it fails.
+
 `
 
 func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }

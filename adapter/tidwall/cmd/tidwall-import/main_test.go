@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -36,4 +37,21 @@ func TestOutputAndExitCode(t *testing.T) {
 			require.Contains(t, stderr.String(), c.stderr)
 		})
 	}
+}
+
+func TestCommandsOfTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/adapters/tidwall.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\nmv (.*) (.*)\ntidwall-import (.*)\n```").FindStringSubmatch(string(page))
+	require.NotNil(t, block)
+
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("data", 0o700))
+	require.NoError(t, os.WriteFile("data/00000000000000000007", []byte("\x01a\x01b"), 0o600))
+
+	require.NoError(t, os.Rename(block[1], block[2]))
+	var out strings.Builder
+	require.Zero(t, run(strings.Fields(block[3]), &out, &out), &out)
+	require.Contains(t, out.String(), "entries 7 to 8")
+	require.FileExists(t, "data/FRONT")
 }

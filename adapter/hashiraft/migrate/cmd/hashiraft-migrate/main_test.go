@@ -2,6 +2,8 @@ package main
 
 import (
 	"io"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,4 +45,23 @@ func TestCommand(t *testing.T) {
 	require.NoError(t, sink.Close())
 	says("raft.db log", 0, "copy    30 %  3000 of 10000 entries", "verify 100 %", "before 51 were left out", "the entries 51 to 10050")
 	says("raft.db log", 0, "verify 100 %", "the entries 51 to 10050")
+}
+
+func TestCommandOfTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../../../docs/adapters/hashiraft.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("```sh\nhashiraft-migrate (.*)\n```").FindStringSubmatch(string(page))
+	require.NotNil(t, block)
+
+	t.Chdir(t.TempDir())
+	require.NoError(t, os.Mkdir("node", 0o700))
+	old, err := raftboltdb.NewBoltStore("node/raft.db")
+	require.NoError(t, err)
+	require.NoError(t, old.StoreLog(&raft.Log{Index: 1, Term: 1}))
+	require.NoError(t, old.SetUint64([]byte("CurrentTerm"), 1))
+	require.NoError(t, old.Close())
+
+	var out strings.Builder
+	require.Zero(t, run(strings.Fields(block[1]), &out, &out), &out)
+	require.Contains(t, out.String(), "node/log has the term, the vote and the entries 1 to 1")
 }
