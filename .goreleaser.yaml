@@ -1,4 +1,6 @@
 # Archives, checksums, and deb and rpm packages of walctl and tidemark. docs/install.md has the command.
+# The files take their version from git. On the commit of a tagged release, write --skip=publish in place
+# of --snapshot. Their names then have exactly that version.
 version: 2
 project_name: tidemark
 
