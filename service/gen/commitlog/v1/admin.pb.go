@@ -1370,6 +1370,7 @@ func (x *DescribeGroupRequest) GetGroup() string {
 	return ""
 }
 
+// Over plain HTTP, each partition with a commit and a known end also has the field "lag". The group has their sum.
 type GroupInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`

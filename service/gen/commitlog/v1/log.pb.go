@@ -121,33 +121,63 @@ func (Consistency) EnumDescriptor() ([]byte, []int) {
 	return file_commitlog_v1_log_proto_rawDescGZIP(), []int{1}
 }
 
+// Each reason has its gRPC code, its HTTP status, and what to do.
 type ErrorInfo_Reason int32
 
 const (
 	ErrorInfo_REASON_UNSPECIFIED ErrorInfo_Reason = 0
-	ErrorInfo_TRIMMED            ErrorInfo_Reason = 1  // OUT_OF_RANGE, HTTP 410
-	ErrorInfo_BEYOND_END         ErrorInfo_Reason = 2  // OUT_OF_RANGE, 416
-	ErrorInfo_CONFLICT           ErrorInfo_Reason = 3  // FAILED_PRECONDITION, 412
-	ErrorInfo_SEQUENCE_GAP       ErrorInfo_Reason = 4  // FAILED_PRECONDITION, 412
-	ErrorInfo_FENCED             ErrorInfo_Reason = 5  // ABORTED, 409
-	ErrorInfo_NOT_LEADER         ErrorInfo_Reason = 6  // UNAVAILABLE; ask the member at leader_address (307), or try again (503)
-	ErrorInfo_UNKNOWN_OUTCOME    ErrorInfo_Reason = 7  // UNAVAILABLE, 503; the append may or may not be there
-	ErrorInfo_NO_SPACE           ErrorInfo_Reason = 8  // RESOURCE_EXHAUSTED, 507
-	ErrorInfo_OVERLOADED         ErrorInfo_Reason = 9  // RESOURCE_EXHAUSTED, 429
-	ErrorInfo_TOO_LARGE          ErrorInfo_Reason = 10 // INVALID_ARGUMENT, 413
-	ErrorInfo_CORRUPT            ErrorInfo_Reason = 11 // DATA_LOSS, 500
-	ErrorInfo_FAILED             ErrorInfo_Reason = 12 // INTERNAL, 500: the disk or the server has failed
-	ErrorInfo_NO_SUCH_LOG        ErrorInfo_Reason = 13 // NOT_FOUND, 404
-	ErrorInfo_LOG_EXISTS         ErrorInfo_Reason = 14 // ALREADY_EXISTS, 409
-	ErrorInfo_INVALID            ErrorInfo_Reason = 15 // INVALID_ARGUMENT, 400
-	ErrorInfo_UNAUTHENTICATED    ErrorInfo_Reason = 16 // UNAUTHENTICATED, 401
-	ErrorInfo_DENIED             ErrorInfo_Reason = 17 // PERMISSION_DENIED, 403
-	ErrorInfo_STOPPING           ErrorInfo_Reason = 18 // UNAVAILABLE, 503: the server shuts down, and has not taken the request
-	ErrorInfo_UNSUPPORTED        ErrorInfo_Reason = 19 // UNIMPLEMENTED, 501
-	ErrorInfo_STALLED            ErrorInfo_Reason = 20 // DEADLINE_EXCEEDED, 408: the client stopped within a request or an answer
-	ErrorInfo_NO_SUCH_GROUP      ErrorInfo_Reason = 21 // NOT_FOUND, 404
-	ErrorInfo_GROUP_IN_USE       ErrorInfo_Reason = 22 // FAILED_PRECONDITION, 409: the group has members
-	ErrorInfo_COMPACTED          ErrorInfo_Reason = 23 // 404, only over plain HTTP: compaction has removed the one record that a GET names
+	// OUT_OF_RANGE, 410. Continue at start_offset; the earlier records are gone.
+	ErrorInfo_TRIMMED ErrorInfo_Reason = 1
+	// OUT_OF_RANGE, 416. Read at high_watermark or below.
+	ErrorInfo_BEYOND_END ErrorInfo_Reason = 2
+	// FAILED_PRECONDITION, 412. Read up to the offset in actual, and decide again.
+	ErrorInfo_CONFLICT ErrorInfo_Reason = 3
+	// FAILED_PRECONDITION, 412. First send the batch with the sequence in expected.
+	ErrorInfo_SEQUENCE_GAP ErrorInfo_Reason = 4
+	// ABORTED, 409. Stop: a newer producer has taken over, or the server has freed the name.
+	ErrorInfo_FENCED ErrorInfo_Reason = 5
+	// UNAVAILABLE. Ask the member at leader_address (307). If that is empty, try again (503).
+	// A read or a tail gets it too, if the member has no whole replica.
+	ErrorInfo_NOT_LEADER ErrorInfo_Reason = 6
+	// UNAVAILABLE, 503. The append may be stored. Repeat it only with a producer or an expected offset.
+	ErrorInfo_UNKNOWN_OUTCOME ErrorInfo_Reason = 7
+	// RESOURCE_EXHAUSTED, 507. Free disk space, trim, or delete a log.
+	//
+	// In a cluster, an append needs more than the reserve on the leader and on a majority. An append
+	// with ignore_reserve, or a change of a group, only needs those disks not to be full. A disk is full
+	// below 16 MiB, or below 1/64 of its size if that is less. New partitions need space on each live
+	// member that gets them.
+	ErrorInfo_NO_SPACE ErrorInfo_Reason = 8
+	// RESOURCE_EXHAUSTED, 429. Try again after retry_after_ms.
+	ErrorInfo_OVERLOADED ErrorInfo_Reason = 9
+	// INVALID_ARGUMENT, 413. Send less; the message names the limit.
+	ErrorInfo_TOO_LARGE ErrorInfo_Reason = 10
+	// DATA_LOSS, 500. Stored data is damaged. Run "tidemark verify".
+	ErrorInfo_CORRUPT ErrorInfo_Reason = 11
+	// INTERNAL, 500. The disk or the server has failed. Check the disk, and restart the server.
+	ErrorInfo_FAILED ErrorInfo_Reason = 12
+	// NOT_FOUND, 404. Create the log, or correct its name or the partition.
+	ErrorInfo_NO_SUCH_LOG ErrorInfo_Reason = 13
+	// ALREADY_EXISTS, 409, or 412 with If-None-Match. Use the log, or choose another name.
+	ErrorInfo_LOG_EXISTS ErrorInfo_Reason = 14
+	// INVALID_ARGUMENT, 400. Correct the request.
+	ErrorInfo_INVALID ErrorInfo_Reason = 15
+	// UNAUTHENTICATED, 401. Show a valid certificate or token.
+	ErrorInfo_UNAUTHENTICATED ErrorInfo_Reason = 16
+	// PERMISSION_DENIED, 403. Ask for a rule in the ACL.
+	ErrorInfo_DENIED ErrorInfo_Reason = 17
+	// UNAVAILABLE, 503. The server shuts down, and has not taken the request. Try again when it is back.
+	ErrorInfo_STOPPING ErrorInfo_Reason = 18
+	// UNIMPLEMENTED, 501, or 415 for a compressed body. This server cannot do it; use another call.
+	ErrorInfo_UNSUPPORTED ErrorInfo_Reason = 19
+	// DEADLINE_EXCEEDED, 408. The client paused within a message for --stall-timeout. Start the call again.
+	ErrorInfo_STALLED ErrorInfo_Reason = 20
+	// NOT_FOUND, 404. Correct the name; a group exists while it has offsets or members.
+	ErrorInfo_NO_SUCH_GROUP ErrorInfo_Reason = 21
+	// FAILED_PRECONDITION, 409. The group has members. Stop its consumers first.
+	ErrorInfo_GROUP_IN_USE ErrorInfo_Reason = 22
+	// 404, only over plain HTTP. Compaction has removed the one record that a GET names. Read a later offset.
+	ErrorInfo_COMPACTED ErrorInfo_Reason = 23
 )
 
 // Enum value maps for ErrorInfo_Reason.
@@ -1182,6 +1212,12 @@ func (x *InitProducerResponse) GetEpoch() uint32 {
 }
 
 // ErrorInfo is the detail of every error that is not a transport's.
+// A request that fits no route or protocol has none. It gets only the HTTP status 404, 405 or 415, or
+// only a gRPC code.
+//
+// A gRPC retry policy repeats a call after NOT_LEADER, STOPPING or OVERLOADED, if it lists their
+// codes. It never repeats one after UNKNOWN_OUTCOME, although that is UNAVAILABLE too. The server sends
+// that error after the headers, and gRPC retries only before them.
 type ErrorInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reason        ErrorInfo_Reason       `protobuf:"varint,1,opt,name=reason,proto3,enum=commitlog.v1.ErrorInfo_Reason" json:"reason,omitempty"`

@@ -22,6 +22,9 @@ const (
 
 // Record is one record of a log. A record without a value is a tombstone. In a log that is set
 // to compact, it deletes the older records of its key. An empty value is not a tombstone.
+//
+// A record from a Kafka producer is read with two changes. The timestamp -1 becomes the time of the
+// append. In the key of a header, "?" replaces bytes that are not UTF-8.
 type Record struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3,oneof" json:"key,omitempty"`

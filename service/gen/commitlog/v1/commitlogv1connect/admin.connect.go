@@ -209,6 +209,7 @@ type AdminServiceClient interface {
 	// CommitOffsets durably stores where a group goes on reading. It stores all of the offsets or
 	// none. If an offset is above the high watermark, it returns BEYOND_END. While Kafka consumers
 	// are members of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
+	// It may return NOT_LEADER if no member that has one of the partitions answers within a second.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
 	// leaves out the logs that the caller may not read.
@@ -251,6 +252,7 @@ type AdminServiceHandler interface {
 	// CommitOffsets durably stores where a group goes on reading. It stores all of the offsets or
 	// none. If an offset is above the high watermark, it returns BEYOND_END. While Kafka consumers
 	// are members of the group, it returns GROUP_IN_USE, and so does DeleteGroup.
+	// It may return NOT_LEADER if no member that has one of the partitions answers within a second.
 	CommitOffsets(context.Context, *v1.CommitOffsetsRequest) (*v1.CommitOffsetsResponse, error)
 	// FetchOffsets returns no offsets for an unknown group. Like ListGroups and DescribeGroup, it
 	// leaves out the logs that the caller may not read.

@@ -97,6 +97,8 @@ var (
 // LogServiceClient is a client for the commitlog.v1.LogService service.
 type LogServiceClient interface {
 	// Append stores all records or none. It returns when they are durable, except with ACK_NONE.
+	// If a timestamp_ms looks like seconds (1,000,000,000 to 3,999,999,999), the answer has the header
+	// Tidemark-Warning, with a text for people. AppendStream has no such header.
 	Append(context.Context, *v1.AppendRequest) (*v1.AppendResponse, error)
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
 	// message names log, partition and ack; later ones may leave them out. If the server refuses
@@ -189,6 +191,8 @@ func (s LogServiceTailClientStream) Close() error {
 // LogServiceHandler is an implementation of the commitlog.v1.LogService service.
 type LogServiceHandler interface {
 	// Append stores all records or none. It returns when they are durable, except with ACK_NONE.
+	// If a timestamp_ms looks like seconds (1,000,000,000 to 3,999,999,999), the answer has the header
+	// Tidemark-Warning, with a text for people. AppendStream has no such header.
 	Append(context.Context, *v1.AppendRequest) (*v1.AppendResponse, error)
 	// AppendStream pipelines appends: answers come in order, several to a message. The first
 	// message names log, partition and ack; later ones may leave them out. If the server refuses
