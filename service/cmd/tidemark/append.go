@@ -45,7 +45,9 @@ type appendCommand struct {
 func (*appendCommand) Help() string {
 	return `It returns when the records are durable. With --file it stops at the first error, and says which lines are in the log. Those are always the first lines of the file, without a gap.
 
---file drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in CRLF, it drops the CR. It reports each of these on stderr. In a pipe, the first lines decide: if they end in CRLF, a later line without CR is an error. See docs/library/input.md.
+--file drops a byte-order mark, and turns UTF-16 into UTF-8. If all lines end in CRLF, it drops the CR. It reports each of these on stderr. In a pipe, the first lines decide: if they end in CRLF, a later line without CR is an error. See "tidemark help input".
+
+With --records, it warns once if a timestamp_ms looks like seconds. With --json, a warning goes to stderr as {"warning": ...}.
 
 Examples:
 

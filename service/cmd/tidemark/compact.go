@@ -19,7 +19,17 @@ type compactCommand struct {
 func (*compactCommand) Help() string {
 	return "In a cluster, it covers only the replicas on the member that answers. The other members compact theirs by themselves.\n\n" +
 		"Compaction has covered the offsets below CLEAN BELOW. DIRTY is the size of the later records. " +
-		"RECLAIMED counts from the start of the server. \"tidemark logs\" prints the same table."
+		"RECLAIMED counts from the start of the server. \"tidemark logs\" prints the same table.\n\n" +
+		"The server also compacts by itself, one partition at a time. It starts at once when the new, full segments are as large as " +
+		"the compacted part. With fewer new records, or for expired tombstones, it first waits a minute, plus a second for each 64 KiB " +
+		"of the compacted part. The log's settings min_dirty_ratio, segment_ms and max_compaction_lag_ms change that.\n\n" +
+		"A compaction works for an eighth of the time, or more if the log grows too fast. It takes up to about 110 MiB of memory. " +
+		"It needs disk space for two segments or an eighth of the partition, whichever is more, and may use half of the reserve. " +
+		"A large partition keeps its compacted records in about 16 pieces, and each takes file descriptors. " +
+		"Raise \"ulimit -n\" if you have hundreds of such partitions.\n\n" +
+		"A damaged record stops the compaction of its partition, because its key cannot be read. Reads end there with CORRUPT. " +
+		"If no repair helps, --drop-damaged lets both go on, and lists the lost offsets. Their keys may then have no value, or an older one, " +
+		"so write the current values again. A member of a cluster refuses the flag, since the others have good copies. Repair or replace that member."
 }
 
 func (c *compactCommand) Run(t *tool) error {

@@ -21,6 +21,16 @@ type groupsCommand struct {
 	Delete   deleteGroupCommand   `cmd:"" help:"Delete groups and their offsets, for good."`
 }
 
+func (*groupsCommand) Help() string {
+	return "The name of a group has up to 255 bytes, and the metadata of an offset up to 4 KiB.\n\n" +
+		"A group takes about 256 bytes and an offset 32 bytes, plus names, metadata and members. Once all groups together take 16 MiB, " +
+		"the server refuses new ones. Existing groups may grow until the total is 18 MiB, or 20 MiB if they have members. " +
+		"Past the limit, a commit gets TOO_LARGE, and a joining consumer GROUP_MAX_SIZE_REACHED. " +
+		"A group can always move the offsets that it has. \"tidemark status\" warns from 80 % of the 16 MiB on.\n\n" +
+		"A group may have 1,000 members, with 4 MiB of subscriptions and assignments. The members of all groups may take 12 MiB, in 10,000 groups. " +
+		"Beyond that, a consumer gets COORDINATOR_NOT_AVAILABLE, and tries again. A session timeout may be from 1 s to 30 minutes."
+}
+
 type listGroupsCommand struct {
 	Prefix string `help:"List only the groups whose names start with this text."`
 	remote
@@ -88,7 +98,8 @@ type describeGroupCommand struct {
 
 func (*describeGroupCommand) Help() string {
 	return "COMMITTED is the offset of the next record that the group reads, and LAG is its distance from the end. " +
-		"A partition without a commit shows \"-\", and does not count in the group's lag. " +
+		"A partition without a commit shows \"-\", and does not count in the group's lag, even if its consumer is stuck. " +
+		"Trimmed and compacted offsets do count. " +
 		"Only Kafka consumers are members. The logs that you may not read are left out."
 }
 
@@ -140,7 +151,8 @@ type resetGroupCommand struct {
 
 func (*resetGroupCommand) Help() string {
 	return "It changes all the offsets or none. It creates the group if there is none. Stop the group's consumers first. " +
-		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit."
+		"The server refuses a group with members. A consumer that is not a member would overwrite the offsets with its next commit.\n\n" +
+		"--to takes a number as an offset. But 13 digits are milliseconds since 1970 if they are more than twice the end of the partition."
 }
 
 // move is the reset of one partition.

@@ -54,7 +54,11 @@ type deleteGroupCommand struct {
 
 func (*deleteGroupCommand) Help() string {
 	return "With --prefix and --idle, a group must match both. Without --force, groups with members stay. " +
-		"A commit is a use, and so is a member that joins or leaves. The time of use is exact to a minute."
+		"A commit is a use, and so is a member that joins or leaves. The time of use is exact to a minute.\n\n" +
+		"Reading is not a use. A gRPC consumer of a quiet log keeps its group by committing the same offsets again. " +
+		"A consumer that comes back after the deletion has no offsets, so it repeats or skips records.\n\n" +
+		"\"tidemark serve --expire-groups\" deletes idle groups by the same rules. In a cluster, set it on all members. " +
+		"After a start, the server first waits for an hour, or for that period if it is shorter."
 }
 
 func (c *deleteGroupCommand) Run(t *tool) error {
@@ -152,6 +156,16 @@ type producersCommand struct {
 	Delete deleteProducersCommand `cmd:"" help:"Free names of producers, and fence these producers."`
 }
 
+func (*producersCommand) Help() string {
+	return "A producer with a name, as in \"tidemark append --producer\", ends all earlier producers of that name: they get FENCED. " +
+		"Each principal has its own names. These commands need the action \"cluster\".\n\n" +
+		"A server or a cluster keeps 10,000 names of up to 249 bytes, and warns from 8,000 on. At the limit, a principal with few names " +
+		"uses a reserve. Any other new name frees the least recently used names of the principals that have most, 100 at a time. " +
+		"A name stays if it has appended in the last seven days, or if its principal has fewer names than the caller. " +
+		"If no name can be freed, the new one gets TOO_LARGE.\n\n" +
+		"The producer of a freed name gets FENCED, and must start again. For that, the server remembers the last 50,000 freed names."
+}
+
 type listProducersCommand struct {
 	Prefix string `help:"List only the names that start with this text."`
 	remote
@@ -180,7 +194,8 @@ type deleteProducersCommand struct {
 
 func (*deleteProducersCommand) Help() string {
 	return "Without --principal, it covers the names of all principals. A name must match all flags. A running producer with such a name gets FENCED, " +
-		"and must start again. The start of a producer is a use, and so is an append in the last seven days."
+		"and must start again. The start of a producer is a use, and so is an append in the last seven days. " +
+		"So a longer --idle may match a name that has appended within it."
 }
 
 func (c *deleteProducersCommand) Run(t *tool) error {

@@ -126,11 +126,11 @@ type logFlags struct {
 	Retention     *period `placeholder:"AGE" help:"Drop records that are older, such as 12h or 7d. The default, 0, keeps them."`
 	RetentionSize *size   `placeholder:"SIZE" help:"Drop the oldest segments of a partition above this size. The default, 0, keeps them."`
 	SegmentSize   *size   `placeholder:"SIZE" help:"The size of a file. A change counts from the next start of the server. The default is 64MiB."`
-	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record. The default is 1MiB. Only Kafka clients can send more than 4MiB."`
+	MaxRecord     *size   `placeholder:"SIZE" help:"The limit for one record, up to 16MiB. The default is 1MiB. Only Kafka clients can send more than 4MiB."`
 	Compression   *string `enum:"none,gzip,snappy,lz4,zstd" placeholder:"NAME" help:"How to store new batches: ${enum}. The default is none."`
 	IgnoreReserve *bool   `negatable:"" help:"Go on appending when only the reserve is left on the disk."`
 
-	ReplicationFactor *uint32 `placeholder:"N" help:"How many members have each partition; 0 for all. The default is that of the server. A change moves the partitions."`
+	ReplicationFactor *uint32 `placeholder:"N" help:"How many members have each partition; 0 for all. The default is that of the server. A change moves the partitions. A log cannot go back to 0."`
 
 	Compact        *bool   `negatable:"" help:"Keep only the newest record of each key. A record without a value deletes its key."`
 	KeepTombstones *period `placeholder:"AGE" help:"How long compaction keeps a record without a value. The default is 1d."`
@@ -228,6 +228,11 @@ type createCommand struct {
 	logName
 	logFlags
 	remote
+}
+
+func (*createCommand) Help() string {
+	return "HTTP and gRPC take these settings, and more, as the fields of LogConfig. --retention and --retention-size also set its field \"delete\". " +
+		"Without that field, a compacted log ignores retention_ms and retention_bytes, and any other log refuses them."
 }
 
 func (c *createCommand) Run(t *tool) error {
