@@ -1,6 +1,18 @@
 // Package client is the Go client of a Tidemark server or cluster. It speaks gRPC over HTTP/2, with
 // or without TLS. A [Client] and its [Log] values are safe for concurrent use.
 //
+// # Calls
+//
+// [New] returns a client, and [Client.Log] names partition 0 of a log. [Log.Partition] names another one.
+//
+//   - [Log.Append] waits until the records are durable. [Log.AppendAsync] does not: call [Log.Flush] later.
+//   - [Log.AppendAt] appends only at a given offset.
+//   - [Log.Read] returns a page of records. [Log.Tail] follows the log, and resumes after a broken connection.
+//   - [Client.CommitOffsets] and [Client.FetchOffsets] save and load the place of a consumer group.
+//   - [Client.Rebalance], [Client.ListMoves] and [Client.CancelMoves] move partitions between members.
+//
+// [Options] has TLS and the token.
+//
 // # Batches
 //
 // All appends of one Client to one partition share one stream. The client sends a lone append at

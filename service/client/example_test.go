@@ -10,10 +10,16 @@ import (
 )
 
 func Example() {
-	c, stop := startServer() // Your program calls client.New(address, nil), and c.Close at its end.
+	address, stop := serveInMemory() // stands for "tidemark serve"
 	defer stop()
-	ctx := context.Background()
 
+	c, err := client.New(address, nil) // such as "127.0.0.1:8080"
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer c.Close()
+
+	ctx := context.Background()
 	orders := c.Log("orders")
 	offset, err := orders.Append(ctx, &client.Record{Value: []byte("tea")}, &client.Record{Value: []byte("milk")})
 	if err != nil {
@@ -79,7 +85,9 @@ func ExampleLog_Tail() {
 	if _, err := jobs.Append(ctx, &client.Record{Value: []byte("build")}); err != nil {
 		log.Fatal(err)
 	}
-	go jobs.Append(ctx, &client.Record{Value: []byte("quit")})
+	if _, err := jobs.AppendAsync(ctx, &client.Record{Value: []byte("quit")}); err != nil {
+		log.Fatal(err)
+	}
 
 	for r, err := range jobs.Tail(ctx, client.Earliest(), nil) {
 		if err != nil {

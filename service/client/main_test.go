@@ -38,14 +38,19 @@ func startOnDisk(t *testing.T) *servertest.Server {
 
 // startServer starts the server of an example, and returns a client of it.
 func startServer() (c *client.Client, stop func()) {
+	address, stopServer := serveInMemory()
+	c = must(client.New(address, nil))
+	return c, func() { c.Close(); stopServer() }
+}
+
+func serveInMemory() (address string, stop func()) {
 	e := must(engine.Open(engine.Options{Memory: 64 << 20}))
 	s := server.New(server.Config{Engine: e, Guard: must(auth.Load(auth.Config{})), AutoCreate: true})
 	listener := must(net.Listen("tcp", "127.0.0.1:0"))
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error)
 	go func() { served <- s.Serve(ctx, listener) }()
-	c = must(client.New(listener.Addr().String(), nil))
-	return c, func() { c.Close(); cancel(); <-served; e.Close() }
+	return listener.Addr().String(), func() { cancel(); <-served; e.Close() }
 }
 
 func must[T any](value T, err error) T {

@@ -140,7 +140,7 @@ func (m *move) run(block int) string {
 }
 
 // mirror runs MirrorMaker while the applications write, and a leader of Tidemark dies. It checks the
-// page's table of what arrives.
+// page's list of what arrives.
 func (m *move) mirror(c cluster, label string) {
 	t, rounds := m.t, scale.Pick(m.t, 12, 12, 12, 500)
 	m.run(writeSettings)

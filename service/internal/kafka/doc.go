@@ -1,5 +1,8 @@
 // Package kafka serves the logs of an engine to Kafka clients. A log is a topic. The table in
-// apis.go lists the APIs and their versions.
+// apis.go lists the APIs and their versions. A single server is broker 1.
+//
+// The server checks each record of a batch. It then stores the batch as the client has sent it, unless
+// a topic config asks for another compression or for the time of the append.
 //
 // # Order
 //
@@ -11,11 +14,18 @@
 // # In a cluster
 //
 // Each member is a broker, and knows the leaders of all partitions. Only the leader of a partition takes Produce,
-// Fetch, ListOffsets and DeleteRecords. The leader of the meta log coordinates the groups. Any
-// member changes topics. A member may lag, so it asks a majority before it calls a topic unknown.
+// ListOffsets and DeleteRecords. A follower may serve Fetch: see follower.go. The leader of the meta log
+// coordinates the groups. Any member changes topics. A member may lag, so it asks a majority before
+// it calls a topic unknown.
 //
 // During an election, Metadata and FindCoordinator wait up to 2 s for its result. So a client
-// learns the new leader from its first request.
+// learns the new leader from its first request. If the link between two members breaks, each still
+// names the other's leaders, since a third member relays them.
+//
+// # Groups
+//
+// The server saves each assignment, so members keep their partitions when it restarts. franz-go is an
+// exception if it sends a heartbeat while the server is down. It then joins the group again by itself.
 //
 // # Memory
 //

@@ -24,6 +24,8 @@ type spread struct {
 }
 
 // spreadOf accepts any topic, and leaves the mistakes to checkLayout. A wish that the engine cannot meet gets all members.
+// That happens with too few voters, a learner in the assignment, more than engine.MaxReplicas, manual elections, or
+// members that are not upgraded.
 func (c *conn) spreadOf(topic kmsg.CreateTopicsRequestTopic) (s spread) {
 	var lists [][]int32
 	for _, assigned := range slices.SortedFunc(slices.Values(topic.ReplicaAssignment), func(a, b kmsg.CreateTopicsRequestTopicReplicaAssignment) int {

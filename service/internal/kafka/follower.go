@@ -47,6 +47,10 @@ func serversOf(req *kmsg.FetchRequest) servedBy {
 }
 
 // servable is like led, but may also return a follower.
+//
+// A follower answers NOT_LEADER_OR_FOLLOWER if it does not hear the leader, or its member has not caught up
+// in the last 10 s. kafka-replica-verification.sh, with debuggingReplica, is exempt. A fetch or a session
+// also gets that error once if this server loses the lead during it.
 func (c *conn) servable(ctx context.Context, by servedBy, name string, n int32) (*engine.Log, engine.Partition, error) {
 	log, p, err := c.partition(ctx, auth.Read, name, n)
 	if err != nil || !c.Engine.Clustered() || c.mayServe(by, p, p.Leader()) {

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"log/slog"
 	"maps"
@@ -26,7 +25,6 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/group"
-	"github.com/tidemark/tidemark/service/internal/manual"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -239,15 +237,4 @@ func FuzzConnection(f *testing.F) {
 			rest = rest[size:]
 		}
 	})
-}
-
-func TestTheManualHasEachAPIWithItsVersions(t *testing.T) {
-	page := strings.ToLower(manual.Page(t, "kafka.md"))
-	for key, a := range apis {
-		versions := fmt.Sprintf(" %d-%d", a.oldest, a.newest)
-		if a.oldest == a.newest {
-			versions = fmt.Sprint(" ", a.oldest)
-		}
-		require.True(t, strings.Contains(page, strings.ToLower(key.Name())+versions), key.Name()+versions)
-	}
 }

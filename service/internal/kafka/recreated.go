@@ -12,6 +12,8 @@ import (
 
 // Many consumers keep their offsets by the name of a topic, even if they fetch by its id. If another
 // log takes that name, they would skip records there. So each connection remembers which logs it has used.
+//
+// The new log has another id. A fetch with the old one gets UNKNOWN_TOPIC_ID, or INCONSISTENT_TOPIC_ID in a session.
 
 // maxMarks leaves room for all partitions, and for deleted ones that may come back.
 const maxMarks = 2 * engine.MaxPartitionLimit

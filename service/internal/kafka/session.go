@@ -28,6 +28,15 @@ const interestCost = 304 // bytes that a partition of a session takes, without t
 //
 // A session belongs to one connection, because clients begin a new one after a network error anyway.
 // A request without a session gets one with the id 0, which ends with its answer.
+// franz-go and the Java client begin a session by themselves, and kcat 1.7.1 does not.
+//
+// A SASL login ends the session. The right to read is checked whenever a partition is due, so an idle
+// partition reports a revoked right only at its next change.
+//
+// All sessions may take a quarter as much memory as the budget for answers, in addition to it. By default
+// that is about 100,000 partitions, and half as many in one session. Beyond its caller's share, a consumer
+// fetches without a session. A session that no longer fits gets FETCH_SESSION_ID_NOT_FOUND, and the client
+// sends a full request.
 type session struct {
 	// Owned by the connection's writer.
 	id, epoch int32                  // the epoch is that of the next request

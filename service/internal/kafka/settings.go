@@ -62,7 +62,7 @@ var (
 	unlisted = []string{testSegment, downconversion, formatVersion, timeDifference}
 )
 
-// settings has the topic configs of Kafka 4.4 and 3, sorted by name. docs/server/kafka-configs.md is made from it.
+// settings has the topic configs of Kafka 4.4 and 3, sorted by name. testdata/topic-configs.txt is made from it.
 var settings = []setting{
 	{cleanupPolicy, "log.cleanup.policy", "delete", listOf(`|(compact|delete)(,(compact|delete))?`, "compact, delete, both or neither"), effect{getPolicy, setPolicy},
 		"`compact`, `delete`, both or neither"},

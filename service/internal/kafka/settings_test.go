@@ -1,13 +1,8 @@
 package kafka
 
 import (
-	"cmp"
-	"flag"
-	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 
@@ -16,30 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/internal/manual"
 )
-
-var update = flag.Bool("update", false, "write the tables of kafka-configs.md")
-
-func TestTheManualHasEachConfig(t *testing.T) {
-	require.True(t, slices.IsSortedFunc(settings, func(a, b setting) int { return cmp.Compare(a.name, b.name) }))
-	acting, idle := "\n## With an effect\n\n| config | default | notes |\n|---|---|---|\n", "\n## Without an effect\n\n| config | default | why |\n|---|---|---|\n"
-	for _, s := range settings {
-		row := fmt.Sprintf("| `%s` | %s | %s |\n", s.name, strings.Replace(cmp.Or(s.standard, "none"), never, "no limit", 1), s.note)
-		if s.effect.set != nil {
-			acting += row
-		} else {
-			idle += row
-		}
-	}
-	const mark = "writes the rest. -->\n"
-	intro, tables, _ := strings.Cut(manual.Page(t, "kafka-configs.md"), mark)
-	if *update {
-		require.NoError(t, os.WriteFile("../../../docs/server/kafka-configs.md", []byte(intro+mark+acting+idle), 0o644))
-		return
-	}
-	require.Equal(t, acting+idle, tables)
-}
 
 func textsOf(set map[string]*string) map[string]string {
 	texts := map[string]string{}

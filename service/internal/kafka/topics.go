@@ -91,6 +91,10 @@ func (c *conn) planTopic(topic kmsg.CreateTopicsRequestTopic, plan spread) (*pb.
 }
 
 // isInternal reports whether Kafka keeps its own state in a topic of that name.
+//
+// Kafka's clients cannot create such a topic (INVALID_TOPIC_EXCEPTION), and asking for it gives
+// UNKNOWN_TOPIC_OR_PARTITION. Another protocol or an older release may have created the log. It then works
+// like any other, and Metadata marks it as internal.
 func isInternal(name string) bool {
 	switch name {
 	case "__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata":
