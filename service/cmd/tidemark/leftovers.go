@@ -161,7 +161,7 @@ func (*producersCommand) Help() string {
 		"Each principal has its own names. These commands need the action \"cluster\".\n\n" +
 		"A server or a cluster keeps 10,000 names of up to 249 bytes, and warns from 8,000 on. At the limit, a principal with few names " +
 		"uses a reserve. Any other new name frees the least recently used names of the principals that have most, 100 at a time. " +
-		"A name stays if it has appended in the last seven days, or if its principal has fewer names than the caller. " +
+		"A name stays if its producer has appended in the last seven days, or if its principal has fewer names than the caller. " +
 		"If no name can be freed, the new one gets TOO_LARGE.\n\n" +
 		"The producer of a freed name gets FENCED, and must start again. For that, the server remembers the last 50,000 freed names."
 }
@@ -195,7 +195,7 @@ type deleteProducersCommand struct {
 func (*deleteProducersCommand) Help() string {
 	return "Without --principal, it covers the names of all principals. A name must match all flags. A running producer with such a name gets FENCED, " +
 		"and must start again. The start of a producer is a use, and so is an append in the last seven days. " +
-		"So a longer --idle may match a name that has appended within it."
+		"The server may forget earlier appends, so --idle 30d may match a producer that appended ten days ago."
 }
 
 func (c *deleteProducersCommand) Run(t *tool) error {
