@@ -14,8 +14,8 @@
 // its next upload, or within a minute. A log that lacks archived records gets [ErrDiverged], and does not
 // disturb the writer.
 //
-// The exception is a log whose own truncation or Reset explains why it lacks them. The archive cannot tell
-// whether such a log is an older copy. If it is on another host or path, it waits until the writer has
+// The exception is a log whose own truncation, Reset or gap explains why it lacks them. The archive cannot
+// tell whether such a log is an older copy. If it is on another host or path, it waits until the writer has
 // closed, or has been silent for 90 seconds. Then it takes over.
 //
 // # Checks of the store
@@ -42,8 +42,9 @@
 // Audits and retention add up to 30,000 listings in a small archive, and 290,000 in a large one. At $5 for a
 // million puts, the first row costs about $26.
 //
-// A restore gets four pieces of a segment at once. So for a slow log in S3, a longer Options.Interval or
-// smaller segments make a restore faster. A restored segment has no index, so its first read scans it.
+// A restore gets four pieces of a segment at once, and each upload adds at least one. So for a slow log in
+// S3, a longer Options.Interval or smaller segments make a restore faster. A restored segment has no index,
+// so its first read scans it.
 //
 // # Format
 //
