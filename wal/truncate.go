@@ -25,9 +25,11 @@ import (
 // The log never reuses a file that has a hard link, and Close deletes the unused files. The newest
 // segment always stays. To get its space back too, call [Log.Rotate] first.
 //
-// If other programs fill the disk, the log deletes its unused files once they are twice as large as a
-// new segment may be. It looks at the free space for each new segment, at each truncation, and after
-// each MiB of appends. To make an idle log look, call TruncateFront(FirstLSN()).
+// If other programs fill the disk, the log deletes its unused files once they are more than twice as
+// large as a new segment may be. It looks at the free space for each new segment, at each truncation, and
+// after each MiB of appends. To make an idle log look, call TruncateFront(FirstLSN()).
+//
+// On APFS and ZFS, and after a btrfs snapshot, TruncateFront needs a new block, and may fail on a full disk.
 //
 // The errors:
 //   - [ErrUnknownOutcome]: the log has failed. When it is opened again, the records may be there or

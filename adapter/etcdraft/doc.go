@@ -120,6 +120,7 @@
 //
 // With [Options.Format], the records of the log have the application's format, and its readers can
 // use [Storage.Log]. [Options.Adopt] turns an existing log into a storage, without a copy.
+// After a disaster, [Storage.Rewind] drops entries even if they are committed.
 //
 // # Memory and space
 //
