@@ -143,8 +143,8 @@ func (s *Set) Stream(name string) (*Stream, error) {
 // that name, OpenOrCreate waits for the outcome. A concurrent Delete may delete the stream that it returns.
 //
 // The errors are those of Create, but a name that is taken or deleted causes none. An existing stream
-// opens on a full disk too. A read-only set creates nothing and waits for nothing: it answers as
-// [Set.Stream] does.
+// opens on a full disk too. If its creation is durable, it also opens after the log has failed. A
+// read-only set creates nothing and waits for nothing: it answers as [Set.Stream] does.
 func (s *Set) OpenOrCreate(name string, first LSN) (*Stream, error) {
 	p := Part{name: name, creates: true, start: first}
 	if err := p.check(s.sizes); err != nil {

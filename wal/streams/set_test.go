@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 
@@ -165,4 +166,124 @@ func TestOpenOrCreateRefuses(t *testing.T) {
 	w.ok(w.Close())
 	require.ErrorIs(t, second(w.OpenOrCreate("a", 1)), wal.ErrClosed)
 	require.ErrorIs(t, second(w.OpenOrCreate("b", 1)), wal.ErrClosed)
+}
+
+// OpenOrCreate would spin if a failed change stayed in the queue.
+func TestOpenOrCreateEndsWhereverAnEarlierChangeFails(t *testing.T) {
+	try := func(t *testing.T, policy wal.SyncPolicy, fault waltest.Fault) {
+		w := newWorld(t, wal.Options{Sync: policy, MaxRecordSize: 20 * kib})
+		var b Batch
+		b.Stream(w.add("deleted")).Delete()
+		b.Create("created", 7).Extend(19 * kib) // needs a new segment
+		w.disk.Fail(fault)
+		_, _ = w.AppendBatchAsync(&b)         // the log may refuse it, lose it or store it
+		_, _ = w.AppendBatchAsync(new(Batch)) // a barrier must not hide that outcome
+		for _, name := range []string{"deleted", "created"} {
+			st, err := w.OpenOrCreate(name, 1)
+			require.NotErrorIs(t, err, fs.ErrExist)
+			require.NotErrorIs(t, err, ErrDeleted)
+			if err == nil {
+				require.Same(t, w.add(name), st)
+			}
+		}
+	}
+	for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+		for _, cause := range []error{syscall.EIO, syscall.ENOSPC} {
+			for at := range 12 {
+				t.Run(fmt.Sprint(policy, "/", cause, "/", at), func(t *testing.T) {
+					try(t, policy, waltest.Fault{Match: waltest.Call.Changes, At: at, Sticky: true, Err: cause})
+				})
+			}
+		}
+	}
+}
+
+func TestOpenOrCreateEndsWithClose(t *testing.T) {
+	for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+		w := newWorld(t, wal.Options{Sync: policy})
+		var started, callers sync.WaitGroup
+		for range 8 {
+			started.Add(1)
+			callers.Go(func() {
+				st, err := w.OpenOrCreate("a", 1)
+				started.Done()
+				for err == nil {
+					var b Batch
+					b.Stream(st).Delete()
+					_, _ = w.AppendBatchAsync(&b) // another caller, or Close, may be first
+					st, err = w.OpenOrCreate("a", 1)
+				}
+				assert.ErrorIs(t, err, wal.ErrClosed)
+				assert.NotErrorIs(t, err, ErrDeleted)
+			})
+		}
+		started.Wait()
+		assert.NoError(t, w.Close())
+		callers.Wait()
+	}
+}
+
+func TestOpenOrCreateTakesANameThatABatchLeftFree(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	var b Batch
+	b.Create("refused", 7)
+	b.Stream(w.add("a")).SetFirst(9)
+	require.ErrorIs(t, second(w.AppendBatchAsync(&b)), wal.ErrConflict)
+	w.openOrCreate("refused", 3)
+
+	b.Reset()
+	b.Create("deleted", 7).Delete()
+	w.ok(second(w.AppendBatchAsync(&b)))
+	w.openOrCreate("deleted", 3)
+	w.keeps("a 1:; deleted 3:; refused 3:")
+}
+
+func TestOpenOrCreateSyncsACreationBeforeALostAppend(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := lossyWorld(t, wal.SyncNone)
+		var b Batch
+		b.Create("c", 7)
+		w.ok(w.AppendBatch(&b)) // visible, and not durable
+		w.lose(new(Batch))
+		w.openOrCreate("c", 1)
+		w.keeps("a 1: a1; b 1:; c 7:; large 1:")
+		require.ErrorIs(t, w.Sync(), wal.ErrNoSpace)
+	})
+}
+
+func TestOpenOrCreateNeedsNoSyncAfterAnIndexOrAReopen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, wal.Options{Sync: wal.SyncNone})
+		needsNoSync := func() {
+			t.Helper()
+			a := w.add("a", "may begin a segment")
+			synctest.Wait()
+			w.add("a", "not durable")
+			require.Same(t, a, w.openOrCreate("a", 1))
+			require.Less(t, w.log.DurableLSN(), w.log.LastLSN())
+		}
+		resume := w.byHand()
+		a := w.add("a")
+		w.ok(w.describeAll(never, []*Stream{a}, false)) // the start of an index, not durable yet
+		needsNoSync()
+
+		require.Less(t, a.createdAt, w.compact()) // the log has dropped the creation
+		needsNoSync()
+
+		resume()
+		w = w.reopen()
+		w.byHand()
+		needsNoSync()
+	})
+}
+
+func TestOpenOrCreateAfterAKillReturnsADurableStream(t *testing.T) {
+	w := newWorld(t, wal.Options{Sync: wal.SyncNone})
+	w.byHand()
+	var b Batch
+	b.Create("a", 7)
+	w.ok(w.AppendBatch(&b)) // visible, and not durable
+	w = w.on(w.disk.Kill())
+	w.openOrCreate("a", 1)
+	w.keeps("a 7:")
 }
