@@ -13,10 +13,11 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/manual"
 )
 
 var (
-	fence    = regexp.MustCompile("(?ms)^ *```.*?^ *```$")
 	codeSpan = regexp.MustCompile("`[^`]*`")
 	link     = regexp.MustCompile(`(?m)\]\(([^)\s]+)[^)]*\)|^\[[^\]]+\]: +(\S+)`)
 	heading  = regexp.MustCompile(`(?m)^#+ +(.*)$`)
@@ -26,7 +27,9 @@ var (
 )
 
 func TestLinksAndAnchorsResolve(t *testing.T) {
-	require.Empty(t, brokenLinks(t, os.DirFS(".")))
+	for _, link := range brokenLinks(t, os.DirFS(".")) {
+		t.Error(link)
+	}
 }
 
 func TestBrokenLinksAreFound(t *testing.T) {
@@ -39,25 +42,46 @@ func TestBrokenLinksAreFound(t *testing.T) {
 		brokenLinks(t, fstest.MapFS{"docs/a.md": {Data: []byte(page)}, "x.go": {Data: []byte("// See docs/a.md and docs/e.md.")}}))
 }
 
-func TestReadmeLeadsToEveryPage(t *testing.T) {
+// pointers are files of one line, which point on to the place of a subject. Releases name these paths
+// in their help, alert rules or package documentation.
+var pointers = []string{
+	"docs/operating.md", "docs/tasks.md", "docs/library/damage.md", "docs/library/input.md", "docs/library/journal.md",
+	"docs/testing/faults.md", "docs/testing/partitions.md",
+}
+
+// releasedPages are the other paths that releases name there. If such a page moves, it leaves a pointer.
+var releasedPages = []string{
+	"docs/architecture.md", "docs/cluster/deploy.md", "docs/library/archive.md#when-it-fails", "docs/library/backup.md",
+	"docs/library/codec.md", "docs/library/operating.md", "docs/library/space.md", "docs/library/streams.md",
+	"docs/library/tasks.md", "docs/server/deploy.md", "docs/server/http.md", "docs/server/start.md", "docs/testing.md",
+}
+
+func TestPathsThatReleasesNameStillExist(t *testing.T) {
 	pages := texts(t, os.DirFS("."), ".md")
-	delete(pages, "docs/operating.md") // only the alert rules of a release link to it
-	for next := []string{"README.md"}; len(next) > 0; next = next[1:] {
-		name, _, _ := strings.Cut(next[0], "#")
-		next = append(next, links(name, pages[name])...)
-		delete(pages, name)
+	for _, target := range slices.Concat(pointers, releasedPages) {
+		name, anchor, _ := strings.Cut(target, "#")
+		require.NotEmpty(t, pages[name], target)
+		require.True(t, anchor == "" || anchors(pages[name])[anchor], target)
 	}
+}
+
+func TestIndexListsEveryPage(t *testing.T) {
+	const index = "docs/README.md"
+	pages := texts(t, os.DirFS("."), ".md")
+	known := slices.Concat(links(index, pages[index]), pointers, []string{index})
 	for name := range pages {
-		if strings.HasPrefix(name, "docs/") {
-			t.Errorf("no link leads from README.md to %s", name)
+		if strings.HasPrefix(name, "docs/") && !slices.Contains(known, name) {
+			t.Errorf("%s has no link to %s", index, name)
 		}
 	}
 }
 
-// brokenLinks returns "file: target" for each link or mention of something that does not exist.
+// brokenLinks returns "file: target" for each link or mention of something that does not exist, or
+// that is only a pointer.
 func brokenLinks(t *testing.T, tree fs.FS) (broken []string) {
 	files := texts(t, tree, ".md", ".go", ".sh", ".proto", ".yml", ".yaml", ".json", ".html", ".1")
 	delete(files, "manual_test.go")
+	delete(files, "blocks_test.go")
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		var targets []string
 		if path.Ext(name) == ".md" {
@@ -69,7 +93,8 @@ func brokenLinks(t *testing.T, tree fs.FS) (broken []string) {
 		}
 		for _, target := range targets {
 			file, anchor, _ := strings.Cut(target, "#")
-			if _, err := fs.Stat(tree, file); err != nil || anchor != "" && !anchors(files[file])[anchor] {
+			_, err := fs.Stat(tree, file)
+			if err != nil || slices.Contains(pointers, file) || anchor != "" && !anchors(files[file])[anchor] {
 				broken = append(broken, name+": "+target)
 			}
 		}
@@ -99,7 +124,7 @@ func texts(t *testing.T, tree fs.FS, extensions ...string) map[string]string {
 
 // links returns the targets of a page's links within the repository, as paths from the root.
 func links(name, text string) (targets []string) {
-	prose := codeSpan.ReplaceAllString(fence.ReplaceAllString(text, ""), "")
+	prose := codeSpan.ReplaceAllString(manual.Prose(text), "")
 	for _, m := range link.FindAllStringSubmatch(prose, -1) {
 		target := m[1] + m[2]
 		if own, ok := strings.CutPrefix(target, "https://github.com/tidemark/tidemark/blob/main/"); ok {
@@ -116,7 +141,7 @@ func links(name, text string) (targets []string) {
 // anchors returns the anchors that GitHub gives the headings of a page.
 func anchors(text string) map[string]bool {
 	found := map[string]bool{}
-	for _, m := range heading.FindAllStringSubmatch(fence.ReplaceAllString(text, ""), -1) {
+	for _, m := range heading.FindAllStringSubmatch(manual.Prose(text), -1) {
 		base := strings.ReplaceAll(dropped.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
 		anchor := base
 		for n := 1; found[anchor]; n++ {

@@ -70,4 +70,5 @@ need_test_programs() {
 	need kcat kcat
 	need jq jq
 	need openssl openssl
+	need perl perl
 }

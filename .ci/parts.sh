@@ -54,7 +54,7 @@ part fuzz-log 'each fuzz target of the core and the adapters, for 10 s' fuzz_log
 part fuzz-service 'each fuzz target of the server, for 10 s' 'fuzz_modules service' 'service fuzz/run-targets.sh fuzz/own.sh' "$below_service"
 part tools 'the tests of the benchmarks and of the other unpublished modules' unpublished 'bench service/bench adapter/prometheus' "$below_service adapter service"
 part promises "the promises, with the crash tests of each release's example" 'go test -C internal/compat ./... -run TestCore -timeout 30m' internal/compat "$log"
-part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin' "$everything"
+part install 'each line of docs/install.md, from a git URL and from a proxy' 'bash .ci/install' '.ci/install .ci/pin README.md docs/install.md' "$everything"
 
 # No other part runs beside these.
 readonly lone_parts=(

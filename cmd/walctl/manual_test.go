@@ -13,7 +13,7 @@ import (
 
 func TestTranscripts(t *testing.T) {
 	t.Parallel()
-	need.Programs(t, "go", "bash")
+	need.Programs(t, "go", "bash", "openssl", "perl")
 	bin := manual.Build(t, ".")
 	manual.EachTranscript(t, manual.WalctlDirs, func(t *testing.T, steps []manual.Step) {
 		shell := manual.Start(t, bin)

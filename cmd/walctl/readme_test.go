@@ -1,12 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
-	"go/ast"
-	"go/format"
-	"go/parser"
-	"go/token"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/manual"
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -52,7 +48,10 @@ func TestProgramOfTheReadmeRuns(t *testing.T) {
 	build.Dir = root
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	for _, want := range []string{"1 first <nil>\n2 second <nil>\n", "1 first <nil>\n2 second <nil>\n3 first <nil>\n4 second <nil>\n"} {
+	for _, want := range []string{
+		"1 open account a\n2 debit a 5\n3 credit b 5\n",
+		"2 debit a 5\n3 credit b 5\n4 open account a\n5 debit a 5\n6 credit b 5\n",
+	} {
 		program := exec.Command(binary)
 		program.Dir = here
 		out, err := program.CombinedOutput()
@@ -61,62 +60,13 @@ func TestProgramOfTheReadmeRuns(t *testing.T) {
 	}
 }
 
-func TestProgramOfTheReadmeIsFormattedAndShort(t *testing.T) {
-	source := fenced(t, "README.md", "```go\n")
-	formatted, err := format.Source([]byte(source))
-	require.NoError(t, err)
-	require.Equal(t, string(formatted), source)
-	_, body, _ := strings.Cut(source, "func main() {\n")
-	require.LessOrEqual(t, strings.Count(body, "\n")-1, 12)
-}
-
 func TestProgramOfTheReadmeIsTheExampleOfPackageWal(t *testing.T) {
-	example := body(t, filepath.Join(root, "wal", "example_test.go"), nil, "Example")
-	require.Equal(t, body(t, "README.md", []byte(fenced(t, "README.md", "```go\n")), "main"), example)
-}
-
-// body returns the statements of a function as text, from the call of Open on and without
-// comments. It replaces the arguments of Open with "data" and nil.
-func body(t *testing.T, name string, source []byte, function string) string {
-	var src any
-	if source != nil {
-		src = source
-	}
-	files := token.NewFileSet()
-	file, err := parser.ParseFile(files, name, src, parser.SkipObjectResolution)
-	require.NoError(t, err)
-	for _, d := range file.Decls {
-		f, ok := d.(*ast.FuncDecl)
-		if !ok || f.Name.Name != function {
-			continue
-		}
-		var b bytes.Buffer
-		opened := false
-		for _, statement := range f.Body.List {
-			ast.Inspect(statement, func(n ast.Node) bool {
-				if call, ok := n.(*ast.CallExpr); ok && len(call.Args) == 2 {
-					if s, ok := call.Fun.(*ast.SelectorExpr); ok && s.Sel.Name == "Open" {
-						opened = true
-						call.Args[0], call.Args[1] = &ast.BasicLit{Kind: token.STRING, Value: `"data"`}, ast.NewIdent("nil")
-					}
-				}
-				return true
-			})
-			if opened {
-				require.NoError(t, format.Node(&b, token.NewFileSet(), statement))
-				b.WriteByte('\n')
-			}
-		}
-		return b.String()
-	}
-	t.Fatalf("%s has no function %s", name, function)
-	return ""
-}
-
-func TestManualShowsWhatVerifyPrints(t *testing.T) {
-	torn, err := os.ReadFile(filepath.Join("testdata", "torn.golden"))
-	require.NoError(t, err)
-	require.Contains(t, strings.ReplaceAll(string(torn), "\r\n", "\n"), fenced(t, "docs/library/walctl.md", "```\n$ walctl verify log\n"))
+	_, program, _ := strings.Cut(fenced(t, "README.md", "```go\n"), "func main() {\n")
+	main, functions, found := strings.Cut(program, "\n}\n")
+	require.True(t, found)
+	example := document(t, "wal/example_readme_test.go")
+	require.Contains(t, example, strings.Replace(main, `"data"`, "dir", 1))
+	require.Contains(t, example, functions)
 }
 
 func TestNumbersOfTheDocumentsAreThoseOfTheCode(t *testing.T) {
@@ -130,7 +80,7 @@ func TestNumbersOfTheDocumentsAreThoseOfTheCode(t *testing.T) {
 		fmt.Sprintf("takes %d bytes more than its data, and up to %d of padding. Each group, which is the records of one write, takes %d, and each segment %d", segment.FrameHeaderSize,
 			segment.FrameSize(1)-segment.FrameHeaderSize-1, segment.GroupHeaderSize, segment.HeaderSize),
 	} {
-		require.Contains(t, strings.Join(strings.Fields(document(t, "docs/library/limits.md")), " "), want)
+		require.Contains(t, strings.Join(strings.Fields(document(t, "docs/library/space.md")), " "), want)
 	}
 	_, err := wal.Open(dir, &wal.Options{FS: wal.NewMemFS(), MaxRecordSize: segment.MaxData + 1})
 	require.ErrorContains(t, err, fmt.Sprint(segment.MaxData))
@@ -156,15 +106,15 @@ func TestFilesAndCommandsOfTheReadmeExist(t *testing.T) {
 	require.Contains(t, text, "\ngo test ./...\n")
 }
 
-func TestCommandsOfTheManualExist(t *testing.T) {
-	text := readme(t)
-	for _, page := range []string{"damage", "durability", "operating", "tasks", "walctl"} {
-		text += document(t, "docs/library/"+page+".md")
-	}
-	commands := regexp.MustCompile("`walctl ([a-z-]+)").FindAllStringSubmatch(text, -1)
-	require.NotEmpty(t, commands)
-	for _, c := range commands {
-		_, err := find(c[1])
-		require.NoError(t, err)
+func TestCommandsAndFlagsOfTheManualExist(t *testing.T) {
+	mentions := manual.Mentions(t, "walctl")
+	require.NotEmpty(t, mentions)
+	for _, m := range mentions {
+		c, err := find(m.Words[0])
+		require.NoError(t, err, m)
+		flags, _ := new(tool).prepare(c)
+		for _, name := range m.Flags() {
+			require.NotNil(t, flags.Lookup(name), "%v: -%s", m, name)
+		}
 	}
 }

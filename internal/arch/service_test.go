@@ -66,7 +66,6 @@ var serviceDiagram = []row{
 	{"internal/apache", "internal/ports"}, // for tests
 	{"internal/apache/conformance", ""},   // only tests
 	{"internal/kill", ""},                 // for tests
-	{"internal/manual", ""},               // for tests
 	{"internal/ports", ""},                // for tests
 	{"internal/sysmon", ""},               // for tests
 	{"internal/pressure", ""},             // for tests

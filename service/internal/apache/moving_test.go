@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/tidemark/tidemark/internal/manual"
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/service/internal/manual"
 )
 
 // The sh blocks of the page, in their order. The test does the work of the first one itself.
@@ -109,7 +109,7 @@ type move struct {
 }
 
 func newMove(t *testing.T, old, new side) *move {
-	m := &move{t, old, new, t.TempDir(), regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(manual.Page(t, "moving-from-kafka.md"), -1)}
+	m := &move{t, old, new, t.TempDir(), regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(manual.Page(t, "server/moving-from-kafka.md"), -1)}
 	require.Len(t, m.blocks, blocks)
 	require.Regexp(t, `^OLD=\S+ NEW=\S+\n$`, m.blocks[nameSides][1])
 	for name, class := range scripts {
