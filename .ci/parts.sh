@@ -41,7 +41,7 @@ part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its p
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format on 32-bit and big-endian processors' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
-part service 'the server at scale ci, with Chromium' service_at_ci service "$below_service"
+part service 'the server at scale ci, with Chromium' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
 part rig 'each row of the fault rig, at a tenth of its size' short_rig service/faults "$below_service service"

@@ -26,6 +26,9 @@ func TestTranscripts(t *testing.T) {
 	}))
 	bin := manual.Build(t, "./cmd/tidemark")
 	manual.EachTranscript(t, manual.ServerDirs, func(t *testing.T, steps []manual.Step) {
+		if strings.Contains(t.Name(), "/cluster/") {
+			need.Night(t, "a member that stalls for a second loses its leadership, and a command of the page then fails")
+		}
 		addresses := portMap{t, map[string]string{}}
 		shell := manual.Start(t, bin, "GOBIN="+t.TempDir(),
 			addresses.toReserved("TIDEMARK_LISTEN=127.0.0.1:8080"),
