@@ -33,6 +33,7 @@ func TestTrueTranscriptsPass(t *testing.T) {
 		"$ (exit 3) # exits with 3",
 		"$ echo $((++n)) # repeat until it is 3\n3",
 		"$ (echo ready; exec sleep 1000) &\nready\n$ kill -9 $!; wait; echo done\ndone",
+		"$ echo before ready. after &\nready.",
 		"$ sleep 1000 &", // the end of the test kills it
 	} {
 		require.NoError(t, play(shell, block), block)

@@ -76,14 +76,15 @@ func (s Step) shows(output string) bool {
 	if shown == "" {
 		return true
 	}
-	if s.InBackground() {
-		shown = "..." + shown + "..." // a server also logs, at any moment
-	}
 	var parts []string
 	for part := range strings.SplitSeq(shown, "...") {
 		parts = append(parts, regexp.QuoteMeta(oneLine(part)))
 	}
-	return regexp.MustCompile("^" + strings.Join(parts, ".*") + "$").MatchString(oneLine(output))
+	pattern := strings.Join(parts, ".*")
+	if !s.InBackground() { // a server may log before and after its banner
+		pattern = "^" + pattern + "$"
+	}
+	return regexp.MustCompile(pattern).MatchString(oneLine(output))
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
