@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -16,7 +17,7 @@ import (
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
-// This file refuses an Open that would lose records: above all, those of a set of streams or of a journal.
+// This file refuses an Open that would lose records: above all, those of a set of streams, a journal or a machine.
 
 // door decides whether one call of Open may write to a log.
 type door struct {
@@ -46,6 +47,8 @@ func (d *door) admit(plan *recovery.Plan) error {
 			"If no other node is left, set the adapter's option AcceptRestored", ErrRestored, d.dir)
 	case streamop.IsRoot(meta) && d.owns&owner.Sets == 0:
 		return fmt.Errorf("%w: %s has a set of streams: open it with streams.Open, or set Options.ReadOnly", ErrOwned, d.dir)
+	case machinefmt.IsRoot(meta) && d.owns&owner.Machines == 0:
+		return fmt.Errorf("%w: %s has a state machine: open it with package machine, or set Options.ReadOnly", ErrOwned, d.dir)
 	case isJournal && d.owns&owner.Journals == 0:
 		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
 	}

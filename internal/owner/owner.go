@@ -1,4 +1,4 @@
-// Package owner lets packages of this module write to the log of a set of streams or of a journal.
+// Package owner lets packages of this module write to the log of a set of streams, a journal or a machine.
 // wal.Open refuses that to all others, since one foreign record ruins such a log.
 package owner
 
@@ -9,6 +9,7 @@ type Kinds uint8
 const (
 	Sets Kinds = 1 << iota
 	Journals
+	Machines
 )
 
 // Pass is embedded in wal.Options. So the option exists, and no user can set it.
