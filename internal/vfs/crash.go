@@ -53,7 +53,9 @@ type Crash struct {
 
 // crashState is shared by a Crash and its locked directories.
 type crashState struct {
-	unit int64 // set at creation, then read-only
+	// Set before the first use, then read-only.
+	unit    int64
+	ordered bool // see OrderNames
 
 	mu    sync.Mutex // taken before those of mem
 	seq   uint64     // counts changes

@@ -67,6 +67,9 @@ func (c *Crash) note(path string, ch change) {
 
 // noteIn adds a change to the directories that lose and get a name.
 func (c *Crash) noteIn(source, target *entries, ch change) {
+	if c.ordered {
+		ch.needs = c.pendingNames()
+	}
 	c.seq++
 	ch.seq, ch.source, ch.target = c.seq, source, target
 	source.changes = append(source.changes, ch)
@@ -80,7 +83,7 @@ func (c *Crash) noteIn(source, target *entries, ch change) {
 func (c *Crash) keep(changes []change) {
 	keep := map[uint64]bool{}
 	for _, ch := range changes {
-		if ch.source != ch.target {
+		if ch.source != ch.target || c.ordered {
 			keep[ch.seq] = true
 		}
 		for _, seq := range ch.needs {

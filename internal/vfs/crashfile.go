@@ -67,6 +67,7 @@ func (f *crashFile) Sync() (err error) {
 	f.change(func(h *history, _ *uint64) {
 		if err = f.memFile.Sync(); err == nil {
 			h.sync()
+			f.c.keepNamesOf(f.ino)
 		}
 	})
 	return err
