@@ -351,7 +351,7 @@ func list(cfg Config) (*directory, error) {
 			d.strays = append(d.strays, name)
 		case name == segment.FrontName:
 			d.front = true
-		case name == segment.LockName, ext == segment.QuarantinedExt:
+		case name == segment.LockName, name == segment.ReserveName, ext == segment.QuarantinedExt:
 		case ok:
 			d.segments = append(d.segments, id)
 		case ext == segment.Ext:

@@ -57,6 +57,9 @@ func codecOf(frame []byte) Codec { return Codec(frame[frmFlags] >> codecShift) }
 // SetCodec says how the data of the draft that begins at b is stored. The draft had no codec.
 func SetCodec(b []byte, c Codec) { b[frmFlags] |= byte(c) << codecShift }
 
+// DraftCodec returns how the data of the draft that begins at b is stored.
+func DraftCodec(b []byte) Codec { return codecOf(b) }
+
 // EndDraft completes the draft at b[at:]. [AppendRoom] has begun it without data. Then the caller has
 // appended data that is stored with the codec c.
 func EndDraft(b []byte, at int, c Codec) []byte {

@@ -27,6 +27,8 @@
 //	                          cannot be locked
 //	HOLDS                     text for people: the holds that keep old records in the log;
 //	                          may be missing, old or incomplete, and means nothing to readers
+//	RESERVE                   no data: space that package wal/machine holds for its next save;
+//	                          may be deleted when no writer runs
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs
 //	*.quarantined             a segment that a point-in-time recovery gave up; never read

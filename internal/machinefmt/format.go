@@ -8,7 +8,7 @@
 //	magic    8 bytes  "\xffTMSTATE"
 //	version  u8       1
 //	kind     u8       1: the log has the snapshots; 2: a store saves the state elsewhere
-//	covered  u64      the replay begins after this LSN, unless a store names a later one
+//	covered  u64      the replay begins after this LSN; a store names its own
 //	first    u64      LSN of the first chunk of the snapshot; 0: there is no snapshot
 //	last     u64      LSN of its last chunk
 //	size     u64      bytes of the snapshot
@@ -20,14 +20,16 @@
 //
 //	type 1, escaped  a record of the user follows
 //	type 2, chunk    covered u64, as in the root; offset u64 in the snapshot; then bytes of the snapshot
+//	type 3, end      nothing. It is in one batch with the root that names a snapshot, so that a log
+//	                 that is restored up to its last LSN has that root
 //
 // Records of the user may lie between the chunks. The snapshot has none of these records:
 //
-//	LSN     7        8      9     10     11    12
-//	        put      chunk  put   chunk  put   chunk
+//	LSN     7        8      9     10     11    12    13
+//	        put      chunk  put   chunk  put   end   chunk
 //	root    covered  first        last
 //
-// A chunk outside of first to last, such as 12, belongs to a save that did not finish. A replay skips it.
+// A chunk outside of first to last, such as 13, belongs to a save that did not finish. A replay skips it.
 package machinefmt
 
 import (
@@ -44,6 +46,7 @@ const (
 
 	typeEscaped = 1
 	typeChunk   = 2
+	typeEnd     = 3
 
 	rootSize = len(magic) + 2 + 4*8
 
@@ -126,10 +129,14 @@ func AppendChunkHeader(dst []byte, covered segment.LSN, off int64) []byte {
 	return binary.LittleEndian.AppendUint64(dst, uint64(off))
 }
 
-// Record is a record of the user, or a chunk.
+// End returns the record that ends a snapshot.
+func End() []byte { return append([]byte(magic), typeEnd) }
+
+// Record is a record of the user, a chunk, or the end of a snapshot.
 type Record struct {
 	Data    []byte
 	IsChunk bool
+	IsEnd   bool
 	Covered segment.LSN // of a chunk
 	Offset  int64       // of a chunk
 }
@@ -143,6 +150,8 @@ func ParseRecord(stored []byte) (Record, error) {
 	switch {
 	case len(b) > 0 && b[0] == typeEscaped && HasMagic(b[1:]):
 		return Record{Data: b[1:]}, nil
+	case len(b) == 1 && b[0] == typeEnd:
+		return Record{IsEnd: true}, nil
 	case len(stored) >= ChunkHeaderSize && b[0] == typeChunk:
 		return Record{Data: stored[ChunkHeaderSize:], IsChunk: true, Covered: lsnAt(b[1:]), Offset: sizeAt(b[9:])}, nil
 	}

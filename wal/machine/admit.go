@@ -1,0 +1,146 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+)
+
+// This file admits a call only if the machine can still save afterwards.
+
+const (
+	// A machine asks for more of the reserve than it needs: half of its unsaved bytes, within these bounds.
+	leastAhead = 4 << 10
+	mostAhead  = 16 << 20
+
+	// Calls of Shrink need no reserve up to so many unsaved bytes, plus a part of the snapshot's size.
+	shrinkBytes = 16 << 10
+	shrinkShare = 64
+)
+
+// admit waits until c may append. The caller must call leave for it.
+func (m *core) admit(ctx context.Context, c *call) error {
+	err := ctx.Err()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for err == nil {
+		behind := m.opts.MaxUnsaved > 0 && m.backlog() >= m.opts.MaxUnsaved
+		switch {
+		case m.ended() != nil:
+			return m.ended()
+		case behind && m.mu.retry != nil:
+			return fmt.Errorf("%w: %s has %d, and its last save has failed: %v", ErrBehind, m.name, m.backlog(), m.mu.saveErr)
+		case m.mu.pauses > 0:
+			err = m.awaitChange(ctx)
+		case behind:
+			m.saveIfDue()
+			err = m.awaitChange(ctx)
+		case m.isCovered(c):
+			m.mu.calls++
+			m.mu.underWay += c.size
+			return nil
+		default:
+			size := c.size
+			err = m.search(ctx, func() error { return m.disk.grant(m, size) })
+			if isFull(err) && m.isCovered(c) { // a save has made room for a Shrink
+				err = nil
+			}
+		}
+	}
+	return err
+}
+
+// leave undoes admit. Requires mu.
+func (m *core) leave(c *call) {
+	m.mu.calls--
+	m.mu.underWay -= c.size
+	m.notify()
+}
+
+// isCovered reports whether the reserve has room for a save after c. Requires mu.
+func (m *core) isCovered(c *call) bool {
+	if c.shrinks && m.backlog()+c.size <= shrinkBytes+m.mu.root.Size/shrinkShare {
+		return true
+	}
+	return m.need(c.size) <= m.mu.granted
+}
+
+// need returns the bytes that a save may take after so many more bytes of records. Requires mu.
+func (m *core) need(more int64) int64 {
+	if m.opts.Reserve < 0 {
+		return 0
+	}
+	return m.opts.Reserve + m.mu.root.Size + m.mu.unsaved + m.mu.underWay + more
+}
+
+// wish returns the share of the reserve that the machine asks for, to admit a call of that size.
+func (m *core) wish(size int64) int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.need(size + min(max(m.backlog()/2, leastAhead), mostAhead))
+}
+
+func (m *core) setGranted(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.granted = bytes
+}
+
+// freeSpace tries to make room for c, whose append has found the disk full. reliefs is disk.reliefs before that append.
+func (m *core) freeSpace(ctx context.Context, c *call, reliefs uint64) error {
+	shrinks := c.shrinks
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for m.mu.searching {
+		if err := m.awaitChange(ctx); err != nil {
+			return err
+		}
+	}
+	if err := m.ended(); err != nil {
+		return err
+	}
+	return m.search(ctx, func() error {
+		m.disk.relieveSince(reliefs)
+		if shrinks {
+			m.disk.release()
+		}
+		return nil
+	})
+}
+
+// search runs find in the background, so that ctx can end the wait. If another search runs, it only waits for a change.
+// It requires mu, and releases it meanwhile.
+func (m *core) search(ctx context.Context, find func() error) error {
+	if m.mu.searching {
+		return m.awaitChange(ctx)
+	}
+	m.mu.searching = true
+	j := newJob()
+	m.spawn(func() {
+		err := find()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.mu.searching = false
+		m.stopIfFatal(err)
+		j.finish(err)
+	})
+	m.mu.Unlock()
+	defer m.mu.Lock()
+	return j.wait(ctx)
+}
+
+// pause admits no call until resume, and waits for the calls that are under way.
+func (m *core) pause() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.pauses++
+	for m.mu.calls > 0 {
+		_ = m.awaitChange(context.Background()) // only a context fails it
+	}
+}
+
+func (m *core) resume() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.pauses--
+	m.notify()
+}

@@ -1,0 +1,167 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"sync"
+
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// backing is the log or the stream of a machine. The exported methods are those of wal.Log.
+type backing interface {
+	Bounds() (first, last wal.LSN)
+	DurableLSN() wal.LSN
+	Meta() []byte
+	Read(lsn wal.LSN, dst []byte) ([]byte, error)
+	Records(from wal.LSN) iter.Seq2[wal.Record, error]
+	Follow(ctx context.Context, from wal.LSN) iter.Seq2[wal.Record, error]
+	TruncateFront(first wal.LSN) error
+	TruncateBack(last wal.LSN) error
+	Rotate() error
+	Close() error
+
+	// append appends the records as one batch, and does not wait for the disk.
+	append(ctx context.Context, records [][]byte) (pending, error)
+
+	// setRoot sets the root and appends the records, as one batch. It returns their first LSN once that is durable.
+	setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error)
+
+	// files returns the log that has the records. It refuses changes.
+	files() *wal.Log
+}
+
+// pending is an append to a backing. Only one of its two Pendings is set.
+type pending struct {
+	first    wal.LSN
+	inLog    wal.Pending
+	inStream streams.Pending
+}
+
+func (p *pending) wait(ctx context.Context) error {
+	if p.inLog.First != 0 {
+		return p.inLog.Wait(ctx)
+	}
+	return p.inStream.Wait(ctx)
+}
+
+func openBacking(name string, o Options) (backing, error) {
+	switch {
+	case o.Set == nil:
+		o.Log.VisibleMeta = func(meta []byte) int { return len(meta) }
+		owner.Grant(&o.Log, owner.Machines)
+		log, err := wal.Open(name, &o.Log)
+		return ownLog{log}, err
+	case o.Log.MustExist:
+		st, err := o.Set.Stream(name)
+		return stream{st, o.Set}, err
+	default:
+		st, err := o.Set.OpenOrCreate(name, o.Log.FirstLSN)
+		return stream{st, o.Set}, err
+	}
+}
+
+// ownLog is a log that has one machine.
+type ownLog struct{ *wal.Log }
+
+var logBatches = sync.Pool{New: func() any { return new(wal.Batch) }}
+
+func (l ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
+	if len(records) == 1 {
+		p, err := l.AppendContext(ctx, 0, records[0])
+		return pending{first: p.First, inLog: p}, err
+	}
+	b := logBatches.Get().(*wal.Batch)
+	defer logBatches.Put(b)
+	defer b.Reset()
+	for _, r := range records {
+		b.Add(r)
+	}
+	p, err := l.AppendBatchContext(ctx, b)
+	return pending{first: p.First, inLog: p}, err
+}
+
+func (l ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
+	var b wal.Batch
+	b.SetMeta(root.Append(nil))
+	for _, r := range records {
+		b.Add(r)
+	}
+	return l.AppendBatch(&b)
+}
+
+func (l ownLog) files() *wal.Log {
+	return owner.Lend(l.Log, fmt.Errorf("machine: %w: append with Do, and truncate with Save", wal.ErrOwned))
+}
+
+// stream is a stream that has a machine. It takes only batches that have a grant.
+type stream struct {
+	*streams.Stream
+	set *streams.Set
+}
+
+var streamBatches = sync.Pool{New: func() any {
+	b := new(streams.Batch)
+	owner.Grant(b, owner.Machines)
+	return b
+}}
+
+func (s stream) submit(ctx context.Context, fill func(*streams.Part)) (pending, error) {
+	b := streamBatches.Get().(*streams.Batch)
+	defer streamBatches.Put(b)
+	defer b.Reset()
+	part := b.Stream(s.Stream)
+	fill(part)
+	p, err := s.set.AppendBatchContext(ctx, b)
+	return pending{first: part.First(), inStream: p}, err
+}
+
+func (s stream) append(ctx context.Context, records [][]byte) (pending, error) {
+	return s.submit(ctx, func(p *streams.Part) {
+		for _, r := range records {
+			p.Add(r)
+		}
+	})
+}
+
+// change returns once the change is durable.
+func (s stream) change(fill func(*streams.Part)) error {
+	p, err := s.submit(context.Background(), fill)
+	if err != nil {
+		return err
+	}
+	return p.wait(context.Background())
+}
+
+func (s stream) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
+	p, err := s.submit(context.Background(), func(p *streams.Part) {
+		p.SetMeta(root.Append(nil))
+		for _, r := range records {
+			p.Add(r)
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	return p.first, p.wait(context.Background())
+}
+
+func (s stream) TruncateFront(first wal.LSN) error {
+	return s.change(func(p *streams.Part) { p.TruncateFront(first) })
+}
+
+func (s stream) TruncateBack(last wal.LSN) error {
+	return s.change(func(p *streams.Part) { p.TruncateBack(last) })
+}
+
+// Rotate does nothing, since the set moves live records out of old segments.
+func (stream) Rotate() error { return nil }
+
+// Close leaves the set open.
+func (stream) Close() error { return nil }
+
+func (s stream) files() *wal.Log { return s.set.Log() }

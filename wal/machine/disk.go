@@ -1,0 +1,181 @@
+package machine
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// disk is what the machines of one log share: the turn to save, and the reserve.
+//
+// A save needs space before it frees any. So each machine has a share of the reserve, and admits only the calls that
+// its share covers. When the disk is full, a relief pauses all machines, empties the reserve, and lets each one save.
+// Since they are paused, a failed save leaves its chunks at the end of the log, where they can be dropped.
+type disk struct {
+	set   *streams.Set    // nil: the log has one machine
+	names map[string]bool // of its machines, also while they open; under disks
+
+	turn    sync.Mutex    // held during a save
+	reliefs atomic.Uint64 // that have ended
+
+	mu      sync.Mutex // held during a relief
+	shares  map[*core]int64
+	total   int64 // of the shares, in bytes
+	reserve *reserve
+}
+
+// disks has the disk of each set with open machines.
+var disks = struct {
+	sync.Mutex
+	bySet map[*streams.Set]*disk
+}{bySet: map[*streams.Set]*disk{}}
+
+// lockDisk returns the disk of m, and keeps other machines from its stream until leave.
+func lockDisk(m *core) (*disk, error) {
+	disks.Lock()
+	defer disks.Unlock()
+	set := m.opts.Set
+	d := disks.bySet[set]
+	if d == nil {
+		d = &disk{set: set, names: map[string]bool{}, shares: map[*core]int64{}}
+		d.reserve = newReserve(m.log.files(), m.opts.Log.KeepFree)
+	}
+	if d.names[m.name] {
+		return nil, fmt.Errorf("%w: the stream has an open machine", wal.ErrLocked)
+	}
+	d.names[m.name] = true
+	if set != nil {
+		disks.bySet[set] = d
+	}
+	return d, nil
+}
+
+// join lets m, which has loaded its state, take part in reliefs.
+func (d *disk) join(m *core) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.setShare(m, m.wish(0))
+}
+
+// leave undoes join and lockDisk. The reserve stays, since the disk may be full at the next Open.
+func (d *disk) leave(m *core) {
+	d.mu.Lock()
+	d.setShare(m, 0)
+	delete(d.shares, m)
+	d.mu.Unlock()
+
+	disks.Lock()
+	defer disks.Unlock()
+	delete(d.names, m.name)
+	if len(d.names) == 0 {
+		delete(disks.bySet, d.set)
+	}
+}
+
+// setShare does not change the reserve. Requires mu.
+func (d *disk) setShare(m *core, bytes int64) {
+	d.total += bytes - d.shares[m]
+	d.shares[m] = bytes
+}
+
+// grant gives m a share that covers a call of that size.
+func (d *disk) grant(m *core, size int64) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	err := d.resizeShare(m, m.wish(size))
+	if isFull(err) {
+		d.relieve()
+		err = d.resizeShare(m, m.wish(size))
+	}
+	return err
+}
+
+// limitShare gives back the part of m's share above so many bytes.
+func (d *disk) limitShare(m *core, bytes int64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if bytes < d.shares[m] {
+		_ = d.resizeShare(m, bytes) // then the share stays
+	}
+}
+
+// resizeShare sets the share of m, if the reserve can hold it. Requires mu.
+func (d *disk) resizeShare(m *core, bytes int64) error {
+	if err := d.reserve.hold(d.total - d.shares[m] + bytes); err != nil {
+		return err
+	}
+	d.setShare(m, bytes)
+	m.setGranted(bytes)
+	return nil
+}
+
+// release empties the reserve.
+func (d *disk) release() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for m := range d.shares {
+		m.setGranted(0)
+	}
+	_ = d.reserve.hold(0) // then the next append finds the disk full
+}
+
+// relieveSince calls relieve, unless one has ended since reliefs had that value.
+func (d *disk) relieveSince(reliefs uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.reliefs.Load() == reliefs {
+		d.relieve()
+	}
+}
+
+// saveInRelief saves m in the space of the reserve.
+func (d *disk) saveInRelief(m *core, cause error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	m.wantRelief(cause)
+	d.relieve()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.mu.saveErr
+}
+
+// relieve frees all the space that the machines can. It returns no error: each machine reports its save, and the calls
+// find out if the space is enough. Requires mu.
+func (d *disk) relieve() {
+	defer d.reliefs.Add(1)
+	machines := slices.SortedFunc(maps.Keys(d.shares), func(a, b *core) int { return strings.Compare(a.name, b.name) })
+	for _, m := range machines {
+		m.pause()
+		defer m.resume()
+		m.setGranted(0)
+		_ = m.dropCovered() // a hold may have ended
+	}
+	if slices.ContainsFunc(machines, (*core).canFreeSpace) {
+		_ = d.reserve.hold(0)
+		d.saveAll(machines)
+	}
+	for _, m := range machines {
+		d.setShare(m, m.wish(0))
+	}
+	_ = d.reserve.hold(d.total)
+}
+
+func (d *disk) saveAll(machines []*core) {
+	d.turn.Lock()
+	defer d.turn.Unlock()
+	for _, m := range machines {
+		if m.canFreeSpace() {
+			m.report(m.save(thorough))
+		}
+	}
+	if d.set != nil {
+		_ = d.set.Reclaim(context.Background()) // the set reports it
+	}
+}

@@ -1,0 +1,178 @@
+package machine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// This file lets a read-only machine follow its writer.
+
+const (
+	pollEvery    = 10 * time.Millisecond // while a follower waits for a sync of the writer
+	loadAttempts = 100
+)
+
+func (m *Machine[S, R]) beginFollowing() error {
+	ctx, cancel := context.WithCancel(context.Background())
+	m.unfollow = cancel
+	if err := m.reload(ctx); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.spawn(func() {
+		err := catching(func() error { return m.follow(ctx) })
+		if ctx.Err() != nil {
+			return
+		}
+		m.view.Lock()
+		defer m.view.Unlock()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.stop(withRemedy(err))
+		m.view.err = m.mu.failed
+	})
+	return nil
+}
+
+// follow returns only with an error.
+func (m *Machine[S, R]) follow(ctx context.Context) error {
+	for {
+		if err := m.applyNewRecords(ctx); !isOvertaken(err) {
+			return err
+		}
+		if err := m.reload(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// isOvertaken reports whether err says that the writer, or a restore, has dropped records that the follower needs or has read.
+func isOvertaken(err error) bool {
+	return errors.Is(err, wal.ErrTruncated) || errors.Is(err, wal.ErrRewound) || errors.Is(err, wal.ErrNotFound)
+}
+
+// reload loads a new state. Views see the old one until the new one is whole.
+func (m *Machine[S, R]) reload(ctx context.Context) error {
+	for attempt := 1; ctx.Err() == nil; attempt++ {
+		root := m.log.Meta()
+		state, p, err := m.load()
+		switch {
+		case err == nil:
+			m.swap(state, p)
+			return nil
+		case !isOvertaken(err) && bytes.Equal(root, m.log.Meta()):
+			return err
+		case attempt == loadAttempts:
+			return fmt.Errorf("the writer saves faster than a follower loads, so raise its SaveAfter: %w", err)
+		}
+	}
+	return ctx.Err()
+}
+
+func (m *Machine[S, R]) swap(state S, p progress) {
+	p.next = min(p.next, p.lastNeeded()+1) // the writer may drop the surplus before the next read
+	m.view.Lock()
+	defer m.view.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.state = state
+	m.mu.progress = p
+}
+
+// applyNewRecords applies each batch once it is durable. It returns only with an error.
+func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
+	next := m.mu.next // only this goroutine changes it
+	from := next
+	if first, _ := m.log.Bounds(); first < next {
+		from-- // a reader notices a restore only if it has read a record
+	}
+	durable := m.log.DurableLSN()
+	var batch []wal.Record
+	for r, err := range m.log.Follow(ctx, from) {
+		if err != nil {
+			return err
+		}
+		if r.LSN < next {
+			continue
+		}
+		if r.LSN > durable {
+			durable, err = m.awaitDurable(ctx, r)
+			if err != nil {
+				return err
+			}
+		}
+		if r.More {
+			r.Data = bytes.Clone(r.Data)
+		}
+		batch = append(batch, r)
+		if r.More {
+			continue
+		}
+		if err := m.applyBatch(batch); err != nil {
+			return err
+		}
+		clear(batch)
+		batch = batch[:0]
+	}
+	return wal.ErrClosed
+}
+
+// awaitDurable returns the durable LSN once r is durable. If another record has taken its place, the error is wal.ErrRewound.
+func (m *core) awaitDurable(ctx context.Context, r wal.Record) (wal.LSN, error) {
+	for {
+		durable := m.log.DurableLSN()
+		data, err := m.log.Read(r.LSN, nil)
+		switch {
+		case err != nil:
+			return 0, err
+		case !bytes.Equal(data, r.Data):
+			return 0, wal.ErrRewound
+		case durable >= r.LSN:
+			return durable, nil
+		}
+		if err := sleep(ctx, pollEvery); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func (m *Machine[S, R]) applyBatch(batch []wal.Record) error {
+	m.view.Lock()
+	defer m.view.Unlock()
+	p := m.mu.progress // only this goroutine changes it
+	m.view.err = m.applyStored(m.state, &p, batch[len(batch)-1].LSN, func(yield func(wal.Record, error) bool) {
+		for _, r := range batch {
+			if !yield(r, nil) {
+				return
+			}
+		}
+	})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.progress = p
+	return m.view.err
+}
+
+// catchUp waits until the follower has all records that the log has now.
+func (m *core) catchUp(ctx context.Context) error {
+	_, target := m.log.Bounds()
+	for {
+		m.mu.Lock()
+		next, err := m.mu.next, m.ended()
+		m.mu.Unlock()
+		_, last := m.log.Bounds()
+		target = min(target, last) // the writer may drop chunks
+		if err != nil || next > target {
+			return err
+		}
+		if err := sleep(ctx, pollEvery); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package machine
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"sync"
+
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Open opens the machine in the directory name, or in that stream of Options.Set. If there is none, it creates one.
+// It calls empty for a new state, restores the last snapshot into it, and applies the later records. A follower
+// calls empty again whenever it needs a newer snapshot.
+//
+// Open returns the whole state or an error. The errors are those of [wal.Open] and of Restore, and:
+//   - [wal.ErrCorrupt], [ErrGap]: a part of the snapshot or a later record is damaged or missing.
+//   - [ErrApply]: Apply has panicked.
+//   - [ErrForeign]: the log is that of a Store, or of no machine.
+//   - [wal.ErrLocked]: the machine is open for writing.
+func Open[S State[R], R any](name string, empty func() S, opts *Options) (*Machine[S, R], error) {
+	m := new(Machine[S, R])
+	m.apply = func(s S, lsn wal.LSN, record []byte) (R, error) { return s.Apply(lsn, record), nil }
+	m.freeze = func(lsn wal.LSN) func() error {
+		write := m.state.Snapshot()
+		return func() error { return m.writeSnapshot(lsn, write) }
+	}
+	m.load = func() (s S, p progress, err error) {
+		root, err := m.readRoot(machinefmt.InLog)
+		if err != nil {
+			return s, p, err
+		}
+		s = empty()
+		from, err := m.readSnapshot(root, s.Restore)
+		if err != nil {
+			return s, p, err
+		}
+		p, err = m.replay(s, progress{root: root, next: from, applied: root.Covered})
+		return s, p, err
+	}
+	return m.open(name, opts)
+}
+
+// OpenStore is [Open] for an engine that saves its state by itself. It calls Load, and applies the later records.
+// The directory name is for the log alone. Close the store after the machine, and also if OpenStore fails.
+//
+// If the store is older than the log's first record, or newer than its last one, the error is [ErrGap]. To give an
+// existing store a new log, set Options.Log.FirstLSN to the LSN after the saved one. A Store cannot be read-only.
+func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine[S, R], error) {
+	m := new(Machine[S, R])
+	m.apply = S.Apply
+	m.freeze = store.Save
+	m.load = func() (s S, p progress, err error) {
+		if m.opts.Log.ReadOnly {
+			return s, p, fmt.Errorf("%w: a Store cannot follow a writer, since the log has no snapshot of it", wal.ErrReadOnly)
+		}
+		root, err := m.readRoot(machinefmt.InStore)
+		if err != nil {
+			return s, p, err
+		}
+		saved, err := store.Load()
+		if err != nil {
+			return s, p, fmt.Errorf("load the store: %w", err)
+		}
+		first, last := m.log.Bounds()
+		if err := checkStore(saved, first, last); err != nil {
+			return s, p, err
+		}
+		root.Covered = first - 1 // only a flush proves that the store is durable
+		p, err = m.replay(store, progress{root: root, next: saved + 1, applied: saved})
+		return store, p, err
+	}
+	return m.open(name, opts)
+}
+
+// checkStore returns ErrGap unless a log with these bounds continues a store.
+func checkStore(saved, first, last wal.LSN) error {
+	switch {
+	case saved < first-1:
+		return fmt.Errorf("%w: the store ends at LSN %d, and the log begins at %d. Restore a newer copy of the store, "+
+			"or restore the log from an archive, from LSN %d on", ErrGap, saved, first, saved+1)
+	case saved > last:
+		return fmt.Errorf("%w: the store ends at LSN %d, and the log already at %d. Restore a newer copy of the log, or an "+
+			"older one of the store. To keep only the store, remove the log, and set FirstLSN to %d", ErrGap, saved, last, saved+1)
+	}
+	return nil
+}
+
+func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error) {
+	m.name = name
+	m.close = sync.OnceValue(m.shutDown)
+	m.mu.early = map[wal.LSN]*call{}
+	if err := m.begin(*cmp.Or(opts, &Options{})); err != nil {
+		return nil, fmt.Errorf("machine: open %s: %w", name, withRemedy(err))
+	}
+	return m, nil
+}
+
+func (m *Machine[S, R]) begin(o Options) (err error) {
+	m.opts, err = o.withDefaults()
+	if err != nil {
+		return err
+	}
+	m.log, err = openBacking(m.name, m.opts)
+	if errors.Is(err, wal.ErrOwned) {
+		return fmt.Errorf("%w: %w", ErrForeign, err)
+	}
+	if err != nil {
+		return err
+	}
+	if m.opts.Log.ReadOnly {
+		err = catching(m.beginFollowing)
+	} else {
+		err = catching(m.beginWriting)
+	}
+	if err != nil {
+		_ = m.Close() // err is the one to report
+	}
+	return err
+}
+
+func (m *Machine[S, R]) beginWriting() (err error) {
+	m.disk, err = lockDisk(&m.core)
+	if err != nil {
+		return err
+	}
+	m.state, m.mu.progress, err = m.load()
+	if err != nil {
+		return err
+	}
+	_ = m.dropCovered() // a crash may have come before it; if it fails, the next save tries again
+	m.disk.join(&m.core)
+	return nil
+}
+
+// readRoot returns the root of a machine of that kind. It gives a new log its first root.
+func (m *core) readRoot(kind machinefmt.Kind) (root machinefmt.Root, err error) {
+	first, last := m.log.Bounds() // before the meta, since a follower's writer appends after it has set that
+	meta := m.log.Meta()
+	isNew := len(meta) == 0 && first > last && first == m.opts.Log.FirstLSN
+	switch {
+	case isNew && (m.opts.Log.ReadOnly || m.opts.Log.MustExist):
+		return root, fmt.Errorf("the log has no machine yet: %w", fs.ErrNotExist)
+	case isNew:
+		root = machinefmt.Root{Kind: kind, Covered: last}
+		_, err = m.log.setRoot(root)
+		return root, err
+	case !machinefmt.IsRoot(meta):
+		return root, fmt.Errorf("%w: it has no machine. Give the machine another name", ErrForeign)
+	}
+	root, err = machinefmt.ParseRoot(meta)
+	switch {
+	case err != nil || root.Kind == kind:
+		return root, err
+	case kind == machinefmt.InLog:
+		return root, fmt.Errorf("%w: a store has its state. Call OpenStore", ErrForeign)
+	default:
+		return root, fmt.Errorf("%w: it has the state in snapshots. Call Open", ErrForeign)
+	}
+}

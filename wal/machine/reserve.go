@@ -1,0 +1,104 @@
+package machine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
+)
+
+// reserve is a file without data in the log's directory. Unlike the space of KeepFree, no other program can take its space.
+type reserve struct {
+	log      *source.Log
+	path     string
+	keepFree int64
+
+	renewed bool // this process has allocated the file. An older one may be a copy that has holes
+	size    atomic.Int64
+}
+
+const (
+	overheadShare = 4        // a save may need this part more, for frames and for the unused ends of segments
+	overheadBytes = 96 << 10 // and so many bytes, for the heads of segments and for calls of Shrink
+	appendRoom    = 32 << 10 // bytes that the reserve leaves to appends when it grows
+)
+
+func newReserve(log *wal.Log, keepFree int64) *reserve {
+	inside := source.Of(log)
+	return &reserve{log: inside, path: filepath.Join(inside.Dir, segment.ReserveName), keepFree: keepFree}
+}
+
+// hold gives the file the size that saves of so many bytes need. The errors are wal.ErrNoSpace and wal.ErrNotReady.
+func (r *reserve) hold(bytes int64) error {
+	var size int64
+	if bytes > 0 {
+		size = bytes + bytes/overheadShare + overheadBytes + r.keepFree
+	}
+	err := r.resize(size)
+	if vfs.IsNoSpace(err) {
+		_ = r.log.Line.WithRoom(func() error { // an append reports a log that has failed
+			err = r.resize(size)
+			return err
+		})
+	}
+	switch {
+	case err == nil:
+		return nil
+	case vfs.IsNoSpace(err):
+		return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNoSpace, size, err)
+	}
+	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
+}
+
+func (r *reserve) resize(size int64) error {
+	if r.renewed && size == r.size.Load() {
+		return nil
+	}
+	if err := r.log.Line.Ended(); errors.Is(err, wal.ErrClosed) {
+		return err // the directory may have another writer by now
+	}
+	f, err := r.log.FS.Open(r.path, vfs.ReadWrite)
+	if errors.Is(err, fs.ErrNotExist) {
+		r.size.Store(0)
+		if size == 0 {
+			return nil
+		}
+		f, err = r.log.FS.Create(r.path)
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close() // it has no data
+	if !r.renewed || size < r.size.Load() {
+		kept := min(size, r.size.Load())
+		if err := f.Truncate(kept); err != nil {
+			return err
+		}
+		r.renewed = true
+		r.size.Store(kept)
+	}
+	return r.grow(f, size)
+}
+
+func (r *reserve) grow(f vfs.File, size int64) error {
+	had := r.size.Load()
+	if size == had {
+		return nil
+	}
+	want := size - had + r.keepFree + appendRoom
+	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil && space.Free < want {
+		return fmt.Errorf("%s: the disk has %d bytes free, want %d: %w", r.path, space.Free, want, syscall.ENOSPC)
+	}
+	if err := f.Allocate(size); err != nil {
+		return errors.Join(err, f.Truncate(had))
+	}
+	r.size.Store(size)
+	return nil
+}

@@ -1,0 +1,108 @@
+package machine
+
+import (
+	"fmt"
+	"io"
+	"iter"
+
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// readSnapshot passes the snapshot of root to restore, if there is one. It returns the LSN at which the replay begins.
+func (m *core) readSnapshot(root machinefmt.Root, restore func(io.Reader) error) (wal.LSN, error) {
+	if first, last := m.log.Bounds(); first > root.Covered+1 || last < max(root.Covered, root.Last) {
+		return 0, gapf("the log has LSN %d to %d, and the state needs all from %d on, at least up to %d",
+			first, last, root.Covered+1, max(root.Covered+1, root.Last))
+	}
+	if root.First == 0 {
+		return root.Covered + 1, nil
+	}
+	next, stop := iter.Pull2(m.log.Records(root.First))
+	defer stop()
+	r := &chunkReader{root: root, next: next, replayFrom: root.Covered + 1}
+	err := catching(func() error { return restore(r) })
+	for err == nil && r.err == nil { // restore may have left bytes unread
+		r.err = r.advance()
+	}
+	if r.err != nil && r.err != io.EOF { // restore may have taken it for the end
+		err = r.err
+	}
+	if err != nil {
+		return 0, fmt.Errorf("restore the snapshot in LSN %d to %d: %w", root.First, root.Last, err)
+	}
+	return r.replayFrom, nil
+}
+
+func gapf(format string, args ...any) error {
+	return fmt.Errorf("%w: %s. Restore a backup or an archive", ErrGap, fmt.Sprintf(format, args...))
+}
+
+// chunkReader reads a snapshot from the log.
+type chunkReader struct {
+	root       machinefmt.Root
+	next       func() (wal.Record, error, bool)
+	lsn        wal.LSN // of the last record that was read
+	off        int64   // in the snapshot, of the next chunk
+	data       []byte  // the unread bytes of the last chunk
+	replayFrom wal.LSN // the records between root.Covered and this one are all chunks
+	err        error
+}
+
+func (r *chunkReader) Read(p []byte) (int, error) {
+	if err := r.fill(); err != nil {
+		return 0, err
+	}
+	n := copy(p, r.data)
+	r.data = r.data[n:]
+	return n, nil
+}
+
+func (r *chunkReader) ReadByte() (byte, error) {
+	if err := r.fill(); err != nil {
+		return 0, err
+	}
+	b := r.data[0]
+	r.data = r.data[1:]
+	return b, nil
+}
+
+func (r *chunkReader) fill() error {
+	for len(r.data) == 0 && r.err == nil {
+		r.err = r.advance()
+	}
+	return r.err
+}
+
+// advance reads the next record. It returns io.EOF only after the whole snapshot.
+func (r *chunkReader) advance() error {
+	if r.lsn == r.root.Last {
+		if r.off != r.root.Size {
+			return gapf("the snapshot has %d bytes, want %d", r.off, r.root.Size)
+		}
+		return io.EOF
+	}
+	stored, err, ok := r.next()
+	if !ok {
+		return gapf("the log ends at LSN %d", r.lsn)
+	}
+	if err != nil {
+		return err
+	}
+	r.lsn = stored.LSN
+	record, err := machinefmt.ParseRecord(stored.Data)
+	switch {
+	case err != nil:
+		return err
+	case !record.IsChunk && r.lsn != r.root.First && r.lsn != r.root.Last:
+		return nil
+	case !record.IsChunk || record.Covered != r.root.Covered || record.Offset != r.off:
+		return gapf("LSN %d is not the chunk at byte %d of the snapshot", r.lsn, r.off)
+	}
+	r.data = record.Data
+	r.off += int64(len(record.Data))
+	if r.replayFrom == r.lsn {
+		r.replayFrom++
+	}
+	return nil
+}

@@ -1,0 +1,102 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// writeSnapshot stores the bytes of write as the snapshot that covers the records up to covered.
+func (m *core) writeSnapshot(covered wal.LSN, write func(io.Writer) error) error {
+	w := &chunkWriter{machine: m, root: machinefmt.Root{Kind: machinefmt.InLog, Covered: covered}}
+	w.chunk = machinefmt.AppendChunkHeader(nil, covered, 0)
+	err := catching(func() error { return write(w) })
+	if err == nil {
+		w.flush()
+	}
+	w.await()
+	err = cmp.Or(w.err, err) // write may have ignored an error
+	w.err = errors.New("machine: write to a snapshot that has ended")
+	var end wal.LSN
+	if err == nil {
+		end, err = m.log.setRoot(w.root, machinefmt.End()) // the commit point
+		err = m.checked(err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err != nil {
+		m.mu.wasted += w.stored
+		return err
+	}
+	m.mu.root = w.root
+	m.arriveOwn(end, endSize)
+	return nil
+}
+
+// chunkWriter appends a snapshot to the log. It fills a chunk while the one before is synced. So no sync has more than one
+// chunk, and a chunk never follows one that was lost.
+type chunkWriter struct {
+	machine *core
+	root    machinefmt.Root // of the chunks so far
+	chunk   []byte
+	stored  int64 // bytes that the durable chunks count as; belongs to syncing
+	syncing *job  // of the last chunk; nil: none is under way
+	err     error
+}
+
+func (w *chunkWriter) Write(p []byte) (n int, err error) {
+	for w.err == nil && n < len(p) {
+		room := w.machine.opts.ChunkSize - len(w.chunk)
+		if room == 0 {
+			w.flush()
+			continue
+		}
+		size := min(room, len(p)-n)
+		w.chunk = append(w.chunk, p[n:n+size]...)
+		n += size
+	}
+	return n, w.err
+}
+
+// flush appends the chunk, and begins the next one.
+func (w *chunkWriter) flush() {
+	m := w.machine
+	w.await()
+	if w.err != nil {
+		return
+	}
+	p, err := m.log.append(context.Background(), [][]byte{w.chunk})
+	if err != nil {
+		w.err = m.checked(err)
+		return
+	}
+	size := countedSize(w.chunk)
+	syncing := newJob()
+	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
+		err := m.checked(p.wait(context.Background()))
+		if err == nil {
+			w.stored += size
+			m.mu.Lock()
+			m.arriveOwn(p.first, size)
+			m.mu.Unlock()
+		}
+		syncing.finish(err)
+	}()
+	w.syncing = syncing
+	w.root.First = cmp.Or(w.root.First, p.first)
+	w.root.Last = p.first
+	w.root.Size += int64(len(w.chunk) - machinefmt.ChunkHeaderSize)
+	w.chunk = machinefmt.AppendChunkHeader(w.chunk[:0], w.root.Covered, w.root.Size)
+}
+
+// await waits for the outcome of the last chunk.
+func (w *chunkWriter) await() {
+	if w.syncing != nil {
+		w.err = w.syncing.wait(context.Background())
+		w.syncing = nil
+	}
+}
