@@ -52,7 +52,7 @@ func (m *Machine[S, R]) Shrink(ctx context.Context, records ...[]byte) ([]R, err
 // Sync returns once each call that was cancelled so far is applied or has failed. A view then shows which.
 //
 // In a follower it returns once the state has all records that the log has now. If the writer has died, nothing may
-// prove its last records durable. Sync then waits until a writer opens the log.
+// prove its last records durable. Sync then waits until a writer opens the log: see Options.ShowUnsynced.
 //
 // The errors are those of ctx and of [Machine.Err].
 func (m *Machine[S, R]) Sync(ctx context.Context) error {

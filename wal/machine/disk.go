@@ -22,10 +22,10 @@ type disk struct {
 	set   *streams.Set    // nil: the log has one machine
 	names map[string]bool // of its machines, also while they open; under disks
 
-	turn    sync.Mutex    // held during a save
+	turn    fairLock      // held during a save
 	reliefs atomic.Uint64 // that have ended
 
-	mu      sync.Mutex // held during a relief
+	mu      fairLock // held during a relief
 	shares  map[*core]int64
 	total   int64 // of the shares, in bytes
 	reserve *reserve
@@ -44,7 +44,7 @@ func lockDisk(m *core) (*disk, error) {
 	set := m.opts.Set
 	d := disks.bySet[set]
 	if d == nil {
-		d = &disk{set: set, names: map[string]bool{}, shares: map[*core]int64{}}
+		d = &disk{set: set, names: map[string]bool{}, turn: newFairLock(), mu: newFairLock(), shares: map[*core]int64{}}
 		d.reserve = newReserve(m.log.files(), m.opts.Log.KeepFree)
 	}
 	if d.names[m.name] {
@@ -62,6 +62,9 @@ func (d *disk) join(m *core) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.setShare(m, m.wish(0))
+	if d.total == 0 {
+		_ = d.reserve.hold(0) // an earlier run may have held space; a relief tries again
+	}
 }
 
 // leave undoes join and lockDisk. The reserve stays, since the disk may be full at the next Open.
@@ -164,17 +167,28 @@ func (d *disk) relieve() {
 	for _, m := range machines {
 		d.setShare(m, m.wish(0))
 	}
-	_ = d.reserve.hold(d.total)
+	if isFull(d.reserve.hold(d.total)) {
+		d.reserve.holdTheRest()
+	}
 }
 
 func (d *disk) saveAll(machines []*core) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
 	for _, m := range machines {
+		m.dropSurplus()
+	}
+	d.reclaim()
+	for _, m := range machines {
 		if m.canFreeSpace() {
 			m.report(m.save(thorough))
 		}
 	}
+	d.reclaim()
+}
+
+// reclaim returns once a set has given back the space of dropped records.
+func (d *disk) reclaim() {
 	if d.set != nil {
 		_ = d.set.Reclaim(context.Background()) // the set reports it
 	}

@@ -5,15 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file lets a read-only machine follow its writer.
 
 const (
-	pollEvery    = 10 * time.Millisecond // while a follower waits for a sync of the writer
+	pollEvery    = 20 * time.Millisecond // while a follower waits for a sync of the writer
 	loadAttempts = 100
 )
 
@@ -92,7 +95,7 @@ func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
 	if first, _ := m.log.Bounds(); first < next {
 		from-- // a reader notices a restore only if it has read a record
 	}
-	durable := m.log.DurableLSN()
+	durable := m.durableLSN()
 	var batch []wal.Record
 	for r, err := range m.log.Follow(ctx, from) {
 		if err != nil {
@@ -126,7 +129,7 @@ func (m *Machine[S, R]) applyNewRecords(ctx context.Context) error {
 // awaitDurable returns the durable LSN once r is durable. If another record has taken its place, the error is wal.ErrRewound.
 func (m *core) awaitDurable(ctx context.Context, r wal.Record) (wal.LSN, error) {
 	for {
-		durable := m.log.DurableLSN()
+		durable := m.durableLSN()
 		data, err := m.log.Read(r.LSN, nil)
 		switch {
 		case err != nil:
@@ -160,19 +163,41 @@ func (m *Machine[S, R]) applyBatch(batch []wal.Record) error {
 }
 
 // catchUp waits until the follower has all records that the log has now.
-func (m *core) catchUp(ctx context.Context) error {
+func (m *Machine[S, R]) catchUp(ctx context.Context) error {
+	if err := m.Err(); err != nil {
+		return err
+	}
+	if err := source.Of(m.log.files()).Viewer.LookPatiently(); err != nil {
+		return err
+	}
 	_, target := m.log.Bounds()
-	for {
-		m.mu.Lock()
-		next, err := m.mu.next, m.ended()
-		m.mu.Unlock()
-		_, last := m.log.Bounds()
-		target = min(target, last) // the writer may drop chunks
-		if err != nil || next > target {
-			return err
-		}
+	for target > m.Stats().Applied && ctx.Err() == nil && m.mayBeDropped(target) {
+		target--
+	}
+	for target > m.Stats().Applied && m.Err() == nil {
 		if err := sleep(ctx, pollEvery); err != nil {
 			return err
 		}
+		_, last := m.log.Bounds()
+		target = min(target, last) // a restore ends the log earlier
 	}
+	return m.Err()
+}
+
+// mayBeDropped reports whether record lsn is a chunk, or is gone from the end of the log.
+func (m *core) mayBeDropped(lsn wal.LSN) bool {
+	stored, err := m.log.Read(lsn, nil)
+	if err != nil {
+		return errors.Is(err, wal.ErrNotFound)
+	}
+	record, err := machinefmt.ParseRecord(stored)
+	return err == nil && record.IsChunk
+}
+
+// durableLSN returns the LSN of the last record that the state may have.
+func (m *core) durableLSN() wal.LSN {
+	if m.opts.ShowUnsynced || !m.opts.Log.ReadOnly {
+		return math.MaxUint64
+	}
+	return m.log.DurableLSN()
 }

@@ -2,6 +2,7 @@ package machine
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,16 +29,12 @@ func Open[S State[R], R any](name string, empty func() S, opts *Options) (*Machi
 		return func() error { return m.writeSnapshot(lsn, write) }
 	}
 	m.load = func() (s S, p progress, err error) {
-		root, err := m.readRoot(machinefmt.InLog)
-		if err != nil {
-			return s, p, err
-		}
 		s = empty()
-		from, err := m.readSnapshot(root, s.Restore)
+		p, err = m.restore(s.Restore)
 		if err != nil {
 			return s, p, err
 		}
-		p, err = m.replay(s, progress{root: root, next: from, applied: root.Covered})
+		p, err = m.replay(s, p)
 		return s, p, err
 	}
 	return m.open(name, opts)
@@ -55,6 +52,9 @@ func OpenStore[S Store[R], R any](name string, store S, opts *Options) (*Machine
 	m.load = func() (s S, p progress, err error) {
 		if m.opts.Log.ReadOnly {
 			return s, p, fmt.Errorf("%w: a Store cannot follow a writer, since the log has no snapshot of it", wal.ErrReadOnly)
+		}
+		if m.opts.Adopt != nil {
+			return s, p, errors.New("a Store adopts no log: save it, and give it a new log with Options.Log.FirstLSN")
 		}
 		root, err := m.readRoot(machinefmt.InStore)
 		if err != nil {
@@ -130,8 +130,11 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 	if err != nil {
 		return err
 	}
-	_ = m.dropCovered() // a crash may have come before it; if it fails, the next save tries again
 	m.disk.join(&m.core)
+	if m.adopts() {
+		return m.Save(context.Background())
+	}
+	_ = m.dropCovered() // a crash may have come before it; if it fails, the next save tries again
 	return nil
 }
 
@@ -148,7 +151,7 @@ func (m *core) readRoot(kind machinefmt.Kind) (root machinefmt.Root, err error) 
 		_, err = m.log.setRoot(root)
 		return root, err
 	case !machinefmt.IsRoot(meta):
-		return root, fmt.Errorf("%w: it has no machine. Give the machine another name", ErrForeign)
+		return root, fmt.Errorf("%w: it has no machine. Choose another name, or see Options.Adopt", ErrForeign)
 	}
 	root, err = machinefmt.ParseRoot(meta)
 	switch {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"reflect"
 
@@ -43,6 +44,16 @@ type Options struct {
 	// ChunkSize is the number of bytes that a snapshot adds to one sync. Smaller chunks delay calls less, and larger
 	// ones save faster. The default is 256 KiB. A chunk takes at most MaxRecordSize, and a quarter of SegmentSize.
 	ChunkSize int
+
+	// Adopt lets Open take over the log of an engine that has saved its state by itself so far. If the log has no meta,
+	// Open calls Adopt for that state, and for the LSN of the last record in it. It passes the snapshot to Restore, unless
+	// that is nil, and applies the later records. Then a writer saves. Keep the old snapshot until its Open has succeeded.
+	// By default such a log is [ErrForeign].
+	Adopt func() (snapshot io.Reader, lsn wal.LSN, err error)
+
+	// ShowUnsynced lets a follower apply each whole batch at once, although a power loss may still take it. So it
+	// shows all acknowledged changes even if the writer was killed. By default it waits until the log proves them durable.
+	ShowUnsynced bool
 }
 
 const (

@@ -10,7 +10,7 @@ import (
 
 // replay applies the durable records from p.next on to s, which nobody else sees yet.
 func (m *Machine[S, R]) replay(s S, p progress) (progress, error) {
-	err := m.applyStored(s, &p, m.log.DurableLSN(), m.log.Records(p.next))
+	err := m.applyStored(s, &p, m.durableLSN(), m.log.Records(p.next))
 	return p, err
 }
 

@@ -57,6 +57,13 @@ func (r *reserve) hold(bytes int64) error {
 	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
 }
 
+// holdTheRest takes the free space, although that is less than the machines want. It may be enough after a Shrink.
+func (r *reserve) holdTheRest() {
+	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
+		_ = r.resize(r.size.Load() + max(0, space.Free-r.keepFree-appendRoom)) // the next relief tries again
+	}
+}
+
 func (r *reserve) resize(size int64) error {
 	if r.renewed && size == r.size.Load() {
 		return nil

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"iter"
@@ -9,15 +10,42 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// readSnapshot passes the snapshot of root to restore, if there is one. It returns the LSN at which the replay begins.
+// restore passes the saved state to fill, if there is one. It returns where the replay begins.
+func (m *core) restore(fill func(io.Reader) error) (p progress, err error) {
+	if m.adopts() {
+		p.root, err = m.adopt(fill)
+	} else {
+		p.root, err = m.readRoot(machinefmt.InLog)
+	}
+	if err != nil {
+		return p, err
+	}
+	p.applied = p.root.Covered
+	p.next = p.root.Covered + 1
+	if first, last := m.log.Bounds(); first > p.next || last < p.lastNeeded() {
+		return p, gapf("the log has LSN %d to %d, want a first one of at most %d, and a last one of at least %d",
+			first, last, p.next, p.lastNeeded())
+	}
+	if p.root.First != 0 {
+		p.next, err = m.readSnapshot(p.root, fill)
+	}
+	return p, err
+}
+
+// adopts reports whether the log is still that of an earlier engine.
+func (m *core) adopts() bool { return m.opts.Adopt != nil && len(m.log.Meta()) == 0 }
+
+// adopt passes the state of an earlier engine to fill, and returns a root that stands for it.
+func (m *core) adopt(fill func(io.Reader) error) (machinefmt.Root, error) {
+	snapshot, lsn, err := m.opts.Adopt()
+	if err == nil && snapshot != nil {
+		err = fill(bufio.NewReader(snapshot))
+	}
+	return machinefmt.Root{Kind: machinefmt.InLog, Covered: lsn}, err
+}
+
+// readSnapshot passes the snapshot of root to restore. It returns the LSN at which the replay begins.
 func (m *core) readSnapshot(root machinefmt.Root, restore func(io.Reader) error) (wal.LSN, error) {
-	if first, last := m.log.Bounds(); first > root.Covered+1 || last < max(root.Covered, root.Last) {
-		return 0, gapf("the log has LSN %d to %d, and the state needs all from %d on, at least up to %d",
-			first, last, root.Covered+1, max(root.Covered+1, root.Last))
-	}
-	if root.First == 0 {
-		return root.Covered + 1, nil
-	}
 	next, stop := iter.Pull2(m.log.Records(root.First))
 	defer stop()
 	r := &chunkReader{root: root, next: next, replayFrom: root.Covered + 1}

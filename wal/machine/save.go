@@ -163,7 +163,7 @@ func (m *core) dropCovered() error {
 	m.mu.Lock()
 	covered := m.mu.root.Covered
 	m.mu.Unlock()
-	if first, _ := m.log.Bounds(); first > covered {
+	if first, _ := m.log.Bounds(); first > covered || m.adopts() {
 		return nil
 	}
 	return m.checked(m.log.TruncateFront(covered + 1))

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file has the ways in which goroutines of a machine wait for each other. A context ends each of them.
+// This file has the ways in which goroutines of a machine wait for each other.
 
 // job is work in the background that callers wait for.
 type job struct {
@@ -73,3 +73,13 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return ctx.Err()
 	}
 }
+
+// fairLock is a mutex for long waits, which it serves in their order. Unlike a sync.Mutex, it lets the time pass in a
+// bubble of testing/synctest.
+type fairLock chan struct{}
+
+func newFairLock() fairLock { return make(fairLock, 1) }
+
+func (l fairLock) Lock() { l <- struct{}{} }
+
+func (l fairLock) Unlock() { <-l }

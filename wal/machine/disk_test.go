@@ -1,0 +1,150 @@
+package machine_test
+
+import (
+	"io"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
+)
+
+// fillDisk gives all free space to another program.
+func (s *site) fillDisk() {
+	synctest.Wait()
+	s.disk.SetLimit(s.disk.Used())
+}
+
+func TestDiskSmallerThanSaveAfterNeverRefusesACall(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.disk.SetLimit(1 << 20)
+		s.open()
+		var callers sync.WaitGroup
+		for key := range 4 {
+			callers.Go(func() {
+				for range 100 {
+					s.do(row(key, 8000))
+				}
+			})
+		}
+		callers.Wait()
+		require.Equal(t, 400, s.state().Records)
+		s.survives()
+	})
+}
+
+func TestSaveFreesADiskThatOthersHaveFilled(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		for i := range 90 {
+			s.do(row(i%30, 10_000))
+		}
+		s.close()
+		s.fillDisk()
+		full := s.disk.Used()
+		s.open()
+		s.save()
+		time.Sleep(time.Minute)
+		require.Less(t, s.disk.Used(), full*2/3)
+		s.do("a=1")
+		s.survives()
+	})
+}
+
+func TestStateThatHasFilledTheDiskCanShrink(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.disk.SetLimit(1 << 20)
+		s.open()
+		rows := 0
+		for s.try(row(rows, 5000)) == nil {
+			rows++
+		}
+		require.Greater(t, rows, 40)
+		saves := s.Stats().Saves
+		for range 10 {
+			require.ErrorIs(t, s.try(row(rows, 20_000)), wal.ErrNoSpace)
+		}
+		require.Equal(t, saves, s.Stats().Saves, "another save would free nothing")
+		s.fillDisk()
+		for key := range rows {
+			_, err := s.Shrink(t.Context(), []byte(strconv.Itoa(key)))
+			require.NoError(t, err)
+		}
+		s.do(row(1, 20_000))
+		require.Len(t, s.state().Rows, 1)
+		s.survives()
+	})
+}
+
+func TestCrashInASaveOnAFullDiskLeavesRoomForTheNext(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		for i := range 80 {
+			s.do(row(i%60, 10_000))
+		}
+		s.fillDisk()
+		var next *waltest.Disk
+		s.write = func(io.Writer) error {
+			next = s.disk.Kill()
+			return nil
+		}
+		require.Error(t, s.Save(t.Context()))
+		s.close()
+		s.disk = next
+		s.write = nil
+		s.open()
+		s.do("a=1")
+		s.save()
+		require.Equal(t, 81, s.state().Records)
+	})
+}
+
+func TestIdleShardsFreeAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, waltest.New(4096), true)
+		shards := s.shards(10)
+		for i := range 100 {
+			do(t, shards[i%10], row(1, 10_000))
+		}
+		s.fillDisk()
+		for key := range 50 {
+			do(t, shards[0], row(key, 10_000))
+		}
+		require.Zero(t, shards[9].Stats().Unsaved)
+	})
+}
+
+func TestFullDiskRecoversWhenAHoldEnds(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.disk.SetLimit(1 << 20)
+		s.open()
+		hold, err := s.Log().Hold("a copy", 1)
+		require.NoError(t, err)
+		for err == nil {
+			err = s.try(row(1, 10_000))
+		}
+		require.ErrorIs(t, err, wal.ErrNoSpace)
+		hold.Release()
+		time.Sleep(2 * time.Minute)
+		s.do(row(1, 10_000))
+	})
+}
+
+func TestOptionReserveChangesTheHeldSpace(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.Reserve = 1 << 20
+		s.open()
+		s.do("a=1")
+		require.Greater(t, s.Stats().Reserved, int64(1<<20))
+		require.Greater(t, s.disk.Used(), s.Stats().Reserved)
+		s.opts.Reserve = -1
+		s.open()
+		s.do("b=2")
+		require.Less(t, s.disk.Used(), int64(400<<10))
+	})
+}
