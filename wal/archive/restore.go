@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
@@ -30,8 +31,8 @@ type RestoreOptions struct {
 
 	// LSN ends the log earlier, with that record of the point's history. It must be the last record of
 	// its batch. To reach records that TruncateBack, Reset or a restore has dropped, also choose a point
-	// from before that. For a set of streams, Restore may refuse an LSN within the first upload or before
-	// the oldest point.
+	// from before that. For a set of streams or a machine, Restore may refuse an LSN within the first upload
+	// or before the oldest point.
 	LSN wal.LSN
 
 	// First begins the log with that record at the latest, even if it had been dropped at the front. With 0
@@ -47,8 +48,8 @@ type RestoreOptions struct {
 	// Codec decodes the snapshot. The log needs none. But if Codec has keys, they must read the whole log.
 	Codec *wal.Codec
 
-	// AcceptLoss restores a log although Codec lacks some of its keys, and a set of streams although it
-	// may lack records.
+	// AcceptLoss restores a log although Codec lacks some of its keys, and a set of streams or a machine
+	// although it may lack records.
 	AcceptLoss bool
 
 	// Verify is called last, with the directory of the whole log. It may open the log for reading. If it
@@ -138,6 +139,10 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 	front, err := r.fetch(ctx, p, list)
 	if err == nil && streamop.IsRoot(r.meta) {
 		err = r.completeSet(ctx, &front, list[len(list)-1])
+		p.First = front.First
+	}
+	if root, ok := machinefmt.Needs(r.meta); err == nil && ok {
+		err = r.completeMachine(ctx, &front, list[len(list)-1], root)
 		p.First = front.First
 	}
 	if err == nil && p.Snapshot.LSN != 0 {

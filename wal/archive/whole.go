@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -14,7 +15,7 @@ import (
 )
 
 // This file makes sure that a restored log is whole for the program that has written it. Sound bytes are
-// not enough: the keys must fit, and a set of streams needs all its live records.
+// not enough: the keys must fit, and a set of streams or a machine needs all its live records.
 
 // completeSet returns an error if the fetched set may lack live records. If the set has given up damaged
 // ones, completeSet fetches their segments, and lets front begin there. oldest is its oldest segment.
@@ -27,22 +28,49 @@ func (r *restore) completeSet(ctx context.Context, front *segment.Front, oldest 
 	if lost == 0 {
 		return nil
 	}
-	list, err := r.since(ctx, oldest, lost)
+	err := r.reachBack(ctx, front, oldest, lost)
+	if isGone(err) {
+		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too (%v)%s",
+			wal.ErrCorrupt, err, orAcceptLoss)
+	}
+	return err
+}
+
+// completeMachine lets front begin where the machine's replay does. A restore to an LSN may have ended
+// the log at an older root than that of the point.
+func (r *restore) completeMachine(ctx context.Context, front *segment.Front, oldest stretch, root machinefmt.Root) error {
+	if front.First <= root.Covered+1 {
+		return nil
+	}
+	err := r.reachBack(ctx, front, oldest, root.Covered+1)
+	if isGone(err) {
+		return fmt.Errorf("%w; at LSN %d the state machine needs the records from LSN %d on. "+
+			"Choose another point, by its time or its piece", err, front.End.Last, root.Covered+1)
+	}
+	return err
+}
+
+// reachBack fetches the segments before oldest, and lets front begin with record first. If they are gone
+// and AcceptLoss is set, it leaves front as it is.
+func (r *restore) reachBack(ctx context.Context, front *segment.Front, oldest stretch, first wal.LSN) error {
+	list, err := r.since(ctx, oldest, first)
 	if err == nil {
 		err = r.fetchSegments(ctx, front.Log, list[1:], front.Newest)
 	}
-	switch gone := errors.Is(err, ErrNoPoint) || errors.Is(err, ErrGap) || errors.Is(err, wal.ErrCorrupt); {
-	case gone && r.AcceptLoss:
+	if isGone(err) && r.AcceptLoss {
 		return r.target.removeBelow(front.Oldest)
-	case gone:
-		return fmt.Errorf("archive: %w: the set has given up damaged records that its streams need, and the archive lacks them too (%v)%s",
-			wal.ErrCorrupt, err, orAcceptLoss)
-	case err != nil:
+	}
+	if err != nil {
 		return err
 	}
-	front.First = lost
+	front.First = first
 	front.Oldest = list[len(list)-1].end.ID
 	return nil
+}
+
+// isGone reports whether err says that the archive lacks records.
+func isGone(err error) bool {
+	return errors.Is(err, ErrNoPoint) || errors.Is(err, ErrGap) || errors.Is(err, wal.ErrCorrupt)
 }
 
 const orAcceptLoss = "; to restore the rest, set AcceptLoss or pass -accept-loss"
@@ -96,11 +124,26 @@ func readSet(ctx context.Context, dir string, o wal.Options) error {
 			return fmt.Errorf("%w: stream %q lacks %d damaged records that the set has given up", wal.ErrCorrupt, u.Name, u.Lost)
 		}
 	}
-	if o.Codec == nil { // the fetch has verified all bytes
-		return nil
-	}
 	for _, st := range set.Streams() {
-		if err := readStream(ctx, st, dir); err != nil {
+		if root, ok := machinefmt.Needs(st.Meta()); ok {
+			err = readMachine(ctx, st, root)
+		} else if o.Codec != nil { // the fetch has verified the stored bytes
+			err = readStream(ctx, st, dir)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readMachine reads all that the machine on st needs. It cannot pass a record whose loss an operator has accepted.
+func readMachine(ctx context.Context, st *streams.Stream, root machinefmt.Root) error {
+	if err := machinefmt.Check(st.Meta(), st.FirstLSN(), st.LastLSN()); err != nil {
+		return fmt.Errorf("stream %q: %w", st.Name(), err)
+	}
+	for _, err := range st.Records(root.Covered + 1) {
+		if err := cmp.Or(err, ctx.Err()); err != nil {
 			return err
 		}
 	}

@@ -26,6 +26,7 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
@@ -66,7 +67,7 @@ type target struct {
 
 	staged   map[string]bool        // names whose files wait under their temporary names
 	verified map[string]segment.Pin // how far a kept or staged segment was verified
-	lost     map[string]segment.LSN // streamop.Root.Lost at that place
+	roots    map[string][]byte      // the visible meta at that place, if it is that of a set or a machine
 	scanner  segment.Scanner
 
 	linked, copied int // files, for the logger
@@ -85,6 +86,8 @@ type part struct {
 	opening segment.Opening
 }
 
+func (img *image) last() segment.LSN { return max(img.front.End.Last, img.front.First-1) }
+
 // needs reports whether the file with that name is a segment or the sidecar of img.
 func (img *image) needs(name string) bool {
 	id, _ := segment.ParseName(name)
@@ -97,7 +100,8 @@ const tries = 100
 
 // Write makes dir a checkpoint of src, and returns its last LSN. lock is the lock of dir.
 func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err error) {
-	t := &target{src: src, lock: lock, dir: dir, staged: map[string]bool{}, verified: map[string]segment.Pin{}, lost: map[string]segment.LSN{}}
+	t := &target{src: src, lock: lock, dir: dir,
+		staged: map[string]bool{}, verified: map[string]segment.Pin{}, roots: map[string][]byte{}}
 	if t.had, err = lock.List(dir); err != nil {
 		return 0, err
 	}
@@ -113,7 +117,7 @@ func Write(src Source, lock vfs.LockedDir, dir string) (last segment.LSN, err er
 		return 0, err
 	}
 	t.sweep(img)
-	last = max(img.front.End.Last, img.front.First-1)
+	last = img.last()
 	src.Logger.Info("wal: checkpoint", "dir", dir, "last", last, "linked", t.linked, "copied", t.copied)
 	return last, nil
 }
@@ -158,8 +162,12 @@ func (t *target) prepare() (img *image, err error) {
 			return nil, err
 		}
 	}
-	if lost := t.lost[segment.Name(img.front.End.ID)]; lost != 0 && lost < img.front.First { // no truncation, although it looks like one
+	root := t.roots[segment.Name(img.front.End.ID)]
+	if streamop.LostBelow(root, img.front.First) != 0 { // no truncation, although it looks like one
 		return nil, streamop.ErrLost
+	}
+	if err := machinefmt.Check(root, img.front.First, img.last()); err != nil {
+		return nil, fmt.Errorf("%w: restore it from an earlier copy", err)
 	}
 	return img, nil
 }

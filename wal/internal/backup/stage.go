@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -71,11 +72,14 @@ func (t *target) stageSegment(end segment.Pin) error {
 	}
 	verify := func(f *file) error {
 		c, err := t.scan(f, end)
-		if err == nil {
-			t.lost[name] = streamop.LostBelow(codec.Visible(c.codec, c.meta), end.Last)
-			t.verified[name] = end
+		if err != nil {
+			return err
 		}
-		return err
+		if meta := codec.Visible(c.codec, c.meta); streamop.IsRoot(meta) || machinefmt.IsRoot(meta) {
+			t.roots[name] = meta
+		}
+		t.verified[name] = end
+		return nil
 	}
 	if t.keeps(name, verify) {
 		return nil
