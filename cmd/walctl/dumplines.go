@@ -56,6 +56,9 @@ func (l metaLine) String() string {
 	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && !l.hex {
 		return fmt.Sprintf("%s: the set starts at record %d; recaps repeat the records before %d\n", label, root.Start, root.Covered)
 	}
+	if machine, ok := describeMachine(l.Meta); ok && !l.hex {
+		return label + ": " + machine.String()
+	}
 	return label + dataText(l.Meta, l.hex)
 }
 

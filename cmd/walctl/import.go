@@ -49,6 +49,9 @@ A set of streams needs all its LSNs. So import refuses the flags above, and fill
 gap with empty records. The set takes them for damaged ones. Run "walctl verify" on the
 new set: it says what the streams have lost.
 
+A state machine needs its snapshot and all later records, with their LSNs. So import
+refuses -renumber. It accepts the other flags if they leave a whole, earlier state.
+
 Compressed and encrypted records stay as they are, so import needs no key.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
@@ -68,7 +71,8 @@ create DIR for the user of the program.`,
 		flags.BoolVar(&i.renumber, "renumber", false, "close the gaps: later records get other LSNs")
 		flags.BoolVar(&i.partial, "partial", false, "accept an IN that was cut off, and import the records that it has")
 		flags.StringVar(&i.snapshotFrom, "snapshot", "", "take the snapshot of an etcdraft node from this `FILE`, not from IN")
-		flags.BoolVar(&i.recordsOnly, "records-only", false, "write no snapshot, and make the log even if its etcdraft node cannot start with it")
+		flags.BoolVar(&i.recordsOnly, "records-only", false,
+			"write no snapshot, and make the log even if its etcdraft node or state machine cannot start with it")
 		flags.Uint64Var((*uint64)(&i.from), "from", 0, "leave out the records before this `LSN`")
 		flags.Uint64Var((*uint64)(&i.to), "to", math.MaxUint64, "leave out the records after this `LSN`")
 		flags.Int64Var(&i.segmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
@@ -140,6 +144,8 @@ type importer struct {
 
 	root  *streamop.Root // the last one; nil: the log is no set of streams
 	empty int            // records that fill its gaps
+
+	isMachine bool // the input has the root of a machine
 }
 
 func (i *importer) checkFlags() error {
@@ -211,6 +217,9 @@ func (i *importer) make(r *stream.Reader) error {
 	}
 	if err != nil || i.recordsOnly {
 		return err
+	}
+	if err := checkRemains(i.log.Meta(), i.log.FirstLSN(), i.log.LastLSN()); i.isMachine && err != nil {
+		return fmt.Errorf("in the new log, %w. %s. To make a log that only tools can read, pass -records-only", err, restoreAdvice)
 	}
 	return snapshot.complete(i.log, i.snapshotFrom)
 }
@@ -352,6 +361,10 @@ func (i *importer) takeMeta(p recovery.Piece) error {
 			return err
 		}
 	}
+	i.isMachine = i.isMachine || isMachineRoot(p)
+	if i.isMachine && i.renumber {
+		return errors.New("this is a state machine, and -renumber would hide that its state lacks records. " + keepAdvice)
+	}
 	if i.hasEnded(max(p.LSN, 1) - 1) {
 		return nil
 	}
@@ -373,6 +386,8 @@ func (i *importer) added(p recovery.Piece) error {
 	return i.flush()
 }
 
+const keepAdvice = "To keep the machine's state before the first gap, pass -keep-to-gap"
+
 // takeGap decides what happens at a gap.
 func (i *importer) takeGap(p recovery.Piece) error {
 	if i.root != nil {
@@ -393,6 +408,8 @@ func (i *importer) takeGap(p recovery.Piece) error {
 	case i.keep:
 		i.end = max(p.LSN, 1)
 		return nil
+	case i.isMachine:
+		return fmt.Errorf("%s. %s", gapText(p), keepAdvice)
 	}
 	return fmt.Errorf("%s; pass -keep-to-gap, -from and -to, or -renumber: see \"walctl help import\"", gapText(p))
 }

@@ -1,11 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"strings"
 
+	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -15,6 +18,7 @@ type loss struct {
 	plan        *recovery.Plan
 	first, last segment.LSN // the records that it would give up; last may be recovery.Unknown
 	readable    bool        // every record can be read, so none needs to be given up
+	found       readable
 }
 
 // readable sums up what a Rescue has found.
@@ -23,6 +27,9 @@ type readable struct {
 	next segment.LSN // the LSN after the last record; 0: there is none
 	lost int         // gaps with records
 	open bool        // nothing says how many records are missing at the end
+
+	lastLost segment.LSN // 0: no record is lost
+	root     []byte      // the newest root of a machine; nil: the log has none
 }
 
 func (r *readable) add(p recovery.Piece) {
@@ -30,8 +37,11 @@ func (r *readable) add(p recovery.Piece) {
 	switch {
 	case p.Kind == recovery.PieceRecord:
 		r.next = p.LSN + 1
+	case p.Kind == recovery.PieceMeta && isMachineRoot(p):
+		r.root = bytes.Clone(codec.Visible(p.Codec, p.Data))
 	case p.Kind == recovery.PieceGap && p.Last >= p.LSN:
 		r.lost++
+		r.lastLost = p.Last
 		r.open = r.open || p.Last == recovery.Unknown
 	}
 }
@@ -49,7 +59,8 @@ func (t *tool) lossOf(cfg recovery.Config, found readable) (loss, error) {
 	if err != nil {
 		return loss{}, err
 	}
-	l := loss{plan: plan, first: plan.Report.LostFrom, last: plan.Report.LostTo, readable: found.isAll(plan.Front, expect)}
+	l := loss{plan: plan, first: plan.Report.LostFrom, last: plan.Report.LostTo, found: found,
+		readable: found.isAll(plan.Front, expect)}
 	if l.last < l.first || found.open {
 		l.last = recovery.Unknown
 	}
@@ -81,11 +92,34 @@ func (l loss) advice(dir string, repaired bool) (lines []string) {
 	if l.readable {
 		lines = append(lines, "No record is missing in OUT. To make a whole log of it: walctl import OUT NEW")
 	}
+	if l.ruins(l.plan.Report.First, l.plan.Report.Last) {
+		return append(lines, l.machineAdvice())
+	}
 	lines = append(lines, "Before the first damage, the log has "+span(l.plan.Report.First, l.plan.Report.Last))
 	if repaired {
 		lines = append(lines, fmt.Sprintf("To end it there: walctl repair -accept-loss %s -reuse-lsns %s", l, dir))
 	}
 	return lines
+}
+
+// ruins reports whether the log has a machine that cannot open if the recovery leaves the records first to last.
+// The recovery also takes the root back to the time of the damage.
+func (l loss) ruins(first, last segment.LSN) bool {
+	return l.found.root != nil && checkRemains(visibleMeta(l.plan), first, last) != nil
+}
+
+// machineAdvice says what to do for a machine that the recovery would ruin.
+func (l loss) machineAdvice() string {
+	root, err := machinefmt.ParseRoot(l.found.root)
+	if root.Kind == machinefmt.InStore {
+		return "If the machine's store has all damaged records: walctl recover, then walctl import -from the LSN after them. " +
+			"Otherwise restore a backup or an archive"
+	}
+	if err == nil && l.found.lastLost <= root.Covered && root.Covered+1 >= l.plan.Front.First {
+		return fmt.Sprintf("The state machine needs no damaged record. After walctl recover: walctl import -from %d OUT NEW",
+			root.Covered+1)
+	}
+	return "The state machine has no whole state before the damage. " + restoreAdvice
 }
 
 // quoted returns the path as a shell takes it.

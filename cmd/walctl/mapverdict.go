@@ -25,9 +25,10 @@ func (m *mapper) conclude() {
 	l.Judge(picture.State(line.Verdict))
 	if m.set != nil {
 		set, list := m.describeSet(l.Dir, holders(mostListed))
-		if l.Set, l.Streams = &set, list; l.State == picture.Corrupt {
-			l.Verdict = strings.ToUpper(line.Why[:1]) + line.Why[1:] + "."
-		}
+		l.Set, l.Streams = &set, list
+	}
+	if l.State == picture.Corrupt && (m.set != nil || m.lacks != nil) {
+		l.Verdict = strings.ToUpper(line.Why[:1]) + line.Why[1:] + "."
 	}
 }
 

@@ -60,7 +60,11 @@ would give up. That recovery ends the log before the first damage. It needs
 
 Run "walctl recover" before that. It saves the records after the damage too.
 
-repair refuses -accept-loss for a set of streams, because that would undo the later
+A state machine keeps its state before the damage. repair refuses -accept-loss if no
+whole state would be left, as after damage to the snapshot. For a machine in a set of
+streams, also pass -stream.
+
+repair refuses -accept-loss for a whole set, because that would undo the later
 truncations of all streams. "walctl recover" and "walctl import" keep all that can be
 read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
 it open again. After that, any stream may lack records or have truncated ones again, and
@@ -84,6 +88,7 @@ The exit code is 0 if the log is whole now, or as a crash leaves it, and 2 if no
 		flags.BoolVar(&r.reuse, "reuse-lsns", false, "with -accept-loss: give the lost LSNs to new records")
 		flags.BoolVar(&r.dropAll, "drop-all", false, "with -accept-loss: drop all records, and go on after the last lost LSN")
 		flags.BoolVar(&r.acceptChanges, "accept-lost-changes", false, "in a set of streams: go on without the changes of which no copy can be read")
+		streamFlag(flags, &r.stream, "with -accept-loss, give up records of the state machine with this `NAME`")
 		return func(args []string) (int, error) { return r.run(args[0]) }
 	},
 }
@@ -126,6 +131,7 @@ type repairer struct {
 	dry, reuse, dropAll bool
 	acceptChanges       bool
 	accept, from        string
+	stream              string
 	search              int64
 
 	dir   string
@@ -181,6 +187,9 @@ func (r *repairer) run(dir string) (int, error) {
 		if err := r.put(line); err != nil {
 			return exitError, err
 		}
+	}
+	if r.stream != "" {
+		return exitSound, r.giveUpInStream()
 	}
 	if r.accept != "" {
 		return r.giveUp(cfg)
@@ -269,6 +278,10 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 		if l.readable {
 			line.Result = "the log is still damaged, although every record can be read"
 		}
+	case machineGap(plan) != nil:
+		line.Whole = false
+		line.Result = machineGap(plan).Error()
+		line.advice = []string{restoreAdvice + "."}
 	case plan.Report.Tail == recovery.TailAmbiguous:
 		line.Result = "nothing is left to repair here; the next Open will cut off the end, which is an interrupted write or damaged records"
 	case plan.Report.Tail != recovery.TailClean:
@@ -315,12 +328,16 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 		return exitError, fmt.Errorf("repair: -accept-loss is %s, but the recovery would give up %s: no record was given up", r.accept, l)
 	case r.dropAll && last == recovery.Unknown:
 		return exitError, errors.New("repair: -drop-all: nothing says which LSN was the last one; use -reuse-lsns")
+	case l.ruins(l.plan.Report.First, l.plan.Report.Last):
+		return exitError, errors.New("repair: no record was given up. " + l.machineAdvice())
+	case r.dropAll && l.ruins(last+1, last):
+		return exitError, errors.New("repair: -drop-all would delete the whole state of the machine; use -reuse-lsns")
 	}
 	o := wal.Options{FS: r.fsys, MustExist: true, Recovery: wal.PointInTime, ReuseLSNs: r.reuse, Codec: asStored}
 	if r.dropAll {
 		o.CoveredLSN = last
 	}
-	owner.Grant(&o, owner.Sets|owner.Journals) // a journal needs repairs too
+	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines) // they need repairs too
 	log, err := wal.Open(r.dir, &o)
 	if err != nil {
 		return exitError, err

@@ -27,8 +27,9 @@ Open refuses DIR until you have run it again.
 
 -time and -piece choose a point: see "walctl history". -lsn then ends the log with that
 record, which must be the last of its batch. To reach records that a truncation at the
-back, a reset or a restore has dropped, also name a time before that. For a set of streams,
-restore may refuse an LSN within the first upload or before the oldest point.
+back, a reset or a restore has dropped, also name a time before that. For a set of streams
+or a state machine, restore may refuse an LSN within the first upload or before the
+oldest point.
 
 If the program keeps its snapshots in the archive, -snapshot writes the one that
 fits, and the log has all records after it. To go without, pass -log-only. An archive
@@ -36,8 +37,8 @@ lacks the snapshot files of etcdraft, so a log that names one needs -log-only to
 In an encrypted set, restore sees those names only with -keys. Such a log can serve as
 the COPY of "walctl repair -from".
 
-If you pass keys, they must read the whole log. A set of streams must have all its live
-records. -accept-loss restores what is there all the same.
+If you pass keys, they must read the whole log. A set of streams or a state machine must
+have all its live records. -accept-loss restores what is there all the same.
 
 -rehearse does all of that, and removes the log again. It verifies the snapshot too.
 Without DIR it uses the temporary directory, which needs room for the log.
@@ -67,7 +68,7 @@ A raft node must not be restored. It has to join its group again as a new node.`
 		flags.Uint64Var((*uint64)(&r.opts.First), "first", 0, "begin the log with this `LSN` at the latest, even if it had been dropped")
 		flags.StringVar(&r.snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
 		flags.BoolVar(&r.logOnly, "log-only", false, "leave out the program's snapshot")
-		flags.BoolVar(&r.opts.AcceptLoss, "accept-loss", false, "go on although keys or records of streams are missing")
+		flags.BoolVar(&r.opts.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
 		flags.BoolVar(&r.rehearse, "rehearse", false, "remove the log again")
 		return func(args []string) (_ int, err error) {
 			flags.Visit(func(f *flag.Flag) {

@@ -99,6 +99,8 @@ func (s *saving) examine() (err error) {
 		return adviseRecover(s.snapshot.err)
 	case streamop.LostBelow(visibleMeta(s.plan), s.plan.Report.First) != 0:
 		return adviseRecover(streamop.ErrLost)
+	case machineGap(s.plan) != nil:
+		return adviseRecover(machineGap(s.plan))
 	case streamop.IsRoot(visibleMeta(s.plan)):
 		return s.refuseIncomplete("export", dir)
 	}

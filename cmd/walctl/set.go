@@ -122,8 +122,7 @@ func streamFlag(flags *flag.FlagSet, name *string, usage string) {
 	})
 }
 
-// openStream opens the set in dir for reading, and returns one of its streams. name may be in
-// quotes, as walctl prints it. The caller closes the set.
+// openStream opens the set in dir for reading, and returns one of its streams. The caller closes the set.
 func (t *tool) openStream(dir, name string) (*streams.Set, *streams.Stream, error) {
 	set, err := t.openSet(dir, readOnly)
 	if errors.Is(err, streams.ErrForeign) {
@@ -131,6 +130,16 @@ func (t *tool) openStream(dir, name string) (*streams.Set, *streams.Stream, erro
 	} else if err != nil {
 		return nil, nil, t.notOpen(dir, err)
 	}
+	st, err := streamNamed(set, dir, name)
+	if err != nil {
+		_ = set.Close() // it was only read
+		return nil, nil, err
+	}
+	return set, st, nil
+}
+
+// streamNamed returns a stream of the set in dir. name may be in quotes, as walctl prints it.
+func streamNamed(set *streams.Set, dir, name string) (*streams.Stream, error) {
 	if unquoted, err := strconv.Unquote(name); err == nil && name[0] == '"' {
 		name = unquoted
 	}
@@ -138,11 +147,7 @@ func (t *tool) openStream(dir, name string) (*streams.Set, *streams.Stream, erro
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s has no stream %q: \"walctl ls\" lists the streams", dir, name)
 	}
-	if err != nil {
-		_ = set.Close() // it was only read
-		return nil, nil, err
-	}
-	return set, st, nil
+	return st, err
 }
 
 // streamReader reads a stream as [reader] reads a log: it goes on after damage and truncations.

@@ -24,6 +24,7 @@ type setCheck struct {
 	hidden  bool        // something is lost, and recover reads records that the log cannot
 
 	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
+	machines  []string // advice for each machine that lacks records
 }
 
 type costLine struct {
@@ -56,6 +57,7 @@ func (t *tool) checkSet(cfg recovery.Config) (*setCheck, error) {
 	c.stats = set.Stats()
 	for _, st := range set.Streams() {
 		r := &streamReader{tool: t, stream: st}
+		var lastLost segment.LSN
 		for p, err := range r.pieces(0) {
 			if err != nil && !errors.Is(err, streams.ErrDeleted) {
 				return nil, err
@@ -63,8 +65,10 @@ func (t *tool) checkSet(cfg recovery.Config) (*setCheck, error) {
 			if p.kind == pieceLost {
 				c.costs = append(c.costs, costLine{Name: picture.NameOf(st.Name()), Lost: [2]segment.LSN{p.lsn, p.last}, Why: plain(p.why)})
 				c.lost += p.last - p.lsn + 1
+				lastLost = p.last
 			}
 		}
+		c.checkMachine(cfg.Dir, st, lastLost)
 		var damage *snapshotError
 		if err := checkGroupSnapshot(cfg, st); errors.As(err, &damage) {
 			c.snapshots = append(c.snapshots, fmt.Sprintf("Group %q: %v. Restore the file from a backup, "+
@@ -107,7 +111,9 @@ func (t *tool) hidesRecords(cfg recovery.Config, log *wal.Log) bool {
 }
 
 // isWhole reports whether the set opens and every record and snapshot can be read.
-func (c *setCheck) isWhole() bool { return c.refusal == nil && c.lost == 0 && c.snapshots == nil }
+func (c *setCheck) isWhole() bool {
+	return c.refusal == nil && c.lost == 0 && c.snapshots == nil && c.machines == nil
+}
 
 // verdict says in a sentence what damage has cost.
 func (c *setCheck) verdict() string {
@@ -118,6 +124,8 @@ func (c *setCheck) verdict() string {
 		return "the set of streams is damaged, and Open refuses it"
 	case c.lost > 0:
 		return fmt.Sprintf("%s of the streams cannot be read", count(c.lost, "record"))
+	case c.machines != nil:
+		return fmt.Sprintf("%s cannot be opened", count(len(c.machines), "state machine"))
 	case c.snapshots != nil:
 		return fmt.Sprintf("%s of raft groups cannot be read", count(len(c.snapshots), "snapshot"))
 	}
@@ -132,10 +140,10 @@ const (
 
 // advice says what Open does with the damaged set in dir, and what the operator can do.
 func (c *setCheck) advice(dir string) []string {
-	if c.refusal == nil && c.lost == 0 && c.snapshots != nil {
-		return c.snapshots
+	if c.refusal == nil && c.lost == 0 && !c.isWhole() {
+		return slices.Concat(c.snapshots, c.machines)
 	}
-	return slices.Concat([]string{fromAdvice + quoted(dir)}, c.adviceForRecords(quoted(dir)), c.snapshots)
+	return slices.Concat([]string{fromAdvice + quoted(dir)}, c.adviceForRecords(quoted(dir)), c.snapshots, c.machines)
 }
 
 func (c *setCheck) adviceForRecords(dir string) []string {
@@ -179,7 +187,9 @@ func (v *verifier) explainSet() error {
 // checkSetFlags refuses the flags of repair that are not for this kind of log.
 func (r *repairer) checkSetFlags() error {
 	switch {
-	case r.set && r.accept != "":
+	case r.stream != "" && (!r.set || !r.reuse):
+		return errors.New("repair: -stream is for a state machine in a set of streams, and needs -accept-loss with -reuse-lsns")
+	case r.set && r.accept != "" && r.stream == "":
 		harm := "would end its log at the damage. That undoes all later truncations and appends of all streams"
 		if r.dropAll {
 			harm = "with -drop-all would delete all streams, and the set would not open"
@@ -189,6 +199,19 @@ func (r *repairer) checkSetFlags() error {
 		return fmt.Errorf("repair: -accept-lost-changes is for a set of streams, and %s has a plain log", r.dir)
 	}
 	return nil
+}
+
+// openToRepair opens the set for writing.
+func (r *repairer) openToRepair(o streams.Options) (*streams.Set, error) {
+	log, err := r.readFiles(r.dir)
+	if err != nil {
+		return nil, err
+	}
+	if r.keys != "" && log.front.Codecs&segment.CodecEncrypted == 0 { // Open would encrypt it, and lock its program out
+		return nil, fmt.Errorf("repair: %s is not encrypted: leave -keys out", r.dir)
+	}
+	set, err := r.openSet(r.dir, o)
+	return set, r.notOpen(r.dir, err)
 }
 
 // reportSet is the end of repair for a set. line is the result for its log.
@@ -211,14 +234,9 @@ func (r *repairer) reportSet(cfg recovery.Config, line repairedLine) (int, error
 		line.Result, line.advice = c.verdict(), c.advice(r.dir)
 		return exitCorrupt, r.put(line)
 	}
-	if log, err := r.readFiles(r.dir); err != nil {
-		return exitError, err
-	} else if r.keys != "" && log.front.Codecs&segment.CodecEncrypted == 0 { // Open would encrypt it, and lock its program out
-		return exitError, fmt.Errorf("repair: %s is not encrypted: leave -keys out", r.dir)
-	}
-	set, err := r.openSet(r.dir, streams.Options{AcceptLoss: true})
+	set, err := r.openToRepair(streams.Options{AcceptLoss: true})
 	if err != nil {
-		return exitError, r.notOpen(r.dir, err)
+		return exitError, err
 	}
 	line.Result = fmt.Sprintf("the set opens again, without %s", count(set.Stats().LostChanges, "change"))
 	line.advice = []string{lostMeans, "To list the records that cannot be read: walctl verify " + quoted(r.dir)}

@@ -174,5 +174,5 @@ func (t *tool) streamStats(dir, name string) (exit int, err error) {
 		}
 	}
 	line.Sizes = buckets(&sizes)
-	return exit, cmp.Or(t.putStreams(describeStreams(set, only(st))), t.put(line))
+	return exit, cmp.Or(t.putStreams(describeStreams(set, only(st))), t.put(line), t.putMachine(st.Meta()))
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -38,13 +39,15 @@ If the log is a set of streams, these tables describe its log. stats then lists 
 streams with the most bytes, as "walctl help ls" describes. With -stream it reads only
 that stream, and counts the sizes of its records.
 
+If the log or that stream has a state machine, the last line describes its snapshot.
+
 If records are damaged or missing, stats counts the others. The exit code is then 2.`,
 	examples: []example{
 		{"walctl stats DIR", "prints all tables"},
 		{"walctl stats -json DIR | jq 'select(.seconds) | .records / .seconds'", "prints the records a second over time"},
 	},
 	keys:   keysForStreams,
-	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}},
+	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}, machineLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "count only the stream with this `NAME`")
@@ -155,7 +158,10 @@ func (s *statistics) run(dir string) (int, error) {
 	if s.Damaged != "" {
 		exit = exitCorrupt
 	}
-	if err := s.print(); err != nil || !s.isSet(dir, log.plan) {
+	if err := s.print(); err != nil {
+		return exit, err
+	}
+	if err := s.putMachine(s.Meta); err != nil || !s.isSet(dir, log.plan) {
 		return exit, err
 	}
 	return exit, s.listSet(dir, largest, "none has more bytes")
@@ -293,6 +299,8 @@ func (l statsLine) String() string {
 	fmt.Fprintln(&s)
 	if l.Hidden {
 		fmt.Fprintf(&s, "metas: %d; the one in force is encrypted\n", l.Metas)
+	} else if machinefmt.IsRoot(l.Meta) {
+		fmt.Fprintf(&s, "metas: %d\n", l.Metas)
 	} else if l.hasMeta {
 		fmt.Fprintf(&s, "metas: %d; in force%s", l.Metas, dataText(l.Meta, false))
 	}

@@ -28,7 +28,7 @@ The space comes back in whole segments, so -before may free less than you expect
 
 truncate opens the log for writing. So it repairs what a crash has left, and fails if
 a program has the log open. That program can truncate its log itself. truncate
-refuses a set of streams.`,
+refuses a set of streams, and a state machine.`,
 	examples: []example{
 		{"walctl truncate -n -before 4711 /var/lib/db/wal", "shows what -before 4711 would drop"},
 		{"walctl truncate -after 4710 /var/lib/db/wal", "makes record 4710 the last one"},
@@ -89,6 +89,10 @@ func (c *truncation) run() error {
 		return err
 	}
 	if err := c.refuseSet("truncate", c.dir, "that would lose records of any stream, or undo truncations. The program truncates the streams, and the set frees the space"); err != nil {
+		return err
+	}
+	const remedy = "it frees space itself, at each save. For an earlier state, use walctl restore, or export and import -to"
+	if err := c.refuseMachine("truncate", c.dir, remedy); err != nil {
 		return err
 	}
 	c.sizes = map[uint64]int64{}
@@ -180,7 +184,7 @@ func (l rotatedLine) String() string {
 
 func (t *tool) rotate(dir string) error {
 	o := wal.Options{FS: t.fsys, MustExist: true, Codec: asStored}
-	owner.Grant(&o, owner.Sets|owner.Journals) // a new segment does no harm to a set or a journal
+	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines) // a new segment does them no harm
 	l, err := wal.Open(dir, &o)
 	if err != nil {
 		return t.notOpen(dir, err)

@@ -44,6 +44,9 @@ if there are any, or if Open refuses the set. Only this needs -keys. Without the
 verify checks all checksums, and says that it has not checked the streams. In a set of
 etcdraft groups, verify checks the snapshot files too.
 
+If the log or a stream has a state machine, the verdict is also corrupt if it lacks a
+part of the snapshot, or the records after that.
+
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
 An ambiguous log is common after a power loss, and most often nothing is lost. Run
@@ -77,6 +80,7 @@ type verifier struct {
 	found    readable
 	halfCopy bool           // a segment ends in zeros where it had synced records
 	snapshot *snapshotError // nil: the meta names no snapshot file, or a sound one
+	lacks    error          // nil: the log has no machine, or all that it needs
 	set      *setCheck      // nil: the log is no set of streams, or a file cannot be read
 
 	unchecked error // why the streams of a set were not checked; nil: they were, or it is no set
@@ -129,6 +133,7 @@ func (v *verifier) examine(what string) error {
 	if v.isCorrupt() {
 		return v.findGaps()
 	}
+	v.lacks = machineGap(v.plan)
 	if err = checkSnapshot(v.cfg, v.plan); err != nil && !errors.As(err, &v.snapshot) {
 		v.plan, v.readErr = nil, err
 	}
@@ -205,6 +210,11 @@ func (v *verifier) judge() (exit int, line verdictLine) {
 	case v.plan.Refusal() != nil:
 		line.Verdict, line.Why = "corrupt", "durable records are damaged or missing"
 		return exitCorrupt, line
+	case v.lacks != nil:
+		line.Verdict = "corrupt"
+		line.Why = v.lacks.Error()
+		line.keptRecords = nil
+		return exitCorrupt, line
 	case v.snapshot != nil:
 		line.Verdict, line.Why, line.keptRecords = "corrupt", v.snapshot.reason, nil
 		return exitCorrupt, line
@@ -256,6 +266,9 @@ func (v *verifier) list() error {
 	}
 	if v.plan.Refusal() != nil {
 		return v.explain()
+	}
+	if v.lacks != nil {
+		v.note("%s.", restoreAdvice)
 	}
 	if v.snapshot != nil {
 		v.note("%s", snapshotAdvice(v.snapshot.path))
@@ -346,6 +359,8 @@ func (v *verifier) explain() error {
 	}
 	if plan.Refusal() != nil {
 		v.note("Open refuses this log and changes nothing: %s", plain(plan.Refusal()))
+	} else if v.found.root != nil {
+		v.note("The state machine does not open if it needs a damaged record.")
 	} else {
 		v.note("Open succeeds, because the damage is older than the part that it checks. Reading the damaged records fails.")
 	}

@@ -1,0 +1,245 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/machine"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// shout is a state that has its records in upper case. So spoil can tell the snapshot from them.
+type shout struct{ text string }
+
+func (s *shout) Apply(_ wal.LSN, record []byte) string {
+	s.text += strings.ToUpper(string(record)) + " "
+	return s.text
+}
+
+func (s *shout) Snapshot() func(io.Writer) error {
+	text := s.text
+	return func(w io.Writer) error {
+		_, err := io.WriteString(w, text)
+		return err
+	}
+}
+
+func (s *shout) Restore(r io.Reader) error {
+	text, err := io.ReadAll(r)
+	s.text = string(text)
+	return err
+}
+
+func newShout() *shout { return new(shout) }
+
+const (
+	beforeBatch  = "FIRST SECOND THIRD "
+	wholeMachine = beforeBatch + "FOURTH FIFTH SIXTH "
+)
+
+// fillMachine leaves a snapshot of two records in LSN 3 and 4, a record, a batch of two, and a record. With a
+// hold, the log keeps the records from that LSN on.
+func fillMachine(t *testing.T, name string, o machine.Options, hold wal.LSN) {
+	m := must(machine.Open(name, newShout, &o))
+	must(m.Do(t.Context(), []byte("first")))
+	must(m.Do(t.Context(), []byte("second")))
+	if hold != 0 {
+		must(m.Log().Hold("test", hold))
+	}
+	require.NoError(t, m.Save(t.Context()))
+	must(m.Do(t.Context(), []byte("third")))
+	must(m.DoBatch(t.Context(), []byte("fourth"), []byte("fifth")))
+	must(m.Do(t.Context(), []byte("sixth")))
+	require.NoError(t, m.Close())
+}
+
+func onLog(fsys vfs.FS) machine.Options {
+	return machine.Options{Log: wal.Options{FS: fsys, SegmentSize: 64 << 10}}
+}
+
+func smallMachine(t *testing.T) *vfs.Mem {
+	fsys := vfs.NewMem()
+	fillMachine(t, dir, onLog(fsys), 0)
+	return fsys
+}
+
+// shouted returns the state of a machine, or "refused".
+func shouted(t *testing.T, name string, o machine.Options) (text string) {
+	m, err := machine.Open(name, newShout, &o)
+	if err != nil {
+		return "refused"
+	}
+	require.NoError(t, m.View(func(s *shout) { text = s.text }))
+	require.NoError(t, m.Close())
+	return text
+}
+
+// answers runs a command line, and checks its exit code and a part of its output.
+func answers(t *testing.T, fsys vfs.FS, line string, exit int, part string) {
+	t.Helper()
+	r := walctl(fsys, typed, strings.Fields(line)...)
+	require.Contains(t, r.out+r.errors, part, line)
+	require.Equal(t, exit, r.exit, "%s: %s", line, r.out+r.errors)
+	require.NotContains(t, r.out+r.errors, "RESERVE", line)
+}
+
+func TestEncodedMachineIsCopiedWithoutKeys(t *testing.T) {
+	fsys, store := vfs.NewMem(), t.TempDir()
+	o := onLog(fsys)
+	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}}))
+	fillMachine(t, dir, o, 0)
+	answers(t, fsys, "stats log", exitSound, "a state machine with a snapshot of LSN 2: 13 B in record 3")
+	for _, line := range []string{"verify log", "rotate log", "repair log", "backup log saved", "export log out", "import out new"} {
+		answers(t, fsys, line, exitSound, "")
+	}
+	require.Zero(t, walctl(fsys, "", "archive", dir, store).exit)
+	require.Zero(t, walctl(fsys, "", "restore", store, "restored").exit)
+	for _, name := range []string{dir, "saved", "new", "restored"} {
+		require.Equal(t, wholeMachine, shouted(t, name, o), name)
+	}
+}
+
+func TestNoCommandTakesAPartOfAMachine(t *testing.T) {
+	fsys := smallMachine(t)
+	answers(t, fsys, "dump log", exitSound, "a state machine with a snapshot")
+	answers(t, fsys, "append log", exitError, "Machine.Do")
+	answers(t, fsys, "truncate -n -before 5 log", exitError, "import -to")
+	answers(t, fsys, "export log out", exitSound, "")
+	answers(t, fsys, "import -renumber out new", exitError, "-keep-to-gap")
+	answers(t, fsys, "import -from 4 out new", exitCorrupt, "lacks the records from LSN 3 to 3")
+	answers(t, fsys, "import -to 2 out new", exitCorrupt, "the state machine lacks")
+	answers(t, fsys, "import -to 6 out new", exitSound, "")
+	require.Equal(t, beforeBatch, shouted(t, "new", onLog(fsys)))
+
+	answers(t, fsys, "import -records-only -from 5 out part", exitSound, "")
+	for _, line := range []string{"verify part", "repair part", "backup part copy", "export part again"} {
+		answers(t, fsys, line, exitCorrupt, "lacks the records from LSN 3 to 4")
+	}
+	require.Equal(t, "refused", shouted(t, "part", onLog(fsys)))
+}
+
+func TestMachineKeepsItsStateBeforeADamagedBatch(t *testing.T) {
+	fsys := smallMachine(t)
+	spoil(t, fsys, "fifth")
+	require.Equal(t, "refused", shouted(t, dir, onLog(fsys)))
+	answers(t, fsys, "recover log out", exitCorrupt, "")
+	answers(t, fsys, "import out new", exitError, "state before the first gap")
+	answers(t, fsys, "import -keep-to-gap out new", exitSound, "")
+	answers(t, fsys, "repair log", exitCorrupt, "repair -accept-loss 6-8 -reuse-lsns log")
+	answers(t, fsys, "repair -accept-loss 6-8 -drop-all log", exitError, "whole state")
+	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "")
+	require.Equal(t, beforeBatch, shouted(t, dir, onLog(fsys)))
+	require.Equal(t, beforeBatch, shouted(t, "new", onLog(fsys)))
+}
+
+func TestDamagedSnapshotOfAMachineNeedsACopy(t *testing.T) {
+	fsys := smallMachine(t)
+	require.NoError(t, fsys.Mkdir("copy"))
+	for _, name := range must(fsys.List(dir)) {
+		write(t, fsys, "copy/"+name, read(t, fsys, dir+"/"+name))
+	}
+	spoil(t, fsys, "SECOND")
+	answers(t, fsys, "verify log", exitCorrupt, restoreAdvice)
+	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, restoreAdvice)
+	answers(t, fsys, "recover log out", exitCorrupt, "")
+	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, restoreAdvice)
+	answers(t, fsys, "repair -from copy log", exitSound, "")
+	require.Equal(t, wholeMachine, shouted(t, dir, onLog(fsys)))
+}
+
+func TestDamageThatTheSnapshotCoversCostsNothing(t *testing.T) {
+	fsys := vfs.NewMem()
+	fillMachine(t, dir, onLog(fsys), 2)
+	spoil(t, fsys, "second")
+	answers(t, fsys, "repair log", exitCorrupt, "import -from 3 OUT NEW")
+	answers(t, fsys, "recover log out", exitCorrupt, "")
+	answers(t, fsys, "import -from 3 out new", exitSound, "")
+	require.Equal(t, wholeMachine, shouted(t, "new", onLog(fsys)))
+}
+
+// twoMachines returns a set with the machines a and b. spoil finds the records of a.
+func twoMachines(t *testing.T) *vfs.Mem {
+	fsys := vfs.NewMem()
+	set := openSetIn(t, fsys, dir)
+	fillMachine(t, "a", machine.Options{Set: set}, 0)
+	fillMachine(t, "b", machine.Options{Set: set}, 0)
+	must(set.Create("plain", 1))
+	require.NoError(t, set.Close())
+	return fsys
+}
+
+func shoutedInSet(t *testing.T, fsys vfs.FS, dir, name string) string {
+	set := openSetIn(t, fsys, dir)
+	defer set.Close()
+	return shouted(t, name, machine.Options{Set: set})
+}
+
+func TestMachineOnAStreamKeepsItsStateBeforeADamagedBatch(t *testing.T) {
+	fsys := twoMachines(t)
+	answers(t, fsys, "stats -stream a log", exitSound, "a state machine with a snapshot of LSN 2")
+	spoil(t, fsys, "fifth")
+	answers(t, fsys, "recover log out", exitCorrupt, "")
+	answers(t, fsys, "import out new", exitSound, "the gaps are filled")
+	for _, name := range []string{dir, "new"} {
+		require.Equal(t, "refused", shoutedInSet(t, fsys, name, "a"))
+		const remedy = "repair -stream a -accept-loss 6-8 -reuse-lsns "
+		answers(t, fsys, "verify "+name, exitCorrupt, remedy+name)
+		answers(t, fsys, "repair -stream a "+name, exitError, "needs -accept-loss")
+		answers(t, fsys, "repair -stream a -accept-loss 7-8 -reuse-lsns "+name, exitError, "would give up 6-8")
+		answers(t, fsys, "repair -stream b -accept-loss 6-8 -reuse-lsns "+name, exitError, "nothing to give up")
+		answers(t, fsys, "repair -stream plain -accept-loss 6-8 -reuse-lsns "+name, exitError, "no state machine")
+		answers(t, fsys, remedy+name, exitSound, "records 3 to 5")
+		require.Equal(t, beforeBatch, shoutedInSet(t, fsys, name, "a"))
+		require.Equal(t, wholeMachine, shoutedInSet(t, fsys, name, "b"))
+	}
+}
+
+func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
+	for _, c := range []struct {
+		damaged, advice, state string
+		exit                   int
+	}{
+		{"fifth", "-accept-loss 6-8", beforeBatch, exitSound},
+		{"SECOND", restoreAdvice, "refused", exitError},
+	} {
+		fsys := twoMachines(t)
+		spoil(t, fsys, c.damaged)
+		for range 2 { // the first gives the record up, and the second forgets its batch
+			set := must(streams.Open(dir, &streams.Options{Log: onLog(fsys).Log, AcceptLoss: true}))
+			require.NoError(t, set.Rewrite(t.Context()))
+			require.NoError(t, set.Close())
+		}
+		require.Equal(t, "refused", shoutedInSet(t, fsys, dir, "a"))
+		answers(t, fsys, "verify log", exitCorrupt, c.advice)
+		answers(t, fsys, "repair -stream a -accept-loss 6-8 -reuse-lsns log", c.exit, "")
+		require.Equal(t, c.state, shoutedInSet(t, fsys, dir, "a"))
+	}
+}
+
+func TestSaveOfAMachineLooksLikeNoGap(t *testing.T) {
+	fsys := vfs.NewMem()
+	o := onLog(fsys)
+	m := must(machine.Open(dir, newShout, &o))
+	defer m.Close()
+	for at := int64(1); ; at++ { // the machine saves before this call of the file system
+		var calls atomic.Int64
+		beside := vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if calls.Add(1) == at {
+				require.NoError(t, m.Save(t.Context()))
+			}
+			return do(int(c.Size))
+		})
+		r := walctl(beside, "", "verify", dir)
+		require.NotEqual(t, exitCorrupt, r.exit, "call %d: %s", at, r.out)
+		if calls.Load() < at {
+			return
+		}
+	}
+}
