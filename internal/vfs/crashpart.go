@@ -31,6 +31,16 @@ func (s *State) Parts() []Part {
 	return parts
 }
 
+// Part returns the part with that Seq. A file may have another name than in other states.
+func (s *State) Part(seq uint64) (Part, bool) {
+	for _, p := range s.Parts() {
+		if p.Seq == seq {
+			return p, true
+		}
+	}
+	return Part{}, false
+}
+
 // With returns a copy of picks in which the part is as in other.
 func (p Part) With(picks, other []int) []int {
 	picks = slices.Clone(picks)

@@ -2,7 +2,6 @@ package waltest
 
 import (
 	"fmt"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,10 +17,7 @@ type cause struct {
 	lost  []vfs.Part // by that image
 	harm  int        // the first moment at which the loss fails
 	write int        // the write whose acknowledgement did the harm; -1: the call before harm did
-}
-
-func (c cause) allPending(moment int) bool {
-	return !slices.ContainsFunc(c.lost, func(p vfs.Part) bool { return !c.moments[moment].state.Pending(p) })
+	cure  int        // if nothing is lost: the first later moment that passes, or 0
 }
 
 // kind is equal for causes that differ only in numbers.
@@ -34,6 +30,9 @@ func (c cause) kind() string {
 
 func (c cause) String() string {
 	lines := []string{c.mistake()}
+	if len(c.lost) == 0 {
+		lines = append(lines, "Lost: nothing. The end of the process is enough.", c.missingCall())
+	}
 	for _, p := range c.lost {
 		lines = append(lines, c.loss(p))
 		if !c.ownWrite(p) {
@@ -45,10 +44,9 @@ func (c cause) String() string {
 
 // mistake says what the engine did too early.
 func (c cause) mistake() string {
-	const noLoss = "\nNo sync is missing: the failure remains if the disk loses nothing."
 	switch {
 	case c.write >= 0 && len(c.lost) == 0:
-		return fmt.Sprintf("Write %d was acknowledged before it was written, or recovery does not find it.", c.write) + noLoss
+		return fmt.Sprintf("Write %d was acknowledged before recovery could find it in the files.", c.write)
 	case c.write >= 0:
 		return fmt.Sprintf("Write %d was acknowledged before it was durable.", c.write)
 	case c.harm == 0 || c.moments[c.harm-1].call.Op == "":
@@ -57,7 +55,7 @@ func (c cause) mistake() string {
 	m := c.moments[c.harm-1]
 	switch {
 	case len(c.lost) == 0:
-		return fmt.Sprintf("The engine does not recover from the files as they are after %v.", m) + noLoss
+		return fmt.Sprintf("The engine does not recover from the files as they are after %v.", m)
 	case slices.ContainsFunc(c.lost, c.ownWrite):
 		return fmt.Sprintf("The engine does not recover if %v reaches the disk only in part.", m)
 	}
@@ -74,7 +72,8 @@ func (c cause) ownWrite(p vfs.Part) bool {
 		return false
 	}
 	call := c.moments[c.harm-1].call
-	return filepath.Clean(call.Name) == p.Name && slices.Contains([]Op{Write, Allocate, Clear, Truncate}, call.Op)
+	then, pending := c.moments[c.harm].state.Part(p.Seq)
+	return pending && filepath.Clean(call.Name) == then.Name && slices.Contains([]Op{Write, Allocate, Clear, Truncate}, call.Op)
 }
 
 // loss says what the power loss took, and which call had made it.
@@ -94,22 +93,49 @@ func (c cause) loss(p vfs.Part) string {
 	return fmt.Sprintf("Lost: the name %s, from %v.", name, origin)
 }
 
+// missingCall names the later call that ends a failure without a loss.
+func (c cause) missingCall() string {
+	switch {
+	case c.cure == 0:
+		return "No later call helps."
+	case c.write >= 0:
+		return fmt.Sprintf("Missing: a wait for %v, and for its sync.", c.moments[c.cure-1])
+	}
+	return fmt.Sprintf("Missing: %v, which comes later.", c.moments[c.cure-1])
+}
+
 // missingSync names the sync that p lacks, and says whether it failed, came late or never came.
 func (c cause) missingSync(p vfs.Part) string {
-	op, what, name := Sync, "file", filepath.ToSlash(p.Name)
-	if p.Op != vfs.WriteAt {
-		op, what, name = SyncDir, "directory", path.Dir(name)
+	sync, what := syncOf(p), "file"
+	if sync.Op == SyncDir {
+		what = "directory"
 	}
-	missing := fmt.Sprintf("Missing: a sync of the %s %q.", what, name)
-	if t := c.trouble; t != nil && t.Mishap == failedCall && t.hit() && t.call.Op == op && t.moment <= c.cut {
-		if c.moments[t.moment].state.Pending(p) && (op == Sync || filepath.ToSlash(filepath.Clean(t.call.Name)) == name) {
-			return fmt.Sprintf("%s The engine went on after %v had failed.", missing, c.moments[t.moment-1])
-		}
+	missing := fmt.Sprintf("Missing: a sync of the %s %q.", what, filepath.ToSlash(sync.Name))
+	if c.syncFailed(p) {
+		return fmt.Sprintf("%s The engine went on after %v had failed.", missing, c.moments[c.trouble.moment-1])
 	}
 	for i := c.cut; i < c.last(); i++ {
-		if m := c.moments[i]; m.call.Op == op && m.state.Pending(p) && !c.moments[i+1].state.Pending(p) {
+		if m := c.moments[i]; m.call.Op == sync.Op && m.state.Pending(p) && !c.moments[i+1].state.Pending(p) {
 			return fmt.Sprintf("%s It comes too late: %v.", missing, m)
 		}
 	}
 	return missing + " None follows."
+}
+
+// syncFailed reports whether the trouble has failed a sync that would have made p durable.
+func (c cause) syncFailed(p vfs.Part) bool {
+	t := c.trouble
+	if t == nil || t.Mishap != failedCall || !t.hit() || t.moment > c.cut {
+		return false
+	}
+	then, pending := c.moments[t.moment].state.Part(p.Seq)
+	return pending && syncOf(then) == Call{Op: t.call.Op, Name: filepath.Clean(t.call.Name)}
+}
+
+// syncOf returns the call that makes p durable.
+func syncOf(p vfs.Part) Call {
+	if p.Op == vfs.WriteAt {
+		return Call{Op: Sync, Name: p.Name}
+	}
+	return Call{Op: SyncDir, Name: filepath.Dir(p.Name)}
 }

@@ -6,13 +6,27 @@ import (
 	"github.com/tidemark/tidemark/internal/vfs"
 )
 
-// cutTwice cuts the power at moment i, and again at each call of the recovery from one of the images.
-func (x *explorer[E]) cutTwice(tl *timeline, i int) {
-	passed := x.cut(tl, i, x.Images)
-	if len(passed) == 0 {
-		return
+// cutAll cuts the power at each moment, and then during the recovery from one image of each. In this
+// order, a failure is reported with the fewest power cuts that it needs.
+func (x *explorer[E]) cutAll(tl *timeline) {
+	moments := x.sample(len(tl.moments))
+	survived := map[int][]int{}
+	for _, i := range moments {
+		passed := x.cut(tl, i, x.Images)
+		if len(passed) > 0 {
+			survived[i] = passed[x.rand.IntN(len(passed))]
+		}
 	}
-	m, picks := tl.moments[i], passed[x.rand.IntN(len(passed))]
+	for _, i := range moments {
+		if picks, ok := survived[i]; ok {
+			x.cutRecovery(tl, i, picks)
+		}
+	}
+}
+
+// cutRecovery cuts the power at each call of the recovery from an image of moment i.
+func (x *explorer[E]) cutRecovery(tl *timeline, i int, picks []int) {
+	m := tl.moments[i]
 	recovery := &timeline{before: tl.when(i) + "; then, during recovery, "}
 	if err := x.check(m.state.Image(picks), m.history, recovery); err != nil {
 		x.fail(tl, i, picks, err)

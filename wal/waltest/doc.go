@@ -1,37 +1,52 @@
 // Package waltest tests a storage engine, with its log, against power loss and errors of the
-// file system. A [Disk] is a file system in memory that loses power, ends the process, fails
-// calls and fills up. Put the log and the engine's own files on one Disk, crash them together,
-// and check what the engine recovers.
+// file system. [Run] is the whole crash test. It uses a [Disk], a file system in memory that loses
+// power, ends the process, fails calls and fills up. You can also drive a Disk yourself, as its
+// examples show.
 //
 // # How to test an engine
 //
 // The engine calls the file system through the interface [files.FS]. In production that is
-// [files.OS], and in a test a Disk. The log gets [Disk.FS] as its wal.Options.FS. Then:
+// [files.OS], and in a test a Disk. The log gets [Disk.FS] as its wal.Options.FS. A [Test] says how
+// to open the engine, write to it and check it:
 //
-//	d := waltest.New(512)
-//	var moments []moment
-//	d.OnChange(func(waltest.Call) { // before each call that changes something
-//		moments = append(moments, moment{d.State(), acked.Load()})
+//	waltest.Run(t, waltest.Test[*counter]{
+//		Open: func(d *waltest.Disk) (*counter, error) { return openCounter(d, d.FS()) },
+//		Work: func(c *counter, w *waltest.Writes) error {
+//			return w.Do(func(int) error { return c.add(1) })
+//		},
+//		Check: func(c *counter, h waltest.History) error { return h.CheckCount(c.sum) },
 //	})
-//	run(d) // the engine writes, and counts in acked the writes that have returned
-//	for _, m := range moments {
-//		for img := range m.state.Images(100, 1) {
-//			if err := check(img.Disk(), m.acked); err != nil { // opens the engine there
-//				t.Fatalf("%v\n%v", err, img)
-//			}
-//		}
-//	}
-//
-// The check opens the engine, which must succeed. The engine must have every write that it
-// acknowledged. It may have writes that were under way, and nothing else. Then let the engine
-// write, lose power again, and check these writes too: an engine that misuses LSNs loses them only
-// now.
-//
-// The example of [Disk] is a complete test of this kind. The tests of examples/kv are larger: they
-// try many sequences of operations, end the process at every call, and fail every call.
 //
 // Give the log small segments with wal.Options.SegmentSize. The log allocates the space of a
 // segment when it makes the file, and each image copies what is not durable yet.
+//
+// # What Run tries
+//
+// Run records one process: Open, Work and Close. It then cuts the power before each call that
+// changed the disk, and after the last. An image is one disk that the cut may leave. Run opens and
+// checks the engine on these images:
+//
+//   - the image that loses nothing, and the one that loses all unsynced changes
+//   - for each unsynced file and each unsynced name, the image that loses only that
+//   - Test.Images random ones, with torn writes and garbage
+//
+// For one image of each cut, Run also cuts the power at each call of the Open that recovers it.
+//
+// Each trouble of a Test takes a new run of the work for each call. A second process then opens the
+// engine on a healthy disk. Run cuts the power three times in each process after the trouble: after
+// the next acknowledgement, at a random call, and at the end. These cuts, and those during recovery,
+// get a quarter of the random images.
+//
+// # How Run finds the cause
+//
+// Run gives a failed image its lost changes back, one by one, for as long as the error stays. Then
+// it goes back to the first moment at which the remaining loss gives that error. The report names
+// the acknowledgement or the call just before that moment, the loss, and the missing sync. Two bugs
+// with the same error and the same loss look like one, until you have fixed the first.
+//
+// Run reports a panic or a hang of Open, Work, Check and Close. It cannot catch a panic on another
+// goroutine. An answer that races with a sync in the background is found only if it wins that race.
+// To make sure that it does, call [Disk.SetSyncTime] in Open, and Run in a bubble of testing/synctest.
 //
 // # What makes data durable
 //
@@ -41,7 +56,7 @@
 // Nothing else does: not Close, not Rename, and not the Sync of another file. So it takes five
 // steps to replace a file safely. Write a temporary file, sync it, rename it, sync the
 // directory, and only then drop the data that the new file replaces. [files.Replace] takes the
-// first four.
+// first four. A Test can choose the kinder rules of [Ext4] for names.
 //
 // # What a power loss leaves
 //
@@ -78,6 +93,6 @@
 // works in the background, for example to make its next segment. So its calls come at another
 // place among those of the engine in each run, and the ids of logs are random. For the same
 // calls in each run, use a bubble of testing/synctest. For the same bytes, also replace
-// crypto/rand.Reader. A test like the one above needs neither, since each moment remembers what
-// the engine had acknowledged.
+// crypto/rand.Reader. Run needs neither, since it saves the bytes of a failed image: see
+// [Failure.Save].
 package waltest

@@ -39,13 +39,15 @@ func openCounter(on files.FS, onLog wal.FS) (*counter, error) {
 	}
 	for r, err := range c.log.Records(c.lsn + 1) {
 		if err != nil {
-			return nil, err
+			return nil, errors.Join(err, c.Close())
 		}
 		n, _ := strconv.Atoi(string(r.Data))
 		c.sum, c.lsn = c.sum+n, r.LSN
 	}
 	return c, nil
 }
+
+func (c *counter) Close() error { return c.log.Close() }
 
 // add adds n, and returns when that is durable.
 func (c *counter) add(n int) error {

@@ -37,10 +37,7 @@ func (x *explorer[E]) explore() error {
 	if err := x.canFail(calm); err != nil {
 		return err
 	}
-	for _, i := range x.sample(len(calm.moments)) {
-		x.cutTwice(calm, i)
-	}
-	// Only a failed call is worth a run for each call of the second process, which just recovers.
+	x.cutAll(calm)
 	var plans []plan
 	add := func(wanted bool, m mishap) {
 		if !wanted {
@@ -54,7 +51,7 @@ func (x *explorer[E]) explore() error {
 	add(x.Resume, powerLoss)
 	add(x.Kill, killed)
 	add(x.FillDisk, fullDisk)
-	x.restart(calm)
+	x.restart(calm) // adds the calls of a recovery to the targets
 	add(x.FailCalls, failedCall)
 	for _, p := range plans {
 		x.suffer(p)

@@ -38,7 +38,7 @@ type Test[E io.Closer] struct {
 
 	Rules   Rules         // for the names of files; the default is Strict
 	Sector  int           // bytes that a power loss does not tear: 512, the default, or 4096
-	Images  int           // random images for each power cut, beyond the systematic ones; 0 means 4
+	Images  int           // random images for each power cut (see the package comment); 0 means 4
 	Sample  int           // if not 0, the power cuts and each trouble hit only that many calls
 	Seed    uint64        // chooses the random images and the sample
 	Timeout time.Duration // from Open until the engine is closed, or it hangs; 0 means a minute

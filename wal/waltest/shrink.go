@@ -27,7 +27,10 @@ func (x *explorer[E]) fail(tl *timeline, i int, picks []int, err error) {
 		return
 	}
 	picks, err = x.shrink(tl, i, picks, err)
-	c := x.trace(tl, i, picks)
+	c := x.trace(tl, i, picks, err)
+	if len(c.lost) == 0 {
+		c.cure = x.cure(tl, i)
+	}
 	f = failureAt(tl, i, picks, m.history, err)
 	if !x.hung { // or the experiments were cut short
 		f.Cause = c.String()
@@ -62,7 +65,7 @@ func (x *explorer[E]) shrink(tl *timeline, i int, picks []int, err error) ([]int
 			}
 			simpler := p.With(picks, goal)
 			got := x.experiment(tl, i, simpler, m.history)
-			if got != nil && shape(got.Error()) == shape(err.Error()) {
+			if alike(got, err) {
 				picks, err = simpler, got
 				moved = true
 			}
@@ -77,13 +80,13 @@ func (x *explorer[E]) shrink(tl *timeline, i int, picks []int, err error) ([]int
 
 // trace goes back to the first moment at which the loss does harm. Just before it, the engine
 // acknowledged a write or made a call that relied on the lost parts.
-func (x *explorer[E]) trace(tl *timeline, i int, picks []int) cause {
+func (x *explorer[E]) trace(tl *timeline, i int, picks []int, err error) cause {
 	state := tl.moments[i].state
 	fails := func(k int, h History) bool {
-		return x.experiment(tl, k, tl.moments[k].state.SameLoss(state, picks), h) != nil
+		return alike(x.experiment(tl, k, tl.moments[k].state.SameLoss(state, picks), h), err)
 	}
 	c := cause{timeline: tl, cut: i, picks: picks, lost: lostParts(state, picks), harm: i, write: -1}
-	for c.harm > 0 && c.allPending(c.harm-1) && fails(c.harm-1, tl.moments[c.harm-1].history) {
+	for c.harm > 0 && fails(c.harm-1, tl.moments[c.harm-1].history) {
 		c.harm--
 	}
 	if c.harm == 0 && tl.before != "" {
@@ -101,6 +104,20 @@ func (x *explorer[E]) trace(tl *timeline, i int, picks []int) cause {
 	}
 	return c
 }
+
+// cure returns the first later moment whose files serve the acknowledgements of moment i, or 0.
+func (x *explorer[E]) cure(tl *timeline, i int) int {
+	acked := len(tl.moments[i].history.Acked)
+	for k := i + 1; k <= tl.last(); k++ {
+		m := tl.moments[k]
+		if x.experiment(tl, k, m.state.Newest(), m.history.firstAcks(acked)) == nil {
+			return k
+		}
+	}
+	return 0
+}
+
+func alike(got, want error) bool { return got != nil && shape(got.Error()) == shape(want.Error()) }
 
 func lostParts(s *vfs.State, picks []int) []vfs.Part {
 	newest := s.Newest()
