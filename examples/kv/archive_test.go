@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,8 +11,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/examples/kv/internal/engine"
+	"github.com/tidemark/tidemark/examples/kv/internal/migrate"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/files"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -43,16 +47,19 @@ func (s site) exits(want int, text, command string) {
 	require.Contains(s, errs, text, command)
 }
 
-func (s site) state() state {
-	s.Helper()
-	r, err := openStore(s.dir, options{readOnly: true})
-	require.NoError(s, err)
-	defer func() { require.NoError(s, r.close()) }()
-	return r.state()
+func (s site) state() []engine.Entry { return entriesIn(s.T, files.OS(), nil, s.dir) }
+
+func entriesIn(t *testing.T, on files.FS, log wal.FS, dir string) []engine.Entry {
+	t.Helper()
+	r, err := openStore(on, dir, wal.Options{FS: log, ReadOnly: true})
+	require.NoError(t, err)
+	entries, err := r.Scan("")
+	require.NoError(t, errors.Join(err, r.Close()))
+	return entries
 }
 
 // restores deletes the store, and requires that the command brings back the state want.
-func (s site) restores(want state, command string) {
+func (s site) restores(want []engine.Entry, command string) {
 	s.Helper()
 	require.NoError(s, os.RemoveAll(s.dir))
 	s.run(command)
@@ -61,23 +68,20 @@ func (s site) restores(want state, command string) {
 
 // writeUnarchived fills some segments without the archive, and drops them with a snapshot.
 func (s site) writeUnarchived() {
-	w, err := openStore(s.dir, options{create: true, segmentSize: wal.MinSegmentSize})
-	require.NoError(s, err)
+	w := open(s.T, s.dir)
 	for _, key := range []string{"x", "y", "z"} {
-		_, err = w.put(key, "unarchived")
+		_, err := w.Put(s.Context(), key, "unarchived")
 		require.NoError(s, err)
-		require.NoError(s, w.log.Rotate())
+		require.NoError(s, w.Log().Rotate())
 	}
-	_, err = w.snapshot()
-	require.NoError(s, err)
-	require.NoError(s, w.close())
+	require.NoError(s, w.Save(s.Context()))
+	require.NoError(s, w.Close())
 }
 
 func TestRestoreBringsBackTheStore(t *testing.T) {
 	s := newSite(t)
 	s.run("put a 1", "put b 2", "snapshot", "put c 3", "delete a")
 	s.restores(s.state(), "restore")
-	require.FileExists(t, filepath.Join(s.dir, snapshotName))
 	s.run("put d 4")
 	s.restores(s.state(), "restore")
 	requirePrints(t, "b\t2\nc\t3\nd\t4\n", s.dir, "scan")
@@ -115,22 +119,12 @@ func TestStoreBeginsToArchiveLate(t *testing.T) {
 	s.restores(s.state(), "restore")
 }
 
-func TestSnapshotIsUploadedAfterAGap(t *testing.T) {
+func TestStoreIsRestoredAfterAGap(t *testing.T) {
 	s := newSite(t)
 	s.run("put a 1", "snapshot")
 	s.writeUnarchived()
 	s.exits(0, "gap", "put b 2")
 	s.restores(s.state(), "restore")
-}
-
-func TestSnapshotIsUploadedAfterCoveredLSNHasResetTheLog(t *testing.T) {
-	s := newSite(t)
-	s.run("put a 1", "snapshot")
-	ahead := snapshot{lsn: 5, entries: []entry{{key: "a", value: "5", lsn: 5}}} // as after a power loss
-	require.NoError(t, writeSnapshot(osStorage, s.dir, ahead))
-	s.run("put b 6")
-	s.restores(s.state(), "restore")
-	requirePrints(t, "a\t5\nb\t6\n", s.dir, "scan")
 }
 
 func TestArchiveThatIsDownFailsTheCommandAndCatchesUp(t *testing.T) {
@@ -173,21 +167,18 @@ func TestInterruptedRestoreIsNoStoreAndRunsAgain(t *testing.T) {
 	for calls, done := 0, false; !done; calls++ {
 		d := waltest.New(512)
 		d.Fail(waltest.Fault{At: calls, Sticky: true, Err: syscall.EIO})
-		_, err := restoreStore(t.Context(), storage{d, d.FS()}, from, "store", archive.RestoreOptions{})
+		_, err := restoreStore(t.Context(), d, from, "store", archive.RestoreOptions{FS: d.FS()})
 		done, d = err == nil, d.Kill()
-		on, want := storage{d, d.FS()}, whole
-		if list, _ := d.ReadDir("store"); !has(list, logName) {
+		want := whole
+		if list, _ := d.ReadDir("store"); !has(list, migrate.LogName) {
 			require.False(t, done)
-			_, err = openStore("store", options{create: len(list) > 0, on: on})
+			_, err = openStore(d, "store", wal.Options{FS: d.FS(), MustExist: len(list) == 0})
 			require.ErrorIs(t, err, errNoStore, "after %d calls", calls)
 			// LSN 1 has no snapshot, so a snapshot that is left over would show.
-			_, err = restoreStore(t.Context(), on, from, "store", archive.RestoreOptions{LSN: 1})
+			_, err = restoreStore(t.Context(), d, from, "store", archive.RestoreOptions{FS: d.FS(), LSN: 1})
 			require.NoError(t, err, "after %d calls", calls)
 			want = first
 		}
-		r, err := openStore("store", options{readOnly: true, on: on})
-		require.NoError(t, err, "after %d calls", calls)
-		require.Equal(t, want, r.state(), "after %d calls", calls)
-		require.NoError(t, r.close())
+		require.Equal(t, want, entriesIn(t, d, d.FS(), "store"), "after %d calls", calls)
 	}
 }

@@ -2,12 +2,19 @@ package main
 
 import (
 	"bytes"
+	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/examples/kv/internal/engine"
+	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/files"
 )
 
 // asCommand is set when the test binary must run as the command, since crash starts its own
@@ -38,6 +45,14 @@ func requirePrints(t *testing.T, want, dir string, args ...string) {
 	require.Equal(t, want, out)
 	require.Empty(t, errs)
 	require.Zero(t, code)
+}
+
+func open(t *testing.T, dir string) engine.Store {
+	t.Helper()
+	s, err := openStore(files.OS(), dir, wal.Options{SegmentSize: 16 << 10})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, s.Close()) })
+	return s
 }
 
 func writeLines(t *testing.T, name string, lines ...string) string {
@@ -124,11 +139,35 @@ func TestBadInputIsToldClearly(t *testing.T) {
 }
 
 func TestSecondWriterIsTurnedAway(t *testing.T) {
-	s := open(t, t.TempDir())
-	_, err := s.put("k", "v")
+	dir := t.TempDir()
+	_, err := open(t, dir).Put(t.Context(), "k", "v")
 	require.NoError(t, err)
-	code, _, errs := kv(s.dir, "snapshot")
+	code, _, errs := kv(dir, "snapshot")
 	require.Equal(t, 1, code)
 	require.Contains(t, errs, "the log is open elsewhere")
-	requirePrints(t, "v\n", s.dir, "get", "k")
+	requirePrints(t, "v\n", dir, "get", "k")
+}
+
+func TestGetSeesEachAcknowledgedPutBesideSnapshots(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := open(t, dir)
+	for i := range scale.Pick(t, 10, 50, 500, 5_000) {
+		_, err := s.Put(t.Context(), "k", fmt.Sprint(i))
+		require.NoError(t, err)
+		saved := make(chan error, 1)
+		go func() { saved <- s.Save(t.Context()) }()
+		requirePrints(t, fmt.Sprintln(i), dir, "get", "k")
+		require.NoError(t, <-saved)
+	}
+}
+
+func TestLoadDoesNotHoldLinesBackWhileItWaitsForAPipe(t *testing.T) {
+	dir := t.TempDir()
+	var durable []int
+	pipe := io.MultiReader(strings.NewReader("a\r\nb\nc"), strings.NewReader("c\nd"))
+	_, err := loadLines(t.Context(), open(t, dir), "f", pipe, func(n int) { durable = append(durable, n) })
+	require.NoError(t, err)
+	require.Equal(t, []int{2, 3, 4}, durable)
+	requirePrints(t, "f:0000001\ta\nf:0000002\tb\nf:0000003\tcc\nf:0000004\td\n", dir, "scan")
 }

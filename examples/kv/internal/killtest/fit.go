@@ -1,4 +1,4 @@
-package main
+package killtest
 
 import (
 	"errors"
@@ -31,30 +31,32 @@ func (t *crashTest) findInput() (err error) {
 		}
 		t.roots = []string{filepath.Join(strings.TrimSpace(string(out)), "src")}
 	}
-	if t.in, err = findInput(t.roots); err != nil {
+	t.in, err = findInput(t.roots)
+	if err != nil {
 		return err
 	}
 	n, err := t.in.readUpTo(t.minLines())
 	if err != nil || n == t.minLines() {
 		return err
 	}
-	return fmt.Errorf("crash: %d lines of input are too few for %d rounds of %d writers", n, t.rounds+1, t.writers)
+	return fmt.Errorf("crash: %d lines of input are too few for %d rounds of %d writers", n, t.Rounds+1, t.Writers)
 }
 
 // minLines gives each writer four puts in each round.
-func (t *crashTest) minLines() int { return 4 * t.writers * (t.rounds + 1) }
+func (t *crashTest) minLines() int { return 4 * t.Writers * (t.Rounds + 1) }
 
 // fitInput measures the disk, and reads as much of the input as the run will load.
 func (t *crashTest) fitInput() (err error) {
-	if t.fsync, err = timeFsync(t.dir); err != nil {
+	t.fsync, err = timeFsync(t.Dir)
+	if err != nil {
 		return err
 	}
 	lines := math.MaxInt
 	if !t.all {
-		lines = max(t.minLines(), linesFor(t.writers, t.fsync))
+		lines = max(t.minLines(), linesFor(t.Writers, t.fsync))
 	}
 	t.lines, err = t.in.readUpTo(lines)
-	t.quota = t.lines / (t.rounds + 1)
+	t.quota = t.lines / (t.Rounds + 1)
 	return err
 }
 

@@ -1,4 +1,5 @@
-package main
+// Package killtest is the command kv crash. Its usage says what it checks.
+package killtest
 
 import (
 	"bufio"
@@ -14,7 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/examples/kv/internal/engine"
+	"github.com/tidemark/tidemark/examples/kv/internal/progress"
 )
 
 const crashUsage = `usage: kv [-dir DIR] crash [-rounds N] [-writers N] [-durable-reads] [-all] [FILE|DIR]...
@@ -27,9 +29,10 @@ reports arrive. In every other round it hits the process during a snapshot. Afte
 the kill, crash opens the store and checks it:
 
   - Every reported put is in the log, at its LSN, with its value.
-  - Any other record is a put that was in flight, at most one for each writer.
+  - Any other put in the log was in flight, at most one for each writer.
   - Every key of the map has the value of its last record in the log.
-  - The map is the same after a close and another open.
+  - The map is the same for a reader right after the kill, and after a close and
+    another open.
 
 The last round is not killed, and loads the rest of the input. The input is the
 lines of the files, and of all .go files in the directories. The default is as much
@@ -37,7 +40,7 @@ of the source of the Go distribution as the disk takes in a few seconds. The exi
 code is 1 after a violation.
 
 A killed process loses nothing that it has written, since the operating system
-still has it. But a power loss does lose data: go test ./examples/kv tests that.
+still has it. But a power loss does lose data: go test ./examples/kv/... tests that.
 
 `
 
@@ -47,13 +50,19 @@ const flowing = 5 * time.Millisecond
 // stuck is the longest time without a report before the child counts as hung.
 const stuck = 2 * time.Minute
 
+// Config is the command line of crash.
+type Config struct {
+	Dir             string // "": a temporary one
+	Rounds, Writers int
+	Out             *bufio.Writer
+	Stderr          io.Writer
+
+	roots []string
+	all   bool // do not cut the default input
+}
+
 type crashTest struct {
-	*command
-	roots   []string
-	rounds  int
-	writers int
-	durable bool // readers see only durable values
-	all     bool // do not cut the default input
+	Config
 	fsync   time.Duration
 	in      *input
 	lines   int
@@ -61,58 +70,58 @@ type crashTest struct {
 	oracle  oracle
 	acked   int // in all rounds, as is unacked
 	unacked int
-	show    *progress
+	show    *progress.Line
 }
 
-func crash(c *command) error {
-	t := &crashTest{command: c, oracle: oracle{m: map[string]entry{}}, show: newProgress(c.stderr)}
+// Parse sets c from the arguments of crash. It prints its error, which is one of package flag.
+func (c *Config) Parse(args []string) error {
 	flags := flag.NewFlagSet("kv crash", flag.ContinueOnError)
-	flags.SetOutput(c.stderr)
+	flags.SetOutput(c.Stderr)
 	flags.Usage = func() {
-		fmt.Fprint(c.stderr, crashUsage)
+		fmt.Fprint(c.Stderr, crashUsage)
 		flags.PrintDefaults()
 	}
-	flags.StringVar(&t.dir, "dir", c.dir, "an empty or new `directory` for the store, which is kept; the default is a temporary one")
-	flags.IntVar(&t.rounds, "rounds", 5, "number of kills")
-	flags.IntVar(&t.writers, "writers", 64, "number of goroutines that put")
-	flags.BoolVar(&t.durable, "durable-reads", false, "apply a put when it is durable, not when it has its place in the log")
-	flags.BoolVar(&t.all, "all", false, "load the whole source of the Go distribution, which takes a minute or more")
-	switch err := flags.Parse(c.args); {
-	case errors.Is(err, flag.ErrHelp):
-		return err
-	case err != nil:
-		return errUsage
-	case t.rounds < 0 || t.writers < 1:
-		return c.misused("crash: -rounds is %d and -writers is %d, want at least 0 and 1", t.rounds, t.writers)
-	}
-	t.roots = flags.Args()
+	flags.StringVar(&c.Dir, "dir", c.Dir, "an empty or new `directory` for the store, which is kept; the default is a temporary one")
+	flags.IntVar(&c.Rounds, "rounds", 5, "number of kills")
+	flags.IntVar(&c.Writers, "writers", 64, "number of goroutines that put")
+	flags.Bool("durable-reads", false, "has no effect: the store always applies a put when it is durable")
+	flags.BoolVar(&c.all, "all", false, "load the whole source of the Go distribution, which takes a minute or more")
+	err := flags.Parse(args)
+	c.roots = flags.Args()
+	return err
+}
+
+// Run runs all rounds, and returns the first violation. The running program must pass ChildCommand to [Child].
+func Run(c Config) error {
+	t := &crashTest{Config: c, oracle: oracle{m: map[string]engine.Entry{}}, show: progress.New(c.Stderr)}
 	if err := t.findInput(); err != nil {
 		return err
 	}
 	return t.inDir(t.run)
 }
 
-// inDir calls f with t.dir set to an empty or new directory. It removes a temporary one if f
+// inDir calls f with t.Dir set to an empty or new directory. It removes a temporary one if f
 // succeeds.
 func (t *crashTest) inDir(f func() error) error {
-	if t.dir != "" {
-		list, err := os.ReadDir(t.dir)
+	if t.Dir != "" {
+		list, err := os.ReadDir(t.Dir)
 		switch {
 		case err == nil && len(list) > 0:
-			return fmt.Errorf("crash: %s is not empty: it has %s", t.dir, list[0].Name())
+			return fmt.Errorf("crash: %s is not empty: it has %s", t.Dir, list[0].Name())
 		case err != nil && !errors.Is(err, os.ErrNotExist):
 			return err
 		}
 		return f()
 	}
 	var err error
-	if t.dir, err = os.MkdirTemp("", "kv-crash-"); err != nil {
+	t.Dir, err = os.MkdirTemp("", "kv-crash-")
+	if err != nil {
 		return err
 	}
 	if err := f(); err != nil {
-		return fmt.Errorf("%w\nthe store is still in %s", err, t.dir)
+		return fmt.Errorf("%w\nthe store is still in %s", err, t.Dir)
 	}
-	return os.RemoveAll(t.dir)
+	return os.RemoveAll(t.Dir)
 }
 
 func (t *crashTest) run() error {
@@ -121,10 +130,10 @@ func (t *crashTest) run() error {
 		return err
 	}
 	lastFile, _ := t.in.fileAt(t.lines - 1)
-	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n", t.lines, lastFile+1, strings.Join(t.roots, " "), t.writers, t.dir)
+	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n", t.lines, lastFile+1, strings.Join(t.roots, " "), t.Writers, t.Dir)
 	at := 0 // line of the input near which the next round begins
 	missed := 0
-	for done := 0; done < t.rounds; {
+	for done := 0; done < t.Rounds; {
 		n := done + missed + 1
 		acked, counts, err := t.round(n, at, t.quota/2+rand.IntN(t.quota/2)+1)
 		if err != nil {
@@ -132,15 +141,19 @@ func (t *crashTest) run() error {
 		}
 		if counts {
 			done++
-		} else if missed++; missed > 3*t.rounds+10 {
+		} else {
+			missed++
+		}
+		if missed > 3*t.Rounds+10 {
 			return fmt.Errorf("crash: only %d of %d kills came while reports arrived: the input is too small, or the machine too busy", done, n)
 		}
 		// The next round puts some of these lines again.
-		if at += acked * 3 / 4; at > t.lines-t.quota {
+		at += acked * 3 / 4
+		if at > t.lines-t.quota {
 			at = 0
 		}
 	}
-	if _, _, err := t.round(t.rounds+missed+1, at, 0); err != nil {
+	if _, _, err := t.round(t.Rounds+missed+1, at, 0); err != nil {
 		return fmt.Errorf("last round: %w", err)
 	}
 	t.say("%d puts acknowledged, 0 lost; %d more were in flight and survived; %d keys match the log at LSN %d; %.1f s\n",
@@ -150,9 +163,9 @@ func (t *crashTest) run() error {
 
 // say prints a line at once.
 func (t *crashTest) say(format string, args ...any) {
-	t.show.done()
-	fmt.Fprintf(t.out, format, args...)
-	_ = t.out.Flush() // the writer keeps the error, and run in main.go returns it
+	t.show.Done()
+	fmt.Fprintf(t.Out, format, args...)
+	_ = t.Out.Flush() // the writer keeps the error, and the command returns it
 }
 
 // round loads lines from line at on, until the child has acknowledged target puts, or to the
@@ -160,7 +173,7 @@ func (t *crashTest) say(format string, args ...any) {
 // round counts if reports were arriving when the child was killed.
 func (t *crashTest) round(n, at, target int) (acked int, counts bool, err error) {
 	file, start := t.in.fileAt(at)
-	w := work{in: t.in, start: start, lines: t.lines - start, round: n, writers: t.writers}
+	w := work{in: t.in, start: start, lines: t.lines - start, round: n, writers: t.Writers}
 	started := time.Now()
 	c, err := t.runChild(w, file, target)
 	if err != nil {
@@ -194,44 +207,6 @@ func (t *crashTest) round(n, at, target int) (acked int, counts bool, err error)
 	t.say("round %2d: acknowledged %7d  recovered %7d  in flight %2d  keys %7d  snapshot at %8d  tail %s; %s\n",
 		n, len(c.acks), v.recovered, v.unacked, s.state.keys, s.covered, s.tail, how)
 	return len(c.acks), counts, nil
-}
-
-// recovered describes the store after a round.
-type recovered struct {
-	state   state
-	covered wal.LSN
-	tail    string
-}
-
-// recover opens the store, checks it, closes it, and opens it again.
-func (t *crashTest) recover(r loaded) (v verdict, was recovered, err error) {
-	t.show.set("recovering")
-	s, err := openStore(t.dir, options{create: true, segmentSize: crashSegment})
-	if err != nil {
-		return v, was, fmt.Errorf("violation: the store does not open after the kill: %w", err)
-	}
-	v, err = t.oracle.check(s, r)
-	was = recovered{state: s.state(), covered: s.covered, tail: s.log.Recovery().Tail.String()}
-	if cerr := s.close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return v, was, err
-	}
-	s, err = openStore(t.dir, options{segmentSize: crashSegment})
-	if err != nil {
-		return v, was, fmt.Errorf("violation: the store does not open after a close: %w", err)
-	}
-	if again := s.state(); again != was.state {
-		err = fmt.Errorf("violation: the map had %d keys at LSN %d before a close, and a different state with %d keys at LSN %d after it",
-			was.state.keys, was.state.last, again.keys, again.last)
-	} else if !s.log.Recovery().Closed && was.state.last > 0 {
-		err = errors.New("violation: the log was closed, but Recovery says that it was not")
-	}
-	if cerr := s.close(); err == nil {
-		err = cerr
-	}
-	return v, was, err
 }
 
 // childRun is what a child has reported.
@@ -268,11 +243,10 @@ func (t *crashTest) runChild(w work, file, target int) (*childRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	args := []string{"-dir", t.dir, "crash-child", "-round", strconv.Itoa(w.round), "-writers", strconv.Itoa(w.writers),
-		"-snapshot", strconv.Itoa(t.quota/3 + 1), "-from", strconv.Itoa(file), "-lines", strconv.Itoa(w.lines),
-		"-durable-reads=" + strconv.FormatBool(t.durable), "--"}
+	args := []string{"-dir", t.Dir, ChildCommand, "-round", strconv.Itoa(w.round), "-writers", strconv.Itoa(w.writers),
+		"-snapshot", strconv.Itoa(t.quota/3 + 1), "-from", strconv.Itoa(file), "-lines", strconv.Itoa(w.lines), "--"}
 	cmd := exec.Command(self, append(args, t.roots...)...)
-	cmd.Stderr = t.stderr
+	cmd.Stderr = t.Stderr
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
@@ -314,10 +288,10 @@ func (t *crashTest) readAcks(in *clock, aim *aim) (*childRun, error) {
 		if err != nil {
 			return run, err
 		}
-		switch a := parseAck(string(buf[:])); {
-		case a.writer < t.writers:
+		switch a := parseAck(buf[:]); {
+		case a.writer < t.Writers:
 			run.acks = append(run.acks, a)
-			t.show.set("%d acknowledged", len(run.acks))
+			t.show.Set("%d acknowledged", len(run.acks))
 		case a.writer == ackSnapshot:
 			run.inSnapshot, run.began = true, time.Now()
 		case a.writer == ackSnapshotEnded:
@@ -328,7 +302,7 @@ func (t *crashTest) readAcks(in *clock, aim *aim) (*childRun, error) {
 				return run, err
 			}
 		default:
-			return run, fmt.Errorf("report of writer %d, but there are only %d writers", a.writer, t.writers)
+			return run, fmt.Errorf("report of writer %d, but there are only %d writers", a.writer, t.Writers)
 		}
 		aim.at(run)
 	}

@@ -1,13 +1,18 @@
-package main
+package killtest
 
 import (
+	"cmp"
+	"context"
+	"encoding/binary"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
 	"sync"
+	"sync/atomic"
 
+	"github.com/tidemark/tidemark/examples/kv/internal/engine"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -34,17 +39,17 @@ type work struct {
 const linesPerKey = 4
 
 // op returns put number seq, from 0, of a writer, or false if the writer has no more.
-func (w *work) op(writer, seq int) (op, bool, error) {
+func (w *work) op(writer, seq int) (engine.Op, bool, error) {
 	i := seq*w.writers + writer
 	if w.lines > 0 && i >= w.lines {
-		return op{}, false, nil
+		return engine.Op{}, false, nil
 	}
 	l, ok, err := w.in.line(w.start + i)
 	if !ok || err != nil {
-		return op{}, false, err
+		return engine.Op{}, false, err
 	}
-	key := lineKey(l.file, l.number/linesPerKey*linesPerKey)
-	return op{kind: opPut, key: key, value: fmt.Sprintf("%d.%d.%d %s", w.round, writer, seq, l.text)}, true, nil
+	key := fmt.Sprintf("%s:%07d", l.file, l.number/linesPerKey*linesPerKey)
+	return engine.Op{Kind: engine.Put, Key: key, Value: fmt.Sprintf("%d.%d.%d %s", w.round, writer, seq, l.text)}, true, nil
 }
 
 // ack is the report that a put has returned. The child writes it to its standard output in one
@@ -64,58 +69,60 @@ const (
 	ackSnapshotEnded = 1<<31 - 3 // the snapshot is durable, and the log is truncated
 )
 
+var le = binary.LittleEndian
+
 func appendAck(dst []byte, a ack) []byte {
-	return appendU64(appendU32(appendU32(dst, uint32(a.writer)), uint32(a.seq)), uint64(a.lsn))
+	dst = le.AppendUint32(dst, uint32(a.writer))
+	dst = le.AppendUint32(dst, uint32(a.seq))
+	return le.AppendUint64(dst, uint64(a.lsn))
 }
 
-func parseAck(s string) ack {
-	return ack{writer: int(u32(s)), seq: int(u32(s[4:])), lsn: wal.LSN(u64(s[8:]))}
+func parseAck(b []byte) ack {
+	return ack{writer: int(le.Uint32(b)), seq: int(le.Uint32(b[4:])), lsn: wal.LSN(le.Uint64(b[8:]))}
 }
-
-// crashSegment is the size of a segment in bytes. It is small, so that the log often rotates
-// and truncates.
-const crashSegment = 4 << 20
 
 // loader is the child process.
 type loader struct {
 	work
-	store *store
-	every int       // records from one snapshot to the next
+	store engine.Store
+	every int       // puts from one snapshot to the next
 	acks  io.Writer // not buffered: a kill must not lose reports
 
+	puts  atomic.Int64
 	due   chan struct{} // asks for a snapshot
 	halt  chan struct{} // closed after the first error
 	first sync.Once
 	err   error
 }
 
-func crashChild(c *command) error {
-	flags := flag.NewFlagSet("crash-child", flag.ContinueOnError)
-	flags.SetOutput(c.stderr)
+// ChildCommand is the command of kv with which Run starts its child.
+const ChildCommand = "crash-child"
+
+// Child loads input into the store in dir, and reports to its standard output.
+func Child(dir string, args []string, stderr io.Writer) (err error) {
+	flags := flag.NewFlagSet(ChildCommand, flag.ContinueOnError)
+	flags.SetOutput(stderr)
 	l := &loader{acks: os.Stdout, due: make(chan struct{}, 1), halt: make(chan struct{})}
 	flags.IntVar(&l.round, "round", 0, "")
 	flags.IntVar(&l.writers, "writers", 1, "")
 	flags.IntVar(&l.lines, "lines", 0, "")
 	flags.IntVar(&l.every, "snapshot", 1, "")
 	from := flags.Int("from", 0, "")
-	durable := flags.Bool("durable-reads", false, "")
-	if err := flags.Parse(c.args); err != nil {
-		return errUsage
+	if err := flags.Parse(args); err != nil {
+		return err
 	}
-	var err error
-	if l.in, err = findInput(flags.Args()); err != nil {
+	l.in, err = findInput(flags.Args())
+	if err != nil {
 		return err
 	}
 	l.in.files = l.in.files[*from:]
-	if l.store, err = openStore(c.dir, options{create: true, durableReads: *durable, segmentSize: crashSegment}); err != nil {
+	l.store, err = openStore(dir, wal.Options{})
+	if err != nil {
 		return err
 	}
-	l.store.onSnapshot = l.reportSnapshot
-	err = l.load()
-	state := l.store.state()
-	if cerr := l.store.close(); err == nil {
-		err = cerr
-	}
+	loadErr := l.load()
+	state, err := stateOf(l.store)
+	err = cmp.Or(loadErr, err, l.store.Close())
 	if err == nil {
 		done := appendAck(nil, ack{writer: ackDone, lsn: state.last})
 		_, err = l.acks.Write(append(done, state.digest[:]...))
@@ -128,10 +135,12 @@ func (l *loader) load() error {
 	var writers, snapshots sync.WaitGroup
 	snapshots.Go(func() {
 		for range l.due {
-			if _, err := l.store.snapshot(); err != nil {
+			l.reportSnapshot(ackSnapshot)
+			if err := l.store.Save(context.Background()); err != nil {
 				l.fail(fmt.Errorf("snapshot: %w", err))
 				return
 			}
+			l.reportSnapshot(ackSnapshotEnded)
 		}
 	})
 	for w := range l.writers {
@@ -148,12 +157,8 @@ func (l *loader) load() error {
 }
 
 // reportSnapshot reports a snapshot, so that the parent can kill the child while it is made.
-func (l *loader) reportSnapshot(begins bool) {
-	a := ack{writer: ackSnapshotEnded}
-	if begins {
-		a.writer = ackSnapshot
-	}
-	if _, err := l.acks.Write(appendAck(nil, a)); err != nil {
+func (l *loader) reportSnapshot(mark int) {
+	if _, err := l.acks.Write(appendAck(nil, ack{writer: mark})); err != nil {
 		l.fail(fmt.Errorf("reporting a snapshot: %w", err))
 	}
 }
@@ -174,7 +179,7 @@ func (l *loader) write(w int) error {
 		if !ok || err != nil {
 			return err
 		}
-		lsn, err := l.store.put(o.key, o.value)
+		lsn, err := l.store.Put(context.Background(), o.Key, o.Value)
 		if err != nil {
 			return err
 		}
@@ -182,7 +187,7 @@ func (l *loader) write(w int) error {
 		if _, err := l.acks.Write(buf); err != nil {
 			return errors.Join(errors.New("acknowledging"), err)
 		}
-		if lsn%wal.LSN(l.every) == 0 {
+		if l.puts.Add(1)%int64(l.every) == 0 {
 			select {
 			case l.due <- struct{}{}:
 			default: // a snapshot is being made
