@@ -1,0 +1,73 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"runtime"
+	"time"
+
+	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// series has one result for each round.
+type series []float64
+
+func (s *series) add(result float64) { *s = append(*s, result) }
+
+// addMillis adds the time that work takes.
+func (s *series) addMillis(work func() error) error {
+	start := time.Now()
+	err := work()
+	s.add(1e3 * time.Since(start).Seconds())
+	return err
+}
+
+func (s series) median() float64 { return rounds.Quantile(s, 0.5) }
+
+// interleave calls each turn once a round. Unlike in package rounds, a target stays open between its turns, and a turn
+// may have several results.
+func (p plan) interleave(turns ...func() error) error {
+	for range p.rounds {
+		for _, i := range rand.Perm(len(turns)) {
+			if err := p.settle(); err != nil {
+				return err
+			}
+			if err := turns[i](); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// settle keeps the next turn from paying for the garbage and the removed files of the last one.
+func (p plan) settle() error {
+	runtime.GC()
+	return files.OS().SyncDir(p.dir)
+}
+
+// goal judges a ratio.
+type goal func(ratio float64) string
+
+var verdicts = map[bool]string{true: "met", false: "missed"}
+
+func noGoal(float64) string { return "" }
+
+func atLeast(bound float64) goal {
+	return func(ratio float64) string { return fmt.Sprintf("at least %g: %s", bound, verdicts[ratio >= bound]) }
+}
+
+func atMost(bound float64) goal {
+	return func(ratio float64) string { return fmt.Sprintf("at most %g: %s", bound, verdicts[ratio <= bound]) }
+}
+
+// compare writes a row with the ratio of first to second.
+func (p plan) compare(name string, first, second series, judge goal) {
+	var ratios series
+	for round := range first {
+		ratios.add(first[round] / second[round])
+	}
+	fmt.Fprintf(p.out, "| %s | %.0f | %.0f | %.2f (%.2f to %.2f) | %s |\n", name, first.median(), second.median(),
+		ratios.median(), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75), judge(ratios.median()))
+}
