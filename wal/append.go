@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ func (l *Log) Append(data []byte) (LSN, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return 0, err
 	}
-	return firstOf(l.put(commit.Entry{Data: data}, waiting))
+	return firstOf(l.put(context.Background(), commit.Entry{Data: data}, waiting))
 }
 
 // manner says whether an append waits for its write.
@@ -35,8 +36,8 @@ const (
 	async
 )
 
-// put encodes e, and puts it into the queue.
-func (l *Log) put(e commit.Entry, by manner) (commit.Place, error) {
+// put encodes e, and puts it into the queue. Only an async append heeds ctx.
+func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place, error) {
 	var encoded commit.Batch
 	if l.codec != nil {
 		drafts := codec.Borrow()
@@ -45,7 +46,7 @@ func (l *Log) put(e commit.Entry, by manner) (commit.Place, error) {
 		e = commit.Entry{Batch: &encoded, First: e.First}
 	}
 	if by == async {
-		return l.line.AppendAsync(e)
+		return l.line.AppendAsync(ctx, e)
 	}
 	return l.line.Append(e)
 }
@@ -59,7 +60,7 @@ func firstOf(p commit.Place, err error) (LSN, error) {
 
 // AppendAsync gives the record its place after all earlier appends, and returns before it is
 // written. [Pending.Wait] waits until it is durable. AppendAsync itself waits only while the
-// log's buffer of 4 MiB is full. It copies data.
+// log's buffer of 4 MiB is full, and [Log.AppendContext] can end that wait. It copies data.
 //
 // If nobody waits, the log writes the record within about 1 ms. The next sync covers it, and starts
 // within Options.SyncEvery. Under SyncNone the log starts one only when a segment is full.
@@ -69,7 +70,7 @@ func (l *Log) AppendAsync(data []byte) (Pending, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(commit.Entry{Data: data}, async))
+	return l.pending(l.put(context.Background(), commit.Entry{Data: data}, async))
 }
 
 func (l *Log) mayAppend(size int) error {
@@ -92,7 +93,19 @@ func (l *Log) AppendAt(lsn LSN, data []byte) (Pending, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(commit.Entry{Data: data, First: lsn}, async))
+	return l.pending(l.put(context.Background(), commit.Entry{Data: data, First: lsn}, async))
+}
+
+// AppendContext is [Log.AppendAt] with a context. If lsn is 0, the record may get any LSN.
+//
+// If ctx has ended, or ends while the append waits for room in the buffer or for space on the disk,
+// AppendContext returns the error of ctx. The record is then certainly not in the log. Once
+// AppendContext has returned nil, ctx has no effect on the append.
+func (l *Log) AppendContext(ctx context.Context, lsn LSN, data []byte) (Pending, error) {
+	if err := cmp.Or(l.mayAppend(len(data)), ctx.Err()); err != nil {
+		return Pending{}, err
+	}
+	return l.pending(l.put(ctx, commit.Entry{Data: data, First: lsn}, async))
 }
 
 // AppendParts is [Log.AppendAt] for one record that is the concatenation of parts. It saves the
@@ -103,7 +116,7 @@ func (l *Log) AppendParts(lsn LSN, parts ...[]byte) (Pending, error) {
 	if err := l.mayAppend(e.Len()); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(e, async))
+	return l.pending(l.put(context.Background(), e, async))
 }
 
 // AppendBatch appends the batch in one step and returns the LSN of its first record. For a
@@ -116,7 +129,7 @@ func (l *Log) AppendBatch(b *Batch) (first LSN, err error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return 0, err
 	}
-	return firstOf(l.put(commit.Entry{Batch: &b.batch, First: b.first}, waiting))
+	return firstOf(l.put(context.Background(), commit.Entry{Batch: &b.batch, First: b.first}, waiting))
 }
 
 // AppendBatchAsync is [Log.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
@@ -129,7 +142,16 @@ func (l *Log) AppendBatchAsync(b *Batch) (Pending, error) {
 	if err := l.mayAppendBatch(b); err != nil {
 		return Pending{}, err
 	}
-	return l.pending(l.put(commit.Entry{Batch: &b.batch, First: b.first}, async))
+	return l.pending(l.put(context.Background(), commit.Entry{Batch: &b.batch, First: b.first}, async))
+}
+
+// AppendBatchContext is [Log.AppendBatchAsync] with a context, which works as in [Log.AppendContext].
+// It also ends the wait of a truncation for earlier appends, but not its read of a file.
+func (l *Log) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error) {
+	if err := cmp.Or(l.mayAppendBatch(b), ctx.Err()); err != nil {
+		return Pending{}, err
+	}
+	return l.pending(l.put(ctx, commit.Entry{Batch: &b.batch, First: b.first}, async))
 }
 
 func (l *Log) mayAppendBatch(b *Batch) error {

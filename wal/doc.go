@@ -43,7 +43,7 @@
 //	SyncNone      after the   nothing        the appends that no sync has covered
 //	              write
 //
-// The table is about Append and AppendBatch. AppendAsync, AppendAt and AppendBatchAsync return
+// The table is about Append and AppendBatch. The appends with a [Pending] as their result return
 // before the record is written. Under any policy, [Pending.Wait] and [Log.Sync] return once the
 // appends are durable. None of this holds if the disk acknowledges a sync that it did not do.
 //
@@ -61,6 +61,9 @@
 //
 // # An engine on top
 //
+// Start with package machine. It does the ordering, the snapshots, the replay and the truncation for an
+// engine. The rest of this section is for an engine that does these itself.
+//
 // An engine appends and applies a change under its own lock, so that it applies all changes in the
 // order of the log. It waits for the disk after it has unlocked:
 //
@@ -75,6 +78,9 @@
 //		err = p.Wait(ctx) // durable
 //	}
 //
+// AppendAt waits while the log's buffer is full. [Log.AppendContext] lets a context end that wait. To
+// undo a change, [Log.ReadAccepted] reads its record before it is durable.
+//
 // If Wait returns the error of ctx, the append goes on, and another Wait returns its outcome. After
 // any other error, the log may have lost a change that the engine has applied. Every later AppendAt
 // fails. Close the log, open it again, and build the state anew. The new state may have the change
@@ -83,7 +89,7 @@
 // Before the engine sends a message about a record, it waits for the record, with Wait or with
 // [Log.WaitDurable]. A vote in the meta has no LSN: wait for its Pending. Readers of the state see
 // changes that are not durable yet. If they must not, apply each change after its Wait, in the
-// order of the log, as examples/kv can.
+// order of the log, as package machine does.
 //
 // To save its state, the engine copies state and applied under its lock, and makes the copy
 // durable, for example with Replace of package files. Then it calls TruncateFront(applied+1). It
@@ -224,9 +230,9 @@
 //	truncate.go  TruncateFront, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered
-//	door.go      refuses a set, a journal, and a log without its journal
+//	door.go      refuses a set, a journal, a machine, and a log without its journal
 //	readonly.go  Open for reading
-//	read.go      Read
+//	read.go      Read; accepted.go reads the records that are not visible yet
 //	reader.go    Reader, Records, Follow; history.go checks the readers of a read-only log
 //	stats.go     counters; histogram.go counts durations
 //	scrub.go     verifies old segments in the background

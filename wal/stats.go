@@ -27,6 +27,10 @@ type Stats struct {
 	Segments    int // segments that the log has now
 	Holds       int // holds that are not released
 
+	// LiveBytes is the result of [Log.LiveBytes], or -1 if that would take I/O. Open reads no old
+	// segments. Their sizes are known after a replay of all records, or one call of Log.LiveBytes.
+	LiveBytes int64
+
 	// SyncAge is how long the oldest write or sync that runs now has run; 0: none runs. It covers
 	// all files in the log's directory, and the directory itself.
 	SyncAge time.Duration
@@ -80,6 +84,7 @@ func (s *statistics) snapshot() Stats {
 func (l *Log) Stats() Stats {
 	s := l.stats.snapshot()
 	s.Segments = len(*l.chain.List())
+	s.LiveBytes = l.chain.LiveBytes()
 	s.DroppedCalls = l.hooks.droppedCalls()
 	if l.disk != nil {
 		s.SyncAge = l.disk.Age()
@@ -90,6 +95,33 @@ func (l *Log) Stats() Stats {
 		s.Scrubbed, s.Passes, s.Damaged = l.scrub.bytes.Load(), l.scrub.passes.Load(), l.scrub.damaged.Load()
 	}
 	return s
+}
+
+// LiveBytes returns how many bytes the visible records keep on the disk. That is the sum of
+// SegmentInfo.Size over the segment with record FirstLSN() and all later ones, or 0 for an empty log. So a
+// TruncateFront lowers it by whole segments. It leaves out preallocated space, recycled files, and
+// the segments that only an archive needs.
+//
+// LiveBytes reads the head of each segment that nobody has read since Open. After that, a log that is
+// open for writing needs no I/O for it. If a head cannot be read, the errors are those of [Log.Read].
+func (l *Log) LiveBytes() (int64, error) {
+	l.look()
+	for {
+		if size := l.chain.LiveBytes(); size >= 0 {
+			return size, nil
+		}
+		list := l.chain.List()
+		err := list.LoadFrom(l.chain.First.Load())
+		if err != nil && l.viewer != nil {
+			_ = l.viewer.Look() // the writer may have dropped the file
+		}
+		if l.isClosed() {
+			return 0, ErrClosed
+		}
+		if err != nil && l.chain.List() == list {
+			return 0, err
+		}
+	}
 }
 
 // SegmentInfo describes one segment of the log.

@@ -91,13 +91,19 @@ func (l *Line) releaseFront(f *frontReserve) {
 	l.room.Broadcast() // for admitBack
 }
 
+// firstAccepted returns the first LSN that the log will have if all appends in the queue succeed.
+// Requires mu.
+func (l *Line) firstAccepted() LSN {
+	if known, _ := l.outcome(want{seq: l.mu.reset.seq, durable: !l.Relaxed}); !known {
+		return l.mu.reset.next
+	}
+	return l.chain.First.Load()
+}
+
 // firstReserved returns the first LSN that the log will have if all appends in the queue and all
 // TruncateFronts succeed. Requires mu.
 func (l *Line) firstReserved() LSN {
-	first := l.chain.First.Load()
-	if known, _ := l.outcome(want{seq: l.mu.reset.seq, durable: !l.Relaxed}); !known {
-		first = l.mu.reset.next
-	}
+	first := l.firstAccepted()
 	for _, f := range l.mu.fronts {
 		if f.seq >= l.mu.reset.seq {
 			first = max(first, f.first)

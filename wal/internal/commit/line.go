@@ -65,6 +65,7 @@ type Line struct {
 	chain  *chain.Chain
 	supply *supply.Supply
 	syncer *tail.Syncer
+	edge   *tail.Edge // its lock comes after mu
 
 	// No goroutine calls the file system while it holds the lock.
 	mu struct {
@@ -78,6 +79,7 @@ type Line struct {
 		queue   queue     // appends that no leader has taken
 		spare   queue     // memory for the next queue; empty while a leader uses it
 		turn    []tail.Op // appends that the leader writes now; nobody changes them
+		turnBuf []byte    // their drafts, which the leader changes: see tail.Edge
 		backlog backlog   // appends that wait for room in the queue
 		next    LSN       // of the next record
 		seq     uint64    // position of the newest append
@@ -112,7 +114,7 @@ type Line struct {
 // New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which
 // Close ends.
 func New(c Config, ch *chain.Chain, t *tail.Tail) *Line {
-	l := &Line{Config: c, chain: ch, supply: t.Supply(), syncer: t.Syncer()}
+	l := &Line{Config: c, chain: ch, supply: t.Supply(), syncer: t.Syncer(), edge: t.Edge()}
 	l.room.L = &l.mu
 	l.mu.lead = &lead{Tail: t}
 	l.mu.next = ch.Last.Load() + 1
@@ -198,6 +200,13 @@ func (l *Line) Failure() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.failed
+}
+
+// NextLSN returns the LSN that the next record gets. It goes down when the log loses appends.
+func (l *Line) NextLSN() LSN {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.next
 }
 
 // Status is the state of a Line at one moment.

@@ -24,7 +24,7 @@ func TestLeadPassesOverAWaiterThatMayLeave(t *testing.T) {
 		lead := l.take() // somebody's sync is in progress
 		l.mu.Unlock()
 		leaves, cancel := context.WithCancel(ctx)
-		first, err := l.AppendAsync(record("its waiter leaves"))
+		first, err := l.AppendAsync(context.Background(), record("its waiter leaves"))
 		require.NoError(t, err)
 		left, later := make(chan error), make(chan error)
 		go func() { left <- l.Wait(leaves, first.Seq) }()
@@ -75,7 +75,7 @@ func TestLargeBatchThatIsRefusedLetsTheNextOneThrough(t *testing.T) {
 				_ = l.lead(func(*tail.Tail) error { close(hung); <-goOn; return nil })
 			}()
 			<-hung
-			_, err := l.AppendAsync(record("in the queue"))
+			_, err := l.AppendAsync(context.Background(), record("in the queue"))
 			require.NoError(t, err)
 			refused, passed := make(chan error, 1), make(chan error, 1)
 			go func() {
@@ -107,7 +107,7 @@ func TestLoneWaiterWithAContextIsOneCommitter(t *testing.T) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for range 10 {
-		p, err := l.AppendAsync(record("alone"))
+		p, err := l.AppendAsync(context.Background(), record("alone"))
 		require.NoError(t, err)
 		require.NoError(t, l.Wait(ctx, p.Seq))
 	}

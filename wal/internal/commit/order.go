@@ -115,7 +115,7 @@ type Place struct {
 func (l *Line) Append(e Entry) (Place, error) { return l.append(e, want{durable: !l.Relaxed}) }
 
 func (l *Line) append(e Entry, w want) (Place, error) {
-	p, s, err := l.enqueue(e, &w)
+	p, s, err := l.enqueue(context.Background(), e, &w)
 	if err == nil {
 		err = l.await(context.Background(), w, s)
 	}
@@ -124,16 +124,16 @@ func (l *Line) append(e Entry, w want) (Place, error) {
 
 // AppendAsync puts a copy of e into the queue and returns. The log writes e within about HandAfter.
 // Wait returns once e is durable. AppendAsync waits only for room in the queue and, on a full disk,
-// for space. A truncation may also wait for earlier appends. After an error e is not in the log and
-// will not appear.
-func (l *Line) AppendAsync(e Entry) (Place, error) {
-	p, _, err := l.enqueue(e, nil)
+// for space. A truncation may also wait for earlier appends. If ctx ends during such a wait, the error is
+// that of ctx. After an error e is not in the log and will not appear.
+func (l *Line) AppendAsync(ctx context.Context, e Entry) (Place, error) {
+	p, _, err := l.enqueue(ctx, e, nil)
 	return p, err
 }
 
 // enqueue puts e into the queue. If the caller is going to wait for e, w says for what. Then
 // enqueue sets w.seq, and returns the caller's next step.
-func (l *Line) enqueue(e Entry, w *want) (p Place, s step, err error) {
+func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, err error) {
 	var t try
 	for {
 		l.mu.Lock()
@@ -156,10 +156,10 @@ func (l *Line) enqueue(e Entry, w *want) (p Place, s step, err error) {
 			return p, s, nil
 		}
 		if o == mustWait {
-			l.room.Wait()
+			l.awaitRoom(ctx)
 		}
 		l.mu.Unlock()
-		err = l.overcome(o, &t)
+		err = l.overcome(ctx, o, &t)
 	}
 }
 
@@ -194,21 +194,30 @@ const (
 var mustWait = &obstacle{kind: obstacleWait}
 
 // overcome removes the obstacle o. Its caller then calls admit again. An error fails the append.
-func (l *Line) overcome(o *obstacle, t *try) error {
+func (l *Line) overcome(ctx context.Context, o *obstacle, t *try) error {
 	switch o.kind {
 	case obstacleFull:
-		o.lead.cut = o.lead.Write()
-		l.settle(o.lead, want{seq: nothing})
+		if ctx.Done() == nil {
+			l.writeForOthers(o.lead)
+		} else {
+			go l.writeForOthers(o.lead)
+		}
 	case obstacleSpace:
-		return l.findSpace(o.size, o.misses)
+		return l.findSpace(ctx, o.size, o.misses)
 	case obstacleAppend:
-		_ = l.wait(context.Background(), want{seq: o.seq, durable: true}) // the error is of the other append
+		_ = l.wait(ctx, want{seq: o.seq, durable: true, passive: ctx.Done() != nil}) // the error is of the other append
 	case obstacleEnd:
 		end, err := l.findEnd(o)
 		t.end = end
 		return err
 	}
-	return nil
+	return ctx.Err()
+}
+
+// writeForOthers makes the turn t, which has no append of the caller.
+func (l *Line) writeForOthers(t *lead) {
+	t.cut = t.Write()
+	l.settle(t, want{seq: nothing})
 }
 
 // admit returns nil if e can be queued now, and otherwise the obstacle. An error fails e. Requires

@@ -50,6 +50,7 @@ func (l *Line) conclude(t *lead, w want) (woken *waiter, s step) {
 // noteTurn notes how far the turn t has brought the stream, and what failed. Requires mu.
 func (l *Line) noteTurn(t *lead, now tail.State, counts tail.Counts) {
 	l.mu.turn, l.mu.written, l.mu.synced, l.mu.syncing = nil, now.Written, now.Synced, now.Syncing
+	l.mu.turnBuf = nil
 	l.mu.due.note(t, now)
 	if now.Failed != nil && l.mu.failed == nil {
 		l.fail(t, now)

@@ -1,6 +1,9 @@
 package commit
 
-import "errors"
+import (
+	"context"
+	"errors"
+)
 
 // stall says which appends must find space before they are queued. It begins when an append finds
 // no space. An append that finds none during a stall fails alone, and gets no LSN.
@@ -45,8 +48,8 @@ func (s *stall) noteMiss(size int64, err error) {
 // findSpace makes a segment ready that has room for an append of size bytes. misses is stall.misses
 // from when the caller found that it needs one. If findSpace returns nil, the caller calls admit
 // again.
-func (l *Line) findSpace(size int64, misses uint64) error {
-	t, err := l.acquire(func(t *lead) error {
+func (l *Line) findSpace(ctx context.Context, size int64, misses uint64) error {
+	t, err := l.acquire(ctx, func(t *lead) error {
 		switch s := &l.mu.stall; {
 		case l.refusal() != nil || !s.stops(size):
 			return errChanged
@@ -62,7 +65,13 @@ func (l *Line) findSpace(size int64, misses uint64) error {
 	if err != nil {
 		return err
 	}
-	if err = t.FindSpace(size); t.Failed() != nil { // admit returns the failure
+	return detach(ctx, func() error { return l.search(t, size) })
+}
+
+// search is the turn of findSpace.
+func (l *Line) search(t *lead, size int64) error {
+	err := t.FindSpace(size)
+	if t.Failed() != nil { // admit returns the failure
 		err = nil
 	}
 	t.noSpace = err

@@ -85,7 +85,7 @@ func (l *Line) isSyncing(w want) bool {
 //	leader                              the caller of park
 //	removes w from the list
 //	                                    sees that ctx has ended
-//	wakes w, without the lock           finds w removed: returns the outcome
+//	wakes w, without the lock           finds w removed: returns the outcome or the lead
 func (l *Line) park(ctx context.Context, w *waiter) (t *lead, err error) {
 	defer l.mu.waiters.release(w)
 	done := ctx.Done()
@@ -105,20 +105,23 @@ func (l *Line) park(ctx context.Context, w *waiter) (t *lead, err error) {
 		return nil, ctx.Err()
 	}
 	<-w.wake
-	return nil, w.err
+	return w.lead, w.err
 }
 
 // acquire waits for the lead and calls begin with it, under the lock. If begin returns an error,
-// acquire gives the lead back and returns the error.
-func (l *Line) acquire(begin func(*lead) error) (*lead, error) {
+// acquire gives the lead back and returns the error. If ctx ends first, acquire returns its error.
+func (l *Line) acquire(ctx context.Context, begin func(*lead) error) (*lead, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.take()
 	if t == nil {
 		w := l.mu.waiters.push(want{seq: leadOnly})
 		l.mu.Unlock()
-		t, _ = l.park(context.Background(), w)
+		t, _ = l.park(ctx, w)
 		l.mu.Lock()
+		if t == nil {
+			return nil, ctx.Err()
+		}
 	}
 	l.mu.gather.proxy = true
 	if err := begin(t); err != nil {
@@ -137,7 +140,7 @@ func (l *Line) lead(f func(*tail.Tail) error) error {
 	if err := l.Ended(); err != nil {
 		return err
 	}
-	t, err := l.acquire(func(t *lead) error {
+	t, err := l.acquire(context.Background(), func(t *lead) error {
 		if err := l.ended(); err != nil {
 			return err
 		}
@@ -187,6 +190,7 @@ func (l *Line) begin(t *lead, w want) *lead {
 	t.turn = turn{waited: q.waited, durable: w.durable || l.syncWanted()}
 	t.Round = tail.Round{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
 	l.mu.taken, l.mu.turn = l.mu.seq, q.ops
+	l.mu.turnBuf = q.buf
 	*q, l.mu.spare = l.mu.spare, queue{}
 	q.clear()
 	l.mu.gather.end(l.mu.waiters.durable)

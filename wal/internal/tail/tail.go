@@ -36,7 +36,7 @@ type Events struct {
 }
 
 // Tail writes the newest segment of a log, and begins the next one when it is full. Only the
-// leader may call its methods, except for Supply and Syncer. Once a write or a sync has failed, the
+// leader may call its methods, except for Supply, Syncer and Edge. Once a write or a sync has failed, the
 // Tail writes nothing more: see [Tail.Failed].
 type Tail struct {
 	// Set by New, then read-only.
@@ -76,6 +76,7 @@ type Tail struct {
 
 	Round Round // the leader fills it in, and calls Write
 
+	edge   Edge
 	syncer *Syncer
 	counts Counts
 	failed error // fatal: the Tail writes nothing more; nil: it has not failed

@@ -177,6 +177,7 @@ func (t *Tail) wrote(ops []Op, size int64) {
 	}
 	t.grew()
 	t.unmarked = t.active.Off()
+	t.moveEdge()
 	t.counts.Groups++
 	t.counts.Bytes += uint64(size)
 	t.supply.Wrote(size, recordsIn(ops), uint64(p.last+1-t.first()))
