@@ -15,10 +15,17 @@ const tries = 2000
 
 // Lock locks m.
 func (m *Mutex) Lock() {
+	if !m.Spin() {
+		m.Mutex.Lock()
+	}
+}
+
+// Spin tries for a moment to lock m, and reports whether it has.
+func (m *Mutex) Spin() bool {
 	for range tries {
 		if m.TryLock() {
-			return
+			return true
 		}
 	}
-	m.Mutex.Lock()
+	return false
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -21,7 +23,11 @@ type Batch struct {
 	parts    []*Part // those beyond its length are for reuse
 	byStream map[*Stream]*Part
 	byName   map[string]*Part // the parts that create
+
+	ownerPass // for package machine; Reset keeps it
 }
+
+type ownerPass = owner.Pass
 
 // Stream returns the part of the batch for st, and adds one if there is none. The part is valid
 // until [Batch.Reset].
@@ -151,22 +157,30 @@ func (p *Part) First() LSN { return p.got }
 
 // AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
 // are those of the methods of Stream that make these changes. They name the stream that refused.
-func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, false) }
+func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, owner.Granted(b), false) }
 
 // AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
 // done when all earlier appends are done. If the log loses the batch, all its streams refuse
 // changes until a Wait or Sync has returned the error.
-func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) { return s.submitParts(b.parts, async) }
+func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) {
+	return s.AppendBatchContext(context.Background(), b)
+}
+
+// AppendBatchContext is [Set.AppendBatchAsync] with a context. If ctx has ended, or ends while the batch
+// waits, the error is that of ctx. The batch has then changed nothing: see [wal.Log.AppendContext].
+func (s *Set) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error) {
+	return s.submitParts(ctx, b.parts, owner.Granted(b), async)
+}
 
 // change makes the changes of p, and returns once they are durable.
-func (s *Set) change(p *Part) error { return s.submitAndWait([]*Part{p}, true) }
+func (s *Set) change(p *Part) error { return s.submitAndWait([]*Part{p}, 0, true) }
 
 // submitAndWait returns once the changes are visible, or durable. It repeats those that may take the
 // space of KeepFree, since the log drops them too if an earlier append does not fit.
-func (s *Set) submitAndWait(parts []*Part, durable bool) error {
+func (s *Set) submitAndWait(parts []*Part, granted owner.Kinds, durable bool) error {
 	const most = 8 // attempts
 	for attempts := 1; ; attempts++ {
-		p, err := s.submitParts(parts, waiting)
+		p, err := s.submitParts(context.Background(), parts, granted, waiting)
 		switch {
 		case err != nil:
 			return err
@@ -187,7 +201,7 @@ func (s *Set) submitAndWait(parts []*Part, durable bool) error {
 
 func (p *Part) grows() bool { return p.creates || len(p.ends) > 0 }
 
-func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
+func (s *Set) submitParts(ctx context.Context, parts []*Part, granted owner.Kinds, by sender) (Pending, error) {
 	var size int64
 	for _, p := range parts {
 		if !p.creates && (p.stream == nil || p.stream.set != s) {
@@ -208,10 +222,10 @@ func (s *Set) submitParts(parts []*Part, by sender) (Pending, error) {
 			p.compress(s, buf)
 		}
 	}
-	return s.submit(by, func(d *draft) error {
+	return s.submit(ctx, by, func(d *draft) error {
 		grows := false
 		for _, p := range parts {
-			if err := p.stage(s, d); err != nil {
+			if err := p.stage(s, d, granted); err != nil {
 				return p.fail(err)
 			}
 			grows, d.drops = grows || p.grows(), d.drops || p.kept
@@ -252,8 +266,8 @@ func (p *Part) check(most sizes) error {
 }
 
 // stage adds the ops of p to d, if they fit the stream. Requires order.
-func (p *Part) stage(s *Set, d *draft) error {
-	b, err := p.begin(s, d)
+func (p *Part) stage(s *Set, d *draft, granted owner.Kinds) error {
+	b, err := p.begin(s, d, granted)
 	if err != nil {
 		return err
 	}
@@ -275,6 +289,7 @@ func (p *Part) stage(s *Set, d *draft) error {
 		return &wal.ConflictError{Want: p.first, Next: b.next}
 	}
 	if p.hasMeta {
+		b.owned = machinefmt.IsRoot(p.meta)
 		add(streamop.Meta, 0, p.meta)
 	}
 	start := 0
@@ -306,10 +321,13 @@ func (p *Part) stage(s *Set, d *draft) error {
 }
 
 // begin sets p.id, and returns the bounds of the stream before the changes of p.
-func (p *Part) begin(s *Set, d *draft) (bounds, error) {
+func (p *Part) begin(s *Set, d *draft, granted owner.Kinds) (bounds, error) {
 	if !p.creates {
 		p.id = p.stream.id
-		return p.stream.admit()
+		if p.deletes { // any caller may delete the stream of a machine
+			granted |= owner.Machines
+		}
+		return p.stream.admit(granted)
 	}
 	s.lock()
 	st := s.mu.byName[p.name]

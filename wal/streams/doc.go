@@ -7,7 +7,10 @@
 //
 // # An engine on top
 //
-// Each shard follows the rules for an engine in package wal, with a snapshot of its own. Let applied be
+// Start with package machine, which runs on a stream too. Such a stream refuses the changes of other
+// callers with [wal.ErrOwned], except for Delete.
+//
+// Otherwise each shard follows the rules for an engine in package wal, with its own snapshot. Let applied be
 // the last LSN in that snapshot. A set has no options for a single stream, so these steps replace them:
 //
 //	MustExist   if there is a snapshot, call Set.Stream, and otherwise Set.OpenOrCreate
@@ -77,6 +80,8 @@
 //	batch.go    Batch, and the rules for a change
 //	compress.go compresses records
 //	order.go    the order of changes; loss.go undoes those that the log has lost
+//	cancel.go   lets a context end the wait for that order
+//	durable.go  DurableLSN
 //	table.go    the visible state, and how each op changes it; places.go has the positions
 //	keeper.go   the background work: recap.go, index.go and reclaim.go
 //	census.go   chooses the segments to drop; move.go copies their live records

@@ -21,6 +21,10 @@ var (
 // errNameTaken is the fs.ErrExist of a stream. An error of the file system may be fs.ErrExist too.
 var errNameTaken = fmt.Errorf("%w", fs.ErrExist)
 
+// errOwned refuses a change of a machine's stream.
+var errOwned = fmt.Errorf("%w: the stream has a state machine: open it with package machine and Options.Set, and call Machine.Do",
+	wal.ErrOwned)
+
 // fail adds the name of st to err.
 func (st *Stream) fail(err error) error { return named(st.name, err) }
 

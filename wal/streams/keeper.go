@@ -220,7 +220,7 @@ func (s *Set) indexIsOlder(part, spare int64) bool {
 // step appends the ops that stage adds, and returns once they are visible. With kept they may take
 // the space of KeepFree.
 func (s *Set) step(kept bool, stage func(*draft)) error {
-	p, err := s.submit(maintenance, func(d *draft) error {
+	p, err := s.submit(context.Background(), maintenance, func(d *draft) error {
 		d.kept = kept
 		stage(d)
 		return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // This file handles ops that the log has accepted and could not write, as on a full disk. The log
@@ -32,6 +33,13 @@ func (q *queue) refusal(st *Stream) error {
 		cause = wal.ErrNoSpace
 	}
 	return fmt.Errorf("an earlier append is lost, call Sync: %w", cause)
+}
+
+// hasLostOps reports whether the queue may have ops that the log will never write. It does not wait.
+// Requires order.
+func (s *Set) hasLostOps() bool {
+	line := source.Of(s.log).Line
+	return line.NextLSN() < s.order.next || line.Failure() != nil
 }
 
 // rollBack waits for the outcome of all accepted ops, and forgets those that the log has lost. It

@@ -3,6 +3,7 @@ package streams
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -232,5 +233,28 @@ func TestRestartsLeaveRoomForATruncation(t *testing.T) {
 		w.ok(big.TruncateFront(big.LastLSN()))
 		time.Sleep(mostPause)
 		w.fill("big", 50, 2*kib)
+	})
+}
+
+func TestLostCreationDoesNotTakeItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := lossyWorld(t, wal.SyncAlways)
+		var b Batch
+		b.Create("c", 7)
+		w.lose(&b)
+		require.ErrorIs(t, second(w.Stream("c")), fs.ErrNotExist)
+		w.ok(second(w.Create("c", 1)))
+		require.ErrorIs(t, w.Sync(), wal.ErrNoSpace)
+		w.keeps("a 1: a1; b 1:; c 1:; large 1:")
+	})
+}
+
+func TestLostDeletionIsReportedAsALoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := lossyWorld(t, wal.SyncAlways)
+		var b Batch
+		b.Stream(w.add("a")).Delete()
+		w.lose(&b)
+		require.ErrorIs(t, second(w.add("a").Append(nil)), wal.ErrNoSpace)
 	})
 }

@@ -70,6 +70,7 @@ func open(dir string, o Options) (s *Set, err error) {
 		logger: cmp.Or(o.Log.Logger, slog.New(slog.DiscardHandler)).With("set", cmp.Or(o.Log.Name, dir))}
 	s.options.Log.SegmentSize, s.options.Log.MaxRecordSize, s.options.Log.KeepFree = s.sizes.segment, int(s.sizes.record), s.sizes.keepFree
 	s.close = sync.OnceValue(s.shutDown)
+	s.orderGate = make(chan struct{}, 1)
 	s.keeper.init()
 
 	// The set checks the sizes itself. It must be able to move a record that an earlier run accepted.

@@ -79,18 +79,12 @@ func (d *draft) reset() {
 
 // submit calls stage under order, and hands the ops of the draft to the log. After an error
 // nothing has changed. It may call stage twice.
-func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
+func (s *Set) submit(ctx context.Context, by sender, stage func(*draft) error) (Pending, error) {
 	if s.readOnly {
 		return Pending{}, wal.ErrReadOnly
 	}
 	d := drafts.Get().(*draft)
-	s.order.Lock()
-	p, again, err := s.try(by, d, stage)
-	if again {
-		d.reset()
-		p, _, err = s.try(by, d, stage)
-	}
-	s.order.Unlock()
+	p, err := s.tryInOrder(ctx, by, d, stage)
 	if err == nil && d.drops {
 		if s.keeper.freed.Store(true); by == async {
 			s.keeper.kick()
@@ -104,9 +98,30 @@ func (s *Set) submit(by sender, stage func(*draft) error) (Pending, error) {
 	return p, err
 }
 
-// try is one attempt of submit. again says that it has failed because the log had lost earlier ops.
+// tryInOrder is the part of submit that holds order. If the log has lost earlier ops, it tries once more.
+func (s *Set) tryInOrder(ctx context.Context, by sender, d *draft, stage func(*draft) error) (Pending, error) {
+	if err := s.lockOrder(ctx); err != nil {
+		return Pending{}, err
+	}
+	p, stale, err := s.try(ctx, by, d, stage)
+	for retried := false; stale; retried = true {
+		var lost bool
+		if err := s.detach(ctx, func() { lost = s.rollBack() }); err != nil {
+			return Pending{}, err
+		}
+		if !lost || retried {
+			break
+		}
+		d.reset()
+		p, stale, err = s.try(ctx, by, d, stage)
+	}
+	s.order.Unlock()
+	return p, err
+}
+
+// try is one attempt of submit. stale says that it may have failed because the log had lost earlier ops.
 // Requires order.
-func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, again bool, err error) {
+func (s *Set) try(ctx context.Context, by sender, d *draft, stage func(*draft) error) (p Pending, stale bool, err error) {
 	if by != maintenance && s.closed.Load() {
 		return p, false, wal.ErrClosed
 	}
@@ -116,13 +131,13 @@ func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, aga
 	}
 	s.order.prune(visible)
 	if err := stage(d); err != nil {
-		return p, false, err
+		return p, s.hasLostOps(), err
 	}
 	size := s.journal.add(d.ops...) // before the log has them, since it may show them at once
-	written, err := d.appendTo(s.log, s.order.next)
+	written, err := d.appendTo(ctx, s.log, s.order.next)
 	if err != nil {
 		s.journal.cut(size)
-		return p, s.rollBack(), err
+		return p, err != ctx.Err(), err
 	}
 	s.order.accept(d, written, by)
 	for i := range d.ops {
@@ -140,8 +155,8 @@ func (s *Set) try(by sender, d *draft, stage func(*draft) error) (p Pending, aga
 const applyEvery = 64 << 10
 
 // appendTo appends d to the log, at position pos.
-func (d *draft) appendTo(log *wal.Log, pos LSN) (wal.Pending, error) {
-	if len(d.ops) == 1 && !d.kept && d.root == nil {
+func (d *draft) appendTo(ctx context.Context, log *wal.Log, pos LSN) (wal.Pending, error) {
+	if len(d.ops) == 1 && !d.kept && d.root == nil && ctx.Done() == nil {
 		return log.AppendParts(pos, d.ops[0].AppendHeader(d.header[:0]), d.ops[0].Body)
 	}
 	b := &d.batch
@@ -159,7 +174,7 @@ func (d *draft) appendTo(log *wal.Log, pos LSN) (wal.Pending, error) {
 	if d.kept {
 		b.UseKeptSpace()
 	}
-	return log.AppendBatchAsync(b)
+	return log.AppendBatchContext(ctx, b)
 }
 
 // accept notes that the log has accepted d.

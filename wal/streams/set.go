@@ -43,6 +43,10 @@ type Set struct {
 		view
 	}
 
+	// orderGate holds one while a goroutine waits for order on behalf of a caller with a context. So
+	// cancelled calls do not pile up goroutines while the disk hangs.
+	orderGate chan struct{}
+
 	// No goroutine calls the file system while it holds mu.
 	mu struct {
 		spin.Mutex

@@ -1,9 +1,12 @@
 package streams
 
 import (
+	"context"
 	"errors"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -11,6 +14,8 @@ import (
 // Stream is one log in a [Set]. Its methods work like those of [wal.Log] with the same names, and
 // are safe for concurrent use. It needs no Close. Once it is deleted, it is empty, and its methods
 // return [ErrDeleted].
+//
+// If package machine keeps its state in the stream, all changes except for Delete return [wal.ErrOwned].
 type Stream struct {
 	// Set when the stream is created, then read-only.
 	set       *Set
@@ -32,6 +37,7 @@ type bounds struct {
 	first, next LSN
 	rewinds     uint64
 	deleted     bool
+	owned       bool // the meta is the root of a machine
 }
 
 // accepted returns the bounds of st after all ops that the log has accepted. Requires order, but
@@ -40,7 +46,7 @@ func (st *Stream) accepted() bounds {
 	if st.queued {
 		return st.ahead
 	}
-	return bounds{st.first, st.next(), st.rewinds, st.deleted}
+	return bounds{st.first, st.next(), st.rewinds, st.deleted, machinefmt.IsRoot(st.meta)}
 }
 
 // Name returns the name of the stream.
@@ -81,7 +87,7 @@ func (st *Stream) Meta() []byte {
 // The errors are those of [wal.Log.Append], and [ErrDeleted]. After [wal.ErrUnknownOutcome] the
 // record may be in the stream. After any other error it is certainly not.
 func (st *Stream) Append(data []byte) (LSN, error) {
-	p, err := st.append(0, data, waiting)
+	p, err := st.append(context.Background(), 0, data, waiting)
 	if err == nil {
 		err = p.waitVisible()
 	}
@@ -96,7 +102,9 @@ func (st *Stream) Append(data []byte) (LSN, error) {
 //
 // If a full disk loses the record, further changes of this stream fail until a Wait on it or a Sync
 // has returned the error. Other streams go on.
-func (st *Stream) AppendAsync(data []byte) (Pending, error) { return st.append(0, data, async) }
+func (st *Stream) AppendAsync(data []byte) (Pending, error) {
+	return st.append(context.Background(), 0, data, async)
+}
 
 // AppendAt is [Stream.AppendAsync] for a record that must get that LSN. If it would get another
 // one, the error is a [wal.ConflictError], and the stream is as it was.
@@ -104,10 +112,17 @@ func (st *Stream) AppendAt(lsn LSN, data []byte) (Pending, error) {
 	if lsn == 0 {
 		return Pending{}, st.fail(errors.New("AppendAt LSN 0, want 1 or higher"))
 	}
-	return st.append(lsn, data, async)
+	return st.append(context.Background(), lsn, data, async)
 }
 
-func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
+// AppendContext is [Stream.AppendAt] with a context. If lsn is 0, the record may get any LSN. If ctx has
+// ended, or ends while the append waits, the error is that of ctx. The record is then certainly not in
+// the stream: see [wal.Log.AppendContext].
+func (st *Stream) AppendContext(ctx context.Context, lsn LSN, data []byte) (Pending, error) {
+	return st.append(ctx, lsn, data, async)
+}
+
+func (st *Stream) append(ctx context.Context, want LSN, data []byte, by sender) (Pending, error) {
 	if err := tooLarge("a record", int64(len(data)), st.set.sizes.record); err != nil {
 		return Pending{}, st.fail(err)
 	}
@@ -118,8 +133,8 @@ func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
 		record = st.set.compress(buf, data)
 	}
 	var lsn LSN
-	p, err := st.set.submit(by, func(d *draft) error {
-		b, err := st.admit()
+	p, err := st.set.submit(ctx, by, func(d *draft) error {
+		b, err := st.admit(0)
 		if err != nil {
 			return st.fail(err)
 		}
@@ -137,11 +152,15 @@ func (st *Stream) append(want LSN, data []byte, by sender) (Pending, error) {
 	return p, err
 }
 
-// admit returns the accepted bounds of st, or why it takes no change. Requires order.
-func (st *Stream) admit() (bounds, error) {
+// admit returns the accepted bounds of st, or why it takes no change from a caller with that grant.
+// Requires order.
+func (st *Stream) admit(granted owner.Kinds) (bounds, error) {
 	b := st.accepted()
 	if b.deleted {
 		return b, ErrDeleted
+	}
+	if b.owned && (granted|owner.Granted(&st.set.options.Log))&owner.Machines == 0 {
+		return b, errOwned
 	}
 	return b, st.set.order.refusal(st)
 }

@@ -44,6 +44,7 @@ type state struct {
 	meta    []byte
 	rewinds uint64 // counts its backs and resets
 	deleted bool
+	proof   proof
 }
 
 func (s *state) next() LSN { return s.first + LSN(s.places.len) }
@@ -253,6 +254,7 @@ func (t *table) back(st *Stream, next LSN) {
 	t.keep(st, 0, int(next-st.first))
 	st.rewinds++
 	st.rewind(next, false)
+	st.proof.truncateBack(next - 1)
 }
 
 func (t *table) reset(st *Stream, next LSN) {
@@ -260,6 +262,7 @@ func (t *table) reset(st *Stream, next LSN) {
 	st.first = next
 	st.rewinds++
 	st.rewind(next, true)
+	st.proof = proof{}
 }
 
 // move gives a record its new position. The stream may have dropped or replaced the record since
@@ -272,6 +275,7 @@ func (t *table) move(st *Stream, pos LSN, o *op) {
 	if p := st.places.at(at); p.Pos == o.Arg {
 		p.Pos = pos
 		st.places.set(at, p)
+		st.proof.noteMove(o.LSN, o.Arg)
 	}
 }
 

@@ -125,6 +125,8 @@ func (s *Set) adopt(t *table, replaced bool) {
 		}
 		if replaced || st.rewinds != fresh.rewinds || fresh.first < st.first || fresh.next() < st.next() {
 			st.rewind(min(st.first, fresh.first), true)
+		} else {
+			fresh.proof.durable = st.proof.durable
 		}
 		st.state = fresh.state
 		t.all[i], t.byID[st.id], t.byName[st.name] = st, st, st
