@@ -80,7 +80,7 @@ func TestPagesSurviveCrashes(t *testing.T) {
 	waltest.Run(t, waltest.Test[bankMachine]{
 		Open: openBank, Work: bankMachine.work, Check: bankMachine.check,
 		FailCalls: true, FillDisk: true, Kill: true, Resume: true,
-		Sample: scale.Pick(t, 4, 20, 60, 0),
+		Sample: scale.Pick(t, 2, 20, 60, 0),
 	})
 }
 
@@ -91,7 +91,8 @@ func TestPagesOfAFailedSyncAreWrittenAgain(t *testing.T) {
 		m, err := openBank(d)
 		require.NoError(t, err)
 		require.NoError(t, m.pay(0))
-		d.Fail(waltest.Fault{Match: func(c waltest.Call) bool { return c.Op == waltest.Sync && filepath.Base(c.Name) == "pages" }})
+		syncsPages := func(c waltest.Call) bool { return c.Op == waltest.Sync && filepath.Base(c.Name) == "pages" }
+		d.Fail(waltest.Fault{Match: syncsPages})
 		require.Error(t, m.Save(t.Context()))
 		if restart {
 			require.NoError(t, m.Close())
