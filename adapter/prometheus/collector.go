@@ -49,7 +49,12 @@ func NewCollector() *Collector { return new(Collector) }
 //
 // Add returns [ErrDuplicate], [wal.ErrClosed] if l is closed, or an error that names an invalid
 // argument. After an error nothing has changed.
-func (c *Collector) Add(name string, l *wal.Log) error { return c.add(name, source{log: l}) }
+func (c *Collector) Add(name string, l *wal.Log) error {
+	if l != nil {
+		_, _ = l.LiveBytes() // the first call may open files, and a scrape must not wait for the disk
+	}
+	return c.add(name, source{log: l})
+}
 
 // AddSet is [Collector.Add] for a set of streams. It reports the log of the set, and totals over all
 // streams. No series belongs to one stream. Logs and sets share their names, and

@@ -9,7 +9,7 @@
 //
 // # Metrics
 //
-// Each series has the label "log", with the name from [Collector.Add]. A log has 42 series.
+// Each series has the label "log", with the name from [Collector.Add]. A log has 43 series.
 // Counters and histograms start at 0 when the log is opened.
 //
 //	tidemark_wal_state                      1 for the current state, 0 for the other four
@@ -23,6 +23,7 @@
 //	tidemark_wal_unsynced_records           visible records that a power loss may lose
 //	tidemark_wal_held_records               records that holds protect from TruncateFront
 //	tidemark_wal_segments                   segments that the log has now
+//	tidemark_wal_live_bytes                 bytes in the segments from the first record on
 //	tidemark_wal_sync_age_seconds           how long the oldest write or sync that runs now has run
 //	tidemark_wal_sync_duration_seconds      histogram of syncs
 //	tidemark_wal_commit_duration_seconds    histogram of the longest wait in each group commit
@@ -38,7 +39,8 @@
 // On a nearly full disk, small appends may succeed while large ones fail. The state is then "ok",
 // and no_space_total rises.
 //
-// No series has the bytes of a plain log on disk, since counting them would take I/O.
+// The series live_bytes follows [wal.Log.LiveBytes]. It is missing while the head of a segment cannot be
+// read. Each scrape then tries to read that head again.
 //
 // # Sets
 //

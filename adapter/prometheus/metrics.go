@@ -43,6 +43,7 @@ var metrics = []metric{
 		func(s *snapshot) uint64 { return s.held }),
 	number(gauge, "segments", "Segments that the log has now.",
 		func(s *snapshot) uint64 { return uint64(s.stats.Segments) }),
+	liveBytes("live_bytes", "Bytes in the segments from the first record on."),
 
 	seconds("sync_age_seconds", "How long the oldest write or sync that runs now has run.",
 		func(s *snapshot) time.Duration { return s.stats.SyncAge }),
@@ -113,6 +114,16 @@ func seconds(name, help string, value func(*snapshot) time.Duration) metric {
 	desc := describe(name, help, "log")
 	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
 		ch <- prometheus.MustNewConstMetric(desc, gauge, value(s).Seconds(), s.name)
+	}}
+}
+
+// liveBytes has no series while the size is not known.
+func liveBytes(name, help string) metric {
+	desc := describe(name, help, "log")
+	return metric{desc, func(ch chan<- prometheus.Metric, s *snapshot) {
+		if s.stats.LiveBytes >= 0 {
+			ch <- prometheus.MustNewConstMetric(desc, gauge, float64(s.stats.LiveBytes), s.name)
+		}
 	}}
 }
 

@@ -75,6 +75,21 @@ func TestRecordsAreCounted(t *testing.T) {
 	requireValues(t, c, none)
 }
 
+func TestLiveBytesCoverTheSegmentsOfAnEarlierRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := wal.Options{FS: wal.NewMemFS()}
+		l, _ := watch(t, o)
+		require.NoError(t, fill(l, 3))
+		require.NoError(t, l.Rotate())
+		require.NoError(t, l.Close())
+
+		l, c := watch(t, o)
+		size := l.Stats().LiveBytes
+		require.Equal(t, l.Segments()[0].Size+l.Segments()[1].Size, size)
+		requireValues(t, c, map[string]float64{"live_bytes": float64(size)})
+	})
+}
+
 func TestSetIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, c := watchSet(t, wal.NewMemFS(), 100)

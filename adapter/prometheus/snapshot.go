@@ -29,7 +29,7 @@ type snapshot struct {
 
 func snapshotOf(name string, from source) *snapshot {
 	l := from.log
-	// Err comes first: it makes a read-only log look for new segments, and Stats does not.
+	_, _ = l.LiveBytes() // a read-only log looks for new segments, and measures them; Stats does neither
 	s := &snapshot{name: name, state: stateOf(l.Err()), stats: l.Stats()}
 	if l.Recovery().Tail.String() == "ambiguous" {
 		s.ambiguous = 1
