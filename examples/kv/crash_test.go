@@ -28,7 +28,8 @@ func TestCrashLosesNothing(t *testing.T) {
 	require.Contains(t, out, "6200 lines of 2 files")
 	require.Contains(t, out, "loaded to the end")
 	require.Regexp(t, `(?m)^round +1: acknowledged +\d+  recovered +\d+  in flight +\d+ `, out)
-	require.Regexp(t, `\n\d+ puts acknowledged, 0 lost; \d+ more were in flight and survived; \d+ keys match the log at LSN \d+`, out)
+	require.Regexp(t, `\n\d+ puts acknowledged, 0 lost; \d+ more were in flight and survived; `+
+		`\d+ keys match the log at LSN \d+`, out)
 	require.GreaterOrEqual(t, len(regexp.MustCompile(`(?m)last report(, during a snapshot)?$`).FindAllString(out, -1)), 2)
 }
 

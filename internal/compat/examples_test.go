@@ -20,8 +20,8 @@ const quickTests = `^(Example|TestCommandsPrint|TestReplayGivesTheSameMap|TestSn
 func examplesPass(t *testing.T, release tree) []string {
 	user := tree{work.name, t.TempDir()}
 
-	// The tests of examples/kv import a helper, which another module may only have as a copy.
-	ownHelpers := strings.NewReplacer(`"`+rootModule+"/internal/", `"user/internal/`)
+	// examples/kv and its tests import internal packages, which another module may only have as a copy.
+	ownHelpers := strings.NewReplacer(`"`+rootModule+"/internal/", `"user/internal/`, `"`+rootModule+"/examples/", `"user/examples/`)
 	for _, name := range release.files(t, `^(examples/kv/|internal/|go\.(mod|sum)$)`) {
 		write(t, user.path(name), ownHelpers.Replace(read(t, release.path(name))))
 	}
@@ -42,10 +42,10 @@ func examplesPass(t *testing.T, release tree) []string {
 	write(t, user.path("go.sum"), read(t, user.path("go.sum"))+read(t, work.path("go.sum")))
 	run(t, user.dir, "go", "mod", "edit", "-module=user", "-require="+rootModule+"@v0.0.0", "-replace="+rootModule+"="+work.dir)
 	goTest := []string{"test", "-mod=mod", "-vet=off"}
-	t.Log(run(t, user.dir, "go", slices.Concat(goTest, []string{"-run", quickTests, "./examples/kv"}, examples)...))
+	t.Log(run(t, user.dir, "go", slices.Concat(goTest, []string{"-run", quickTests, "./examples/kv/..."}, examples)...))
 	t.Run("all of kv in "+release.name, func(t *testing.T) {
 		need.Night(t, "the tests of a release's examples/kv kill processes at real times")
-		t.Log(run(t, user.dir, "go", append(goTest, "./examples/kv", "-scale", "quick")...))
+		t.Log(run(t, user.dir, "go", append(goTest, "./examples/kv/...")...))
 	})
 	t.Log(user.probe(t, "direct"))
 	return nil

@@ -79,7 +79,8 @@ func TestDeletesMakeRoomOnAFullDisk(t *testing.T) {
 }
 
 func TestStoreRefusesRecordsThatAreNoOps(t *testing.T) {
-	for _, record := range []string{"", "P", "X\x00\x00\x00\x00", "P\x02\x00\x00\x00k", "D\x01\x00\x00\x00kv", "P\xff\xff\xff\xffk"} {
+	records := []string{"", "P", "X\x00\x00\x00\x00", "P\x02\x00\x00\x00k", "D\x01\x00\x00\x00kv", "P\xff\xff\xff\xffk"}
+	for _, record := range records {
 		_, err := open(t, waltest.New(512)).Do(t.Context(), []byte(record))
 		require.ErrorIs(t, err, machine.ErrApply, "%q", record)
 		require.ErrorContains(t, err, "record of ", "%q", record)

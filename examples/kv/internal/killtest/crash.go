@@ -130,7 +130,8 @@ func (t *crashTest) run() error {
 		return err
 	}
 	lastFile, _ := t.in.fileAt(t.lines - 1)
-	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n", t.lines, lastFile+1, strings.Join(t.roots, " "), t.Writers, t.Dir)
+	t.say("%d lines of %d files in %s; %d writers; the store is in %s\n",
+		t.lines, lastFile+1, strings.Join(t.roots, " "), t.Writers, t.Dir)
 	at := 0 // line of the input near which the next round begins
 	missed := 0
 	for done := 0; done < t.Rounds; {
@@ -145,7 +146,8 @@ func (t *crashTest) run() error {
 			missed++
 		}
 		if missed > 3*t.Rounds+10 {
-			return fmt.Errorf("crash: only %d of %d kills came while reports arrived: the input is too small, or the machine too busy", done, n)
+			return fmt.Errorf("crash: only %d of %d kills came while reports arrived: the input is too small, or the machine too busy",
+				done, n)
 		}
 		// The next round puts some of these lines again.
 		at += acked * 3 / 4
@@ -192,7 +194,8 @@ func (t *crashTest) round(n, at, target int) (acked int, counts bool, err error)
 		how = fmt.Sprintf("loaded to the end in %.2f s", took.Seconds())
 		c.done.keys = s.state.keys // the child does not report the number, but the digest covers all keys
 		if *c.done != s.state {
-			return 0, false, fmt.Errorf("violation: the map at LSN %d before the close differs from the map at LSN %d after it", c.done.last, s.state.last)
+			return 0, false, fmt.Errorf("violation: the map at LSN %d before the close differs from the map at LSN %d after it",
+				c.done.last, s.state.last)
 		}
 		if left := w.lines - len(c.acks); left != 0 {
 			return 0, false, fmt.Errorf("violation: all lines were loaded, but %d were not acknowledged", left)
@@ -269,7 +272,8 @@ func (t *crashTest) runChild(w work, file, target int) (*childRun, error) {
 	case kill.hung:
 		return nil, fmt.Errorf("violation: no put returned for %v", stuck)
 	case run.done == nil && !killed:
-		return nil, fmt.Errorf("violation: the loading process ended by itself: %w", errors.Join(waitErr, errors.New("it had not loaded everything")))
+		return nil, fmt.Errorf("violation: the loading process ended by itself: %w",
+			errors.Join(waitErr, errors.New("it had not loaded everything")))
 	}
 	run.idle = kill.idle
 	return run, nil

@@ -77,7 +77,8 @@ func (o *oracle) check(s engine.Store, r loaded) (verdict, error) {
 	c.applied = int(summary.Changes - o.puts)
 	end := summary.Last
 	if end < o.last {
-		return verdict{}, &violation{"the log lost records of an earlier round", "", o.last, "a record", fmt.Sprintf("an end at %d", end)}
+		return verdict{}, &violation{"the log lost records of an earlier round",
+			"", o.last, "a record", fmt.Sprintf("an end at %d", end)}
 	}
 	c.slots = make([]slot, end-o.last)
 	for _, step := range []func() error{c.placeAcks, c.listInFlight, c.checkLog, c.placeFromMap, c.fold, c.checkMap} {
@@ -179,13 +180,15 @@ func (c *check) placeInFlight(record string, lsn wal.LSN) error {
 	key := o.Key
 	w, ok := c.inFlight[record]
 	if !ok {
-		return &violation{"a record was neither acknowledged nor in flight", key, lsn, "one of the puts in flight", fmt.Sprintf("%q", record)}
+		return &violation{"a record was neither acknowledged nor in flight",
+			key, lsn, "one of the puts in flight", fmt.Sprintf("%q", record)}
 	}
 	if lsn > c.last+wal.LSN(len(c.slots)) {
 		return &violation{"a put in the log was not applied", key, lsn, "its change", "none"}
 	}
 	if lsn <= c.newest[w] {
-		return &violation{"the LSN of a put is not above the last one of its writer", key, lsn, fmt.Sprintf("above %d", c.newest[w]), fmt.Sprint(lsn)}
+		return &violation{"the LSN of a put is not above the last one of its writer",
+			key, lsn, fmt.Sprintf("above %d", c.newest[w]), fmt.Sprint(lsn)}
 	}
 	delete(c.inFlight, record)
 	c.slots[lsn-c.last-1] = slot{writer: int32(w), seq: int32(c.next[w]), known: true}
