@@ -10,15 +10,17 @@ import (
 // order, a failure is reported with the fewest power cuts that it needs.
 func (x *explorer[E]) cutAll(tl *timeline) {
 	moments := x.sample(len(tl.moments))
-	survived := map[int][]int{}
+	chosen, taken := map[int][]int{}, map[trial]bool{}
 	for _, i := range moments {
-		passed := x.cut(tl, i, x.Images)
-		if len(passed) > 0 {
-			survived[i] = passed[x.rand.IntN(len(passed))]
+		m := tl.moments[i]
+		fresh := slices.DeleteFunc(x.cut(tl, i, x.Images), func(picks []int) bool { return taken[m.trial(picks)] })
+		if len(fresh) > 0 {
+			chosen[i] = fresh[x.rand.IntN(len(fresh))]
+			taken[m.trial(chosen[i])] = true
 		}
 	}
 	for _, i := range moments {
-		if picks, ok := survived[i]; ok {
+		if picks, ok := chosen[i]; ok {
 			x.cutRecovery(tl, i, picks)
 		}
 	}
@@ -85,7 +87,7 @@ func (x *explorer[E]) images(s *vfs.State, random int) [][]int {
 // try reports whether the engine survives an image of moment i, and notes a failure.
 func (x *explorer[E]) try(tl *timeline, i int, picks []int) bool {
 	m := tl.moments[i]
-	key := trial{m.state.Hash(picks), len(m.history.Acked), len(m.history.Unsure)}
+	key := m.trial(picks)
 	if passed, known := x.verdicts[key]; known || x.hung {
 		return passed
 	}

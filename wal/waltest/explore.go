@@ -29,6 +29,10 @@ type trial struct {
 	acked, unsure int
 }
 
+func (m moment) trial(picks []int) trial {
+	return trial{m.state.Hash(picks), len(m.history.Acked), len(m.history.Unsure)}
+}
+
 func (x *explorer[E]) explore() error {
 	calm, ok := x.start(plan{})
 	if !ok {

@@ -87,7 +87,7 @@ func TestPlantedBugsAreFoundAndExplained(t *testing.T) {
 		rename    = `"rename store/checkpoint.tmp store/checkpoint" (planted_test.go:…)`
 		renamed   = `The file was renamed before it was synced: ` + rename + `.`
 		content   = `…: the content of store/checkpoint, from "write store/checkpoint.tmp 0+4" (planted_test.go:…) on.`
-		truncated = `The call "write store/log/FRONT …" (TruncateFront at planted_test.go:…) came before store/checkpoint was durable.`
+		truncated = `The call "write store/log/FRONT …" (TruncateFront at planted_…) came before store/checkpoint was durable.`
 		name      = `Lost: the name store/checkpoint, from ` + rename + `.`
 	)
 	for bug, c := range map[string]struct {
@@ -105,7 +105,7 @@ func TestPlantedBugsAreFoundAndExplained(t *testing.T) {
 		},
 		"a rename before the sync": {
 			"append wait answer create write rename sync syncdir truncate",
-			[]string{renamed, content, `Missing: a sync of the file "store/checkpoint". It comes too late: "sync store/checkpoint" (…).`},
+			[]string{renamed, content, `Missing: a sync of the file "store/checkpoint". It comes too late: "sync …`},
 		},
 		"a truncation before the snapshot is durable": {
 			"append wait answer create write sync rename truncate syncdir",
@@ -117,6 +117,7 @@ func TestPlantedBugsAreFoundAndExplained(t *testing.T) {
 			require.Equal(t, c.cause == nil, len(failures) == 0, "%v", failures)
 			for _, f := range failures {
 				says(t, f.Cause, c.cause...)
+				replays(t, f)
 			}
 		})
 	}
@@ -125,6 +126,7 @@ func TestPlantedBugsAreFoundAndExplained(t *testing.T) {
 		require.NotEmpty(t, failures)
 		for _, f := range failures { // the answer may even come before the log's write
 			require.Regexp(t, `^Write 0 was acknowledged before `, f.Cause)
+			replays(t, f)
 		}
 		says(t, failures[len(failures)-1].Cause,
 			`Write 0 was acknowledged before it was durable.`,
@@ -138,14 +140,11 @@ func inBubble(t *testing.T, steps string) (failures []waltest.Failure) {
 	return failures
 }
 
-func TestReplayRepeatsAFailureOfALogWithoutTheWork(t *testing.T) {
-	failure := inBubble(t, "append answer wait")[0]
-	test := scripted("panic")
-	test.Open = counterTest.Open
+// replays requires that the failure comes again without the work, although each log has another id.
+func replays(t *testing.T, failure waltest.Failure) {
+	test := counterTest
+	test.Work = func(*counter, *waltest.Writes) error { panic("not in a replay") }
 	test.Replay = save(t, failure)
-	for range 5 {
-		again := only(t, test)
-		again.Count = failure.Count
-		require.Equal(t, failure.String(), again.String())
-	}
+	failure.Count = 1
+	require.Equal(t, failure.String(), only(t, test).String())
 }

@@ -89,6 +89,9 @@ func Run[E io.Closer](t testing.TB, test Test[E]) {
 // Fuzz runs crash tests under "go test -fuzz". The fuzzer chooses the input, and test derives the
 // work from it. The fuzzer also sets Seed, and a Sample of 0 becomes 4. Fuzz skips an input whose
 // test checks nothing. The first input must check something, and so proves that the test can fail.
+//
+// Add the flag -fuzzminimizetime=0. Otherwise the fuzzer spends up to a minute on each new input,
+// since goroutines make the coverage differ from run to run.
 func Fuzz[E io.Closer](f *testing.F, first []byte, test func(input []byte) Test[E]) {
 	f.Helper()
 	f.Add(first, uint64(0))

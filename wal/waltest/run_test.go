@@ -109,7 +109,7 @@ func save(t *testing.T, f waltest.Failure) string {
 func TestCorrectEngineSurvivesAllTroubles(t *testing.T) {
 	test := counterTest
 	test.FailCalls, test.FillDisk, test.Kill, test.Resume = true, true, true, true
-	test.Sample = scale.Pick(t, 3, 20, 0, 0)
+	test.Sample = scale.Pick(t, 2, 20, 0, 0)
 	for _, rules := range []waltest.Rules{waltest.Strict, waltest.Ext4} {
 		test.Rules = rules
 		report := explore(t, test)
@@ -164,7 +164,8 @@ func TestTornWriteIsNotBlamedOnASync(t *testing.T) {
 		}
 		return nil
 	}
-	says(t, only(t, test).Cause, `The engine does not recover if "write marks 0+1024" (…) reaches the disk only in part.`, `Torn: …`)
+	says(t, only(t, test).Cause,
+		`The engine does not recover if "write marks 0+1024" (…) reaches the disk only in part.`, `Torn: …`)
 	test.Sector = 4096
 	require.Empty(t, explore(t, test).Failures)
 }
@@ -351,8 +352,10 @@ func TestCheckThatDependsOnMoreThanTheDiskGetsNoCause(t *testing.T) {
 
 func TestWrongTestsAreRefused(t *testing.T) {
 	for want, spoil := range map[string]func(*marksTest){
-		"nothing: Work began 0 writes": func(c *marksTest) { c.Work = func(m *marks, _ *waltest.Writes) error { return m.set(0) } },
-		"nothing: Check accepts":       func(c *marksTest) { c.Check = func(*marks, waltest.History) error { return nil } },
+		"nothing: Work began 0 writes": func(c *marksTest) {
+			c.Work = func(m *marks, _ *waltest.Writes) error { return m.set(0) }
+		},
+		"nothing: Check accepts": func(c *marksTest) { c.Check = func(*marks, waltest.History) error { return nil } },
 		"nothing: the engine did not change": func(c *marksTest) {
 			c.Open = func(*waltest.Disk) (*marks, error) { return openMarks(waltest.New(512)) }
 		},

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
-	"reflect"
 	"runtime"
 	"strings"
 
@@ -65,7 +64,7 @@ func (m moment) String() string { return quote(m.call) + m.source() }
 func quote(c Call) string { return `"` + filepath.ToSlash(c.String()) + `"` }
 
 // module is the prefix of the names of Tidemark's functions.
-var module = strings.TrimSuffix(reflect.TypeFor[Disk]().PkgPath(), "wal/waltest")
+const module = "github.com/tidemark/tidemark/"
 
 // source returns the engine's line that made the call, and the function of Tidemark that this line
 // called. It is empty for the calls of the log's own goroutines.
