@@ -87,7 +87,7 @@ func (m *core) setGranted(bytes int64) {
 
 // freeSpace tries to make room for c, whose append has found the disk full. reliefs is disk.reliefs before that append.
 func (m *core) freeSpace(ctx context.Context, c *call, reliefs uint64) error {
-	shrinks := c.shrinks
+	shrinks, size := c.shrinks, c.size
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.mu.searching {
@@ -101,7 +101,7 @@ func (m *core) freeSpace(ctx context.Context, c *call, reliefs uint64) error {
 	return m.search(ctx, func() error {
 		m.disk.relieveSince(reliefs)
 		if shrinks {
-			m.disk.release()
+			m.disk.release(size)
 		}
 		return nil
 	})

@@ -21,7 +21,7 @@ import (
 // The error also has its cause:
 //   - That of ctx. If the record had its place in the log by then, the outcome is unknown, and the call goes on in the
 //     background: see [Machine.Sync]. Once the record is durable, Do no longer heeds ctx.
-//   - [wal.ErrNoSpace]: the disk is full, although the machine has saved. See [Machine.Shrink].
+//   - [wal.ErrNoSpace]: the disk is full, and a save has failed or freed too little. See [Machine.Shrink].
 //   - [wal.ErrNotReady], [ErrBehind]: try again later.
 //   - [wal.ErrFailed], [ErrApply]: the machine has stopped. Close it, and open it again.
 //   - [wal.ErrTooLarge], [wal.ErrClosed], [wal.ErrReadOnly].
@@ -43,6 +43,7 @@ func (m *Machine[S, R]) DoBatch(ctx context.Context, records ...[]byte) ([]R, er
 
 // Shrink is [Machine.DoBatch] for records that make the state smaller, such as deletions. They may take some of the
 // space that the machine holds for a save. So small batches succeed even if the state has filled the disk.
+// They may still fail while a hold, an archive or the hard links of a checkpoint keep old segments.
 func (m *Machine[S, R]) Shrink(ctx context.Context, records ...[]byte) ([]R, error) {
 	r := m.newRequest(records...)
 	r.shrinks = true
@@ -53,6 +54,7 @@ func (m *Machine[S, R]) Shrink(ctx context.Context, records ...[]byte) ([]R, err
 //
 // In a follower it returns once the state has all records that the log has now. If the writer has died, nothing may
 // prove its last records durable. Sync then waits until a writer opens the log: see Options.ShowUnsynced.
+// Sync compares LSNs. Right after a restore of the log, it may take the old records for the new ones.
 //
 // The errors are those of ctx and of [Machine.Err].
 func (m *Machine[S, R]) Sync(ctx context.Context) error {
@@ -206,7 +208,7 @@ func (m *core) abandon(c *call) {
 		if err := c.wait(context.Background()); err != nil {
 			m.withdraw(c, err)
 		} else {
-			_ = m.applyInOrder(c) // Err reports it
+			_ = isolated(func() error { return m.applyInOrder(c) }) // Err reports it
 		}
 		if earlier != nil {
 			<-earlier.done

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -28,6 +29,7 @@ type disk struct {
 	mu      fairLock // held during a relief
 	shares  map[*core]int64
 	total   int64 // of the shares, in bytes
+	largest int64 // bytes that a closed machine of the set may need for its save
 	reserve *reserve
 }
 
@@ -61,15 +63,19 @@ func lockDisk(m *core) (*disk, error) {
 func (d *disk) join(m *core) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if len(d.shares) == 0 {
+		d.largest = largestMachine(d.set)
+	}
 	d.setShare(m, m.wish(0))
-	if d.total == 0 {
-		_ = d.reserve.hold(0) // an earlier run may have held space; a relief tries again
+	if bytes := d.wanted(d.total); bytes == 0 || !d.reserve.has(bytes) {
+		d.reserve.holdMost(bytes)
 	}
 }
 
 // leave undoes join and lockDisk. The reserve stays, since the disk may be full at the next Open.
 func (d *disk) leave(m *core) {
 	d.mu.Lock()
+	d.largest = max(d.largest, d.shares[m])
 	d.setShare(m, 0)
 	delete(d.shares, m)
 	d.mu.Unlock()
@@ -80,6 +86,27 @@ func (d *disk) leave(m *core) {
 	if len(d.names) == 0 {
 		delete(disks.bySet, d.set)
 	}
+}
+
+// largestMachine returns the bytes of the largest machine in set, which may be nil.
+func largestMachine(set *streams.Set) (bytes int64) {
+	if set == nil {
+		return 0
+	}
+	for _, u := range set.Usage() {
+		if st, err := set.Stream(u.Name); err == nil && machinefmt.IsRoot(st.Meta()) {
+			bytes = max(bytes, u.Bytes+recordOverhead*u.Records)
+		}
+	}
+	return bytes
+}
+
+// wanted returns the bytes to hold if the shares have that sum. Requires mu.
+func (d *disk) wanted(shares int64) int64 {
+	if shares == 0 { // Options.Reserve is negative
+		return 0
+	}
+	return max(shares, d.largest)
 }
 
 // setShare does not change the reserve. Requires mu.
@@ -111,7 +138,7 @@ func (d *disk) limitShare(m *core, bytes int64) {
 
 // resizeShare sets the share of m, if the reserve can hold it. Requires mu.
 func (d *disk) resizeShare(m *core, bytes int64) error {
-	if err := d.reserve.hold(d.total - d.shares[m] + bytes); err != nil {
+	if err := d.reserve.hold(d.wanted(d.total - d.shares[m] + bytes)); err != nil {
 		return err
 	}
 	d.setShare(m, bytes)
@@ -119,14 +146,14 @@ func (d *disk) resizeShare(m *core, bytes int64) error {
 	return nil
 }
 
-// release empties the reserve.
-func (d *disk) release() {
+// release takes the space for an append of that size from the reserve.
+func (d *disk) release(size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for m := range d.shares {
 		m.setGranted(0)
 	}
-	_ = d.reserve.hold(0) // then the next append finds the disk full
+	d.reserve.holdAllBut(size, d.reserve.size.Load())
 }
 
 // relieveSince calls relieve, unless one has ended since reliefs had that value.
@@ -167,9 +194,8 @@ func (d *disk) relieve() {
 	for _, m := range machines {
 		d.setShare(m, m.wish(0))
 	}
-	if isFull(d.reserve.hold(d.total)) {
-		d.reserve.holdTheRest()
-	}
+	d.largest = largestMachine(d.set)
+	d.reserve.holdMost(d.wanted(d.total))
 }
 
 func (d *disk) saveAll(machines []*core) {
@@ -181,7 +207,7 @@ func (d *disk) saveAll(machines []*core) {
 	d.reclaim()
 	for _, m := range machines {
 		if m.canFreeSpace() {
-			m.report(m.save(thorough))
+			m.saveForRelief()
 		}
 	}
 	d.reclaim()

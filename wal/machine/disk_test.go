@@ -1,7 +1,6 @@
 package machine_test
 
 import (
-	"io"
 	"strconv"
 	"sync"
 	"testing"
@@ -88,15 +87,7 @@ func TestCrashInASaveOnAFullDiskLeavesRoomForTheNext(t *testing.T) {
 			s.do(row(i%60, 10_000))
 		}
 		s.fillDisk()
-		var next *waltest.Disk
-		s.write = func(io.Writer) error {
-			next = s.disk.Kill()
-			return nil
-		}
-		require.Error(t, s.Save(t.Context()))
-		s.close()
-		s.disk = next
-		s.write = nil
+		s.killInSave(func() error { return s.Save(t.Context()) })
 		s.open()
 		s.do("a=1")
 		s.save()
@@ -146,5 +137,62 @@ func TestOptionReserveChangesTheHeldSpace(t *testing.T) {
 		s.open()
 		s.do("b=2")
 		require.Less(t, s.disk.Used(), int64(400<<10))
+	})
+}
+
+func TestShrinkTakesOnlyAPartOfTheReserve(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		for key := range 60 {
+			s.do(row(key, 10_000))
+		}
+		s.save()
+		for key := range 60 {
+			s.fillDisk()
+			_, err := s.Shrink(t.Context(), []byte(row(key, 2000)))
+			require.NoError(t, err)
+		}
+	})
+}
+
+func TestReserveCoversAShardThatOpensLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, waltest.New(4096), true)
+		large := s.shards(1)[0]
+		for i := range 90 {
+			do(t, large, row(i%45, 10_000))
+		}
+		require.NoError(t, large.Close())
+		s.open()
+		s.do("a=1")
+		s.fillDisk()
+		require.NoError(t, s.shards(1)[0].Save(t.Context()))
+	})
+}
+
+func TestOpenGivesACopyItsReserve(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		for key := range 30 {
+			s.do(row(key, 10_000))
+		}
+		s.close()
+		require.NoError(t, s.disk.Remove("db/RESERVE"))
+		s.open()
+		s.fillDisk()
+		s.save()
+	})
+}
+
+func TestFullDiskEndsTheDelayAfterAFailedSave(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.disk.SetLimit(1 << 20)
+		s.open()
+		s.write = padThen(0, errSave)
+		require.ErrorIs(t, s.Save(t.Context()), errSave)
+		s.write = nil
+		for range 80 {
+			s.do(row(1, 10_000))
+		}
 	})
 }

@@ -31,7 +31,8 @@ type Store[R any] interface {
 	// Load reads the saved state, and returns the LSN of the last record in it, or 0 for a new store. The machine has
 	// locked the log by then, and replays the later records.
 	//
-	// Load must sync the files that it finds, since the last process may have died before it did so.
+	// The files may not be durable, since the last process may have died before its sync, or that sync may have failed. The
+	// machine keeps its records until the next flush, which must make the loaded state durable too.
 	Load() (saved wal.LSN, err error)
 
 	// Apply is that of a State, but the LSNs have no gaps. Since the record is durable, the store may write the

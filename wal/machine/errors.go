@@ -42,6 +42,20 @@ func catching(f func() error) (err error) {
 	return f()
 }
 
+var errExited = errors.New("its goroutine has exited")
+
+// isolated is catching on another goroutine. So it also returns if f calls runtime.Goexit, as a failed test does.
+func isolated(f func() error) error {
+	j := newJob()
+	go func() {
+		err := errExited
+		defer func() { j.finish(err) }()
+		err = catching(f)
+	}()
+	<-j.done
+	return j.err
+}
+
 // notApplied hides the cause from errors.Is. A Store's ErrNoSpace would claim that the record is not in the log.
 func notApplied(lsn wal.LSN, cause error) error {
 	return fmt.Errorf("%w: LSN %d: %v", ErrApply, lsn, cause)

@@ -29,7 +29,7 @@ func (m *Machine[S, R]) beginFollowing() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spawn(func() {
-		err := catching(func() error { return m.follow(ctx) })
+		err := isolated(func() error { return m.follow(ctx) })
 		if ctx.Err() != nil {
 			return
 		}
@@ -174,14 +174,19 @@ func (m *Machine[S, R]) catchUp(ctx context.Context) error {
 	for target > m.Stats().Applied && ctx.Err() == nil && m.mayBeDropped(target) {
 		target--
 	}
-	for target > m.Stats().Applied && m.Err() == nil {
+	for m.Err() == nil && !m.hasReached(target) {
 		if err := sleep(ctx, pollEvery); err != nil {
 			return err
 		}
-		_, last := m.log.Bounds()
-		target = min(target, last) // a restore ends the log earlier
 	}
 	return m.Err()
+}
+
+// hasReached reports whether the state has the records up to target. A restore may have ended the log earlier.
+func (m *Machine[S, R]) hasReached(target wal.LSN) bool {
+	applied := m.Stats().Applied
+	_, last := m.log.Bounds()
+	return min(target, last) <= applied && applied <= last
 }
 
 // mayBeDropped reports whether record lsn is a chunk, or is gone from the end of the log.

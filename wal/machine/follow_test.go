@@ -3,12 +3,14 @@ package machine_test
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // catchesUpWith checks that the follower s reaches the state of its writer.
@@ -102,5 +104,20 @@ func TestFollowerThatHasStoppedShowsNoStaleState(t *testing.T) {
 		s.do("a=1")
 		require.ErrorIs(t, f.Sync(t.Context()), machine.ErrApply)
 		require.ErrorIs(t, f.View(func(*table) {}), machine.ErrApply)
+	})
+}
+
+func TestFollowerGoesBackWithARestoredLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, waltest.New(4096), false)
+		s.open()
+		s.do("a=1", "b=2", "c=3")
+		f := s.follower()
+		f.catchesUpWith(s)
+		s.tamper(func(l *wal.Log) error { return l.TruncateBack(1) })
+		s.open()
+		s.do("d=4")
+		require.NoError(t, f.Sync(t.Context()))
+		require.Equal(t, s.state(), f.state())
 	})
 }

@@ -58,13 +58,14 @@ type core struct {
 		granted   int64             // bytes of the reserve that the machine may count on
 		searching bool              // a search for space runs
 
-		saving   bool        // the goroutine that saves runs
-		demand   *job        // the calls of Save that no save has begun for
-		retry    *time.Timer // not nil: a save has failed, and the next one waits for this
-		delay    time.Duration
-		saves    uint64
-		failures uint64
-		saveErr  error
+		saving       bool          // the goroutine that saves runs
+		demand       *job          // the calls of Save that no save has begun for
+		retry        *time.Timer   // not nil: a save has failed, and the next one waits for this
+		delay        time.Duration // of retry
+		reliefFailed bool          // the failed save was that of a relief
+		saves        uint64
+		failures     uint64
+		saveErr      error
 	}
 }
 

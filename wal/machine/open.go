@@ -130,12 +130,31 @@ func (m *Machine[S, R]) beginWriting() (err error) {
 	if err != nil {
 		return err
 	}
-	m.disk.join(&m.core)
 	if m.adopts() {
-		return m.Save(context.Background())
+		return m.takeOver()
 	}
-	_ = m.dropCovered() // a crash may have come before it; if it fails, the next save tries again
+
+	// A crash may have interrupted a save. If a step fails here, the next save repeats it.
+	m.dropSurplus()
+	_ = m.dropCovered()
+	if err := m.Err(); err != nil {
+		return err
+	}
+	m.disk.join(&m.core)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.saveIfDue()
 	return nil
+}
+
+// takeOver saves an adopted state. Until that succeeds, the root of a Store says that the state is saved elsewhere. It
+// keeps out the earlier engine, which would take the chunks for its own records.
+func (m *Machine[S, R]) takeOver() error {
+	if _, err := m.log.setRoot(machinefmt.Root{Kind: machinefmt.InStore}); err != nil {
+		return err
+	}
+	m.disk.join(&m.core)
+	return m.Save(context.Background())
 }
 
 // readRoot returns the root of a machine of that kind. It gives a new log its first root.
@@ -158,7 +177,7 @@ func (m *core) readRoot(kind machinefmt.Kind) (root machinefmt.Root, err error) 
 	case err != nil || root.Kind == kind:
 		return root, err
 	case kind == machinefmt.InLog:
-		return root, fmt.Errorf("%w: a store has its state. Call OpenStore", ErrForeign)
+		return root, fmt.Errorf("%w: a store has its state. Call OpenStore, or see Options.Adopt", ErrForeign)
 	default:
 		return root, fmt.Errorf("%w: it has the state in snapshots. Call Open", ErrForeign)
 	}

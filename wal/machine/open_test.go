@@ -207,3 +207,17 @@ func TestStoreMustMeetItsLog(t *testing.T) {
 		require.ErrorIs(t, s.tryOpen(), machine.ErrForeign)
 	})
 }
+
+func TestInterruptedAdoptionKeepsOutTheEarlierEngine(t *testing.T) {
+	s := newSite(t, waltest.New(4096), false)
+	s.tamper(func(l *wal.Log) error {
+		_, err := l.Append([]byte("a=1"))
+		return err
+	})
+	s.opts.Adopt = func() (io.Reader, wal.LSN, error) { return nil, 0, nil }
+	s.killInSave(s.tryOpen)
+	_, err := wal.Open("db", &wal.Options{FS: s.disk.FS()})
+	require.ErrorIs(t, err, wal.ErrOwned)
+	s.open()
+	require.Equal(t, 1, s.state().Records)
+}

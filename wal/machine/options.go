@@ -45,10 +45,11 @@ type Options struct {
 	// ones save faster. The default is 256 KiB. A chunk takes at most MaxRecordSize, and a quarter of SegmentSize.
 	ChunkSize int
 
-	// Adopt lets Open take over the log of an engine that has saved its state by itself so far. If the log has no meta,
-	// Open calls Adopt for that state, and for the LSN of the last record in it. It passes the snapshot to Restore, unless
-	// that is nil, and applies the later records. Then a writer saves. Keep the old snapshot until its Open has succeeded.
-	// By default such a log is [ErrForeign].
+	// Adopt lets Open take over a log without a meta, or that of a Store. By default such a log is [ErrForeign].
+	//
+	// Open calls Adopt for the state that the earlier engine has saved, and for the LSN of the last record in it. It passes
+	// the snapshot to Restore, unless that is nil, and applies the later records. Then a writer saves. Keep the old snapshot
+	// until a writer's Open has succeeded. Later ones do not call Adopt.
 	Adopt func() (snapshot io.Reader, lsn wal.LSN, err error)
 
 	// ShowUnsynced lets a follower apply each whole batch at once, although a power loss may still take it. So it

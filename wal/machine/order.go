@@ -1,10 +1,6 @@
 package machine
 
-import (
-	"errors"
-
-	"github.com/tidemark/tidemark/wal"
-)
+import "github.com/tidemark/tidemark/wal"
 
 // This file applies durable calls in the order of the log.
 //
@@ -49,8 +45,6 @@ func (m *core) arriveOwn(lsn wal.LSN, size int64) {
 	m.mu.early[lsn] = &call{size: size}
 	m.wakeNext()
 }
-
-var errExited = errors.New("its goroutine has exited")
 
 // applyRun applies head, which is next, and its run.
 func (m *core) applyRun(head *call) {

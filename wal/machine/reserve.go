@@ -32,15 +32,28 @@ const (
 
 func newReserve(log *wal.Log, keepFree int64) *reserve {
 	inside := source.Of(log)
-	return &reserve{log: inside, path: filepath.Join(inside.Dir, segment.ReserveName), keepFree: keepFree}
+	r := &reserve{log: inside, path: filepath.Join(inside.Dir, segment.ReserveName), keepFree: keepFree}
+	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
+		defer f.Close()     // it has no data
+		info, _ := f.Stat() // without a size, the machine makes the file anew
+		r.size.Store(info.Size)
+	}
+	return r
 }
 
-// hold gives the file the size that saves of so many bytes need. The errors are wal.ErrNoSpace and wal.ErrNotReady.
-func (r *reserve) hold(bytes int64) error {
-	var size int64
-	if bytes > 0 {
-		size = bytes + bytes/overheadShare + overheadBytes + r.keepFree
+// sizeFor returns the size of the file for saves of so many bytes.
+func (r *reserve) sizeFor(bytes int64) int64 {
+	if bytes == 0 {
+		return 0
 	}
+	return bytes + bytes/overheadShare + overheadBytes + r.keepFree
+}
+
+func (r *reserve) has(bytes int64) bool { return r.size.Load() >= r.sizeFor(bytes) }
+
+// hold gives the file the size that saves of so many bytes need. Its errors are those of an append.
+func (r *reserve) hold(bytes int64) error {
+	size := r.sizeFor(bytes)
 	err := r.resize(size)
 	if vfs.IsNoSpace(err) {
 		_ = r.log.Line.WithRoom(func() error { // an append reports a log that has failed
@@ -49,19 +62,28 @@ func (r *reserve) hold(bytes int64) error {
 		})
 	}
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, errors.Is(err, wal.ErrClosed):
+		return err
 	case vfs.IsNoSpace(err):
 		return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNoSpace, size, err)
 	}
 	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
 }
 
-// holdTheRest takes the free space, although that is less than the machines want. It may be enough after a Shrink.
-func (r *reserve) holdTheRest() {
-	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
-		_ = r.resize(r.size.Load() + max(0, space.Free-r.keepFree-appendRoom)) // the next relief tries again
+// holdMost is hold, but takes less if the disk has less. That may be enough after a Shrink. The next grant reports an error.
+func (r *reserve) holdMost(bytes int64) {
+	if isFull(r.hold(bytes)) {
+		r.holdAllBut(0, r.sizeFor(bytes))
 	}
+}
+
+// holdAllBut gives the file the largest size up to most that leaves room for an append of so many bytes.
+func (r *reserve) holdAllBut(bytes, most int64) {
+	var size int64
+	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
+		size = r.size.Load() + space.Free - r.keepFree - appendRoom - bytes
+	}
+	_ = r.resize(min(max(0, size), most)) // the next relief tries again
 }
 
 func (r *reserve) resize(size int64) error {
@@ -84,7 +106,10 @@ func (r *reserve) resize(size int64) error {
 	}
 	defer f.Close() // it has no data
 	if !r.renewed || size < r.size.Load() {
-		kept := min(size, r.size.Load())
+		kept := size
+		if !r.renewed {
+			kept = 0
+		}
 		if err := f.Truncate(kept); err != nil {
 			return err
 		}

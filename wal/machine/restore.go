@@ -33,7 +33,14 @@ func (m *core) restore(fill func(io.Reader) error) (p progress, err error) {
 }
 
 // adopts reports whether the log is still that of an earlier engine.
-func (m *core) adopts() bool { return m.opts.Adopt != nil && len(m.log.Meta()) == 0 }
+func (m *core) adopts() bool {
+	if m.opts.Adopt == nil {
+		return false
+	}
+	meta := m.log.Meta()
+	root, err := machinefmt.ParseRoot(meta)
+	return len(meta) == 0 || err == nil && root.Kind == machinefmt.InStore
+}
 
 // adopt passes the state of an earlier engine to fill, and returns a root that stands for it.
 func (m *core) adopt(fill func(io.Reader) error) (machinefmt.Root, error) {

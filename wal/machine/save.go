@@ -126,7 +126,7 @@ func (m *core) save(how effort) error {
 	if err != nil {
 		return err
 	}
-	if err := catching(flush); err != nil {
+	if err := isolated(flush); err != nil {
 		m.dropSurplus()
 		return err
 	}
@@ -151,7 +151,7 @@ func (m *core) freezeState() (flush func() error, p progress, err error) {
 	if err != nil {
 		return nil, p, err
 	}
-	err = catching(func() error {
+	err = isolated(func() error {
 		flush = m.freeze(p.next - 1)
 		return nil
 	})
@@ -170,7 +170,7 @@ func (m *core) dropCovered() error {
 }
 
 // dropSurplus drops the chunks of a failed save from the end of the log. Otherwise each attempt would take more space. Chunks
-// before a record of the user stay until a save succeeds. Requires disk.turn.
+// before a record of the user stay until a save succeeds. No other save of m may run.
 func (m *core) dropSurplus() {
 	if _, ok := m.findSurplus(); !ok {
 		return
@@ -241,13 +241,22 @@ func (m *core) cancelRetry() {
 		m.mu.retry.Stop()
 		m.mu.retry = nil
 	}
+	m.mu.reliefFailed = false
 }
 
 // canFreeSpace reports whether a relief should save m.
 func (m *core) canFreeSpace() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return !m.mu.compact && m.mu.retry == nil && m.mu.failed == nil
+	return !m.mu.compact && !m.mu.reliefFailed && m.mu.failed == nil
+}
+
+// saveForRelief requires disk.turn. After a failure, reliefs skip m until its next save is due.
+func (m *core) saveForRelief() {
+	_ = m.report(m.save(thorough)) // Stats has it
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.reliefFailed = m.mu.retry != nil
 }
 
 // wantRelief makes the next relief save m, whose save has found no space.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -246,5 +247,45 @@ func TestThousandShardsShareSyncsAndSaveInTurn(t *testing.T) {
 			callers.Go(func() { assert.NoError(t, m.Save(t.Context())) })
 		}
 		callers.Wait()
+	})
+}
+
+// killInSave ends the process once a save has written chunks. The site is then closed, and on the next disk.
+func (s *site) killInSave(save func() error) {
+	var next *waltest.Disk
+	s.write = func(w io.Writer) error {
+		err := padThen(40<<10, nil)(w)
+		next = s.disk.Kill()
+		return err
+	}
+	require.Error(s.t, save())
+	s.close()
+	s.disk = next
+	s.write = nil
+}
+
+func TestOpenDropsAnInterruptedSaveAndBeginsOneThatIsDue(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		s.do("a=1")
+		unsaved := s.Stats().Unsaved
+		s.killInSave(func() error { return s.Save(t.Context()) })
+		s.open()
+		require.Equal(t, unsaved, s.Stats().Unsaved)
+		s.opts.SaveAfter = 1
+		s.open()
+		s.close()
+		require.Zero(t, s.Stats().Unsaved)
+	})
+}
+
+func TestExitInASnapshotFailsTheSave(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.write = func(io.Writer) error {
+			runtime.Goexit()
+			return nil
+		}
+		s.open()
+		require.ErrorContains(t, s.Save(t.Context()), "exited")
 	})
 }

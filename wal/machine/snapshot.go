@@ -14,7 +14,7 @@ import (
 func (m *core) writeSnapshot(covered wal.LSN, write func(io.Writer) error) error {
 	w := &chunkWriter{machine: m, root: machinefmt.Root{Kind: machinefmt.InLog, Covered: covered}}
 	w.chunk = machinefmt.AppendChunkHeader(nil, covered, 0)
-	err := catching(func() error { return write(w) })
+	err := isolated(func() error { return write(w) })
 	if err == nil {
 		w.flush()
 	}
