@@ -26,7 +26,7 @@ describe() {
 }
 
 readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
-readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!bench/engines :!bench/peers"
+readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!fuzz/engines :!bench/engines :!bench/peers"
 readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
 readonly everything='*.go *go.mod *go.sum *go.work'
 
@@ -35,6 +35,8 @@ part lint 'go vet for five platforms, and staticcheck for the tools and the othe
 part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench"
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
+part engines "Pebble and goleveldb in waltest's crash test" 'go test -C fuzz/engines . -scale ci -v -timeout 30m' fuzz/engines "$log"
+part machines '20,000 histories of state machines, with codecs, copies and troubles' machine_combinations 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
 part kernel 'power cuts and odd situations on real file systems, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
@@ -137,6 +139,12 @@ log_at_ci() {
 }
 
 crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
+
+# A history keeps only one processor busy, so two processes take half of the seeds each.
+machine_combinations() {
+	printf '%s\n' 1 10001 | GOGC=400 xargs -P 2 -n 1 \
+		go test ./cmd/walctl -run '^TestMachineCombinations$' -count 1 -cpu 1 -timeout 50m -v -scale long -combined.seed
+}
 
 long_combinations() {
 	TEST_SCALE=long go test ./cmd/walctl -run '^TestCombinations$' -timeout 0 -v
@@ -278,7 +286,7 @@ fuzz_log() { fuzz_modules . $(adapters); }
 unpublished() {
 	local dir
 	for dir in $modules; do
-		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model|service/server/browser)$ ]]; then continue; fi
+		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model|fuzz/engines|service/server/browser)$ ]]; then continue; fi
 		step "$dir"
 		TEST_SCALE=test go test -C "$dir" ./... -timeout 30m
 	done

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -130,7 +131,7 @@ func (h *history) checkPoints() {
 // snapshot stores one, or fails after its chunk has arrived.
 func (h *history) snapshot() {
 	v := h.logs[0].Now()
-	if h.program.Set() != nil || len(v.Records) == 0 {
+	if h.program.Set() != nil || h.shape.hasMachines || len(v.Records) == 0 {
 		return
 	}
 	a, state := h.synced(), v.Records[len(v.Records)-1]
@@ -172,7 +173,7 @@ func (h *history) rehearse() {
 	h.checkCopy("rehearsed point", disk, logDir, h.codecFrom(without), h.views())
 }
 
-// restoreToLSN may be refused. Otherwise a log ends with that record, and each stream is as it once was.
+// restoreToLSN may be refused. Otherwise a log ends with that record, and each stream or machine is as it once was.
 func (h *history) restoreToLSN() {
 	first, last := h.program.Logs()[0].Bounds()
 	if first > last || h.synced() == nil {
@@ -183,10 +184,13 @@ func (h *history) restoreToLSN() {
 	if errors.Is(err, archive.ErrNoPoint) || err != nil && strings.Contains(err.Error(), "given up damaged records") {
 		return
 	}
+	if root, ok := machinefmt.Needs(h.program.Logs()[0].Meta()); ok && lsn <= root.Last && errors.Is(err, archive.ErrGap) {
+		return // that point needs an older snapshot, and the archive may begin after it
+	}
 	h.must(err)
 	for _, v := range h.readCopy("point at an LSN", disk, logDir, h.codecFrom(0)) {
-		if h.program.Set() != nil {
-			h.require(h.had[v.Digest()], "no stream has had %v", v)
+		if h.program.Set() != nil || h.shape.hasMachines {
+			h.require(h.had[v.Digest()], "no stream or machine has had %v", v)
 			continue
 		}
 		got, want := v.TruncateFront(first), h.logs[0].Now().TruncateBack(lsn)

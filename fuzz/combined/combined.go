@@ -5,7 +5,8 @@
 // step that has touched its files or deleted an object. A new feature adds its steps to the table.
 //
 // The tests are TestCombinations in cmd/walctl, which has the commands, and in adapter/etcdraft, which has
-// raft groups. A seed fixes the steps, but not the order of the goroutines within one.
+// raft groups. TestMachineCombinations in cmd/walctl has the shapes of package machine.
+// A seed fixes the steps, but not the order of the goroutines within one.
 package combined
 
 import (
@@ -22,12 +23,14 @@ var (
 	historiesFlag = flag.Uint64("combined.histories", 0, "the number of histories; 0: by the scale")
 )
 
-// steps has all that a history can do, and how often. A step that does not fit the history does nothing.
-var steps = []struct {
+type step struct {
 	name   string
 	weight int
 	do     func(*history)
-}{
+}
+
+// steps has all that a history can do, and how often. A step that does not fit the history does nothing.
+var steps = []step{
 	{"write", 8, (*history).write},
 	{"write much", 3, (*history).writeMuch},
 	{"free space", 3, (*history).freeSpace},
@@ -51,8 +54,19 @@ var steps = []struct {
 	{"lose an object", 1, (*history).loseObject},
 }
 
-// A history has so many runs of the program, each with its own clock, and so many steps in each.
-const runs, stepsOfRun = 2, 12
+// machineSteps has all that a history with machines can do.
+var machineSteps = append([]step{
+	{"save", 2, (*history).save},
+	{"race", 2, (*history).raceCalls},
+	{"race and crash", 4, (*history).raceCrash},
+	{"race and back up", 1, (*history).raceBackup},
+	{"race and upload", 1, (*history).raceUpload},
+	{"follow", 2, (*history).follow},
+}, steps...)
+
+// A history has so many runs of the program, each with its own clock, and so many steps in each. The steps of machines
+// do more, so their runs have fewer.
+const runs, stepsOfRun, machineStepsOfRun = 2, 12, 6
 
 // Tool runs walctl on a file system. The error has the messages if the exit code is not 0.
 type Tool func(fsys wal.FS, stdin string, args ...string) (stdout string, err error)
@@ -72,7 +86,7 @@ func Run(t *testing.T, histories uint64, tool Tool, shapes ...*Shape) map[string
 	return checks
 }
 
-func (h *history) step() {
+func (h *history) step(steps []step) {
 	total := 0
 	for _, s := range steps {
 		total += s.weight

@@ -23,7 +23,11 @@ const (
 	year        = 365 * 24 * time.Hour
 )
 
-var logDir = filepath.Join(root, "first")
+var (
+	logDir    = filepath.Join(root, "first")
+	secondDir = filepath.Join(root, "second")
+	emptyView = oracle.View{First: 1}
+)
 
 type history struct {
 	// Set by newHistory.
@@ -40,6 +44,7 @@ type history struct {
 	elapsed time.Duration // true time, in all earlier runs
 
 	disk    *waltest.Disk
+	isFull  bool
 	program Program // nil: none runs
 	codec   *wal.Codec
 	keys    []wal.Key // all that it has had; none: it does not encrypt
@@ -48,19 +53,22 @@ type history struct {
 	logs []*oracle.History
 	had  map[uint64]bool // the digests of all views that a log has had
 
+	racers   []*racer
+	versions []version
+
 	backup  backup
 	archive *archived // nil: there is none
 }
 
 func newHistory(seed uint64, shape *Shape, tool Tool, scratch string, checks map[string]int) *history {
 	h := &history{seed: seed, random: rand.New(rand.NewPCG(seed, 65)), shape: shape, tool: tool, scratch: scratch, checks: checks,
-		disk: waltest.New(512), had: map[uint64]bool{}}
+		disk: waltest.New(512), had: map[uint64]bool{}, versions: []version{{0, emptyView}}}
 	h.compresses = h.oneIn(3)
 	if h.oneIn(2) {
 		h.keys = []wal.Key{{1}}
 	}
 	for range shape.Logs {
-		h.logs = append(h.logs, oracle.NewHistory(oracle.View{First: 1}))
+		h.logs = append(h.logs, oracle.NewHistory(emptyView))
 	}
 	h.say("%s, compressed: %t, keys: %d", shape.Name, h.compresses, len(h.keys))
 	return h
@@ -75,8 +83,12 @@ func (h *history) run(t *testing.T) {
 	began := time.Now()
 	defer h.kill()
 	h.start()
-	for range stepsOfRun {
-		h.step()
+	table, n := steps, stepsOfRun
+	if h.shape.hasMachines {
+		table, n = machineSteps, machineStepsOfRun
+	}
+	for range n {
+		h.step(table)
 	}
 	h.judge()
 	h.elapsed += time.Since(began)
@@ -108,7 +120,8 @@ func (h *history) must(err error) {
 // place returns dir on disk. That refuses hard links, so that damage to the log spares its backup.
 func (h *history) place(disk *waltest.Disk, dir string, codec *wal.Codec) Place {
 	disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Link }})
-	return Place{disk, dir, wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree}}
+	o := wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree}
+	return Place{disk, dir, o, h.seed, &h.versions}
 }
 
 func (h *history) start() {
@@ -147,22 +160,32 @@ func (h *history) judge() {
 	for i, model := range h.logs {
 		v, err := h.program.Read(i)
 		h.must(err)
+		h.settleRace(i, v)
 		h.must(model.Bounds().Check(v, false))
 		model.Found(v)
 		h.had[v.Digest()] = true
 	}
+	h.racers = nil
+}
+
+// begin adds an operation to the model, and returns its number.
+func (h *history) begin(log int, o oracle.Op) int {
+	model := h.logs[log]
+	after := o.Apply(model.Now())
+	if h.shape.hasMachines {
+		after = applied(model.Now(), recordsOf(o)...)
+	}
+	h.had[after.Digest()] = true
+	return model.Begin(after)
 }
 
 // try makes an operation. After an error the model allows both outcomes.
 func (h *history) try(log int, o oracle.Op) error {
-	model := h.logs[log]
-	after := o.Apply(model.Now())
-	n := model.Begin(after)
-	h.had[after.Digest()] = true
+	n := h.begin(log, o)
 	err := h.program.Do(log, o)
 	h.say("log %d: %v: %v", log, o, err)
 	if err == nil {
-		model.Durable(n)
+		h.logs[log].Durable(n)
 	}
 	synctest.Wait()
 	return err
@@ -202,6 +225,19 @@ func (h *history) dropAll() {
 	for log, model := range h.logs {
 		h.must(h.try(log, oracle.Op{Kind: oracle.TruncateFront, LSN: model.Now().Last() + 1}))
 	}
+}
+
+// save lets each machine save, if the program has any. Its log must then have no older record.
+func (h *history) save() {
+	if !h.shape.hasMachines {
+		return
+	}
+	for _, m := range h.program.(*machines).all {
+		last := m.Stats().Applied
+		h.must(m.Save(h.t.Context()))
+		h.require(h.program.Set() != nil || m.Log().FirstLSN() > last, "LSN %d has stayed after a save", last)
+	}
+	synctest.Wait()
 }
 
 func (h *history) rotate() {

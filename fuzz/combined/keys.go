@@ -68,6 +68,7 @@ func (h *history) retireKeys() {
 		h.appendToAll() // a log without a segment keeps the key in FRONT
 		h.rotate()
 		h.dropAll()
+		h.save()
 	}
 	h.retired = len(h.keys) - 1
 	h.kill()

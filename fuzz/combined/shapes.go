@@ -2,7 +2,6 @@ package combined
 
 import (
 	"errors"
-	"path/filepath"
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/wal"
@@ -20,6 +19,8 @@ type Shape struct {
 
 	Copy     *Shape // that a copy has, with the first logs; nil: this one
 	HasFiles bool   // the logs need files that only Program.Checkpoint copies
+
+	hasMachines bool
 }
 
 // Place is where a program runs.
@@ -27,7 +28,12 @@ type Place struct {
 	Disk    *waltest.Disk
 	Dir     string
 	Options wal.Options
+
+	seed     uint64     // of the history
+	versions *[]version // that its store has saved
 }
+
+func (at Place) isCopy() bool { return at.Options.MustExist }
 
 // Program is a running program. Its logs have numbers from 0.
 type Program interface {
@@ -56,14 +62,18 @@ type logs struct {
 
 func openOne(at Place) (Program, error) { return new(logs).open(at.Options, at.Dir) }
 
-func openJournaled(at Place) (Program, error) {
+func openJournal(at Place) (*journal.Journal, error) {
 	// On a full disk the journal gives way first, since no truncation frees its newest segment.
-	j, err := journal.Open(root, &journal.Options{FS: at.Options.FS, Sharing: journal.Always, KeepFree: 4 * keepFree})
+	return journal.Open(root, &journal.Options{FS: at.Options.FS, Sharing: journal.Always, KeepFree: 4 * keepFree})
+}
+
+func openJournaled(at Place) (Program, error) {
+	j, err := openJournal(at)
 	if err != nil {
 		return nil, err
 	}
 	at.Options.FS = j.FS()
-	return (&logs{journal: j}).open(at.Options, at.Dir, filepath.Join(root, "second"))
+	return (&logs{journal: j}).open(at.Options, at.Dir, secondDir)
 }
 
 func (p *logs) open(o wal.Options, dirs ...string) (Program, error) {

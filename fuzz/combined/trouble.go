@@ -28,7 +28,11 @@ func (h *history) crash() {
 	h.disk.KillAt(h.random.IntN(12))
 	err := h.tryKind(h.anyKind())
 	h.require(err == nil || h.disk.Killed(), "%v", err)
-	isSet := h.program.Set() != nil
+	h.killAndStart()
+}
+
+func (h *history) killAndStart() {
+	isOwned := h.program.Set() != nil || h.shape.hasMachines
 	h.kill()
 	if h.oneIn(2) {
 		h.say("the power fails")
@@ -36,7 +40,7 @@ func (h *history) crash() {
 		h.backup.touched = true
 	}
 	switch {
-	case isSet:
+	case isOwned:
 		h.appendPlainly()
 	case h.shape == Journaled:
 		h.openWrongly()
@@ -44,7 +48,7 @@ func (h *history) crash() {
 	h.start()
 }
 
-// appendPlainly takes the set for a log. The next start shows whether that has done harm.
+// appendPlainly takes the set or the machine for a log. The next start shows whether that has done harm.
 func (h *history) appendPlainly() {
 	at := h.place(h.disk, logDir, h.codec)
 	if p, err := OneLog.Open(at); err == nil {
@@ -110,14 +114,22 @@ func (h *history) outage() {
 // fillDisk appends until the disk is full, and drops all records. Then the archive catches up, or the
 // program gives it up. Appends must succeed again.
 func (h *history) fillDisk() {
+	if h.shape.hasMachines {
+		h.appendToAll() // the first call allocates the reserve
+		// A store takes no space on this disk. Its log grows only while its saves fail, up to the race below.
+		h.program.(*machines).saves.fail.Store(h.shape == MachineWithStore)
+	}
 	h.disk.SetLimit(h.disk.Used() + keepFree + 8*segmentSize)
 	defer h.disk.SetLimit(0)
 	var err error
 	for err == nil {
 		err = h.tryKind(oracle.Append)
 	}
-	h.require(errors.Is(err, wal.ErrNoSpace), "a full disk: %v", err)
+	h.require(errors.Is(err, wal.ErrNoSpace) || errors.Is(err, errSave), "a full disk: %v", err)
 	h.judge()
+	if h.shape.hasMachines {
+		h.raceOnFullDisk()
+	}
 	h.dropAll()
 	time.Sleep(5 * time.Second)
 	if h.archive != nil && h.oneIn(2) {
@@ -132,7 +144,14 @@ func (h *history) fillDisk() {
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
 	h.say("archive: %t, segments: %+v", h.archive != nil, h.program.Logs()[0].Segments())
-	h.must(h.tryKind(oracle.Append))
+	err = h.tryKind(oracle.Append)
+	if h.shape.hasMachines && h.archive != nil && errors.Is(err, wal.ErrNoSpace) {
+		h.judge()
+		h.synced() // the machines have saved since the last upload, so the archive holds segments again
+		time.Sleep(5 * time.Second)
+		err = h.tryKind(oracle.Append)
+	}
+	h.must(err)
 	h.checks["full disk"]++
 }
 
@@ -187,6 +206,7 @@ func (h *history) checkGivenUp() {
 	}
 	h.appendToAll() // raft reads the last entry that it drops
 	h.dropAll()
+	h.save()
 	h.backUp()
 }
 
