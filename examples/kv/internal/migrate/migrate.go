@@ -71,7 +71,7 @@ func (d directory) open() (s engine.Store, err error) {
 		d.opts.Log.MustExist = true // an empty log is no new store, since the snapshot may be ahead of it
 	}
 	s, err = engine.Open(d.log(), &d.opts)
-	if errors.Is(err, machine.ErrForeign) || errors.Is(err, fs.ErrNotExist) {
+	if lacksMachine(err) {
 		s, err = d.adopt(text)
 	}
 	if err != nil {
@@ -85,6 +85,11 @@ func (d directory) open() (s engine.Store, err error) {
 		return engine.Store{}, err
 	}
 	return s, nil
+}
+
+// lacksMachine reports whether err, of engine.Open, says that the log may be of version 1.
+func lacksMachine(err error) bool {
+	return errors.Is(err, machine.ErrForeign) || errors.Is(err, fs.ErrNotExist)
 }
 
 // adopt opens a store of version 1, whose snapshot file has that text.
@@ -123,6 +128,9 @@ func (d directory) recoverLog(covered wal.LSN) (wal.LSN, error) {
 		}
 	}
 	log, err := wal.Open(d.log(), &o)
+	if errors.Is(err, wal.ErrOwned) { // an interrupted migration has moved it
+		return covered, nil
+	}
 	if err != nil {
 		return 0, err
 	}

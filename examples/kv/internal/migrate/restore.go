@@ -7,9 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/tidemark/tidemark/examples/kv/internal/engine"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/files"
+	"github.com/tidemark/tidemark/wal/machine"
 )
 
 // Restore is [archive.Restore] to the directory log. For a point of version 1, it also puts the snapshot file beside it.
@@ -27,12 +29,15 @@ func Restore(ctx context.Context, on files.FS, from archive.Store, log string, o
 	}
 	isOld := false
 	o.Verify = func(log string) error {
-		l, err := wal.Open(log, &wal.Options{FS: o.FS, ReadOnly: true})
+		s, err := engine.Open(log, &machine.Options{Log: wal.Options{FS: o.FS, ReadOnly: true}})
+		isOld = lacksMachine(err)
+		if isOld {
+			return nil
+		}
 		if err != nil {
 			return err
 		}
-		isOld = len(l.Meta()) == 0
-		return l.Close()
+		return s.Close()
 	}
 	p, err := fetch()
 	if err != nil {
