@@ -114,7 +114,7 @@ func TestWithoutSyncsTheReportNamesTheLog(t *testing.T) {
 }
 
 func TestGoleveldbNeedsTheRulesOfExt4(t *testing.T) {
-	test := crashTest(openLevelDB, synced, 1)
+	test := crashTest(openLevelDB, synced, 5) // a write must overtake one of the flushes, which sync the directory
 	test.Rules = waltest.Strict
 	require.Regexp(t, `Lost: the name \d+\.log, .*\nMissing: a sync of the directory`, causesOfLoss(t, test))
 }
