@@ -13,8 +13,9 @@ import (
 // at the recorded moments. So the engine's goroutines need not repeat their order.
 type explorer[E io.Closer] struct {
 	Test[E]
-	rand *rand.Rand
-	hung bool
+	initial *vfs.Mem // the files of From
+	rand    *rand.Rand
+	hung    bool
 
 	verdicts map[trial]bool // of the present run: true if the engine passed
 
@@ -73,7 +74,7 @@ func (x *explorer[E]) sample(n int) []int {
 	return chosen
 }
 
-// canFail returns ErrChecksNothing unless the test would notice the loss of the whole disk.
+// canFail returns ErrChecksNothing unless the test would notice the loss of all writes.
 func (x *explorer[E]) canFail(calm *timeline) error {
 	if len(calm.moments) == 1 {
 		return fmt.Errorf("%w: the engine did not change the disk; Open must use d, and d.FS() for the log", ErrChecksNothing)
@@ -82,15 +83,15 @@ func (x *explorer[E]) canFail(calm *timeline) error {
 		return fmt.Errorf("%w: Work began %d writes, and acknowledged none by w.Do or w.Ack", ErrChecksNothing, len(h.Unsure))
 	}
 	for _, m := range slices.Backward(calm.moments) { // the last writes may have deleted everything
-		err := x.check(vfs.NewMem(), m.history, nil)
+		err := x.check(x.initial, m.history, nil)
 		if x.hung {
-			return fmt.Errorf("waltest: on an empty disk: %w", err)
+			return fmt.Errorf("waltest: on the initial disk: %w", err)
 		}
 		if err != nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: Check accepts an empty disk after acknowledged writes", ErrChecksNothing)
+	return fmt.Errorf("%w: Check accepts the initial disk after acknowledged writes", ErrChecksNothing)
 }
 
 // suffer runs the work with a trouble, and restarts the engine.
@@ -109,10 +110,10 @@ func (x *explorer[E]) suffer(p plan) {
 	}
 }
 
-// start runs the work on an empty disk, and reports whether the test can go on with this run.
+// start runs the work on the initial disk, and reports whether the test can go on with this run.
 func (x *explorer[E]) start(p plan) (*timeline, bool) {
 	x.verdicts = map[trial]bool{}
-	tl := &timeline{disk: x.boot(vfs.NewMem()), trouble: &trouble{plan: p, counts: map[target]int{}}}
+	tl := &timeline{disk: x.boot(x.initial), trouble: &trouble{plan: p, counts: map[target]int{}}}
 	return tl, x.live(tl, History{}, x.Work)
 }
 

@@ -30,6 +30,10 @@ type Test[E io.Closer] struct {
 	// writes of h.Acked, any of h.Unsure, and no others.
 	Check func(engine E, h History) error
 
+	// From has the files with which each run starts, such as an old directory for a migration.
+	// The test uses a durable copy of them. nil means an empty disk.
+	From *Disk
+
 	// Each trouble repeats the work once for each call of the file system that it can hit.
 	FailCalls bool // the call fails with EIO; a write stores half of its bytes
 	FillDisk  bool // the disk has no free space from the call on, until the engine is closed
@@ -72,7 +76,7 @@ const (
 )
 
 // ErrChecksNothing means that a test could not fail: Work acknowledges no write, the engine does
-// not change the disk, or Check accepts an engine that has lost everything.
+// not change the disk, or Check accepts an engine that has lost all writes.
 var ErrChecksNothing = errors.New("waltest: the test checks nothing")
 
 // maxPrinted is the number of kinds of failure that Run prints and saves.
@@ -123,8 +127,9 @@ func Explore[E io.Closer](test Test[E]) (Report, error) {
 	case test.Images < 0 || test.Sample < 0 || test.Timeout < 0:
 		return Report{}, errors.New("waltest: Images, Sample and Timeout must not be negative")
 	}
+	from := cmp.Or(test.From, New(test.Sector)).core.State()
 	x := &explorer[E]{
-		Test: test, rand: rand.New(rand.NewPCG(test.Seed, 0)),
+		Test: test, initial: from.Image(from.Newest()), rand: rand.New(rand.NewPCG(test.Seed, 0)),
 		kinds: map[string]int{}, symptoms: map[string]int{},
 	}
 	search := x.explore

@@ -226,6 +226,17 @@ func TestPowerFailsDuringRecovery(t *testing.T) {
 	require.Contains(t, failures[0].Cause, `as they are after "truncate marks 0"`)
 }
 
+func TestEachRunStartsWithADurableCopyOfFrom(t *testing.T) {
+	test := marking((*marks).set)
+	test.Open = openWithoutSyncDir // correct only if the file is there
+	test.From = waltest.New(512)
+	test.Kill = true
+	_, err := test.From.Create("marks")
+	require.NoError(t, err)
+	require.Empty(t, explore(t, test).Failures)
+	require.Zero(t, test.From.Used())
+}
+
 func TestRepeatedSyncIsFound(t *testing.T) {
 	test := marking(func(m *marks, n int) error {
 		err := m.write(n)
