@@ -202,9 +202,11 @@ func (d *disk) saveAll(machines []*core) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
 	for _, m := range machines {
-		m.dropSurplus()
+		if _, ok := m.findSurplus(); ok {
+			m.dropSurplus()
+			d.reclaim()
+		}
 	}
-	d.reclaim()
 	for _, m := range machines {
 		if m.canFreeSpace() {
 			m.saveForRelief()
@@ -213,9 +215,11 @@ func (d *disk) saveAll(machines []*core) {
 	d.reclaim()
 }
 
-// reclaim returns once a set has given back the space of dropped records.
+// reclaim returns once a set has given back the space of dropped records. While an archive keeps dropped segments,
+// moving the live records would only take more.
 func (d *disk) reclaim() {
-	if d.set != nil {
+	held := d.reserve.log.KeepsOldest()
+	if d.set != nil && !held {
 		_ = d.set.Reclaim(context.Background()) // the set reports it
 	}
 }

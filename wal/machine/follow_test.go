@@ -121,3 +121,25 @@ func TestFollowerGoesBackWithARestoredLog(t *testing.T) {
 		require.Equal(t, s.state(), f.state())
 	})
 }
+
+func TestFollowerOpensWhileABatchReplacesChunks(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.open()
+		s.do("a=1", row(1, 40_000))
+		fail, failed := make(chan error), make(chan error)
+		s.write = func(io.Writer) error { return <-fail }
+		go func() { failed <- s.Save(t.Context()) }()
+		time.Sleep(time.Second)
+		f := newSite(t, s.disk, s.inSet)
+		f.opts.Log.ReadOnly = true
+		f.apply = func(wal.LSN, string) {
+			f.apply = nil
+			fail <- errSave
+			require.ErrorIs(t, <-failed, errSave)
+			_, err := s.DoBatch(t.Context(), nil, nil, nil, nil, nil)
+			require.NoError(t, err)
+		}
+		f.open()
+		f.catchesUpWith(s)
+	})
+}

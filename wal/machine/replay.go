@@ -55,7 +55,16 @@ func (m *Machine[S, R]) applyStored(s S, p *progress, last wal.LSN, records iter
 	case readErr != nil:
 		return fmt.Errorf("replay LSN %d: %w", p.next, readErr)
 	case inBatch:
-		return gapf("the log ends within a batch, at LSN %d", p.next-1)
+		return m.cutBatch(p.next - 1)
 	}
 	return nil
+}
+
+// cutBatch returns the error of a replay that has ended at lsn, within a batch. A replay fixes its end when it begins. Since
+// then, a follower's writer may have replaced the chunks there with a longer batch.
+func (m *core) cutBatch(lsn wal.LSN) error {
+	if _, last := m.log.Bounds(); last > lsn {
+		return wal.ErrRewound
+	}
+	return gapf("the log ends within a batch, at LSN %d", lsn)
 }

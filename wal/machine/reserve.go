@@ -128,9 +128,22 @@ func (r *reserve) grow(f vfs.File, size int64) error {
 	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil && space.Free < want {
 		return fmt.Errorf("%s: the disk has %d bytes free, want %d: %w", r.path, space.Free, want, syscall.ENOSPC)
 	}
-	if err := f.Allocate(size); err != nil {
+	if err := extend(f, had, size); err != nil {
 		return errors.Join(err, f.Truncate(had))
 	}
 	r.size.Store(size)
 	return nil
+}
+
+// extend gives f the blocks from had to size. Allocate alone would take none on btrfs. On XFS it would need free space for
+// the whole file.
+func extend(f vfs.File, had, size int64) error {
+	err := f.Spare(size - had)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return f.Allocate(size)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Truncate(size)
 }
