@@ -202,11 +202,9 @@ func (d *disk) saveAll(machines []*core) {
 	d.turn.Lock()
 	defer d.turn.Unlock()
 	for _, m := range machines {
-		if _, ok := m.findSurplus(); ok {
-			m.dropSurplus()
-			d.reclaim()
-		}
+		m.dropSurplus()
 	}
+	d.reclaim()
 	for _, m := range machines {
 		if m.canFreeSpace() {
 			m.saveForRelief()
