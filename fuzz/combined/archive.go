@@ -61,10 +61,11 @@ func (h *history) closeArchiver() {
 }
 
 func (h *history) abortArchiver() {
-	if h.archive != nil {
+	if h.archive != nil && h.archive.archiver != nil {
 		ended, cancel := context.WithCancel(context.Background())
 		cancel()
 		_ = h.archive.archiver.Close(ended) // it uploads nothing
+		h.archive.archiver = nil            // the next run must not touch its channels
 		synctest.Wait()
 	}
 }
