@@ -165,6 +165,7 @@ power_cuts() {
 }
 
 on_real_systems() {
+	TEST_MOUNTS=1 go test ./wal/machine -run RealFileSystems
 	step 'power cuts'
 	power_cuts -cuts 20
 	step 'odd situations'

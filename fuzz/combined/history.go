@@ -1,6 +1,7 @@
 package combined
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
@@ -221,10 +222,13 @@ func (h *history) appendToAll() {
 }
 
 // dropAll drops all records of all logs.
-func (h *history) dropAll() {
+func (h *history) dropAll() { h.must(h.tryDropAll()) }
+
+func (h *history) tryDropAll() (err error) {
 	for log, model := range h.logs {
-		h.must(h.try(log, oracle.Op{Kind: oracle.TruncateFront, LSN: model.Now().Last() + 1}))
+		err = errors.Join(err, h.try(log, oracle.Op{Kind: oracle.TruncateFront, LSN: model.Now().Last() + 1}))
 	}
+	return err
 }
 
 // save lets each machine save, if the program has any. Its log must then have no older record.

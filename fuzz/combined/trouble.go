@@ -130,7 +130,7 @@ func (h *history) fillDisk() {
 	if h.shape.hasMachines {
 		h.raceOnFullDisk()
 	}
-	h.dropAll()
+	h.despiteArchive(h.tryDropAll)
 	time.Sleep(5 * time.Second)
 	if h.archive != nil && h.oneIn(2) {
 		h.synced()
@@ -139,20 +139,26 @@ func (h *history) fillDisk() {
 		h.archive = nil
 	}
 	if h.program.Set() == nil { // a log drops segments only in a truncation
-		h.dropAll()
+		h.despiteArchive(h.tryDropAll)
 	}
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
 	h.say("archive: %t, segments: %+v", h.archive != nil, h.program.Logs()[0].Segments())
-	err = h.tryKind(oracle.Append)
-	if h.shape.hasMachines && h.archive != nil && errors.Is(err, wal.ErrNoSpace) {
+	h.despiteArchive(func() error { return h.tryKind(oracle.Append) })
+	h.checks["full disk"]++
+}
+
+// despiteArchive requires that try succeeds on a full disk. The saves of a machine take space, and free none until the
+// archive has the old segments. So a machine may need uploads first.
+func (h *history) despiteArchive(try func() error) {
+	err := try()
+	for uploads := 0; uploads < 3 && h.shape.hasMachines && h.archive != nil && errors.Is(err, wal.ErrNoSpace); uploads++ {
 		h.judge()
-		h.synced() // the machines have saved since the last upload, so the archive holds segments again
-		time.Sleep(5 * time.Second)
-		err = h.tryKind(oracle.Append)
+		h.synced()
+		time.Sleep(time.Minute) // failed saves back off
+		err = try()
 	}
 	h.must(err)
-	h.checks["full disk"]++
 }
 
 // damage changes a record after a backup. A set may give it up. The backup must stay whole in any case.
