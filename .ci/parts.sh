@@ -165,13 +165,13 @@ power_cuts() {
 }
 
 on_real_systems() {
-	TEST_MOUNTS=1 go test ./wal/machine -run RealFileSystems
 	step 'power cuts'
 	power_cuts -cuts 20
 	step 'odd situations'
 	need mkfs.btrfs btrfs-progs
 	need mksquashfs squashfs-tools
 	need mkfs.erofs erofs-utils
+	TEST_MOUNTS=1 go test ./wal/machine -run RealFileSystems
 	go run ./fuzz/world
 	step 'a soak, and readers in other processes'
 	go run ./fuzz/soak -for 30s
