@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -35,7 +37,8 @@ If the program keeps its snapshots in the archive, -snapshot writes the one that
 fits, and the log has all records after it. To go without, pass -log-only. An archive
 lacks the snapshot files of etcdraft, so a log that names one needs -log-only too.
 In an encrypted set, restore sees those names only with -keys. Such a log can serve as
-the COPY of "walctl repair -from".
+the COPY of "walctl repair -from". A state machine with its snapshots in the log
+needs neither flag.
 
 If you pass keys, they must read the whole log. A set of streams or a state machine must
 have all its live records. -accept-loss restores what is there all the same.
@@ -92,13 +95,16 @@ type pointLine struct {
 	First    segment.LSN `json:"first" doc:"first LSN, or the next one if there is no record"`
 	Last     segment.LSN `json:"last" doc:"last LSN; first less one if there is no record"`
 	Snapshot segment.LSN `json:"snapshot" doc:"last LSN in the program's snapshot; 0: none"`
+	Machine  bool        `json:"machine,omitempty" doc:"true: a state machine with its snapshots in the log, which needs no other"`
 }
 
 func (l pointLine) String() string {
 	// The time is rounded up, so that -time finds this point by it.
 	at := l.Time.Add(time.Millisecond - 1).UTC().Format("2006-01-02T15:04:05.000Z")
 	s := fmt.Sprintf("piece %d of %s: %s", l.Piece, at, span(l.First, l.Last))
-	if l.Snapshot != 0 {
+	if l.Machine {
+		s += ", a state machine"
+	} else if l.Snapshot != 0 {
 		s += fmt.Sprintf(", snapshot of LSN %d", l.Snapshot)
 	}
 	return s
@@ -126,6 +132,8 @@ type restoring struct {
 	snapshot string
 	logOnly  bool
 	rehearse bool
+
+	onlyMachine bool // the other points of the archive need a flag for their snapshot
 }
 
 func (r *restoring) run(where string, dirs []string) error {
@@ -183,6 +191,9 @@ func (r *restoring) restore(store archive.Store, dir string) (p archive.Point, e
 	if !r.logOnly {
 		r.opts.Verify = r.needsNoFiles
 	}
+	if r.onlyMachine {
+		r.opts.Verify = r.needsOnlyLog
+	}
 	if r.rehearse {
 		return archive.Rehearse(r.ctx, store, dir, &r.opts)
 	}
@@ -213,19 +224,38 @@ func (r *restoring) restore(store archive.Store, dir string) (p archive.Point, e
 // advise says what the program may lack in the restored log.
 func (r *restoring) advise(dir string, p archive.Point) {
 	r.warnOfRaft(dir)
-	if r.snapshot != "" && p.Snapshot == 0 {
+	if r.snapshot != "" && p.Machine {
+		fmt.Fprintf(r.stderr, "walctl: restore: the state machine has its snapshot in the log, so there is no %s\n", r.snapshot)
+	} else if r.snapshot != "" && p.Snapshot == 0 {
 		fmt.Fprintf(r.stderr, "walctl: restore: the point has no snapshot, so there is no %s; the log has all records from LSN 1\n", r.snapshot)
 	}
 }
 
-// needsNoSnapshot returns an error if a point of the archive has a snapshot, or may have one.
+var errNeedsSnapshot = errors.New("the archive has snapshots of the program, which needs one beside its log: " +
+	"pass -snapshot FILE, or -log-only")
+
+// needsNoSnapshot returns an error if a point of the archive has a snapshot, or may have one. If a machine has
+// adopted the log, it leaves the decision to needsOnlyLog.
 func (r *restoring) needsNoSnapshot(store archive.Store, where string) error {
 	spans, err := archive.History(r.ctx, store)
 	if err != nil && !errors.Is(err, wal.ErrCorrupt) { // after damage, spans has the points that are left
 		return fmt.Errorf("restore from %s: %w", where, err)
 	}
-	if slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Snapshot != 0 }) {
-		return errors.New("restore: the archive has snapshots of the program, which needs one beside its log: pass -snapshot FILE, or -log-only")
+	r.onlyMachine = slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Snapshot != 0 })
+	if r.onlyMachine && !slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Machine }) {
+		return fmt.Errorf("restore: %w", errNeedsSnapshot)
+	}
+	return nil
+}
+
+// needsOnlyLog returns an error unless dir has a machine with its snapshots in the log.
+func (r *restoring) needsOnlyLog(dir string) error {
+	plan, err := recovery.Examine(recovery.Config{FS: r.fsys, Dir: dir, Live: true})
+	if err != nil {
+		return err
+	}
+	if _, ok := machinefmt.Needs(visibleMeta(plan)); !ok {
+		return errNeedsSnapshot
 	}
 	return nil
 }

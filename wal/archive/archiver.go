@@ -37,7 +37,8 @@ type Options struct {
 	Keep time.Duration
 
 	// AwaitSnapshot says that the engine stores snapshots. Until the first one, retention then keeps all
-	// records, and [Rehearse] demands them from LSN 1. The archive remembers the option.
+	// records, and [Rehearse] demands them from LSN 1. The archive remembers the option. It has no effect
+	// on the points of a state machine: see [Point].
 	AwaitSnapshot bool
 
 	// MustExist lets no new archive begin. Uploads fail while the store has none, as when its disk is not

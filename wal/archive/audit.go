@@ -117,7 +117,7 @@ func (a *Archiver) audit(ctx context.Context, most uint64) error {
 	}
 	u, err := c.findHoles(ctx, most)
 	if err == nil {
-		u.chunks, err = c.missingChunks(ctx, tip.Snapshot)
+		u.chunks, err = c.missingChunks(ctx, tip.neededSnapshot())
 	}
 	if err != nil {
 		return err

@@ -191,7 +191,7 @@ func (c catalog) reachesBack(ctx context.Context, s stretch, from piece, first w
 
 // firstNeeded returns the first record that a restore of p with its snapshot has.
 func (p piece) firstNeeded() wal.LSN {
-	if p.Snapshot.LSN == 0 {
+	if p.neededSnapshot().LSN == 0 {
 		return p.First
 	}
 	return min(p.First, p.Snapshot.LSN+1)

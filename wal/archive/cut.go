@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/source"
 )
@@ -174,26 +176,43 @@ func (b *buffer) cut(part *source.Part, p *piece, size int64) error {
 		sc.StartAt(&file, part.End.Length, p.Off, p.End.Last+1, 0)
 		sc.Follow(p.End.Chain, segment.HeaderSize)
 	}
-	end, frames := p.End, p.Frames
+	if p.Off == 0 && !file.First.HasMeta { // a restore may have gone back to the engine before a machine
+		p.Machine = 0
+	}
+	seen := *p // with the group that has not verified yet
+	end := &seen.End
 	for step := sc.Next(); step != segment.StepEnd; step = sc.Next() {
 		if step == segment.StepGroup && sc.GroupOff() > segment.HeaderSize { // the group before it has verified
-			if p.End, p.Frames = end, frames; end.Length-p.Off >= size {
+			*p = seen
+			if end.Length-p.Off >= size {
 				break
 			}
 		}
 		if end.Length, end.Chain, end.Last = sc.Off(), sc.Chain(), sc.NextLSN()-1; step == segment.StepFrame {
-			frames = group{sc.GroupOff(), end.Chain, end.Length}
+			seen.Frames = group{sc.GroupOff(), end.Chain, end.Length}
+			if f := sc.Frame(); f.Type == segment.TypeMeta {
+				seen.noteMeta(codec.Visible(f.Codec, f.Data))
+			}
 		}
 	}
 	if sc.Ended() {
-		if err := checkEnd(sc, part.Path, end, pinOf(part.End)); err == nil {
-			p.End, p.Frames = end, frames
+		if err := checkEnd(sc, part.Path, *end, pinOf(part.End)); err == nil {
+			*p = seen
 		} else if p.End.Length == p.Off {
 			return err
 		}
 	}
 	body.data = body.data[:lineRoom+max(p.End.Length, p.Run.Step)-p.Off]
 	return nil
+}
+
+// noteMeta updates Machine for a meta at the end of p. A meta comes before the records of its batch.
+func (p *piece) noteMeta(visible []byte) {
+	if _, ok := machinefmt.Needs(visible); !ok {
+		p.Machine = 0
+	} else if p.Machine == 0 {
+		p.Machine = p.End.Last + 1
+	}
 }
 
 // checkEnd returns an error unless the scan has verified all up to want. It has come to got. If want has

@@ -30,10 +30,14 @@ type Point struct {
 
 	First, Last wal.LSN // the log's FirstLSN and LastLSN at that point
 	Snapshot    wal.LSN // the last record in the snapshot that belongs to the point; 0: none does
+
+	// Machine says that the log is that of a state machine, and has its snapshots itself. The point then needs none
+	// from the archive. In a [Span], Snapshot still names the last one of an earlier engine.
+	Machine bool
 }
 
 func (p piece) point() Point {
-	return Point{p.N, p.Time, p.Timeline, p.First, p.End.Last, p.Snapshot.LSN}
+	return Point{p.N, p.Time, p.Timeline, p.First, p.End.Last, p.Snapshot.LSN, p.Machine != 0}
 }
 
 // Span is a series of points in which the log has only grown, and dropped records at the front.

@@ -77,6 +77,10 @@ type piece struct {
 	Key      segment.KeyID `json:"key,omitempty"`
 	Snapshot snapshot      `json:"snapshot,omitzero"` // the newest one that this history has
 
+	// Machine is the LSN from which on the meta is that of a machine with its snapshots in the log. Snapshot then serves
+	// only earlier LSNs. It is 0 for any other log, and in the pieces of a writer that knows no machines.
+	Machine wal.LSN `json:"machine,omitempty"`
+
 	// Since is the first LSN that the history has. If the log had earlier ones, it is not known when it
 	// dropped them. So the pieces of that first upload are Partial, and no points, except for the last one.
 	Since   wal.LSN `json:"since"`
@@ -87,6 +91,14 @@ type piece struct {
 	Off    int64 `json:"off"`
 	End    pin   `json:"end"`    // ID 0: the log has no segment
 	Frames group `json:"frames"` // the last group with frames; a crash may take the marks after it
+}
+
+// neededSnapshot returns the snapshot that a restore of p uses.
+func (p piece) neededSnapshot() snapshot {
+	if p.Machine != 0 {
+		return snapshot{}
+	}
+	return p.Snapshot
 }
 
 // stamp raises the time of p to t.

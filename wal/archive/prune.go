@@ -59,7 +59,7 @@ func (a *Archiver) pruneLoop() {
 // Prune deletes what no point of the last Options.Keep needs. Each of them keeps its snapshot, and all
 // records after that. So does the point before them, however old it is. If the archive has snapshots, and
 // the newest point has none, as after a gap, Prune gives up no point. It also deletes the chunks of
-// snapshots that have failed.
+// snapshots that have failed. A point of a state machine needs only its log.
 //
 // While a set of streams has given up live records, Prune gives up no point, and returns wal.ErrCorrupt.
 //
@@ -79,7 +79,7 @@ func (a *Archiver) Prune(ctx context.Context) error {
 	if err != nil || tip.N == 0 {
 		return err
 	}
-	if !c.head.Snapshots || tip.Snapshot.LSN != 0 {
+	if !c.head.Snapshots || tip.Snapshot.LSN != 0 || tip.Machine != 0 {
 		err = a.expire(ctx, c)
 	}
 	return errors.Join(err, a.deleteOrphans(ctx, c.store))
@@ -134,6 +134,10 @@ type floors struct{ piece, snapshot uint64 }
 func (c catalog) lower(ctx context.Context, f *floors, oldest uint64) error {
 	var points []piece
 	err := c.spans(ctx, oldest, func(p, _ piece) error {
+		if p.Machine != 0 {
+			points = append(points, p)
+			return nil
+		}
 		if c.head.Snapshots {
 			p.First = min(p.First, p.Snapshot.LSN+1)
 		}

@@ -51,7 +51,7 @@ func TestStoredArchiveIsRestoredAndGoesOn(t *testing.T) {
 func TestLongestLineOfAPieceFits(t *testing.T) {
 	token := strings.Repeat("x", 32)
 	text, err := json.Marshal(piece{Log: token, Token: token, Time: time.Unix(0, 1).UTC(), Restored: token, Cause: CauseTruncation, Codecs: 1, Key: 1, Era: 1,
-		Snapshot: snapshot{Token: token}, Partial: true, Pending: front{First: 1}})
+		Snapshot: snapshot{Token: token}, Machine: 1, Partial: true, Pending: front{First: 1}})
 	require.NoError(t, err)
 	text = regexp.MustCompile(`":\d+`).ReplaceAll(text, []byte(`":18446744073709551615`))
 	require.LessOrEqual(t, len(firstLine(text, nil)), lineRoom)

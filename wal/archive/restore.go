@@ -42,7 +42,7 @@ type RestoreOptions struct {
 	// Snapshot gets the newest snapshot that has no record after the log's end. It must make it durable.
 	// The log then has all records after lsn. If there is no snapshot, Restore does not call it, and the
 	// log has all records from LSN 1. So remove any older snapshot before you call Restore.
-	// If Snapshot is nil, Restore reads no snapshot.
+	// If Snapshot is nil, Restore reads no snapshot. Nor does it for a state machine: see [Point].
 	Snapshot func(lsn wal.LSN, r io.Reader) error
 
 	// Codec decodes the snapshot. The log needs none. But if Codec has keys, they must read the whole log.
@@ -97,7 +97,7 @@ func Restore(ctx context.Context, store Store, dir string, opts *RestoreOptions)
 // Rehearse is [Restore], but removes the log again. If the archive has snapshots, the point must have one
 // or reach back to LSN 1, even if opts.Snapshot is nil. Rehearse then verifies the snapshot itself. That needs
 // no key, but with opts.Codec it also decodes the snapshot and each record. A set of streams is opened and
-// read, unless that takes a codec and there is none.
+// read, unless that takes a codec and there is none. A state machine needs no snapshot from the archive.
 func Rehearse(ctx context.Context, store Store, dir string, opts *RestoreOptions) (Point, error) {
 	r := &restore{RestoreOptions: *cmp.Or(opts, &RestoreOptions{}), rehearsal: true}
 	p, err := r.run(ctx, store, dir)
@@ -129,19 +129,28 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 	if err != nil {
 		return Point{}, err
 	}
-	p, list, err := r.gather(ctx, from)
+	p, list, err := r.gather(ctx, from, r.Snapshot != nil || r.rehearsal && (r.head.Snapshots || from.Snapshot.LSN != 0))
+	var unlessMachine error // an older writer marks no machine in its pieces, so only the meta tells
+	if r.rehearsal && isGone(err) {
+		unlessMachine = err
+		p, list, err = r.gather(ctx, from, false)
+	}
 	if err != nil {
-		return Point{}, err
+		return Point{}, cmp.Or(unlessMachine, err)
 	}
 	if r.target, err = beginTarget(r.FS, dir); err != nil {
 		return Point{}, err
 	}
 	front, err := r.fetch(ctx, p, list)
+	root, isMachine := machinefmt.Needs(r.meta)
+	if unlessMachine != nil && !isMachine {
+		return Point{}, unlessMachine
+	}
 	if err == nil && streamop.IsRoot(r.meta) {
 		err = r.completeSet(ctx, &front, list[len(list)-1])
 		p.First = front.First
 	}
-	if root, ok := machinefmt.Needs(r.meta); err == nil && ok {
+	if err == nil && isMachine {
 		err = r.completeMachine(ctx, &front, list[len(list)-1], root)
 		p.First = front.First
 	}
@@ -201,8 +210,8 @@ func (r *restore) choose(ctx context.Context, store Store) (p piece, err error) 
 }
 
 // gather returns the log to restore from the history of from, and its segments, newest first. With LSN,
-// the end of the newest segment has only an upper bound.
-func (r *restore) gather(ctx context.Context, from piece) (p piece, list []stretch, err error) {
+// the end of the newest segment has only an upper bound. wantsSnapshot has no effect on a machine.
+func (r *restore) gather(ctx context.Context, from piece, wantsSnapshot bool) (p piece, list []stretch, err error) {
 	s := from.stretch()
 	if r.LSN != 0 {
 		if s, err = r.holding(ctx, s); err != nil {
@@ -212,7 +221,10 @@ func (r *restore) gather(ctx context.Context, from piece) (p piece, list []stret
 	p = s.piece
 	p.End.Last, p.Snapshot = s.end.Last, snapshot{}
 	most := min(cmp.Or(r.First, math.MaxUint64), p.End.Last+1) // first LSN
-	engine := r.Snapshot != nil || r.rehearsal && (r.head.Snapshots || from.Snapshot.LSN != 0)
+	if r.LSN != 0 && r.LSN < p.Machine {
+		p.Machine = 0
+	}
+	engine := wantsSnapshot && p.Machine == 0
 	if engine {
 		if p.Snapshot, err = r.snapshotAt(ctx, from.Snapshot, p.End.Last); err != nil {
 			return p, nil, err

@@ -22,6 +22,7 @@ import (
 //   - [wal.ErrRewound]: TruncateBack or Reset has dropped record lsn during the call.
 //   - [ErrGap], [ErrNoPoint]: the archive lacks record lsn+1, or has a newer snapshot. Make a new one.
 //   - [wal.ErrReadOnly]: a read-only log cannot tell which records the snapshot has.
+//   - [wal.ErrOwned]: the log is that of a state machine, and has its snapshots itself.
 //   - An error of r, or of [Archiver.Sync].
 func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error {
 	if a.log.Line == nil {
@@ -82,6 +83,8 @@ func (a *Archiver) Snapshot(ctx context.Context, lsn wal.LSN, r io.Reader) error
 // admit returns nil if s and the records after it are the log at the tip. The caller has the turn.
 func (a *Archiver) admit(ctx context.Context, s snapshot, epoch uint64) error {
 	switch tip := a.writer.tip; {
+	case tip.Machine != 0:
+		return fmt.Errorf("archive: %w: a state machine has its snapshots in the log. Call Machine.Save", wal.ErrOwned)
 	case a.log.Kept(epoch, s.LSN) < s.LSN:
 		return fmt.Errorf("archive: snapshot of LSN %d: %w", s.LSN, wal.ErrRewound)
 	case s.LSN == 0 || s.LSN > tip.End.Last:

@@ -113,7 +113,7 @@ func (a *Archiver) status() (_ Status, since wal.LSN) {
 		s.Archived = a.log.Kept(p.epoch, p.tip.End.Last)
 	}
 	if p.tip.Snapshot.LSN <= s.Archived {
-		s.Snapshot = p.tip.Snapshot.LSN
+		s.Snapshot = p.tip.neededSnapshot().LSN
 	}
 	s.Lag, s.Behind = time.Since(p.current), a.log.Behind(p.tip.End.ID, p.tip.End.Length)
 	s.Stopped = a.running.Err() != nil

@@ -71,9 +71,10 @@ type original struct {
 	saveAfter int64
 }
 
-// eachOriginal runs test on a log and on a stream, each plain and with both codecs. The clock is a fake.
+// eachOriginal runs test on a log and on a stream, plain and with both codecs. The clock is a fake.
 func eachOriginal(t *testing.T, test func(*testing.T, *original)) {
-	for _, name := range []string{"log", "encoded log", "stream", "encoded stream"} {
+	kinds := []string{"encoded log", "stream", "log", "encoded stream"}
+	for _, name := range kinds[:scale.Pick(t, 2, 4, 4, 4)] {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { test(t, newOriginal(t, name)) })
 		})
@@ -208,9 +209,10 @@ func (o *original) restoreAll(store archive.Store) (refused []wal.LSN) {
 	}
 	spans, err := archive.History(o.t.Context(), store)
 	require.NoError(o.t, err)
-	oldest, newest := spans[0].From, spans[len(spans)-1].To
+	newest := spans[len(spans)-1].To
 	for piece := uint64(1); piece <= newest.Piece; piece++ {
-		require.False(o.t, isRefused(archive.RestoreOptions{Piece: piece}) && piece >= oldest.Piece, "piece %d", piece)
+		isPoint := slices.ContainsFunc(spans, func(s archive.Span) bool { return s.From.Piece <= piece && piece <= s.To.Piece })
+		require.False(o.t, isRefused(archive.RestoreOptions{Piece: piece}) && isPoint, "piece %d", piece)
 	}
 	for lsn := wal.LSN(1); lsn <= newest.Last; lsn++ {
 		if isRefused(archive.RestoreOptions{LSN: lsn}) {
@@ -281,6 +283,34 @@ func TestArchiveOfSavesBySize(t *testing.T) {
 			require.Greater(t, o.Log().FirstLSN(), wal.LSN(1))
 			require.Empty(t, refused, "the segment has all records")
 		}
+	})
+}
+
+func TestArchiveGoesOnAfterAGap(t *testing.T) {
+	eachOriginal(t, func(t *testing.T, o *original) {
+		store := &objects{data: map[string]string{}}
+		opts := archive.Options{Interval: time.Hour, Keep: time.Second, MaxHeld: 1, AwaitSnapshot: !o.inSet, Logger: o.log.Logger}
+		a, err := archive.Start(o.Log(), store, &opts)
+		require.NoError(t, err)
+		defer a.Close(t.Context())
+		require.NoError(t, errors.Join(o.write(), a.Sync(t.Context())))
+		synctest.Wait()
+		for range 3 {
+			require.NoError(t, errors.Join(o.write(), o.Save(t.Context())))
+			if o.inSet {
+				require.NoError(t, o.set.Rewrite(t.Context()))
+			}
+		}
+		require.NoError(t, a.Sync(t.Context()))
+		require.EqualValues(t, 1, a.Status().Gaps)
+		o.restoreAll(store)
+
+		time.Sleep(time.Minute)
+		require.NoError(t, a.Prune(t.Context()))
+		require.NotContains(t, store.data, "piece-000000000001")
+		text, err := o.restore(store, archive.RestoreOptions{})
+		require.NoError(t, err)
+		require.Equal(t, o.text, text)
 	})
 }
 
