@@ -18,7 +18,8 @@ records for the logs in and below DIR. You can then restore a log there.
 
 If logs in or below DIR were moved, or their journal is lost, drop lets them go on
 without it. For a lost journal, pass its root. Then run "walctl verify" on each log: one
-that had just begun a segment needs a repair.
+that had just begun a segment needs a repair. A state machine may lose its only
+snapshot. It then does not open, and you must restore it.
 
 drop deletes no log, and takes nothing from a log that its journal can complete. The
 program must not run.`,

@@ -95,6 +95,9 @@ func (l loss) advice(dir string, repaired bool) (lines []string) {
 	if l.ruins(l.plan.Report.First, l.plan.Report.Last) {
 		return append(lines, l.machineAdvice())
 	}
+	if l.storeMayCover() {
+		lines = append(lines, l.storeAdvice())
+	}
 	lines = append(lines, "Before the first damage, the log has "+span(l.plan.Report.First, l.plan.Report.Last))
 	if repaired {
 		lines = append(lines, fmt.Sprintf("To end it there: walctl repair -accept-loss %s -reuse-lsns %s", l, dir))
@@ -110,16 +113,29 @@ func (l loss) ruins(first, last segment.LSN) bool {
 
 // machineAdvice says what to do for a machine that the recovery would ruin.
 func (l loss) machineAdvice() string {
+	if l.storeMayCover() {
+		return l.storeAdvice() + ". Otherwise restore a backup or an archive"
+	}
 	root, err := machinefmt.ParseRoot(l.found.root)
-	if root.Kind == machinefmt.InStore {
-		return "If the machine's store has all damaged records: walctl recover, then walctl import -from the LSN after them. " +
-			"Otherwise restore a backup or an archive"
+	if root.Kind == machinefmt.InStore && l.readable {
+		return "The state machine opens with that new log"
 	}
 	if err == nil && l.found.lastLost <= root.Covered && root.Covered+1 >= l.plan.Front.First {
 		return fmt.Sprintf("The state machine needs no damaged record. After walctl recover: walctl import -from %d OUT NEW",
 			root.Covered+1)
 	}
 	return "The state machine has no whole state before the damage. " + restoreAdvice
+}
+
+// storeMayCover reports whether the log has a machine with a store, which may have saved the lost records.
+func (l loss) storeMayCover() bool {
+	root, _ := machinefmt.ParseRoot(l.found.root) // an error leaves no kind
+	return root.Kind == machinefmt.InStore && l.found.lastLost != 0 && !l.found.open
+}
+
+func (l loss) storeAdvice() string {
+	return fmt.Sprintf("If the machine's store has saved LSN %d, nothing is lost. "+
+		"After walctl recover: walctl import -from %d OUT NEW", l.found.lastLost, l.found.lastLost+1)
 }
 
 // quoted returns the path as a shell takes it.

@@ -1,7 +1,10 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,10 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/codectest"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/streams"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // shout is a state that has its records in upper case. So spoil can tell the snapshot from them.
@@ -242,4 +249,115 @@ func TestSaveOfAMachineLooksLikeNoGap(t *testing.T) {
 			return
 		}
 	}
+}
+
+func TestRestoreWantsASnapshotOnlyBeforeAnAdoption(t *testing.T) {
+	fsys, store := vfs.NewMem(), t.TempDir()
+	l := open(t, fsys)
+	appendAll(t, l, "first", "second")
+	a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
+	require.NoError(t, errors.Join(a.Snapshot(t.Context(), 1, strings.NewReader("FIRST ")), a.Close(t.Context()), l.Close()))
+	o := onLog(fsys)
+	o.Log.AwaitArchive = true
+	o.Adopt = func() (io.Reader, wal.LSN, error) { return strings.NewReader("FIRST "), 1, nil }
+	require.Equal(t, "FIRST SECOND ", shouted(t, dir, o))
+	succeeds(t, fsys, "archive", dir, store)
+
+	require.Contains(t, withStore(fsys, store, "restore -lsn 2 STORE new"), "or -log-only\nexit 1")
+	require.Contains(t, withStore(fsys, store, "restore STORE new"), "a state machine\nexit 0")
+	require.Equal(t, "FIRST SECOND ", shouted(t, "new", onLog(fsys)))
+	require.Contains(t, withStore(fsys, store, "restore -snapshot file STORE other"), "in the log, so there is no file")
+	require.Contains(t, withStore(fsys, store, "restore -lsn 2 -snapshot file STORE old"), "snapshot of LSN 1\nexit 0")
+}
+
+func TestKilledSetNamesTheRemedyForADamagedSnapshot(t *testing.T) {
+	fsys := vfs.NewMem()
+	set := openSetIn(t, fsys, dir)
+	defer set.Close()
+	fillMachine(t, "a", machine.Options{Set: set}, 0)
+	killed := fsys.Clone()
+	spoil(t, killed, "SECOND")
+	_, err := streams.Open(dir, &streams.Options{Log: onLog(killed).Log})
+	require.ErrorIs(t, err, wal.ErrCorrupt)
+	require.ErrorContains(t, err, "walctl verify")
+	answers(t, killed, "verify log", exitCorrupt, fromAdvice)
+}
+
+func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {
+	disk := waltest.New(512)
+	require.NoError(t, disk.FS().Mkdir("data"))
+	fillMachine(t, "data/log", onLog(disk.FS()), 0)
+	j := must(journal.Open("data", &journal.Options{FS: disk.FS(), Sharing: journal.Always}))
+	defer j.Close()
+	o := onLog(j.FS())
+	m := must(machine.Open("data/log", newShout, &o))
+	defer m.Close()
+	dropLeaves := func(states ...string) {
+		for image := range disk.State().Images(scale.Pick(t, 3, 20, 100, 100), 1) {
+			after, moved := image.Disk(), vfs.NewMem()
+			require.NoError(t, moved.Mkdir(dir))
+			for _, file := range must(after.ReadDir("data/log")) {
+				write(t, moved, dir+"/"+file.Name(), must(after.ReadFile("data/log/"+file.Name())))
+			}
+			answers(t, moved, "drop log", exitSound, "gave up")
+			if _, remedy, ok := strings.Cut(walctl(moved, "", "repair", dir).out, "To end it there: walctl "); ok {
+				remedy, _, _ = strings.Cut(remedy, "\n")
+				answers(t, moved, remedy, exitSound, "")
+			}
+			require.Contains(t, states, shouted(t, dir, onLog(moved)))
+		}
+	}
+	newest := must(m.DoBatch(t.Context(), []byte("seventh"), []byte("eighth")))[1]
+	dropLeaves(wholeMachine, newest)
+	require.NoError(t, m.Save(t.Context()))
+	dropLeaves("refused", newest) // only the journal has the snapshot
+}
+
+// lastApplied is a Store that has only its LSN.
+type lastApplied struct{ lsn wal.LSN }
+
+func (s *lastApplied) Load() (wal.LSN, error)    { return s.lsn, nil }
+func (s *lastApplied) Save(wal.LSN) func() error { return func() error { return nil } }
+
+func (s *lastApplied) Apply(lsn wal.LSN, _ []byte) (wal.LSN, error) {
+	s.lsn = lsn
+	return lsn, nil
+}
+
+// runStore opens a store that has saved up to an LSN, adds records, and returns its last LSN.
+func runStore(t *testing.T, name string, o machine.Options, saved wal.LSN, records ...string) wal.LSN {
+	store := &lastApplied{saved}
+	m := must(machine.OpenStore(name, store, &o))
+	for _, record := range records {
+		must(m.Do(t.Context(), []byte(record)))
+	}
+	require.NoError(t, m.Close())
+	return store.lsn
+}
+
+func TestDamageThatAStoreHasSavedCostsNothing(t *testing.T) {
+	for damaged, saved := range map[string]wal.LSN{"first": 1, "second": 2, "third": 3} {
+		fsys := vfs.NewMem()
+		runStore(t, dir, onLog(fsys), 0, "first", "second", "third")
+		spoil(t, fsys, damaged)
+		remedy := fmt.Sprintf("import -from %d ", saved+1)
+		answers(t, fsys, "repair log", exitCorrupt, remedy)
+		answers(t, fsys, "recover log out", exitCorrupt, "")
+		answers(t, fsys, remedy+"out new", exitSound, "")
+		require.EqualValues(t, 3, runStore(t, "new", onLog(fsys), saved))
+		answers(t, fsys, fmt.Sprintf("repair -accept-loss %d-3 -reuse-lsns log", saved), exitSound, "")
+		require.Equal(t, saved-1, runStore(t, dir, onLog(fsys), 0))
+	}
+}
+
+func TestDamageThatAStoreOnAStreamHasSavedCostsNothing(t *testing.T) {
+	fsys := vfs.NewMem()
+	set := openSetIn(t, fsys, dir)
+	runStore(t, "a", machine.Options{Set: set}, 0, "first", "second", "third")
+	require.NoError(t, set.Close())
+	spoil(t, fsys, "second")
+	answers(t, fsys, "verify log", exitCorrupt, "if its store has saved LSN 2")
+	set = openSetIn(t, fsys, dir)
+	defer set.Close()
+	require.EqualValues(t, 3, runStore(t, "a", machine.Options{Set: set}, 2))
 }

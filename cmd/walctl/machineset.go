@@ -63,6 +63,10 @@ func (c *setCheck) checkMachine(dir string, st *streams.Stream, lastLost segment
 	if err != nil {
 		advice = fmt.Sprintf("%s. %s.", plain(err), restoreAdvice)
 	}
+	if root.Kind == machinefmt.InStore {
+		advice = fmt.Sprintf("if its store has saved LSN %d, the machine opens, and nothing is lost. Otherwise, %s",
+			lastLost, advice)
+	}
 	c.machines = append(c.machines, fmt.Sprintf("Stream %q: %s", st.Name(), advice))
 }
 

@@ -44,7 +44,9 @@ func plain(err error) string {
 
 // inWords turns advice for a program into advice for a person.
 var inWords = strings.NewReplacer("set Options.NewTimeline to", "run walctl archive -new-timeline", "no keys were given", "no keys were given: pass -keys FILE",
-	": if it is older than the first key, set CodecOptions.AcceptPlain", ": only the log's program can turn encryption on, with CodecOptions.AcceptPlain")
+	": if it is older than the first key, set CodecOptions.AcceptPlain",
+	": only the log's program can turn encryption on, with CodecOptions.AcceptPlain",
+	". Run walctl verify, which names the repair, or restore a copy", "")
 
 // outFile is a file that a command writes. It gets its name only when it is complete.
 type outFile struct {

@@ -83,6 +83,9 @@ func open(dir string, o Options) (s *Set, err error) {
 	if errors.Is(err, wal.ErrOwned) {
 		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
 	}
+	if errors.Is(err, wal.ErrCorrupt) {
+		return nil, fmt.Errorf("%w. Run walctl verify, which names the repair, or restore a copy", err)
+	}
 	if err != nil {
 		return nil, err
 	}
