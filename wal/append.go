@@ -51,6 +51,20 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 	return l.line.Append(e)
 }
 
+// begin is source.Log.Begin, for package machine.
+func (l *Log) begin(ctx context.Context, data []byte) (commit.Begun, error) {
+	if err := l.mayAppend(len(data)); err != nil {
+		return commit.Begun{}, err
+	}
+	if l.codec == nil {
+		return l.line.Begin(ctx, commit.Entry{Data: data})
+	}
+	drafts := codec.Borrow()
+	defer drafts.Return()
+	encoded := l.encode(commit.Entry{Data: data}, drafts)
+	return l.line.Begin(ctx, commit.Entry{Batch: &encoded})
+}
+
 func firstOf(p commit.Place, err error) (LSN, error) {
 	if err != nil {
 		return 0, publicly(err)

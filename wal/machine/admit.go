@@ -20,9 +20,13 @@ const (
 // admit waits until c may append. The caller must call leave for it.
 func (m *core) admit(ctx context.Context, c *call) error {
 	err := ctx.Err()
+	if err == nil && m.spendCredit(c.size) {
+		return nil
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for err == nil {
+		m.revokeCredit()
 		behind := m.opts.MaxUnsaved > 0 && m.backlog() >= m.opts.MaxUnsaved
 		switch {
 		case m.ended() != nil:
@@ -35,8 +39,8 @@ func (m *core) admit(ctx context.Context, c *call) error {
 			m.saveIfDue()
 			err = m.awaitChange(ctx)
 		case m.isCovered(c):
-			m.mu.calls++
-			m.mu.underWay += c.size
+			m.mu.admitted += c.size
+			m.renewCredit()
 			return nil
 		default:
 			size := c.size
@@ -49,10 +53,38 @@ func (m *core) admit(ctx context.Context, c *call) error {
 	return err
 }
 
+// spendCredit admits a call without the lock, if the credit has that many bytes.
+func (m *core) spendCredit(size int64) bool {
+	for credit := m.credit.Load(); credit >= size; credit = m.credit.Load() {
+		if m.credit.CompareAndSwap(credit, credit-size) {
+			return true
+		}
+	}
+	return false
+}
+
+// renewCredit admits in advance the bytes that the reserve and MaxUnsaved allow. Requires mu, and that the credit is 0.
+func (m *core) renewCredit() {
+	credit := int64(mostAhead)
+	if m.opts.Reserve >= 0 {
+		credit = m.mu.granted - m.need(0)
+	}
+	if m.opts.MaxUnsaved > 0 {
+		credit = min(credit, m.opts.MaxUnsaved-m.backlog())
+	}
+	m.mu.admitted += credit
+	m.credit.Store(credit)
+}
+
+// revokeCredit makes the next call take the lock. Each change that could refuse a call needs it. Requires mu.
+func (m *core) revokeCredit() { m.mu.admitted -= m.credit.Swap(0) }
+
+// underWay returns the bytes of the calls that were admitted, and have not left. Requires mu.
+func (m *core) underWay() int64 { return m.mu.admitted - m.credit.Load() }
+
 // leave undoes admit. Requires mu.
 func (m *core) leave(c *call) {
-	m.mu.calls--
-	m.mu.underWay -= c.size
+	m.mu.admitted -= c.size
 	m.notify()
 }
 
@@ -69,7 +101,7 @@ func (m *core) need(more int64) int64 {
 	if m.opts.Reserve < 0 {
 		return 0
 	}
-	return m.opts.Reserve + m.mu.root.Size + m.mu.unsaved + m.mu.underWay + more
+	return m.opts.Reserve + m.mu.root.Size + m.mu.unsaved + m.underWay() + more
 }
 
 // wish returns the share of the reserve that the machine asks for, to admit a call of that size.
@@ -83,6 +115,7 @@ func (m *core) setGranted(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.granted = bytes
+	m.revokeCredit()
 }
 
 // freeSpace tries to make room for c, whose append has found the disk full. reliefs is disk.reliefs before that append.
@@ -133,7 +166,8 @@ func (m *core) pause() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.pauses++
-	for m.mu.calls > 0 {
+	m.revokeCredit()
+	for m.underWay() > 0 {
 		_ = m.awaitChange(context.Background()) // only a context fails it
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -25,7 +27,7 @@ type backing interface {
 	Rotate() error
 	Close() error
 
-	// append appends the records as one batch, and does not wait for the disk.
+	// append appends the records as one batch, and does not wait for the disk. The caller must do that at once.
 	append(ctx context.Context, records [][]byte) (pending, error)
 
 	// setRoot sets the root and appends the records, as one batch. It returns their first LSN once that is durable.
@@ -35,15 +37,19 @@ type backing interface {
 	files() *wal.Log
 }
 
-// pending is an append to a backing. Only one of its two Pendings is set.
+// pending is an append to a backing. Only one of its last three fields is set.
 type pending struct {
 	first    wal.LSN
+	single   commit.Begun
 	inLog    wal.Pending
 	inStream streams.Pending
 }
 
 func (p *pending) wait(ctx context.Context) error {
-	if p.inLog.First != 0 {
+	switch {
+	case p.single.First != 0:
+		return p.single.Wait(ctx)
+	case p.inLog.First != 0:
 		return p.inLog.Wait(ctx)
 	}
 	return p.inStream.Wait(ctx)
@@ -55,7 +61,10 @@ func openBacking(name string, o Options) (backing, error) {
 		o.Log.VisibleMeta = func(meta []byte) int { return len(meta) }
 		owner.Grant(&o.Log, owner.Machines)
 		log, err := wal.Open(name, &o.Log)
-		return ownLog{log}, err
+		if err != nil {
+			return nil, err
+		}
+		return &ownLog{log, source.Of(log)}, nil
 	case o.Log.MustExist:
 		st, err := o.Set.Stream(name)
 		return stream{st, o.Set}, err
@@ -66,14 +75,17 @@ func openBacking(name string, o Options) (backing, error) {
 }
 
 // ownLog is a log that has one machine.
-type ownLog struct{ *wal.Log }
+type ownLog struct {
+	*wal.Log
+	inside *source.Log
+}
 
 var logBatches = sync.Pool{New: func() any { return new(wal.Batch) }}
 
-func (l ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
+func (l *ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
 	if len(records) == 1 {
-		p, err := l.AppendContext(ctx, 0, records[0])
-		return pending{first: p.First, inLog: p}, err
+		p, err := l.inside.Begin(ctx, records[0])
+		return pending{first: p.First, single: p}, err
 	}
 	b := logBatches.Get().(*wal.Batch)
 	defer logBatches.Put(b)
@@ -85,7 +97,7 @@ func (l ownLog) append(ctx context.Context, records [][]byte) (pending, error) {
 	return pending{first: p.First, inLog: p}, err
 }
 
-func (l ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
+func (l *ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
 	var b wal.Batch
 	b.SetMeta(root.Append(nil))
 	for _, r := range records {
@@ -94,7 +106,7 @@ func (l ownLog) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error
 	return l.AppendBatch(&b)
 }
 
-func (l ownLog) files() *wal.Log {
+func (l *ownLog) files() *wal.Log {
 	return owner.Lend(l.Log, fmt.Errorf("machine: %w: append with Do, and truncate with Save", wal.ErrOwned))
 }
 

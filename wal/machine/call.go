@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
@@ -74,35 +75,41 @@ func (m *Machine[S, R]) Sync(ctx context.Context) error {
 
 // call is a batch of records on its way through the log to the state. One without records stands for a record of a snapshot.
 type call struct {
+	// The goroutine that applies the call needs only these, so they lie together.
 	records [][]byte
-	shrinks bool
 	apply   func(lsn wal.LSN, record []byte) error // requires view
 	size    int64                                  // bytes that the records count as
-	pending
+	losses  uint64                                 // disk.losses before its append
+	taken   bool                                   // it is in a run; under core.mu
+	ended   atomic.Bool                            // its run has ended
+	err     error                                  // set before ended
 
-	// For order.go.
-	wake  chan struct{} // the call has ended, or is next
-	then  *call         // the next call of its run
-	ended bool
-	err   error
+	pending
+	shrinks bool
 }
+
+// after returns the LSN after that of its last record.
+func (c *call) after() wal.LSN { return c.first + wal.LSN(len(c.records)) }
 
 func (c *call) isOwn() bool { return len(c.records) == 0 }
 
 // request is a call with its results.
 type request[S, R any] struct {
+	machine   *Machine[S, R]
+	results   []R
+	oneResult [1]R      // memory for results
+	oneRecord [1][]byte // memory for records
 	call
-	machine *Machine[S, R]
-	results []R
 }
 
 func (m *Machine[S, R]) newRequest(records ...[]byte) *request[S, R] {
 	r, ok := m.requests.Get().(*request[S, R])
 	if !ok {
 		r = &request[S, R]{machine: m}
-		r.call = call{apply: r.applyRecord, wake: make(chan struct{}, 1)}
+		r.apply = r.applyRecord
 	}
-	r.records = append(r.records, records...)
+	r.results = r.oneResult[:0]
+	r.records = append(r.oneRecord[:0], records...)
 	return r
 }
 
@@ -126,10 +133,7 @@ func (r *request[S, R]) runBatch(ctx context.Context) ([]R, error) {
 
 // recycle keeps the memory of a request that has succeeded. One that has failed may still run in the background.
 func (r *request[S, R]) recycle() {
-	clear(r.records)
-	clear(r.results)
-	r.call = call{records: r.records[:0], apply: r.apply, wake: r.wake}
-	r.results = r.results[:0]
+	*r = request[S, R]{machine: r.machine, call: call{apply: r.apply}}
 	r.machine.requests.Put(r)
 }
 
@@ -165,14 +169,20 @@ func (m *core) run(ctx context.Context, c *call) (err error) {
 
 // commit makes an admitted call durable. After an error the call has left the machine, or will do so in the background.
 func (m *core) commit(ctx context.Context, c *call) (err error) {
+	c.losses = m.disk.losses()
 	c.pending, err = m.log.append(ctx, escaped(c.records))
 	if err != nil {
 		m.withdraw(c, err)
 		return err
 	}
+	m.notes.add(c)
 	err = c.wait(ctx)
+	if err == nil {
+		return nil
+	}
+	retracted := m.retract(c)
 	switch {
-	case err == nil:
+	case !retracted:
 		return nil
 	case err == ctx.Err():
 		m.abandon(c)

@@ -59,6 +59,9 @@ func lockDisk(m *core) (*disk, error) {
 	return d, nil
 }
 
+// losses counts the times that the log has lost appends.
+func (d *disk) losses() uint64 { return d.reserve.log.Line.Cuts() }
+
 // join lets m, which has loaded its state, take part in reliefs.
 func (d *disk) join(m *core) {
 	d.mu.Lock()

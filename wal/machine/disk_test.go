@@ -147,11 +147,12 @@ func TestShrinkTakesOnlyAPartOfTheReserve(t *testing.T) {
 			s.do(row(key, 10_000))
 		}
 		s.save()
-		for key := range 60 {
-			s.fillDisk()
-			_, err := s.Shrink(t.Context(), []byte(row(key, 2000)))
-			require.NoError(t, err)
-		}
+		s.close() // the next append needs a new segment
+		s.fillDisk()
+		s.open()
+		_, err := s.Shrink(t.Context(), []byte("1"))
+		require.NoError(t, err)
+		require.Greater(t, s.Stats().Reserved, s.Stats().SnapshotBytes)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/spin"
@@ -39,7 +40,8 @@ type core struct {
 	// view guards the state.
 	view struct {
 		sync.RWMutex
-		err error // why nobody may see the state
+		err error   // why nobody may see the state
+		run []*call // that are being applied
 	}
 
 	mu struct {
@@ -50,13 +52,15 @@ type core struct {
 		closed  bool
 		workers int // goroutines of spawn
 
-		calls     int               // that were admitted, and have not ended
-		underWay  int64             // bytes of these calls
-		early     map[wal.LSN]*call // durable, and waiting for earlier ones; by their first LSNs
-		abandoned *job              // ends when all cancelled calls so far have ended
-		pauses    int               // while above 0, no call is admitted
-		granted   int64             // bytes of the reserve that the machine may count on
-		searching bool              // a search for space runs
+		admitted  int64 // bytes of the calls that are under way, and of the credit
+		abandoned *job  // ends when all cancelled calls so far have ended
+		pauses    int   // while above 0, no call is admitted
+		granted   int64 // bytes of the reserve that the machine may count on
+		searching bool  // a search for space runs
+
+		confirmed map[wal.LSN]*call // durable and not applied, by their first LSNs
+		durable   wal.LSN           // the log is durable at least up to here
+		applying  bool              // a goroutine is in applyRun
 
 		saving       bool          // the goroutine that saves runs
 		demand       *job          // the calls of Save that no save has begun for
@@ -67,6 +71,9 @@ type core struct {
 		failures     uint64
 		saveErr      error
 	}
+	credit   atomic.Int64 // bytes that calls may append without asking: see admit.go
+	notes    notes
+	advanced sync.Cond // on mu: a durable call may be applied, or may be next
 }
 
 // View calls read with the state. The state has every change whose call has returned nil. It has only durable changes,
@@ -112,7 +119,8 @@ func (m *core) shutDown() error {
 	m.mu.Lock()
 	m.mu.closed = true
 	m.notify()
-	for m.mu.calls > 0 || m.mu.workers > 0 {
+	m.revokeCredit()
+	for m.underWay() > 0 || m.mu.workers > 0 {
 		_ = m.awaitChange(context.Background()) // only a context fails it
 	}
 	m.mu.Unlock()
@@ -142,13 +150,8 @@ func (m *core) stop(cause error) {
 		return
 	}
 	m.mu.failed = fmt.Errorf("machine %s has stopped, open it again: %w", m.name, cause)
-	for _, c := range m.mu.early {
-		if !c.isOwn() {
-			m.end(c, m.unknownOutcome())
-			c.wake <- struct{}{}
-		}
-	}
-	clear(m.mu.early)
+	m.revokeCredit()
+	m.advanced.Broadcast()
 	m.notify()
 }
 

@@ -91,7 +91,8 @@ func checkStore(saved, first, last wal.LSN) error {
 func (m *Machine[S, R]) open(name string, opts *Options) (*Machine[S, R], error) {
 	m.name = name
 	m.close = sync.OnceValue(m.shutDown)
-	m.mu.early = map[wal.LSN]*call{}
+	m.mu.confirmed = map[wal.LSN]*call{}
+	m.advanced.L = &m.mu
 	if err := m.begin(*cmp.Or(opts, &Options{})); err != nil {
 		return nil, fmt.Errorf("machine: open %s: %w", name, withRemedy(err))
 	}

@@ -1,60 +1,115 @@
 package machine
 
-import "github.com/tidemark/tidemark/wal"
+import (
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/wal"
+)
 
 // This file applies durable calls in the order of the log.
 //
-// Calls append without a lock, and come here in any order. Only durable ones come, so an append that the log loses
-// leaves nothing to undo. The call with the next LSN applies itself, and the run of calls that follow it without a gap:
+// Calls append without a lock, and then note their place. A sync wakes them in any order. The first one applies all that
+// are durable, so that the others need no second wait:
 //
-//	call A, LSN 7                 call B, LSN 8
-//	                              is early, and waits
-//	is next: locks the view
-//	applies 7 and 8
-//	wakes B, and returns          returns
+//	call A                 call B
+//	notes LSN 7, waits     notes LSN 8, waits
+//	                       wakes; applies 7 and 8
+//	wakes, and returns     returns
+//
+// On a full disk the log loses appends, and gives their LSNs to others. So a note counts only if the log has lost nothing
+// since. Otherwise the call must confirm its place, once its own wait has succeeded.
+
+// notes has calls that wait for their sync. A call adds itself without a lock. All other uses require core.mu.
+type notes [1024]atomic.Pointer[call]
+
+// slot puts neighbours into different cache lines.
+func (n *notes) slot(lsn wal.LSN) *atomic.Pointer[call] { return &n[9*lsn%wal.LSN(len(n))] }
+
+// add does nothing if the slot is taken. Then c is applied after it has confirmed its place.
+func (n *notes) add(c *call) { n.slot(c.first).CompareAndSwap(nil, c) }
+
+func (n *notes) remove(c *call) { n.slot(c.first).CompareAndSwap(c, nil) }
+
+// retract removes the note of a call whose wait has failed. It returns false if another call has found c durable.
+func (m *core) retract(c *call) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.notes.remove(c)
+	return !c.taken
+}
+
+// confirmOwn lets later calls pass a durable record of a snapshot. It does not wait for earlier calls, since their Apply
+// may wait until the snapshot is written. Requires mu.
+func (m *core) confirmOwn(lsn wal.LSN, size int64) {
+	m.mu.confirmed[lsn] = &call{size: size}
+	m.advance()
+}
 
 // applyInOrder returns once the durable call c is applied, or the machine has stopped.
 func (m *core) applyInOrder(c *call) error {
-	if m.arrive(c) {
-		<-c.wake
+	if c.ended.Load() {
+		return c.err
 	}
-	if !c.ended {
-		m.applyRun(c)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !c.taken {
+		m.notes.remove(c)
+		m.mu.confirmed[c.first] = c
+		m.mu.durable = max(m.mu.durable, c.first)
+	}
+	defer func() { // also if Apply ends this goroutine
+		if !c.taken {
+			m.leave(c)
+		}
+	}()
+	for !c.ended.Load() {
+		switch {
+		case m.mu.failed != nil && !c.taken:
+			return m.unknownOutcome()
+		case !m.mu.applying && m.durableCall(m.mu.next) != nil:
+			m.applyRun(c)
+		default:
+			m.advanced.Wait()
+		}
 	}
 	return c.err
 }
 
-// arrive reports whether c is early.
-func (m *core) arrive(c *call) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	switch {
-	case m.mu.failed != nil:
-		m.end(c, m.unknownOutcome())
-		return false
-	case c.first == m.mu.next:
-		return false
+// durableCall returns the call that is known to be durable at lsn, or nil. Requires mu.
+func (m *core) durableCall(lsn wal.LSN) *call {
+	if c := m.notes.slot(lsn).Load(); c != nil && c.first == lsn && lsn <= m.mu.durable && c.losses == m.disk.losses() {
+		return c
 	}
-	m.mu.early[c.first] = c
-	return true
+	if c := m.mu.confirmed[lsn]; c != nil && !c.isOwn() {
+		return c
+	}
+	return nil
 }
 
-// arriveOwn lets later calls pass a durable record of a snapshot. It does not wait for earlier calls, since their Apply
-// may wait until the snapshot is written. Requires mu.
-func (m *core) arriveOwn(lsn wal.LSN, size int64) {
-	m.mu.early[lsn] = &call{size: size}
-	m.wakeNext()
-}
-
-// applyRun applies head, which is next, and its run.
-func (m *core) applyRun(head *call) {
+// applyRun applies the durable calls that are next. It requires mu, and releases it meanwhile.
+func (m *core) applyRun(own *call) {
+	m.mu.applying = true
+	alone := m.underWay() == own.size
+	m.mu.Unlock()
 	m.view.Lock()
-	m.takeRun(head)
-	lsn := head.first
+	var durable wal.LSN
+	if !alone { // a stream takes the lock of its set for this
+		durable = m.log.DurableLSN()
+	}
+	m.mu.Lock()
+	m.mu.durable = max(m.mu.durable, durable)
+	lsn := m.mu.next
+	m.takeRun()
+	m.mu.Unlock()
+
 	err := errExited
-	defer func() { m.endRun(head, lsn, err) }()
+	defer func() {
+		m.mu.Lock()
+		m.endRun(lsn, err)
+		m.view.Unlock()
+	}()
 	err = catching(func() error {
-		for c := head; c != nil; c = c.then {
+		for _, c := range m.view.run {
 			for _, record := range c.records {
 				if err := c.apply(lsn, record); err != nil {
 					return err
@@ -66,64 +121,46 @@ func (m *core) applyRun(head *call) {
 	})
 }
 
-// takeRun links the early calls that follow c to it.
-func (m *core) takeRun(c *call) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for {
-		then := m.mu.early[c.first+wal.LSN(len(c.records))]
-		if then == nil || then.isOwn() {
-			return
-		}
-		delete(m.mu.early, then.first)
-		c.then = then
-		c = then
+// takeRun moves the durable calls that are next to view.run. Requires view and mu.
+func (m *core) takeRun() {
+	if m.mu.failed != nil { // their callers may have left
+		return
+	}
+	for c := m.durableCall(m.mu.next); c != nil; c = m.durableCall(c.after()) {
+		delete(m.mu.confirmed, c.first)
+		m.notes.remove(c)
+		c.taken = true
+		m.view.run = append(m.view.run, c)
 	}
 }
 
-// endRun ends the calls of a run, and unlocks the view. The records before next were applied. err says why next was not.
-func (m *core) endRun(head *call, next wal.LSN, err error) {
-	m.mu.Lock()
+// endRun ends the calls of the run. The records before next were applied, and err says why next was not. Requires view and mu.
+func (m *core) endRun(next wal.LSN, err error) {
 	if err != nil {
 		m.view.err = notApplied(next, err)
 		m.stop(m.view.err)
 	}
-	for c := head; c != nil; c = c.then {
-		if c.first+wal.LSN(len(c.records)) > next {
-			m.end(c, m.unknownOutcome())
-			continue
+	for _, c := range m.view.run {
+		if c.after() > next {
+			c.err = m.unknownOutcome()
+		} else {
+			m.mu.passRecords(len(c.records), c.size)
 		}
-		m.mu.passRecords(len(c.records), c.size)
-		m.end(c, nil)
+		m.leave(c)
+		c.ended.Store(true) // last, since its caller may reuse it at once
 	}
-	m.view.Unlock()
+	clear(m.view.run)
+	m.view.run = m.view.run[:0]
+	m.mu.applying = false
+	m.advance()
 	m.saveIfDue()
-	m.mu.Unlock()
-	for c := head.then; c != nil; {
-		then := c.then // once it is woken, the call may be reused
-		c.wake <- struct{}{}
-		c = then
-	}
-	m.mu.Lock()
-	m.wakeNext() // last, since Go runs the goroutine that was woken last first
-	m.mu.Unlock()
 }
 
-// wakeNext passes the records of a snapshot that are next, and wakes the call after them if it waits. Requires mu.
-func (m *core) wakeNext() {
-	for c := m.mu.early[m.mu.next]; c != nil; c = m.mu.early[m.mu.next] {
-		delete(m.mu.early, m.mu.next)
-		if !c.isOwn() {
-			c.wake <- struct{}{}
-			return
-		}
+// advance passes the records of a snapshot that are next, and wakes the calls that wait. Requires mu.
+func (m *core) advance() {
+	for c := m.mu.confirmed[m.mu.next]; c != nil && c.isOwn(); c = m.mu.confirmed[m.mu.next] {
+		delete(m.mu.confirmed, m.mu.next)
 		m.mu.passOwn(c.size)
 	}
-}
-
-// end gives a durable call its outcome. Requires mu.
-func (m *core) end(c *call, err error) {
-	c.ended = true
-	c.err = err
-	m.leave(c)
+	m.advanced.Broadcast()
 }

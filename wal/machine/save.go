@@ -184,6 +184,7 @@ func (m *core) dropSurplus() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.mu.next = last + 1
+	m.mu.durable = last
 	m.mu.wasted = max(0, m.mu.wasted-m.mu.surplus)
 	m.mu.surplus = 0
 }
@@ -192,7 +193,6 @@ func (m *core) dropSurplus() {
 func (m *core) findSurplus() (last wal.LSN, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.wakeNext() // passes the chunks after a call that has just ended
 	return m.mu.lastNeeded(), m.mu.surplus > 0 && m.mu.failed == nil
 }
 

@@ -28,12 +28,13 @@ func (m *core) writeSnapshot(covered wal.LSN, write func(io.Writer) error) error
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	m.revokeCredit()
 	if err != nil {
 		m.mu.wasted += w.stored
 		return err
 	}
 	m.mu.root = w.root
-	m.arriveOwn(end, endSize)
+	m.confirmOwn(end, endSize)
 	return nil
 }
 
@@ -75,20 +76,21 @@ func (w *chunkWriter) flush() {
 		return
 	}
 	size := countedSize(w.chunk)
+	lsn := p.first
 	syncing := newJob()
 	go func() { // later calls wait for the chunk, and must not wait for the user's next Write
 		err := m.checked(p.wait(context.Background()))
 		if err == nil {
 			w.stored += size
 			m.mu.Lock()
-			m.arriveOwn(p.first, size)
+			m.confirmOwn(lsn, size)
 			m.mu.Unlock()
 		}
 		syncing.finish(err)
 	}()
 	w.syncing = syncing
-	w.root.First = cmp.Or(w.root.First, p.first)
-	w.root.Last = p.first
+	w.root.First = cmp.Or(w.root.First, lsn)
+	w.root.Last = lsn
 	w.root.Size += int64(len(w.chunk) - machinefmt.ChunkHeaderSize)
 	w.chunk = machinefmt.AppendChunkHeader(w.chunk[:0], w.root.Covered, w.root.Size)
 }

@@ -42,4 +42,4 @@ func (m *Machine[S, R]) Stats() Stats {
 }
 
 // backlog returns Stats.Unsaved. Requires mu.
-func (m *core) backlog() int64 { return m.mu.unsaved + m.mu.wasted + m.mu.underWay }
+func (m *core) backlog() int64 { return m.mu.unsaved + m.mu.wasted + m.underWay() }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
 // appendBeside begins an append. Its result cancels the append, and returns the error.
@@ -46,7 +45,7 @@ func TestContextEndsTheWaitForRoom(t *testing.T) {
 		go st.Append([]byte("hangs"))
 		synctest.Wait()
 		w.ok(second(st.AppendContext(t.Context(), 2, []byte("queued"))))
-		cancel := appendBeside(st, make([]byte, commit.QueueSize))
+		cancel := appendBeside(st, make([]byte, 4<<20)) // fills the log's buffer
 		synctest.Wait()
 		require.Equal(t, context.Canceled, cancel())
 		w.ok(second(st.AppendContext(t.Context(), 3, []byte("later"))))

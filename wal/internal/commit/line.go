@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/spin"
@@ -109,6 +110,7 @@ type Line struct {
 	}
 	room    sync.Cond // on mu: an append that waits for room, or a truncation, may go on
 	flusher flusher
+	allCuts atomic.Uint64 // written under mu
 }
 
 // New returns the Line of a log that t writes and ch shows to readers. It starts a goroutine, which
@@ -136,6 +138,9 @@ type cut struct {
 
 // KeptCuts is how many cuts a Line remembers, for callers that have not called Wait yet.
 const KeptCuts = 64
+
+// Cuts counts the times that the log has dropped appends that it could not write. It rises before others get their LSNs.
+func (l *Line) Cuts() uint64 { return l.allCuts.Load() }
 
 // outcome reports whether the outcome that w needs is known, and returns it. Requires mu.
 func (l *Line) outcome(w want) (known bool, err error) {

@@ -129,6 +129,7 @@ func (l *Line) fail(t *lead, now tail.State) {
 // dropCut drops the appends that the turn t could not write, and the whole queue, since its LSNs
 // follow theirs. New appends get these LSNs again. Requires mu.
 func (l *Line) dropCut(t *lead, now tail.State) {
+	l.allCuts.Add(1)
 	for _, ops := range [][]tail.Op{t.Round.Ops, l.mu.queue.ops} {
 		for _, o := range ops {
 			if o.Seq >= t.cut.From && !o.Waits {

@@ -1,8 +1,9 @@
 // Package source shows an open log to package archive: as segments with their bytes, where the public
-// methods show records.
+// methods show records. The packages streams, journal and machine use it too.
 package source
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -34,6 +35,9 @@ type Log struct {
 	Viewer *viewer.Viewer // nil unless it is
 	Await  *chain.Keep    // of Options.AwaitArchive; may be nil
 	Swept  func()         // says that a Keep may keep less
+
+	// Begin encodes a record, and passes it to Line.Begin.
+	Begin func(ctx context.Context, data []byte) (commit.Begun, error)
 }
 
 // Image is the log at one moment.
