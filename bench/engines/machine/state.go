@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	recordSize = 128     // bytes
+	recordSize = 256     // bytes
 	never      = 1 << 50 // as Options.SaveAfter
 )
 
