@@ -28,6 +28,7 @@ var promised = []struct {
 	{"wal", nil},
 	{"wal/files", nil},
 	{"wal/journal", nil},
+	{"wal/machine", nil},
 	{"wal/streams", nil},
 	{"wal/waltest", nil},
 	{"recovery", []string{"Inspect", "Report", "Refusal"}},
@@ -97,6 +98,12 @@ func receiver(f *ast.FuncDecl) string {
 	t := f.Recv.List[0].Type
 	if p, ok := t.(*ast.StarExpr); ok {
 		t = p.X
+	}
+	switch generic := t.(type) {
+	case *ast.IndexExpr:
+		t = generic.X
+	case *ast.IndexListExpr:
+		t = generic.X
 	}
 	return t.(*ast.Ident).Name
 }
