@@ -12,7 +12,7 @@ const (
 	leastAhead = 4 << 10
 	mostAhead  = 16 << 20
 
-	// Calls of Shrink need no reserve up to so many unsaved bytes, plus a part of the snapshot's size.
+	// Calls of Shrink need no reserve up to so many bytes between two saves, plus a part of the snapshot's size.
 	shrinkBytes = 16 << 10
 	shrinkShare = 64
 )
@@ -39,6 +39,9 @@ func (m *core) admit(ctx context.Context, c *call) error {
 			m.saveIfDue()
 			err = m.awaitChange(ctx)
 		case m.isCovered(c):
+			if m.need(c.size) > m.mu.granted {
+				m.mu.shrunk += c.size
+			}
 			m.mu.admitted += c.size
 			m.renewCredit()
 			return nil
@@ -72,6 +75,7 @@ func (m *core) renewCredit() {
 	if m.opts.MaxUnsaved > 0 {
 		credit = min(credit, m.opts.MaxUnsaved-m.backlog())
 	}
+	credit = max(credit, 0)
 	m.mu.admitted += credit
 	m.credit.Store(credit)
 }
@@ -90,7 +94,7 @@ func (m *core) leave(c *call) {
 
 // isCovered reports whether the reserve has room for a save after c. Requires mu.
 func (m *core) isCovered(c *call) bool {
-	if c.shrinks && m.backlog()+c.size <= shrinkBytes+m.mu.root.Size/shrinkShare {
+	if c.shrinks && m.mu.shrunk+c.size <= shrinkBytes+m.mu.root.Size/shrinkShare {
 		return true
 	}
 	return m.need(c.size) <= m.mu.granted

@@ -21,7 +21,7 @@ import (
 //
 // The error also has its cause:
 //   - That of ctx. If the record had its place in the log by then, the outcome is unknown, and the call goes on in the
-//     background: see [Machine.Sync]. Once the record is durable, Do no longer heeds ctx.
+//     background: see [Machine.Sync]. Once the record is durable or lost, Do no longer heeds ctx.
 //   - [wal.ErrNoSpace]: the disk is full, and a save has failed or freed too little. See [Machine.Shrink].
 //   - [wal.ErrNotReady], [ErrBehind]: try again later.
 //   - [wal.ErrFailed], [ErrApply]: the machine has stopped. Close it, and open it again.
@@ -75,7 +75,7 @@ func (m *Machine[S, R]) Sync(ctx context.Context) error {
 
 // call is a batch of records on its way through the log to the state. One without records stands for a record of a snapshot.
 type call struct {
-	// The goroutine that applies the call needs only these, so they lie together.
+	// The goroutine that applies the call needs these and first, so they lie together.
 	records [][]byte
 	apply   func(lsn wal.LSN, record []byte) error // requires view
 	size    int64                                  // bytes that the records count as

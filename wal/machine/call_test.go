@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
+	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -56,7 +57,7 @@ func TestViewNeitherShowsNorWaitsForARunningSync(t *testing.T) {
 		s.open()
 		s.do("k=old")
 		s.disk.SetSyncTime(time.Minute)
-		done := make(chan error)
+		done := make(chan error, 1)
 		go func() { done <- s.try("k=new") }()
 		time.Sleep(time.Second)
 		require.Equal(t, "old", s.state().Rows["k"])
@@ -184,5 +185,28 @@ func TestRefusedCallsLeaveNothing(t *testing.T) {
 		require.ErrorIs(t, s.View(func(*table) {}), wal.ErrClosed)
 		s.open()
 		require.Zero(t, s.state().Records)
+	})
+}
+
+// A relaxed set shows a deletion before its sync, and the deleted stream begins after all its records.
+func TestDeletionOfTheStreamMakesNoCallDurable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, waltest.New(4096), true)
+		s.opts.Log.Sync = wal.SyncNone
+		s.open()
+		s.do("a=1")
+		stream, err := s.set.Stream("db")
+		require.NoError(t, err)
+		durable := stream.DurableLSN()
+		s.disk.SetSyncTime(time.Minute)
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		calls.Go(func() { assert.NoError(t, s.try("b=2")) })
+		time.Sleep(time.Second)
+		calls.Go(func() { assert.NoError(t, stream.Delete()) })
+		time.Sleep(time.Second)
+		require.Equal(t, durable, stream.DurableLSN())
+		require.ErrorIs(t, s.try("c=3"), streams.ErrDeleted)
+		require.ErrorIs(t, s.Err(), streams.ErrDeleted)
 	})
 }

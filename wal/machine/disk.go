@@ -47,7 +47,7 @@ func lockDisk(m *core) (*disk, error) {
 	d := disks.bySet[set]
 	if d == nil {
 		d = &disk{set: set, names: map[string]bool{}, turn: newFairLock(), mu: newFairLock(), shares: map[*core]int64{}}
-		d.reserve = newReserve(m.log.files(), m.opts.Log.KeepFree)
+		d.reserve = newReserve(m.log.files(), &m.opts)
 	}
 	if d.names[m.name] {
 		return nil, fmt.Errorf("%w: the stream has an open machine", wal.ErrLocked)

@@ -197,3 +197,13 @@ func TestFullDiskEndsTheDelayAfterAFailedSave(t *testing.T) {
 		}
 	})
 }
+
+func TestReserveCoversTheHeadersOfSmallSegments(t *testing.T) {
+	onBoth(t, func(t *testing.T, s *site) {
+		s.opts.Log.SegmentSize = wal.MinSegmentSize
+		s.open()
+		s.do(row(1, 100_000))
+		s.fillDisk()
+		s.save()
+	})
+}

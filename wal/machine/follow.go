@@ -176,7 +176,7 @@ func (m *Machine[S, R]) catchUp(ctx context.Context) error {
 	}
 	for m.Err() == nil && !m.hasReached(target) {
 		if err := sleep(ctx, pollEvery); err != nil {
-			return err
+			return fmt.Errorf("%w: the follower lacks LSN %d; if the writer has died, see Options.ShowUnsynced", err, target)
 		}
 	}
 	return m.Err()

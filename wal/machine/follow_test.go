@@ -57,7 +57,7 @@ func TestFollowerShowsOnlyDurableRecords(t *testing.T) {
 		early := s.follower()
 		early.catchesUpWith(s)
 		s.disk.SetSyncTime(2 * time.Second)
-		done := make(chan error)
+		done := make(chan error, 1)
 		go func() { done <- s.try("b=2") }()
 		time.Sleep(time.Second)
 		require.Equal(t, 1, early.state().Records)

@@ -47,7 +47,7 @@ type core struct {
 	mu struct {
 		spin.Mutex
 		progress
-		changed chan struct{} // closed at the next change of these fields; nil: nobody waits
+		changed chan struct{} // closed by the next notify; nil: nobody waits
 		failed  error         // why the machine has stopped
 		closed  bool
 		workers int // goroutines of spawn
@@ -56,6 +56,7 @@ type core struct {
 		abandoned *job  // ends when all cancelled calls so far have ended
 		pauses    int   // while above 0, no call is admitted
 		granted   int64 // bytes of the reserve that the machine may count on
+		shrunk    int64 // bytes of Shrink since the last save that granted did not cover
 		searching bool  // a search for space runs
 
 		confirmed map[wal.LSN]*call // durable and not applied, by their first LSNs

@@ -16,7 +16,7 @@ type progress struct {
 	compact bool            // a save would free no space
 }
 
-// lastNeeded returns the LSN after which the log has only chunks of an unfinished save.
+// lastNeeded returns the LSN after which the state has passed only chunks of an unfinished save.
 func (p *progress) lastNeeded() wal.LSN { return max(p.applied, p.root.Covered, p.root.Last) }
 
 // passRecords notes that the next n records were applied.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -19,20 +20,22 @@ type reserve struct {
 	log      *source.Log
 	path     string
 	keepFree int64
+	swell    float64 // bytes that a snapshot takes on the disk, for each of its own
 
 	renewed bool // this process has allocated the file. An older one may be a copy that has holes
 	size    atomic.Int64
 }
 
 const (
-	overheadShare = 4        // a save may need this part more, for frames and for the unused ends of segments
-	overheadBytes = 96 << 10 // and so many bytes, for the heads of segments and for calls of Shrink
+	leastSwell    = 1.25
+	chunkOverhead = 256      // bytes of headers, for a chunk in a group of its own
+	overheadBytes = 96 << 10 // that a save may need in addition, for the heads of segments and for calls of Shrink
 	appendRoom    = 32 << 10 // bytes that the reserve leaves to appends when it grows
 )
 
-func newReserve(log *wal.Log, keepFree int64) *reserve {
+func newReserve(log *wal.Log, o *Options) *reserve {
 	inside := source.Of(log)
-	r := &reserve{log: inside, path: filepath.Join(inside.Dir, segment.ReserveName), keepFree: keepFree}
+	r := &reserve{log: inside, path: filepath.Join(inside.Dir, segment.ReserveName), keepFree: o.Log.KeepFree, swell: swellOf(o)}
 	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
 		defer f.Close()     // it has no data
 		info, _ := f.Stat() // without a size, the machine makes the file anew
@@ -41,12 +44,19 @@ func newReserve(log *wal.Log, keepFree int64) *reserve {
 	return r
 }
 
+// swellOf returns reserve.swell. With small segments or chunks, the headers may take more than the data.
+func swellOf(o *Options) float64 {
+	chunks := (o.Log.SegmentSize - segment.HeaderSize - chunkOverhead) / int64(o.ChunkSize+chunkOverhead)
+	data := chunks * int64(o.ChunkSize-machinefmt.ChunkHeaderSize)
+	return max(leastSwell, float64(o.Log.SegmentSize)/float64(data))
+}
+
 // sizeFor returns the size of the file for saves of so many bytes.
 func (r *reserve) sizeFor(bytes int64) int64 {
 	if bytes == 0 {
 		return 0
 	}
-	return bytes + bytes/overheadShare + overheadBytes + r.keepFree
+	return int64(float64(bytes)*r.swell) + overheadBytes + r.keepFree
 }
 
 func (r *reserve) has(bytes int64) bool { return r.size.Load() >= r.sizeFor(bytes) }

@@ -136,6 +136,7 @@ func (m *core) save(how effort) error {
 	m.mu.root.Covered = before.next - 1
 	m.mu.unsaved -= before.unsaved
 	m.mu.wasted = 0
+	m.mu.shrunk = 0
 	m.mu.compact = how == thorough && m.mu.unsaved == 0
 	m.mu.Unlock()
 	return m.dropCovered()

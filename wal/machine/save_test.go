@@ -125,7 +125,7 @@ func TestFailedSavesAreReportedAndTakeNoSpace(t *testing.T) {
 
 func TestFailedSaveKeepsACallThatIsUnderWay(t *testing.T) {
 	onBoth(t, func(t *testing.T, s *site) {
-		done := make(chan error)
+		done := make(chan error, 1)
 		s.write = func(w io.Writer) error {
 			err := padThen(20<<10, errSave)(w)
 			time.Sleep(time.Second)

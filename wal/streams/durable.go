@@ -4,6 +4,7 @@ import "sort"
 
 // DurableLSN returns the LSN up to which the records of the stream are known to be durable. It is at
 // least FirstLSN()-1 and at most LastLSN(). Only a truncation at the back, a reset or a restore lowers it.
+// A deleted stream keeps the last value that it had returned.
 //
 // A read-only set counts only the records that the files prove durable: see [wal.Log.DurableLSN].
 func (st *Stream) DurableLSN() LSN {
@@ -13,10 +14,13 @@ func (st *Stream) DurableLSN() LSN {
 		pos := s.log.DurableLSN()
 		s.look()
 		sameLog := s.losses.Load() == losses
-		if sameLog && s.mu.viewErr == nil {
+		if sameLog && s.mu.viewErr == nil && !st.deleted {
 			st.prove(pos)
 		}
 		lsn := max(st.proof.durable, st.first-1)
+		if st.deleted { // a relaxed set shows that before it is durable
+			lsn = st.proof.durable
+		}
 		s.mu.Unlock()
 		if sameLog {
 			return lsn

@@ -11,7 +11,7 @@ type Begun struct {
 }
 
 // Begin is AppendAsync for a caller that needs the LSN, and then waits at once. It saves a lock and a timer. The caller must
-// call Wait with the same ctx, since other appends may depend on it.
+// then call Wait with that ctx, since other appends may depend on it.
 func (l *Line) Begin(ctx context.Context, e Entry) (b Begun, err error) {
 	b.line = l
 	b.want = want{durable: true, passive: ctx.Done() != nil}
