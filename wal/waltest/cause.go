@@ -28,10 +28,15 @@ func (c cause) kind() string {
 	return shapes(c.lost) + shape(c.moments[c.harm-1].call.String())
 }
 
+const checkLogic = "Check the engine's logic: its recovery, its snapshot, or a change that is not one record or batch."
+
 func (c cause) String() string {
 	lines := []string{c.mistake()}
 	if len(c.lost) == 0 {
 		lines = append(lines, "Lost: nothing. The end of the process is enough.", c.missingCall())
+		if c.write < 0 || c.cure == 0 {
+			lines = append(lines, checkLogic)
+		}
 	}
 	for _, p := range c.lost {
 		lines = append(lines, c.loss(p))

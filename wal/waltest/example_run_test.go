@@ -66,4 +66,5 @@ func ExampleExplore() {
 	// The engine does not recover from the files as they are after "write store/log/FRONT 0+4096" (TruncateFront).
 	// Lost: nothing. The end of the process is enough.
 	// Missing: "rename store/checkpoint.tmp store/checkpoint" (Replace), which comes later.
+	// Check the engine's logic: its recovery, its snapshot, or a change that is not one record or batch.
 }

@@ -44,6 +44,14 @@ func (f Failure) Save(path string) error {
 	})
 }
 
+// replayNote says which fixes a replay of f cannot show.
+func (f Failure) replayNote() string {
+	if f.image == nil {
+		return ""
+	}
+	return "\nreplay: the old code wrote this disk. To test a fix of the writing, run without Replay."
+}
+
 func load(path string) (s saved, image *vfs.Mem, err error) {
 	data, err := files.OS().ReadFile(path)
 	if err != nil {

@@ -6,10 +6,11 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"path"
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/tidemark/tidemark/wal/files"
 )
 
 // Test is a crash test of an engine of type E. Open, Work and Check are required.
@@ -83,7 +84,8 @@ var ErrChecksNothing = errors.New("waltest: the test checks nothing")
 const maxPrinted = 5
 
 // Run runs the crash test. It fails t with the cause of each kind of failure, up to five, and saves
-// them in testdata/waltest for [Test.Replay].
+// them in testdata/waltest for [Test.Replay]. They replace all that the test has saved before.
+// A run that passes removes none, since a failure may need a rare order of goroutines.
 func Run[E io.Closer](t testing.TB, test Test[E]) {
 	t.Helper()
 	report, err := Explore(test)
@@ -142,6 +144,10 @@ func Explore[E io.Closer](test Test[E]) (Report, error) {
 
 var notInFileName = regexp.MustCompile(`[^\pL\pN]+`)
 
+func savedPath(t testing.TB, kind int) string {
+	return fmt.Sprintf("testdata/waltest/%.100s-%d", notInFileName.ReplaceAllString(t.Name(), "_"), kind+1)
+}
+
 func conclude(t testing.TB, report Report, err error) {
 	t.Helper()
 	if err != nil {
@@ -150,15 +156,20 @@ func conclude(t testing.TB, report Report, err error) {
 	t.Log(report.summary())
 	for i, f := range report.Failures[:min(len(report.Failures), maxPrinted)] {
 		if report.replayed {
-			t.Error(f)
+			t.Error(f.String() + f.replayNote())
 			continue
 		}
-		file := path.Join("testdata/waltest", fmt.Sprintf("%.100s-%d", notInFileName.ReplaceAllString(t.Name(), "_"), i+1))
+		file := savedPath(t, i)
 		if err := f.Save(file); err != nil {
 			t.Errorf("%v\nreplay: not saved: %v", f, err)
 			continue
 		}
 		t.Errorf("%v\nreplay: add to the Test: Replay: %q", f, file)
+	}
+	if !report.replayed && len(report.Failures) > 0 {
+		for i := len(report.Failures); i < maxPrinted; i++ {
+			_ = files.OS().Remove(savedPath(t, i)) // most often there is none
+		}
 	}
 	if report.replayed && len(report.Failures) == 0 {
 		t.Error("waltest: the saved failure is gone; remove Replay to run the whole test")

@@ -404,7 +404,43 @@ func TestRunPrintsAReplayThatWorks(t *testing.T) {
 	says(t, printed, `Check: lost: 0 of ""`, `count:  …`, `when:   the power failed before "write marks 1+1" (…)`,
 		`writes: 1 acknowledged, 1 unsure`, `cause:  Write 0 …`, `        Lost: …`, `        Missing: …`, `replay: …`)
 	test.Replay = regexp.MustCompile(`Replay: "(.*)"`).FindStringSubmatch(printed)[1]
-	require.Contains(t, run(), `Check: lost: 0 of ""`)
+	require.Regexp(t, `(?s)^Check: lost: 0 of "".*the old code wrote this disk`, run())
 	test.Check = func(*marks, waltest.History) error { return nil }
 	require.Contains(t, run(), "remove Replay", "a forgotten Replay must not pass for a whole test")
+}
+
+func TestOnlyNewFailuresSupersedeSavedOnes(t *testing.T) {
+	t.Chdir(t.TempDir())
+	test, prefix := marking((*marks).write), "testdata/waltest/"+t.Name()
+	replay := test
+	replay.Replay = prefix + "-2"
+	require.NoError(t, only(t, test).Save(replay.Replay))
+	waltest.Run(&listener{TB: t}, replay)
+	waltest.Run(t, marking((*marks).set))
+	require.FileExists(t, replay.Replay)
+	waltest.Run(&listener{TB: t}, test)
+	require.NoFileExists(t, replay.Replay)
+	require.FileExists(t, prefix+"-1")
+}
+
+func TestWrongLogicIsNotBlamedOnASync(t *testing.T) {
+	split := marking(func(m *marks, n int) error { return errors.Join(m.set(2*n), m.set(2*n+1)) })
+	split.Check = func(m *marks, h waltest.History) error {
+		n := bytes.Count(m.found, []byte("x"))
+		if n%2 == 1 {
+			return errLost
+		}
+		return h.CheckCount(n / 2)
+	}
+	forgetful := marking((*marks).set)
+	forgetful.Check = func(m *marks, h waltest.History) error {
+		return h.CheckCount(max(bytes.Count(m.found, []byte("x"))-1, 0))
+	}
+	for _, test := range []marksTest{split, forgetful} {
+		failures := explore(t, test).Failures
+		require.NotEmpty(t, failures)
+		for _, f := range failures {
+			says(t, f.Cause, `…`, `Lost: nothing. …`, `…`, `Check the engine's logic: …`)
+		}
+	}
 }

@@ -28,7 +28,12 @@ func (x *explorer[E]) fail(tl *timeline, i int, picks []int, err error) {
 	}
 	picks, err = x.shrink(tl, i, picks, err)
 	c := x.trace(tl, i, picks, err)
-	if len(c.lost) == 0 {
+	if plain := x.withoutLoss(c, err); plain != nil {
+		i, m = c.harm, tl.moments[c.harm]
+		picks, err = m.state.Newest(), plain
+		c = x.trace(tl, i, picks, err)
+	}
+	if len(c.lost) == 0 && !x.lasts(tl, err) {
 		c.cure = x.cure(tl, i)
 	}
 	f = failureAt(tl, i, picks, m.history, err)
@@ -103,6 +108,25 @@ func (x *explorer[E]) trace(tl *timeline, i int, picks []int, err error) cause {
 		}
 	}
 	return c
+}
+
+// withoutLoss returns an error like err if the harmful moment also fails with nothing lost. Then the
+// loss only takes the files back to that moment, and no sync would help.
+func (x *explorer[E]) withoutLoss(c cause, err error) error {
+	if len(c.lost) == 0 || c.write >= 0 && !x.lasts(c.timeline, err) { // an early acknowledgement does need the sync
+		return nil
+	}
+	m := c.moments[c.harm]
+	if got := x.experiment(c.timeline, c.harm, m.state.Newest(), m.history); alike(got, err) {
+		return got
+	}
+	return nil
+}
+
+// lasts reports whether the engine still fails like err after its last call, with nothing lost.
+func (x *explorer[E]) lasts(tl *timeline, err error) bool {
+	end := tl.moments[tl.last()]
+	return alike(x.experiment(tl, tl.last(), end.state.Newest(), end.history), err)
 }
 
 // cure returns the first later moment whose files serve the acknowledgements of moment i, or 0.
