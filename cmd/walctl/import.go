@@ -91,6 +91,8 @@ type importedLine struct {
 	Lacks   segment.LSN `json:"lacks,omitempty" doc:"the log begins after -from: IN has no record from this LSN to the one before first"`
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
 	Empty   int         `json:"empty,omitempty" doc:"in a set of streams: empty records that stand for missing ones"`
+
+	isMachine bool
 }
 
 func (l importedLine) String() string {
@@ -112,6 +114,9 @@ func (l importedLine) String() string {
 	}
 	if l.OldMeta {
 		s += "\nIts meta may be an old one, since a newer one may be lost. Do not start a raft node with it."
+	}
+	if l.isMachine {
+		s += "\n" + newArchiveAdvice
 	}
 	return s + "\n"
 }
@@ -188,6 +193,7 @@ func (i *importer) run(path, dir string) error {
 		line.Lacks = i.from
 	}
 	line.Empty = i.empty
+	line.isMachine = i.isMachine
 	wanted := i.to
 	if wanted == math.MaxUint64 {
 		wanted = max(r.Next(), 1) - 1

@@ -89,7 +89,10 @@ func (l loss) advice(dir string, repaired bool) (lines []string) {
 		lines = append(lines, "To repair what can be repaired without any loss: walctl repair "+dir)
 	}
 	lines = append(lines, fromAdvice+dir, "To save every record that can be read: walctl recover "+dir+" OUT")
-	if l.readable {
+	if l.keepsMachine() {
+		return append(lines, importAdvice)
+	}
+	if l.readable && l.found.root == nil {
 		lines = append(lines, "No record is missing in OUT. To make a whole log of it: walctl import OUT NEW")
 	}
 	if l.ruins(l.plan.Report.First, l.plan.Report.Last) {
@@ -105,6 +108,13 @@ func (l loss) advice(dir string, repaired bool) (lines []string) {
 	return lines
 }
 
+const importAdvice = "Nothing is lost: the state machine opens with a new log. After walctl recover: walctl import OUT NEW"
+
+// keepsMachine reports whether the log has a machine whose whole state a plain import keeps.
+func (l loss) keepsMachine() bool {
+	return l.readable && checkRemains(l.found.root, l.plan.Front.First, l.found.next-1) == nil
+}
+
 // ruins reports whether the log has a machine that cannot open if the recovery leaves the records first to last.
 // The recovery also takes the root back to the time of the damage.
 func (l loss) ruins(first, last segment.LSN) bool {
@@ -116,12 +126,12 @@ func (l loss) machineAdvice() string {
 	if l.storeMayCover() {
 		return l.storeAdvice() + ". Otherwise restore a backup or an archive"
 	}
-	root, err := machinefmt.ParseRoot(l.found.root)
-	if root.Kind == machinefmt.InStore && l.readable {
-		return "The state machine opens with that new log"
+	if l.keepsMachine() {
+		return importAdvice
 	}
+	root, err := machinefmt.ParseRoot(l.found.root)
 	if err == nil && l.found.lastLost <= root.Covered && root.Covered+1 >= l.plan.Front.First {
-		return fmt.Sprintf("The state machine needs no damaged record. After walctl recover: walctl import -from %d OUT NEW",
+		return fmt.Sprintf("Nothing is lost: the snapshot covers the damage. After walctl recover: walctl import -from %d OUT NEW",
 			root.Covered+1)
 	}
 	return "The state machine has no whole state before the damage. " + restoreAdvice

@@ -12,7 +12,12 @@ import (
 
 // This file recognizes the log of package machine, and keeps the commands from taking a part of its state.
 
-const restoreAdvice = "Restore the machine from a backup or an archive"
+const (
+	restoreAdvice  = "Restore the machine from a backup or an archive"
+	timelineAdvice = "If an archive has the lost records, archiving stops. " +
+		"Set Options.NewTimeline or -new-timeline to the number in its error."
+	newArchiveAdvice = "This log has a new id. If the machine has an archive or a backup, begin a new one."
+)
 
 func isMachineRoot(meta recovery.Piece) bool {
 	return machinefmt.IsRoot(codec.Visible(meta.Codec, meta.Data))

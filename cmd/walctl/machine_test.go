@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -138,10 +139,10 @@ func TestMachineKeepsItsStateBeforeADamagedBatch(t *testing.T) {
 	require.Equal(t, "refused", shouted(t, dir, onLog(fsys)))
 	answers(t, fsys, "recover log out", exitCorrupt, "")
 	answers(t, fsys, "import out new", exitError, "state before the first gap")
-	answers(t, fsys, "import -keep-to-gap out new", exitSound, "")
+	answers(t, fsys, "import -keep-to-gap out new", exitSound, "archive or a backup, begin a new one")
 	answers(t, fsys, "repair log", exitCorrupt, "repair -accept-loss 6-8 -reuse-lsns log")
 	answers(t, fsys, "repair -accept-loss 6-8 -drop-all log", exitError, "whole state")
-	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "")
+	answers(t, fsys, "repair -accept-loss 6-8 -reuse-lsns log", exitSound, "NewTimeline")
 	require.Equal(t, beforeBatch, shouted(t, dir, onLog(fsys)))
 	require.Equal(t, beforeBatch, shouted(t, "new", onLog(fsys)))
 }
@@ -169,6 +170,28 @@ func TestDamageThatTheSnapshotCoversCostsNothing(t *testing.T) {
 	answers(t, fsys, "recover log out", exitCorrupt, "")
 	answers(t, fsys, "import -from 3 out new", exitSound, "")
 	require.Equal(t, wholeMachine, shouted(t, "new", onLog(fsys)))
+}
+
+func TestMachineWithAllItsRecordsGetsOneRemedy(t *testing.T) {
+	for _, record := range []string{"FIRST", "fourth"} { // before and after the newest meta
+		fsys := smallMachine(t)
+		for _, name := range must(fsys.List(dir)) {
+			data := read(t, fsys, dir+"/"+name)
+			if at := bytes.Index(data, []byte(record)); at >= 0 {
+				copy(data[at-64:], "XXXXXXXX") // in the header of its group
+				write(t, fsys, dir+"/"+name, data)
+			}
+		}
+		for _, command := range []string{"verify", "repair"} {
+			out := walctl(fsys, "", command, dir).out
+			require.Contains(t, out, "Nothing is lost")
+			require.NotContains(t, out, "-accept-loss")
+			require.Equal(t, 1, strings.Count(out, "walctl import"), out)
+		}
+		walctl(fsys, "", "recover", dir, "out")
+		answers(t, fsys, "import out new", exitSound, "")
+		require.Equal(t, wholeMachine, shouted(t, "new", onLog(fsys)))
+	}
 }
 
 // twoMachines returns a set with the machines a and b. spoil finds the records of a.
@@ -300,11 +323,17 @@ func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {
 				write(t, moved, dir+"/"+file.Name(), must(after.ReadFile("data/log/"+file.Name())))
 			}
 			answers(t, moved, "drop log", exitSound, "gave up")
-			if _, remedy, ok := strings.Cut(walctl(moved, "", "repair", dir).out, "To end it there: walctl "); ok {
+			advice, repaired := walctl(moved, "", "repair", dir).out, dir
+			if strings.Contains(advice, "walctl import OUT NEW") {
+				walctl(moved, "", "recover", dir, "out")
+				answers(t, moved, "import out new", exitSound, "")
+				repaired = "new"
+			}
+			if _, remedy, ok := strings.Cut(advice, "To end it there: walctl "); ok {
 				remedy, _, _ = strings.Cut(remedy, "\n")
 				answers(t, moved, remedy, exitSound, "")
 			}
-			require.Contains(t, states, shouted(t, dir, onLog(moved)))
+			require.Contains(t, states, shouted(t, repaired, onLog(moved)))
 		}
 	}
 	newest := must(m.DoBatch(t.Context(), []byte("seventh"), []byte("eighth")))[1]

@@ -343,6 +343,9 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 		return exitError, err
 	}
 	line := repairedLine{Whole: true, Saved: r.saved.name(), Result: "the log has " + span(log.FirstLSN(), log.LastLSN())}
+	if found.root != nil {
+		line.advice = []string{timelineAdvice}
+	}
 	if old := log.Recovery().Quarantined; len(old) > 0 {
 		line.Result += fmt.Sprintf("; %s renamed to *%s, and can be deleted later", count(len(old), "file"), segment.QuarantinedExt)
 	}
