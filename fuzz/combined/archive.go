@@ -185,7 +185,7 @@ func (h *history) restoreToLSN() {
 	if errors.Is(err, archive.ErrNoPoint) || err != nil && strings.Contains(err.Error(), "given up damaged records") {
 		return
 	}
-	if root, ok := machinefmt.Needs(h.program.Logs()[0].Meta()); ok && lsn <= root.Last && errors.Is(err, archive.ErrGap) {
+	if errors.Is(err, archive.ErrGap) && h.snapshotEndsAfter(lsn) {
 		return // that point needs an older snapshot, and the archive may begin after it
 	}
 	h.must(err)
@@ -197,6 +197,17 @@ func (h *history) restoreToLSN() {
 		got, want := v.TruncateFront(first), h.logs[0].Now().TruncateBack(lsn)
 		h.require(got.First == first && slices.Equal(got.Records, want.Records), "the restored log has\n%v, want\n%v", got, want)
 	}
+}
+
+// snapshotEndsAfter reports whether the log has a machine whose snapshot was not complete at lsn.
+func (h *history) snapshotEndsAfter(lsn wal.LSN) bool {
+	for r, err := range h.program.Logs()[0].Records(lsn + 1) {
+		h.must(err)
+		if slices.Equal(r.Data, machinefmt.End()) {
+			return true
+		}
+	}
+	return false
 }
 
 // archiveBeside does what walctl archive does, a while after an upload of the program.

@@ -201,7 +201,7 @@ func TestDeletionOfTheStreamMakesNoCallDurable(t *testing.T) {
 		s.disk.SetSyncTime(time.Minute)
 		var calls sync.WaitGroup
 		defer calls.Wait()
-		calls.Go(func() { assert.NoError(t, s.try("b=2")) })
+		calls.Go(func() { assert.ErrorIs(t, s.try("b=2"), wal.ErrUnknownOutcome) })
 		time.Sleep(time.Second)
 		calls.Go(func() { assert.NoError(t, stream.Delete()) })
 		time.Sleep(time.Second)

@@ -39,7 +39,7 @@ func TestDurableLSNFollowsSyncsMovesAndTruncations(t *testing.T) {
 		w.add("a", "new 2")
 		check(1)
 		w.ok(st.Delete())
-		require.Equal(t, st.LastLSN(), st.DurableLSN())
+		require.EqualValues(t, 1, st.DurableLSN(), "a deletion proves no record durable")
 	})
 }
 
