@@ -3,7 +3,7 @@ module github.com/tidemark/tidemark/adapter/tidwall
 go 1.25.0
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270102001128-718b38dfe66f
+	github.com/tidemark/tidemark v0.0.0-20270102022155-979ad0ad859a
 	github.com/stretchr/testify v1.12.1
 	github.com/tidwall/wal v1.2.1
 )
