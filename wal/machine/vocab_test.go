@@ -12,11 +12,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/internal/testheap"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/machine"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
+
+func TestMain(m *testing.M) {
+	testheap.Pad(16 << 20)
+	m.Run()
+}
 
 // table is a map. The record "k=v" sets a key, and "k" deletes it. The result is the number of records so far.
 type table struct {

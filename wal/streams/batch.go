@@ -157,7 +157,7 @@ func (p *Part) First() LSN { return p.got }
 
 // AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
 // are those of the methods of Stream that make these changes. They name the stream that refused.
-func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, owner.Granted(b), false) }
+func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, owner.Granted(&b.ownerPass), false) }
 
 // AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
 // done when all earlier appends are done. If the log loses the batch, all its streams refuse
@@ -169,7 +169,7 @@ func (s *Set) AppendBatchAsync(b *Batch) (Pending, error) {
 // AppendBatchContext is [Set.AppendBatchAsync] with a context. If ctx has ended, or ends while the batch
 // waits, the error is that of ctx. The batch has then changed nothing: see [wal.Log.AppendContext].
 func (s *Set) AppendBatchContext(ctx context.Context, b *Batch) (Pending, error) {
-	return s.submitParts(ctx, b.parts, owner.Granted(b), async)
+	return s.submitParts(ctx, b.parts, owner.Granted(&b.ownerPass), async)
 }
 
 // change makes the changes of p, and returns once they are durable.
