@@ -141,6 +141,9 @@ func (h *history) fillDisk() {
 	if h.program.Set() == nil { // a log drops segments only in a truncation
 		h.despiteArchive(h.tryDropAll)
 	}
+	if h.shape == JournaledMachines { // the second machine cannot free the files that the archive has kept of the first
+		h.despiteArchive(func() error { return h.program.(*machines).all[0].Save(h.t.Context()) })
+	}
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
 	h.say("archive: %t, segments: %+v", h.archive != nil, h.program.Logs()[0].Segments())

@@ -188,7 +188,7 @@ func (d *disk) relieve() {
 		m.pause()
 		defer m.resume()
 		m.setGranted(0)
-		_ = m.dropCovered() // a hold may have ended
+		m.dropReleased()
 	}
 	if slices.ContainsFunc(machines, (*core).canFreeSpace) {
 		_ = d.reserve.hold(0)

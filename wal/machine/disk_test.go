@@ -1,6 +1,7 @@
 package machine_test
 
 import (
+	"path/filepath"
 	"strconv"
 	"sync"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -206,4 +208,19 @@ func TestReserveCoversTheHeadersOfSmallSegments(t *testing.T) {
 		s.fillDisk()
 		s.save()
 	})
+}
+
+func TestFullDiskRecoversWhenAnArchiveIsGivenUp(t *testing.T) {
+	s := newSite(t, waltest.New(4096), false)
+	s.disk.SetLimit(1 << 20)
+	s.open()
+	missing := archive.Dir(filepath.Join(t.TempDir(), "missing"))
+	a, err := archive.Start(s.Log(), missing, &archive.Options{MustExist: true, Logger: quiet})
+	require.NoError(t, err)
+	for err == nil {
+		err = s.try(row(1, 10_000))
+	}
+	require.ErrorIs(t, err, wal.ErrNoSpace)
+	require.Error(t, a.Close(t.Context()))
+	s.do(row(1, 10_000))
 }
