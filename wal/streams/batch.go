@@ -157,7 +157,9 @@ func (p *Part) First() LSN { return p.got }
 
 // AppendBatch makes the changes of b in one step. It returns when [Stream.Append] would. The errors
 // are those of the methods of Stream that make these changes. They name the stream that refused.
-func (s *Set) AppendBatch(b *Batch) error { return s.submitAndWait(b.parts, owner.Granted(&b.ownerPass), false) }
+func (s *Set) AppendBatch(b *Batch) error {
+	return s.submitAndWait(b.parts, owner.Granted(&b.ownerPass), false)
+}
 
 // AppendBatchAsync is [Stream.AppendAsync] for a batch. An empty batch is a barrier: its Pending is
 // done when all earlier appends are done. If the log loses the batch, all its streams refuse
