@@ -140,15 +140,6 @@ func (s stream) append(ctx context.Context, records [][]byte) (pending, error) {
 	})
 }
 
-// change returns once the change is durable.
-func (s stream) change(fill func(*streams.Part)) error {
-	p, err := s.submit(context.Background(), fill)
-	if err != nil {
-		return err
-	}
-	return p.wait(context.Background())
-}
-
 func (s stream) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error) {
 	p, err := s.submit(context.Background(), func(p *streams.Part) {
 		p.SetMeta(root.Append(nil))
@@ -162,12 +153,21 @@ func (s stream) setRoot(root machinefmt.Root, records ...[]byte) (wal.LSN, error
 	return p.first, p.wait(context.Background())
 }
 
+// TruncateFront calls AppendBatch, so that copies of the set succeed as soon as a save has replaced damaged records. In a
+// relaxed set a crash may bring the records back, which does no harm.
 func (s stream) TruncateFront(first wal.LSN) error {
-	return s.change(func(p *streams.Part) { p.TruncateFront(first) })
+	var b streams.Batch
+	owner.Grant(&b, owner.Machines)
+	b.Stream(s.Stream).TruncateFront(first)
+	return s.set.AppendBatch(&b)
 }
 
 func (s stream) TruncateBack(last wal.LSN) error {
-	return s.change(func(p *streams.Part) { p.TruncateBack(last) })
+	p, err := s.submit(context.Background(), func(p *streams.Part) { p.TruncateBack(last) })
+	if err != nil {
+		return err
+	}
+	return p.wait(context.Background())
 }
 
 // Rotate does nothing, since the set moves live records out of old segments.

@@ -25,7 +25,7 @@ const (
 	thorough        // it begins a segment, so that the log can drop all older ones
 )
 
-// Save saves the state now, and drops the records before it. It returns once that is durable. The saved state has every
+// Save saves the state now, and drops the records before it. It returns once the save is durable. That has every
 // change whose call has returned before. Calls go on meanwhile, and concurrent calls of Save may share a save. A program
 // need not call it: see Options.SaveAfter.
 //
