@@ -191,7 +191,7 @@ func (d *disk) relieve() {
 		m.dropReleased()
 	}
 	if slices.ContainsFunc(machines, (*core).canFreeSpace) {
-		_ = d.reserve.hold(0)
+		d.reserve.empty()
 		d.saveAll(machines)
 	}
 	for _, m := range machines {

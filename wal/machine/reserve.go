@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -23,6 +24,7 @@ type reserve struct {
 	swell    float64 // bytes that a snapshot takes on the disk, for each of its own
 
 	renewed bool // this process has allocated the file. An older one may be a copy that has holes
+	inPlace bool // the file system is known not to copy on write
 	size    atomic.Int64
 }
 
@@ -80,6 +82,23 @@ func (r *reserve) hold(bytes int64) error {
 	return fmt.Errorf("%w: hold %d bytes for the next save: %w", wal.ErrNotReady, size, err)
 }
 
+// empty gives up the space for a save. btrfs frees it only with its next commit, so empty waits for that. Otherwise each save
+// would come too early, and the reserve would take the space back before the next one.
+func (r *reserve) empty() {
+	had := r.size.Load()
+	err := r.hold(0)
+	if err != nil || r.inPlace { // the save reports a disk that is still full
+		return
+	}
+	for began := time.Now(); time.Since(began) < commitWithin; time.Sleep(pollEvery) {
+		if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err != nil || space.Free >= had/2 {
+			return
+		}
+	}
+}
+
+const commitWithin = 35 * time.Second // btrfs commits every 30 s by default
+
 // holdMost is hold, but takes less if the disk has less. That may be enough after a Shrink. The next grant reports an error.
 func (r *reserve) holdMost(bytes int64) {
 	if isFull(r.hold(bytes)) {
@@ -115,6 +134,7 @@ func (r *reserve) resize(size int64) error {
 		return err
 	}
 	defer f.Close() // it has no data
+	r.inPlace = f.InPlace()
 	if !r.renewed || size < r.size.Load() {
 		kept := size
 		if !r.renewed {
