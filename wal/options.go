@@ -161,6 +161,10 @@ type Options struct {
 	// Strict: Open recovers from any crash, and returns an error if it finds durable data damaged.
 	Recovery RecoveryMode
 
+	// PassDamage makes Open accept damage to durable data, which it refuses by default. It is for
+	// logs whose records do not depend on one another, such as a queue.
+	PassDamage bool
+
 	// ExpectLSN is the LSN of a record that the caller knows to have been durable. If the log ends
 	// before it, Open returns a CorruptError. That detects an older copy of the log, and damage
 	// that looks like a torn tail. The default, 0, expects nothing.
