@@ -30,7 +30,7 @@ type disk struct {
 	shares  map[*core]int64
 	total   int64 // of the shares, in bytes
 	largest int64 // bytes that a closed machine of the set may need for its save
-	reserve *reserve
+	reserve *saveRoom
 }
 
 // disks has the disk of each set with open machines.
@@ -47,7 +47,7 @@ func lockDisk(m *core) (*disk, error) {
 	d := disks.bySet[set]
 	if d == nil {
 		d = &disk{set: set, names: map[string]bool{}, turn: newFairLock(), mu: newFairLock(), shares: map[*core]int64{}}
-		d.reserve = newReserve(m.log.files(), &m.opts)
+		d.reserve = newSaveRoom(m.log.files(), &m.opts)
 	}
 	if d.names[m.name] {
 		return nil, fmt.Errorf("%w: the stream has an open machine", wal.ErrLocked)
@@ -156,7 +156,7 @@ func (d *disk) release(size int64) {
 	for m := range d.shares {
 		m.setGranted(0)
 	}
-	d.reserve.holdAllBut(size, d.reserve.size.Load())
+	d.reserve.HoldAllBut(size, d.reserve.Size())
 }
 
 // relieveSince calls relieve, unless one has ended since reliefs had that value.
@@ -191,7 +191,7 @@ func (d *disk) relieve() {
 		m.dropReleased()
 	}
 	if slices.ContainsFunc(machines, (*core).canFreeSpace) {
-		d.reserve.empty()
+		d.reserve.Empty()
 		d.saveAll(machines)
 	}
 	for _, m := range machines {

@@ -33,7 +33,7 @@ func (m *Machine[S, R]) Stats() Stats {
 		Saved:         m.mu.root.Covered,
 		Unsaved:       m.backlog(),
 		SnapshotBytes: m.mu.root.Size,
-		Reserved:      m.disk.reserve.size.Load(),
+		Reserved:      m.disk.reserve.Size(),
 		Saving:        m.mu.saving,
 		Saves:         m.mu.saves,
 		FailedSaves:   m.mu.failures,

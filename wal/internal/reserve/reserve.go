@@ -1,0 +1,149 @@
+// Package reserve holds disk space for the owner of a log, which needs some in order to free more.
+package reserve
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/internal/commit"
+	"github.com/tidemark/tidemark/wal/internal/source"
+)
+
+// File is a file without data in the log's directory. Unlike the space of KeepFree, no other program can take its space.
+// It is for one goroutine at a time, except for Size.
+type File struct {
+	log      *source.Log
+	path     string
+	keepFree int64
+
+	renewed bool // this process has allocated the file. An older one may be a copy that has holes
+	inPlace bool // the file system is known not to copy on write
+	size    atomic.Int64
+}
+
+const (
+	appendRoom   = 32 << 10         // bytes that the file leaves to appends when it grows
+	commitWithin = 35 * time.Second // btrfs commits every 30 s by default
+	pollEvery    = 20 * time.Millisecond
+)
+
+// New returns the reserve of a log with that option KeepFree. It changes nothing.
+func New(log *source.Log, keepFree int64) *File {
+	r := &File{log: log, path: filepath.Join(log.Dir, segment.ReserveName), keepFree: keepFree}
+	if f, err := r.log.FS.Open(r.path, vfs.ReadOnly); err == nil {
+		defer f.Close()     // it has no data
+		info, _ := f.Stat() // without a size, the owner makes the file anew
+		r.size.Store(info.Size)
+	}
+	return r
+}
+
+// Size returns the bytes that the file holds.
+func (r *File) Size() int64 { return r.size.Load() }
+
+// Empty gives up the space. btrfs frees it only with its next commit, so Empty waits for that. Otherwise each write would
+// come too early, and the reserve would take the space back before the next one.
+func (r *File) Empty() {
+	had := r.size.Load()
+	err := r.Hold(0)
+	if err != nil || r.inPlace { // the next write reports a disk that is still full
+		return
+	}
+	for began := time.Now(); time.Since(began) < commitWithin; time.Sleep(pollEvery) {
+		if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err != nil || space.Free >= had/2 {
+			return
+		}
+	}
+}
+
+// Hold is Resize, but on a full disk it also takes the space that the log can spare.
+func (r *File) Hold(size int64) error {
+	err := r.Resize(size)
+	if vfs.IsNoSpace(err) {
+		_ = r.log.Line.WithRoom(func() error { // an append reports a log that has failed
+			err = r.Resize(size)
+			return err
+		})
+	}
+	return err
+}
+
+// HoldAllBut gives the file the largest size up to most that leaves room for an append of so many bytes.
+func (r *File) HoldAllBut(bytes, most int64) {
+	var size int64
+	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil {
+		size = r.size.Load() + space.Free - r.keepFree - appendRoom - bytes
+	}
+	_ = r.Resize(min(max(0, size), most)) // the next relief tries again
+}
+
+// Resize gives the file that size, if that leaves room for appends. Its errors are those of the file system.
+func (r *File) Resize(size int64) error {
+	if r.renewed && size == r.size.Load() {
+		return nil
+	}
+	if err := r.log.Line.Ended(); errors.Is(err, commit.ErrClosed) {
+		return err // the directory may have another writer by now
+	}
+	f, err := r.log.FS.Open(r.path, vfs.ReadWrite)
+	if errors.Is(err, fs.ErrNotExist) {
+		r.size.Store(0)
+		if size == 0 {
+			return nil
+		}
+		f, err = r.log.FS.Create(r.path)
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close() // it has no data
+	r.inPlace = f.InPlace()
+	if !r.renewed || size < r.size.Load() {
+		kept := size
+		if !r.renewed {
+			kept = 0
+		}
+		if err := f.Truncate(kept); err != nil {
+			return err
+		}
+		r.renewed = true
+		r.size.Store(kept)
+	}
+	return r.grow(f, size)
+}
+
+func (r *File) grow(f vfs.File, size int64) error {
+	had := r.size.Load()
+	if size == had {
+		return nil
+	}
+	want := size - had + r.keepFree + appendRoom
+	if space, err := vfs.SpaceOf(r.log.FS, r.log.Dir); err == nil && space.Free < want {
+		return fmt.Errorf("%s: the disk has %d bytes free, want %d: %w", r.path, space.Free, want, syscall.ENOSPC)
+	}
+	if err := extend(f, had, size); err != nil {
+		return errors.Join(err, f.Truncate(had))
+	}
+	r.size.Store(size)
+	return nil
+}
+
+// extend gives f the blocks from had to size. Allocate alone would take none on btrfs. On XFS it would need free space for
+// the whole file.
+func extend(f vfs.File, had, size int64) error {
+	err := f.Spare(size - had)
+	if errors.Is(err, errors.ErrUnsupported) {
+		return f.Allocate(size)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Truncate(size)
+}
