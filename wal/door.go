@@ -11,13 +11,14 @@ import (
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/machinefmt"
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
-// This file refuses an Open that would lose records: above all, those of a set of streams, a journal or a machine.
+// This file refuses an Open that would lose records: above all, those of a set of streams, a journal, a machine or a queue.
 
 // door decides whether one call of Open may write to a log.
 type door struct {
@@ -41,6 +42,7 @@ func (d *door) admit(plan *recovery.Plan) error {
 		meta = codec.Visible(plan.NewestMetaCodec, plan.Report.NewestMeta)
 	}
 	isJournal := redo.IsJournal(meta) || plan.JournalMark == redo.SelfMark
+	isQueue := queuefmt.IsLedger(meta)
 	switch {
 	case d.refusesRestored && plan.Front.Ended && slices.Contains(plan.Report.Strays, archivefile.Restored):
 		return fmt.Errorf("%w: a raft node in %s would have lost votes and entries, and must join its group again as a new node. "+
@@ -51,6 +53,10 @@ func (d *door) admit(plan *recovery.Plan) error {
 		return fmt.Errorf("%w: %s has a state machine: open it with package machine, or set Options.ReadOnly", ErrOwned, d.dir)
 	case isJournal && d.owns&owner.Journals == 0:
 		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
+	case isQueue && d.owns&owner.Queues == 0:
+		return fmt.Errorf("%w: %s has a queue: open it with queue.Open, or set Options.ReadOnly", ErrOwned, d.dir)
+	case !isQueue && d.owns == owner.Queues && (len(plan.Meta) > 0 || plan.Next > plan.Front.First && len(plan.Chain) > 0):
+		return fmt.Errorf("%w: the log in %s is no queue: choose another directory", ErrOwned, d.dir)
 	}
 	return d.askJournals(plan)
 }

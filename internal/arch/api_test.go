@@ -29,6 +29,7 @@ var promised = []struct {
 	{"wal/files", nil},
 	{"wal/journal", nil},
 	{"wal/machine", nil},
+	{"wal/queue", nil},
 	{"wal/streams", nil},
 	{"wal/waltest", nil},
 	{"recovery", []string{"Inspect", "Report", "Refusal"}},

@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -22,7 +22,7 @@ type row struct{ pkg, imports string }
 // its own row further down, so there is no cycle.
 var diagram = []row{
 	{".", "wal"},
-	{"cmd/walctl", "internal/machinefmt internal/owner cmd/walctl/internal/bucket cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/archive wal/journal wal/streams recovery segment internal/archivefile internal/codec internal/streamop internal/human internal/vfs"},
+	{"cmd/walctl", "wal/queue internal/queuefmt internal/machinefmt internal/owner cmd/walctl/internal/bucket cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/archive wal/journal wal/streams recovery segment internal/archivefile internal/codec internal/streamop internal/human internal/vfs"},
 	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
 	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/codec segment"},
 	{"cmd/walctl/internal/program", ""},
@@ -50,12 +50,14 @@ var diagram = []row{
 	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
 	{"internal/storetest", "wal/archive"},                 // for tests
 	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
-	{"wal/machine", "wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
+	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/vfs"},
+	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs"},
+	{"wal", "internal/queuefmt internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs"},
+	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/backup", "internal/machinefmt internal/streamop internal/codec segment internal/vfs"},
@@ -68,6 +70,7 @@ var diagram = []row{
 	{"internal/codec", "recovery segment internal/human"},
 	{"recovery", "segment internal/vfs"},
 	{"internal/machinefmt", "segment"},
+	{"internal/queuefmt", "segment"},
 	{"internal/streamop", "segment"},
 	{"internal/owner", ""},
 	{"internal/view", "segment"}, // for tests
@@ -103,7 +106,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment index internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",

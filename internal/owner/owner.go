@@ -1,4 +1,4 @@
-// Package owner lets packages of this module write to the log of a set of streams, a journal or a machine.
+// Package owner lets packages of this module write to the log of a set of streams, a journal, a machine or a queue.
 // wal.Open refuses that to all others, since one foreign record ruins such a log.
 package owner
 
@@ -10,6 +10,7 @@ const (
 	Sets Kinds = 1 << iota
 	Journals
 	Machines
+	Queues
 )
 
 // Pass is embedded in wal.Options. So the option exists, and no user can set it.

@@ -1,6 +1,12 @@
 package chain
 
-import "slices"
+import (
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/tidemark/tidemark/segment"
+)
 
 // LiveBytes returns the bytes of the segment with the first record, and of all later ones. An empty log
 // has none. LiveBytes does no I/O: it returns -1 if one of these segments is not loaded.
@@ -32,4 +38,54 @@ func (l List) LoadFrom(first LSN) error {
 		}
 	}
 	return nil
+}
+
+// BytesFrom returns the bytes from record lsn to the end of the log, without the headers and seals of the segments. It reads
+// that record, and loads the later segments. Damage makes the result less exact, and is no error.
+func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
+	if lsn > c.Last.Load() {
+		return 0, nil
+	}
+	list := *c.List()
+	for at, s := range slices.Backward(list) {
+		err := list.Load(at)
+		switch {
+		case errors.Is(err, segment.ErrCorrupt):
+		case err != nil:
+			return 0, err
+		case s.Base() > lsn:
+			size += max(0, s.End.Load()-segment.HeaderSize)
+		default:
+			off, err := s.offsetOf(lsn)
+			return size + s.End.Load() - off, err
+		}
+	}
+	return size, nil
+}
+
+// locator has the buffers of offsetOf.
+type locator struct {
+	segment.Reader
+	data []byte
+}
+
+var locators = sync.Pool{New: func() any { return new(locator) }}
+
+// offsetOf returns the offset of record lsn in a loaded segment. If that cannot be read, it returns one shortly before.
+func (s *Segment) offsetOf(lsn LSN) (int64, error) {
+	x, err := s.Index()
+	if errors.Is(err, segment.ErrCorrupt) {
+		return segment.HeaderSize, nil
+	}
+	if err != nil {
+		return 0, err
+	}
+	l := locators.Get().(*locator)
+	defer locators.Put(l)
+	l.data, err = l.Read(&s.File, x, lsn, s.End.Load(), l.data[:0])
+	if err != nil {
+		hint, _, _ := x.Find(uint32(lsn - s.Base()))
+		return max(hint.Off, segment.HeaderSize), nil
+	}
+	return l.Frame().Off, nil
 }

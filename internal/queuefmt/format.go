@@ -1,0 +1,149 @@
+// Package queuefmt is format 1 of package wal/queue: the records and the meta of its log.
+//
+// # Records
+//
+// Each record is an item, and its LSN is the item's ID.
+//
+//	time  i64, little endian  of the Put, in nanoseconds since 1970
+//	data
+//
+// # The ledger
+//
+// The meta is the ledger. It has no data of items, so an encrypted log leaves it visible. After the magic, all numbers are
+// unsigned varints.
+//
+//	magic       "\xffTMQUEUE"
+//	version     1
+//	time        of the save, in milliseconds since 1970
+//	front       the queue needs no item below this ID; at least 1
+//	dropped     items that the limits have dropped
+//	consumers   their number. Then for each, in the order of the names:
+//	  name      its length and its bytes
+//	  next      the ID of the first item that it never got, less front
+//	  dropped   items that were dropped before it acknowledged them
+//	  damaged   items that it could not read
+//	  pending   the number of items below next that it still needs. Then for each, in the order of the IDs:
+//	    gap     twice the number of IDs left out since front or the item before. Plus 1 if the next two fields follow
+//	    tries   how often the consumer got it; 1 if missing
+//	    delay   milliseconds from time until it comes again; 0 if missing
+//
+// The log may begin after front. No consumer needs the items before its first record, whatever the ledger says.
+package queuefmt
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/tidemark/tidemark/segment"
+)
+
+const (
+	magic   = "\xffTMQUEUE"
+	version = 1
+
+	// HeaderSize is the number of bytes before the data of an item.
+	HeaderSize = 8
+)
+
+// Within these limits, a ledger has room for the IDs of all pending items: five bytes for each.
+const (
+	MaxSize      = 64 << 10 // bytes of a ledger
+	MaxConsumers = 128
+	MaxNameSize  = 64     // bytes
+	MaxPending   = 10_000 // of all consumers together. Each consumer may have one more
+)
+
+// The largest values of a pending item.
+const (
+	MaxAttempts = math.MaxInt32
+	MaxDelay    = 100 * 365 * 24 * time.Hour
+)
+
+// AppendItem appends the record of an item to dst.
+func AppendItem(dst []byte, put time.Time, data []byte) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, uint64(put.UnixNano()))
+	return append(dst, data...)
+}
+
+// ParseItem decodes a record. data is a part of it. ok is false if the record is too short.
+func ParseItem(record []byte) (put time.Time, data []byte, ok bool) {
+	if len(record) < HeaderSize {
+		return put, nil, false
+	}
+	return time.Unix(0, int64(binary.LittleEndian.Uint64(record))), record[HeaderSize:], true
+}
+
+// Ledger says which items each consumer still needs.
+type Ledger struct {
+	Time      time.Time
+	Front     segment.LSN
+	Dropped   uint64
+	Consumers []Consumer
+}
+
+// Consumer needs its pending items, and all from Next on.
+type Consumer struct {
+	Name             string
+	Next             segment.LSN
+	Dropped, Damaged uint64
+	Pending          []Pending
+}
+
+// Pending is an item that a consumer got and has not acknowledged.
+type Pending struct {
+	ID       segment.LSN
+	Attempts int
+	Delay    time.Duration
+}
+
+// IsLedger reports whether meta is that of a queue, of any version.
+func IsLedger(meta []byte) bool { return bytes.HasPrefix(meta, []byte(magic)) }
+
+// IsName reports whether a consumer may have that name.
+func IsName(name string) bool {
+	return name != "" && len(name) <= MaxNameSize && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
+}
+
+// Encode returns the meta. It leaves out the attempts and delays that do not fit into MaxSize.
+func (l *Ledger) Encode() []byte {
+	bare := l.encode(0)
+	return l.encode(MaxSize - len(bare))
+}
+
+// encode spends at most room bytes on attempts and delays.
+func (l *Ledger) encode(room int) []byte {
+	b := appendNumbers([]byte(magic), version, uint64(max(0, l.Time.UnixMilli())))
+	b = appendNumbers(b, uint64(l.Front), l.Dropped, uint64(len(l.Consumers)))
+	var retry []byte
+	for _, c := range l.Consumers {
+		b = appendNumbers(b, uint64(len(c.Name)))
+		b = append(b, c.Name...)
+		b = appendNumbers(b, uint64(c.Next-l.Front), c.Dropped, c.Damaged, uint64(len(c.Pending)))
+		from := l.Front
+		for _, p := range c.Pending {
+			gap := 2 * uint64(p.ID-from)
+			from = p.ID + 1
+			retry = appendNumbers(retry[:0], uint64(p.Attempts), uint64(p.Delay.Milliseconds()))
+			if p.Attempts == 1 && p.Delay == 0 || len(retry) > room {
+				b = appendNumbers(b, gap)
+				continue
+			}
+			b = appendNumbers(b, gap+1)
+			b = append(b, retry...)
+			room -= len(retry)
+		}
+	}
+	return b
+}
+
+func appendNumbers(dst []byte, numbers ...uint64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendUvarint(dst, n)
+	}
+	return dst
+}

@@ -1,0 +1,62 @@
+package queuefmt
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/segment"
+)
+
+var worked = Ledger{Time: time.UnixMilli(5), Front: 7, Dropped: 2, Consumers: []Consumer{
+	{Name: "a", Next: 12, Dropped: 2, Damaged: 1, Pending: []Pending{{ID: 7, Attempts: 1}, {ID: 10, Attempts: 3, Delay: time.Second}}},
+	{Name: "b", Next: 8},
+}}
+
+const workedBytes = "\xffTMQUEUE\x01\x05\x07\x02\x02" + "\x01a\x05\x02\x01\x02\x00\x05\x03\xe8\x07" + "\x01b\x01\x00\x00\x00"
+
+func TestALedgerHasTheDocumentedBytes(t *testing.T) {
+	require.Equal(t, workedBytes, string(worked.Encode()))
+	got, err := ParseLedger([]byte(workedBytes))
+	require.NoError(t, err)
+	require.Equal(t, worked, got)
+	for end := range len(workedBytes) {
+		_, err := ParseLedger([]byte(workedBytes[:end]))
+		require.ErrorIs(t, err, segment.ErrCorrupt)
+	}
+	_, err = ParseLedger([]byte(magic + "\x02"))
+	require.ErrorIs(t, err, segment.ErrVersion)
+}
+
+func TestTheLargestLedgerKeepsAllIDs(t *testing.T) {
+	l := Ledger{Time: time.Now(), Front: 1 << 63, Dropped: math.MaxUint64}
+	for i := range MaxConsumers {
+		c := Consumer{Name: fmt.Sprintf("%064d", i), Next: math.MaxUint64, Dropped: math.MaxUint64, Damaged: math.MaxUint64}
+		for n := range segment.LSN(MaxPending/MaxConsumers + 2) {
+			c.Pending = append(c.Pending, Pending{ID: l.Front + (n+1)<<33, Attempts: MaxAttempts, Delay: MaxDelay})
+		}
+		l.Consumers = append(l.Consumers, c)
+	}
+	got, err := ParseLedger(l.Encode())
+	require.NoError(t, err)
+	require.Equal(t, l.Consumers[0], got.Consumers[0])
+	require.Equal(t, l.encode(0), got.encode(0))
+}
+
+func FuzzParseLedger(f *testing.F) {
+	f.Add([]byte(workedBytes))
+	f.Fuzz(func(t *testing.T, meta []byte) {
+		l, err := ParseLedger(meta)
+		if err != nil {
+			require.True(t, errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrVersion), err)
+			return
+		}
+		again, err := ParseLedger(l.Encode())
+		require.NoError(t, err)
+		require.Equal(t, l, again)
+	})
+}

@@ -1,0 +1,108 @@
+package queue
+
+import (
+	"log/slog"
+	"time"
+)
+
+const (
+	// leastFinished is the least size that a finished item counts as. So one acknowledgement is worth a usual ledger.
+	leastFinished = 512
+
+	saveAtLatest = time.Minute // after the last save, if the ledger is larger than the finished items
+	retryEvery   = time.Second
+	warnEvery    = time.Minute
+)
+
+func (q *Queue) wakeBackground() {
+	select {
+	case q.wake <- struct{}{}:
+	default:
+	}
+}
+
+// saveInBackground sleeps while there is nothing to save or to free.
+func (q *Queue) saveInBackground(w *warner) {
+	defer func() { w.reportDrops(q.dropped()) }()
+	var retry <-chan time.Time
+	for {
+		last := q.log.LastLSN()
+		select {
+		case <-q.wake:
+			last = 0
+		case <-retry:
+		case <-q.stop:
+			return
+		}
+		if !q.sleep(q.opts.SyncEvery) || q.inside.Line.Ended() != nil {
+			return
+		}
+		rotation := int64(noRotation)
+		if last == q.log.LastLSN() { // the queue is idle
+			rotation = worthRotation
+		}
+		done, err := q.tend(rotation)
+		warned := w.warn(q.dropped(), err)
+		retry = nil
+		if !done || !warned {
+			retry = time.After(retryEvery)
+		}
+	}
+}
+
+// tend is one round of the background. done is false if work is left, although nothing may change.
+func (q *Queue) tend(rotation int64) (done bool, err error) {
+	q.saving.lock()
+	defer q.saving.unlock()
+	q.mu.Lock()
+	unsaved := q.mu.unsaved
+	size := q.mu.size()
+	q.mu.Unlock()
+	switch {
+	case unsaved >= size, unsaved > 0 && time.Since(q.saving.savedAt) >= saveAtLatest, q.hasDeadSegment(q.front()):
+		err = q.save()
+	case unsaved > 0:
+		q.wakeBackground()
+	}
+	if err == nil {
+		err = q.reclaim(rotation)
+	}
+	q.fillReserve()
+	return err == nil && !q.hasLeftovers(), err
+}
+
+func (q *Queue) dropped() uint64 {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.mu.dropped
+}
+
+// warner writes the warnings of the background, at most once a minute.
+type warner struct {
+	logger  *slog.Logger
+	dropped uint64 // items that it has reported
+	last    time.Time
+}
+
+// warn returns false if it has to keep a warning for later.
+func (w *warner) warn(dropped uint64, err error) bool {
+	if dropped == w.dropped && err == nil {
+		return true
+	}
+	if time.Since(w.last) < warnEvery {
+		return false
+	}
+	w.last = time.Now()
+	w.reportDrops(dropped)
+	if err != nil {
+		w.logger.Warn("queue: cannot save the acknowledgements, or free their space", "err", err)
+	}
+	return true
+}
+
+func (w *warner) reportDrops(dropped uint64) {
+	if dropped > w.dropped {
+		w.logger.Warn("queue: a limit has dropped the oldest items", "items", dropped-w.dropped, "total", dropped)
+	}
+	w.dropped = dropped
+}

@@ -1,0 +1,196 @@
+package queue
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/chain"
+)
+
+// Consumer gets every item of a queue. Goroutines that share a Consumer share its work: an item goes to one of them.
+type Consumer struct {
+	q      *Queue
+	cursor *cursor // under q.mu
+
+	changed chain.Signal // fires after a Nack, and when the consumer is deleted
+	waiting turn         // held by the one Next that waits for signals
+	reading struct {
+		turn
+		reader *wal.Reader // of new items; nil: none was read yet
+		at     ID          // the item that reader reads next; 0: it needs a Seek
+	}
+}
+
+func newConsumer(q *Queue, at *cursor) *Consumer {
+	c := &Consumer{q: q, cursor: at, waiting: newTurn()}
+	c.reading.turn = newTurn()
+	return c
+}
+
+// Consumer returns the consumer with that name: 1 to 64 bytes of UTF-8, without control characters. Names are not encrypted.
+//
+// If there is none, Consumer creates it, and returns once that is durable. The errors are then those of [Queue.Sync]. A new
+// consumer begins with the oldest item that the queue keeps. So create all consumers before the first one acknowledges. From
+// then on the queue keeps items for it, also after a restart, until [Queue.DeleteConsumer].
+func (q *Queue) Consumer(name string) (*Consumer, error) {
+	if !queuefmt.IsName(name) {
+		return nil, fmt.Errorf("queue: consumer %.80q: want a name of 1 to %d bytes of UTF-8, without control characters",
+			name, queuefmt.MaxNameSize)
+	}
+	q.saving.lock()
+	defer q.saving.unlock()
+	c, isNew, err := q.findOrAdd(name)
+	if !isNew {
+		return c, err
+	}
+	if err := q.save(); err != nil {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.remove(c)
+		return nil, fmt.Errorf("queue: create consumer %q: %w", name, err)
+	}
+	return c, nil
+}
+
+func (q *Queue) findOrAdd(name string) (c *Consumer, isNew bool, err error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c = q.mu.consumers[name]
+	switch {
+	case q.mu.closed:
+		return nil, false, wal.ErrClosed
+	case c != nil:
+		return c, false, nil
+	case len(q.mu.consumers) >= MaxConsumers:
+		return nil, false, fmt.Errorf("queue: create consumer %q: the queue has its limit of %d: delete one", name, MaxConsumers)
+	}
+	c = newConsumer(q, q.mu.add(name))
+	q.mu.consumers[name] = c
+	q.mu.changes++
+	return c, true, nil
+}
+
+// remove requires mu.
+func (q *Queue) remove(c *Consumer) {
+	delete(q.mu.consumers, c.Name())
+	q.mu.remove(c.cursor)
+	q.finished(queuefmt.MaxSize)
+	c.changed.Fire()
+}
+
+// DeleteConsumer deletes a consumer, and gives up the items that no other one needs. For the last consumer these are all
+// items. Its calls then return [ErrNoConsumer], and so does DeleteConsumer if there is none with that name.
+//
+// DeleteConsumer returns once that is durable. After an error of [Queue.Sync] the consumer is deleted too, but may be back
+// after a restart.
+func (q *Queue) DeleteConsumer(name string) error {
+	q.saving.lock()
+	defer q.saving.unlock()
+	if err := q.giveUp(name); err != nil {
+		return err
+	}
+	return q.saveAndReclaim()
+}
+
+func (q *Queue) giveUp(name string) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	c := q.mu.consumers[name]
+	switch {
+	case q.mu.closed:
+		return wal.ErrClosed
+	case c == nil:
+		return fmt.Errorf("%w: %q", ErrNoConsumer, name)
+	}
+	c.cursor.skipTo(q.log.LastLSN() + 1)
+	q.mu.advance()
+	q.remove(c)
+	return nil
+}
+
+// Name returns the consumer's name.
+func (c *Consumer) Name() string { return c.cursor.name }
+
+// Lag counts the items that the consumer has not acknowledged, pending or not. It does no I/O.
+func (c *Consumer) Lag() uint64 {
+	c.q.mu.Lock()
+	defer c.q.mu.Unlock()
+	if c.cursor.deleted {
+		return 0
+	}
+	return c.cursor.lag(c.q.log.LastLSN())
+}
+
+// Ack acknowledges items, in any order. It does not wait for the disk: until [Queue.Sync] or the background has made that
+// durable, a crash repeats them. Ack ignores items that were acknowledged or dropped before.
+//
+// The errors are [ErrNotDelivered], [ErrNoConsumer] and [wal.ErrClosed]. After an error, Ack has acknowledged nothing.
+func (c *Consumer) Ack(ids ...ID) error {
+	c.q.mu.Lock()
+	defer c.q.mu.Unlock()
+	if err := c.check(ids...); err != nil {
+		return err
+	}
+	var acknowledged int64
+	for _, id := range ids {
+		p, ok := c.cursor.remove(id)
+		if ok {
+			acknowledged += int64(max(p.size, leastFinished))
+		}
+	}
+	if acknowledged > 0 {
+		c.q.finished(acknowledged)
+	}
+	return nil
+}
+
+// Nack hands a pending item back. It comes again after delay, before any new item, and with one more in Item.Attempts. The
+// attempts and the delay are durable after the next save, but Nack alone causes none. The errors are those of [Consumer.Ack].
+func (c *Consumer) Nack(id ID, delay time.Duration) error {
+	c.q.mu.Lock()
+	defer c.q.mu.Unlock()
+	if err := c.check(id); err != nil {
+		return err
+	}
+	c.cursor.handBack(id, time.Now().Add(min(max(0, delay), queuefmt.MaxDelay)))
+	c.q.mu.changes++
+	c.changed.Fire()
+	return nil
+}
+
+// DropBefore gives up this consumer's items below id without reading them, and counts them as its dropped items. It is durable
+// when an Ack would be. If id is above that of the next Put, the error is [wal.ErrNotFound].
+func (c *Consumer) DropBefore(id ID) error {
+	c.q.mu.Lock()
+	defer c.q.mu.Unlock()
+	if err := c.check(); err != nil {
+		return err
+	}
+	if last := c.q.log.LastLSN(); id > last+1 {
+		return fmt.Errorf("%w: drop the items before %d, want at most %d", wal.ErrNotFound, id, last+1)
+	}
+	n := c.cursor.skipTo(id)
+	if n > 0 {
+		c.cursor.dropped += n
+		c.q.finished(queuefmt.MaxSize)
+	}
+	return nil
+}
+
+// check returns nil if c is in use, and has got these items. Requires q.mu.
+func (c *Consumer) check(ids ...ID) error {
+	switch {
+	case c.q.mu.closed:
+		return wal.ErrClosed
+	case c.cursor.deleted:
+		return fmt.Errorf("%w: %q was deleted", ErrNoConsumer, c.Name())
+	}
+	for _, id := range ids {
+		if id == 0 || id >= c.cursor.next {
+			return fmt.Errorf("%w: item %d; consumer %q gets %d next", ErrNotDelivered, id, c.Name(), c.cursor.next)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,171 @@
+package queue
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"time"
+)
+
+// Damage describes items that a consumer could not read. It does not get them later.
+type Damage struct {
+	Consumer    string
+	First, Last ID
+	Err         error // a wal.CorruptError
+}
+
+// Next waits for an item, and returns it. The item is pending until [Consumer.Ack]. It comes again only after a
+// [Consumer.Nack] or a restart. Such repeats come first, then new items in their order. At Options.MaxPending, Next gets no new
+// item until another is acknowledged.
+//
+// Next passes damaged items: see Options.Damaged. An error costs no item, and the next call tries again. The errors:
+//   - That of ctx, [ErrNoConsumer] and [wal.ErrClosed].
+//   - [wal.ErrFailed]: the log has failed, and no item is ready. Close the queue and open it again.
+//   - [wal.ErrKey], or an error of the file system. If that lasts, [Consumer.DropBefore] gives up the item.
+func (c *Consumer) Next(ctx context.Context) (Item, error) {
+	if err := ctx.Err(); err != nil {
+		return Item{}, err
+	}
+	if err := c.waiting.lockContext(ctx); err != nil {
+		return Item{}, err
+	}
+	defer c.waiting.unlock()
+	for {
+		item, ok, err := c.TryNext()
+		if ok || err != nil {
+			return item, err
+		}
+		if err := c.await(ctx); err != nil {
+			return Item{}, err
+		}
+	}
+}
+
+// await returns when an item may be ready.
+func (c *Consumer) await(ctx context.Context) error {
+	q := c.q
+	news := q.inside.Chain.News.Arm()
+	changed := c.changed.Arm()
+	var freed <-chan struct{}
+	var due <-chan time.Time
+
+	q.mu.Lock()
+	id, err := c.choose()
+	if err == nil && !q.mu.mayGetNew(c.cursor, q.opts.MaxPending) {
+		freed = q.freed.Arm()
+	}
+	if !c.cursor.earliest.IsZero() {
+		due = time.After(time.Until(c.cursor.earliest))
+	}
+	q.mu.Unlock()
+	if id != 0 || err != nil {
+		return err
+	}
+	if err := q.inside.Line.Ended(); err != nil {
+		return err
+	}
+	select {
+	case <-news:
+	case <-changed:
+	case <-freed:
+	case <-due:
+	case <-q.stop:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// TryNext is [Consumer.Next] without the wait: ok is false if no item is ready. After a Next, it can fill a batch.
+func (c *Consumer) TryNext() (item Item, ok bool, err error) {
+	for {
+		item, damage, err := c.take()
+		if damage == nil {
+			return item, item.ID != 0, err
+		}
+		c.q.logger.Error("queue: a consumer has passed damaged items", "consumer", c.Name(), "first", damage.First,
+			"last", damage.Last, "err", damage.Err)
+		if c.q.opts.Damaged != nil {
+			c.q.opts.Damaged(*damage)
+		}
+	}
+}
+
+// choose returns the item that is ready, or 0. Requires q.mu.
+func (c *Consumer) choose() (ID, error) {
+	if err := c.check(); err != nil {
+		return 0, err
+	}
+	if id, ok := c.cursor.repeat(); ok {
+		return id, nil
+	}
+	if c.cursor.next <= c.q.log.LastLSN() && c.q.mu.mayGetNew(c.cursor, c.q.opts.MaxPending) {
+		return c.cursor.next, nil
+	}
+	return 0, nil
+}
+
+// take delivers an item, or passes damage. If no item is ready, it returns neither.
+func (c *Consumer) take() (Item, *Damage, error) {
+	q := c.q
+	c.reading.lock()
+	defer c.reading.unlock()
+	for {
+		q.mu.Lock()
+		id, err := c.choose()
+		read := q.read
+		if id == c.cursor.next {
+			read = c.readOn
+		}
+		q.mu.Unlock()
+		if id == 0 {
+			return Item{}, nil, err
+		}
+		item, err := read(id)
+		if err == nil && q.expires() && q.isOld(item.Time) {
+			q.dropBefore(id + 1)
+			q.expire()
+		}
+		item, damage, err := c.settle(id, item, err)
+		if item.ID != 0 || damage != nil || err != nil {
+			return item, damage, err
+		}
+	}
+}
+
+// settle notes the outcome of a read. It returns nothing if the item was dropped or acknowledged meanwhile.
+func (c *Consumer) settle(id ID, item Item, readErr error) (Item, *Damage, error) {
+	q := c.q
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err := c.check(); err != nil || !c.cursor.awaits(id) {
+		return Item{}, nil, err
+	}
+	if damage := damageIn(readErr); damage != nil {
+		last := c.cursor.passDamage(id, min(damage.Next, q.log.LastLSN()+1))
+		q.finished(leastFinished)
+		return Item{}, &Damage{Consumer: c.Name(), First: id, Last: last, Err: readErr}, nil
+	}
+	if readErr != nil {
+		return Item{}, nil, fmt.Errorf("queue: consumer %q: read item %d: %w", c.Name(), id, readErr)
+	}
+	item.Attempts = c.cursor.deliver(id, len(item.Data))
+	q.mu.changes++
+	return item, nil, nil
+}
+
+// readOn reads a new item, and reads ahead. Requires reading.
+func (c *Consumer) readOn(id ID) (item Item, err error) {
+	r := &c.reading
+	switch {
+	case r.reader == nil:
+		r.reader, err = c.q.log.NewReader(id)
+	case r.at != id:
+		err = r.reader.Seek(id)
+	}
+	if err != nil || !r.reader.Next() { // a reader also stops at damage that costs no item
+		r.at = 0
+		return c.q.read(id)
+	}
+	r.at = id + 1
+	return c.q.parse(id, bytes.Clone(r.reader.Record().Data))
+}

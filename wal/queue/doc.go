@@ -1,0 +1,32 @@
+// Package queue is a durable queue on a write-ahead log, for an outbox or a shipper of logs.
+//
+// [Queue.Put] returns once its item is durable. Each [Consumer] gets every item, and acknowledges it when its work is done.
+// An item's space comes back once no consumer needs it or an older item. The backlog stays on the disk: it takes no memory,
+// and [Open] does not read it. The file docs/library/queue.md is the manual.
+//
+// # What a crash repeats
+//
+// Delivery is at least once. A crash loses no item whose Put has returned nil. A consumer gets again the items that it has not
+// acknowledged, and those whose acknowledgements were not durable yet. [Queue.Sync] and [Queue.Close] make them durable. So
+// does the background: see Options.SyncEvery. A repeated item has the same ID.
+//
+// # Words
+//
+//	item     bytes of the caller, possibly none
+//	pending  a consumer got the item, and has not acknowledged it
+//	front    the oldest item that any consumer needs
+//	ledger   says which items each consumer needs. It is the meta of the log, so each copy of the log has it
+//
+// # Where things are
+//
+//	queue.go     Open, Close, and the locks; options.go, errors.go
+//	put.go       Put; limits.go admits items, and drops old ones
+//	consumer.go  Ack, Nack, and how a consumer begins and ends; deliver.go has Next
+//	ledger.go    the state of all consumers, without I/O; cursor.go has that of one
+//	save.go      makes the ledger durable; background.go says when
+//	space.go     truncates the log, also on a full disk
+//	items.go     reads and finds items
+//	stats.go     Stats, Inspect
+//
+// Package internal/queuefmt has the format.
+package queue

@@ -1,0 +1,168 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/commit"
+)
+
+// Put adds an item, and returns its ID once it is durable. Concurrent calls share one write and one sync. The queue does not
+// keep data.
+//
+// After [wal.ErrUnknownOutcome], the item may or may not be in the queue. After any other error it is certainly not:
+//   - [ErrFull]: the queue is at a limit.
+//   - The error of ctx. It is also ErrFull if Put has waited for room, and ErrUnknownOutcome if it has waited for the disk.
+//   - [wal.ErrNoSpace]: the disk is full. Put succeeds again once the consumers have freed space.
+//   - [wal.ErrTooLarge]: the item exceeds Options.MaxBytes or Options.Log.MaxRecordSize.
+//   - Another error of [wal.Log.Append].
+func (q *Queue) Put(ctx context.Context, data []byte) (ID, error) { return q.PutBatch(ctx, data) }
+
+// PutBatch is [Queue.Put] for several items, which get consecutive IDs from first on. After a crash the queue has all of them
+// or none. Together they may have MaxRecordSize or SegmentSize bytes. Without items, PutBatch returns 0 and does nothing.
+func (q *Queue) PutBatch(ctx context.Context, items ...[]byte) (first ID, err error) {
+	size, err := q.opts.sizeOf(items)
+	if err != nil || len(items) == 0 {
+		return 0, err
+	}
+	first, err = q.write(ctx, items, size)
+	if errors.Is(err, wal.ErrNoSpace) && !errors.Is(err, wal.ErrUnknownOutcome) && q.makeSpace(ctx) == nil {
+		first, err = q.write(ctx, items, size)
+	}
+	return first, err
+}
+
+// The most bytes that the log adds.
+const (
+	groupOverhead  = 64 // to a write
+	recordOverhead = 23 // to a record or a meta
+	codecOverhead  = 40 // to an encrypted one
+)
+
+// sizeOf returns the most bytes that items take in the log, or wal.ErrTooLarge.
+func (o *Options) sizeOf(items [][]byte) (int64, error) {
+	var size int64
+	for _, data := range items {
+		if most := o.Log.MaxRecordSize - queuefmt.HeaderSize; len(data) > most {
+			return 0, fmt.Errorf("%w: an item of %d bytes, want at most %d: see MaxRecordSize", wal.ErrTooLarge, len(data), most)
+		}
+		size += int64(len(data) + queuefmt.HeaderSize)
+	}
+	if most := max(int64(o.Log.MaxRecordSize), o.Log.SegmentSize); size > most {
+		return 0, fmt.Errorf("%w: a batch of %d bytes, want at most %d: see MaxRecordSize", wal.ErrTooLarge, size, most)
+	}
+	size += o.overhead(len(items))
+	if o.MaxBytes > 0 && size > o.MaxBytes {
+		return 0, fmt.Errorf("%w: the Put has %d bytes with its headers, and MaxBytes is %d", wal.ErrTooLarge, size, o.MaxBytes)
+	}
+	return size, nil
+}
+
+func (o *Options) overhead(records int) int64 {
+	if o.Log.Codec != nil {
+		return groupOverhead + int64(records)*(recordOverhead+codecOverhead)
+	}
+	return groupOverhead + int64(records)*recordOverhead
+}
+
+func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, error) {
+	if err := q.admit(ctx, size); err != nil {
+		return 0, err
+	}
+	w, err := q.beginWrite(ctx, items)
+	if err == nil {
+		err = w.wait(ctx)
+		if err != nil && err == ctx.Err() {
+			go q.finishAlone(w, size)
+			return 0, fmt.Errorf("%w: %w", wal.ErrUnknownOutcome, err)
+		}
+	}
+	q.endWrite(w.first, size, err)
+	if err != nil {
+		return 0, err
+	}
+	return w.first, nil
+}
+
+// write is an append of one item or of a batch. Its caller must wait for it at once.
+type write struct {
+	first  ID
+	single commit.Begun
+	batch  wal.Pending
+}
+
+func (w *write) wait(ctx context.Context) error {
+	if w.single.First != 0 {
+		return w.single.Wait(ctx)
+	}
+	return w.batch.Wait(ctx)
+}
+
+// encodings has the memory in which Put makes records. The log copies them.
+var encodings = sync.Pool{New: func() any { return new(wal.Batch) }}
+
+func (q *Queue) beginWrite(ctx context.Context, items [][]byte) (w write, err error) {
+	batch := encodings.Get().(*wal.Batch)
+	defer encodings.Put(batch)
+	batch.Reset()
+	now := time.Now()
+	var record []byte
+	for _, data := range items {
+		record = batch.Extend(queuefmt.HeaderSize + len(data))
+		queuefmt.AppendItem(record[:0], now, data)
+	}
+	if len(items) == 1 {
+		w.single, err = q.inside.Begin(ctx, record)
+		w.first = w.single.First
+	} else {
+		w.batch, err = q.log.AppendBatchContext(ctx, batch)
+		w.first = w.batch.First
+	}
+	return w, err
+}
+
+// finishAlone waits for a write whose caller has given up. Otherwise its loss would make the log refuse all later ones.
+func (q *Queue) finishAlone(w write, size int64) {
+	err := w.wait(context.Background())
+	q.endWrite(w.first, size, err)
+}
+
+// endWrite follows each successful admit.
+func (q *Queue) endWrite(first ID, size int64, err error) {
+	q.mu.Lock()
+	q.mu.writing -= size
+	if err == nil {
+		q.mu.stored += size
+	}
+	over := q.opts.MaxBytes > 0 && q.mu.stored > q.opts.MaxBytes
+	q.mu.Unlock()
+	q.written.Fire()
+	if err != nil {
+		return
+	}
+	if over && q.opts.WhenFull == DropOldest {
+		q.dropExcess(first)
+	}
+	if !q.hasReserve() {
+		q.wakeBackground()
+	}
+}
+
+// awaitWrites returns once no Put writes. The queue must be paused or closed.
+func (q *Queue) awaitWrites() {
+	for {
+		written := q.written.Arm()
+		q.mu.Lock()
+		writing := q.mu.writing
+		q.mu.Unlock()
+		if writing == 0 {
+			return
+		}
+		<-written
+	}
+}

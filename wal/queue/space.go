@@ -1,0 +1,147 @@
+package queue
+
+import (
+	"context"
+	"errors"
+	"math"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// This file gives space back. A truncation takes syncs, so the queue truncates only if that frees a segment.
+
+// The log never drops its newest segment. So an empty queue begins another, if the newest has at least so many bytes of items.
+const (
+	anyRotation   = 0       // on a full disk
+	worthRotation = 1 << 20 // when the queue is idle, or closes
+	noRotation    = math.MaxInt64
+)
+
+func isFull(err error) bool { return errors.Is(err, wal.ErrNoSpace) || vfs.IsNoSpace(err) }
+
+// reclaim drops the segments that the durable ledger does not need. Requires saving.
+func (q *Queue) reclaim(rotation int64) error { return q.truncate(q.saving.front, rotation) }
+
+// truncate drops the segments before item front. Requires saving.
+func (q *Queue) truncate(front ID, rotation int64) error {
+	if q.hasDeadSegment(front) || len(q.inside.Chain.Spent()) > 0 {
+		if err := q.log.TruncateFront(front); err != nil {
+			return err
+		}
+	}
+	if !q.hasDeadTail(front, rotation) {
+		return nil
+	}
+	if err := q.rotate(); err != nil {
+		return err
+	}
+	return q.log.TruncateFront(front)
+}
+
+// rotate begins a segment. Just after Open, only a write does that. Requires saving.
+func (q *Queue) rotate() error {
+	if q.log.Stats().Rotations > 0 {
+		return q.log.Rotate()
+	}
+	q.mu.Lock()
+	q.mu.changes++
+	q.mu.Unlock()
+	return q.writeLedger()
+}
+
+// hasDeadSegment reports whether a truncation at front would drop a segment that the log still counts as its own.
+func (q *Queue) hasDeadSegment(front ID) bool {
+	if holds := q.log.Holds(); len(holds) > 0 {
+		front = min(front, holds[0].LSN)
+	}
+	at, err := q.inside.Chain.List().At(front)
+	return err == nil && at > len(q.inside.Chain.Spent())
+}
+
+// hasDeadTail reports whether the newest segment has items, none from front on, and at least that size.
+func (q *Queue) hasDeadTail(front ID, size int64) bool {
+	list := *q.inside.Chain.List()
+	if len(list) == 0 || front <= q.log.LastLSN() {
+		return false
+	}
+	newest := list[len(list)-1]
+	return newest.LoadHead() == nil && newest.Base() < front && newest.End.Load() >= size
+}
+
+// hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.
+func (q *Queue) hasLeftovers() bool {
+	return len(q.inside.Chain.Spent()) > 0 || len(q.log.Holds()) > 0 || q.hasDeadTail(q.saving.front, worthRotation)
+}
+
+// keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
+func (q *Queue) keepFilesInLimit(ctx context.Context) {
+	if !q.hasDeadSegment(q.front()) || q.saving.lockContext(ctx) != nil {
+		return
+	}
+	defer q.saving.unlock()
+	_ = q.saveAndReclaim() // the background tries again, and reports it
+}
+
+// makeSpace frees what it can for a Put that has found the disk full. It returns only the error of ctx.
+func (q *Queue) makeSpace(ctx context.Context) error {
+	if err := q.saving.lockContext(ctx); err != nil {
+		return err
+	}
+	defer q.saving.unlock()
+	front := q.front()
+	if q.hasDeadSegment(front) || q.hasDeadTail(front, anyRotation) {
+		_ = q.relieve() // the next write tells whether it has helped
+	} else {
+		_ = q.reclaim(noRotation) // an archive may have caught up
+	}
+	if front > q.log.LastLSN() { // no acknowledgement will free more, so the reserve must make up for KeepFree
+		q.saving.reserve.Empty()
+	}
+	return nil
+}
+
+// relieve frees space and saves the ledger on a full disk. No Put writes meanwhile, since the log refuses a ledger together
+// with the items of its write. Requires saving.
+func (q *Queue) relieve() error {
+	q.setPaused(true)
+	defer q.setPaused(false)
+	q.awaitWrites()
+	saveErr, err := q.freeAndSave()
+	if isFull(saveErr) || isFull(err) {
+		q.saving.reserve.Empty()
+		saveErr, _ = q.freeAndSave()
+	}
+	q.fillReserve()
+	return saveErr
+}
+
+// freeAndSave truncates even if it cannot save. That needs no space, and Open takes the missing items for acknowledged.
+func (q *Queue) freeAndSave() (saveErr, truncateErr error) {
+	front := q.front()
+	saveErr = q.writeLedger()
+	truncateErr = q.truncate(front, anyRotation)
+	if isFull(saveErr) {
+		saveErr = q.writeLedger()
+	}
+	return saveErr, truncateErr
+}
+
+func (q *Queue) setPaused(paused bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.mu.paused = paused
+	q.written.Fire()
+}
+
+// reserveSize is at most KeepFree. So items cannot take the space that an emptied reserve leaves.
+func (q *Queue) reserveSize() int64 { return min(q.opts.Log.KeepFree, defaultKeepFree) }
+
+func (q *Queue) hasReserve() bool { return q.saving.reserve.Size() >= q.reserveSize() }
+
+// fillReserve holds space that no other program can take, if the disk has it. Requires saving.
+func (q *Queue) fillReserve() {
+	if !q.hasReserve() {
+		_ = q.saving.reserve.Resize(q.reserveSize()) // a later Put wakes the background for another try
+	}
+}

@@ -1,0 +1,122 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/tidemark/tidemark/internal/queuefmt"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Stats describes a queue at one moment.
+type Stats struct {
+	Backlog        // of the slowest consumer; without consumers, all items
+	Last    ID     // of the newest item; First-1 if the queue is empty
+	Dropped uint64 // items that the limits have dropped before all consumers had acknowledged them. It survives a restart
+
+	// These are 0 in the result of [Inspect].
+	MaxBytes int64  // Options.MaxBytes
+	Refused  uint64 // calls of Put since Open that have returned ErrFull
+	Blocked  int    // calls of Put that wait for room now
+
+	Consumers []ConsumerStats // in the order of the names
+}
+
+// Backlog describes the part of the log that the queue keeps for a consumer.
+type Backlog struct {
+	First  ID        // the oldest item that is needed; if there is none, the ID of the next Put
+	Oldest time.Time // when that item was put; zero: there is none, or it cannot be read
+	Bytes  int64     // from that item to the end of the log, as Options.MaxBytes counts them
+}
+
+// ConsumerStats describes a consumer. Dropped and Damaged survive a restart.
+type ConsumerStats struct {
+	Name string
+	Backlog
+	Lag     uint64 // items that it has not acknowledged
+	Pending int    // of those, the ones that it has got
+	Delayed int    // of those, the ones whose delay after a Nack has not ended
+	Dropped uint64 // items that a limit or DropBefore has taken from it
+	Damaged uint64 // items that it could not read
+}
+
+// Stats returns the state of the queue. It reads the oldest item of each consumer. If that fails, the error says why, and only
+// Oldest and Bytes may be missing from the result.
+func (q *Queue) Stats() (Stats, error) {
+	for {
+		q.mu.Lock()
+		s := q.mu.stats(q.log.LastLSN(), time.Now())
+		s.MaxBytes = q.opts.MaxBytes
+		s.Refused = q.mu.refused
+		s.Blocked = q.mu.waiting
+		q.mu.Unlock()
+		err := q.complete(&s)
+		if err == nil || s.First >= q.log.FirstLSN() {
+			return s, err
+		}
+	}
+}
+
+// Inspect is [Queue.Stats] for the queue in dir, as of its last save. It opens the log read-only, so it works beside the
+// program that has the queue open. opts may be nil. If the log is no queue, the error is [wal.ErrOwned].
+func Inspect(dir string, opts *wal.Options) (Stats, error) {
+	o := *cmp.Or(opts, &wal.Options{})
+	o.ReadOnly = true
+	o.PassDamage = true
+	log, err := wal.Open(dir, &o)
+	if err != nil {
+		return Stats{}, err
+	}
+	defer log.Close() // it was only read
+	for {
+		meta := log.Meta() // before the bounds, which then have all items that it names
+		if !queuefmt.IsLedger(meta) {
+			return Stats{}, fmt.Errorf("queue: %w: the log in %s is no queue", wal.ErrOwned, dir)
+		}
+		first, last := log.Bounds()
+		now := time.Now()
+		l, err := loadLedger(meta, first, last, now)
+		if err != nil {
+			return Stats{}, fmt.Errorf("queue: %s: %w", dir, err)
+		}
+		s := l.stats(last, now)
+		err = itemsOf(log).complete(&s)
+		if err == nil || s.First >= log.FirstLSN() {
+			return s, err
+		}
+	}
+}
+
+func (l *ledger) stats(last ID, now time.Time) Stats {
+	s := Stats{Backlog: Backlog{First: l.front}, Last: last, Dropped: l.dropped}
+	for _, c := range l.cursors {
+		one := ConsumerStats{Name: c.name, Backlog: Backlog{First: c.oldest()}, Lag: c.lag(last), Pending: len(c.pending),
+			Dropped: c.dropped, Damaged: c.damaged}
+		for _, p := range c.pending {
+			if p.due.After(now) {
+				one.Delayed++
+			}
+		}
+		s.Consumers = append(s.Consumers, one)
+	}
+	return s
+}
+
+// complete fills the fields that need reads, and returns the first error.
+func (s items) complete(stats *Stats) (err error) {
+	backlogs := []*Backlog{&stats.Backlog}
+	for i := range stats.Consumers {
+		backlogs = append(backlogs, &stats.Consumers[i].Backlog)
+	}
+	for _, b := range backlogs {
+		if b.First > stats.Last {
+			continue
+		}
+		var sizeErr, timeErr error
+		b.Bytes, sizeErr = s.inside.Chain.BytesFrom(b.First)
+		b.Oldest, timeErr = s.timeFrom(b.First)
+		err = cmp.Or(err, timeErr, sizeErr)
+	}
+	return err
+}
