@@ -94,8 +94,8 @@ func TestCheckReportsPackages(t *testing.T) {
 	}{
 		"one unknown": {fstest.MapFS{"queue/queue.go": goFile("queue/queue.go", "")},
 			"queue: add a row for this package to diagram, in internal/arch/arch_test.go"},
-		"one unknown below a known one": {fstest.MapFS{"wal/queue/queue.go": goFile("wal/queue/queue.go", "")},
-			"wal/queue: add a row for this package to diagram, in internal/arch/arch_test.go"},
+		"one unknown below a known one": {fstest.MapFS{"wal/unknown/queue.go": goFile("wal/unknown/queue.go", "")},
+			"wal/unknown: add a row for this package to diagram, in internal/arch/arch_test.go"},
 		"one that only sounds like a known one": {fstest.MapFS{"benches/b.go": goFile("benches/b.go", `import "os"`)},
 			"benches: add a row for this package to diagram, in internal/arch/arch_test.go\nbenches/b.go:3: benches may not import os"},
 		"one with a vague name": {fstest.MapFS{"internal/util/ring/ring.go": goFile("internal/util/ring/ring.go", "")},
