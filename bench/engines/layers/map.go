@@ -68,7 +68,7 @@ func openMap(dir string) (target, error) {
 		_, err := m.Do(context.Background(), randomPut())
 		return err
 	}
-	return target{call, m.Close}, err
+	return target{call: call, close: m.Close}, err
 }
 
 func openBolt(path string, callers int, commit func(*bbolt.DB, func(*bbolt.Tx) error) error) (target, error) {
@@ -91,7 +91,7 @@ func openBolt(path string, callers int, commit func(*bbolt.DB, func(*bbolt.Tx) e
 		put := randomPut()
 		return commit(db, func(tx *bbolt.Tx) error { return tx.Bucket(bucket).Put(put[:keySize], put[keySize:]) })
 	}
-	return target{call, db.Close}, nil
+	return target{call: call, close: db.Close}, nil
 }
 
 // openPebble first fills four memtables. By then Pebble reuses its WAL files, which makes its syncs faster.
@@ -109,7 +109,7 @@ func openPebble(dir string) (target, error) {
 		put := randomPut()
 		return db.Set(put[:keySize], put[keySize:], pebble.Sync)
 	}
-	return target{call, db.Close}, nil
+	return target{call: call, close: db.Close}, nil
 }
 
 type quiet struct{ pebble.Logger }

@@ -51,9 +51,27 @@ func sleeping(d time.Duration) func() error {
 type target struct {
 	call  func(ctx context.Context, caller int) error
 	close func() error
+	drain func() // waits for the work that the calls have left; may be nil
 }
 
 func (t target) Close() error { return t.close() }
+
+func (t target) withoutContext() target {
+	call := t.call
+	t.call = func(_ context.Context, caller int) error { return call(context.Background(), caller) }
+	return t
+}
+
+// rate returns the calls per second in one turn, with the time to drain.
+func (t target) rate(callers int, turn time.Duration) (float64, error) {
+	start := time.Now()
+	rate, err := callDuring(callers, t.call, sleeping(turn))
+	calls := rate * time.Since(start).Seconds()
+	if t.drain != nil {
+		t.drain()
+	}
+	return calls / time.Since(start).Seconds(), err
+}
 
 // rates returns the calls per second of each target. The targets stay open through all rounds. So even short turns meet
 // the saves, flushes and recycled files of an engine that has run for a while.
@@ -68,7 +86,7 @@ func (p plan) rates(callers int, opens ...func(dir string) (target, error)) ([]s
 			}
 			defer closeInto(&err, t)
 			turns = append(turns, func() error {
-				rate, err := callDuring(callers, t.call, sleeping(p.turn))
+				rate, err := t.rate(callers, p.turn)
 				results[i].add(rate)
 				return err
 			})

@@ -1,16 +1,17 @@
-// Command machine measures package wal/machine. It has five parts, and the file of each one has its method:
+// Command layers measures the layers above the log: wal/machine and wal/queue. The file of each part has its method:
 //
 //	rate     Machine.Do beside Log.Append
 //	save     the time of a large save, and the latency of calls during it, beside a plain file
 //	replay   Open beside a plain scan
 //	growth   the time to open, and the machine's memory, with ten times the state
 //	map      a small durable map beside bbolt and Pebble
+//	queue    a queue with a consumer beside Log.Append and dque
 //
 // In each round the targets take turns in a new random order. A ratio is always that of two results of the same round.
 // The default run takes some minutes, and needs 5 GiB of disk space.
 //
-//	go run ./machine -dir /on/the/disk
-//	go run ./machine -dir /on/the/disk -parts save -size 256 -chunk 64
+//	go run ./layers -dir /on/the/disk
+//	go run ./layers -dir /on/the/disk -parts save -size 256 -chunk 64
 package main
 
 import (
@@ -26,7 +27,7 @@ import (
 	"github.com/tidemark/tidemark/bench/load"
 )
 
-const allParts = "rate,save,replay,growth,map"
+const allParts = "rate,save,replay,growth,map,queue"
 
 var parts = map[string]struct {
 	rounds  int
@@ -37,6 +38,7 @@ var parts = map[string]struct {
 	"replay": {15, plan.replay},
 	"growth": {3, plan.growth},
 	"map":    {25, plan.durableMap},
+	"queue":  {61, plan.queue},
 }
 
 // plan says where and how much to measure.
@@ -53,7 +55,7 @@ func main() {
 	p := plan{out: os.Stdout}
 	flag.StringVar(&p.dir, "dir", ".", "a `directory` on the disk to measure")
 	flag.IntVar(&p.rounds, "rounds", 0, "how often to measure each target; by default each part has its own number")
-	flag.DurationVar(&p.turn, "for", 100*time.Millisecond, "how long a target works in one round of rate and map")
+	flag.DurationVar(&p.turn, "for", 100*time.Millisecond, "how long a target works in one round of rate, map and queue")
 	size := flag.Int64("size", 1024, "`MiB` of state in save and growth; replay reads a quarter of it")
 	chunk := flag.Int("chunk", 0, "Options.ChunkSize in save and growth, in `KiB`; by default that of the machine")
 	names := flag.String("parts", allParts, "the `parts` to measure")
@@ -91,7 +93,7 @@ func (p plan) run(names []string) error {
 // inNewDir gives measure an empty directory, and removes that afterwards.
 func (p plan) inNewDir(measure func(plan) error) (err error) {
 	inner := p
-	inner.dir, err = os.MkdirTemp(p.dir, "machine-")
+	inner.dir, err = os.MkdirTemp(p.dir, "layers-")
 	if err != nil {
 		return err
 	}

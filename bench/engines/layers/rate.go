@@ -79,7 +79,7 @@ func (p plan) openLog(dir string, appendOne func(context.Context, *wal.Log) (wal
 		}
 		return log.TruncateFront(lsn)
 	}
-	return target{call, log.Close}, err
+	return target{call: call, close: log.Close}, err
 }
 
 func (p plan) openCancellableDo(dir string) (target, error) {
@@ -95,11 +95,10 @@ func (p plan) openCancellableDo(dir string) (target, error) {
 		_, err := m.Do(ctx, noise[:recordSize])
 		return err
 	}
-	return target{call, m.Close}, err
+	return target{call: call, close: m.Close}, err
 }
 
 func (p plan) openDo(dir string) (target, error) {
 	t, err := p.openCancellableDo(dir)
-	call := func(_ context.Context, caller int) error { return t.call(context.Background(), caller) }
-	return target{call, t.close}, err
+	return t.withoutContext(), err
 }
