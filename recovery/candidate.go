@@ -19,21 +19,32 @@ type segmentFile struct {
 	Size   int64 // in bytes
 	linked bool  // the file has another name, as in a backup made of hard links
 	least  int64 // a smaller Size is damage, unless a seal or a later segment allows it
+
+	head *rebuilt // nil: Header and First are from the file
 }
 
 // candidate is an open file that may be a segment of the log. Its opening step has been read.
 type candidate struct {
 	segmentFile
 	plan    *Plan
-	file    vfs.File
+	file    vfs.File              // nil: it is missing
 	early   *early                // its scan, if that began before the segment is judged
 	headErr *segment.CorruptError // the header does not verify, or is another segment's
 	openErr *segment.CorruptError // the opening step does not verify
+	unused  bool                  // passing: nothing says that the opening step was ever durable
 }
 
 // open opens segment id and reads its header and opening step. The error is one of the file system,
 // or a [segment.VersionError].
 func (p *Plan) open(id uint64) (*candidate, error) {
+	if p.passing {
+		return p.openRebuilt(id, p.sealed)
+	}
+	return p.openFile(id)
+}
+
+// openFile is open, and rebuilds no head.
+func (p *Plan) openFile(id uint64) (*candidate, error) {
 	path := segment.Path(p.cfg.Dir, id)
 	file, err := p.cfg.FS.Open(path, vfs.ReadOnly)
 	if err != nil {
@@ -92,7 +103,7 @@ func (c *candidate) isOldest() bool {
 
 // close closes the file. c may be nil.
 func (c *candidate) close() {
-	if c == nil {
+	if c == nil || c.file == nil {
 		return
 	}
 	if c.early != nil {
@@ -103,6 +114,9 @@ func (c *candidate) close() {
 
 // scan reads the segment up to pin or, if pin is nil, as far as it verifies.
 func (c *candidate) scan(pin *segment.Pin) (*Scan, error) {
+	if c.plan.passing {
+		return c.scanPassing(pin)
+	}
 	if e := c.early; e != nil && pin != nil && *pin == *e.scan.pin {
 		<-e.done
 		return e.scan, e.err

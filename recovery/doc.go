@@ -148,6 +148,37 @@
 // after it has come to damage. It needs a later group as evidence. If the damage is older than its Open,
 // and no sync has covered it, that evidence is the writer's next record.
 //
+// # Passing damage
+//
+// With [Config.PassDamage], a log that Strict refuses is examined again. A scan then goes on after damage
+// below W, or in a short file, at the next header or frame that verifies. Other damage is a torn tail, as
+// before. The recovery repairs nothing. If the last segment is damaged, it begins a new one, which notes the
+// end and the meta. The damaged segment is then an older one like any other.
+//
+// A damaged head is rebuilt in memory, also when a read finds it. The segment begins where a scan of the
+// one before it ends, with the meta of that one. So damage costs less than the section above says:
+//
+//	damage                 cost
+//	groups, opening group  the records and metas in these bytes
+//	both headers           nothing if the salt is left in one of them, in the next opening or in the
+//	                       seal before; otherwise the records of the segment
+//	short or missing file  the records in the missing bytes
+//
+// If the end of the last segment is lost, the log goes on after the highest LSN that a header, a record or
+// FRONT names, and the report has EndUnknown. A short or headerless file that nothing proves used is renamed.
+// If a head is lost, damage above W in the segment before it counts as a torn tail, which costs whole batches.
+//
+// The recovery still refuses the log if:
+//
+//   - FRONT is missing, or both its slots are damaged;
+//   - a file that it needs has the valid header of another segment or log;
+//   - a segment has lost its opening group, and its LSNs show that a truncation began it;
+//   - the log ends before [Config.ExpectLSN].
+//
+// If a truncation at the back began a segment, and too little of that is left to show it, the truncated
+// records come back. So package wal allows no such truncation with PassDamage. Do not turn the option on while
+// the log has a segment that one has ended.
+//
 // # After damage
 //
 // A recovery ends or refuses a damaged log. Two functions do more, for the command walctl. [Rescue]

@@ -68,6 +68,11 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 			top = c
 			continue
 		}
+		if c.unused && (c.headErr != nil || c.Size < c.least) {
+			p.passBeyond(c)
+			c.close()
+			continue
+		}
 		what, err := p.judgeBeyond(c)
 		c.close()
 		if err != nil {
@@ -163,11 +168,11 @@ func (p *Plan) forget(torn uint64) (live []uint64) {
 
 // rewrite plans to write and sync the bytes of s again that no watermark covers.
 func (p *Plan) rewrite(s *Scan) {
-	if s.EndFrame <= s.Proved {
+	if s.EndFrame <= s.Proved || s.Lost != nil || s.Size <= s.Proved {
 		return
 	}
 	from := max(s.Proved, segment.HeaderSize)
-	p.repairs = append(p.repairs, step{kind: stepRewrite, name: segment.Name(s.ID), from: from, to: s.End})
+	p.repairs = append(p.repairs, step{kind: stepRewrite, name: segment.Name(s.ID), from: from, to: min(s.End, s.Size)})
 	p.Renew = true
 }
 
@@ -300,7 +305,10 @@ func (w *descent) judgeNext(pin segment.Pin) (on bool, err error) {
 // which it reports. If the opening group does not verify, that is damage only if the group was
 // durable. proved says that something newer proves it.
 func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
-	if !p.dir.has(pin.ID) {
+	if p.passing && (proved || pin.Durable > segment.HeaderSize || !p.dir.has(pin.ID)) {
+		p.sealed = max(p.sealed, pin.ID)
+	}
+	if !p.dir.has(pin.ID) && !p.passing {
 		p.decide(Facts{Role: RoleEarlier, File: FileAbsent}, &segment.CorruptError{Path: segment.Path(p.cfg.Dir, pin.ID), LSN: pin.Last, ValidBeyond: true})
 		return nil, nil
 	}

@@ -65,6 +65,10 @@ type Config struct {
 	// PointInTime may give those records up despite KeepLSNs. 0: the caller has none.
 	CoveredLSN LSN
 
+	// PassDamage makes Strict accept damage to durable data, and list it in Report.Passed: see the package
+	// comment. It has no effect with Full, or in another mode.
+	PassDamage bool
+
 	aheadLeast int64 // for tests: replaces the constant
 }
 
@@ -109,9 +113,10 @@ type Plan struct {
 	quarantine []step // rename what a point-in-time recovery gives up: [Plan.Finish]
 
 	aside   map[uint64]bool // segments to rename, not to remove: a point-in-time recovery gave them up
-	sealed  uint64          // PointInTime: the segment that the newest seal names
+	sealed  uint64          // PointInTime: the segment that the newest seal names; passing: the newest durable head
 	refuted bool            // PointInTime: FRONT was wrong about the first LSN or the oldest segment
 	hides   bool            // PointInTime: the log ends before its first LSN, and damage may hide live records
+	passing bool            // Strict has refused the log, and this examination passes damage
 	dropped bool            // a live writer has dropped the oldest segments since FRONT was read
 
 	scanner segment.Scanner // of all scans that this goroutine makes: it keeps its memory
@@ -182,8 +187,11 @@ func examine(cfg Config, d *directory) (*Plan, error) {
 }
 
 // salvaged returns p for the mode of cfg. PointInTime does what Strict does, unless Strict refuses
-// the log.
+// the log. So does PassDamage.
 func (p *Plan) salvaged(cfg Config) (*Plan, error) {
+	if cfg.PassDamage && !cfg.Full && p.refusal != nil {
+		return p.passed()
+	}
 	if cfg.Mode != PointInTime {
 		return p, nil
 	}
@@ -224,6 +232,7 @@ func (p *Plan) corrupt(e *segment.CorruptError) {
 // conclude fills in what follows from the chain.
 func (p *Plan) conclude() {
 	r := &p.Report
+	p.concludePassing()
 	p.reportSteps()
 	r.Verified, r.Segments = p.cfg.Full, len(p.Chain)
 	r.Tail, r.CutPath, r.CutAt, r.CutBytes = p.cut.tail, p.cut.path, p.cut.off, p.cut.size

@@ -61,6 +61,13 @@ type Report struct {
 	Verified     bool                    // every segment was read in full
 	Rows         []string                // labels of the decision table, in the order of the decisions
 	Flipped      []Place                 // bytes of the tail in which [Settle] has flipped a bit back
+
+	// Passed lists the damage that PassDamage has passed, oldest first. Each has cost the records from its LSN
+	// up to, and without, its Next. If Next is 0, only a read can tell. Reads may find more damage in older
+	// segments. A later recovery may list the same damage again.
+	Passed      []*segment.CorruptError
+	EndUnknown  bool // with Passed: any number of records after Last may be lost, and new records get their LSNs
+	MetaUnknown bool // with Passed: the newest meta may be lost; an older one is in force then, or none
 }
 
 // String returns the report as lines of text.
@@ -85,6 +92,11 @@ func (r Report) String() string {
 	for _, f := range r.Flipped {
 		add(true, "flip back: %s", fmt.Sprintf("one bit of %s at %d", f.Path, f.Off))
 	}
+	for _, c := range r.Passed {
+		add(true, "pass damage: %v", c)
+	}
+	add(r.EndUnknown, "an unknown number of records after LSN %d may be lost", r.Last)
+	add(r.MetaUnknown, "%s", "the newest meta may be lost")
 	for _, c := range r.Corruptions {
 		add(true, "corrupt: %v", c)
 	}

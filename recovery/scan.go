@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -47,6 +48,11 @@ type Scan struct {
 	Closed  bool           // the last group is a mark of Close
 	Key     segment.KeyID  // of the last record before End; 0: it has none, or the segment has no record
 
+	// With [Config.PassDamage].
+	Lost  *segment.CorruptError // why nothing in the file verifies; nil: something does
+	Needs uint64                // the oldest segment from which the head was rebuilt; 0: none
+	passage
+
 	// Set before the scan begins.
 	sc       *segment.Scanner // the plan may use it for the next scan; a LiveTail has its own
 	pin      *segment.Pin     // the end that a later segment names; nil: the scan goes as far as it can
@@ -81,6 +87,8 @@ type ending struct {
 	codec    segment.Codec // of Meta
 	key      segment.KeyID
 
+	metaUnknown bool // see Report
+
 	endGroup   int64  // offset of the last group header
 	watermark  int64  // in that header
 	frameChain uint64 // as EndChain, at EndFrame
@@ -95,7 +103,15 @@ type mark struct {
 
 // scanOf returns a scan of f that has not begun.
 func scanOf(f segmentFile) *Scan {
-	return &Scan{segmentFile: f, ID: f.ID, Path: f.Path, Header: f.Header, First: f.First, Size: f.Size}
+	s := &Scan{segmentFile: f, ID: f.ID, Path: f.Path, Header: f.Header, First: f.First, Size: f.Size}
+	if f.head == nil {
+		return s
+	}
+	s.Needs = cmp.Or(f.head.before.Needs, f.head.before.ID)
+	if f.head.lost {
+		s.Lost = f.head.damage
+	}
+	return s
 }
 
 // endAt ends the segment at e.
@@ -103,6 +119,7 @@ func (s *Scan) endAt(e ending) {
 	s.End, s.EndChain, s.EndLSN, s.EndFrame = e.End, e.EndChain, e.EndLSN, e.EndFrame
 	s.Meta, s.HasMeta, s.endGroup, s.frameChain = e.Meta, e.Meta != nil, e.endGroup, e.frameChain
 	s.MetaCodec, s.Key = e.codec, e.key
+	s.metaUnknown = e.metaUnknown
 }
 
 // run scans the segment, up to the pin if there is one. Then it looks for watermarks at X and
@@ -113,6 +130,7 @@ func (s *Scan) run() error {
 		limit = min(limit, s.pin.Length)
 	}
 	s.sc.Start(&s.File, limit)
+	s.sc.Between(s.First.Base, 0)
 	s.reset()
 	s.Durable = s.First.Base - 1
 	if err := s.goOn(); err != nil {
@@ -132,6 +150,9 @@ func (s *Scan) run() error {
 func (s *Scan) reset() {
 	s.Index = new(segment.Index)
 	s.at = ending{End: segment.HeaderSize, EndFrame: segment.HeaderSize, EndLSN: s.First.Base - 1}
+	if h := s.head; h != nil {
+		s.at.Meta, s.at.codec = h.before.Meta, h.before.MetaCodec
+	}
 	s.good, s.before = s.at, s.at
 }
 
@@ -175,6 +196,9 @@ func (s *Scan) walk() (sealed bool) {
 		case segment.StepFrame:
 			s.takeFrame(s.sc.Frame())
 		default:
+			if s.passGap() {
+				continue
+			}
 			if !s.passes || !s.sc.PassDead(s.frontLSN) {
 				return false
 			}
@@ -184,6 +208,7 @@ func (s *Scan) walk() (sealed bool) {
 }
 
 func (s *Scan) takeGroup(g segment.Group) {
+	s.reach(g.Base)
 	s.at.End = s.sc.GroupOff() // the group before is whole
 	s.good, s.before = s.at, s.at
 	s.marks = append(s.marks, mark{s.at.End, s.at.EndLSN})
@@ -201,10 +226,12 @@ func (s *Scan) takeFrame(f *segment.Frame) {
 	at.End, at.EndFrame, at.frameChain, at.inBatch = f.End(), f.End(), at.EndChain, f.More
 	switch f.Type {
 	case segment.TypeRecord:
+		s.reach(f.LSN)
 		at.EndLSN, at.key = f.LSN, segment.KeyOf(f.Codec, f.Data)
 		s.Index.Add(uint32(f.LSN-s.First.Base), f.Off)
 	case segment.TypeMeta:
 		at.Meta, at.codec = append([]byte{}, f.Data...), f.Codec
+		at.metaUnknown = false
 	}
 	s.codecs |= f.Codec
 	if !f.More {

@@ -194,6 +194,9 @@ func (f *File) BuildIndexFunc(end int64, sound func(LSN)) (*Index, error) {
 	x := new(Index)
 	var s Scanner
 	s.Start(f, end)
+	if f.First.End == 0 { // a recovery has rebuilt the opening, so the file may not have the base
+		s.Between(f.First.Base, 0)
+	}
 	for {
 		switch s.Next() {
 		case StepFrame:

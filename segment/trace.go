@@ -44,3 +44,34 @@ func (t Trace) Fits(salt uint64) bool {
 	b := t.head[:]
 	return groupSum(b, salt, t.off) == decodeGroup(b).Sum
 }
+
+// FindSalt examines a file whose header does not verify. If a copy of the header still has the salt of
+// the opening group, FindSalt returns that salt, and otherwise likely. next is the LSN after the groups that
+// follow one another from the opening group on, or 0 if there is none. It needs no salt: each header has the
+// checksum of the one before it. The error is that of r.
+func FindSalt(r io.ReaderAt, likely uint64) (salt uint64, next LSN, err error) {
+	b := make([]byte, HeaderSize+GroupHeaderSize)
+	_, err = r.ReadAt(b, 0)
+	t := Trace{HeaderSize, [GroupHeaderSize]byte(b[HeaderSize:])}
+	salt = likely
+	for _, off := range []int{hdrSalt, headerCopy + hdrSalt} {
+		if stored := binary.LittleEndian.Uint64(b[off:]); t.Fits(stored) {
+			salt = stored
+		}
+	}
+	for last := (Group{}); err == nil; {
+		g := decodeGroup(t.head[:])
+		follows := next == 0 && g.Kind == KindOpening || g.Chain == last.Sum && g.Base == next
+		fits := GroupHeaderSize+FrameHeaderSize*int64(g.Records) <= g.Length
+		if binary.LittleEndian.Uint16(t.head[grpMagic:]) != groupMagic || !follows || !fits {
+			break
+		}
+		last, next = g, g.End()
+		t.off += g.Length
+		_, err = r.ReadAt(t.head[:], t.off)
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return salt, next, err
+}

@@ -175,6 +175,9 @@ func (l *Log) mayAppendBatch(b *Batch) error {
 	if l.refusal != nil && b.changesLog() {
 		return l.refusal
 	}
+	if l.chain.PassDamage && (b.batch.TruncateBack || b.restarts) {
+		return errPassesDamage
+	}
 	return l.limits.batch(b)
 }
 

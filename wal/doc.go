@@ -154,7 +154,8 @@
 // Open reads only the part of the log that a crash can have touched. It tells a torn tail from
 // corruption by the watermarks. Damage below the highest watermark is corruption, since those
 // bytes were durable. Open then returns a [CorruptError] and changes nothing, unless
-// Options.Recovery is PointInTime. Damage above it is a torn tail, which Open cuts off.
+// Options.Recovery is PointInTime or Options.PassDamage is set. Damage above it is a torn tail, which
+// Open cuts off.
 //
 // In one case Open cannot tell the two apart. The log notes a sync only in the next group that it
 // writes. If the groups of the last sync are damaged before that, they look like an interrupted
@@ -192,6 +193,9 @@
 // If Open returns a CorruptError, run walctl repair: it repairs what it can without any loss. walctl
 // recover saves every record that can be read. PointInTime ends the log before the damage, and gives
 // up all later records. New ones would get their LSNs, so it also wants [Options.ReuseLSNs].
+//
+// If the records do not depend on one another, set [Options.PassDamage]. Open then reports the damage and
+// goes on, and only the damaged records are lost.
 //
 // # Encryption and compression
 //

@@ -15,6 +15,8 @@ import (
 
 	"github.com/tidemark/tidemark/internal/archivefile"
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -36,7 +38,8 @@ import (
 //   - [ErrRestored]: the log comes from an archive, and Options.RefuseRestored is set.
 //   - [CorruptError]: durable data is damaged. The error has the path, the offset and the LSN.
 //     Restore a copy, or open the log with [PointInTime] to keep the records before the damage. A
-//     raft node that does one of these must join its group again as a new node.
+//     raft node that does one of these must join its group again as a new node. See also
+//     Options.PassDamage.
 //   - [ErrVersion]: a newer version of Tidemark has written the log.
 //   - [ErrKey], [ErrCodec]: Options.Codec does not fit the log. Open has changed nothing at all.
 //   - [fs.ErrNotExist]: there is no log, and Options.MustExist or Options.ReadOnly is set.
@@ -213,10 +216,13 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 			return err
 		}
 		meta, err = o.codec().Admit(p)
+		if err == nil && meta == nil && p.Report.MetaUnknown && door.owns == owner.Queues {
+			meta = blankLedger(o.codec(), p.Front.First)
+		}
 		return err
 	}
 	plan, err = recovery.SettleIf(recovery.Config{FS: lock, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN,
-		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN}, admit)
+		KeepLSNs: !o.ReuseLSNs, CoveredLSN: o.CoveredLSN, PassDamage: o.PassDamage}, admit)
 	if errors.Is(err, ErrCorrupt) { // a journal may have the bytes that are missing
 		err = cmp.Or(door.askJournals(nil), err)
 	}
@@ -230,6 +236,16 @@ func settle(dir string, o Options, lock vfs.LockedDir, door *door) (plan *recove
 		door.removeStaleMark(plan)
 	}
 	return plan, meta, err
+}
+
+// blankLedger returns the meta for a queue that has lost all its ledgers. The segment that ends the damaged one begins
+// with it. Otherwise a crash before the queue's first save would leave a log that the door takes for no queue.
+func blankLedger(c *codec.Codec, front LSN) *codec.Meta {
+	ledger := queuefmt.Ledger{Front: front}
+	if c == nil {
+		return codec.PlainMeta(ledger.Encode())
+	}
+	return c.EncodeMeta(ledger.Encode())
 }
 
 // cover makes the log go on after lsn if it ends before that.
@@ -290,6 +306,7 @@ func newLog(dir string, o Options) *Log {
 	if l.background = o.background; l.background == nil {
 		l.background = func(f func()) { go f() }
 	}
+	l.chain.PassDamage = o.PassDamage
 	var await *chain.Keep
 	if o.AwaitArchive {
 		await = l.chain.Keeps.Add(0)

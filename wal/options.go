@@ -2,12 +2,14 @@ package wal
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -162,7 +164,15 @@ type Options struct {
 	Recovery RecoveryMode
 
 	// PassDamage makes Open accept damage to durable data, which it refuses by default. It is for
-	// logs whose records do not depend on one another, such as a queue.
+	// logs whose records do not depend on one another, such as a queue. Sets, journals, machines and
+	// the adapters for raft refuse it. It needs the mode Strict.
+	//
+	// Every record that verifies keeps its LSN, even if the rest of its batch is lost. A read of any
+	// other returns a CorruptError with the field Next. The newest meta that verifies is in force.
+	// Logger and the fields Passed, EndUnknown and MetaUnknown of the Report say what Open has found.
+	// Package recovery lists the damage that Open still refuses.
+	//
+	// Reset and truncations at the back return errors.ErrUnsupported, since damage could undo them.
 	PassDamage bool
 
 	// ExpectLSN is the LSN of a record that the caller knows to have been durable. If the log ends
@@ -377,6 +387,10 @@ func (c *Options) check() error {
 		return fmt.Errorf("wal: Options.ScrubRate is %d, want 0 with Options.ReadOnly", c.ScrubRate)
 	case c.Recovery > PointInTime:
 		return fmt.Errorf("wal: Options.Recovery is %d, want Strict, Paranoid or PointInTime", c.Recovery)
+	case c.PassDamage && c.Recovery != Strict:
+		return fmt.Errorf("wal: Options.Recovery is %d, want Strict with Options.PassDamage", c.Recovery)
+	case c.PassDamage && owner.Granted(&c.ownerPass)&(owner.Sets|owner.Journals|owner.Machines) != 0:
+		return errors.New("wal: Options.PassDamage is set, but a set of streams, a journal or a machine needs all its records")
 	}
 	return nil
 }

@@ -172,7 +172,8 @@ func (r *Reader) failed() error {
 	if err == nil {
 		err = e.Lacks(r.next)
 	}
-	if !r.hinted || !errors.Is(err, ErrCorrupt) {
+	inHead := r.log.chain.PassDamage && r.next == e.Base() && r.survey == nil // a Seek would not pass the damage
+	if !r.hinted && !inHead || !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	if r.survey != nil && r.final {

@@ -21,6 +21,7 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 		return nil, fmt.Errorf("wal: %w", err)
 	}
 	l.note(plan)
+	logPassed(l.logger, plan.Report)
 	l.hooks.recovered(l.report)
 	return l, nil
 }
@@ -29,7 +30,8 @@ func openReadOnly(dir string, o Options) (*Log, error) {
 func newViewed(dir string, o Options) (l *Log, plan *recovery.Plan, err error) {
 	l = newLog(dir, o)
 	l.refusal = ErrReadOnly
-	l.viewer, plan, err = viewer.New(recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN}, l.chain, l.codec, l.logger)
+	cfg := recovery.Config{FS: o.FS, Dir: dir, Mode: o.Recovery, ExpectLSN: o.ExpectLSN, PassDamage: o.PassDamage}
+	l.viewer, plan, err = viewer.New(cfg, l.chain, l.codec, l.logger)
 	return l, plan, err
 }
 

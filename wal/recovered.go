@@ -17,6 +17,7 @@ func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 	for _, c := range r.Corruptions { // in mode PointInTime
 		logger.Error("wal: recovery ended the log at damaged data", "path", c.Path, "offset", c.Offset, "lsn", c.LSN, "err", c)
 	}
+	logPassed(logger, r)
 	for _, f := range r.Flipped {
 		logger.Warn("wal: recovery repaired a flipped bit in the newest records; check the disk and the memory", "path", f.Path, "offset", f.Off)
 	}
@@ -43,6 +44,19 @@ func logRecovery(logger *slog.Logger, plan *recovery.Plan) {
 	if len(r.Quarantined) > 0 {
 		logger.Warn("wal: recovery renamed segments that are no longer part of the log", "dir", r.Dir, "files", len(r.Quarantined),
 			"names", someOf(r.Quarantined), "suffix", segment.QuarantinedExt, "last", r.Last, "lost_from", r.LostFrom, "lost_to", r.LostTo)
+	}
+}
+
+// logPassed logs what Options.PassDamage has passed.
+func logPassed(logger *slog.Logger, r Report) {
+	if r.EndUnknown {
+		logger.Error("wal: damage hides the end of the log: an unknown number of records may be lost", "dir", r.Dir, "last", r.Last)
+	}
+	if r.MetaUnknown {
+		logger.Warn("wal: damage may have cost the newest meta; the newest one that verifies is in force", "dir", r.Dir)
+	}
+	for _, c := range r.Passed {
+		logger.Error("wal: recovery passed damaged data", "path", c.Path, "offset", c.Offset, "lsn", c.LSN, "next", c.Next, "err", c)
 	}
 }
 

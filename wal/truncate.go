@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -49,6 +50,9 @@ func (l *Log) TruncateFront(first LSN) error {
 	return err
 }
 
+// errPassesDamage refuses a truncation at the back. Only the head of the next segment would say that the records are dropped.
+var errPassesDamage = fmt.Errorf("wal: with Options.PassDamage only TruncateFront drops records: %w", errors.ErrUnsupported)
+
 // TruncateBack drops all records above last, even if a [Hold] needs them, and returns once that is
 // durable. The next append gets the LSN last+1. If last is at or above LastLSN(), TruncateBack does
 // nothing.
@@ -60,6 +64,9 @@ func (l *Log) TruncateFront(first LSN) error {
 func (l *Log) TruncateBack(last LSN) error {
 	if l.refusal != nil {
 		return l.refusal
+	}
+	if l.chain.PassDamage {
+		return errPassesDamage
 	}
 	return l.line.TruncateBack(last)
 }
@@ -73,6 +80,9 @@ func (l *Log) Reset(next LSN) error {
 	}
 	if l.refusal != nil {
 		return l.refusal
+	}
+	if l.chain.PassDamage {
+		return errPassesDamage
 	}
 	err := l.line.Reset(next)
 	if err == nil {

@@ -23,6 +23,8 @@ type Chain struct {
 	fs  vfs.FS
 	dir string
 
+	PassDamage bool // a missing file is damage, and LoadHead rebuilds a damaged head; set before the first use
+
 	First   Mark // FirstLSN
 	Last    Mark // LastLSN
 	Durable Mark // DurableLSN

@@ -56,6 +56,9 @@ func (l List) Find(lsn LSN) (*Segment, error) {
 	if lsn < l[at].Base() {
 		return nil, l[at].Lacks(lsn)
 	}
+	if lost := l[at].lost; lost != nil {
+		return nil, lost
+	}
 	return l[at], nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -17,6 +18,9 @@ func (s *Segment) LoadHead() error {
 		return nil
 	}
 	err := s.readHead()
+	if s.chain.PassDamage && errors.Is(err, segment.ErrCorrupt) {
+		err = s.rebuildHead()
+	}
 	s.headDamaged.Store(errors.Is(err, segment.ErrCorrupt))
 	return err
 }
@@ -35,20 +39,52 @@ func (s *Segment) readHead() error {
 	if f.Header, err = segment.ReadHeader(file, s.Path, s.ID); err != nil {
 		return err
 	}
-	if log := s.chain.log.Load(); log != nil && f.Header.Log != *log {
-		return &segment.CorruptError{Path: s.Path, Reason: fmt.Sprintf("the segment is of log %s, want %s", f.Header.Log, *log)}
+	if err := s.checkLog(f.Header); err != nil {
+		return err
 	}
 	if err := f.ReadFirst(info.Size); err != nil {
 		return err
 	}
+	s.setHead(f, info.Size, nil)
+	return nil
+}
+
+// rebuildHead takes the head from the segments around s.
+func (s *Segment) rebuildHead() error {
+	scan, err := recovery.RebuildHead(recovery.Config{FS: s.chain.fs, Dir: s.chain.dir}, s.ID)
+	if s.IsGone() { // a truncation has removed the file
+		return ErrGone
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.checkLog(scan.Header); err != nil {
+		return err
+	}
+	if scan.Lost != nil {
+		s.End.CompareAndSwap(0, segment.HeaderSize)
+	}
+	s.setHead(scan.File, scan.Size, scan.Lost)
+	return nil
+}
+
+// checkLog returns an error if h is of another log.
+func (s *Segment) checkLog(h segment.Header) error {
+	if log := s.chain.log.Load(); log != nil && h.Log != *log {
+		return &segment.CorruptError{Path: s.Path, Reason: fmt.Sprintf("the segment is of log %s, want %s", h.Log, *log)}
+	}
+	return nil
+}
+
+func (s *Segment) setHead(f segment.File, size int64, lost *segment.CorruptError) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.loaded.Load() {
-		s.Header, s.First, s.size = f.Header, f.First, info.Size
+		s.Header, s.First, s.size = f.Header, f.First, size
+		s.lost = lost
 		s.loaded.Store(true)
 		s.chain.Heads.Add(1)
 	}
-	return nil
 }
 
 // Base returns the first LSN of a loaded segment.

@@ -2,6 +2,8 @@ package chain
 
 import (
 	"container/list"
+	"errors"
+	"io/fs"
 	"sync"
 	"sync/atomic"
 
@@ -15,6 +17,8 @@ import (
 type Segment struct {
 	segment.File       // its ReaderAt is this Segment; LoadHead sets Header and First
 	size         int64 // of the file when LoadHead read it
+
+	lost *segment.CorruptError // set with Header: why nothing in the file verifies; nil: something may
 
 	// Set by the constructor, then read-only.
 	ID      uint64
@@ -109,6 +113,7 @@ func (s *Segment) found(scan *recovery.Scan) {
 	defer s.mu.Unlock()
 	if !s.loaded.Load() {
 		s.Header, s.First = scan.Header, scan.First
+		s.lost = scan.Lost
 		s.loaded.Store(true)
 	}
 	s.index.Store(scan.Index)
@@ -140,6 +145,9 @@ func (s *Segment) acquire() (vfs.File, error) {
 	}
 	if s.users.Load() < fileOpen {
 		file, err := s.chain.fs.Open(s.Path, vfs.ReadOnly)
+		if s.chain.PassDamage && errors.Is(err, fs.ErrNotExist) {
+			return nil, &segment.CorruptError{Path: s.Path, Reason: "the file is missing"}
+		}
 		if err != nil {
 			return nil, err
 		}

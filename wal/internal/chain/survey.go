@@ -111,6 +111,8 @@ func (c *Chain) DamageEnd(path string, lsn LSN) LSN {
 	}
 	s := list[at]
 	switch {
+	case s.loaded.Load() && s.lost != nil:
+		return s.nextBase()
 	case s.loaded.Load():
 	case s.headDamaged.Load():
 		return s.nextBase()

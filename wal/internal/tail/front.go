@@ -187,6 +187,9 @@ func (t *Tail) TruncateFront(q *Request, first LSN) error {
 	if first <= t.written.last && len(list) > 1 {
 		keep, err = list.At(first)
 	}
+	if t.needs != 0 && !t.newest().Written { // no new segment has the end, the salt and the meta yet
+		keep = min(keep, list.From(t.needs))
+	}
 	keep = t.chain.Keeps.Oldest(list, keep)
 	switch {
 	case first == was && (err != nil || keep == 0):

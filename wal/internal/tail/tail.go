@@ -43,7 +43,9 @@ type Tail struct {
 	Config
 	chain     *chain.Chain
 	supply    *supply.Supply
-	undamaged bool // the recovery found no damage: nothing needs the bytes after the log's end
+	passed    bool   // the recovery has passed damage, so the last file keeps its bytes for a rescue
+	needs     uint64 // see recovery.Scan.Needs
+	undamaged bool   // the recovery found no damage: nothing needs the bytes after the log's end
 
 	// The active segment, and the ended segments that are not durable yet.
 	active    *segment.Writer // nil: the next append begins one
@@ -104,6 +106,8 @@ func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front
 	t.next.Segments = *ch.List()
 	if plan.Last != nil && len(plan.Chain) > 0 {
 		t.irregular = plan.Last.First.Irregular
+		t.needs = plan.Last.Needs
+		t.passed = len(plan.Report.Passed) > 0
 	}
 	t.written = progress{last: plan.Next - 1, meta: ch.Meta.Load()}
 	t.synced = t.written

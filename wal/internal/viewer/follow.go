@@ -33,7 +33,7 @@ func (v *Viewer) follow(now dirState) bool {
 	if v.ended {
 		return bytes.Equal(now.front, v.saw.front)
 	}
-	if v.tail == nil { // the log has no segment
+	if v.tail == nil || v.tail.Lost != nil { // the log has no segment that could grow
 		return slices.Equal(now.ids, v.saw.ids) && bytes.Equal(now.front, v.saw.front) && slices.EqualFunc(now.newer, v.saw.newer, sameSegment)
 	}
 	begun := slices.DeleteFunc(slices.Clone(now.newer), v.isOld)
