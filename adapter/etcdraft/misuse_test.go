@@ -76,7 +76,8 @@ func TestBadOptionsAreNamed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new")
 	for name, o := range map[string]wal.Options{
 		"ReadOnly": {ReadOnly: true}, "Sync": {Sync: wal.SyncNone}, "Recovery": {Recovery: wal.PointInTime},
-		"ReuseLSNs": {ReuseLSNs: true}, "CoveredLSN": {CoveredLSN: 1}, "FirstLSN": {FirstLSN: 2},
+		"PassDamage": {PassDamage: true},
+		"ReuseLSNs":  {ReuseLSNs: true}, "CoveredLSN": {CoveredLSN: 1}, "FirstLSN": {FirstLSN: 2},
 		"FS": {FS: wal.NewMemFS()},
 	} {
 		require.ErrorContains(t, errOf(etcdraft.Open(path, &etcdraft.Options{Log: o})), "Options.Log."+name)

@@ -96,6 +96,8 @@ func (o *Options) check() error {
 		name = "Sync"
 	case l.Recovery == wal.PointInTime:
 		name = "Recovery"
+	case l.PassDamage:
+		name = "PassDamage"
 	case l.ReuseLSNs:
 		name = "ReuseLSNs"
 	case l.CoveredLSN != 0:

@@ -112,6 +112,8 @@ func checkOptions(o wal.Options) error {
 		return errors.New("Options.Log.Sync must be SyncAlways: raft relies on every entry and vote")
 	case o.Recovery == wal.PointInTime:
 		return errors.New("Options.Log.Recovery is PointInTime, which gives up entries and votes that other nodes rely on")
+	case o.PassDamage:
+		return errors.New("Options.Log.PassDamage is set, which gives up entries and votes that other nodes rely on")
 	case o.CoveredLSN != 0:
 		return errors.New("Options.Log.CoveredLSN is set, but only raft may drop entries")
 	}

@@ -303,6 +303,7 @@ func TestBadCallsAfterClose(t *testing.T) {
 func TestBadOptionsAreNamed(t *testing.T) {
 	for name, o := range map[string]wal.Options{
 		"ReadOnly": {ReadOnly: true}, "Sync": {Sync: wal.SyncNone}, "Recovery": {Recovery: wal.PointInTime},
+		"PassDamage": {PassDamage: true},
 		"CoveredLSN": {CoveredLSN: 1}, "SegmentSize": {SegmentSize: 1},
 	} {
 		require.ErrorContains(t, second(Open(t.TempDir(), nil, &Options{Log: o})), "."+name)

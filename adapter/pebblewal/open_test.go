@@ -34,6 +34,7 @@ func TestBadOptionsAreNamed(t *testing.T) {
 		"ExpectLSN":              {Log: wal.Options{ExpectLSN: 2}},
 		"CoveredLSN":             {Log: wal.Options{CoveredLSN: 2}},
 		"PointInTime":            {Log: wal.Options{Recovery: wal.PointInTime}},
+		"PassDamage":             {Log: wal.Options{PassDamage: true}},
 		"SegmentSize":            {Log: wal.Options{SegmentSize: 1}},
 		"AppliedKey is required": {Pebble: &pebble.Options{Comparer: caseless()}},
 		"AppliedKey: a space":    {Pebble: &pebble.Options{Comparer: caseless()}, AppliedKey: []byte(" ")},

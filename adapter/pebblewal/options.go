@@ -107,6 +107,8 @@ func (o *Options) check(dir string) error {
 		return errors.New("Options.Log.FirstLSN, ExpectLSN and CoveredLSN must be 0: Open reads them from Pebble")
 	case o.Log.Recovery == wal.PointInTime:
 		return errors.New("Options.Log.Recovery must not be PointInTime, which drops batches: use walctl")
+	case o.Log.PassDamage:
+		return errors.New("Options.Log.PassDamage must not be set, since it drops batches: use walctl")
 	case len(o.AppliedKey) == 0:
 		return fmt.Errorf("Options.AppliedKey is required with the Comparer %q", o.Pebble.Comparer.Name)
 	}

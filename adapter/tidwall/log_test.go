@@ -39,7 +39,7 @@ func TestBadUseOfOptionsIsNamed(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	for name, o := range map[string]tidemark.Options{
 		"Sync": {Sync: tidemark.SyncNone}, "ReadOnly": {ReadOnly: true}, "FirstLSN": {FirstLSN: 2},
-		"CoveredLSN": {CoveredLSN: 1}, "Recovery": {Recovery: tidemark.PointInTime},
+		"CoveredLSN": {CoveredLSN: 1}, "Recovery": {Recovery: tidemark.PointInTime}, "PassDamage": {PassDamage: true},
 	} {
 		opts := Options{Log: o}
 		_, err := Open(dir, &opts)

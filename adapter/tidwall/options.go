@@ -65,6 +65,8 @@ func (o *Options) check() error {
 		return errors.New("tidwall: Options.Log.FirstLSN is set, but a new log begins with index 1")
 	case o.Log.CoveredLSN != 0:
 		return errors.New("tidwall: Options.Log.CoveredLSN is set, but Open must drop no entries")
+	case o.Log.PassDamage:
+		return errors.New("tidwall: Options.Log.PassDamage is set, but Open must drop no entries: use walctl on a damaged log")
 	case o.Log.Recovery == tidemark.PointInTime:
 		return errors.New("tidwall: Options.Log.Recovery is PointInTime, but Open must drop no entries: use walctl on a damaged log")
 	}
