@@ -27,7 +27,7 @@
 //	                          cannot be locked
 //	HOLDS                     text for people: the holds that keep old records in the log;
 //	                          may be missing, old or incomplete, and means nothing to readers
-//	RESERVE                   no data: space that package wal/machine holds for its next save;
+//	RESERVE                   no data: space that a machine or a queue holds for its next save;
 //	                          may be deleted when no writer runs
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs

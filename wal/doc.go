@@ -6,7 +6,8 @@
 // one sync.
 //
 // The file docs/library/tasks.md says how to use the log for raft and other tasks. For many logs in
-// one process, use package streams: its logs share the syncs.
+// one process, use package streams: its logs share the syncs. For items that consumers take and
+// acknowledge, use package queue.
 //
 // # Words
 //
@@ -234,7 +235,7 @@
 //	truncate.go  TruncateFront, TruncateBack, Reset, Hold
 //	holds.go     tells other processes which holds keep old records
 //	open.go      Open; recovered.go logs what Open recovered
-//	door.go      refuses a set, a journal, a machine, and a log without its journal
+//	door.go      refuses a set, a journal, a machine, a queue, and a log without its journal
 //	readonly.go  Open for reading
 //	read.go      Read; accepted.go reads the records that are not visible yet
 //	reader.go    Reader, Records, Follow; history.go checks the readers of a read-only log

@@ -53,8 +53,8 @@ var (
 	// ErrLocked: another Log has the directory open for writing, in this process or another.
 	ErrLocked = errors.New("wal: the log is open elsewhere")
 
-	// ErrOwned: the log belongs to a set of streams, a journal or a machine, or the stream belongs to a
-	// machine. Only the owner may write to it. The text names the right call. Nothing has changed.
+	// ErrOwned: the log belongs to a set of streams, a journal, a machine or a queue, or the stream belongs
+	// to a machine. Only the owner may write to it. The text names the right call. Nothing has changed.
 	ErrOwned = errors.New("the log has another owner")
 
 	// ErrNeedsJournal: the log was not closed, and its newest records may be only in a journal of package
