@@ -98,6 +98,7 @@ func open(dir string, o Options) (*Queue, error) {
 		_ = log.Close() // err is the one to report
 		return nil, err
 	}
+	q.reportUncounted()
 	q.fillReserve()
 	q.wakeBackground() // a crash may have come between a save and its truncation
 	warnings := &warner{logger: q.logger, dropped: q.mu.dropped}
@@ -125,6 +126,18 @@ func (q *Queue) load() (err error) {
 		q.mu.consumers[c.name] = newConsumer(q, c)
 	}
 	return err
+}
+
+// reportUncounted logs the damage that no consumer will come to.
+func (q *Queue) reportUncounted() {
+	r := q.log.Recovery()
+	if r.EndUnknown {
+		q.logger.Error("queue: damage may have cost the newest items, and new ones get their IDs", "last", r.Last, "damage", r.Passed)
+	}
+	if r.MetaUnknown {
+		q.logger.Warn("queue: damage may have cost the last save: items may come again, and a new consumer may be missing",
+			"damage", r.Passed)
+	}
 }
 
 // Log returns the queue's log, for Checkpoint, Stats and package archive. It refuses appends and truncations. A copy has the

@@ -1,0 +1,102 @@
+package queue_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/queue"
+)
+
+// spoil overwrites n bytes of the files, from the last place with that text on.
+func (r *rig) spoil(text string, n int) {
+	r.t.Helper()
+	entries, err := r.disk.ReadDir("queue")
+	require.NoError(r.t, err)
+	for _, e := range slices.Backward(entries) {
+		path := filepath.Join("queue", e.Name())
+		content, err := r.disk.ReadFile(path)
+		require.NoError(r.t, err)
+		if at := bytes.LastIndex(content, []byte(text)); at >= 0 {
+			f, err := r.disk.OpenFile(path, os.O_RDWR, 0)
+			require.NoError(r.t, err)
+			_, err = f.WriteAt(bytes.Repeat([]byte("?"), n), int64(at))
+			require.NoError(r.t, errors.Join(err, f.Close()))
+			return
+		}
+	}
+	r.t.Fatalf("no file has %q", text)
+}
+
+func TestDamageCostsOnlyItsItems(t *testing.T) {
+	for _, lost := range [][2]int{{1, 1}, {2, 4}, {20, 21}, {37, 38}, {40, 40}} {
+		for _, whileOpen := range []bool{true, false} {
+			var reported ids
+			o := queue.Options{MaxBytes: 1 << 20, MaxAge: time.Hour, WhenFull: queue.Refuse, Log: wal.Options{SegmentSize: 32 << 10}}
+			o.Damaged = func(d queue.Damage) {
+				assert.ErrorIs(t, d.Err, wal.ErrCorrupt)
+				reported = append(reported, span(int(d.First), int(d.Last))...)
+			}
+			run(t, o, func(t *testing.T, r *rig) {
+				for range 40 {
+					r.put(1, 1000)
+				}
+				if !whileOpen {
+					require.NoError(t, r.Close())
+				}
+				r.spoil(fmt.Sprintf("<%d>", lost[0]), 1100*(lost[1]-lost[0])+10)
+				if !whileOpen {
+					r.open()
+				}
+				r.put(1, 1000)
+				require.Equal(t, append(span(1, lost[0]-1), span(lost[1]+1, 41)...), r.drain("a"))
+				require.Contains(t, r.logs.String(), "passed damaged items")
+				r.restart()
+				require.Empty(t, r.take("a"))
+				require.Equal(t, span(lost[0], lost[1]), reported)
+				require.EqualValues(t, len(reported), r.stats().Consumers[0].Damaged)
+				require.EqualValues(t, 42, r.Log().FirstLSN())
+			})
+		}
+	}
+}
+
+func TestDamageToAcknowledgedItemsIsNotCounted(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		r.put(5, 1000)
+		r.take("a")
+		r.ack("a", 3)
+		require.NoError(t, r.Close())
+		r.spoil("<2>", 2100)
+		r.open()
+		require.Equal(t, ids{1, 5}, r.take("a"))
+		require.EqualValues(t, 2, r.stats().Consumers[0].Damaged)
+	})
+}
+
+func TestADamagedLedgerOnlyRepeatsItems(t *testing.T) {
+	for ledgers := 1; ledgers <= 3; ledgers++ {
+		run(t, queue.Options{}, func(t *testing.T, r *rig) {
+			r.put(2, 1000)
+			r.drain("a")
+			require.NoError(t, r.Sync())
+			r.put(1, 1000)
+			require.NoError(t, r.Close())
+			for range ledgers {
+				r.spoil("TMQUEUE", 7)
+			}
+			r.open()
+			require.Contains(t, r.logs.String(), "may have cost the last save")
+			require.Equal(t, ids{1, 2, 3}, r.take("a"))
+		})
+	}
+}
