@@ -307,6 +307,7 @@ func newLog(dir string, o Options) *Log {
 		l.background = func(f func()) { go f() }
 	}
 	l.chain.PassDamage = o.PassDamage
+	l.chain.Indexes.Most = cmp.Or(o.IndexMemory, l.chain.Indexes.Most)
 	var await *chain.Keep
 	if o.AwaitArchive {
 		await = l.chain.Keeps.Add(0)

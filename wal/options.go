@@ -235,6 +235,10 @@ type Options struct {
 	// default is 0. Records may still take them, in segments of 1/1024 of the free space.
 	Headroom int64
 
+	// IndexMemory is the most bytes that the indexes of older segments take in memory. The default is 64 MiB, which covers
+	// 32 GiB of records. The log reads other indexes again when it needs them, so readers that go in order need little.
+	IndexMemory int64
+
 	// StuckAfter is the duration after which the log reports a write or sync that still runs to
 	// Hooks.Stuck and to Logger. The default is 5 s.
 	StuckAfter time.Duration
@@ -360,6 +364,8 @@ func (c *Options) checkSizes() error {
 		return fmt.Errorf("wal: Options.GrowTo is %d, want 0 or more bytes", c.GrowTo)
 	case c.KeepFree < 0:
 		return fmt.Errorf("wal: Options.KeepFree is %d, want 0 or more bytes", c.KeepFree)
+	case c.IndexMemory < 0:
+		return fmt.Errorf("wal: Options.IndexMemory is %d, want 0 or more bytes", c.IndexMemory)
 	case c.Headroom < 0:
 		return fmt.Errorf("wal: Options.Headroom is %d, want 0 or more bytes", c.Headroom)
 	}

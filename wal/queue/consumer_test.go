@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/source"
 	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -158,8 +159,8 @@ func TestPendingItemsAreLimited(t *testing.T) {
 	})
 }
 
-func TestAStuckItemMakesNeitherTheLedgerNorOpenGrow(t *testing.T) {
-	run(t, queue.Options{Log: wal.Options{SegmentSize: 32 << 10}}, func(t *testing.T, r *rig) {
+func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
+	run(t, queue.Options{Log: wal.Options{SegmentSize: 32 << 10, IndexMemory: 2000}}, func(t *testing.T, r *rig) {
 		r.put(1, 10)
 		r.next("a")
 		for range 200 {
@@ -168,6 +169,7 @@ func TestAStuckItemMakesNeitherTheLedgerNorOpenGrow(t *testing.T) {
 		}
 		require.NoError(t, r.Sync())
 		require.Less(t, len(r.Log().Meta()), 40)
+		require.LessOrEqual(t, source.Of(r.Log()).Chain.Indexes.Bytes(), int64(2000))
 		r.disk = r.disk.Kill()
 		r.Close()
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -99,4 +100,26 @@ func TestADamagedLedgerOnlyRepeatsItems(t *testing.T) {
 			require.Equal(t, ids{1, 2, 3}, r.take("a"))
 		})
 	}
+}
+
+func TestTheFilesOfAMovedDirectoryAreNotDamaged(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "queue")
+	o := &queue.Options{Log: wal.Options{SegmentSize: 8 << 10}}
+	q, err := queue.Open(dir, o)
+	require.NoError(t, err)
+	for _, id := range span(1, 6) {
+		_, err := q.Put(t.Context(), dataOf(id, 3000))
+		require.NoError(t, err)
+	}
+	require.NoError(t, q.Close())
+	q, err = queue.Open(dir, o)
+	require.NoError(t, err)
+	defer q.Close()
+	_, err = q.Consumer("a")
+	require.NoError(t, err)
+
+	err = os.Rename(dir, dir+".moved")
+	require.True(t, err == nil || runtime.GOOS == "windows", err) // which refuses that
+	c, _, _ := takeAll(q, "a")
+	require.EqualValues(t, 6, c.Lag())
 }

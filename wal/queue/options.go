@@ -65,6 +65,7 @@ type Options struct {
 	//	SegmentSize    1/16 of MaxBytes, from 64 KiB to 16 MiB; without MaxBytes, 16 MiB
 	//	KeepFree       256 KiB, for acknowledgements on a full disk
 	//	MaxRecordSize  16 MiB, and 8 bytes for the time that each item has
+	//	IndexMemory    1 MiB
 	//	Logger         the queue's own warnings go to slog.Default()
 	Log wal.Options
 }
@@ -72,6 +73,7 @@ type Options struct {
 const (
 	defaultSyncEvery   = 100 * time.Millisecond
 	defaultKeepFree    = 256 << 10
+	defaultIndexMemory = 1 << 20
 	defaultSegmentSize = 16 << 20
 	leastSegmentSize   = 64 << 10 // that MaxBytes leads to
 )
@@ -109,6 +111,7 @@ func (o Options) withDefaults() Options {
 	o.Log.SegmentSize = cmp.Or(o.Log.SegmentSize, max(segmentSize, o.Log.FirstSegmentSize))
 	o.Log.KeepFree = cmp.Or(o.Log.KeepFree, defaultKeepFree)
 	o.Log.MaxRecordSize = cmp.Or(o.Log.MaxRecordSize, wal.DefaultMaxRecordSize+queuefmt.HeaderSize)
+	o.Log.IndexMemory = cmp.Or(o.Log.IndexMemory, defaultIndexMemory)
 	o.Log.PassDamage = true
 	o.Log.VisibleMeta = func(meta []byte) int { return len(meta) }
 	owner.Grant(&o.Log, owner.Queues)

@@ -71,6 +71,9 @@ func Inspect(dir string, opts *wal.Options) (Stats, error) {
 	defer log.Close() // it was only read
 	for {
 		meta := log.Meta() // before the bounds, which then have all items that it names
+		if meta == nil && log.Recovery().MetaUnknown {
+			return Stats{}, fmt.Errorf("queue: %w: %s has no save that verifies, so its consumers are unknown", wal.ErrCorrupt, dir)
+		}
 		if !queuefmt.IsLedger(meta) {
 			return Stats{}, fmt.Errorf("queue: %w: the log in %s is no queue", wal.ErrOwned, dir)
 		}
