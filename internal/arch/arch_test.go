@@ -49,7 +49,7 @@ var diagram = []row{
 	{"fuzz/refdecoder", ""},                               // must not share mistakes with package segment
 	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
 	{"internal/storetest", "wal/archive"},                 // for tests
-	{"wal/archive", "internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
+	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},

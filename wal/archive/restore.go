@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
@@ -31,7 +32,7 @@ type RestoreOptions struct {
 
 	// LSN ends the log earlier, with that record of the point's history. It must be the last record of
 	// its batch. To reach records that TruncateBack, Reset or a restore has dropped, also choose a point
-	// from before that. For a set of streams or a machine, Restore may refuse an LSN within the first upload
+	// from before that. For a set of streams, a machine or a queue, Restore may refuse an LSN within the first upload
 	// or before the oldest point.
 	LSN wal.LSN
 
@@ -48,7 +49,7 @@ type RestoreOptions struct {
 	// Codec decodes the snapshot. The log needs none. But if Codec has keys, they must read the whole log.
 	Codec *wal.Codec
 
-	// AcceptLoss restores a log although Codec lacks some of its keys, and a set of streams or a machine
+	// AcceptLoss restores a log although Codec lacks some of its keys, and a set of streams, a machine or a queue
 	// although it may lack records.
 	AcceptLoss bool
 
@@ -152,6 +153,10 @@ func (r *restore) run(ctx context.Context, store Store, dir string) (Point, erro
 	}
 	if err == nil && isMachine {
 		err = r.completeMachine(ctx, &front, list[len(list)-1], root)
+		p.First = front.First
+	}
+	if err == nil && queuefmt.IsLedger(r.meta) {
+		err = r.completeQueue(ctx, &front, list[len(list)-1])
 		p.First = front.First
 	}
 	if err == nil && p.Snapshot.LSN != 0 {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -15,7 +16,7 @@ import (
 )
 
 // This file makes sure that a restored log is whole for the program that has written it. Sound bytes are
-// not enough: the keys must fit, and a set of streams or a machine needs all its live records.
+// not enough: the keys must fit, and a set of streams, a machine or a queue needs all its live records.
 
 // completeSet returns an error if the fetched set may lack live records. If the set has given up damaged
 // ones, completeSet fetches their segments, and lets front begin there. oldest is its oldest segment.
@@ -46,6 +47,24 @@ func (r *restore) completeMachine(ctx context.Context, front *segment.Front, old
 	if isGone(err) {
 		return fmt.Errorf("%w; at LSN %d the state machine needs the records from LSN %d on. "+
 			"Choose another point, by its time or its piece", err, front.End.Last, root.Covered+1)
+	}
+	return err
+}
+
+// completeQueue lets front begin with the oldest item that the ledger needs. A whole point is left as it is: on a
+// full disk, a queue drops acknowledged items before it can save its ledger.
+func (r *restore) completeQueue(ctx context.Context, front *segment.Front, oldest stretch) error {
+	if r.LSN == 0 && !r.beginsLate {
+		return nil
+	}
+	ledger, err := queuefmt.ParseLedger(r.meta)
+	if err != nil || front.First <= ledger.Front {
+		return err
+	}
+	err = r.reachBack(ctx, front, oldest, ledger.Front)
+	if isGone(err) {
+		return fmt.Errorf("%w; at LSN %d the queue needs the items from %d on. Choose another point, by its time or its piece%s",
+			err, front.End.Last, ledger.Front, orAcceptLoss)
 	}
 	return err
 }
