@@ -160,3 +160,27 @@ groups:
             The log has dropped records that the archive lacks. Make the program store a new snapshot in the archive, and
             rehearse a restore. Then find the cause: an outage longer than MaxHeld allows, or a run without the Archiver.
           runbook_url: https://github.com/tidemark/tidemark/blob/main/docs/library/archive.md#when-it-fails
+
+      # Set the seconds to the longest wait that is usual for your items.
+      - alert: TidemarkConsumerLagging
+        expr: tidemark_wal_consumer_oldest_age_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Consumer {{ $labels.consumer }} of queue {{ $labels.log }} on {{ $labels.instance }}
+            lags by {{ $value | humanizeDuration }}.
+          description: >-
+            The queue keeps all later items, and may fill up. The consumer's receiver is down, or one item fails each time.
+            If the consumer no longer runs, stop the program and run walctl drop -consumer.
+
+      # These counters survive a restart, so only a rise is news. The alert ends after an hour.
+      - alert: TidemarkQueueLostItems
+        expr: |
+          increase(tidemark_wal_queue_dropped_items_total[1h]) > 0
+          or max without (consumer) (increase(tidemark_wal_consumer_damaged_items_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Queue {{ $labels.log }} on {{ $labels.instance }} has lost items.
+          description: >-
+            Run walctl consumers. If items were dropped, help the slowest consumer, or raise MaxBytes or MaxAge.
+            If they were damaged, check the disk. The queue's Logger has their IDs.

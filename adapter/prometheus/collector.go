@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -19,7 +20,7 @@ import (
 // From [Collector.AddArchiver] it says that the log already has an Archiver that runs.
 var ErrDuplicate = errors.New("walprom: duplicate")
 
-// Collector is a [prometheus.Collector] for any number of logs and sets. The zero value has none and
+// Collector is a [prometheus.Collector] for any number of logs, sets and queues. The zero value has none and
 // is ready to use. Its methods are safe for concurrent use, even while a log is being closed.
 //
 // A registry takes one Collector. For more than one, give each a different label value with
@@ -31,10 +32,12 @@ type Collector struct {
 	}
 }
 
-// source is a log, or the log of a set.
+// source is a log, or the log of a set or a queue.
 type source struct {
 	log      *wal.Log
 	set      *streams.Set      // may be nil
+	queue    *queue.Queue      // may be nil
+	stats    *statsReader      // of queue
 	archiver *archive.Archiver // may be nil
 }
 
@@ -67,8 +70,8 @@ func (c *Collector) AddSet(name string, set *streams.Set) error {
 	return c.add(name, source{log: set.Log(), set: set})
 }
 
-// AddArchiver reports a from the next scrape on, as the Archiver of the log or set with that name.
-// Call [Collector.Add] or [Collector.AddSet] first. The caller still owns the Archiver, and closes it.
+// AddArchiver reports a from the next scrape on, as the Archiver of the log, set or queue with that name.
+// Add that one first. The caller still owns the Archiver, and closes it.
 //
 // If the log's Archiver has stopped, a replaces it. Until then the old one is reported as stopped,
 // even after Add has replaced the log. That is how an operator learns that the log is no longer
@@ -106,7 +109,7 @@ func (c *Collector) add(name string, from source) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for other, added := range c.mu.logs {
-		if added.log == l { // a total over all logs would count it twice
+		if added.log == l || from.queue != nil && added.queue == from.queue { // a total over all logs would count it twice
 			return fmt.Errorf("%w: log %q is already added as %q", ErrDuplicate, name, other)
 		}
 	}
@@ -136,7 +139,7 @@ func (c *Collector) Remove(name string) bool {
 
 // Describe sends the descriptions of all metrics, even if there is no log. The registry calls it.
 func (c *Collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, m := range slices.Concat(metrics, setMetrics, archiveMetrics) {
+	for _, m := range slices.Concat(metrics, setMetrics, archiveMetrics, queueMetrics, []metric{statsFailing}) {
 		ch <- m.desc
 	}
 }
@@ -163,6 +166,7 @@ func (c *Collector) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 	}
+	collectQueues(ch, logs)
 }
 
 func isClosed(l *wal.Log) bool { return errors.Is(l.Err(), wal.ErrClosed) }

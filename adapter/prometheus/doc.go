@@ -1,7 +1,7 @@
-// Package walprom reports Tidemark logs and sets of streams to Prometheus.
+// Package walprom reports Tidemark logs, sets of streams and queues to Prometheus.
 //
 // A program makes one [Collector], registers it, and adds each log under a name. It may add and
-// remove logs at any time. The package registers nothing by itself, starts no goroutine, and needs
+// remove logs at any time. The package registers nothing by itself, works only for scrapes, and needs
 // none of the log's hooks.
 //
 // The directory of the package has alert rules in alerts.yml, and a Grafana dashboard in
@@ -58,9 +58,34 @@
 //	tidemark_wal_set_damaged_records_total  live records that could not be moved, and are lost
 //	tidemark_wal_set_lost_changes           changes that Open gave up under AcceptLoss
 //
+// # Queues
+//
+// A queue from [Collector.AddQueue] has the series of its log. While it is open, it also has these:
+//
+//	tidemark_wal_queue_consumers            consumers that it has now
+//	tidemark_wal_queue_backlog_bytes        bytes from the oldest needed item to the end of the log
+//	tidemark_wal_queue_oldest_age_seconds   age of that item, or 0
+//	tidemark_wal_queue_max_bytes            the limit for the backlog, or 0
+//	tidemark_wal_queue_blocked_puts         calls of Put that wait for room now
+//	tidemark_wal_queue_refused_puts_total   calls of Put that have returned ErrFull
+//	tidemark_wal_queue_dropped_items_total  items that the limits have dropped
+//	tidemark_wal_queue_stats_failing        1 if this scrape could not read the oldest items, otherwise 0
+//
+// Each consumer has these until it is deleted, with its name as the label "consumer":
+//
+//	tidemark_wal_consumer_lag_items            items that it has not acknowledged
+//	tidemark_wal_consumer_pending_items        of those, the ones that it has got
+//	tidemark_wal_consumer_delayed_items        of those, the ones whose delay after a Nack has not ended
+//	tidemark_wal_consumer_backlog_bytes        bytes from its oldest item to the end of the log
+//	tidemark_wal_consumer_oldest_age_seconds   age of that item, or 0
+//	tidemark_wal_consumer_dropped_items_total  items that a limit or DropBefore has taken from it
+//	tidemark_wal_consumer_damaged_items_total  items that it could not read
+//
+// The counts of dropped and damaged items survive a restart. An age or a size that cannot be read has no series.
+//
 // # Archives
 //
-// A log or set with an Archiver from [Collector.AddArchiver] has 9 further series. They follow
+// A log, set or queue with an Archiver from [Collector.AddArchiver] has 9 further series. They follow
 // [archive.Status]. The counters start at 0 with each Archiver.
 //
 //	tidemark_wal_archive_last_lsn              the archive has the log up to this record, except for gaps
@@ -88,4 +113,7 @@
 // A scrape reads memory only, and returns even while the disk hangs. Read-only logs are the
 // exception: they look at their directory for new records, and the scrape waits for that. So does
 // a set with a segment that it cannot open: each scrape tries again.
+//
+// For a queue, a scrape reads the oldest item of each consumer, and waits at most a second for that. If
+// the read takes longer, the queue has only stats_failing and the series of its log.
 package walprom

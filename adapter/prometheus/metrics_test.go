@@ -20,6 +20,7 @@ import (
 func TestNamesPassPromlint(t *testing.T) {
 	set, c := watchSet(t, wal.NewMemFS(), 0)
 	watchArchive(t, c, set.Log(), t.TempDir())
+	watchQueue(t, c, "q", wal.NewMemFS(), 0)
 	problems, err := testutil.CollectAndLint(c)
 	require.NoError(t, err)
 	require.Empty(t, problems)
@@ -30,6 +31,8 @@ func TestPackageCommentListsTheMetrics(t *testing.T) {
 	_, plain := watch(t, wal.Options{})
 	ofSet := len(scrape(t, c))
 	watchArchive(t, c, set.Log(), t.TempDir())
+	ofArchive := len(scrape(t, c)) - ofSet
+	watchQueue(t, c, "q", wal.NewMemFS(), 0)
 	r := prometheus.NewRegistry()
 	r.MustRegister(c)
 	families, err := r.Gather()
@@ -43,7 +46,7 @@ func TestPackageCommentListsTheMetrics(t *testing.T) {
 	require.ElementsMatch(t, names, regexp.MustCompile(`tidemark_wal_\w+`).FindAllString(string(doc), -1))
 	require.Contains(t, string(doc), fmt.Sprintf("A log has %d series.", len(scrape(t, plain))))
 	require.Contains(t, string(doc), fmt.Sprintf("its log, and %d more", ofSet-len(scrape(t, plain))))
-	require.Contains(t, string(doc), fmt.Sprintf("has %d further series", len(scrape(t, c))-ofSet))
+	require.Contains(t, string(doc), fmt.Sprintf("has %d further series", ofArchive))
 }
 
 func TestRecordsAreCounted(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
+	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
@@ -21,6 +22,10 @@ type snapshot struct {
 	// Zero unless the log is that of a set.
 	set            streams.Stats
 	reclaimFailing uint64 // 0 or 1
+
+	// Only for the series of a queue.
+	queue        queue.Stats
+	statsFailing uint64 // 0 or 1
 
 	// Zero unless the log has an Archiver.
 	archive        archive.Status

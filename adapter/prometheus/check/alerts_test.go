@@ -93,6 +93,11 @@ var stories = []story{
 		p.watch(time.Hour)
 	}},
 
+	{"item waits for 50 minutes", "", func(p *program) { itemWaitsFor(p, 50*time.Minute) }},
+	{"item waits for 70 minutes", "TidemarkConsumerLagging", func(p *program) { itemWaitsFor(p, 70*time.Minute) }},
+	{"item expires", "TidemarkQueueLostItems", itemExpires},
+	{"item is damaged", "TidemarkQueueLostItems", itemIsDamaged},
+
 	{"archived", "", func(p *program) { p.archive(0); busy(p); p.watch(time.Hour) }},
 	{"archived and idle", "", func(p *program) { p.archive(0); p.watch(time.Hour) }},
 	{"archive down for a moment", "", func(p *program) { archiveDownFor(p, 0, 4*time.Minute) }},
@@ -219,7 +224,7 @@ func TestAlertsOfTheManualExist(t *testing.T) {
 	for _, r := range loadRules(t) {
 		alerts = append(alerts, r.Alert)
 	}
-	for _, page := range []string{"library/operating.md", "library/archive.md", "adapters/prometheus.md"} {
+	for _, page := range []string{"library/operating.md", "library/archive.md", "library/queue.md", "adapters/prometheus.md"} {
 		text, err := os.ReadFile("../../../docs/" + page)
 		require.NoError(t, err)
 		require.Subset(t, alerts, regexp.MustCompile(`Tidemark[A-Z]\w+`).FindAllString(string(text), -1), page)
