@@ -27,8 +27,8 @@ CRLF, it drops the CR. It reports each of these on the standard error. In a pipe
 the first lines decide: if they end in CRLF, a later line without CR is an error.
 
 append opens the log for writing. So it repairs what a crash has left, and fails
-if another program has the log open for writing. It refuses a set of streams, and
-a state machine.
+if another program has the log open for writing. It refuses a set of streams, a
+state machine, and a queue.
 
 An encrypted log needs -keys. With -keys, a new log is encrypted. append never
 compresses.`,
@@ -84,6 +84,9 @@ func (a *appender) run(args []string) (err error) {
 		return err
 	}
 	if err := a.refuseMachine("append", args[0], "let its program make the change, with Machine.Do"); err != nil {
+		return err
+	}
+	if err := a.refuseQueue("append", args[0], "let its program add the items, with Queue.Put"); err != nil {
 		return err
 	}
 	in, name := &human.Lines{In: a.stdin, Max: wal.DefaultMaxRecordSize}, "standard input"

@@ -5,8 +5,10 @@ import (
 	"flag"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -22,7 +24,10 @@ and goes on with the next one. The exit code is 2 if one is damaged, and 1 if on
 not there. To look at binary data on a terminal, use "walctl dump -x -from LSN -n 1".
 
 In a set of streams, pass -stream and the LSNs of that stream. Without -stream, cat
-writes records of the log, which are the ops of the set.`,
+writes records of the log, which are the ops of the set.
+
+In a queue, the LSN is the ID of an item. cat writes the item as it was put, without
+the time that its record begins with.`,
 	examples: []example{
 		{"walctl cat DIR 4711 > record", "saves one record"},
 		{"walctl cat -json DIR 4711 4712", "prints two records as JSON"},
@@ -41,6 +46,7 @@ type catLine struct {
 	_    struct{}    `doc:"a record"`
 	LSN  segment.LSN `json:"lsn" doc:"number of the record"`
 	Data []byte      `json:"data" doc:"its bytes in base64"`
+	Time time.Time   `json:"time,omitzero" doc:"in a queue: of the Put"`
 }
 
 func (l catLine) String() string { return string(l.Data) }
@@ -60,7 +66,10 @@ func (t *tool) cat(dir, stream string, args []string) (int, error) {
 			return exitError, err
 		}
 		defer set.Close()
-		return t.catRecords(lsns, func(lsn segment.LSN) ([]byte, error) { return st.Read(lsn, []byte{}) })
+		return t.catRecords(lsns, func(lsn segment.LSN) (catLine, error) {
+			data, err := st.Read(lsn, []byte{})
+			return catLine{LSN: lsn, Data: data}, err
+		})
 	}
 	read := func(lsn segment.LSN) ([]byte, error) { return t.readDamaged(dir, lsn) }
 	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true, Codec: (*wal.Codec)(t.codec)})
@@ -83,15 +92,23 @@ func (t *tool) cat(dir, stream string, args []string) (int, error) {
 	} else if _, err := t.readFiles(dir); err != nil {
 		return exitError, err
 	}
-	return t.catRecords(lsns, read)
+	isQueue := err == nil && queuefmt.IsLedger(l.Meta()) || err != nil && t.isQueue(dir, nil)
+	return t.catRecords(lsns, func(lsn segment.LSN) (catLine, error) {
+		data, err := read(lsn)
+		line := catLine{LSN: lsn, Data: data}
+		if err == nil && isQueue {
+			line.Time, line.Data, err = itemOf(data)
+		}
+		return line, err
+	})
 }
 
-func (t *tool) catRecords(lsns []segment.LSN, read func(segment.LSN) ([]byte, error)) (int, error) {
+func (t *tool) catRecords(lsns []segment.LSN, read func(segment.LSN) (catLine, error)) (int, error) {
 	exit := exitSound
 	for _, lsn := range lsns {
-		data, err := read(lsn)
+		line, err := read(lsn)
 		if err == nil {
-			err = t.put(catLine{LSN: lsn, Data: data})
+			err = t.put(line)
 		}
 		switch {
 		case err == nil:

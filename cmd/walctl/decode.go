@@ -75,7 +75,7 @@ func (d *decoder) put(v fmt.Stringer) error {
 	var data []byte
 	switch l := v.(type) {
 	case recordLine:
-		data, l.Data = l.Data, nil
+		data, l.Data = l.payload(), nil
 		w.record = &l
 	case metaLine:
 		l.Meta = append([]byte{}, l.Meta...) // the reader uses its memory again

@@ -1,13 +1,14 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 )
 
 var dropCommand = command{
 	name: "drop", args: "DIR", min: 1, max: 1,
-	short: "give up the records that only a journal has for a log",
+	short: "give up records that only a journal has, or a consumer of a queue",
 	long: `
 After a crash, the newest records of a log may be only in its journal. If the two are
 separated then, the journal waits for the log, and the log for its journal. If you can,
@@ -22,11 +23,31 @@ that had just begun a segment needs a repair. A state machine may lose its only
 snapshot. It then does not open, and you must restore it.
 
 drop deletes no log, and takes nothing from a log that its journal can complete. The
-program must not run.`,
-	examples: []example{{"walctl drop /var/lib/db/east", "lets the journal in /var/lib/db go on without the deleted log east"}},
-	prints:   []any{dropLine{}},
-	setup: func(t *tool, _ *flag.FlagSet) action {
+program must not run.
+
+With -consumer, drop deletes that consumer of the queue in DIR instead. The items that
+no other consumer needs are gone for good. For the last consumer, these are all items.
+drop asks no question, so look at "walctl consumers" first. If the queue's archive
+lags, also run "walctl archive" first, or the archive gets a gap.`,
+	examples: []example{
+		{"walctl drop /var/lib/db/east", "lets the journal in /var/lib/db go on without the deleted log east"},
+		{"walctl drop -consumer audit /var/lib/app/outbox", "frees the items that only the consumer audit needs"},
+	},
+	keys:   "with -consumer: write to an encrypted queue, with the keys in `FILE`",
+	prints: []any{dropLine{}, deletedLine{}},
+	setup: func(t *tool, flags *flag.FlagSet) action {
+		var consumer string
+		flags.Func("consumer", "delete the consumer with this `NAME` from a queue", func(name string) error {
+			if name == "" {
+				return errors.New("want the name of a consumer")
+			}
+			consumer = name
+			return nil
+		})
 		return func(args []string) (int, error) {
+			if consumer != "" {
+				return exitSound, t.dropConsumer(args[0], consumer)
+			}
 			dropped, err := t.outside.Drop(args[0])
 			if err != nil {
 				return exitError, fmt.Errorf("drop: %w", err)

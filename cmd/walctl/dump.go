@@ -8,6 +8,7 @@ import (
 	"iter"
 
 	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -54,6 +55,9 @@ If the log is a set of streams, each record is an op, and dump decodes it:
 If the log no longer says the name of a stream, dump prints its number. With -stream,
 dump prints the meta and the records of that stream as if it were a log, and all LSNs
 are those of the stream. In a set, -raw and -decode need -stream.
+
+In a queue, dump prints the time of each item, and the consumers in each meta. -raw
+and -decode get the items without their times.
 
 An encrypted log needs -keys, and a compressed one the program walctl-decompress:
 see "walctl help keys". -groups needs neither, and prints the stored bytes.
@@ -106,10 +110,11 @@ type dumper struct {
 	groups   bool
 	stream   string
 
-	decoder *decoder    // nil: no -decode
-	names   streamNames // nil: the records are no ops
-	first   segment.LSN // of the log; 0: not known
-	exit    int
+	decoder  *decoder    // nil: no -decode
+	names    streamNames // nil: the records are no ops
+	first    segment.LSN // of the log; 0: not known
+	hasItems bool        // the records are those of a queue
+	exit     int
 }
 
 // tailRecords is how many records -follow prints at first.
@@ -182,6 +187,7 @@ func (d *dumper) run(path string) (int, error) {
 	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
 	if !s.single {
 		d.first = s.first()
+		d.hasItems = d.isQueue(path, s.plan)
 	}
 	return d.records(r.pieces())
 }
@@ -276,6 +282,9 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(codec.Visible(p.codec, p.data)) { // a single file of a set
 			d.names = streamNames{}
 		}
+		if d.stream == "" && queuefmt.IsLedger(codec.Visible(p.codec, p.data)) { // also in a single file
+			d.hasItems = true
+		}
 		if p.lsn < d.from || p.old && d.from != 0 || d.raw {
 			return false, nil
 		}
@@ -295,8 +304,11 @@ func (d *dumper) piece(p piece) (done bool, err error) {
 
 // record prints a record in the form that the flags ask for.
 func (d *dumper) record(p piece) (err error) {
+	line := recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex}
+	if d.hasItems {
+		line.Time, _, _ = itemOf(p.data) // a record that is no item is printed as it is
+	}
 	if !d.raw {
-		line := recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex}
 		if d.names != nil {
 			if line.Op, err = d.names.opOf(p.data, d.codec); err != nil {
 				return fmt.Errorf("record %d: %w", p.lsn, err)
@@ -308,7 +320,7 @@ func (d *dumper) record(p piece) (err error) {
 	if d.zero {
 		end = 0
 	}
-	if _, err = d.stdout.Write(p.data); err == nil {
+	if _, err = d.stdout.Write(line.payload()); err == nil {
 		err = d.stdout.WriteByte(end)
 	}
 	return err

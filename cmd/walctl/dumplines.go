@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -23,6 +25,7 @@ type recordLine struct {
 	Dead    bool          `json:"dead,omitempty" doc:"with -groups, true: it is not part of the log any more"`
 	Codec   segment.Codec `json:"codec,omitempty" doc:"with -groups: how data is stored; the sum of 1 for s2, 2 for zstd, and 4 for encrypted"`
 	Op      *opLine       `json:"op,omitempty" doc:"in a set of streams: the data, decoded"`
+	Time    time.Time     `json:"time,omitzero" doc:"in a queue: of the Put. The item is data without its first 8 bytes"`
 
 	hex bool
 	why string // it is dead
@@ -30,13 +33,24 @@ type recordLine struct {
 
 func (l recordLine) String() string {
 	label := at(l.Offset) + fmt.Sprintf("record %d%s%s%s", l.LSN, moreText(l.More), codecText(l.Codec), l.why)
+	if !l.Time.IsZero() {
+		label += ", put " + stamp(l.Time.UnixNano())
+	}
 	if l.Decoded != nil {
 		return label + ": " + *l.Decoded + "\n"
 	}
 	if l.Op != nil {
 		return label + ": " + l.Op.line(l.hex)
 	}
-	return label + dataText(l.Data, l.hex)
+	return label + dataText(l.payload(), l.hex)
+}
+
+// payload returns the data, without the time of an item.
+func (l recordLine) payload() []byte {
+	if l.Time.IsZero() {
+		return l.Data
+	}
+	return l.Data[queuefmt.HeaderSize:]
 }
 
 type metaLine struct {
@@ -58,6 +72,9 @@ func (l metaLine) String() string {
 	}
 	if machine, ok := describeMachine(l.Meta); ok && !l.hex {
 		return label + ": " + machine.String()
+	}
+	if ledger, err := queuefmt.ParseLedger(l.Meta); err == nil && !l.hex {
+		return label + ": " + ledgerText(ledger)
 	}
 	return label + dataText(l.Meta, l.hex)
 }

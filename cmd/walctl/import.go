@@ -52,6 +52,9 @@ new set: it says what the streams have lost.
 A state machine needs its snapshot and all later records, with their LSNs. So import
 refuses -renumber. It accepts the other flags if they leave a whole, earlier state.
 
+A queue needs its LSNs too. Of those flags, import accepts only -to. It fills each gap
+with empty records, which the consumers count as damaged items.
+
 Compressed and encrypted records stay as they are, so import needs no key.
 
 If the log is that of an etcdraft node, import also writes its snapshot file. It
@@ -72,7 +75,7 @@ create DIR for the user of the program.`,
 		flags.BoolVar(&i.partial, "partial", false, "accept an IN that was cut off, and import the records that it has")
 		flags.StringVar(&i.snapshotFrom, "snapshot", "", "take the snapshot of an etcdraft node from this `FILE`, not from IN")
 		flags.BoolVar(&i.recordsOnly, "records-only", false,
-			"write no snapshot, and make the log even if its etcdraft node or state machine cannot start with it")
+			"write no snapshot, and make the log even if its etcdraft node, state machine or queue cannot start with it")
 		flags.Uint64Var((*uint64)(&i.from), "from", 0, "leave out the records before this `LSN`")
 		flags.Uint64Var((*uint64)(&i.to), "to", math.MaxUint64, "leave out the records after this `LSN`")
 		flags.Int64Var(&i.segmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
@@ -90,9 +93,9 @@ type importedLine struct {
 	Reuses  segment.LSN `json:"reuses,omitempty" doc:"the log ends early: the saved log or -to has LSNs up to this one, which new records get again"`
 	Lacks   segment.LSN `json:"lacks,omitempty" doc:"the log begins after -from: IN has no record from this LSN to the one before first"`
 	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
-	Empty   int         `json:"empty,omitempty" doc:"in a set of streams: empty records that stand for missing ones"`
+	Empty   int         `json:"empty,omitempty" doc:"in a set of streams or a queue: empty records that stand for missing ones"`
 
-	isMachine bool
+	isMachine, isQueue bool
 }
 
 func (l importedLine) String() string {
@@ -109,6 +112,9 @@ func (l importedLine) String() string {
 	if l.Reuses != 0 {
 		s += fmt.Sprintf("\nThe saved log or -to goes up to LSN %d. New records get the LSNs from %d on.", l.Reuses, l.Last+1)
 	}
+	if l.isQueue {
+		return s + l.queueText()
+	}
 	if l.Empty > 0 {
 		s += fmt.Sprintf("\nIn this set of streams, the gaps are filled with %s. To see what the streams have lost: walctl verify %s", count(l.Empty, "empty record"), quoted(l.Dir))
 	}
@@ -119,6 +125,16 @@ func (l importedLine) String() string {
 		s += "\n" + newArchiveAdvice
 	}
 	return s + "\n"
+}
+
+func (l importedLine) queueText() (s string) {
+	if l.Empty > 0 {
+		s += fmt.Sprintf("\nThe queue lacks %s. A consumer that needs one counts it as damaged.", count(l.Empty, "item"))
+	}
+	if l.OldMeta {
+		s += "\n" + lostSaveNote
+	}
+	return s + "\nThis log has a new id. If the queue has an archive or a backup, begin a new one.\n"
 }
 
 // importer is one run of import.
@@ -151,6 +167,7 @@ type importer struct {
 	empty int            // records that fill its gaps
 
 	isMachine bool // the input has the root of a machine
+	isQueue   bool // the input has a ledger
 }
 
 func (i *importer) checkFlags() error {
@@ -194,6 +211,7 @@ func (i *importer) run(path, dir string) error {
 	}
 	line.Empty = i.empty
 	line.isMachine = i.isMachine
+	line.isQueue = i.isQueue
 	wanted := i.to
 	if wanted == math.MaxUint64 {
 		wanted = max(r.Next(), 1) - 1
@@ -226,6 +244,9 @@ func (i *importer) make(r *stream.Reader) error {
 	}
 	if err := checkRemains(i.log.Meta(), i.log.FirstLSN(), i.log.LastLSN()); i.isMachine && err != nil {
 		return fmt.Errorf("in the new log, %w. %s. To make a log that only tools can read, pass -records-only", err, restoreAdvice)
+	}
+	if err := checkLedger(i.log.Meta(), i.log.LastLSN()); i.isQueue && err != nil {
+		return fmt.Errorf("the new queue would not open: %w. To make a log that only tools can read, pass -records-only", err)
 	}
 	return snapshot.complete(i.log, i.snapshotFrom)
 }
@@ -367,6 +388,11 @@ func (i *importer) takeMeta(p recovery.Piece) error {
 			return err
 		}
 	}
+	if isLedger(p) {
+		if err := i.takeLedger(); err != nil {
+			return err
+		}
+	}
 	i.isMachine = i.isMachine || isMachineRoot(p)
 	if i.isMachine && i.renumber {
 		return errors.New("this is a state machine, and -renumber would hide that its state lacks records. " + keepAdvice)
@@ -398,6 +424,9 @@ const keepAdvice = "To keep the machine's state before the first gap, pass -keep
 func (i *importer) takeGap(p recovery.Piece) error {
 	if i.root != nil {
 		return i.fillGap(p)
+	}
+	if i.isQueue {
+		return i.fillItems(p)
 	}
 	i.next = max(p.LSN, p.Last+1) // Unknown+1 is 0
 	if i.end != 0 {

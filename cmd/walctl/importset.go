@@ -32,13 +32,18 @@ func (i *importer) fillGap(p recovery.Piece) error {
 	if p.Last == recovery.Unknown { // at least one, so that the set notices, and after the recap that the root names
 		p.Last = max(p.LSN, i.root.Recap+1)
 	}
-	if p.Last >= p.LSN && p.Last-p.LSN >= mostFilled {
-		return fmt.Errorf("%s: want at most %d records in a gap of a set of streams", gapText(p), mostFilled)
-	}
 	i.next = max(p.LSN, p.Last+1)
+	return i.appendEmpty(p, 0)
+}
+
+// appendEmpty appends the records of the gap p, without data and with that codec.
+func (i *importer) appendEmpty(p recovery.Piece, form segment.Codec) error {
+	if p.Last >= p.LSN && p.Last-p.LSN >= mostFilled {
+		return fmt.Errorf("%s: want at most %d records in a gap of a set of streams or a queue", gapText(p), mostFilled)
+	}
 	err := i.begin(p.LSN)
 	for lsn := p.LSN; lsn <= p.Last && err == nil; lsn++ {
-		i.batch.Add(i.stored(recovery.Piece{}))
+		i.batch.Add(i.stored(recovery.Piece{Codec: form}))
 		i.read, i.empty = i.read+1, i.empty+1
 		if err = i.added(recovery.Piece{More: lsn < p.Last && lsn%256 != 0}); err == nil {
 			err = i.ctx.Err()

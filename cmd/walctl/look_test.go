@@ -125,8 +125,8 @@ func inJSON(line string) string {
 	return name + " -json " + rest
 }
 
-// otherGoldens are the commands that need no log, or the disk itself. They have goldens of their own.
-var otherGoldens = []string{"archive", "history", "restore", "drop", "doctor", "fsync-test", "help", "man", "completion", "version"}
+// otherGoldens are the commands that need no plain log, or the disk itself. They have goldens of their own.
+var otherGoldens = []string{"archive", "history", "restore", "drop", "consumers", "doctor", "fsync-test", "help", "man", "completion", "version"}
 
 func TestEveryCommandHasAGolden(t *testing.T) {
 	shown := slices.Concat(looks, saves, changes, otherGoldens)

@@ -19,6 +19,7 @@ type loss struct {
 	first, last segment.LSN // the records that it would give up; last may be recovery.Unknown
 	readable    bool        // every record can be read, so none needs to be given up
 	found       readable
+	passing     *recovery.Plan // how the log opens as a queue; nil: it is none
 }
 
 // readable sums up what a Rescue has found.
@@ -30,6 +31,7 @@ type readable struct {
 
 	lastLost segment.LSN // 0: no record is lost
 	root     []byte      // the newest root of a machine; nil: the log has none
+	isQueue  bool
 }
 
 func (r *readable) add(p recovery.Piece) {
@@ -39,6 +41,8 @@ func (r *readable) add(p recovery.Piece) {
 		r.next = p.LSN + 1
 	case p.Kind == recovery.PieceMeta && isMachineRoot(p):
 		r.root = bytes.Clone(codec.Visible(p.Codec, p.Data))
+	case p.Kind == recovery.PieceMeta && isLedger(p):
+		r.isQueue = true
 	case p.Kind == recovery.PieceGap && p.Last >= p.LSN:
 		r.lost++
 		r.lastLost = p.Last
@@ -64,7 +68,10 @@ func (t *tool) lossOf(cfg recovery.Config, found readable) (loss, error) {
 	if l.last < l.first || found.open {
 		l.last = recovery.Unknown
 	}
-	return l, nil
+	if found.isQueue {
+		l.passing, err = recovery.Examine(recovery.Config{FS: cfg.FS, Dir: cfg.Dir, Live: cfg.Live, PassDamage: true})
+	}
+	return l, err
 }
 
 // rescue returns what can be read.
@@ -89,6 +96,9 @@ func (l loss) advice(dir string, repaired bool) (lines []string) {
 		lines = append(lines, "To repair what can be repaired without any loss: walctl repair "+dir)
 	}
 	lines = append(lines, fromAdvice+dir, "To save every record that can be read: walctl recover "+dir+" OUT")
+	if l.found.isQueue {
+		return append(lines, l.queueAdvice()...)
+	}
 	if l.keepsMachine() {
 		return append(lines, importAdvice)
 	}

@@ -44,7 +44,7 @@ writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 		{"walctl ls -json DIR | jq -r 'select(.stream and .records == 0).stream'", "prints the empty streams of a set"},
 	},
 	keys:   keysForStreams,
-	prints: []any{logLine{}, segmentLine{}, setLine{}, streamLine{}},
+	prints: []any{logLine{}, segmentLine{}, setLine{}, streamLine{}, isQueueLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "list only the stream with this `NAME`")
@@ -100,6 +100,9 @@ func (t *tool) ls(dir string, streams int) error {
 	}
 	if s.err == nil && t.isSet(dir, s.plan) {
 		return t.listSet(dir, holders(streams), "none holds more of the log")
+	}
+	if s.err == nil && t.isQueue(dir, s.plan) {
+		return t.put(isQueueLine{Queue: true})
 	}
 	return s.err
 }

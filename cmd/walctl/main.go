@@ -121,6 +121,7 @@ var sections = []section{
 		&diffCommand,
 		&mapCommand,
 		&holdsCommand,
+		&consumersCommand,
 		&keysCommand,
 	}},
 	{"Save and repair", []*command{

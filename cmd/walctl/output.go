@@ -34,7 +34,7 @@ func (t *tool) say(format string, args ...any) {
 }
 
 // packages are the names of packages with which errors begin.
-var packages = regexp.MustCompile(`(^|: )((wal|segment|recovery|archive): )+`)
+var packages = regexp.MustCompile(`(^|: )((wal|segment|recovery|archive|queue): )+`)
 
 // plain returns the text of err without the names of packages. They say nothing to a person who runs
 // a log.

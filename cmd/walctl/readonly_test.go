@@ -54,7 +54,7 @@ func isAsked(c *command) bool {
 
 func TestEveryReaderIsInTheList(t *testing.T) {
 	for _, c := range all() {
-		is := false
+		is := c == &consumersCommand // it needs a queue: see TestConsumersWritesNothing
 		for _, words := range readers("log", "out") {
 			is = is || words[0] == c.name
 		}

@@ -64,6 +64,8 @@ A state machine keeps its state before the damage. repair refuses -accept-loss i
 whole state would be left, as after damage to the snapshot. For a machine in a set of
 streams, also pass -stream.
 
+repair refuses -accept-loss for a queue, which loses only its damaged items without it.
+
 repair refuses -accept-loss for a whole set, because that would undo the later
 truncations of all streams. "walctl recover" and "walctl import" keep all that can be
 read. If a set has no copy of a change, Open refuses it. -accept-lost-changes then lets
@@ -260,6 +262,7 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 		return exitError, err
 	}
 	line := repairedLine{Whole: plan.Refusal() == nil, Saved: r.saved.name()}
+	remedy, lacks := ownerRefusal(plan)
 	switch {
 	case !line.Whole && r.dry && r.found > 0:
 		line.Result = "the log is damaged; run repair without -n, which then says whether records stay lost"
@@ -273,15 +276,17 @@ func (r *repairer) report(cfg recovery.Config) (int, error) {
 		if err != nil {
 			return exitError, err
 		}
-		line.Loss = l.String()
+		if !found.isQueue {
+			line.Loss = l.String()
+		}
 		line.Result, line.advice = "durable records are lost", l.advice(r.dir, true)
 		if l.readable {
 			line.Result = "the log is still damaged, although every record can be read"
 		}
-	case machineGap(plan) != nil:
+	case lacks != nil:
 		line.Whole = false
-		line.Result = machineGap(plan).Error()
-		line.advice = []string{restoreAdvice + "."}
+		line.Result = lacks.Error()
+		line.advice = []string{remedy + "."}
 	case plan.Report.Tail == recovery.TailAmbiguous:
 		line.Result = "nothing is left to repair here; the next Open will cut off the end, which is an interrupted write or damaged records"
 	case plan.Report.Tail != recovery.TailClean:
@@ -324,6 +329,8 @@ func (r *repairer) giveUp(cfg recovery.Config) (int, error) {
 	switch {
 	case err != nil:
 		return exitError, err
+	case found.isQueue:
+		return exitError, errors.New("repair: in a queue, -accept-loss would give up sound items too: see \"walctl verify\"")
 	case first != l.first || last != l.last:
 		return exitError, fmt.Errorf("repair: -accept-loss is %s, but the recovery would give up %s: no record was given up", r.accept, l)
 	case r.dropAll && last == recovery.Unknown:

@@ -29,9 +29,9 @@ Open refuses DIR until you have run it again.
 
 -time and -piece choose a point: see "walctl history". -lsn then ends the log with that
 record, which must be the last of its batch. To reach records that a truncation at the
-back, a reset or a restore has dropped, also name a time before that. For a set of streams
-or a state machine, restore may refuse an LSN within the first upload or before the
-oldest point.
+back, a reset or a restore has dropped, also name a time before that. For a set of streams,
+a state machine or a queue, restore may refuse an LSN within the first upload or before
+the oldest point.
 
 If the program keeps its snapshots in the archive, -snapshot writes the one that
 fits, and the log has all records after it. To go without, pass -log-only. An archive
@@ -40,7 +40,7 @@ In an encrypted set, restore sees those names only with -keys. Such a log can se
 the COPY of "walctl repair -from". A state machine with its snapshots in the log
 needs neither flag.
 
-If you pass keys, they must read the whole log. A set of streams or a state machine must
+If you pass keys, they must read the whole log. A set, a state machine or a queue must
 have all its live records. -accept-loss restores what is there all the same.
 
 -rehearse does all of that, and removes the log again. It verifies the snapshot too.

@@ -182,7 +182,7 @@ func (s *saving) write(p recovery.Piece) error {
 		if err := s.refuseGap(p); err != nil {
 			return err
 		}
-		if err := s.announceSet(p.LSN); err != nil {
+		if err := s.announceOwner(p.LSN); err != nil {
 			return err
 		}
 		s.gaps = append(s.gaps, damageOf(p))
@@ -195,13 +195,13 @@ func (s *saving) write(p recovery.Piece) error {
 	return s.stream.Write(p)
 }
 
-// announceSet writes the meta of a set of streams if the stream would begin with a gap. The meta
+// announceOwner writes the meta of a set or a queue if the stream would begin with a gap. The meta
 // tells import to fill that gap.
-func (s *saving) announceSet(next segment.LSN) error {
+func (s *saving) announceOwner(next segment.LSN) error {
 	if s.began {
 		return nil
 	}
-	if meta := s.oldestMeta(s.cfg.Dir); isRoot(meta) {
+	if meta := s.oldestMeta(s.cfg.Dir); isRoot(meta) || isLedger(meta) {
 		meta.LSN = next
 		return s.write(meta)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -47,7 +48,7 @@ If records are damaged or missing, stats counts the others. The exit code is the
 		{"walctl stats -json DIR | jq 'select(.seconds) | .records / .seconds'", "prints the records a second over time"},
 	},
 	keys:   keysForStreams,
-	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}, machineLine{}},
+	prints: []any{statsLine{}, periodLine{}, setLine{}, streamLine{}, sizesLine{}, machineLine{}, isQueueLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "count only the stream with this `NAME`")
@@ -160,6 +161,9 @@ func (s *statistics) run(dir string) (int, error) {
 	}
 	if err := s.print(); err != nil {
 		return exit, err
+	}
+	if queuefmt.IsLedger(s.Meta) {
+		return exit, s.put(isQueueLine{Queue: true})
 	}
 	if err := s.putMachine(s.Meta); err != nil || !s.isSet(dir, log.plan) {
 		return exit, err
@@ -299,7 +303,7 @@ func (l statsLine) String() string {
 	fmt.Fprintln(&s)
 	if l.Hidden {
 		fmt.Fprintf(&s, "metas: %d; the one in force is encrypted\n", l.Metas)
-	} else if machinefmt.IsRoot(l.Meta) {
+	} else if machinefmt.IsRoot(l.Meta) || queuefmt.IsLedger(l.Meta) {
 		fmt.Fprintf(&s, "metas: %d\n", l.Metas)
 	} else if l.hasMeta {
 		fmt.Fprintf(&s, "metas: %d; in force%s", l.Metas, dataText(l.Meta, false))

@@ -28,7 +28,7 @@ The space comes back in whole segments, so -before may free less than you expect
 
 truncate opens the log for writing. So it repairs what a crash has left, and fails if
 a program has the log open. That program can truncate its log itself. truncate
-refuses a set of streams, and a state machine.`,
+refuses a set of streams, a state machine, and a queue.`,
 	examples: []example{
 		{"walctl truncate -n -before 4711 /var/lib/db/wal", "shows what -before 4711 would drop"},
 		{"walctl truncate -after 4710 /var/lib/db/wal", "makes record 4710 the last one"},
@@ -93,6 +93,9 @@ func (c *truncation) run() error {
 	}
 	const remedy = "it frees space itself, at each save. For an earlier state, use walctl restore, or export and import -to"
 	if err := c.refuseMachine("truncate", c.dir, remedy); err != nil {
+		return err
+	}
+	if err := c.refuseQueue("truncate", c.dir, "it frees space itself. walctl consumers shows who keeps old items"); err != nil {
 		return err
 	}
 	c.sizes = map[uint64]int64{}
@@ -184,7 +187,7 @@ func (l rotatedLine) String() string {
 
 func (t *tool) rotate(dir string) error {
 	o := wal.Options{FS: t.fsys, MustExist: true, Codec: asStored}
-	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines) // a new segment does them no harm
+	owner.Grant(&o, owner.Sets|owner.Journals|owner.Machines|owner.Queues) // a new segment does them no harm
 	l, err := wal.Open(dir, &o)
 	if err != nil {
 		return t.notOpen(dir, err)

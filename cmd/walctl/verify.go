@@ -47,6 +47,8 @@ etcdraft groups, verify checks the snapshot files too.
 If the log or a stream has a state machine, the verdict is also corrupt if it lacks a
 part of the snapshot, or the records after that.
 
+A queue passes most damage. The verdict is still corrupt, and verify says if it opens.
+
 After that, verify lists all damage in the order of the LSNs, and what Open would do.
 
 An ambiguous log is common after a power loss, and most often nothing is lost. Run
@@ -80,7 +82,8 @@ type verifier struct {
 	found    readable
 	halfCopy bool           // a segment ends in zeros where it had synced records
 	snapshot *snapshotError // nil: the meta names no snapshot file, or a sound one
-	lacks    error          // nil: the log has no machine, or all that it needs
+	lacks    error          // nil: the log has no machine or queue, or all that it needs
+	remedy   string         // for lacks
 	set      *setCheck      // nil: the log is no set of streams, or a file cannot be read
 
 	unchecked error // why the streams of a set were not checked; nil: they were, or it is no set
@@ -133,7 +136,7 @@ func (v *verifier) examine(what string) error {
 	if v.isCorrupt() {
 		return v.findGaps()
 	}
-	v.lacks = machineGap(v.plan)
+	v.remedy, v.lacks = ownerRefusal(v.plan)
 	if err = checkSnapshot(v.cfg, v.plan); err != nil && !errors.As(err, &v.snapshot) {
 		v.plan, v.readErr = nil, err
 	}
@@ -268,7 +271,7 @@ func (v *verifier) list() error {
 		return v.explain()
 	}
 	if v.lacks != nil {
-		v.note("%s.", restoreAdvice)
+		v.note("%s.", v.remedy)
 	}
 	if v.snapshot != nil {
 		v.note("%s", snapshotAdvice(v.snapshot.path))
@@ -357,11 +360,13 @@ func (v *verifier) explain() error {
 			return err
 		}
 	}
-	if plan.Refusal() != nil {
+	switch {
+	case v.found.isQueue: // its advice says whether it opens
+	case plan.Refusal() != nil:
 		v.note("Open refuses this log and changes nothing: %s", plain(plan.Refusal()))
-	} else if v.found.root != nil {
+	case v.found.root != nil:
 		v.note("The state machine does not open if it needs a damaged record.")
-	} else {
+	default:
 		v.note("Open succeeds, because the damage is older than the part that it checks. Reading the damaged records fails.")
 	}
 	loss, err := v.lossOf(v.cfg, v.found)
