@@ -360,7 +360,7 @@ func list(cfg Config) (*directory, error) {
 			d.strays = append(d.strays, name)
 		case name == segment.FrontName:
 			d.front = true
-		case name == segment.LockName, name == segment.ReserveName, ext == segment.QuarantinedExt:
+		case name == segment.LockName, name == segment.ReserveName, name == segment.LedgerName, ext == segment.QuarantinedExt:
 		case ok:
 			d.segments = append(d.segments, id)
 		case ext == segment.Ext:

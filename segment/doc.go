@@ -29,6 +29,8 @@
 //	                          may be missing, old or incomplete, and means nothing to readers
 //	RESERVE                   no data: space that a machine or a queue holds for its next save;
 //	                          may be deleted when no writer runs
+//	LEDGER                    the newest acknowledgements of package wal/queue; without it,
+//	                          items may come again
 //	*.tmp                     a file that is being made, or that waits to be reused;
 //	                          may be deleted when no writer runs
 //	*.quarantined             a segment that a point-in-time recovery gave up; never read

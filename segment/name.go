@@ -10,6 +10,7 @@ const (
 	FrontName       = "FRONT"
 	LockName        = "LOCK"
 	HoldsName       = "HOLDS"
+	LedgerName      = "LEDGER"
 	ReserveName     = "RESERVE"
 	Ext             = ".seg"
 	TempExt         = ".tmp"

@@ -56,17 +56,17 @@ func (d *door) admit(plan *recovery.Plan) error {
 		return fmt.Errorf("%w: %s has a journal: pass the directory above it to journal.Open, or set Options.ReadOnly", ErrOwned, d.dir)
 	case isQueue && d.owns&owner.Queues == 0:
 		return fmt.Errorf("%w: %s has a queue: open it with queue.Open, or set Options.ReadOnly", ErrOwned, d.dir)
-	case d.owns == owner.Queues && plan.Meta == nil && plan.Report.MetaUnknown && d.hasReserve(): // all ledgers are damaged
+	case d.owns == owner.Queues && plan.Meta == nil && plan.Report.MetaUnknown && d.hasLedgerFile(): // all its metas are damaged
 	case !isQueue && d.owns == owner.Queues && (len(plan.Meta) > 0 || plan.Next > plan.Front.First && len(plan.Chain) > 0):
 		return fmt.Errorf("%w: the log in %s is no queue: choose another directory", ErrOwned, d.dir)
 	}
 	return d.askJournals(plan)
 }
 
-// hasReserve tells a queue that has lost its meta from a plain log.
-func (d *door) hasReserve() bool {
+// hasLedgerFile tells a queue that has lost its meta from a plain log.
+func (d *door) hasLedgerFile() bool {
 	names, _ := d.fs.List(d.dir) // if in doubt, it is no queue
-	return slices.Contains(names, segment.ReserveName)
+	return slices.Contains(names, segment.LedgerName)
 }
 
 // askJournals returns an error if the owner of a journal has the log open, or if the log is not whole

@@ -461,7 +461,7 @@ func TestPassDamageLeavesAQueueWithALedger(t *testing.T) {
 		refused(t, l.memory(), Options{PassDamage: true, Codec: c}, ErrOwned)
 		wipe(t, l.fs, segment.Path("log", 1), 4096, 8192)
 		refused(t, l.memory(), opts, ErrOwned, "no queue")
-		put(t, l.fs, "log/"+segment.ReserveName, "")
+		put(t, l.fs, "log/"+segment.LedgerName, "")
 		l.openAgain().reopen().read(100)
 		require.NoError(t, second(queuefmt.ParseLedger(l.Meta())))
 	}

@@ -50,7 +50,7 @@ var diagram = []row{
 	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
 	{"internal/storetest", "wal/archive"},                 // for tests
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
-	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/vfs"},
+	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
@@ -108,7 +108,7 @@ var restricted = map[string]string{
 	"C":               "",
 	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
-	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/unhash internal/view",
+	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",
 	testify:                        "",
 }

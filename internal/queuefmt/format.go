@@ -1,4 +1,4 @@
-// Package queuefmt is format 1 of package wal/queue: the records and the meta of its log.
+// Package queuefmt is format 1 of package wal/queue: the records and the meta of its log, and the file LEDGER.
 //
 // # Records
 //
@@ -9,11 +9,12 @@
 //
 // # The ledger
 //
-// The meta is the ledger. It has no data of items, so an encrypted log leaves it visible. After the magic, all numbers are
+// The meta is a ledger. It has no data of items, so an encrypted log leaves it visible. After the magic, all numbers are
 // unsigned varints.
 //
 //	magic       "\xffTMQUEUE"
 //	version     1
+//	serial      rises with each save
 //	time        of the save, in milliseconds since 1970
 //	front       the queue needs no item below this ID; at least 1
 //	dropped     items that the limits have dropped
@@ -28,6 +29,17 @@
 //	    delay   milliseconds from time until it comes again; 0 if missing
 //
 // The log may begin after front. No consumer needs the items before its first record, whatever the ledger says.
+//
+// # The file LEDGER
+//
+// The file may have a newer ledger than the meta. It has two slots of 68 KiB, and may be short or missing.
+//
+//	checksum  u64, little endian  64-bit xxHash of the ledger. Its seed is the xxHash of the meta
+//	length    u32, little endian  of the ledger
+//	ledger
+//
+// So a new meta makes both slots invalid. Of the meta and the valid slots, the ledger with the highest serial counts. If that
+// names items after the end of the log, the meta counts.
 package queuefmt
 
 import (
@@ -80,6 +92,7 @@ func ParseItem(record []byte) (put time.Time, data []byte, ok bool) {
 
 // Ledger says which items each consumer still needs.
 type Ledger struct {
+	Serial    uint64
 	Time      time.Time
 	Front     segment.LSN
 	Dropped   uint64
@@ -109,6 +122,15 @@ func IsName(name string) bool {
 	return name != "" && len(name) <= MaxNameSize && utf8.ValidString(name) && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
+// Reach returns the highest ID that l takes for delivered or dropped.
+func (l *Ledger) Reach() segment.LSN {
+	next := l.Front
+	for _, c := range l.Consumers {
+		next = max(next, c.Next)
+	}
+	return next - 1
+}
+
 // Encode returns the meta. It leaves out the attempts and delays that do not fit into MaxSize.
 func (l *Ledger) Encode() []byte {
 	bare := l.encode(0)
@@ -117,7 +139,7 @@ func (l *Ledger) Encode() []byte {
 
 // encode spends at most room bytes on attempts and delays.
 func (l *Ledger) encode(room int) []byte {
-	b := appendNumbers([]byte(magic), version, uint64(max(0, l.Time.UnixMilli())))
+	b := appendNumbers([]byte(magic), version, l.Serial, uint64(max(0, l.Time.UnixMilli())))
 	b = appendNumbers(b, uint64(l.Front), l.Dropped, uint64(len(l.Consumers)))
 	var retry []byte
 	for _, c := range l.Consumers {

@@ -12,12 +12,12 @@ import (
 	"github.com/tidemark/tidemark/segment"
 )
 
-var worked = Ledger{Time: time.UnixMilli(5), Front: 7, Dropped: 2, Consumers: []Consumer{
+var worked = Ledger{Serial: 9, Time: time.UnixMilli(5), Front: 7, Dropped: 2, Consumers: []Consumer{
 	{Name: "a", Next: 12, Dropped: 2, Damaged: 1, Pending: []Pending{{ID: 7, Attempts: 1}, {ID: 10, Attempts: 3, Delay: time.Second}}},
 	{Name: "b", Next: 8},
 }}
 
-const workedBytes = "\xffTMQUEUE\x01\x05\x07\x02\x02" + "\x01a\x05\x02\x01\x02\x00\x05\x03\xe8\x07" + "\x01b\x01\x00\x00\x00"
+const workedBytes = "\xffTMQUEUE\x01\x09\x05\x07\x02\x02" + "\x01a\x05\x02\x01\x02\x00\x05\x03\xe8\x07" + "\x01b\x01\x00\x00\x00"
 
 func TestALedgerHasTheDocumentedBytes(t *testing.T) {
 	require.Equal(t, workedBytes, string(worked.Encode()))
@@ -47,9 +47,29 @@ func TestTheLargestLedgerKeepsAllIDs(t *testing.T) {
 	require.Equal(t, l.encode(0), got.encode(0))
 }
 
+func TestTheNewestValidSlotCounts(t *testing.T) {
+	withSerial := func(n uint64) []byte { return (&Ledger{Serial: n, Front: 1}).Encode() }
+	meta := withSerial(1)
+	file := make([]byte, FileSize)
+	copy(file, EncodeSlot(meta, withSerial(4)))
+	copy(file[SlotSize:], EncodeSlot(meta, withSerial(3)))
+	want := func(meta, file []byte, serial, slot int) {
+		t.Helper()
+		l, got, err := Newest(meta, file)
+		require.NoError(t, err)
+		require.Equal(t, []int{serial, slot}, []int{int(l.Serial), got})
+	}
+	want(meta, file, 4, 0)
+	want(meta, file[:20], 1, NoSlot)
+	want(withSerial(2), file, 2, NoSlot)
+	file[20]++
+	want(meta, file, 3, 1)
+}
+
 func FuzzParseLedger(f *testing.F) {
 	f.Add([]byte(workedBytes))
 	f.Fuzz(func(t *testing.T, meta []byte) {
+		require.Nil(t, ledgerIn(nil, meta))
 		l, err := ParseLedger(meta)
 		if err != nil {
 			require.True(t, errors.Is(err, segment.ErrCorrupt) || errors.Is(err, segment.ErrVersion), err)

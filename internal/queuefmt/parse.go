@@ -19,6 +19,7 @@ func ParseLedger(meta []byte) (Ledger, error) {
 		return Ledger{}, fmt.Errorf("%w: the queue has format %d, want %d", segment.ErrVersion, got, version)
 	}
 	var l Ledger
+	l.Serial = p.number("serial", math.MaxUint64)
 	l.Time = time.UnixMilli(int64(p.number("time", math.MaxInt64)))
 	l.Front = segment.LSN(p.number("front", math.MaxUint64))
 	p.check("front", l.Front > 0)

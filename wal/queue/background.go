@@ -6,12 +6,8 @@ import (
 )
 
 const (
-	// leastFinished is the least size that a finished item counts as. So one acknowledgement is worth a usual ledger.
-	leastFinished = 512
-
-	saveAtLatest = time.Minute // after the last save, if the ledger is larger than the finished items
-	retryEvery   = time.Second
-	warnEvery    = time.Minute
+	retryEvery = time.Second
+	warnEvery  = time.Minute
 )
 
 func (q *Queue) wakeBackground() {
@@ -54,16 +50,7 @@ func (q *Queue) saveInBackground(w *warner) {
 func (q *Queue) tend(rotation int64) (done bool, err error) {
 	q.saving.lock()
 	defer q.saving.unlock()
-	q.mu.Lock()
-	unsaved := q.mu.unsaved
-	size := q.mu.size()
-	q.mu.Unlock()
-	switch {
-	case unsaved >= size, unsaved > 0 && time.Since(q.saving.savedAt) >= saveAtLatest, q.hasDeadSegment(q.front()):
-		err = q.save()
-	case unsaved > 0:
-		q.wakeBackground()
-	}
+	err = q.save(anywhere)
 	if err == nil {
 		err = q.reclaim(rotation)
 	}

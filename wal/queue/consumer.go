@@ -18,8 +18,9 @@ type Consumer struct {
 	waiting turn         // held by the one Next that waits for signals
 	reading struct {
 		turn
-		reader *wal.Reader // of new items; nil: none was read yet
+		reader *wal.Reader // of new items; may be nil
 		at     ID          // the item that reader reads next; 0: it needs a Seek
+		run    int         // bytes read since the consumer was last at the end of the log
 	}
 }
 
@@ -45,7 +46,7 @@ func (q *Queue) Consumer(name string) (*Consumer, error) {
 	if !isNew {
 		return c, err
 	}
-	if err := q.save(); err != nil {
+	if err := q.save(inLog); err != nil {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.remove(c)
@@ -68,7 +69,7 @@ func (q *Queue) findOrAdd(name string) (c *Consumer, isNew bool, err error) {
 	}
 	c = newConsumer(q, q.mu.add(name))
 	q.mu.consumers[name] = c
-	q.mu.changes++
+	q.changed()
 	return c, true, nil
 }
 
@@ -76,7 +77,7 @@ func (q *Queue) findOrAdd(name string) (c *Consumer, isNew bool, err error) {
 func (q *Queue) remove(c *Consumer) {
 	delete(q.mu.consumers, c.Name())
 	q.mu.remove(c.cursor)
-	q.finished(queuefmt.MaxSize)
+	q.finished()
 	c.changed.Fire()
 }
 
@@ -91,7 +92,7 @@ func (q *Queue) DeleteConsumer(name string) error {
 	if err := q.giveUp(name); err != nil {
 		return err
 	}
-	return q.saveAndReclaim()
+	return q.saveAndReclaim(inLog)
 }
 
 func (q *Queue) giveUp(name string) error {
@@ -133,29 +134,29 @@ func (c *Consumer) Ack(ids ...ID) error {
 	if err := c.check(ids...); err != nil {
 		return err
 	}
-	var acknowledged int64
+	before := len(c.cursor.pending)
 	for _, id := range ids {
-		p, ok := c.cursor.remove(id)
-		if ok {
-			acknowledged += int64(max(p.size, leastFinished))
-		}
+		c.cursor.remove(id)
 	}
-	if acknowledged > 0 {
-		c.q.finished(acknowledged)
+	if len(c.cursor.pending) < before {
+		c.q.finished()
 	}
 	return nil
 }
 
-// Nack hands a pending item back. It comes again after delay, before any new item, and with one more in Item.Attempts. The
-// attempts and the delay are durable after the next save, but Nack alone causes none. The errors are those of [Consumer.Ack].
+// Nack hands a pending item back. It comes again after delay, with one more in Item.Attempts. That is durable when an Ack would
+// be, and the errors are those of [Consumer.Ack].
+//
+// Retries that keep failing take at most about half of the consumer's time while new items are ready. With a delay of 0 they
+// may take all of it.
 func (c *Consumer) Nack(id ID, delay time.Duration) error {
 	c.q.mu.Lock()
 	defer c.q.mu.Unlock()
 	if err := c.check(id); err != nil {
 		return err
 	}
-	c.cursor.handBack(id, time.Now().Add(min(max(0, delay), queuefmt.MaxDelay)))
-	c.q.mu.changes++
+	c.cursor.handBack(id, time.Now(), min(max(0, delay), queuefmt.MaxDelay))
+	c.q.changed()
 	c.changed.Fire()
 	return nil
 }
@@ -174,7 +175,7 @@ func (c *Consumer) DropBefore(id ID) error {
 	n := c.cursor.skipTo(id)
 	if n > 0 {
 		c.cursor.dropped += n
-		c.q.finished(queuefmt.MaxSize)
+		c.q.finished()
 	}
 	return nil
 }

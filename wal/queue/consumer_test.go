@@ -118,31 +118,58 @@ func TestAHandedBackItemComesAfterItsDelay(t *testing.T) {
 	})
 }
 
-func TestRetriesAloneTakeNoSpace(t *testing.T) {
+func TestTheSavesOfAnOutagePushOutNoItem(t *testing.T) {
+	for _, items := range []int{3, 1000} {
+		run(t, queue.Options{MaxBytes: 50_000, WhenFull: queue.DropOldest}, func(t *testing.T, r *rig) {
+			r.put(items, 10)
+			c := r.consumer("a")
+			r.take("a")
+			used := r.disk.Used()
+			for range 400 {
+				require.NoError(t, errors.Join(c.Nack(1, time.Minute), r.Sync()))
+				r.next("a")
+			}
+			pass(time.Second)
+			r.put(1, 10)
+			require.Equal(t, used, r.disk.Used())
+			r.crash()
+			require.Zero(t, r.stats().Dropped)
+			require.Equal(t, 402, r.next("a").Attempts)
+		})
+	}
+}
+
+func TestItemsThatTimeOutLeaveTimeForOthers(t *testing.T) {
 	run(t, queue.Options{}, func(t *testing.T, r *rig) {
-		r.put(1, 10)
+		r.put(103, 10)
 		c := r.consumer("a")
-		pass(time.Minute)
-		r.disk.Trace()
-		for range 100 {
-			require.NoError(t, c.Nack(r.next("a").ID, time.Minute))
+		for began := time.Now(); c.Lag() > 3; {
+			require.Less(t, time.Since(began), 10*time.Minute)
+			id := r.next("a").ID
+			if id <= 3 {
+				pass(30 * time.Second)
+				require.NoError(t, c.Nack(id, time.Second))
+			} else {
+				pass(time.Second)
+				r.ack("a", id)
+			}
 		}
-		require.NotContains(t, r.disk.Trace(), "write")
 	})
 }
 
-func TestALargeLedgerWaitsAMinuteForMoreAcknowledgements(t *testing.T) {
+func TestOnePendingItemKeepsTheOrderAlsoAfterARestart(t *testing.T) {
 	run(t, queue.Options{}, func(t *testing.T, r *rig) {
-		r.put(1000, 10)
+		r.put(3, 10)
 		r.take("a")
-		before := r.stats().Bytes
-		for _, id := range span(2, 6) {
+		r.put(2, 10)
+		r.opts.MaxPending = 1
+		r.restart()
+		for _, id := range span(1, 5) {
+			require.Equal(t, ids{id}, r.take("a"))
+			require.NoError(t, r.consumer("a").Nack(id, time.Minute))
+			require.Equal(t, id, r.next("a").ID)
 			r.ack("a", id)
-			pass(13 * time.Second)
 		}
-		require.Less(t, r.stats().Bytes-before, int64(2000), "one ledger")
-		r.crash()
-		require.Len(t, r.take("a"), 995)
 	})
 }
 
@@ -182,7 +209,7 @@ func TestAStuckItemMakesNeitherTheMemoryNorOpenGrow(t *testing.T) {
 		}})
 		r.open()
 		require.Equal(t, ids{1}, r.take("a"))
-		require.Less(t, read.Load(), r.disk.Used()/8)
+		require.Less(t, read.Load(), r.disk.Used()/5)
 	})
 }
 

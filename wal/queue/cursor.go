@@ -18,15 +18,25 @@ type cursor struct {
 	damaged uint64
 	deleted bool
 
-	earliest time.Time // no pending item is due before this; zero: none was handed back
+	repeats  []repeat  // the pending items that were handed back, in the order in which they come again
+	newUntil time.Time // until then new items go before repeats
 }
 
 // pending is an item that the consumer got and has not acknowledged.
 type pending struct {
 	id       ID
-	size     int // bytes; 0 after a restart
 	attempts int
 	due      time.Time // when it comes again; zero: a caller has it
+	retried  time.Time // when a caller got it again; zero: none did since the last handBack
+}
+
+type repeat struct {
+	due time.Time
+	id  ID
+}
+
+func (r repeat) compare(other repeat) int {
+	return cmp.Or(r.due.Compare(other.due), cmp.Compare(r.id, other.id))
 }
 
 // oldest returns the lowest ID that c needs.
@@ -44,19 +54,14 @@ func (c *cursor) find(id ID) (at int, ok bool) {
 	return slices.BinarySearchFunc(c.pending, id, func(p pending, id ID) int { return cmp.Compare(p.id, id) })
 }
 
-// repeat returns the item that has been due for the longest time.
-func (c *cursor) repeat() (id ID, ok bool) {
-	if c.earliest.IsZero() || time.Until(c.earliest) > 0 {
-		return 0, false
-	}
-	var first pending
-	for _, p := range c.pending {
-		if !p.due.IsZero() && (first.id == 0 || p.due.Before(first.due)) {
-			first = p
+// firstRepeat returns the repeat that comes next. After a restart with a lower limit, only the oldest pending items count.
+func (c *cursor) firstRepeat(most int) (r repeat, ok bool) {
+	for _, r := range c.repeats {
+		if len(c.pending) <= most || r.id < c.pending[most].id {
+			return r, true
 		}
 	}
-	c.earliest = first.due
-	return first.id, first.id != 0 && time.Until(first.due) <= 0
+	return r, false
 }
 
 // awaits reports whether id is the next new item or a pending one.
@@ -69,45 +74,61 @@ func (c *cursor) awaits(id ID) bool {
 }
 
 // deliver notes that a caller has an item that c awaits.
-func (c *cursor) deliver(id ID, size int) (attempts int) {
+func (c *cursor) deliver(id ID) (attempts int) {
 	if id == c.next {
-		c.pending = append(c.pending, pending{id: id, size: size, attempts: 1})
+		c.pending = append(c.pending, pending{id: id, attempts: 1})
 		c.next++
 		return 1
 	}
 	at, _ := c.find(id)
 	p := &c.pending[at]
-	p.size = size
-	p.due = time.Time{}
+	c.cancelRepeat(p)
+	p.retried = time.Now()
 	p.attempts = min(p.attempts, queuefmt.MaxAttempts-1) + 1
 	return p.attempts
 }
 
-// handBack lets a pending item come again.
-func (c *cursor) handBack(id ID, due time.Time) {
+// handBack lets a pending item come again. After a failed retry, new items go first for as long as that took. Otherwise a few
+// items that time out would take all the consumer's time.
+func (c *cursor) handBack(id ID, now time.Time, delay time.Duration) {
 	at, ok := c.find(id)
 	if !ok {
 		return
 	}
-	c.pending[at].due = due
-	if c.earliest.IsZero() || due.Before(c.earliest) {
-		c.earliest = due
+	p := &c.pending[at]
+	if until := now.Add(now.Sub(p.retried)); delay > 0 && !p.retried.IsZero() && until.After(c.newUntil) {
+		c.newUntil = until
+	}
+	c.cancelRepeat(p)
+	p.retried = time.Time{}
+	p.due = now.Add(delay)
+	r := repeat{p.due, id}
+	at, _ = slices.BinarySearchFunc(c.repeats, r, repeat.compare)
+	c.repeats = slices.Insert(c.repeats, at, r)
+}
+
+func (c *cursor) cancelRepeat(p *pending) {
+	if !p.due.IsZero() {
+		at, _ := slices.BinarySearchFunc(c.repeats, repeat{p.due, p.id}, repeat.compare)
+		c.repeats = without(c.repeats, at)
+		p.due = time.Time{}
 	}
 }
 
 // remove ends an item, if it is pending.
-func (c *cursor) remove(id ID) (p pending, ok bool) {
-	at, ok := c.find(id)
-	if !ok {
-		return p, false
+func (c *cursor) remove(id ID) {
+	if at, ok := c.find(id); ok {
+		c.cancelRepeat(&c.pending[at])
+		c.pending = without(c.pending, at)
 	}
-	p = c.pending[at]
-	if at == 0 && len(c.pending) > 1 { // the usual order, in which no item needs to move
-		c.pending = c.pending[1:]
-	} else {
-		c.pending = slices.Delete(c.pending, at, at+1)
+}
+
+// without deletes an element. For the first one, which is usual, it moves no other.
+func without[E pending | repeat](list []E, at int) []E {
+	if at == 0 && len(list) > 1 {
+		return list[1:]
 	}
-	return p, true
+	return slices.Delete(list, at, at+1)
 }
 
 // passDamage gives up an item that c awaits. If that is a new one, it gives up all before end. It returns the last one.
@@ -127,6 +148,7 @@ func (c *cursor) skipTo(id ID) uint64 {
 	at, _ := c.find(id)
 	unseen := id - min(id, c.next)
 	c.pending = c.pending[at:]
+	c.repeats = slices.DeleteFunc(c.repeats, func(r repeat) bool { return r.id < id })
 	c.next += unseen
 	return uint64(at) + uint64(unseen)
 }

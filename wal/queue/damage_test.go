@@ -123,3 +123,23 @@ func TestTheFilesOfAMovedDirectoryAreNotDamaged(t *testing.T) {
 	c, _, _ := takeAll(q, "a")
 	require.EqualValues(t, 6, c.Lag())
 }
+
+func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
+	run(t, smallShare, func(t *testing.T, r *rig) {
+		r.put(1, 10)
+		r.consumer("a")
+		_, err := r.Checkpoint("copy")
+		require.NoError(t, err)
+		r.put(2, 10)
+		r.ack("a", r.take("a")[1:]...)
+		r.syncToFile()
+		r.disk = r.disk.Kill()
+		r.Close()
+		require.NoError(t, r.disk.Rename("queue/LEDGER", "copy/LEDGER"))
+		require.NoError(t, errors.Join(r.disk.RemoveAll("queue"), r.disk.Rename("copy", "queue")))
+		r.open()
+		r.put(2, 10)
+		r.crash()
+		require.Equal(t, ids{1, 2, 3}, r.take("a"))
+	})
+}

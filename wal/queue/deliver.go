@@ -15,8 +15,8 @@ type Damage struct {
 }
 
 // Next waits for an item, and returns it. The item is pending until [Consumer.Ack]. It comes again only after a
-// [Consumer.Nack] or a restart. Such repeats come first, then new items in their order. At Options.MaxPending, Next gets no new
-// item until another is acknowledged.
+// [Consumer.Nack] or a restart. New items come in their order, after the repeats that are due. At Options.MaxPending, Next gets
+// no new item until another is acknowledged.
 //
 // Next passes damaged items: see Options.Damaged. An error costs no item, and the next call tries again. The errors:
 //   - That of ctx, [ErrNoConsumer] and [wal.ErrClosed].
@@ -54,8 +54,8 @@ func (c *Consumer) await(ctx context.Context) error {
 	if err == nil && !q.mu.mayGetNew(c.cursor, q.opts.MaxPending) {
 		freed = q.freed.Arm()
 	}
-	if !c.cursor.earliest.IsZero() {
-		due = time.After(time.Until(c.cursor.earliest))
+	if r, ok := c.cursor.firstRepeat(q.opts.MaxPending); ok {
+		due = time.After(time.Until(r.due))
 	}
 	q.mu.Unlock()
 	if id != 0 || err != nil {
@@ -95,11 +95,15 @@ func (c *Consumer) choose() (ID, error) {
 	if err := c.check(); err != nil {
 		return 0, err
 	}
-	if id, ok := c.cursor.repeat(); ok {
-		return id, nil
-	}
-	if c.cursor.next <= c.q.log.LastLSN() && c.q.mu.mayGetNew(c.cursor, c.q.opts.MaxPending) {
-		return c.cursor.next, nil
+	at := c.cursor
+	hasNew := at.next <= c.q.log.LastLSN() && c.q.mu.mayGetNew(at, c.q.opts.MaxPending)
+	r, hasRepeat := at.firstRepeat(c.q.opts.MaxPending)
+	isDue := hasRepeat && time.Until(r.due) <= 0
+	switch {
+	case hasNew && (!isDue || time.Until(at.newUntil) > 0):
+		return at.next, nil
+	case isDue:
+		return r.id, nil
 	}
 	return 0, nil
 }
@@ -122,7 +126,6 @@ func (c *Consumer) take() (Item, *Damage, error) {
 		}
 		item, err := read(id)
 		if err == nil && q.expires() && q.isOld(item.Time) {
-			q.dropBefore(id + 1)
 			q.expire()
 		}
 		item, damage, err := c.settle(id, item, err)
@@ -142,16 +145,22 @@ func (c *Consumer) settle(id ID, item Item, readErr error) (Item, *Damage, error
 	}
 	if damage := damageIn(readErr); damage != nil {
 		last := c.cursor.passDamage(id, min(damage.Next, q.log.LastLSN()+1))
-		q.finished(leastFinished)
+		q.finished()
 		return Item{}, &Damage{Consumer: c.Name(), First: id, Last: last, Err: readErr}, nil
 	}
 	if readErr != nil {
 		return Item{}, nil, fmt.Errorf("queue: consumer %q: read item %d: %w", c.Name(), id, readErr)
 	}
-	item.Attempts = c.cursor.deliver(id, len(item.Data))
-	q.mu.changes++
+	item.Attempts = c.cursor.deliver(id)
+	q.changed()
 	return item, nil, nil
 }
+
+// A reader keeps its largest buffer. So a consumer gives it up after an item, or a backlog, of more than so many bytes.
+const (
+	largeItem = 1 << 20
+	longRun   = 128 << 10
+)
 
 // readOn reads a new item, and reads ahead. Requires reading.
 func (c *Consumer) readOn(id ID) (item Item, err error) {
@@ -167,5 +176,14 @@ func (c *Consumer) readOn(id ID) (item Item, err error) {
 		return c.q.read(id)
 	}
 	r.at = id + 1
-	return c.q.parse(id, bytes.Clone(r.reader.Record().Data))
+	record := bytes.Clone(r.reader.Record().Data)
+	r.run += len(record)
+	caughtUp := id == c.q.log.LastLSN()
+	if len(record) > largeItem || caughtUp && r.run > longRun {
+		r.reader = nil
+	}
+	if caughtUp {
+		r.run = 0
+	}
+	return c.q.parse(id, record)
 }

@@ -15,7 +15,8 @@
 //	item     bytes of the caller, possibly none
 //	pending  a consumer got the item, and has not acknowledged it
 //	front    the oldest item that any consumer needs
-//	ledger   says which items each consumer needs. It is the meta of the log, so each copy of the log has it
+//	ledger   says which items each consumer needs
+//	save     makes the ledger durable: as the meta of the log, or in the file LEDGER
 //
 // # Where things are
 //
@@ -23,7 +24,7 @@
 //	put.go       Put; limits.go admits items, and drops old ones
 //	consumer.go  Ack, Nack, and how a consumer begins and ends; deliver.go has Next
 //	ledger.go    the state of all consumers, without I/O; cursor.go has that of one
-//	save.go      makes the ledger durable; background.go says when
+//	save.go      makes the ledger durable; background.go says when; ledgerfile.go has the file
 //	space.go     truncates the log, also on a full disk
 //	items.go     reads and finds items
 //	stats.go     Stats, Inspect

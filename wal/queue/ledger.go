@@ -2,13 +2,11 @@ package queue
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/wal"
 )
 
 // ledger is the state of all consumers.
@@ -19,31 +17,21 @@ type ledger struct {
 	dropped uint64
 }
 
-// loadLedger returns the state after a restart, for a log with these bounds. All pending items come again.
-func loadLedger(meta []byte, first, last ID, now time.Time) (ledger, error) {
-	stored, err := queuefmt.ParseLedger(meta)
-	if err != nil {
-		return ledger{}, err
-	}
+// resume returns the state after a restart, for a log that begins at first. All pending items come again.
+func resume(stored queuefmt.Ledger, first ID, now time.Time) ledger {
 	passed := min(max(0, now.Sub(stored.Time)), queuefmt.MaxDelay) // a clock that was set back prolongs no delay
 	l := ledger{front: max(stored.Front, first), dropped: stored.Dropped}
-	ahead := l.front
 	for _, s := range stored.Consumers {
 		c := &cursor{name: s.Name, next: s.Next, dropped: s.Dropped, damaged: s.Damaged}
 		for _, p := range s.Pending {
 			c.pending = append(c.pending, pending{id: p.ID, attempts: p.Attempts})
-			c.handBack(p.ID, now.Add(max(0, p.Delay-passed)))
+			c.handBack(p.ID, now, max(0, p.Delay-passed))
 		}
 		c.skipTo(first)
-		ahead = max(ahead, c.next)
 		l.cursors = append(l.cursors, c)
 	}
-	if ahead > last+1 { // new items would count as acknowledged
-		return ledger{}, fmt.Errorf("%w: a consumer has got item %d, but the log ends at %d. Another program has truncated it: "+
-			"restore a copy", wal.ErrCorrupt, ahead-1, last)
-	}
 	l.advance()
-	return l, nil
+	return l
 }
 
 // export returns a copy of l that can be encoded.
@@ -61,15 +49,6 @@ func (l *ledger) export(now time.Time) *queuefmt.Ledger {
 		stored.Consumers = append(stored.Consumers, s)
 	}
 	return stored
-}
-
-// size estimates the bytes that a save takes in the log.
-func (l *ledger) size() int64 {
-	size := 128
-	for _, c := range l.cursors {
-		size += len(c.name) + 8 + 4*len(c.pending)
-	}
-	return int64(size)
 }
 
 func (l *ledger) add(name string) *cursor {

@@ -23,7 +23,7 @@ func (q *Queue) admit(ctx context.Context, size int64) error {
 		return err
 	}
 	q.mu.Lock()
-	if q.mu.waiting == 0 && !q.mu.paused && !q.mu.closed && q.hasRoom(size) {
+	if q.mu.waiting == 0 && !q.mu.closed && q.hasRoom(size) {
 		q.mu.writing += size
 		q.mu.Unlock()
 		return nil
@@ -69,7 +69,7 @@ func (q *Queue) whyFull(size int64) error {
 	return fmt.Errorf("%w: %d bytes more would exceed MaxBytes, %d; %s", ErrFull, size, q.opts.MaxBytes, holder)
 }
 
-// awaitRoom is admit near a limit, and during a pause.
+// awaitRoom is admit near a limit.
 func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 	if err := q.limiting.lockContext(ctx); err != nil {
 		return err
@@ -79,7 +79,10 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 		freed := q.freed.Arm()
 		written := q.written.Arm()
 		failed := q.inside.Chain.News.Arm()
-		admitted, err := q.tryAdmit(ctx, size)
+		admitted, err := q.tryAdmit(size)
+		if admitted {
+			q.keepFilesInLimit(ctx)
+		}
 		if admitted || err != nil {
 			return err
 		}
@@ -95,7 +98,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 }
 
 // tryAdmit requires limiting.
-func (q *Queue) tryAdmit(ctx context.Context, size int64) (bool, error) {
+func (q *Queue) tryAdmit(size int64) (bool, error) {
 	if err := q.inside.Line.Ended(); err != nil {
 		return false, err
 	}
@@ -107,17 +110,15 @@ func (q *Queue) tryAdmit(ctx context.Context, size int64) (bool, error) {
 		if err := q.measure(); err != nil {
 			return false, err
 		}
-		q.keepFilesInLimit(ctx)
 	}
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	empty := q.mu.writing == 0 && q.mu.front > q.log.LastLSN()
 	switch {
 	case q.mu.closed:
 		return false, wal.ErrClosed
-	case q.mu.paused:
-		return false, nil
-	case roomy || q.hasRoom(size):
+	case roomy || empty || q.hasRoom(size):
 		q.mu.writing += size
 		return true, nil
 	case q.opts.WhenFull == Refuse && exact:
@@ -188,7 +189,7 @@ func (q *Queue) dropBefore(id ID) {
 	defer q.mu.Unlock()
 	if id > q.mu.front && !q.mu.closed {
 		q.mu.dropBefore(id)
-		q.finished(leastFinished)
+		q.finished()
 	}
 }
 

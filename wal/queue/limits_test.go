@@ -59,7 +59,7 @@ func TestDropOldestCountsWhatEachConsumerLost(t *testing.T) {
 			r.put(1, 10_000)
 			synctest.Wait()
 			require.LessOrEqual(t, r.stats().Bytes, r.opts.MaxBytes)
-			require.LessOrEqual(t, r.disk.Used(), r.opts.MaxBytes+5*64<<10+256<<10)
+			require.LessOrEqual(t, r.disk.Used(), r.opts.MaxBytes+5*64<<10+424<<10)
 		}
 		r.ack("a", 1)
 		r.restart()

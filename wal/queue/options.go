@@ -35,7 +35,7 @@ const (
 // Options are the options of [Open]. With the zero value or a nil pointer, only the disk limits the queue.
 type Options struct {
 	// MaxBytes limits the stored bytes from the oldest item that a consumer needs to the end of the log. Headers and saved
-	// acknowledgements count too. The files take up to five segments more. The default, 0, sets no limit.
+	// acknowledgements count too. The files take about five segments more. The default, 0, sets no limit.
 	MaxBytes int64
 
 	// MaxAge limits the age of the oldest item that a consumer needs, by the wall clock. To let items expire, set WhenFull to
@@ -50,10 +50,7 @@ type Options struct {
 	// the default, and also limits this option.
 	MaxPending int
 
-	// SyncEvery is the time after which the background makes an acknowledgement durable. The default is 100 ms.
-	//
-	// With a hundred pending items or dozens of consumers, a save may be larger than the items that it acknowledges. The
-	// background then waits for more acknowledgements, for up to a minute. Those items have less than 64 KiB together.
+	// SyncEvery is the time after which the background begins to make an acknowledgement durable. The default is 100 ms.
 	SyncEvery time.Duration
 
 	// Damaged is called when a consumer has passed damaged items. It runs within Next or TryNext, and must not call Next.
@@ -63,7 +60,7 @@ type Options struct {
 	// defaults in a queue:
 	//
 	//	SegmentSize    1/16 of MaxBytes, from 64 KiB to 16 MiB; without MaxBytes, 16 MiB
-	//	KeepFree       256 KiB, for acknowledgements on a full disk
+	//	KeepFree       256 KiB, with which it frees space on a full disk
 	//	MaxRecordSize  16 MiB, and 8 bytes for the time that each item has
 	//	IndexMemory    1 MiB
 	//	Logger         the queue's own warnings go to slog.Default()

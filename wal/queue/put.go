@@ -138,6 +138,7 @@ func (q *Queue) endWrite(first ID, size int64, err error) {
 	q.mu.writing -= size
 	if err == nil {
 		q.mu.stored += size
+		q.mu.owed = max(0, q.mu.owed-size)
 	}
 	over := q.opts.MaxBytes > 0 && q.mu.stored > q.opts.MaxBytes
 	q.mu.Unlock()
@@ -148,12 +149,12 @@ func (q *Queue) endWrite(first ID, size int64, err error) {
 	if over && q.opts.WhenFull == DropOldest {
 		q.dropExcess(first)
 	}
-	if !q.hasReserve() {
+	if !q.hasReserve() { // the disk was full, and may have space again
 		q.wakeBackground()
 	}
 }
 
-// awaitWrites returns once no Put writes. The queue must be paused or closed.
+// awaitWrites returns once no Put writes. The queue must be closed.
 func (q *Queue) awaitWrites() {
 	for {
 		written := q.written.Arm()

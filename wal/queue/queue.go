@@ -3,6 +3,7 @@ package queue
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/owner"
+	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
@@ -28,16 +30,19 @@ type Queue struct {
 	background sync.WaitGroup
 
 	freed   chain.Signal // fires when a consumer no longer needs an item
-	written chain.Signal // fires when a write or a pause has ended
+	written chain.Signal // fires when the write of a Put has ended
 
 	// The locks, in the order in which a goroutine may take them.
 	limiting turn // held by the Put that waits for room, or drops items
 	saving   struct {
 		turn
-		saved   uint64    // mu.changes when the durable ledger was made
-		savedAt time.Time // and the time
-		front   ID        // of that ledger
-		reserve *reserve.File
+		saved      uint64 // mu.changes when the durable ledger was made
+		front      ID     // of that ledger
+		logged     bool   // that ledger is the meta
+		serial     uint64 // of the last ledger that may have been written
+		metaUnsure bool   // a crash may leave another meta, which would make the file's ledgers invalid
+		file       ledgerFile
+		reserve    *reserve.File
 	}
 	mu struct { // never held during I/O
 		sync.Mutex
@@ -45,8 +50,7 @@ type Queue struct {
 		usage
 		consumers map[string]*Consumer
 		changes   uint64 // of the ledger
-		unsaved   int64  // bytes of the items that were finished since the last save
-		paused    bool   // a holder of saving wants no Put to write
+		owed      int64  // bytes of items that have yet to pay for the saves in the log
 		refused   uint64
 		closed    bool
 	}
@@ -74,6 +78,9 @@ func (t turn) lockContext(ctx context.Context) error {
 // The errors are those of [wal.Open]. If dir has a log that is no queue, the error is [wal.ErrOwned], and nothing has changed.
 func Open(dir string, opts *Options) (*Queue, error) {
 	q, err := open(dir, *cmp.Or(opts, &Options{}))
+	if errors.Is(err, wal.ErrCorrupt) {
+		err = fmt.Errorf("%w. Run walctl verify, which names the repair, or restore a copy", err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("queue: open %s: %w", dir, err)
 	}
@@ -109,23 +116,36 @@ func open(dir string, o Options) (*Queue, error) {
 	return q, nil
 }
 
-func (q *Queue) load() (err error) {
+func (q *Queue) load() error {
 	q.mu.consumers = map[string]*Consumer{}
 	q.mu.stored = min(q.opts.MaxBytes, math.MaxInt64/2) // so the first Put measures
-	q.saving.savedAt = time.Now()
-	first, last := q.log.Bounds()
-	meta := q.log.Meta()
-	if len(meta) == 0 { // wal.Open has refused such a log unless it is empty
-		q.mu.front = first
-		q.mu.changes++
-		return q.writeLedger()
+	s := &q.saving
+	s.file = ledgerFile{log: q.inside, inForce: queuefmt.NoSlot}
+	if len(q.log.Meta()) == 0 { // wal.Open has refused such a log unless it is empty
+		empty := queuefmt.Ledger{Time: time.Now(), Front: q.log.FirstLSN()}
+		if err := q.appendLedger(empty.Encode()); err != nil {
+			return err
+		}
 	}
-	q.mu.ledger, err = loadLedger(meta, first, last, time.Now())
-	q.saving.front = q.mu.front
-	for _, c := range q.mu.cursors {
+	f, err := q.findLedger()
+	if err == nil && f.stale { // new items would make that slot count
+		err = s.file.clear()
+	}
+	if err != nil {
+		return err
+	}
+	q.mu.ledger = f.ledger
+	for _, c := range f.cursors {
 		q.mu.consumers[c.name] = newConsumer(q, c)
 	}
-	return err
+	s.front = f.front
+	s.serial = f.serial
+	s.logged = f.slot == queuefmt.NoSlot
+	s.file.inForce = f.slot
+	if err := s.file.prepare(); err != nil && !s.logged { // the slot may not be durable, so Sync must not rely on it
+		q.mu.changes++
+	}
+	return nil
 }
 
 // reportUncounted logs the damage that no consumer will come to.
@@ -140,8 +160,8 @@ func (q *Queue) reportUncounted() {
 	}
 }
 
-// Log returns the queue's log, for Checkpoint, Stats and package archive. It refuses appends and truncations. A copy has the
-// acknowledgements that are durable, so call [Queue.Sync] before a Checkpoint. Close the queue, and not this log.
+// Log returns the queue's log, for its Stats and for package archive. It refuses appends and truncations. A copy of it has all
+// items, and may lack recent acknowledgements: see [Queue.Checkpoint]. Close the queue, and not this log.
 func (q *Queue) Log() *wal.Log {
 	return owner.Lend(q.log, fmt.Errorf("%w: only its queue may change the log in %s", wal.ErrOwned, q.inside.Dir))
 }
@@ -160,11 +180,11 @@ func (q *Queue) shutDown() error {
 	q.mu.Unlock()
 	close(q.stop)
 	q.background.Wait()
+	q.awaitWrites()
 
 	q.saving.lock()
 	defer q.saving.unlock()
-	q.awaitWrites()
-	err := q.save()
+	err := q.save(inLog)
 	if err == nil {
 		_ = q.reclaim(worthRotation) // or the next Open does
 	}
@@ -187,13 +207,15 @@ func (q *Queue) front() ID {
 	return q.mu.front
 }
 
-// finished notes that consumers no longer need items of about that size. Requires mu.
-func (q *Queue) finished(size int64) {
-	q.mu.advance()
+// changed notes a change of the ledger. Requires mu.
+func (q *Queue) changed() {
 	q.mu.changes++
-	if q.mu.unsaved == 0 {
-		q.wakeBackground()
-	}
-	q.mu.unsaved += size
+	q.wakeBackground()
+}
+
+// finished notes that a consumer no longer needs some items. Requires mu.
+func (q *Queue) finished() {
+	q.mu.advance()
+	q.changed()
 	q.freed.Fire()
 }

@@ -165,6 +165,17 @@ func (r *rig) drain(name string) ids {
 	return got
 }
 
+// smallShare leaves the log no room for saves, while it has few items.
+var smallShare = queue.Options{MaxBytes: 2000}
+
+// syncToFile is Sync, and checks that the save goes to the file LEDGER.
+func (r *rig) syncToFile() {
+	r.t.Helper()
+	r.disk.Trace()
+	require.NoError(r.t, r.Sync())
+	require.Contains(r.t, r.disk.Trace(), "sync LEDGER")
+}
+
 func (r *rig) stats() queue.Stats {
 	r.t.Helper()
 	s, err := r.Stats()
@@ -269,7 +280,8 @@ func TestEachEndWakesEveryWaiter(t *testing.T) {
 		wal.ErrClosed: func(r *rig) { r.Close() },
 		wal.ErrFailed: func(r *rig) {
 			r.disk.Fail(waltest.Fault{Match: waltest.Call.Changes, Sticky: true})
-			require.Error(r.t, r.Sync())
+			_, err := r.Consumer("b")
+			require.Error(r.t, err)
 		},
 	} {
 		run(t, queue.Options{MaxBytes: 1000}, func(t *testing.T, r *rig) {
@@ -322,12 +334,12 @@ func TestStatsAndInspectShowTheLag(t *testing.T) {
 }
 
 func TestACheckpointHasTheConsumers(t *testing.T) {
-	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+	run(t, smallShare, func(t *testing.T, r *rig) {
 		r.put(4, 10)
 		r.take("a")
 		r.ack("a", 1, 3)
-		require.NoError(t, r.Sync())
-		_, err := r.Log().Checkpoint("copy")
+		r.syncToFile()
+		_, err := r.Checkpoint("copy")
 		require.NoError(t, errors.Join(err, r.Close(), r.disk.RemoveAll("queue"), r.disk.Rename("copy", "queue")))
 		r.open()
 		require.Equal(t, ids{2, 4}, r.take("a"))

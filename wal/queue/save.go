@@ -1,13 +1,31 @@
 package queue
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/tidemark/tidemark/wal"
 )
 
+// This file makes the ledger durable. A save goes into the log if it can: it then shares the sync of the items, and each copy
+// has it. But a log only grows while an old item stays, so the saves of a long outage would push out the items. Hence they get a
+// small share of the log. The others overwrite the file LEDGER, which also works on a full disk.
+
+// itemsPerSave is the number of bytes of items that pay for one byte of saves in the log.
+const itemsPerSave = 32
+
+// A place says where a save should go.
+type place uint8
+
+const (
+	anywhere place = iota
+	inLog          // beyond the share too, unless the disk is full
+)
+
 // Sync returns once all earlier acknowledgements are durable, and so are the attempts and delays. Concurrent calls share one
-// sync. Each save takes space in the log: about 130 bytes, and 1 to 8 for each pending item.
+// sync. Sync works on a full disk too, except on file systems that copy on write.
 //
 // After [wal.ErrNoSpace] or [wal.ErrNotReady], the acknowledgements still count, and the background tries again. The other
 // errors are those of [wal.Log.Append].
@@ -24,55 +42,103 @@ func (q *Queue) Sync() error {
 	if q.saving.saved >= changes {
 		return nil
 	}
-	return q.saveAndReclaim()
+	return q.saveAndReclaim(anywhere)
+}
+
+// Checkpoint is [wal.Log.Checkpoint], and the copy also has all earlier acknowledgements. [Open] opens it as a queue.
+func (q *Queue) Checkpoint(dir string) (last ID, err error) {
+	q.saving.lock()
+	err = q.save(inLog)
+	logged := q.saving.logged
+	q.saving.unlock()
+	switch {
+	case err != nil:
+		return 0, err
+	case !logged:
+		return 0, fmt.Errorf("queue: checkpoint: the log takes no acknowledgements: %w", cmp.Or(q.log.Err(), wal.ErrNoSpace))
+	}
+	return q.log.Checkpoint(dir)
 }
 
 // saveAndReclaim requires saving.
-func (q *Queue) saveAndReclaim() error {
-	if err := q.save(); err != nil {
+func (q *Queue) saveAndReclaim(where place) error {
+	if err := q.save(where); err != nil {
 		return err
 	}
 	_ = q.reclaim(noRotation) // the background tries again, and reports it
 	return nil
 }
 
-// save makes the ledger durable, also on a full disk if it can. Requires saving.
-func (q *Queue) save() error {
-	err := q.writeLedger()
-	if isFull(err) {
-		return q.relieve()
+// save makes the ledger durable. If even the file has no space, it frees some first. Requires saving.
+func (q *Queue) save(where place) error {
+	err := q.writeLedger(where)
+	if !isFull(err) {
+		return err
 	}
-	return err
+	_ = q.truncate(q.front(), noRotation) // it needs no space, and Open takes the missing items for acknowledged
+	return q.withReserve(func() error { return q.writeLedger(where) })
 }
 
-// writeLedger appends the ledger, if it has changed. Requires saving.
-func (q *Queue) writeLedger() error {
+// writeLedger writes the ledger, if it has changed. Requires saving.
+func (q *Queue) writeLedger(where place) error {
+	s := &q.saving
 	q.mu.Lock()
 	changes := q.mu.changes
-	unsaved := q.mu.unsaved
-	if changes == q.saving.saved {
+	if changes == s.saved && (where == anywhere || s.logged) {
 		q.mu.Unlock()
 		return nil
 	}
 	stored := q.mu.export(time.Now())
 	q.mu.Unlock()
+	s.serial++
+	stored.Serial = s.serial
+	encoded := stored.Encode()
 
-	var batch wal.Batch
-	batch.SetMeta(stored.Encode())
-	if _, err := q.log.AppendBatch(&batch); err != nil {
+	var err error
+	logged := where == inLog || s.metaUnsure || q.fitsShare(stored.Front, len(encoded))
+	if logged {
+		err = q.appendLedger(encoded)
+	}
+	if !logged || err != nil && !s.metaUnsure {
+		logged = false
+		err = s.file.write(q.log.Meta(), encoded)
+	}
+	if err != nil {
 		return err
 	}
-	q.saving.saved = changes
-	q.saving.savedAt = stored.Time
-	q.saving.front = stored.Front
+	s.saved = changes
+	s.front = stored.Front
+	s.logged = logged
+	return nil
+}
 
+// fitsShare reports whether the log may take a ledger. One that lets the log drop items pays for itself.
+func (q *Queue) fitsShare(front ID, size int) bool {
+	segmentSize := q.opts.Log.SegmentSize
+	switch {
+	case int64(size) > segmentSize/itemsPerSave: // each new segment would begin with a copy of it
+		return false
+	case front > q.log.LastLSN() || q.hasDeadSegment(front):
+		return true
+	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.mu.stored += int64(batch.Size()) + q.opts.overhead(1)
-	q.written.Fire()
-	q.mu.unsaved -= unsaved
-	if q.mu.unsaved > 0 {
-		q.wakeBackground()
+	return q.mu.owed < min(segmentSize, cmp.Or(q.opts.MaxBytes, segmentSize))
+}
+
+// appendLedger sets the meta. Requires saving.
+func (q *Queue) appendLedger(encoded []byte) error {
+	var batch wal.Batch
+	batch.SetMeta(encoded)
+	if _, err := q.log.AppendBatch(&batch); err != nil {
+		q.saving.metaUnsure = q.saving.metaUnsure || errors.Is(err, wal.ErrUnknownOutcome)
+		return err
 	}
+	q.saving.metaUnsure = false
+	size := int64(len(encoded)) + q.opts.overhead(1)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.mu.stored += size
+	q.mu.owed = min(q.mu.owed, q.opts.Log.SegmentSize) + size*itemsPerSave
 	return nil
 }

@@ -44,10 +44,11 @@ func (q *Queue) rotate() error {
 	if q.log.Stats().Rotations > 0 {
 		return q.log.Rotate()
 	}
-	q.mu.Lock()
-	q.mu.changes++
-	q.mu.Unlock()
-	return q.writeLedger()
+	q.saving.logged = false
+	if err := q.writeLedger(inLog); err != nil || q.saving.logged {
+		return err
+	}
+	return q.log.Err()
 }
 
 // hasDeadSegment reports whether a truncation at front would drop a segment that the log still counts as its own.
@@ -80,7 +81,7 @@ func (q *Queue) keepFilesInLimit(ctx context.Context) {
 		return
 	}
 	defer q.saving.unlock()
-	_ = q.saveAndReclaim() // the background tries again, and reports it
+	_ = q.saveAndReclaim(anywhere) // the background tries again, and reports it
 }
 
 // makeSpace frees what it can for a Put that has found the disk full. It returns only the error of ctx.
@@ -91,56 +92,33 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 	defer q.saving.unlock()
 	front := q.front()
 	if q.hasDeadSegment(front) || q.hasDeadTail(front, anyRotation) {
-		_ = q.relieve() // the next write tells whether it has helped
-	} else {
-		_ = q.reclaim(noRotation) // an archive may have caught up
+		_ = q.save(anywhere) // without it, a crash only forgets counts
 	}
-	if front > q.log.LastLSN() { // no acknowledgement will free more, so the reserve must make up for KeepFree
+	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) }) // the next write tells whether it has helped
+	if front > q.log.LastLSN() {                                              // no acknowledgement will free more, so the reserve must make up for KeepFree
 		q.saving.reserve.Empty()
 	}
 	return nil
 }
 
-// relieve frees space and saves the ledger on a full disk. No Put writes meanwhile, since the log refuses a ledger together
-// with the items of its write. Requires saving.
-func (q *Queue) relieve() error {
-	q.setPaused(true)
-	defer q.setPaused(false)
-	q.awaitWrites()
-	saveErr, err := q.freeAndSave()
-	if isFull(saveErr) || isFull(err) {
+// withReserve calls try. If the disk is full, it gives up the reserve, and tries again. Requires saving.
+func (q *Queue) withReserve(try func() error) error {
+	err := try()
+	if isFull(err) && q.saving.reserve.Size() > 0 {
 		q.saving.reserve.Empty()
-		saveErr, _ = q.freeAndSave()
+		err = try()
 	}
-	q.fillReserve()
-	return saveErr
+	return err
 }
 
-// freeAndSave truncates even if it cannot save. That needs no space, and Open takes the missing items for acknowledged.
-func (q *Queue) freeAndSave() (saveErr, truncateErr error) {
-	front := q.front()
-	saveErr = q.writeLedger()
-	truncateErr = q.truncate(front, anyRotation)
-	if isFull(saveErr) {
-		saveErr = q.writeLedger()
-	}
-	return saveErr, truncateErr
-}
-
-func (q *Queue) setPaused(paused bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.mu.paused = paused
-	q.written.Fire()
-}
-
-// reserveSize is at most KeepFree. So items cannot take the space that an emptied reserve leaves.
-func (q *Queue) reserveSize() int64 { return min(q.opts.Log.KeepFree, defaultKeepFree) }
+// reserveSize is enough for the usual KeepFree, and a few small segments.
+func (q *Queue) reserveSize() int64 { return min(q.opts.Log.KeepFree, defaultKeepFree) + 32<<10 }
 
 func (q *Queue) hasReserve() bool { return q.saving.reserve.Size() >= q.reserveSize() }
 
 // fillReserve holds space that no other program can take, if the disk has it. Requires saving.
 func (q *Queue) fillReserve() {
+	_ = q.saving.file.prepare() // or the next save that needs it does
 	if !q.hasReserve() {
 		_ = q.saving.reserve.Resize(q.reserveSize()) // a later Put wakes the background for another try
 	}

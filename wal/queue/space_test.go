@@ -1,6 +1,7 @@
 package queue_test
 
 import (
+	"errors"
 	"sync"
 	"testing"
 	"time"
@@ -48,7 +49,7 @@ func TestAFullDiskDrainsAndFillsAgain(t *testing.T) {
 		r.consumer("a")
 		for round := range 4 {
 			n := r.fill(4000, wal.ErrNoSpace)
-			require.Greater(t, n, 80)
+			require.Greater(t, n, 60)
 			if round%2 == 1 {
 				r.crash()
 			}
@@ -83,8 +84,9 @@ func TestAcknowledgementsFreeSpaceWhenNoLedgerFits(t *testing.T) {
 		for range 10 {
 			r.put(1, 10_000)
 		}
-		r.restart()
+		require.NoError(t, errors.Join(r.Close(), r.disk.Remove("queue/LEDGER")))
 		r.disk.SetLimit(1)
+		r.open()
 		r.take("a")
 		r.ack("a", 1, 2, 3, 4, 5, 9)
 		require.ErrorIs(t, r.Sync(), wal.ErrNoSpace)

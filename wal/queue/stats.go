@@ -69,21 +69,18 @@ func Inspect(dir string, opts *wal.Options) (Stats, error) {
 		return Stats{}, err
 	}
 	defer log.Close() // it was only read
+	switch meta := log.Meta(); {
+	case meta == nil && log.Recovery().MetaUnknown:
+		return Stats{}, fmt.Errorf("queue: %w: %s has no save that verifies, so its consumers are unknown", wal.ErrCorrupt, dir)
+	case !queuefmt.IsLedger(meta):
+		return Stats{}, fmt.Errorf("queue: %w: the log in %s is no queue", wal.ErrOwned, dir)
+	}
 	for {
-		meta := log.Meta() // before the bounds, which then have all items that it names
-		if meta == nil && log.Recovery().MetaUnknown {
-			return Stats{}, fmt.Errorf("queue: %w: %s has no save that verifies, so its consumers are unknown", wal.ErrCorrupt, dir)
-		}
-		if !queuefmt.IsLedger(meta) {
-			return Stats{}, fmt.Errorf("queue: %w: the log in %s is no queue", wal.ErrOwned, dir)
-		}
-		first, last := log.Bounds()
-		now := time.Now()
-		l, err := loadLedger(meta, first, last, now)
+		f, err := itemsOf(log).findLedger()
 		if err != nil {
 			return Stats{}, fmt.Errorf("queue: %s: %w", dir, err)
 		}
-		s := l.stats(last, now)
+		s := f.stats(f.last, time.Now())
 		err = itemsOf(log).complete(&s)
 		if err == nil || s.First >= log.FirstLSN() {
 			return s, err

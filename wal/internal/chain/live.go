@@ -40,7 +40,7 @@ func (l List) LoadFrom(first LSN) error {
 	return nil
 }
 
-// BytesFrom returns the bytes from record lsn to the end of the log, without the headers and seals of the segments. It reads
+// BytesFrom returns the bytes from record lsn to the end of the log, without the heads and seals of the segments. It reads
 // that record, and loads the later segments. Damage makes the result less exact, and is no error.
 func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
 	if lsn > c.Last.Load() {
@@ -54,7 +54,7 @@ func (c *Chain) BytesFrom(lsn LSN) (size int64, err error) {
 		case err != nil:
 			return 0, err
 		case s.Base() > lsn:
-			size += max(0, s.End.Load()-segment.HeaderSize)
+			size += max(0, s.End.Load()-max(s.First.End, segment.HeaderSize))
 		default:
 			off, err := s.offsetOf(lsn)
 			return size + s.End.Load() - off, err
