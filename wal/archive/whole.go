@@ -51,8 +51,8 @@ func (r *restore) completeMachine(ctx context.Context, front *segment.Front, old
 	return err
 }
 
-// completeQueue lets front begin with the oldest item that the ledger needs. A whole point is left as it is: on a
-// full disk, a queue drops acknowledged items before it can save its ledger.
+// completeQueue lets front begin with the oldest item that the ledger needs. A whole point is left as it is: a queue
+// may drop acknowledged items before its log has the new ledger, as on a full disk.
 func (r *restore) completeQueue(ctx context.Context, front *segment.Front, oldest stretch) error {
 	if r.LSN == 0 && !r.beginsLate {
 		return nil
