@@ -51,12 +51,8 @@ func checkLedger(meta []byte, last segment.LSN) error {
 	if err != nil {
 		return err
 	}
-	next := ledger.Front
-	for _, c := range ledger.Consumers {
-		next = max(next, c.Next)
-	}
-	if next > last+1 {
-		return fmt.Errorf("a consumer has got item %d, but the queue ends at %d", next-1, last)
+	if ledger.Reach() > last {
+		return fmt.Errorf("a consumer has got item %d, but the queue ends at %d", ledger.Reach(), last)
 	}
 	return nil
 }

@@ -2,7 +2,7 @@
 //
 // # Records
 //
-// Each record is an item, and its LSN is the item's ID.
+// Each record is an item, and its LSN is the item's ID. A record without a whole time stands for an item that was lost.
 //
 //	time  i64, little endian  of the Put, in nanoseconds since 1970
 //	data

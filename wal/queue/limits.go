@@ -206,7 +206,12 @@ func (q *Queue) expireInBackground() {
 // expire drops the items that are older than MaxAge, and returns the time until the next one is. Next reports failed reads.
 func (q *Queue) expire() time.Duration {
 	wait := q.opts.MaxAge
-	front, _ := firstKept(q.front(), q.log.LastLSN()+1, func(id ID) (bool, error) {
+	end := q.log.LastLSN() + 1
+	dated, _ := firstKept(q.front(), end, func(id ID) (bool, error) { // an item from the future expires with a later one
+		put, err := q.timeFrom(id)
+		return time.Until(put) <= 0, err
+	})
+	front, _ := firstKept(dated, end, func(id ID) (bool, error) {
 		put, err := q.timeFrom(id)
 		if put.IsZero() {
 			return true, err
@@ -217,6 +222,8 @@ func (q *Queue) expire() time.Duration {
 		wait = min(wait, time.Until(put.Add(q.opts.MaxAge)))
 		return true, nil
 	})
-	q.dropBefore(front)
+	if front > dated {
+		q.dropBefore(front)
+	}
 	return wait
 }

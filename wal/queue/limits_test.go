@@ -11,7 +11,9 @@ import (
 
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
+
 
 func TestRefuseNamesTheSlowestConsumer(t *testing.T) {
 	run(t, queue.Options{MaxBytes: 110_000, WhenFull: queue.Refuse}, func(t *testing.T, r *rig) {
@@ -108,5 +110,26 @@ func TestAnOldItemHoldsBackNewOnes(t *testing.T) {
 		require.Equal(t, ids{2, 3}, r.drain("a"))
 		pass(2 * time.Hour)
 		r.put(1, 10)
+	})
+}
+
+func TestAnItemFromTheFutureExpiresWithALaterOne(t *testing.T) {
+	o := queue.Options{MaxAge: time.Hour, WhenFull: queue.DropOldest}
+	var before *waltest.State
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		pass(1000 * time.Hour)
+		r.put(3, 10)
+		require.NoError(t, r.Close())
+		before = r.disk.State()
+	})
+	run(t, o, func(t *testing.T, r *rig) { // each bubble begins at the same time
+		r.Close()
+		r.disk = before.Newest().Disk()
+		r.open()
+		pass(time.Minute)
+		r.put(1, 10)
+		require.Zero(t, r.stats().Dropped)
+		pass(61 * time.Minute)
+		require.EqualValues(t, 4, r.stats().Dropped)
 	})
 }

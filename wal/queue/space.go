@@ -96,7 +96,7 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 	}
 	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) }) // the next write tells whether it has helped
 	if front > q.log.LastLSN() {                                              // no acknowledgement will free more, so the reserve must make up for KeepFree
-		q.saving.reserve.Empty()
+		q.releaseReserve()
 	}
 	return nil
 }
@@ -105,10 +105,16 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 func (q *Queue) withReserve(try func() error) error {
 	err := try()
 	if isFull(err) && q.saving.reserve.Size() > 0 {
-		q.saving.reserve.Empty()
+		q.releaseReserve()
 		err = try()
 	}
 	return err
+}
+
+// releaseReserve does not wait for a file system that frees space late. The space stays free, since fillReserve needs twice
+// as much. Requires saving.
+func (q *Queue) releaseReserve() {
+	_ = q.saving.reserve.Resize(0) // the next write reports a disk that is still full
 }
 
 // reserveSize is enough for the usual KeepFree, and a few small segments.

@@ -3,11 +3,13 @@ package queue
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 )
+
 
 // Stats describes a queue at one moment.
 type Stats struct {
@@ -109,8 +111,13 @@ func (s items) complete(stats *Stats) (err error) {
 	for i := range stats.Consumers {
 		backlogs = append(backlogs, &stats.Consumers[i].Backlog)
 	}
-	for _, b := range backlogs {
+	slices.SortFunc(backlogs, func(a, b *Backlog) int { return cmp.Compare(a.First, b.First) })
+	for i, b := range backlogs {
 		if b.First > stats.Last {
+			break
+		}
+		if i > 0 && backlogs[i-1].First == b.First {
+			*b = *backlogs[i-1]
 			continue
 		}
 		var sizeErr, timeErr error
