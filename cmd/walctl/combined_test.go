@@ -41,3 +41,14 @@ func TestMachineCombinations(t *testing.T) {
 			"backup in a race", "point in a race"})
 	}
 }
+
+func TestQueueCombinations(t *testing.T) {
+	histories := scale.Pick[uint64](t, 4, 150, 900, 10_000)
+	checks := combined.Run(t, histories, combinedTool, combined.OneQueue, combined.OneQueue, combined.JournaledQueue)
+	if histories >= 150 && !t.Failed() {
+		require.Subset(t, slices.Collect(maps.Keys(checks)), []string{"backup", "export", "plain copy", "repair", "newest point",
+			"kept point", "rehearsed point", "point at an LSN", "retired key", "claim", "bounds", "lost object", "wrong door",
+			"full disk", "damage", "cancelled call", "failed call", "crash in a call", "backup in a race", "point in a race",
+			"full queue", "dropped item", "damaged item", "repeated item", "save in the background"})
+	}
+}

@@ -75,6 +75,7 @@ func (h *history) synced() *archived {
 	if h.shape.HasFiles {
 		return nil
 	}
+	h.syncQueue()
 	if h.archive == nil {
 		h.archive = &archived{store: newStore(), maxHeld: pick[int64](h, 0, 4*segmentSize)}
 		h.startArchiver()
@@ -132,7 +133,7 @@ func (h *history) checkPoints() {
 // snapshot stores one, or fails after its chunk has arrived.
 func (h *history) snapshot() {
 	v := h.logs[0].Now()
-	if h.program.Set() != nil || h.shape.hasMachines || len(v.Records) == 0 {
+	if h.isOwned() || len(v.Records) == 0 {
 		return
 	}
 	a, state := h.synced(), v.Records[len(v.Records)-1]
@@ -174,8 +175,10 @@ func (h *history) rehearse() {
 	h.checkCopy("rehearsed point", disk, logDir, h.codecFrom(without), h.views())
 }
 
-// restoreToLSN may be refused. Otherwise a log ends with that record, and each stream or machine is as it once was.
+// restoreToLSN may be refused. Otherwise a log ends with that record, and each stream, machine or queue
+// is as it once was.
 func (h *history) restoreToLSN() {
+	h.syncQueue() // it may truncate
 	first, last := h.program.Logs()[0].Bounds()
 	if first > last || h.synced() == nil {
 		return
@@ -185,10 +188,14 @@ func (h *history) restoreToLSN() {
 	if errors.Is(err, archive.ErrNoPoint) || err != nil && strings.Contains(err.Error(), "given up damaged records") {
 		return
 	}
-	if errors.Is(err, archive.ErrGap) && h.snapshotEndsAfter(lsn) {
-		return // that point needs an older snapshot, and the archive may begin after it
+	if errors.Is(err, archive.ErrGap) && (h.snapshotEndsAfter(lsn) || h.shape.isQueue && first > 1) {
+		return // that point needs an older snapshot or older items, and the archive may begin after them
 	}
 	h.must(err)
+	if h.shape.isQueue {
+		h.checkQueueCopy("point at an LSN", disk, logDir, lsn, 0)
+		return
+	}
 	for _, v := range h.readCopy("point at an LSN", disk, logDir, h.codecFrom(0)) {
 		if h.program.Set() != nil || h.shape.hasMachines {
 			h.require(h.had[v.Digest()], "no stream or machine has had %v", v)

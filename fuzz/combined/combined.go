@@ -5,7 +5,7 @@
 // step that has touched its files or deleted an object. A new feature adds its steps to the table.
 //
 // The tests are TestCombinations in cmd/walctl, which has the commands, and in adapter/etcdraft, which has
-// raft groups. TestMachineCombinations in cmd/walctl has the shapes of package machine.
+// raft groups. TestMachineCombinations and TestQueueCombinations in cmd/walctl have the shapes of packages machine and queue.
 // A seed fixes the steps, but not the order of the goroutines within one.
 package combined
 
@@ -64,9 +64,21 @@ var machineSteps = append([]step{
 	{"follow", 2, (*history).follow},
 }, steps...)
 
+// queueSteps has all that a history with a queue can do.
+var queueSteps = append([]step{
+	{"work", 10, (*history).workWell},
+	{"idle", 1, (*history).idle},
+	{"race", 3, (*history).raceQueueCalls},
+	{"race and copy", 2, (*history).raceQueueCopy},
+	{"crash in any call", 6, (*history).crashQueue},
+	{"fail calls", 3, (*history).failCalls},
+	{"fill the disk", 1, (*history).fillQueue},
+	{"pass damage", 2, (*history).passDamage},
+}, steps...)
+
 // A history has so many runs of the program, each with its own clock, and so many steps in each. The steps of machines
-// do more, so their runs have fewer.
-const runs, stepsOfRun, machineStepsOfRun = 2, 12, 6
+// and queues do more, so their runs have fewer.
+const runs, stepsOfRun, largeStepsOfRun = 2, 12, 6
 
 // Tool runs walctl on a file system. The error has the messages if the exit code is not 0.
 type Tool func(fsys wal.FS, stdin string, args ...string) (stdout string, err error)

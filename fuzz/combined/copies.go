@@ -14,7 +14,7 @@ import (
 
 // This file makes and reads the copies on the program's own disk.
 
-const backupDir = "backup"
+const backupDir, scratchDir = "backup", "scratch"
 
 // backup is the last one that was reported as good.
 type backup struct {
@@ -71,6 +71,7 @@ func (h *history) checkBackup() {
 
 func (h *history) tryBackup() (err error) {
 	if h.tool != nil && h.oneIn(2) {
+		h.syncQueue()
 		_, err = h.tool(h.disk.FS(), "", "backup", logDir, backupDir)
 	} else {
 		err = h.program.Checkpoint(backupDir)
@@ -99,6 +100,7 @@ func (h *history) export() {
 	if h.tool == nil {
 		return
 	}
+	h.syncQueue()
 	what, args, codec := "export", []string{"export", logDir, "-"}, h.codecFrom(0)
 	if !h.compresses && h.oneIn(2) {
 		what = "plain copy"

@@ -56,6 +56,7 @@ type history struct {
 
 	racers   []*racer
 	versions []version
+	queue    queueModel
 
 	backup  backup
 	archive *archived // nil: there is none
@@ -64,6 +65,7 @@ type history struct {
 func newHistory(seed uint64, shape *Shape, tool Tool, scratch string, checks map[string]int) *history {
 	h := &history{seed: seed, random: rand.New(rand.NewPCG(seed, 65)), shape: shape, tool: tool, scratch: scratch, checks: checks,
 		disk: waltest.New(512), had: map[uint64]bool{}, versions: []version{{0, emptyView}}}
+	h.queue.Queue = oracle.NewQueue()
 	h.compresses = h.oneIn(3)
 	if h.oneIn(2) {
 		h.keys = []wal.Key{{1}}
@@ -85,8 +87,11 @@ func (h *history) run(t *testing.T) {
 	defer h.kill()
 	h.start()
 	table, n := steps, stepsOfRun
-	if h.shape.hasMachines {
-		table, n = machineSteps, machineStepsOfRun
+	switch {
+	case h.shape.hasMachines:
+		table, n = machineSteps, largeStepsOfRun
+	case h.shape.isQueue:
+		table, n = queueSteps, largeStepsOfRun
 	}
 	for range n {
 		h.step(table)
@@ -122,18 +127,26 @@ func (h *history) must(err error) {
 func (h *history) place(disk *waltest.Disk, dir string, codec *wal.Codec) Place {
 	disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Link }})
 	o := wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree}
-	return Place{disk, dir, o, h.seed, &h.versions}
+	return Place{Disk: disk, Dir: dir, Options: o, seed: h.seed, versions: &h.versions}
 }
 
 func (h *history) start() {
 	h.codec = h.newCodec(func() []wal.Key { return h.keys[h.retired:] })
 	at := h.place(h.disk, logDir, h.codec)
 	at.Options.AwaitArchive = h.archive != nil
+	if h.shape.isQueue {
+		at.limits = h.drawLimits()
+	}
 	program, err := h.shape.Open(at)
 	h.must(err)
 	h.program = program
 	synctest.Wait()
-	h.judge()
+	if h.shape.isQueue {
+		h.queue.Restart(h.readQueue(h.shape, h.disk, logDir))
+		h.observe()
+	} else {
+		h.judge()
+	}
 	if h.archive != nil {
 		h.startArchiver()
 	}
@@ -142,6 +155,10 @@ func (h *history) start() {
 // stop ends the program in order.
 func (h *history) stop() {
 	h.closeArchiver()
+	if h.shape.isQueue {
+		h.observe()
+		h.must(h.saveBy(h.queued().queue.Close))
+	}
 	h.must(h.program.Close())
 	h.program = nil
 }
@@ -158,6 +175,10 @@ func (h *history) kill() {
 
 // judge compares the logs with the model. It settles what a crash or a failed call has left open.
 func (h *history) judge() {
+	if h.shape.isQueue {
+		h.judgeQueue()
+		return
+	}
 	for i, model := range h.logs {
 		v, err := h.program.Read(i)
 		h.must(err)
@@ -182,6 +203,9 @@ func (h *history) begin(log int, o oracle.Op) int {
 
 // try makes an operation. After an error the model allows both outcomes.
 func (h *history) try(log int, o oracle.Op) error {
+	if h.shape.isQueue {
+		return h.tryQueue(o)
+	}
 	n := h.begin(log, o)
 	err := h.program.Do(log, o)
 	h.say("log %d: %v: %v", log, o, err)

@@ -3,6 +3,7 @@ package combined
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"sync"
@@ -26,41 +27,48 @@ type racer struct {
 	seen   oracle.View // by a view after the call
 }
 
+// starter starts the goroutines of a race.
+type starter struct {
+	sync.WaitGroup
+	random *rand.Rand
+}
+
+func (s *starter) soon(do func()) {
+	turns := s.random.IntN(1 << s.random.IntN(7))
+	s.Go(func() {
+		for range turns {
+			runtime.Gosched()
+		}
+		do()
+	})
+}
+
 // race makes concurrent calls and saves, and runs beside meanwhile. It cancels some calls, and the saves may fail.
 // The next judge takes the calls into the model.
 func (h *history) race(beside func()) {
 	p, fails := h.program.(*machines), h.oneIn(3)
 	p.saves.fail.Store(fails)
 	h.disk.OnChange(func(waltest.Call) { runtime.Gosched() })
-	var all sync.WaitGroup
-	soon := func(do func()) {
-		turns := h.random.IntN(1 << h.random.IntN(7))
-		all.Go(func() {
-			for range turns {
-				runtime.Gosched()
-			}
-			do()
-		})
-	}
+	all := starter{random: h.random}
 	for range 2 + h.random.IntN(8) {
 		r := &racer{log: h.random.IntN(len(p.all)), op: oracle.Draw(h.random, oracle.Append, emptyView)}
 		h.racers = append(h.racers, r)
 		ctx, cancel := context.WithCancel(h.t.Context())
 		defer cancel()
-		soon(func() {
+		all.soon(func() {
 			r.result, r.err = p.call(ctx, r.log, r.op)
 			r.seen, _ = p.Read(r.log) // no state has had the view of an error
 		})
 		if h.oneIn(3) {
-			soon(cancel)
+			all.soon(cancel)
 		}
 	}
 	saveErrs := make([]error, h.random.IntN(3))
 	for i := range saveErrs {
 		m := pick(h, p.all...)
-		soon(func() { saveErrs[i] = m.Save(h.t.Context()) })
+		all.soon(func() { saveErrs[i] = m.Save(h.t.Context()) })
 	}
-	soon(beside)
+	all.soon(beside)
 	all.Wait()
 	for _, m := range p.all {
 		err := m.Sync(h.t.Context())

@@ -6,6 +6,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
+	"github.com/tidemark/tidemark/wal/queue"
 	"github.com/tidemark/tidemark/wal/streams"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -20,7 +21,7 @@ type Shape struct {
 	Copy     *Shape // that a copy has, with the first logs; nil: this one
 	HasFiles bool   // the logs need files that only Program.Checkpoint copies
 
-	hasMachines bool
+	hasMachines, isQueue bool
 }
 
 // Place is where a program runs.
@@ -29,8 +30,9 @@ type Place struct {
 	Dir     string
 	Options wal.Options
 
-	seed     uint64     // of the history
-	versions *[]version // that its store has saved
+	seed     uint64        // of the history
+	versions *[]version    // that its store has saved
+	limits   queue.Options // of a queue; a copy has none
 }
 
 func (at Place) isCopy() bool { return at.Options.MustExist }

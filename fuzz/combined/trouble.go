@@ -32,7 +32,7 @@ func (h *history) crash() {
 }
 
 func (h *history) killAndStart() {
-	isOwned := h.program.Set() != nil || h.shape.hasMachines
+	isOwned := h.isOwned()
 	h.kill()
 	if h.oneIn(2) {
 		h.say("the power fails")
@@ -48,7 +48,12 @@ func (h *history) killAndStart() {
 	h.start()
 }
 
-// appendPlainly takes the set or the machine for a log. The next start shows whether that has done harm.
+// isOwned reports whether a set, a machine or a queue writes the log.
+func (h *history) isOwned() bool {
+	return h.program.Set() != nil || h.shape.hasMachines || h.shape.isQueue
+}
+
+// appendPlainly takes the set, the machine or the queue for a log. The next start shows whether that has done harm.
 func (h *history) appendPlainly() {
 	at := h.place(h.disk, logDir, h.codec)
 	if p, err := OneLog.Open(at); err == nil {
@@ -114,6 +119,10 @@ func (h *history) outage() {
 // fillDisk appends until the disk is full, and drops all records. Then the archive catches up, or the
 // program gives it up. Appends must succeed again.
 func (h *history) fillDisk() {
+	if h.shape.isQueue {
+		h.fillQueue()
+		return
+	}
 	if h.shape.hasMachines {
 		h.appendToAll() // the first call allocates the reserve
 		// A store takes no space on this disk. Its log grows only while its saves fail, up to the race below.
@@ -228,11 +237,16 @@ type frame struct {
 
 // oldRecords returns the records that the backup has too, except for the heads and the newest segment.
 // Damage there costs more than a record.
-func (h *history) oldRecords() (list []frame) {
+func (h *history) oldRecords() []frame {
+	segments := h.program.Logs()[0].Segments()
+	return h.recordsIn(backupDir, segments[:max(0, len(segments)-1)])
+}
+
+// recordsIn returns the records that dir has of these segments, except for the heads.
+func (h *history) recordsIn(dir string, segments []wal.SegmentInfo) (list []frame) {
 	log := h.program.Logs()[0]
-	segments := log.Segments()
-	for _, s := range segments[:max(0, len(segments)-1)] {
-		data, err := h.disk.ReadFile(filepath.Join(backupDir, filepath.Base(s.Path)))
+	for _, s := range segments {
+		data, err := h.disk.ReadFile(filepath.Join(dir, filepath.Base(s.Path)))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -2,7 +2,7 @@
 //
 // An [Op] changes a [View], the contents of a log. A [History] has the view after each operation, and knows
 // which of them the log has promised to keep. Its [Bounds] say whether a crash or a failed call can have
-// left a given view.
+// left a given view. A [Queue] is the judge for package queue.
 package oracle
 
 import (
