@@ -70,7 +70,8 @@ func (p *queued) Read(int) (oracle.View, error) {
 
 func (p *queued) stats() oracle.QueueState {
 	stats, _ := p.queue.Stats() // these fields need no disk
-	s := oracle.QueueState{First: stats.First, Last: stats.Last, Dropped: stats.Dropped, Consumers: map[string]oracle.ConsumerState{}}
+	s := oracle.QueueState{First: stats.First, Last: stats.Last, Dropped: stats.Dropped}
+	s.Consumers = map[string]oracle.ConsumerState{}
 	for _, c := range stats.Consumers {
 		s.Consumers[c.Name] = oracle.ConsumerState{First: c.First, Lag: c.Lag, Dropped: c.Dropped, Damaged: c.Damaged}
 	}
