@@ -36,7 +36,8 @@ part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd ben
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
 part engines "Pebble and goleveldb in waltest's crash test" 'go test -C fuzz/engines . -scale ci -v -timeout 30m' fuzz/engines "$log"
-part machines '20,000 histories of state machines, with codecs, copies and troubles' machine_combinations 'cmd fuzz/combined fuzz/oracle' "$log"
+part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
+part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
 part kernel 'power cuts and odd situations on real file systems, and a soak' on_real_systems 'fuzz/kill fuzz/world fuzz/soak fuzz/histories' "$log"
 part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its path' as_nobody "$root"
@@ -141,9 +142,9 @@ log_at_ci() {
 crashes_at_ci() { TEST_SCALE=ci go test ./fuzz/... ./examples/... -timeout 30m; }
 
 # A history keeps only one processor busy, so two processes take half of the seeds each.
-machine_combinations() {
+combinations_of() {
 	printf '%s\n' 1 10001 | GOGC=400 xargs -P 2 -n 1 \
-		go test ./cmd/walctl -run '^TestMachineCombinations$' -count 1 -cpu 1 -timeout 50m -v -scale long -combined.seed
+		go test ./cmd/walctl -run "^Test${1}Combinations\$" -count 1 -cpu 1 -timeout 50m -v -scale long -combined.seed
 }
 
 long_combinations() {

@@ -91,11 +91,10 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 	}
 	defer q.saving.unlock()
 	front := q.front()
-	if q.hasDeadSegment(front) || q.hasDeadTail(front, anyRotation) {
-		_ = q.save(anywhere) // without it, a crash only forgets counts
-	}
-	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) }) // the next write tells whether it has helped
-	if front > q.log.LastLSN() {                                              // no acknowledgement will free more, so the reserve must make up for KeepFree
+	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
+	_ = q.save(anywhere)
+	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) })
+	if front > q.log.LastLSN() { // no acknowledgement will free more, so the reserve must make up for KeepFree
 		q.releaseReserve()
 	}
 	return nil
