@@ -388,6 +388,9 @@ func (f *file) Close() error {
 	} else if err != nil && f.isLive() {
 		f.dir.journal.keep(f.target, err)
 	}
+	if f.buffered {
+		f.dir.noteIncomplete(f.name, errors.Join(f.failed, err))
+	}
 	f.last, f.failed = 0, errors.New("journal: the file is closed")
 	if f.follows {
 		f.dir.track(f.name, nil)

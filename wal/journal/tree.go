@@ -120,6 +120,8 @@ type directory struct {
 
 	mu       sync.Mutex
 	segments map[string]*file // the open files that may use the journal
+
+	incomplete map[string]error // closed segments with bytes that only the journal has, and why
 }
 
 // register reports whether d may keep its lock, which takes a descriptor. The first few logs do, so
@@ -204,6 +206,16 @@ func (d *directory) track(name string, f *file) {
 	}
 }
 
+// noteIncomplete makes Open refuse a segment. A reader would take its missing bytes for damage.
+func (d *directory) noteIncomplete(name string, why error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.incomplete == nil {
+		d.incomplete = map[string]error{}
+	}
+	d.incomplete[name] = why
+}
+
 // segment returns the open segment with that name, or nil.
 func (d *directory) segment(name string) *file {
 	d.mu.Lock()
@@ -250,6 +262,12 @@ func (d *directory) Open(name string, mode vfs.Mode) (f vfs.File, err error) {
 		return d.FS.Open(name, mode) // a reader need not wait for a sync
 	}
 	err = d.settled(name, func() error {
+		d.mu.Lock()
+		why := d.incomplete[name]
+		d.mu.Unlock()
+		if why != nil {
+			return why
+		}
 		f, err = d.FS.Open(name, mode)
 		return err
 	})

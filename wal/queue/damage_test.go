@@ -4,19 +4,25 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/journal"
 	"github.com/tidemark/tidemark/wal/queue"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
+
 
 // spoil overwrites n bytes of the files, from the last place with that text on.
 func (r *rig) spoil(text string, n int) {
@@ -142,4 +148,32 @@ func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
 		r.crash()
 		require.Equal(t, ids{1, 2, 3}, r.take("a"))
 	})
+}
+
+// A journal puts off the writes of a segment. If one fails, only the journal has the items until the next start.
+func TestAFailedWriteUnderAJournalIsNoDamage(t *testing.T) {
+	for at := range 12 {
+		synctest.Test(t, func(t *testing.T) {
+			disk := waltest.New(4096)
+			j, err := journal.Open("root", &journal.Options{FS: disk.FS(), Sharing: journal.Always})
+			require.NoError(t, err)
+			defer j.Close()
+			log := wal.Options{FS: j.FS(), SegmentSize: 8 << 10, Logger: slog.New(slog.DiscardHandler)}
+			q, err := queue.Open("root/queue", &queue.Options{Log: log, Damaged: func(d queue.Damage) { t.Error(at, d) }})
+			require.NoError(t, err)
+			defer q.Close()
+			r := &rig{Queue: q, t: t}
+			r.consumer("a")
+			disk.Fail(waltest.Fault{At: at, Match: func(c waltest.Call) bool {
+				return c.Op == waltest.Write && strings.Contains(c.Name, "queue") && strings.HasSuffix(c.Name, ".seg")
+			}})
+			for n := 0; n < 40 && err == nil; n++ {
+				err = r.tryPut(1, 1000)
+			}
+			pass(time.Minute)
+			require.Equal(t, 1, disk.Failed())
+			c, _, _ := takeAll(q, "a")
+			require.EqualValues(t, q.Log().LastLSN(), c.Lag())
+		})
+	}
 }
