@@ -50,7 +50,7 @@ var diagram = []row{
 	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
 	{"internal/storetest", "wal/archive"},                 // for tests
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
-	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner segment internal/vfs"},
+	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},

@@ -60,7 +60,7 @@ func (q *Queue) findOrAdd(name string) (c *Consumer, isNew bool, err error) {
 	defer q.mu.Unlock()
 	c = q.mu.consumers[name]
 	switch {
-	case q.mu.closed:
+	case q.isClosed():
 		return nil, false, wal.ErrClosed
 	case c != nil:
 		return c, false, nil
@@ -100,7 +100,7 @@ func (q *Queue) giveUp(name string) error {
 	defer q.mu.Unlock()
 	c := q.mu.consumers[name]
 	switch {
-	case q.mu.closed:
+	case q.isClosed():
 		return wal.ErrClosed
 	case c == nil:
 		return fmt.Errorf("%w: %q", ErrNoConsumer, name)
@@ -183,7 +183,7 @@ func (c *Consumer) DropBefore(id ID) error {
 // check returns nil if c is in use, and has got these items. Requires q.mu.
 func (c *Consumer) check(ids ...ID) error {
 	switch {
-	case c.q.mu.closed:
+	case c.q.isClosed():
 		return wal.ErrClosed
 	case c.cursor.deleted:
 		return fmt.Errorf("%w: %q was deleted", ErrNoConsumer, c.Name())

@@ -23,7 +23,6 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-
 // spoil overwrites n bytes of the files, from the last place with that text on.
 func (r *rig) spoil(text string, n int) {
 	r.t.Helper()

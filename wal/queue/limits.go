@@ -6,15 +6,20 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/spin"
 	"github.com/tidemark/tidemark/wal"
 )
 
 // usage estimates how close the queue is to its limits, and errs towards full. So a Put reads the disk only near a limit.
+// It has its own lock, so that producers and consumers do not wait for each other.
 type usage struct {
+	spin.Mutex
 	stored  int64     // bytes from the front on at the last measurement, plus all that were written since
 	writing int64     // bytes of admitted items whose writes have not ended
+	owed    int64     // bytes of items that have yet to pay for the saves in the log
 	oldest  time.Time // no item is older
 	waiting int       // calls of Put that wait for room
+	refused uint64
 }
 
 // admit returns nil once the caller may write items of that size.
@@ -22,48 +27,50 @@ func (q *Queue) admit(ctx context.Context, size int64) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	q.mu.Lock()
-	if q.mu.waiting == 0 && !q.mu.closed && q.hasRoom(size) {
-		q.mu.writing += size
-		q.mu.Unlock()
+	q.usage.Lock()
+	if q.usage.waiting == 0 && !q.isClosed() && q.hasRoom(size) {
+		q.usage.writing += size
+		q.usage.Unlock()
 		return nil
 	}
-	q.mu.waiting++
-	q.mu.Unlock()
+	q.usage.waiting++
+	q.usage.Unlock()
 
 	err := q.awaitRoom(ctx, size)
 
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.mu.waiting--
+	q.usage.Lock()
+	defer q.usage.Unlock()
+	q.usage.waiting--
 	switch {
 	case err == ErrFull:
-		q.mu.refused++
+		q.usage.refused++
 		return q.whyFull(size)
 	case err != nil && err == ctx.Err() && !q.hasRoom(size):
-		q.mu.refused++
+		q.usage.refused++
 		return fmt.Errorf("%w: %w", q.whyFull(size), err)
 	}
 	return err
 }
 
-// hasRoom requires mu.
+// hasRoom requires usage.
 func (q *Queue) hasRoom(size int64) bool {
-	fits := q.opts.MaxBytes == 0 || size <= q.opts.MaxBytes-q.mu.stored-q.mu.writing
-	return q.opts.WhenFull == DropOldest || fits && !q.isOld(q.mu.oldest)
+	fits := q.opts.MaxBytes == 0 || size <= q.opts.MaxBytes-q.usage.stored-q.usage.writing
+	return q.opts.WhenFull == DropOldest || fits && !q.isOld(q.usage.oldest)
 }
 
 func (q *Queue) isOld(put time.Time) bool {
 	return q.opts.MaxAge > 0 && time.Since(put) > q.opts.MaxAge
 }
 
-// whyFull requires mu.
+// whyFull requires usage.
 func (q *Queue) whyFull(size int64) error {
 	holder := "the queue has no consumer"
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if c := q.mu.slowest(); c != nil {
 		holder = fmt.Sprintf("consumer %q needs item %d", c.name, c.oldest())
 	}
-	if q.isOld(q.mu.oldest) {
+	if q.isOld(q.usage.oldest) {
 		return fmt.Errorf("%w: an item is older than MaxAge, %v; %s", ErrFull, q.opts.MaxAge, holder)
 	}
 	return fmt.Errorf("%w: %d bytes more would exceed MaxBytes, %d; %s", ErrFull, size, q.opts.MaxBytes, holder)
@@ -102,24 +109,24 @@ func (q *Queue) tryAdmit(size int64) (bool, error) {
 	if err := q.inside.Line.Ended(); err != nil {
 		return false, err
 	}
-	q.mu.Lock()
+	q.usage.Lock()
 	roomy := q.hasRoom(size)
-	exact := q.mu.writing == 0 // an item that is written during a measurement may count twice
-	q.mu.Unlock()
+	exact := q.usage.writing == 0 // an item that is written during a measurement may count twice
+	q.usage.Unlock()
 	if !roomy {
 		if err := q.measure(); err != nil {
 			return false, err
 		}
 	}
 
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	empty := q.mu.writing == 0 && q.mu.front > q.log.LastLSN()
+	q.usage.Lock()
+	defer q.usage.Unlock()
+	empty := q.usage.writing == 0 && q.front() > q.log.LastLSN()
 	switch {
-	case q.mu.closed:
+	case q.isClosed():
 		return false, wal.ErrClosed
 	case roomy || empty || q.hasRoom(size):
-		q.mu.writing += size
+		q.usage.writing += size
 		return true, nil
 	case q.opts.WhenFull == Refuse && exact:
 		return false, ErrFull
@@ -130,10 +137,10 @@ func (q *Queue) tryAdmit(size int64) (bool, error) {
 // measure replaces the estimates of usage. Requires limiting.
 func (q *Queue) measure() error {
 	for {
-		q.mu.Lock()
-		front := q.mu.front
-		estimate := q.mu.stored
-		q.mu.Unlock()
+		q.usage.Lock()
+		estimate := q.usage.stored
+		q.usage.Unlock()
+		front := q.front()
 		stored, oldest, err := q.usageFrom(front)
 		switch {
 		case err != nil && front < q.log.FirstLSN():
@@ -141,10 +148,10 @@ func (q *Queue) measure() error {
 		case err != nil:
 			return fmt.Errorf("queue: measure the items from %d on: %w", front, err)
 		}
-		q.mu.Lock()
-		q.mu.stored += stored - estimate
-		q.mu.oldest = cmp.Or(oldest, time.Now())
-		q.mu.Unlock()
+		q.usage.Lock()
+		q.usage.stored += stored - estimate
+		q.usage.oldest = cmp.Or(oldest, time.Now())
+		q.usage.Unlock()
 		return nil
 	}
 }
@@ -179,15 +186,15 @@ func (q *Queue) dropExcess(keep ID) {
 }
 
 func (q *Queue) isOver() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.mu.stored > q.opts.MaxBytes
+	q.usage.Lock()
+	defer q.usage.Unlock()
+	return q.usage.stored > q.opts.MaxBytes
 }
 
 func (q *Queue) dropBefore(id ID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if id > q.mu.front && !q.mu.closed {
+	if id > q.mu.front && !q.isClosed() {
 		q.mu.dropBefore(id)
 		q.finished()
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
-
 func TestRefuseNamesTheSlowestConsumer(t *testing.T) {
 	run(t, queue.Options{MaxBytes: 110_000, WhenFull: queue.Refuse}, func(t *testing.T, r *rig) {
 		r.consumer("slow")

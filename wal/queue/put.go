@@ -134,14 +134,14 @@ func (q *Queue) finishAlone(w write, size int64) {
 
 // endWrite follows each successful admit.
 func (q *Queue) endWrite(first ID, size int64, err error) {
-	q.mu.Lock()
-	q.mu.writing -= size
+	q.usage.Lock()
+	q.usage.writing -= size
 	if err == nil {
-		q.mu.stored += size
-		q.mu.owed = max(0, q.mu.owed-size)
+		q.usage.stored += size
+		q.usage.owed = max(0, q.usage.owed-size)
 	}
-	over := q.opts.MaxBytes > 0 && q.mu.stored > q.opts.MaxBytes
-	q.mu.Unlock()
+	over := q.opts.MaxBytes > 0 && q.usage.stored > q.opts.MaxBytes
+	q.usage.Unlock()
 	q.written.Fire()
 	if err != nil {
 		return
@@ -158,9 +158,9 @@ func (q *Queue) endWrite(first ID, size int64, err error) {
 func (q *Queue) awaitWrites() {
 	for {
 		written := q.written.Arm()
-		q.mu.Lock()
-		writing := q.mu.writing
-		q.mu.Unlock()
+		q.usage.Lock()
+		writing := q.usage.writing
+		q.usage.Unlock()
 		if writing == 0 {
 			return
 		}

@@ -44,15 +44,13 @@ type Queue struct {
 		file       ledgerFile
 		reserve    *reserve.File
 	}
-	mu struct { // never held during I/O
+	usage usage
+	_     [64]byte // keeps the two busy locks in different cache lines
+	mu    struct { // never held during I/O
 		sync.Mutex
 		ledger
-		usage
 		consumers map[string]*Consumer
 		changes   uint64 // of the ledger
-		owed      int64  // bytes of items that have yet to pay for the saves in the log
-		refused   uint64
-		closed    bool
 	}
 }
 
@@ -118,7 +116,7 @@ func open(dir string, o Options) (*Queue, error) {
 
 func (q *Queue) load() error {
 	q.mu.consumers = map[string]*Consumer{}
-	q.mu.stored = min(q.opts.MaxBytes, math.MaxInt64/2) // so the first Put measures
+	q.usage.stored = min(q.opts.MaxBytes, math.MaxInt64/2) // so the first Put measures
 	s := &q.saving
 	s.file = ledgerFile{log: q.inside, inForce: queuefmt.NoSlot}
 	if len(q.log.Meta()) == 0 { // wal.Open has refused such a log unless it is empty
@@ -175,9 +173,6 @@ func (q *Queue) Err() error { return q.log.Err() }
 func (q *Queue) Close() error { return q.close() }
 
 func (q *Queue) shutDown() error {
-	q.mu.Lock()
-	q.mu.closed = true
-	q.mu.Unlock()
 	close(q.stop)
 	q.background.Wait()
 	q.awaitWrites()
@@ -189,6 +184,16 @@ func (q *Queue) shutDown() error {
 		_ = q.reclaim(worthRotation) // or the next Open does
 	}
 	return cmp.Or(err, q.log.Close())
+}
+
+// isClosed reports whether Close has begun. If it is false under usage or mu, Close sees what the holder changes.
+func (q *Queue) isClosed() bool {
+	select {
+	case <-q.stop:
+		return true
+	default:
+		return false
+	}
 }
 
 // sleep returns false once Close has begun.

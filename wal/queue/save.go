@@ -32,9 +32,8 @@ const (
 func (q *Queue) Sync() error {
 	q.mu.Lock()
 	changes := q.mu.changes
-	closed := q.mu.closed
 	q.mu.Unlock()
-	if closed {
+	if q.isClosed() {
 		return wal.ErrClosed
 	}
 	q.saving.lock()
@@ -121,9 +120,9 @@ func (q *Queue) fitsShare(front ID, size int) bool {
 	case front > q.log.LastLSN() || q.hasDeadSegment(front):
 		return true
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.mu.owed < min(segmentSize, cmp.Or(q.opts.MaxBytes, segmentSize))
+	q.usage.Lock()
+	defer q.usage.Unlock()
+	return q.usage.owed < min(segmentSize, cmp.Or(q.opts.MaxBytes, segmentSize))
 }
 
 // appendLedger sets the meta. Requires saving.
@@ -136,9 +135,9 @@ func (q *Queue) appendLedger(encoded []byte) error {
 	}
 	q.saving.metaUnsure = false
 	size := int64(len(encoded)) + q.opts.overhead(1)
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.mu.stored += size
-	q.mu.owed = min(q.mu.owed, q.opts.Log.SegmentSize) + size*itemsPerSave
+	q.usage.Lock()
+	defer q.usage.Unlock()
+	q.usage.stored += size
+	q.usage.owed = min(q.usage.owed, q.opts.Log.SegmentSize) + size*itemsPerSave
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-
 // Stats describes a queue at one moment.
 type Stats struct {
 	Backlog        // of the slowest consumer; without consumers, all items
@@ -49,10 +48,12 @@ func (q *Queue) Stats() (Stats, error) {
 	for {
 		q.mu.Lock()
 		s := q.mu.stats(q.log.LastLSN(), time.Now())
-		s.MaxBytes = q.opts.MaxBytes
-		s.Refused = q.mu.refused
-		s.Blocked = q.mu.waiting
 		q.mu.Unlock()
+		s.MaxBytes = q.opts.MaxBytes
+		q.usage.Lock()
+		s.Refused = q.usage.refused
+		s.Blocked = q.usage.waiting
+		q.usage.Unlock()
 		err := q.complete(&s)
 		if err == nil || s.First >= q.log.FirstLSN() {
 			return s, err
