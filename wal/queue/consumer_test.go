@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -124,6 +125,7 @@ func TestTheSavesOfAnOutagePushOutNoItem(t *testing.T) {
 			r.put(items, 10)
 			c := r.consumer("a")
 			r.take("a")
+			synctest.Wait() // for the next segment
 			used := r.disk.Used()
 			for range 400 {
 				require.NoError(t, errors.Join(c.Nack(1, time.Minute), r.Sync()))
