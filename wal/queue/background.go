@@ -17,15 +17,16 @@ func (q *Queue) wakeBackground() {
 	}
 }
 
-// saveInBackground sleeps while there is nothing to save or to free.
+// saveInBackground sleeps while there is nothing to save or to free. While an archive or a hold keeps space, it polls.
 func (q *Queue) saveInBackground(w *warner) {
 	defer func() { w.reportDrops(q.dropped()) }()
 	var retry <-chan time.Time
 	for {
 		last := q.log.LastLSN()
+		woken := false
 		select {
 		case <-q.wake:
-			last = 0
+			woken = true
 		case <-retry:
 		case <-q.stop:
 			return
@@ -34,7 +35,7 @@ func (q *Queue) saveInBackground(w *warner) {
 			return
 		}
 		rotation := int64(noRotation)
-		if last == q.log.LastLSN() { // the queue is idle
+		if !woken && last == q.log.LastLSN() { // the queue is idle
 			rotation = worthRotation
 		}
 		done, err := q.tend(rotation)
@@ -52,7 +53,7 @@ func (q *Queue) tend(rotation int64) (done bool, err error) {
 	defer q.saving.unlock()
 	err = q.save(anywhere)
 	if err == nil {
-		err = q.reclaim(rotation)
+		err = q.withReserve(func() error { return q.reclaim(rotation) })
 	}
 	q.fillReserve()
 	return err == nil && !q.hasLeftovers(), err

@@ -139,6 +139,7 @@ func (c *Consumer) Ack(ids ...ID) error {
 		c.cursor.remove(id)
 	}
 	if len(c.cursor.pending) < before {
+		c.q.mu.acks += int64(before - len(c.cursor.pending))
 		c.q.finished()
 	}
 	return nil

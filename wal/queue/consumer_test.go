@@ -269,3 +269,32 @@ func TestAFailedReadCostsNoItem(t *testing.T) {
 		require.EqualValues(t, 2, r.stats().Consumers[0].Dropped)
 	})
 }
+
+func TestTheSavesOfACrashLoopPushOutNoItem(t *testing.T) {
+	run(t, queue.Options{MaxBytes: 20_000, WhenFull: queue.DropOldest}, func(t *testing.T, r *rig) {
+		r.put(1, 15_000)
+		for range 12 {
+			for range 10 {
+				require.NoError(t, errors.Join(r.consumer("a").Nack(r.next("a").ID, 0), r.Sync()))
+			}
+			r.crash()
+		}
+		r.put(1, 10)
+		require.Equal(t, ids{1, 2}, r.take("a"))
+	})
+}
+
+func TestACopyOfTheLogLacksFewAcknowledgements(t *testing.T) {
+	run(t, queue.Options{MaxBytes: 1 << 20}, func(t *testing.T, r *rig) {
+		r.put(500, 0)
+		for range 499 {
+			r.ack("a", r.next("a").ID)
+			require.NoError(t, r.Sync())
+		}
+		_, err := r.Log().Checkpoint("copy")
+		require.NoError(t, err)
+		s, err := queue.Inspect("copy", &r.opts.Log)
+		require.NoError(t, err)
+		require.Less(t, s.Consumers[0].Lag, uint64(150))
+	})
+}

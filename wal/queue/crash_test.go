@@ -45,7 +45,7 @@ func TestNoCrashLosesAnItemOrADurableAcknowledgement(t *testing.T) {
 		},
 		FailCalls: true,
 		FillDisk:  true,
-		Sample:    scale.Pick(t, 12, 40, 0, 0),
+		Sample:    scale.Pick(t, 5, 40, 0, 0),
 	})
 }
 

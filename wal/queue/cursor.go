@@ -96,7 +96,11 @@ func (c *cursor) handBack(id ID, now time.Time, delay time.Duration) {
 		return
 	}
 	p := &c.pending[at]
-	if until := now.Add(now.Sub(p.retried)); delay > 0 && !p.retried.IsZero() && until.After(c.newUntil) {
+	until := now.Add(now.Sub(p.retried))
+	switch {
+	case delay == 0:
+		c.newUntil = time.Time{}
+	case !p.retried.IsZero() && until.After(c.newUntil):
 		c.newUntil = until
 	}
 	c.cancelRepeat(p)

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,6 +27,7 @@ import (
 // spoil overwrites n bytes of the files, from the last place with that text on.
 func (r *rig) spoil(text string, n int) {
 	r.t.Helper()
+	synctest.Wait()
 	entries, err := r.disk.ReadDir("queue")
 	require.NoError(r.t, err)
 	for _, e := range slices.Backward(entries) {
@@ -130,7 +132,7 @@ func TestTheFilesOfAMovedDirectoryAreNotDamaged(t *testing.T) {
 }
 
 func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
-	run(t, smallShare, func(t *testing.T, r *rig) {
+	run(t, smallBudget, func(t *testing.T, r *rig) {
 		r.put(1, 10)
 		r.consumer("a")
 		_, err := r.Checkpoint("copy")
@@ -142,6 +144,15 @@ func TestTheFileCannotAcknowledgeItemsThatTheLogHasLost(t *testing.T) {
 		r.Close()
 		require.NoError(t, r.disk.Rename("queue/LEDGER", "copy/LEDGER"))
 		require.NoError(t, errors.Join(r.disk.RemoveAll("queue"), r.disk.Rename("copy", "queue")))
+		require.NoError(t, errors.Join(r.disk.SyncDir("queue"), r.disk.SyncDir(".")))
+		r.disk.Fail(waltest.Fault{Match: func(c waltest.Call) bool {
+			return c.Op == waltest.Sync && filepath.Base(c.Name) == "LEDGER"
+		}, Sticky: true})
+		for range 2 { // the second finds the slot cleared, but only in the page cache
+			_, err = queue.Open("queue", &queue.Options{Log: wal.Options{FS: r.disk.FS()}})
+			require.ErrorIs(t, err, syscall.EIO)
+		}
+		r.disk.Heal()
 		r.open()
 		r.put(2, 10)
 		r.crash()

@@ -15,8 +15,8 @@ type Damage struct {
 }
 
 // Next waits for an item, and returns it. The item is pending until [Consumer.Ack]. It comes again only after a
-// [Consumer.Nack] or a restart. New items come in their order, after the repeats that are due. At Options.MaxPending, Next gets
-// no new item until another is acknowledged.
+// [Consumer.Nack] or a restart. New items come in their order. Due repeats mostly come first. At Options.MaxPending,
+// Next gets no new item until another is acknowledged.
 //
 // Next passes damaged items: see Options.Damaged. An error costs no item, and the next call tries again. The errors:
 //   - That of ctx, [ErrNoConsumer] and [wal.ErrClosed].

@@ -113,10 +113,10 @@ func (s items) findLedger() (f found, err error) {
 	meta := s.log.Meta()
 	file, err := (&ledgerFile{log: s.inside}).read()
 	if err != nil {
-		return f, err
+		return f, fmt.Errorf("%w. Removing that file loses no item, and may repeat some", err)
 	}
 	if s.inside.Viewer != nil {
-		_ = s.inside.Viewer.Look() // with older bounds, the meta counts
+		_ = s.inside.Viewer.Look() // if it fails, a slot may seem stale, and the result is only older
 	}
 	first, last := s.log.Bounds()
 	stored, slot, err := queuefmt.Newest(meta, file)

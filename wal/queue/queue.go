@@ -39,6 +39,7 @@ type Queue struct {
 		saved      uint64 // mu.changes when the durable ledger was made
 		front      ID     // of that ledger
 		logged     bool   // that ledger is the meta
+		loggedAcks int64  // mu.acks when the meta was made
 		serial     uint64 // of the last ledger that may have been written
 		metaUnsure bool   // a crash may leave another meta, which would make the file's ledgers invalid
 		file       ledgerFile
@@ -51,6 +52,7 @@ type Queue struct {
 		ledger
 		consumers map[string]*Consumer
 		changes   uint64 // of the ledger
+		acks      int64  // since Open
 	}
 }
 
@@ -140,7 +142,14 @@ func (q *Queue) load() error {
 	s.serial = f.serial
 	s.logged = f.slot == queuefmt.NoSlot
 	s.file.inForce = f.slot
-	if err := s.file.prepare(); err != nil && !s.logged { // the slot may not be durable, so Sync must not rely on it
+	if !s.logged { // a restart gives no new budget
+		q.usage.owed = q.opts.Log.SegmentSize
+	}
+	err = s.file.prepare()
+	if err != nil && !isFull(err) { // a cleared slot could come back
+		return err
+	}
+	if err != nil && !s.logged { // the slot may not be durable, so Sync must not rely on it
 		q.mu.changes++
 	}
 	return nil
@@ -159,7 +168,7 @@ func (q *Queue) reportUncounted() {
 }
 
 // Log returns the queue's log, for its Stats and for package archive. It refuses appends and truncations. A copy of it has all
-// items, and may lack recent acknowledgements: see [Queue.Checkpoint]. Close the queue, and not this log.
+// items, and may lack acknowledgements: see [Queue.Checkpoint]. Close the queue, and not this log.
 func (q *Queue) Log() *wal.Log {
 	return owner.Lend(q.log, fmt.Errorf("%w: only its queue may change the log in %s", wal.ErrOwned, q.inside.Dir))
 }

@@ -165,8 +165,8 @@ func (r *rig) drain(name string) ids {
 	return got
 }
 
-// smallShare leaves the log no room for saves, while it has few items.
-var smallShare = queue.Options{MaxBytes: 2000}
+// smallBudget leaves the log no room for saves, while it has few items.
+var smallBudget = queue.Options{MaxBytes: 2000}
 
 // syncToFile is Sync, and checks that the save goes to the file LEDGER.
 func (r *rig) syncToFile() {
@@ -334,7 +334,7 @@ func TestStatsAndInspectShowTheLag(t *testing.T) {
 }
 
 func TestACheckpointHasTheConsumers(t *testing.T) {
-	run(t, smallShare, func(t *testing.T, r *rig) {
+	run(t, smallBudget, func(t *testing.T, r *rig) {
 		r.put(4, 10)
 		r.take("a")
 		r.ack("a", 1, 3)

@@ -10,18 +10,19 @@ import (
 )
 
 // This file makes the ledger durable. A save goes into the log if it can: it then shares the sync of the items, and each copy
-// has it. But a log only grows while an old item stays, so the saves of a long outage would push out the items. Hence they get a
-// small share of the log. The others overwrite the file LEDGER, which also works on a full disk.
+// has it. But a log only grows while an old item stays, so the saves of a long outage would push out the items. Hence they have a
+// budget in the log. The others overwrite the file LEDGER, which also works on a full disk.
 
-// itemsPerSave is the number of bytes of items that pay for one byte of saves in the log.
-const itemsPerSave = 32
+// saveCost is the number of bytes of new items that pay for one byte of saves in the log.
+const saveCost = 32
 
 // A place says where a save should go.
 type place uint8
 
 const (
 	anywhere place = iota
-	inLog          // beyond the share too, unless the disk is full
+	inLog          // beyond the budget too; into the file if the log refuses it
+	onlyInLog
 )
 
 // Sync returns once all earlier acknowledgements are durable, and so are the attempts and delays. Concurrent calls share one
@@ -39,22 +40,20 @@ func (q *Queue) Sync() error {
 	q.saving.lock()
 	defer q.saving.unlock()
 	if q.saving.saved >= changes {
+		q.wakeBackground() // a Rotate may have left a dead segment
 		return nil
 	}
 	return q.saveAndReclaim(anywhere)
 }
 
 // Checkpoint is [wal.Log.Checkpoint], and the copy also has all earlier acknowledgements. [Open] opens it as a queue.
+// On a full disk it may return [wal.ErrNoSpace].
 func (q *Queue) Checkpoint(dir string) (last ID, err error) {
 	q.saving.lock()
-	err = q.save(inLog)
-	logged := q.saving.logged
+	err = q.save(onlyInLog)
 	q.saving.unlock()
-	switch {
-	case err != nil:
-		return 0, err
-	case !logged:
-		return 0, fmt.Errorf("queue: checkpoint: the log takes no acknowledgements: %w", cmp.Or(q.log.Err(), wal.ErrNoSpace))
+	if err != nil {
+		return 0, fmt.Errorf("queue: save before a checkpoint: %w", err)
 	}
 	return q.log.Checkpoint(dir)
 }
@@ -88,17 +87,19 @@ func (q *Queue) writeLedger(where place) error {
 		return nil
 	}
 	stored := q.mu.export(time.Now())
+	acks := q.mu.acks
 	q.mu.Unlock()
+	acksEach := (acks - s.loggedAcks) / int64(max(1, len(stored.Consumers)))
 	s.serial++
 	stored.Serial = s.serial
 	encoded := stored.Encode()
 
 	var err error
-	logged := where == inLog || s.metaUnsure || q.fitsShare(stored.Front, len(encoded))
+	logged := where != anywhere || s.metaUnsure || q.fitsBudget(stored.Front, len(encoded), acksEach)
 	if logged {
 		err = q.appendLedger(encoded)
 	}
-	if !logged || err != nil && !s.metaUnsure {
+	if !logged || err != nil && !s.metaUnsure && where != onlyInLog {
 		logged = false
 		err = s.file.write(q.log.Meta(), encoded)
 	}
@@ -108,16 +109,20 @@ func (q *Queue) writeLedger(where place) error {
 	s.saved = changes
 	s.front = stored.Front
 	s.logged = logged
+	if logged {
+		s.loggedAcks = acks
+	}
 	return nil
 }
 
-// fitsShare reports whether the log may take a ledger. One that lets the log drop items pays for itself.
-func (q *Queue) fitsShare(front ID, size int) bool {
+// fitsBudget reports whether the log may take a ledger. One that lets the log drop items pays for itself. So does one
+// with an acknowledgement of each consumer for each of its bytes: copies then stay recent without new items.
+func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 	segmentSize := q.opts.Log.SegmentSize
 	switch {
-	case int64(size) > segmentSize/itemsPerSave: // each new segment would begin with a copy of it
+	case int64(size) > segmentSize/saveCost: // each new segment would begin with a copy of it
 		return false
-	case front > q.log.LastLSN() || q.hasDeadSegment(front):
+	case front > q.log.LastLSN() || q.hasDeadSegment(front), acksEach >= int64(size)+q.opts.overhead(1):
 		return true
 	}
 	q.usage.Lock()
@@ -138,6 +143,6 @@ func (q *Queue) appendLedger(encoded []byte) error {
 	q.usage.Lock()
 	defer q.usage.Unlock()
 	q.usage.stored += size
-	q.usage.owed = min(q.usage.owed, q.opts.Log.SegmentSize) + size*itemsPerSave
+	q.usage.owed = min(q.usage.owed, q.opts.Log.SegmentSize) + size*saveCost
 	return nil
 }

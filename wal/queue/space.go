@@ -25,13 +25,15 @@ func (q *Queue) reclaim(rotation int64) error { return q.truncate(q.saving.front
 
 // truncate drops the segments before item front. Requires saving.
 func (q *Queue) truncate(front ID, rotation int64) error {
-	if q.hasDeadSegment(front) || len(q.inside.Chain.Spent()) > 0 {
-		if err := q.log.TruncateFront(front); err != nil {
-			return err
-		}
+	var err error
+	switch {
+	case q.hasDeadSegment(front), q.unheld(front) < front: // the log then reports the hold to walctl
+		err = q.log.TruncateFront(front)
+	case len(q.inside.Chain.Spent()) > 0: // an archive may have caught up
+		err = q.log.TruncateFront(q.log.FirstLSN())
 	}
-	if !q.hasDeadTail(front, rotation) {
-		return nil
+	if err != nil || !q.hasDeadTail(front, rotation) {
+		return err
 	}
 	if err := q.rotate(); err != nil {
 		return err
@@ -45,18 +47,20 @@ func (q *Queue) rotate() error {
 		return q.log.Rotate()
 	}
 	q.saving.logged = false
-	if err := q.writeLedger(inLog); err != nil || q.saving.logged {
-		return err
+	return q.writeLedger(onlyInLog)
+}
+
+// unheld returns front, or the item of an earlier hold.
+func (q *Queue) unheld(front ID) ID {
+	if holds := q.log.Holds(); len(holds) > 0 {
+		return min(front, holds[0].LSN)
 	}
-	return q.log.Err()
+	return front
 }
 
 // hasDeadSegment reports whether a truncation at front would drop a segment that the log still counts as its own.
 func (q *Queue) hasDeadSegment(front ID) bool {
-	if holds := q.log.Holds(); len(holds) > 0 {
-		front = min(front, holds[0].LSN)
-	}
-	at, err := q.inside.Chain.List().At(front)
+	at, err := q.inside.Chain.List().At(q.unheld(front))
 	return err == nil && at > len(q.inside.Chain.Spent())
 }
 
@@ -72,7 +76,9 @@ func (q *Queue) hasDeadTail(front ID, size int64) bool {
 
 // hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.
 func (q *Queue) hasLeftovers() bool {
-	return len(q.inside.Chain.Spent()) > 0 || len(q.log.Holds()) > 0 || q.hasDeadTail(q.saving.front, worthRotation)
+	front := q.saving.front
+	return len(q.inside.Chain.Spent()) > 0 || q.unheld(front) < front || q.hasDeadSegment(front) ||
+		q.hasDeadTail(front, worthRotation)
 }
 
 // keepFilesInLimit truncates for a Put near MaxBytes. The background alone would let fast producers outgrow that limit.
@@ -94,7 +100,7 @@ func (q *Queue) makeSpace(ctx context.Context) error {
 	// If the save fails, a crash only forgets counts. The next write tells whether the truncation has helped.
 	_ = q.save(anywhere)
 	_ = q.withReserve(func() error { return q.truncate(front, anyRotation) })
-	if front > q.log.LastLSN() { // no acknowledgement will free more, so the reserve must make up for KeepFree
+	if front > q.log.LastLSN() { // only the reserve is left to free, and the log takes no item until KeepFree is free
 		q.releaseReserve()
 	}
 	return nil
@@ -121,7 +127,7 @@ func (q *Queue) reserveSize() int64 { return min(q.opts.Log.KeepFree, defaultKee
 
 func (q *Queue) hasReserve() bool { return q.saving.reserve.Size() >= q.reserveSize() }
 
-// fillReserve holds space that no other program can take, if the disk has it. Requires saving.
+// fillReserve takes the space of the files LEDGER and RESERVE, if the disk has it. Requires saving.
 func (q *Queue) fillReserve() {
 	_ = q.saving.file.prepare() // or the next save that needs it does
 	if !q.hasReserve() {

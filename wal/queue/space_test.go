@@ -123,3 +123,34 @@ func TestSyncSucceedsAmongRefusedPuts(t *testing.T) {
 		}
 	})
 }
+
+func TestAQueueThatOpensOnAFullDiskFreesItsLastSegment(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		r.consumer("a")
+		r.put(1, 3<<20)
+		require.NoError(t, r.Close())
+		r.disk.SetLimit(r.disk.Used())
+		r.open()
+		r.drain("a")
+		pass(5 * time.Second)
+		require.Less(t, r.disk.Used(), int64(1<<20))
+	})
+}
+
+func TestSpaceComesBackAfterAHold(t *testing.T) {
+	run(t, queue.Options{Log: wal.Options{SegmentSize: 8 << 10}}, func(t *testing.T, r *rig) {
+		hold, err := r.Log().Hold("reader", 1)
+		require.NoError(t, err)
+		for range 5 {
+			r.put(1, 3000)
+		}
+		r.drain("a")
+		pass(time.Minute)
+		holds, err := r.disk.ReadFile("queue/HOLDS")
+		require.NoError(t, err)
+		require.Contains(t, string(holds), "reader")
+		hold.Release()
+		pass(2 * time.Second)
+		require.EqualValues(t, 6, r.Log().FirstLSN())
+	})
+}
