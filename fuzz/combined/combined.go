@@ -113,6 +113,9 @@ func (h *history) step(steps []step) {
 		}
 	}
 	synctest.Wait()
+	if h.shape.isQueue {
+		h.observe() // items may have expired
+	}
 	h.checkBackup()
 	h.checkPoints()
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -184,5 +185,20 @@ func TestIdleQueueFreesItsFilesOnceTheArchiveHasThem(t *testing.T) {
 		require.Less(o.t, o.disk.Used(), held*2/3)
 		o.ok(o.restoresItems(RestoreOptions{LSN: 10}, 4, 10))
 		o.ok(o.restoresItems(RestoreOptions{}, 55, 60))
+	})
+}
+
+func TestAQueueThatClosesAfterItsArchiverKeepsItsSegments(t *testing.T) {
+	withOutbox(t, func(o *outbox) {
+		o.work(30)
+		a, err := Start(o.Log, o.link, nil)
+		o.ok(err)
+		ended, cancel := context.WithCancel(o.t.Context())
+		cancel()
+		_ = a.Close(ended) // as if the store were down
+		oldest := o.Segments()[0].Path
+		o.ok(o.queue.Close())
+		_, err = o.disk.Stat(oldest)
+		o.ok(err)
 	})
 }
