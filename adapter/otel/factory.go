@@ -1,0 +1,40 @@
+package otel
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"sync"
+
+	"go.opentelemetry.io/collector/component"
+	"go.opentelemetry.io/collector/extension"
+)
+
+const defaultPermissions = "0750"
+
+// NewFactory returns the factory of the extension tidemark_storage. Its configuration is a *[Config].
+func NewFactory() extension.Factory {
+	return extension.NewFactory(component.MustNewType("tidemark_storage"), defaultConfig, create, component.StabilityLevelAlpha)
+}
+
+// defaultConfig has the directory of file_storage. So the extension notices the old files if a user changes only the type.
+func defaultConfig() component.Config {
+	dir := "/var/lib/otelcol/file_storage"
+	if runtime.GOOS == "windows" {
+		dir = filepath.Join(os.Getenv("ProgramData"), "Otelcol", "FileStorage")
+	}
+	return &Config{Directory: dir, DirectoryPermissions: defaultPermissions, Compression: "none"}
+}
+
+func create(_ context.Context, settings extension.Settings, config component.Config) (extension.Extension, error) {
+	c := config.(*Config)
+	if c.ImportFrom != nil && *c.ImportFrom == settings.ID {
+		return nil, fmt.Errorf("import_from names %s itself, want the storage extension that has the old data", settings.ID)
+	}
+	return &storageExtension{
+		config: *c, settings: settings.TelemetrySettings, prepare: sync.OnceValues(c.prepare),
+		health: health{problems: map[owner]error{}}, clients: map[owner]*storageClient{},
+	}, nil
+}

@@ -1,0 +1,170 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// maxPending is the size in bytes of the pending values at which Batch writes them.
+const maxPending = 8 << 20
+
+var (
+	// ErrLimit means that a batch would take the store above Options.MaxSize.
+	ErrLimit = errors.New("the size limit is reached")
+
+	// ErrRead wraps the cause of a failed read. The value is not damaged, and a later read may succeed.
+	ErrRead = errors.New("cannot read")
+)
+
+// Verb is the kind of an [Op].
+type Verb int
+
+// The verbs.
+const (
+	Get Verb = iota
+	Set
+	Delete
+)
+
+// Op is one step of a batch. A Get sets Value, to nil if the key has none.
+type Op struct {
+	Verb  Verb
+	Key   string
+	Value []byte
+}
+
+// change is a Set or a Delete that the log does not have yet.
+type change struct {
+	value    []byte // nil deletes
+	replaced run    // the item with this key in the log
+	oldSize  uint64 // of the item or entry with this key in the log
+	batch    uint64 // the number of its batch
+}
+
+func (c change) growth(key string) int64 {
+	if c.value == nil {
+		return -int64(c.oldSize)
+	}
+	return int64(len(key)+len(c.value)) - int64(c.oldSize)
+}
+
+// changes has the newest change of each key.
+type changes struct {
+	byKey  map[string]change
+	size   int   // bytes of the values
+	growth int64 // bytes that they add to the size of the index
+}
+
+func (cs *changes) put(key string, c change) {
+	if cs.byKey == nil {
+		cs.byKey = map[string]change{}
+	}
+	cs.drop(key)
+	cs.byKey[key] = c
+	cs.size += len(c.value)
+	cs.growth += c.growth(key)
+}
+
+func (cs *changes) drop(key string) {
+	cs.size -= len(cs.byKey[key].value)
+	cs.growth -= cs.byKey[key].growth(key)
+	delete(cs.byKey, key)
+}
+
+// Batch does all of ops in order, or none of them. If it sets a numbered key, it returns once it and all earlier
+// batches are durable. Other changes may wait for that, or for Sync. A batch without a Set fails only with [ErrRead].
+func (s *Store) Batch(ops []Op) error {
+	cs, err := s.resolve(ops)
+	if err != nil {
+		return err
+	}
+	growth := cs.growth
+	mustWrite := false
+	for key, c := range cs.byKey {
+		growth -= s.pending.byKey[key].growth(key)
+		if c.value != nil && (isNumbered(key) || s.err != nil || s.pending.size+cs.size > maxPending) {
+			mustWrite = true
+		}
+	}
+	switch {
+	case s.opts.MaxSize > 0 && growth > 0 && s.size()+growth > s.opts.MaxSize:
+		err = fmt.Errorf("%w: %d of %d bytes are in use, and %d more do not fit", ErrLimit, s.size(), s.opts.MaxSize, growth)
+	case mustWrite:
+		err = s.write(cs, freeSpace)
+		s.count()
+	default:
+		s.postpone(cs)
+	}
+	if err != nil {
+		s.opts.Counters.Refused.Add(1)
+	}
+	return err
+}
+
+// Stage is like Batch, but leaves all changes pending, and ignores MaxSize. It fails only with [ErrRead].
+func (s *Store) Stage(ops []Op) error {
+	cs, err := s.resolve(ops)
+	if err == nil {
+		s.postpone(cs)
+	}
+	return err
+}
+
+// resolve answers the Gets, and returns the changes. Their values are still the caller's.
+func (s *Store) resolve(ops []Op) (cs changes, err error) {
+	s.batches++
+	for i, op := range ops {
+		c, changed := cs.byKey[op.Key]
+		if !changed {
+			c, changed = s.pending.byKey[op.Key]
+		}
+		switch {
+		case op.Verb == Get && changed:
+			ops[i].Value = slices.Clone(c.value)
+		case op.Verb == Get:
+			ops[i].Value, err = s.read(op.Key)
+		case !changed:
+			c, err = s.newChange(op.Key)
+		}
+		if err != nil {
+			return changes{}, fmt.Errorf("%w key %q: %w", ErrRead, op.Key, err)
+		}
+		if op.Verb != Get {
+			c.value = op.newValue()
+			c.batch = s.batches
+			cs.put(op.Key, c)
+		}
+	}
+	return cs, nil
+}
+
+func (op Op) newValue() []byte {
+	switch {
+	case op.Verb == Delete:
+		return nil
+	case op.Value == nil:
+		return []byte{}
+	}
+	return op.Value
+}
+
+func (s *Store) newChange(key string) (change, error) {
+	if e, ok := s.index.entries[key]; ok {
+		return change{oldSize: e.size}, nil
+	}
+	place, err := s.placeOf(key)
+	return change{replaced: place, oldSize: place.size()}, err
+}
+
+func (s *Store) postpone(cs changes) {
+	for key, c := range cs.byKey {
+		if _, hasEntry := s.index.entries[key]; c.value == nil && c.oldSize == 0 && !hasEntry {
+			s.pending.drop(key)
+			continue
+		}
+		c.value = slices.Clone(c.value)
+		s.pending.put(key, c)
+	}
+	s.opts.Counters.Size.Store(s.size())
+}

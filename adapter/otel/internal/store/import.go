@@ -1,0 +1,94 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/tidemark/tidemark/wal/files"
+)
+
+// The names beside the directory of a store.
+const (
+	draftSuffix = ".draft"    // the store, until its import is complete
+	noteSuffix  = ".imported" // an empty file: the store has come from an import
+)
+
+// Imported reports whether an [Import] into dir has been completed.
+func Imported(on files.FS, dir string) (bool, error) {
+	if noted, err := exists(on, dir+noteSuffix); !noted {
+		return false, err
+	}
+	return exists(on, dir)
+}
+
+// Import creates the store in dir with the given keys, which it sorts, and the values that get fills in. It ignores
+// MaxSize. After a crash or an error, dir is complete or missing. If dir exists, only an import of no keys succeeds.
+func Import(on files.FS, dir string, opts Options, keys []string, get func([]Op) error) error {
+	inUse, err := exists(on, dir)
+	switch {
+	case err != nil:
+		return err
+	case inUse && len(keys) > 0:
+		return fmt.Errorf("%s: %w", dir, fs.ErrExist)
+	case inUse:
+		return writeNote(on, dir)
+	}
+
+	draft := dir + draftSuffix
+	if err := on.RemoveAll(draft); err != nil {
+		return err
+	}
+	s, err := Open(draft, opts)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(s.fill(keys, get), s.Close()); err != nil {
+		return errors.Join(err, on.RemoveAll(draft))
+	}
+	if err := writeNote(on, dir); err != nil {
+		return err
+	}
+	if err := on.Rename(draft, dir); err != nil { // the commit point
+		return err
+	}
+	return on.SyncDir(filepath.Dir(dir))
+}
+
+func (s *Store) fill(keys []string, get func([]Op) error) error {
+	slices.SortFunc(keys, compareKeys)         // so the numbered ones become one run
+	for some := range slices.Chunk(keys, 32) { // file_storage may sync for each call
+		ops := make([]Op, len(some))
+		for i, key := range some {
+			ops[i] = Op{Verb: Set, Key: key}
+		}
+		if err := get(ops); err != nil {
+			return err
+		}
+		if err := s.Stage(ops); err != nil {
+			return err
+		}
+		if int64(s.pending.size) < s.opts.SegmentSize/8 {
+			continue
+		}
+		if err := s.write(changes{}, freeSpace); err != nil {
+			return err
+		}
+	}
+	return s.write(changes{}, freeSpace)
+}
+
+func writeNote(on files.FS, dir string) error {
+	return files.Replace(on, dir+noteSuffix, 0o600, func(io.Writer) error { return nil })
+}
+
+func exists(on files.FS, path string) (bool, error) {
+	_, err := on.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}

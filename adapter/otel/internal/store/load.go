@@ -1,0 +1,77 @@
+package store
+
+import "github.com/tidemark/tidemark/wal"
+
+// load builds the index from the newest snapshot and the records after it.
+func (s *Store) load() error {
+	first, last := s.log.Bounds()
+	s.index = newIndex(mark{lsn: first})
+	if err := s.loadSnapshot(first, last+1); err != nil {
+		return err
+	}
+	if err := s.replay(last + 1); err != nil {
+		return err
+	}
+	return s.clip(first)
+}
+
+func (s *Store) loadSnapshot(first, end wal.LSN) error {
+	lsn, err := decodeMeta(s.log.Meta())
+	if err != nil || lsn < first || lsn >= end {
+		return err
+	}
+	r, ok, err := s.firstSound(lsn, lsn+1)
+	if !ok || r.kind != snapshotRecord {
+		return err
+	}
+	s.untilSnapshot = s.snapshotInterval(r)
+	s.index, err = decodeIndex(r)
+	return err
+}
+
+func (s *Store) replay(end wal.LSN) error {
+	for s.index.end.lsn < end {
+		from := s.index.end.lsn
+		r, ok, err := s.firstSound(from, end)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			s.reportLoss(uint64(end-from), from, end)
+			s.index.end.lsn = end
+			s.index.end.total++ // no run may span records whose stamps are unknown
+			return nil
+		}
+		if to := r.before().lsn; to > from {
+			s.reportLoss(uint64(to-from), from, to)
+		}
+		s.index.apply(r)
+		s.untilSnapshot -= int64(r.size()) + recordOverhead
+	}
+	return nil
+}
+
+// clip forgets the records before first: on a full disk, a truncation comes before the deletions are durable.
+// It reads the oldest record, so Open also fails if the key for that one is missing.
+func (s *Store) clip(first wal.LSN) error {
+	r, ok, err := s.firstSound(first, s.index.end.lsn)
+	if err != nil {
+		return err
+	}
+	front := s.index.end
+	if ok {
+		front = r.before()
+	}
+	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first {
+		s.index.cut(run{to: front})
+	}
+	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first { // it began with records that are no items
+		s.index.runs[0].from = front
+	}
+	for key, e := range s.index.entries {
+		if e.lsn < first {
+			s.index.dropEntry(key)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package store
+
+import (
+	"sort"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// reclaim drops the dead segments at the front. If a few old values keep many dead bytes, it first writes them again.
+func (s *Store) reclaim() error {
+	dead, worthwhile := s.chooseFronts(s.log.Segments())
+	if err := s.truncate(dead); err != nil || worthwhile == dead || len(s.pending.byKey) > 0 {
+		return err
+	}
+	if err := s.rewriteBefore(worthwhile); err != nil {
+		return err
+	}
+	return s.truncate(worthwhile)
+}
+
+func (s *Store) truncate(front wal.LSN) error {
+	if front <= s.log.FirstLSN() {
+		return nil
+	}
+	return s.log.TruncateFront(front)
+}
+
+// chooseFronts returns the first LSNs of two segments. Nothing is live before dead. Between dead and worthwhile,
+// the segments take at least one segment more than twice the cost of writing their values again.
+func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.LSN) {
+	costBefore := make([]int64, len(segments)+1) // at i: of the values that begin in segment i-1
+	charge := func(lsn wal.LSN, cost uint64) {
+		costBefore[sort.Search(len(segments), func(i int) bool { return segments[i].First > lsn })] += int64(cost)
+	}
+	for _, e := range s.index.entries {
+		charge(e.lsn, e.size+recordOverhead)
+	}
+	// An item that is written again needs an entry. The surcharge keeps a backlog of small items in its run.
+	surcharge := uint64(s.opts.SegmentSize / 512)
+	for _, r := range s.index.runs {
+		charge(r.from.lsn, r.size()+r.maxItems()*surcharge)
+	}
+
+	var cost, freed int64
+	best := s.opts.SegmentSize
+	if s.err != nil { // a small disk may have no room for that much
+		best /= 64
+	}
+	for i := 1; i < len(segments) && segments[i].First <= s.index.end.lsn; i++ {
+		cost += costBefore[i]
+		if cost == 0 {
+			dead = segments[i].First
+			continue
+		}
+		freed += segments[i-1].Size
+		if gain := freed - 2*cost; gain > best {
+			best = gain
+			worthwhile = segments[i].First
+		}
+	}
+	return dead, max(dead, worthwhile)
+}
+
+func (s *Store) rewriteBefore(front wal.LSN) error {
+	var cs changes
+	err := s.walkStored(front, func(key string, value []byte) error {
+		c, err := s.newChange(key)
+		if err != nil {
+			return err
+		}
+		c.value = value
+		cs.put(key, c)
+		if int64(cs.size) >= s.opts.SegmentSize/8 {
+			err = s.write(cs, keptSpace)
+			cs = changes{}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.write(cs, keptSpace)
+}
+
+// dropDeletedItems applies the pending deletions of numbered keys to the index, although the log cannot take them.
+// So they free space on a full disk. It leaves those before a pending item, which may be the only other copy.
+func (s *Store) dropDeletedItems() {
+	var lastSet uint64
+	for key, c := range s.pending.byKey {
+		if c.value != nil && isNumbered(key) {
+			lastSet = max(lastSet, c.batch)
+		}
+	}
+	for key, c := range s.pending.byKey {
+		if c.batch > lastSet && isNumbered(key) {
+			s.index.cut(c.replaced)
+			s.index.dropEntry(key)
+			s.pending.drop(key)
+			s.untilReclaim -= int64(c.oldSize)
+			s.indexIsAhead = true
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package store
+
+import (
+	"cmp"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Options are the options of [Open]. The zero value works.
+type Options struct {
+	FS          wal.FS
+	Codec       *wal.Codec
+	Logger      *slog.Logger
+	Counters    *Counters
+	MaxSize     int64 // bytes of keys and values; 0: no limit
+	SegmentSize int64 // bytes; by default 16 MiB, or less for a small MaxSize
+}
+
+// Counters are the figures of a store. Any goroutine may read them.
+type Counters struct {
+	Size    atomic.Int64 // bytes of the live keys and values
+	Syncs   atomic.Int64 // of segments
+	Written atomic.Int64 // bytes written to segments
+	Damaged atomic.Int64 // an upper bound of the values that damage has taken
+	Refused atomic.Int64 // batches that exceeded MaxSize, or that could not be written
+}
+
+// Store is an open store. It is for one goroutine at a time, and writes only when it is called.
+type Store struct {
+	dir  string
+	opts Options
+	log  *wal.Log // closed, if it has failed and could not be opened again
+
+	// The content is that of index, with pending on top.
+	index        *index
+	pending      changes
+	batches      uint64 // calls of Batch
+	indexIsAhead bool   // it has dropped values that no record deletes, so the log needs a snapshot
+
+	// These only save reads.
+	reader     *wal.Reader
+	readerNext wal.LSN
+	cursor     mark           // after the item that was found last
+	gap        run            // the last stretch of keys that had no item
+	found      map[uint64]run // the places of items that were read
+
+	batch         wal.Batch
+	untilSnapshot int64 // bytes to write before the next snapshot
+	untilReclaim  int64 // bytes to die before the next search for dead segments
+	counted       struct{ syncs, bytes uint64 }
+	err           error
+}
+
+// Open opens the store in dir, or creates it. It passes damage, and reports it to the logger and the counters.
+func Open(dir string, opts Options) (*Store, error) {
+	if opts.SegmentSize == 0 && opts.MaxSize > 0 {
+		opts.SegmentSize = min(max(opts.MaxSize/16, 256<<10), 16<<20)
+	}
+	opts.SegmentSize = cmp.Or(opts.SegmentSize, 16<<20)
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	opts.Counters = cmp.Or(opts.Counters, new(Counters))
+
+	log, err := wal.Open(dir, opts.forLog())
+	if err != nil {
+		return nil, err
+	}
+	s := &Store{dir: dir, opts: opts, log: log, found: map[uint64]run{}}
+	if err := s.load(); err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	if log.Stats().Segments > 32 { // reclaim reads the head of each, and the start must not
+		s.untilReclaim = opts.SegmentSize / 2
+	}
+	s.count()
+	return s, nil
+}
+
+func (o Options) forLog() *wal.Options {
+	return &wal.Options{
+		FS: o.FS, Codec: o.Codec, Logger: o.Logger, FilePerm: 0o600, PassDamage: true,
+		SegmentSize: o.SegmentSize, MaxRecordSize: 1 << 30, KeepFree: o.SegmentSize / 8,
+	}
+}
+
+// Sync makes all changes durable, and frees space. It also opens the log again if that has failed.
+// After an error the changes stay pending. Call it regularly.
+func (s *Store) Sync() error {
+	defer s.count()
+	if err := s.revive(); err != nil {
+		s.err = err
+		return err
+	}
+	err := s.write(changes{}, keptSpace)
+	if err != nil {
+		s.dropDeletedItems()
+	}
+	if s.untilReclaim <= 0 || errors.Is(s.err, wal.ErrNoSpace) {
+		s.untilReclaim = s.opts.SegmentSize / 2
+		if err := s.reclaim(); err != nil && s.err == nil {
+			s.opts.Logger.Warn("cannot free the space of deleted values yet", "error", err)
+		}
+	}
+	return err
+}
+
+// Err returns why the store cannot write, or nil once it can again.
+func (s *Store) Err() error { return s.err }
+
+// Close closes the log. It drops the pending changes: call Sync to keep them.
+func (s *Store) Close() error {
+	defer s.count()
+	return s.log.Close()
+}
+
+// revive replaces a failed log. The index stays, and the next write drops what the failed one has left.
+func (s *Store) revive() error {
+	if err := s.log.Err(); !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
+		return nil
+	}
+	_ = s.Close() // it repeats the failure
+	opts := s.opts.forLog()
+	opts.MustExist = true
+	opts.ExpectLSN = s.index.end.lsn - 1
+	log, err := wal.Open(s.dir, opts)
+	if err != nil {
+		return err
+	}
+	s.log = log
+	s.reader = nil
+	s.counted.syncs = 0
+	s.counted.bytes = 0
+	return nil
+}
+
+func (s *Store) size() int64 { return int64(s.index.size) + s.pending.growth }
+
+func (s *Store) count() {
+	stats := s.log.Stats()
+	s.opts.Counters.Size.Store(s.size())
+	s.opts.Counters.Syncs.Add(int64(stats.Syncs - s.counted.syncs))
+	s.opts.Counters.Written.Add(int64(stats.Bytes - s.counted.bytes))
+	s.counted.syncs = stats.Syncs
+	s.counted.bytes = stats.Bytes
+}
+
+// reportLoss reports up to n values in the records [from, to). A snapshot keeps the next Open from repeating that.
+func (s *Store) reportLoss(n uint64, from, to wal.LSN) {
+	s.indexIsAhead = true
+	s.opts.Counters.Damaged.Add(int64(n))
+	s.opts.Logger.Error("stored data is damaged and is skipped",
+		"directory", s.dir, "first_lsn", uint64(from), "last_lsn", uint64(to-1), "values_lost_at_most", n)
+}
