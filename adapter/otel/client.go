@@ -69,7 +69,7 @@ func runBatch(batch func([]store.Op) error, operations []*storage.Operation) err
 	for i, o := range operations {
 		verb, ok := verbs[o.Type]
 		if !ok {
-			return fmt.Errorf("wrong operation type %d for key %q", o.Type, o.Key)
+			return errors.New("wrong operation type")
 		}
 		ops[i] = store.Op{Verb: verb, Key: o.Key, Value: o.Value}
 	}

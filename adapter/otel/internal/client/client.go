@@ -15,7 +15,7 @@ import (
 const syncEvery = 500 * time.Millisecond
 
 // ErrClosed is the error of a call after Close.
-var ErrClosed = errors.New("the storage is closed")
+var ErrClosed = errors.New("storage is closed")
 
 // Client is an open store. Its methods are safe for concurrent use.
 type Client struct {

@@ -116,9 +116,6 @@ func (s *Store) resolve(ops []Op) (cs changes, err error) {
 	s.batches++
 	for i, op := range ops {
 		c, changed := cs.byKey[op.Key]
-		if !changed {
-			c, changed = s.pending.byKey[op.Key]
-		}
 		switch {
 		case op.Verb == Get && changed:
 			ops[i].Value = slices.Clone(c.value)
@@ -149,7 +146,11 @@ func (op Op) newValue() []byte {
 	return op.Value
 }
 
+// newChange returns a change that knows what the log has for key. The caller sets its value.
 func (s *Store) newChange(key string) (change, error) {
+	if c, ok := s.pending.byKey[key]; ok {
+		return c, nil
+	}
 	if e, ok := s.index.entries[key]; ok {
 		return change{oldSize: e.size}, nil
 	}

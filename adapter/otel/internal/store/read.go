@@ -14,17 +14,14 @@ import (
 // maxFound bounds Store.found.
 const maxFound = 1 << 14
 
-// Walk calls visit for each key, until it returns an error. The value is valid during that call.
+// Walk calls visit for each key, until it returns an error. The items come last, and the other keys in byte order.
 func (s *Store) Walk(visit func(key string, value []byte) error) error {
-	for key, c := range s.pending.byKey {
-		if c.value == nil {
-			continue
-		}
-		if err := visit(key, slices.Clone(c.value)); err != nil {
-			return err
-		}
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(s.index.entries)), maps.Keys(s.pending.byKey))
+	slices.Sort(keys)
+	if err := s.walkKeys(slices.Compact(keys), visit); err != nil {
+		return err
 	}
-	return s.walkStored(s.index.end.lsn, func(key string, value []byte) error {
+	return s.walkRuns(s.index.end.lsn, func(key string, value []byte) error {
 		if _, changed := s.pending.byKey[key]; changed {
 			return nil
 		}
@@ -56,12 +53,7 @@ func (s *Store) Numbers() iter.Seq[uint64] {
 // NextNumber returns a number above all numbered keys in the log.
 func (s *Store) NextNumber() uint64 { return s.index.end.key }
 
-// walkStored visits the entries and the whole runs that begin before end. visit may write the keys that it has seen.
-func (s *Store) walkStored(end wal.LSN, visit func(key string, value []byte) error) error {
-	keys := slices.DeleteFunc(slices.Collect(maps.Keys(s.index.entries)), func(key string) bool {
-		return s.index.entries[key].lsn >= end
-	})
-	slices.SortFunc(keys, func(a, b string) int { return cmp.Compare(s.index.entries[a].lsn, s.index.entries[b].lsn) })
+func (s *Store) walkKeys(keys []string, visit func(key string, value []byte) error) error {
 	for _, key := range keys {
 		value, err := s.read(key)
 		if value != nil {
@@ -71,6 +63,11 @@ func (s *Store) walkStored(end wal.LSN, visit func(key string, value []byte) err
 			return err
 		}
 	}
+	return nil
+}
+
+// walkRuns visits all items of the runs that begin before end. visit may write the keys that it has seen.
+func (s *Store) walkRuns(end wal.LSN, visit func(key string, value []byte) error) error {
 	for _, r := range slices.Clone(s.index.runs) {
 		for n := r.from.key; n < r.to.key && r.from.lsn < end; {
 			value, place, err := s.search(n)
@@ -89,8 +86,11 @@ func (s *Store) walkStored(end wal.LSN, visit func(key string, value []byte) err
 	return nil
 }
 
-// read returns a copy of the value in the log, or nil if there is none or it is damaged.
+// read returns a copy of the value, or nil if there is none or it is damaged.
 func (s *Store) read(key string) ([]byte, error) {
+	if c, ok := s.pending.byKey[key]; ok {
+		return slices.Clone(c.value), nil
+	}
 	if e, ok := s.index.entries[key]; ok {
 		r, sound, err := s.firstSound(e.lsn, e.lsn+1)
 		if err == nil && !sound {

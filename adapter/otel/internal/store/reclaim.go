@@ -63,7 +63,7 @@ func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.L
 
 func (s *Store) rewriteBefore(front wal.LSN) error {
 	var cs changes
-	err := s.walkStored(front, func(key string, value []byte) error {
+	rewrite := func(key string, value []byte) error {
 		c, err := s.newChange(key)
 		if err != nil {
 			return err
@@ -75,8 +75,18 @@ func (s *Store) rewriteBefore(front wal.LSN) error {
 			cs = changes{}
 		}
 		return err
-	})
-	if err != nil {
+	}
+	var keys []string
+	for key, e := range s.index.entries {
+		if e.lsn < front {
+			keys = append(keys, key)
+		}
+	}
+	sort.Slice(keys, func(i, j int) bool { return s.index.entries[keys[i]].lsn < s.index.entries[keys[j]].lsn })
+	if err := s.walkKeys(keys, rewrite); err != nil {
+		return err
+	}
+	if err := s.walkRuns(front, rewrite); err != nil {
 		return err
 	}
 	return s.write(cs, keptSpace)
