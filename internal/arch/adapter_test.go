@@ -16,7 +16,7 @@ import (
 // Adapters show that the public API is enough for an engine. The go command would let them import
 // internal packages too.
 const (
-	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery"
+	adaptersImport     = "wal wal/archive wal/files wal/queue wal/streams recovery adapter/compress"
 	adapterTestsImport = adaptersImport + " fuzz/combined fuzz/oracle wal/waltest internal/codectest internal/scale internal/child internal/need internal/sample internal/storetest"
 )
 
