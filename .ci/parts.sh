@@ -26,7 +26,7 @@ describe() {
 }
 
 readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
-readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!fuzz/engines :!bench/engines :!bench/peers"
+readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!fuzz/engines :!bench/engines :!bench/otel :!bench/peers"
 readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
 readonly everything='*.go *go.mod *go.sum *go.work'
 
@@ -44,6 +44,8 @@ part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its p
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format on 32-bit and big-endian processors' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
+part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/otel' "$log adapter/compress"
+part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs bench/otel "$log adapter/otel"
 part service 'the server at scale ci, with Chromium' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
@@ -214,6 +216,13 @@ adapters_at_ci() {
 		TEST_SCALE=ci go test -C "$dir" ./... -timeout 30m
 	done
 }
+
+with_collector() {
+	bench/otel/upstream/run.sh
+	bench/otel/collector/run.sh
+}
+
+large_backlogs() { go run -C bench/otel ./backlog -dir "$work"; }
 
 service_at_ci() {
 	need_chromium
