@@ -10,6 +10,7 @@ replace (
 require (
 	github.com/tidemark/tidemark v0.0.0-20270102034817-43f14e0d8db1
 	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270102034817-43f14e0d8db1
+	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0
 	go.opentelemetry.io/collector/extension v1.72.0
@@ -32,5 +33,6 @@ require (
 	go.opentelemetry.io/collector/pipeline v1.72.0 // indirect
 	go.opentelemetry.io/otel/trace v1.47.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
+	go.yaml.in/yaml/v3 v3.0.5 // indirect
 	golang.org/x/sys v0.48.0 // indirect
 )

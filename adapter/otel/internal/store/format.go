@@ -11,11 +11,12 @@ import (
 )
 
 const (
-	magic   = "TMOT"
-	version = 1
+	magic   = "otel/"
+	version = "1\x00"
 )
 
-var errFormat = errors.New("the log was not written by this storage extension")
+// ErrForeign means that the directory has another kind of log.
+var ErrForeign = errors.New("the log was not written by this storage extension")
 
 type recordKind uint64
 
@@ -62,7 +63,7 @@ func isNumbered(key string) bool {
 }
 
 func encodeMeta(snapshot wal.LSN) []byte {
-	return appendNumbers(append([]byte(magic), version), uint64(snapshot))
+	return appendNumbers([]byte(magic+version), uint64(snapshot))
 }
 
 // decodeMeta returns 0 for a log without a meta.
@@ -71,13 +72,14 @@ func decodeMeta(meta []byte) (snapshot wal.LSN, err error) {
 		return 0, nil
 	}
 	rest, ok := bytes.CutPrefix(meta, []byte(magic))
-	if !ok || len(rest) == 0 {
-		return 0, errFormat
+	if !ok {
+		return 0, ErrForeign
 	}
-	if rest[0] != version {
-		return 0, fmt.Errorf("%w: the store has version %d, want %d", wal.ErrVersion, rest[0], version)
+	rest, ok = bytes.CutPrefix(rest, []byte(version))
+	if !ok {
+		return 0, fmt.Errorf("%w: the meta begins with %.7q, want %q", wal.ErrVersion, meta, magic+version)
 	}
-	d := decoder{rest: rest[1:]}
+	d := decoder{rest: rest}
 	snapshot = wal.LSN(d.number())
 	return snapshot, d.err
 }
@@ -99,7 +101,7 @@ func decodeRecord(lsn wal.LSN, data []byte) (record, error) {
 		valid = ok && n+1 == r.after.key && r.size() <= r.after.total
 	}
 	if !valid {
-		return record{}, fmt.Errorf("record %d: %w", lsn, errFormat)
+		return record{}, fmt.Errorf("record %d: %w", lsn, ErrForeign)
 	}
 	return r, nil
 }
@@ -149,7 +151,7 @@ type decoder struct {
 func (d *decoder) number() uint64 {
 	n, size := binary.Uvarint(d.rest)
 	if size <= 0 {
-		d.err = errFormat
+		d.err = ErrForeign
 		return 0
 	}
 	d.rest = d.rest[size:]
@@ -159,7 +161,7 @@ func (d *decoder) number() uint64 {
 func (d *decoder) string() string {
 	size := d.number()
 	if size > uint64(len(d.rest)) {
-		d.err = errFormat
+		d.err = ErrForeign
 		return ""
 	}
 	s := string(d.rest[:size])
@@ -172,7 +174,7 @@ func (d *decoder) mark() mark { return mark{d.number(), d.number(), wal.LSN(d.nu
 func (d *decoder) run() run {
 	r := run{d.mark(), d.mark()}
 	if r.from.key > r.to.key || r.from.total > r.to.total || r.from.lsn > r.to.lsn {
-		d.err = errFormat
+		d.err = ErrForeign
 	}
 	return r
 }

@@ -17,9 +17,12 @@ const (
 	noteSuffix  = ".imported" // an empty file: the store has come from an import
 )
 
-// Imported reports whether an [Import] into dir has been completed.
+// Imported reports whether an [Import] into dir is complete and durable.
 func Imported(on files.FS, dir string) (bool, error) {
 	if noted, err := exists(on, dir+noteSuffix); !noted {
+		return false, err
+	}
+	if err := on.SyncDir(filepath.Dir(dir)); err != nil { // the import may have been killed just after its rename
 		return false, err
 	}
 	return exists(on, dir)

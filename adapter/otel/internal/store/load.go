@@ -9,7 +9,11 @@ func (s *Store) load() error {
 	if err := s.loadSnapshot(first, last+1); err != nil {
 		return err
 	}
-	if err := s.replay(last + 1); err != nil {
+	err := s.replay(func(r record) error {
+		s.index.apply(r)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	return s.clip(first)
@@ -29,7 +33,9 @@ func (s *Store) loadSnapshot(first, end wal.LSN) error {
 	return err
 }
 
-func (s *Store) replay(end wal.LSN) error {
+// replay passes the sound records that the index lacks to apply.
+func (s *Store) replay(apply func(record) error) error {
+	end := s.log.LastLSN() + 1
 	for s.index.end.lsn < end {
 		from := s.index.end.lsn
 		r, ok, err := s.firstSound(from, end)
@@ -45,7 +51,9 @@ func (s *Store) replay(end wal.LSN) error {
 		if to := r.before().lsn; to > from {
 			s.reportLoss(uint64(to-from), from, to)
 		}
-		s.index.apply(r)
+		if err := apply(r); err != nil {
+			return err
+		}
 		s.untilSnapshot -= int64(r.size()) + recordOverhead
 	}
 	return nil

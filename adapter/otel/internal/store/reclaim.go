@@ -46,7 +46,7 @@ func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.L
 	if s.err != nil { // a small disk may have no room for that much
 		best /= 64
 	}
-	for i := 1; i < len(segments) && segments[i].First <= s.index.end.lsn; i++ {
+	for i := 1; i < len(segments); i++ {
 		cost += costBefore[i]
 		if cost == 0 {
 			dead = segments[i].First

@@ -115,26 +115,6 @@ func (s *Store) Close() error {
 	return s.log.Close()
 }
 
-// revive replaces a failed log. The index stays, and the next write drops what the failed one has left.
-func (s *Store) revive() error {
-	if err := s.log.Err(); !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
-		return nil
-	}
-	_ = s.Close() // it repeats the failure
-	opts := s.opts.forLog()
-	opts.MustExist = true
-	opts.ExpectLSN = s.index.end.lsn - 1
-	log, err := wal.Open(s.dir, opts)
-	if err != nil {
-		return err
-	}
-	s.log = log
-	s.reader = nil
-	s.counted.syncs = 0
-	s.counted.bytes = 0
-	return nil
-}
-
 func (s *Store) size() int64 { return int64(s.index.size) + s.pending.growth }
 
 func (s *Store) count() {

@@ -98,9 +98,6 @@ func (s *Store) append(records []record, may space) error {
 	next := s.index.end.lsn
 	s.batch.Reset()
 	s.batch.SetFirst(next)
-	if s.log.LastLSN() >= next { // a write that has failed is in the log after all
-		s.batch.TruncateBack(next - 1)
-	}
 	if may == keptSpace {
 		s.batch.UseKeptSpace()
 	}

@@ -1,0 +1,53 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// revive replaces a log that has failed. The content of the store stays as it is.
+func (s *Store) revive() error {
+	if err := s.log.Err(); errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrClosed) {
+		if err := s.reopen(); err != nil {
+			return err
+		}
+	}
+	return s.replay(s.undo)
+}
+
+func (s *Store) reopen() error {
+	_ = s.Close() // it repeats the failure
+	opts := s.opts.forLog()
+	opts.MustExist = true
+	opts.ExpectLSN = s.index.end.lsn - 1
+	log, err := wal.Open(s.dir, opts)
+	if err != nil {
+		return err
+	}
+	s.log = log
+	s.reader = nil
+	s.counted.syncs = 0
+	s.counted.bytes = 0
+	return nil
+}
+
+// undo takes in a record that is in the log although its write has failed. A pending change restores its key.
+func (s *Store) undo(r record) error {
+	if r.kind == snapshotRecord {
+		s.index.apply(r)
+		return nil
+	}
+	value, err := s.read(r.key)
+	if err != nil {
+		return err
+	}
+	s.index.apply(r)
+	c := change{value: value, oldSize: s.index.entries[r.key].size, batch: s.batches}
+	if r.kind == itemRecord {
+		c.replaced = run{r.before(), r.after}
+		c.oldSize = r.size()
+	}
+	s.pending.put(r.key, c)
+	return nil
+}

@@ -1,0 +1,103 @@
+package otel
+
+import (
+	"bytes"
+	"io/fs"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.opentelemetry.io/collector/component/componentstatus"
+	"go.opentelemetry.io/collector/extension/xextension/storage"
+	"go.opentelemetry.io/otel/metric"
+	"go.opentelemetry.io/otel/metric/embedded"
+	"go.opentelemetry.io/otel/metric/noop"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+)
+
+// These types record metrics, and save the module a dependency on the SDK.
+type (
+	provider struct {
+		noop.MeterProvider
+		meter *meter
+	}
+	meter struct {
+		noop.Meter
+		noop.Observer
+		collect metric.Callback
+		values  map[string]int64
+	}
+	instrument struct {
+		noop.Int64ObservableCounter
+		embedded.Int64ObservableGauge
+		name string
+	}
+)
+
+func (p provider) Meter(string, ...metric.MeterOption) metric.Meter { return p.meter }
+
+func (*meter) Int64ObservableCounter(name string, _ ...metric.Int64ObservableCounterOption) (metric.Int64ObservableCounter, error) {
+	return instrument{name: name}, nil
+}
+
+func (*meter) Int64ObservableGauge(name string, _ ...metric.Int64ObservableGaugeOption) (metric.Int64ObservableGauge, error) {
+	return instrument{name: name}, nil
+}
+
+func (m *meter) RegisterCallback(collect metric.Callback, _ ...metric.Observable) (metric.Registration, error) {
+	m.collect = collect
+	return noop.Registration{}, nil
+}
+
+func (m *meter) ObserveInt64(i metric.Int64Observable, value int64, _ ...metric.ObserveOption) {
+	m.values[strings.TrimPrefix(i.(instrument).name, metricPrefix)] = value
+}
+
+func TestDamageAndRefusalsAreReported(t *testing.T) {
+	e := newExtension(t, Config{Directory: t.TempDir(), MaxSize: 100})
+	fill(t, e, "0", "first", "1", "second", "2", "third")
+	path, data := firstSegment(t, e.config)
+	require.NoError(t, os.WriteFile(path, bytes.Replace(data, []byte("second"), []byte("broken"), 1), 0o600))
+
+	m := &meter{values: map[string]int64{}}
+	core, lines := observer.New(zap.ErrorLevel)
+	e.settings.MeterProvider = provider{meter: m}
+	e.settings.Logger = zap.New(core)
+	c := clientOf(t, e)
+	value, err := c.Get(ctx, "1")
+	require.NoError(t, err)
+	require.Nil(t, value)
+	require.NoError(t, c.Set(ctx, "3", nil))
+	for range 2 {
+		require.ErrorIs(t, c.Set(ctx, "4", make([]byte, 100)), storage.ErrStorageFull)
+	}
+
+	require.NoError(t, m.collect(ctx, m))
+	require.Subset(t, m.values, map[string]int64{"size": 13, "damaged": 1, "refused": 2})
+	require.Positive(t, m.values["syncs"])
+	require.Greater(t, m.values["written"], m.values["syncs"])
+	damage := lines.FilterMessageSnippet("stored data is damaged").All()
+	require.Len(t, damage, 1)
+	require.Equal(t, "exporter otlp/eu/1 traces", damage[0].ContextMap()["client"])
+
+	described, err := os.ReadFile("metadata.yaml")
+	require.NoError(t, err)
+	for name := range m.values {
+		require.Contains(t, string(described), NewFactory().Type().String()+"_"+name+":")
+	}
+}
+
+func TestStatusIsOKOnlyIfAllClientsAre(t *testing.T) {
+	h := new(host)
+	e := newExtension(t, Config{Directory: t.TempDir()})
+	require.NoError(t, e.Start(ctx, h))
+	e.health.set(traces, fs.ErrPermission)
+	e.health.set(owner{}, fs.ErrInvalid)
+	e.health.set(traces, nil)
+	require.Equal(t, componentstatus.StatusRecoverableError, h.events[2].Status())
+	require.ErrorIs(t, h.events[2].Err(), fs.ErrInvalid)
+	e.health.set(owner{}, nil)
+	require.Equal(t, componentstatus.StatusOK, h.events[3].Status())
+}
