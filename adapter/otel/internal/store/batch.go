@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// maxPending is the size in bytes of the pending values at which Batch writes them.
+// maxPending is the size in bytes of the pending values above which the next Set writes them.
 const maxPending = 8 << 20
 
 var (
@@ -83,7 +83,7 @@ func (s *Store) Batch(ops []Op) error {
 	mustWrite := false
 	for key, c := range cs.byKey {
 		growth -= s.pending.byKey[key].growth(key)
-		if c.value != nil && (isNumbered(key) || s.err != nil || s.pending.size+cs.size > maxPending) {
+		if c.value != nil && (isNumbered(key) || s.err != nil || s.pending.size > maxPending) {
 			mustWrite = true
 		}
 	}

@@ -162,7 +162,7 @@ func TestManyKeysAreNotWrittenOften(t *testing.T) {
 			require.NoError(t, s.Sync())
 		}
 	}
-	require.Less(t, s.opts.Counters.Written.Load(), int64(3*4*keys*200))
+	require.Less(t, s.opts.Counters.Written.Load(), int64(4*4*keys*200)) // twice each, plus headers and snapshots
 	require.Less(t, must(s.log.LiveBytes()), int64(3*keys*200))
 	require.Len(t, must(content(reopen(t, s))), keys)
 }
