@@ -72,7 +72,9 @@ func (e *storageExtension) Shutdown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (e *storageExtension) GetClient(ctx context.Context, kind component.Kind, id component.ID, name string) (storage.Client, error) {
+func (e *storageExtension) GetClient(
+	ctx context.Context, kind component.Kind, id component.ID, name string,
+) (storage.Client, error) {
 	o := owner{kind, id, name}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -103,7 +105,9 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	}
 	dir := filepath.Join(e.config.Directory, o.directory())
 	logger := e.settings.Logger.With(zap.Stringer("client", o))
-	opts := store.Options{Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: e.config.MaxSize}
+	opts := store.Options{
+		Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: e.config.MaxSize,
+	}
 	if err := e.takeOver(ctx, o, dir, opts); err != nil {
 		return nil, err
 	}

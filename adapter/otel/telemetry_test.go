@@ -38,7 +38,9 @@ type (
 
 func (p provider) Meter(string, ...metric.MeterOption) metric.Meter { return p.meter }
 
-func (*meter) Int64ObservableCounter(name string, _ ...metric.Int64ObservableCounterOption) (metric.Int64ObservableCounter, error) {
+func (*meter) Int64ObservableCounter(
+	name string, _ ...metric.Int64ObservableCounterOption,
+) (metric.Int64ObservableCounter, error) {
 	return instrument{name: name}, nil
 }
 

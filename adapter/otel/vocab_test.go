@@ -36,7 +36,8 @@ func (h *host) GetExtensions() map[component.ID]component.Component {
 func newExtension(t *testing.T, c Config) *storageExtension {
 	t.Helper()
 	telemetry := component.TelemetrySettings{Logger: zap.NewNop(), MeterProvider: noop.NewMeterProvider()}
-	e, err := NewFactory().Create(ctx, extension.Settings{ID: component.NewID(NewFactory().Type()), TelemetrySettings: telemetry}, &c)
+	f := NewFactory()
+	e, err := f.Create(ctx, extension.Settings{ID: component.NewID(f.Type()), TelemetrySettings: telemetry}, &c)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, e.Shutdown(ctx)) })
 	return e.(*storageExtension)
