@@ -6,6 +6,9 @@
 // first item, and puts one. The figures are those of that whole process. The extension runs under the persistent
 // queue of the OpenTelemetry collector. The memory of both queues includes the collector's code.
 //
+// The bytes read depend on where in a segment the kill comes, by a factor of two. So there are five kills near the
+// end of each fill, and the table has the highest figures.
+//
 // The exit code is 1 if a start reads more than 400 MiB, or has more than 64 MiB resident. It is also 1 if a figure
 // for the large backlog is more than twice that for the small one.
 package main
@@ -54,8 +57,8 @@ type figures struct {
 }
 
 func compare() error {
-	if *itemSize < 1 || *small < 1 || *large < *small {
-		return errors.New("want -item and -small above 0, and -large at least -small")
+	if *itemSize < 1 || *small < 200 || *large < *small {
+		return errors.New("want -item above 0, -small at least 200, and -large at least -small")
 	}
 	fmt.Printf("%s\nItems of %d bytes.\n\n", load.Machine(*dir), *itemSize)
 	fmt.Println("| queue | backlog, MiB | read, MiB | peak resident, MiB | start, ms |\n|---|---|---|---|---|")
@@ -93,10 +96,18 @@ func measure(name string, size int64) (f figures, err error) {
 		return f, err
 	}
 	defer os.RemoveAll(empty)
-	if _, err := spawn(empty, name, size); err != nil {
-		return f, err
+	// The last four fills end a quarter of a segment apart.
+	for _, fill := range []int64{size - (36+40+44+48)*mib, 36 * mib, 40 * mib, 44 * mib, 48 * mib} {
+		if _, err := spawn(empty, name, fill); err != nil {
+			return f, err
+		}
+		start, err := spawn(empty, name, 0)
+		if err != nil {
+			return f, err
+		}
+		f = figures{max(f.read, start.read), max(f.resident, start.resident), max(f.took, start.took)}
 	}
-	return spawn(empty, name, 0)
+	return f, nil
 }
 
 // spawn runs work in a new process, and kills the process once it has printed its figures.

@@ -39,6 +39,7 @@ build_head() (
 	mkdir "$work/user" && cd "$work/user"
 	quietly go mod init example.com/user
 	quietly go get -t "$module/adapter/otel@$commit"
+	quietly go mod download
 	version=$(go list -m -f '{{.Version}}' "$module/adapter/otel")
 
 	cd "$work"
