@@ -81,7 +81,7 @@ func Open(dir string, opts Options) (*Store, error) {
 func (o Options) forLog() *wal.Options {
 	return &wal.Options{
 		FS: o.FS, Codec: o.Codec, Logger: o.Logger, FilePerm: 0o600, PassDamage: true,
-		SegmentSize: o.SegmentSize, MaxRecordSize: 1 << 30, KeepFree: o.SegmentSize / 8,
+		SegmentSize: o.SegmentSize, MaxRecordSize: 1 << 30, KeepFree: o.SegmentSize / 8, IndexMemory: 1 << 20,
 	}
 }
 
