@@ -29,7 +29,7 @@ func TestEachAcknowledgedSpanSurvivesTwentyKills(t *testing.T) {
 		switch {
 		case kill%3 == 0:
 			r.awaitOutput("Fetching items left for dispatch|Everything is ready")
-			time.Sleep(time.Duration(random.IntN(8000)) * time.Microsecond)
+			time.Sleep(time.Duration(random.IntN(250*kill)) * time.Microsecond)
 		case kill <= 16:
 			r.sendUntil(100_000*kill/16 + random.IntN(1000))
 		default:
@@ -103,7 +103,7 @@ func TestTheMoveFromFileStorageKeepsTheBacklogAndTheCheckpoints(t *testing.T) {
 	r.awaitOutput("Everything is ready")
 	r.sendUntil(12_000)
 	r.kill()
-	for _, name := range []string{"exporter_otlp_http__traces", "exporter_otlp_http__logs", "receiver_file_log_"} {
+	for _, name := range []string{"exporter_otlp_http__traces", "exporter_otlp_http__logs", "receiver_filelog_"} {
 		require.NoError(t, os.Remove(filepath.Join(r.dir, name)))
 	}
 

@@ -54,7 +54,7 @@ func compare() error {
 	}
 	syncs := map[string]float64{}
 	for _, store := range stores {
-		r, trace, err := measure(store, "strace", "-f", "--seccomp-bpf", "-qq", "--signal=none", "--trace=fsync,fdatasync")
+		r, trace, err := measure(store, "strace", "-fqq", "--seccomp-bpf", "--signal=none", "--trace=fsync,fdatasync")
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func compare() error {
 		}
 	}
 
-	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the lowest and the highest.\n\n", load.Machine(*dir), *rounds, *duration)
+	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the range.\n\n", load.Machine(*dir), *rounds, *duration)
 	fmt.Println("| store | items/s | Tidemark is this many times as fast | syncs an item | bytes written per byte |")
 	fmt.Println("|---|---|---|---|---|")
 	for _, s := range stores {

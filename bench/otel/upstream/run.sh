@@ -71,7 +71,8 @@ done
 sed 's/^/excluded: /' "$testdata/excluded.txt"
 mapfile -t names < <(tests . {client,extension}_test.go | grep -vxF "$excluded")
 for name in newTestExtension "${names[@]}"; do
-	sed -i "/^func $name(/,/^}/ { s/newTestClient(/newTidemarkClient(/; s/NewFactory(/newTidemarkFactory(/ }" {client,extension}_test.go
+	sed -i "/^func $name(/,/^}/ { s/newTestClient(/newTidemarkClient(/; s/NewFactory(/newTidemarkFactory(/ }" \
+		{client,extension}_test.go
 done
 run . "${names[@]}"
 expect "${#names[@]}"
