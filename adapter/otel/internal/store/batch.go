@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/tidemark/tidemark/wal"
 )
 
 // maxPending is the size in bytes of the pending values above which the next Set writes them.
@@ -75,6 +77,19 @@ func (cs *changes) drop(key string) {
 // Batch does all of ops in order, or none of them. If it sets a numbered key, it returns once it and all earlier
 // batches are durable. Other changes may wait for that, or for Sync. A batch without a Set fails only with [ErrRead].
 func (s *Store) Batch(ops []Op) error {
+	couldWrite := s.err == nil
+	err := s.tryBatch(ops)
+	if couldWrite && errors.Is(err, wal.ErrNoSpace) { // deleted values may fill a small disk
+		_ = s.Sync() // the second try returns the error
+		err = s.tryBatch(ops)
+	}
+	if err != nil && !errors.Is(err, ErrRead) {
+		s.opts.Counters.Refused.Add(1)
+	}
+	return err
+}
+
+func (s *Store) tryBatch(ops []Op) error {
 	cs, err := s.resolve(ops)
 	if err != nil {
 		return err
@@ -95,9 +110,6 @@ func (s *Store) Batch(ops []Op) error {
 		s.count()
 	default:
 		s.postpone(cs)
-	}
-	if err != nil {
-		s.opts.Counters.Refused.Add(1)
 	}
 	return err
 }

@@ -25,9 +25,12 @@ func (s *Store) truncate(front wal.LSN) error {
 	return s.log.TruncateFront(front)
 }
 
-// chooseFronts returns the first LSNs of two segments. Nothing is live before dead. Between dead and worthwhile,
-// the segments take at least one segment more than twice the cost of writing their values again.
+// chooseFronts returns the first LSNs of two segments. Nothing is live before dead. The live values before worthwhile
+// are worth copying: that frees twice the cost of the copy, and at least one more segment.
 func (s *Store) chooseFronts(segments []wal.SegmentInfo) (dead, worthwhile wal.LSN) {
+	for i := 1; i < len(segments); i++ { // First is 0 if a segment cannot be read, and the search needs an order
+		segments[i].First = max(segments[i].First, segments[i-1].First)
+	}
 	costBefore := make([]int64, len(segments)+1) // at i: of the values that begin in segment i-1
 	charge := func(lsn wal.LSN, cost uint64) {
 		costBefore[sort.Search(len(segments), func(i int) bool { return segments[i].First > lsn })] += int64(cost)
@@ -93,7 +96,8 @@ func (s *Store) rewriteBefore(front wal.LSN) error {
 }
 
 // dropDeletedItems applies the pending deletions of numbered keys to the index, although the log cannot take them.
-// So they free space on a full disk. It leaves those before a pending item, which may be the only other copy.
+// So they free space on a full disk. A deletion that is older than a pending item must wait: that item may be a
+// copy of the deleted one, and a crash would lose both.
 func (s *Store) dropDeletedItems() {
 	var lastSet uint64
 	for key, c := range s.pending.byKey {

@@ -134,6 +134,32 @@ func TestOldValuesDoNotKeepTheLog(t *testing.T) {
 	require.Equal(t, want, must(content(reopen(t, s))))
 }
 
+func TestUnreadableSegmentDropsNoItemAndKeepsNoOlderSegment(t *testing.T) {
+	s := open(t, on(waltest.New(4096)))
+	for n := range 100 {
+		do(t, s, put(n+1, 1000), remove(n/3))
+		want, _ := s.chooseFronts(s.log.Segments())
+		for i, segment := range s.log.Segments() {
+			segments := s.log.Segments()
+			segments[i] = wal.SegmentInfo{ID: segment.ID}
+			dead, _ := s.chooseFronts(segments)
+			require.LessOrEqual(t, dead, max(want, 1))
+			require.True(t, dead >= want || segment.First == want, "segment %d", i)
+		}
+	}
+}
+
+func TestSmallDiskRefusesNothingWhileDeletedItemsFillIt(t *testing.T) {
+	d := waltest.New(4096)
+	d.SetLimit(1 << 20)
+	s := open(t, Options{FS: d.FS(), SegmentSize: 4 << 20})
+	for n := range 300 {
+		do(t, s, put(n+1, 8000), remove(n))
+		require.NoError(t, s.Sync())
+	}
+	require.Zero(t, s.opts.Counters.Refused.Load())
+}
+
 func TestLargeCheckpointIsWrittenOnceForEachSync(t *testing.T) {
 	const size = 8 * segmentSize
 	s := open(t, on(waltest.New(4096)))
