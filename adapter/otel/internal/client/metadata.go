@@ -1,6 +1,9 @@
 package client
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"slices"
+)
 
 // metadataKey is the key under which the collector's queue keeps its state.
 const metadataKey = "qmv0"
@@ -44,6 +47,20 @@ func decodeMetadata(b []byte) (m metadata, ok bool) {
 		b = rest
 	}
 	return m, true
+}
+
+// withoutDispatched returns the encoded metadata b without its list of dispatched items.
+func withoutDispatched(b []byte) []byte {
+	for field := b; ; {
+		tag, _, rest, ok := cutField(field)
+		if !ok {
+			return b
+		}
+		if tag == dispatchedTag {
+			return slices.Concat(b[:len(b)-len(field)], rest)
+		}
+		field = rest
+	}
 }
 
 func cutField(b []byte) (tag uint64, value, rest []byte, ok bool) {

@@ -16,6 +16,10 @@ const (
 
 	// maxUnlisted bounds the items that coverItems lists as dispatched, since the queue loads them all at once.
 	maxUnlisted = 100
+
+	// The log gets a copy of the metadata with each item. Above maxMetadata bytes, that copy omits the list of
+	// dispatched items. At the next start, coverItems finds them in the store.
+	maxMetadata = 256
 )
 
 // errNoItem makes the queue pass a gap in its keys. Without an error it would export an empty request.
@@ -34,9 +38,9 @@ var errNoItem = errors.New("the queue has no item with this key")
 //  1. The deletion at the start and the puts after it become durable in one step.
 //  2. The queue deletes an item after any error of its take. So a take needs no write, and repeats a failed read.
 //     If the read still fails, the item stays in spite of the deletion.
-//  3. At the start, the metadata covers every stored item, also those of rule 2, and also after damage.
+//  3. At the start, the client adds each stored item that the metadata lacks, for example after rule 2 or damage.
 //
-// A client that does not begin with a Get of the metadata is no queue, and gets none of these rules.
+// A client that does not begin with a Get of the metadata is not a queue, and gets none of these rules.
 type queue struct {
 	store    *store.Store
 	phase    phase
@@ -61,7 +65,7 @@ const (
 	noQueue
 )
 
-// newQueue reads the metadata at once. An error now stops the collector, while a later one would start an empty queue.
+// newQueue reads the metadata at once. An error here stops the collector. After a failed Get it would start an empty queue.
 func newQueue(s *store.Store) (*queue, error) {
 	get := []store.Op{{Verb: store.Get, Key: metadataKey}}
 	if err := s.Batch(get); err != nil {
@@ -92,6 +96,9 @@ func (q *queue) batch(ops []store.Op) error {
 	}
 
 	q.phase = running
+	if len(ops) == 2 && isStep(ops, ops[1].Verb) && len(ops[0].Value) > maxMetadata {
+		ops[0].Value = withoutDispatched(ops[0].Value)
+	}
 	switch {
 	case isStep(ops, store.Get):
 		return q.take(ops)

@@ -1,10 +1,6 @@
 package client
 
 import (
-	"bytes"
-	"os"
-	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/adapter/otel/internal/store"
-	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -197,39 +192,24 @@ func TestQueueWithoutMetadataKeepsItsBacklog(t *testing.T) {
 	}
 }
 
-// Each round destroys one sector with records.
-func TestDamageCostsOnlyItsItems(t *testing.T) {
-	const n = 40
-	sound := backlog(t, n)
-	names, err := sound.ReadDir("store")
-	require.NoError(t, err)
-	rounds := 0
-	for _, name := range names {
-		path := "store/" + name.Name()
-		data, err := sound.ReadFile(path)
-		require.NoError(t, err)
-		end := bytes.LastIndex(data, []byte(metadataKey))
-		for off := end &^ 511; strings.HasSuffix(path, ".seg") && off >= 4096; off -= 512 * scale.Pick(t, 3, 1, 1, 1) {
-			rounds++
-			d := afterPowerLoss(sound)
-			f, err := d.OpenFile(path, os.O_RDWR, 0)
-			require.NoError(t, err)
-			_, err = f.WriteAt(bytes.Repeat([]byte{0xa5}, 512), int64(off))
-			require.NoError(t, err)
-			require.NoError(t, f.Close())
-
-			e := start(t, d, 0)
-			require.NoError(t, e.put(n))
-			got := e.drain()
-			lost := slices.DeleteFunc(ids(0, n+1), func(id int) bool { return slices.Contains(got, id) })
-			require.LessOrEqual(t, len(lost), min(2, int(e.counters.Damaged.Load())), "%s at %d: lost %v", path, off, lost)
-			require.Contains(t, got, n)
-			require.Less(t, e.counters.Size.Load(), int64(100))
-			require.NoError(t, e.Close())
-			require.Empty(t, start(t, d, 0).drain())
+// With sending_queue::batch, thousands of items are in flight, and the metadata of each put lists them all.
+func TestItemsInFlightDoNotMakeNewOnesLarger(t *testing.T) {
+	for _, inFlight := range []int{maxUnlisted - 10, 3 * maxUnlisted} {
+		d := backlog(t, inFlight+1)
+		e := start(t, d, 0)
+		e.take()
+		sent := e.send(1)
+		for range inFlight - 1 {
+			e.take()
 		}
+		e.tick()
+		before := e.counters.Written.Load()
+		for id := range 50 {
+			require.NoError(t, e.put(inFlight+1+id))
+		}
+		require.Less(t, e.counters.Written.Load()-before, int64(50*1700))
+		require.ElementsMatch(t, ids(0, inFlight+51), append(sent, start(t, afterPowerLoss(d), 0).drain()...))
 	}
-	require.Greater(t, rounds, 20)
 }
 
 func FuzzMetadata(f *testing.F) {

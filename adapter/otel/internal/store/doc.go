@@ -5,7 +5,7 @@
 //
 // A key that is a decimal number below 2^63, without leading zeros, is a numbered key. If its number
 // is above all earlier ones, its record is an item. So the log has its items in the order of their keys.
-// Every record has a stamp that says how far the items had come, and a search by stamps finds any item.
+// Every record has a stamp: the fields top and total below. A binary search over the stamps finds any item.
 // The index only notes the runs of items that are not deleted. A queue's backlog is one run, whatever
 // its size, and whatever gaps its keys have. Every other value has an entry with its LSN.
 //

@@ -16,6 +16,10 @@ func (s *Store) load() error {
 	if err != nil {
 		return err
 	}
+	if s.log.Recovery().EndUnknown {
+		s.opts.Counters.Damaged.Add(1)
+		s.opts.Logger.Error("the end of the log is damaged, and any number of the newest values may be lost", "directory", s.dir)
+	}
 	return s.clip(first)
 }
 
@@ -59,8 +63,8 @@ func (s *Store) replay(apply func(record) error) error {
 	return nil
 }
 
-// clip forgets the records before first: on a full disk, a truncation comes before the deletions are durable.
-// It reads the oldest record, so Open also fails if the key for that one is missing.
+// clip drops the records before first from the index. It may still have them, because a store on a full disk truncates
+// the log without writing the deletions. clip reads the oldest record, so Open fails if its encryption key is missing.
 func (s *Store) clip(first wal.LSN) error {
 	r, ok, err := s.firstSound(first, s.index.end.lsn)
 	if err != nil {
@@ -72,8 +76,11 @@ func (s *Store) clip(first wal.LSN) error {
 	}
 	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first {
 		s.index.cut(run{to: front})
+		if front.lsn > first {
+			s.reportLoss(uint64(front.lsn-first), first, front.lsn)
+		}
 	}
-	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first { // it began with records that are no items
+	if len(s.index.runs) > 0 && s.index.runs[0].from.lsn < first { // it began with records other than items
 		s.index.runs[0].from = front
 	}
 	for key, e := range s.index.entries {

@@ -29,7 +29,7 @@ func (s *Store) Walk(visit func(key string, value []byte) error) error {
 	})
 }
 
-// Numbers returns the numbered keys in the log in ascending order, and maybe those of gaps between them. It does no I/O.
+// Numbers returns the numbered keys in the log in ascending order. It does no I/O, so it may add unused keys between them.
 func (s *Store) Numbers() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		runs := slices.Clone(s.index.runs)
@@ -77,7 +77,7 @@ func (s *Store) walkRuns(end wal.LSN, visit func(key string, value []byte) error
 			if err != nil {
 				return err
 			}
-			if place == (run{}) { // the rest of r was a gap, and has gone with its last item
+			if place == (run{}) { // visit has moved the last item of r, so the run is gone
 				break
 			}
 			n = place.to.key
@@ -126,8 +126,8 @@ func (s *Store) placeOf(key string) (run, error) {
 
 // search returns a copy of item n, and its place. If n is in a run but has no sound item, the place is the gap around it.
 //
-// A queue asks for the item after the last one. So the search starts with single steps, which then double
-// until they halve the rest.
+// A queue asks for the item after the last one. So the search first reads the next few records. Then it doubles
+// its steps, and ends as a binary search.
 func (s *Store) search(n uint64) (value []byte, place run, err error) {
 	place, ok := s.index.runOf(n)
 	if !ok {
@@ -187,6 +187,10 @@ func (s *Store) firstSound(lsn, end wal.LSN) (r record, ok bool, err error) {
 			return record{}, false, err
 		}
 		r, err := decodeRecord(lsn, data)
+		if err != nil && s.log.Meta() != nil { // the meta is ours, so another program has appended this record
+			lsn++
+			continue
+		}
 		return r, err == nil, err
 	}
 	return record{}, false, nil
@@ -196,16 +200,13 @@ func (s *Store) readRecord(lsn wal.LSN) (data []byte, err error) {
 	switch {
 	case s.reader == nil:
 		s.reader, err = s.log.NewReader(lsn)
-	case s.readerNext != lsn || s.reader.Err() != nil:
+	case s.readerNext != lsn:
 		err = s.reader.Seek(lsn)
 	}
-	if err != nil {
-		return nil, err
+	if err != nil || !s.reader.Next() { // a reader also stops at damage that costs no record
+		s.readerNext = 0
+		return s.log.Read(lsn, nil)
 	}
-	s.readerNext = lsn
-	if !s.reader.Next() {
-		return nil, cmp.Or(s.reader.Err(), wal.ErrNotFound)
-	}
-	s.readerNext++
+	s.readerNext = lsn + 1
 	return s.reader.Record().Data, nil
 }

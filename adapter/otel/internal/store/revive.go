@@ -32,7 +32,7 @@ func (s *Store) reopen() error {
 	return nil
 }
 
-// undo takes in a record that is in the log although its write has failed. A pending change restores its key.
+// undo handles a record that is in the log although its write has failed. It adds a change that restores the old value.
 func (s *Store) undo(r record) error {
 	if r.kind == snapshotRecord {
 		s.index.apply(r)

@@ -24,7 +24,7 @@ type Counters struct {
 	Size    atomic.Int64 // bytes of the live keys and values
 	Syncs   atomic.Int64 // of segments
 	Written atomic.Int64 // bytes written to segments
-	Damaged atomic.Int64 // an upper bound of the values that damage has taken
+	Damaged atomic.Int64 // an upper bound of the values lost to damage; a lost end of the log counts as 1
 	Refused atomic.Int64 // batches that exceeded MaxSize, or that could not be written
 }
 
@@ -49,7 +49,7 @@ type Store struct {
 
 	batch         wal.Batch
 	untilSnapshot int64 // bytes to write before the next snapshot
-	untilReclaim  int64 // bytes to die before the next search for dead segments
+	untilReclaim  int64 // bytes to delete or replace before the next search for dead segments
 	counted       struct{ syncs, bytes uint64 }
 	err           error
 }
@@ -71,7 +71,7 @@ func Open(dir string, opts Options) (*Store, error) {
 	if err := s.load(); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
-	if log.Stats().Segments > 32 { // reclaim reads the head of each, and the start must not
+	if log.Stats().Segments > 32 { // reclaim opens each segment, which would slow the start
 		s.untilReclaim = opts.SegmentSize / 2
 	}
 	s.count()
