@@ -12,8 +12,8 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// storageClient translates the collector's types. Only Walk heeds its context: components save their last
-// checkpoint with one that has ended.
+// storageClient translates the collector's types. Only Walk checks its context, because components save their last
+// checkpoint with a canceled context.
 type storageClient struct {
 	client *client.Client
 	close  func() error

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"strconv"
+	"time"
 
 	"go.opentelemetry.io/collector/component"
 
@@ -26,7 +27,7 @@ type Config struct {
 	DirectoryPermissions string `mapstructure:"directory_permissions"`
 
 	// MaxSize limits the keys and values of each client, in bytes before compression. The default, 0, is no limit.
-	MaxSize int64 `mapstructure:"max_size"`
+	MaxSize ByteSize `mapstructure:"max_size"`
 
 	// Compression is "none", the default, "s2" or "zstd". Each setting reads the data of the others.
 	Compression string `mapstructure:"compression"`
@@ -36,6 +37,12 @@ type Config struct {
 
 	// ImportFrom names another storage extension. Each client copies its data from there, once.
 	ImportFrom *component.ID `mapstructure:"import_from"`
+
+	// These settings of file_storage have no effect. They let its configuration work under this extension's name.
+	FSync      bool           `mapstructure:"fsync,omitempty"`
+	Timeout    time.Duration  `mapstructure:"timeout,omitempty"`
+	Compaction map[string]any `mapstructure:"compaction,omitempty"`
+	Recreate   bool           `mapstructure:"recreate,omitempty"`
 
 	_ struct{} // literals must name their fields
 }

@@ -106,7 +106,7 @@ func (e *storageExtension) open(ctx context.Context, o owner) (*storageClient, e
 	dir := filepath.Join(e.config.Directory, o.directory())
 	logger := e.settings.Logger.With(zap.Stringer("client", o))
 	opts := store.Options{
-		Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: e.config.MaxSize,
+		Codec: codec, Logger: slog.New(zapHandler{logger}), Counters: new(store.Counters), MaxSize: int64(e.config.MaxSize),
 	}
 	if err := e.takeOver(ctx, o, dir, opts); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/collector/component"
@@ -31,6 +32,17 @@ func TestValidateNamesTheSetting(t *testing.T) {
 		require.NoError(t, c.Validate())
 		spoil(c)
 		require.ErrorContains(t, c.Validate(), want)
+	}
+}
+
+func TestSizeTakesUnits(t *testing.T) {
+	var size ByteSize
+	for text, want := range map[string]ByteSize{"7": 7, "7B": 7, "10GiB": 10 << 30, "1.5 Gi": 3 << 29, "500mb": 500e6} {
+		require.NoError(t, size.UnmarshalText([]byte(text)))
+		require.Equal(t, want, size, text)
+	}
+	for _, text := range []string{"", "GiB", "-1GiB", "1,5GB", "0.1", "1iB", "9999999TiB"} {
+		require.ErrorContains(t, size.UnmarshalText([]byte(text)), "such as 10GiB", text)
 	}
 }
 
@@ -137,6 +149,25 @@ func TestOldDataIsImportedOnceAndNeverLeftBehind(t *testing.T) {
 	want := map[string]string{"9": "nine", "10": "ten", "offset": "2"}
 	require.Equal(t, want, content(t, e))
 	require.Equal(t, want, content(t, without))
+}
+
+func TestReturnToFileStorageIsNoticed(t *testing.T) {
+	h := &host{old: newExtension(t, Config{Directory: t.TempDir()})}
+	dir := t.TempDir()
+	e := newExtension(t, Config{Directory: dir, ImportFrom: &oldID})
+	require.NoError(t, e.Start(ctx, h))
+	require.Empty(t, content(t, e))
+
+	fill(t, h.old, "0", "later")
+	file := filepath.Join(dir, traces.fileStorageNames()[0])
+	require.NoError(t, os.WriteFile(file, nil, 0o600))
+	require.NoError(t, os.Chtimes(file, time.Time{}, time.Now().Add(time.Hour)))
+	for _, e := range []storage.Extension{e, newExtension(t, Config{Directory: dir})} {
+		_, err := tryClient(e)
+		require.ErrorContains(t, err, "has changed since its import")
+	}
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, traces.directory())))
+	require.Equal(t, map[string]string{"0": "later"}, content(t, e))
 }
 
 func TestImportOverwritesNoStore(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"go.opentelemetry.io/collector/extension/xextension/storage"
 
@@ -16,13 +17,20 @@ import (
 
 // takeOver imports the owner's old data once. It returns an error if a file of file_storage would be left behind.
 func (e *storageExtension) takeOver(ctx context.Context, o owner, dir string, opts store.Options) error {
-	if done, err := store.Imported(files.OS(), dir); done || err != nil {
+	done, err := store.Imported(files.OS(), dir)
+	file, changed := findFileStorage(e.config.Directory, o)
+	switch {
+	case err != nil:
 		return err
-	}
-	if e.config.ImportFrom == nil {
-		return refuseFileStorage(e.config.Directory, o)
-	}
-	if e.source == nil {
+	case done && file != "" && store.ImportedBefore(files.OS(), dir, changed):
+		return fmt.Errorf("%s has changed since its import. If file_storage has not used it since, remove it. "+
+			"Otherwise %s", file, howToImportAgain(dir))
+	case done, e.config.ImportFrom == nil && file == "":
+		return nil
+	case e.config.ImportFrom == nil:
+		return fmt.Errorf("%s has data of file_storage. To take it over, keep that extension in the configuration, "+
+			"and set import_from to its name. To give the data up, remove the file", file)
+	case e.source == nil:
 		return errors.New("import_from works only after the start of this extension: list it earlier in service::extensions")
 	}
 	old, err := e.source.GetClient(ctx, o.kind, o.id, o.name)
@@ -35,15 +43,20 @@ func (e *storageExtension) takeOver(ctx context.Context, o owner, dir string, op
 	return nil
 }
 
-func refuseFileStorage(dir string, o owner) error {
+// findFileStorage returns the owner's file of file_storage, or "" if dir has none.
+func findFileStorage(dir string, o owner) (path string, changed time.Time) {
 	for _, name := range o.fileStorageNames() {
 		path := filepath.Join(dir, name)
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-			return fmt.Errorf("%s has data of file_storage. To take it over, keep that extension in the configuration, "+
-				"and set import_from to its name. To give the data up, remove the file", path)
+			return path, info.ModTime()
 		}
 	}
-	return nil
+	return "", time.Time{}
+}
+
+func howToImportAgain(dir string) string {
+	return fmt.Sprintf("remove %s, and start with import_from. If that directory has unsent items, send them first: "+
+		"move the files of file_storage aside, and run without import_from", dir)
 }
 
 func importClient(ctx context.Context, old storage.Client, dir string, opts store.Options) error {
@@ -72,10 +85,10 @@ func importClient(ctx context.Context, old storage.Client, dir string, opts stor
 		return err
 	})
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("both storages have data. Let this one drain without import_from, then remove %s and try again", dir)
+		return fmt.Errorf("both storages have data. To import the old data, %s", howToImportAgain(dir))
 	}
 	if err == nil {
-		opts.Logger.Info("the import is complete, and this client needs the old storage no more")
+		opts.Logger.Info("the import is complete, and this client no longer needs the old storage")
 	}
 	return err
 }

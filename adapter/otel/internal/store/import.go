@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -28,7 +29,13 @@ func Imported(on files.FS, dir string) (bool, error) {
 	return exists(on, dir)
 }
 
-// Import creates the store in dir with the given keys, which it sorts, and the values that get fills in. It ignores
+// ImportedBefore reports whether an [Import] into dir has ended before t.
+func ImportedBefore(on files.FS, dir string, t time.Time) bool {
+	note, err := on.Stat(dir + noteSuffix)
+	return err == nil && note.ModTime().Before(t)
+}
+
+// Import creates the store in dir. It sorts keys, and calls get to fill in their values. It ignores
 // MaxSize. After a crash or an error, dir is complete or missing. If dir exists, only an import of no keys succeeds.
 func Import(on files.FS, dir string, opts Options, keys []string, get func([]Op) error) error {
 	inUse, err := exists(on, dir)
