@@ -190,6 +190,10 @@ func TestIdleQueueFreesItsFilesOnceTheArchiveHasThem(t *testing.T) {
 
 func TestAQueueThatClosesAfterItsArchiverKeepsItsSegments(t *testing.T) {
 	withOutbox(t, func(o *outbox) {
+		o.ok(o.queue.Close())
+		o.logOpts.AwaitArchive = true
+		o.queue, o.consumer = o.openQueue(o.disk.FS(), logDir)
+		o.Log = o.queue.Log()
 		o.work(30)
 		a, err := Start(o.Log, o.link, nil)
 		o.ok(err)
