@@ -107,7 +107,7 @@ func Fuzz[E io.Closer](f *testing.F, first []byte, test func(input []byte) Test[
 		one.Sample = cmp.Or(one.Sample, 4)
 		report, err := Explore(one)
 		if errors.Is(err, ErrChecksNothing) && string(input) != string(first) {
-			t.Skip(err)
+			t.Skip(err) // the fuzzer may choose work without a write
 		}
 		conclude(t, report, err)
 	})
