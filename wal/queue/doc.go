@@ -20,8 +20,8 @@
 //
 // # Where things are
 //
-//	queue.go     Open, Close, and the locks; options.go, errors.go
-//	put.go       Put; limits.go admits items, and drops old ones
+//	queue.go     the locks, and Close; open.go, options.go, errors.go
+//	put.go       Put; limits.go admits items; drop.go drops old ones
 //	consumer.go  Ack, Nack, and how a consumer begins and ends; deliver.go has Next
 //	ledger.go    the state of all consumers, without I/O; cursor.go has that of one
 //	save.go      makes the ledger durable; background.go says when; ledgerfile.go has the file

@@ -52,7 +52,7 @@ func (q *Queue) admit(ctx context.Context, size int64) error {
 	return err
 }
 
-// hasRoom requires usage.
+// hasRoom judges by the estimates. Requires usage.
 func (q *Queue) hasRoom(size int64) bool {
 	fits := q.opts.MaxBytes == 0 || size <= q.opts.MaxBytes-q.usage.stored-q.usage.writing
 	return q.opts.WhenFull == DropOldest || fits && !q.isOld(q.usage.oldest)
@@ -62,7 +62,7 @@ func (q *Queue) isOld(put time.Time) bool {
 	return q.opts.MaxAge > 0 && time.Since(put) > q.opts.MaxAge
 }
 
-// whyFull requires usage.
+// whyFull returns an ErrFull that names the limit and the slowest consumer. Requires usage.
 func (q *Queue) whyFull(size int64) error {
 	holder := "the queue has no consumer"
 	q.mu.Lock()
@@ -85,7 +85,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 	for {
 		freed := q.freed.Arm()
 		written := q.written.Arm()
-		failed := q.inside.Chain.News.Arm()
+		failed := q.inside.Chain.News.Arm() // also fires for other news of the log
 		admitted, err := q.tryAdmit(size)
 		if admitted {
 			q.keepFilesInLimit(ctx)
@@ -104,7 +104,7 @@ func (q *Queue) awaitRoom(ctx context.Context, size int64) error {
 	}
 }
 
-// tryAdmit requires limiting.
+// tryAdmit returns false without an error if the Put must wait. Requires limiting.
 func (q *Queue) tryAdmit(size int64) (bool, error) {
 	if err := q.inside.Line.Ended(); err != nil {
 		return false, err
@@ -165,72 +165,4 @@ func (q *Queue) usageFrom(front ID) (stored int64, oldest time.Time, err error) 
 		oldest, err = q.timeFrom(front)
 	}
 	return stored, oldest, err
-}
-
-// dropExcess drops items before keep until the queue is within MaxBytes. If a read fails, the next Put tries again.
-func (q *Queue) dropExcess(keep ID) {
-	q.limiting.lock()
-	defer q.limiting.unlock()
-	if !q.isOver() || q.measure() != nil {
-		return
-	}
-	if q.isOver() {
-		most := q.opts.MaxBytes - min(q.opts.MaxBytes/64, 1<<20) // so not each Put has to search
-		front, _ := firstKept(q.front(), keep, func(id ID) (bool, error) {
-			stored, err := q.inside.Chain.BytesFrom(id)
-			return stored <= most, err
-		})
-		q.dropBefore(front)
-	}
-	q.keepFilesInLimit(context.Background())
-}
-
-func (q *Queue) isOver() bool {
-	q.usage.Lock()
-	defer q.usage.Unlock()
-	return q.usage.stored > q.opts.MaxBytes
-}
-
-func (q *Queue) dropBefore(id ID) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if id > q.mu.front && !q.isClosed() {
-		q.mu.dropBefore(id)
-		q.finished()
-	}
-}
-
-func (q *Queue) expires() bool { return q.opts.MaxAge > 0 && q.opts.WhenFull == DropOldest }
-
-// expireInBackground looks at least once a minute, since the wall clock may jump.
-func (q *Queue) expireInBackground() {
-	for running := true; running; {
-		wait := q.expire()
-		running = q.sleep(min(max(wait, defaultSyncEvery), time.Minute))
-	}
-}
-
-// expire drops the items that are older than MaxAge, and returns the time until the next one is. Next reports failed reads.
-func (q *Queue) expire() time.Duration {
-	wait := q.opts.MaxAge
-	end := q.log.LastLSN() + 1
-	dated, _ := firstKept(q.front(), end, func(id ID) (bool, error) { // an item from the future expires with a later one
-		put, err := q.timeFrom(id)
-		return time.Until(put) <= 0, err
-	})
-	front, _ := firstKept(dated, end, func(id ID) (bool, error) {
-		put, err := q.timeFrom(id)
-		if put.IsZero() {
-			return true, err
-		}
-		if q.isOld(put) {
-			return false, nil
-		}
-		wait = min(wait, time.Until(put.Add(q.opts.MaxAge)))
-		return true, nil
-	})
-	if front > dated {
-		q.dropBefore(front)
-	}
-	return wait
 }

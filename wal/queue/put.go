@@ -17,7 +17,7 @@ import (
 //
 // After [wal.ErrUnknownOutcome], the item may or may not be in the queue. After any other error it is certainly not:
 //   - [ErrFull]: the queue is at a limit.
-//   - The error of ctx. It is also ErrFull if Put has waited for room, and ErrUnknownOutcome if it has waited for the disk.
+//   - The error of ctx. It is also ErrFull if the items did not fit, and ErrUnknownOutcome if their write had begun.
 //   - [wal.ErrNoSpace]: the disk is full. Put succeeds again once the consumers have freed space.
 //   - [wal.ErrTooLarge]: the item exceeds Options.MaxBytes or Options.Log.MaxRecordSize.
 //   - Another error of [wal.Log.Append].

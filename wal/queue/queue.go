@@ -3,15 +3,12 @@ package queue
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/owner"
-	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 	"github.com/tidemark/tidemark/wal/internal/reserve"
@@ -69,101 +66,6 @@ func (t turn) lockContext(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	}
-}
-
-// Open opens the queue in dir, or creates it. It reads only the end of the log, however large the backlog is. An existing
-// queue opens on a full disk too, and with damaged items.
-//
-// The errors are those of [wal.Open]. If dir has a log that is no queue, the error is [wal.ErrOwned], and nothing has changed.
-func Open(dir string, opts *Options) (*Queue, error) {
-	q, err := open(dir, *cmp.Or(opts, &Options{}))
-	if errors.Is(err, wal.ErrCorrupt) {
-		err = fmt.Errorf("%w. Run walctl verify, which names the repair, or restore a copy", err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("queue: open %s: %w", dir, err)
-	}
-	return q, nil
-}
-
-func open(dir string, o Options) (*Queue, error) {
-	if err := o.check(); err != nil {
-		return nil, err
-	}
-	o = o.withDefaults()
-	log, err := wal.Open(dir, &o.Log)
-	if err != nil {
-		return nil, err
-	}
-	q := &Queue{items: itemsOf(log), opts: o, stop: make(chan struct{}), wake: make(chan struct{}, 1), limiting: newTurn()}
-	q.logger = cmp.Or(o.Log.Logger, slog.Default()).With("queue", cmp.Or(o.Log.Name, dir))
-	q.close = sync.OnceValue(q.shutDown)
-	q.saving.turn = newTurn()
-	q.saving.reserve = reserve.New(q.inside, o.Log.KeepFree)
-	if err := q.load(); err != nil {
-		_ = log.Close() // err is the one to report
-		return nil, err
-	}
-	q.reportUncounted()
-	q.fillReserve()
-	q.wakeBackground() // a crash may have come between a save and its truncation
-	warnings := &warner{logger: q.logger, dropped: q.mu.dropped}
-	q.background.Go(func() { q.saveInBackground(warnings) })
-	if q.expires() {
-		q.background.Go(q.expireInBackground)
-	}
-	return q, nil
-}
-
-func (q *Queue) load() error {
-	q.mu.consumers = map[string]*Consumer{}
-	q.usage.stored = min(q.opts.MaxBytes, math.MaxInt64/2) // so the first Put measures
-	s := &q.saving
-	s.file = ledgerFile{log: q.inside, inForce: queuefmt.NoSlot}
-	if len(q.log.Meta()) == 0 { // wal.Open has refused such a log unless it is empty
-		empty := queuefmt.Ledger{Time: time.Now(), Front: q.log.FirstLSN()}
-		if err := q.appendLedger(empty.Encode()); err != nil {
-			return err
-		}
-	}
-	f, err := q.findLedger()
-	if err == nil && f.stale { // new items would make that slot count
-		err = s.file.clear()
-	}
-	if err != nil {
-		return err
-	}
-	q.mu.ledger = f.ledger
-	for _, c := range f.cursors {
-		q.mu.consumers[c.name] = newConsumer(q, c)
-	}
-	s.front = f.front
-	s.serial = f.serial
-	s.logged = f.slot == queuefmt.NoSlot
-	s.file.inForce = f.slot
-	if !s.logged { // a restart gives no new budget
-		q.usage.owed = q.opts.Log.SegmentSize
-	}
-	err = s.file.prepare()
-	if err != nil && !isFull(err) { // a cleared slot could come back
-		return err
-	}
-	if err != nil && !s.logged { // the slot may not be durable, so Sync must not rely on it
-		q.mu.changes++
-	}
-	return nil
-}
-
-// reportUncounted logs the damage that no consumer will come to.
-func (q *Queue) reportUncounted() {
-	r := q.log.Recovery()
-	if r.EndUnknown {
-		q.logger.Error("queue: damage may have cost the newest items, and new ones get their IDs", "last", r.Last, "damage", r.Passed)
-	}
-	if r.MetaUnknown {
-		q.logger.Warn("queue: damage may have cost the last save: items may come again, and a new consumer may be missing",
-			"damage", r.Passed)
 	}
 }
 
