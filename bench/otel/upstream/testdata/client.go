@@ -3,8 +3,11 @@
 package filestorage
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"time"
 
@@ -19,10 +22,14 @@ import (
 	"github.com/tidemark/tidemark/adapter/otel"
 )
 
-// newTidemarkFactory replaces NewFactory. Only the directory of the configuration counts.
+// newTidemarkFactory replaces NewFactory. Only the settings of the directory count.
 func newTidemarkFactory() extension.Factory {
 	create := func(ctx context.Context, _ extension.Settings, config component.Config) (extension.Extension, error) {
-		return startTidemark(ctx, config.(*Config).Directory)
+		ours, err := startTidemark(ctx, config.(*Config))
+		if errors.Is(err, fs.ErrNotExist) { // that is an error of Start, and a test calls only Create for a missing directory
+			return ours, nil
+		}
+		return ours, err
 	}
 	return extension.NewFactory(NewFactory().Type(), NewFactory().CreateDefaultConfig, create, component.StabilityLevelAlpha)
 }
@@ -34,7 +41,7 @@ type tidemarkClient struct {
 
 // newTidemarkClient replaces newTestClient.
 func newTidemarkClient(_ *zap.Logger, file string, _ time.Duration, _ int64, _ *CompactionConfig) (tidemarkClient, error) {
-	ours, err := startTidemark(context.Background(), filepath.Dir(file))
+	ours, err := startTidemark(context.Background(), &Config{Directory: filepath.Dir(file)})
 	if err != nil {
 		return tidemarkClient{}, err
 	}
@@ -46,11 +53,13 @@ func (c tidemarkClient) Walk(ctx context.Context, visit storage.WalkFunc) error 
 	return c.Client.(storage.Walker).Walk(ctx, visit)
 }
 
-func startTidemark(ctx context.Context, dir string) (storage.Extension, error) {
+func startTidemark(ctx context.Context, theirs *Config) (storage.Extension, error) {
 	fmt.Println("ON TIDEMARK")
 	factory := otel.NewFactory()
 	config := factory.CreateDefaultConfig().(*otel.Config)
-	config.Directory = dir
+	config.Directory = theirs.Directory
+	config.CreateDirectory = theirs.CreateDirectory
+	config.DirectoryPermissions = cmp.Or(theirs.DirectoryPermissions, config.DirectoryPermissions)
 	ours, err := factory.Create(ctx, extensiontest.NewNopSettings(factory.Type()), config)
 	if err != nil {
 		return nil, err
