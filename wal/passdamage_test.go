@@ -329,11 +329,12 @@ func (s *specimen) drainsWhenFull(in injury) {
 }
 
 func TestPassDamagePassesNoReadError(t *testing.T) {
+	readsBytes := func(c vfs.Call) bool { return c.Size > 0 && onSegments(vfs.ReadAt)(c) }
 	eachInjury(t, scale.Pick(t, 199, 7, 1, 1), func(s *specimen, in injury) {
 		mem, o, last := s.expect(in)
 		for at, hit := 0, true; hit; at++ {
 			faulty, opts := vfs.NewFaulty(mem.Clone()), s.opts
-			faulty.Set(vfs.Fault{Err: syscall.EIO, At: at, Match: onSegments(vfs.ReadAt)})
+			faulty.Set(vfs.Fault{Err: syscall.EIO, At: at, Match: readsBytes})
 			opts.FS = faulty
 			l, err := Open("log", &opts)
 			hit = faulty.Hits() > 0
