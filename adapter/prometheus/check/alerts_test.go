@@ -238,6 +238,7 @@ func TestAlertsFireOnTheirFaultAlone(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := newMonitor(t, time.Minute)
 				m.startSet("bystander").archive(0)
+				itemWaitsFor(m.start("outbox", wal.Options{}), 0)
 				if i < len(stories) {
 					s.run(m.start("orders", wal.Options{SegmentSize: wal.MinSegmentSize}))
 				} else {
