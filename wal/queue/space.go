@@ -35,19 +35,22 @@ func (q *Queue) truncate(front ID, rotation int64) error {
 	if err != nil || !q.hasDeadTail(front, rotation) {
 		return err
 	}
-	if err := q.rotate(); err != nil {
+	if err := q.rotate(rotation); err != nil {
 		return err
 	}
 	return q.log.TruncateFront(front)
 }
 
 // rotate begins a segment. Just after Open, only a write does that. Requires saving.
-func (q *Queue) rotate() error {
-	if q.log.Stats().Rotations > 0 {
+func (q *Queue) rotate(rotation int64) error {
+	switch {
+	case q.log.Stats().Rotations == 0:
+		q.saving.logged = false
+		return q.writeLedger(onlyInLog)
+	case rotation == anyRotation: // a full disk may have no space for another file than the one that is ready
 		return q.log.Rotate()
 	}
-	q.saving.logged = false
-	return q.writeLedger(onlyInLog)
+	return q.inside.Line.RotateSmall()
 }
 
 // unheld returns front, or the item of an earlier hold.
@@ -64,14 +67,18 @@ func (q *Queue) hasDeadSegment(front ID) bool {
 	return err == nil && at > len(q.inside.Chain.Spent())
 }
 
-// hasDeadTail reports whether the newest segment has items, none from front on, and at least that size.
+// hasDeadTail reports whether the newest segment has items, none from front on, and at least that size. A file that has
+// grown to twice that size counts too, however little of it is used.
 func (q *Queue) hasDeadTail(front ID, size int64) bool {
 	list := *q.inside.Chain.List()
 	if len(list) == 0 || front <= q.log.LastLSN() {
 		return false
 	}
 	newest := list[len(list)-1]
-	return newest.LoadHead() == nil && newest.Base() < front && newest.End.Load() >= size
+	if newest.LoadHead() != nil || newest.Base() >= front {
+		return false
+	}
+	return newest.End.Load() >= size || newest.Header.Size/2 >= max(size, q.opts.Log.FirstSegmentSize)
 }
 
 // hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.

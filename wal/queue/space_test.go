@@ -43,6 +43,32 @@ func TestSpaceComesBackOnceNoConsumerNeedsIt(t *testing.T) {
 	}
 }
 
+func TestAnIdleQueueKeepsNoLargeFile(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		for items := 14; items < 50; items += 5 { // the bursts end at all places of a segment
+			for range items {
+				r.put(1, 200_000)
+			}
+			r.drain("a")
+			pass(5 * time.Second)
+			require.Less(t, r.disk.Used(), int64(1<<20), "after %d items", items)
+		}
+	})
+}
+
+func TestSingleItemsBetweenPausesShareASegment(t *testing.T) {
+	for _, first := range []int64{0, 4 << 20} {
+		run(t, queue.Options{Log: wal.Options{FirstSegmentSize: first}}, func(t *testing.T, r *rig) {
+			for range 10 {
+				r.put(1, 100)
+				r.drain("a")
+				pass(5 * time.Second)
+			}
+			require.EqualValues(t, 1, r.Log().Stats().Rotations)
+		})
+	}
+}
+
 func TestAFullDiskDrainsAndFillsAgain(t *testing.T) {
 	run(t, queue.Options{}, func(t *testing.T, r *rig) {
 		r.disk.SetLimit(1 << 20)

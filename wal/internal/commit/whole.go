@@ -74,6 +74,16 @@ func (l *Line) Rotate() error {
 	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(active) })
 }
 
+// RotateSmall is Rotate for a log that has fallen idle. The new segment is as small as the first one
+// after Open, and the log keeps no unused file. A large segment that was not made ahead would lack
+// its zeros, and so slow down many syncs.
+func (l *Line) RotateSmall() error {
+	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error {
+		l.supply.StartSmall()
+		return t.Rotate(t.Active())
+	})
+}
+
 // Close makes all appends in the queue durable, marks the log as closed, and wakes all waiters.
 // Later appends return ErrClosed. If the log has failed, Close returns the failure. Otherwise it
 // returns the error of a lost append that no Wait or Sync has reported. It is called once.
