@@ -15,7 +15,7 @@ const truncateEvery = 16 << 20 / (recordSize + 64)
 // Otherwise a slightly faster target would do so some rounds earlier, and seem much faster.
 func (p plan) warmUp(appendAll func(records [][]byte) error) error {
 	records := slices.Repeat([][]byte{noise[:recordSize]}, warmBatch)
-	for range min(p.size>>20, 10*truncateEvery/warmBatch) {
+	for range min(p.size>>10, 10*truncateEvery) / warmBatch {
 		if err := appendAll(records); err != nil {
 			return err
 		}
@@ -23,7 +23,9 @@ func (p plan) warmUp(appendAll func(records [][]byte) error) error {
 	return nil
 }
 
-const warmBatch = 1024 // records
+// warmBatch is a number of records. With larger syncs the log would not fill its new files with zeros. A target that ended its
+// warm-up in such a file would have half its rate for many rounds.
+const warmBatch = 96
 
 // rate compares Do with Append, both with the default options. The plain log is truncated as often as that of the
 // machine. Otherwise only the machine would write recycled files, which sync faster.
