@@ -51,7 +51,7 @@ func (q *Queue) saveInBackground(w *warner) {
 func (q *Queue) tend(rotation int64) (done bool, err error) {
 	q.saving.lock()
 	defer q.saving.unlock()
-	err = q.save(anywhere)
+	err = q.save(aside)
 	if err == nil {
 		err = q.withReserve(func() error { return q.reclaim(rotation) })
 	}

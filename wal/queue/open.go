@@ -65,7 +65,7 @@ func (q *Queue) load() error {
 	s.file = ledgerFile{log: q.inside, inForce: queuefmt.NoSlot}
 	if len(q.log.Meta()) == 0 { // wal.Open has refused such a log unless it is empty
 		empty := queuefmt.Ledger{Time: time.Now(), Front: q.log.FirstLSN()}
-		if err := q.appendLedger(empty.Encode()); err != nil {
+		if err := q.appendLedger(empty.Encode(), onlyInLog); err != nil {
 			return err
 		}
 	}

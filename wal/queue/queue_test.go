@@ -345,3 +345,21 @@ func TestACheckpointHasTheConsumers(t *testing.T) {
 		require.Equal(t, ids{2, 4}, r.take("a"))
 	})
 }
+
+// The clock of the bubble moves only for syncs and timers. So any other time is a wait for a producer that does not exist.
+func TestAPutDoesNotWaitForTheBackgroundToSaveAgain(t *testing.T) {
+	const syncTime = 7 * time.Millisecond
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		c := r.consumer("a")
+		pass(time.Second)
+		r.disk.SetSyncTime(syncTime)
+		before := r.Log().Meta()
+		for range 100 {
+			began := time.Now()
+			r.put(1, 100)
+			require.Zero(t, time.Since(began)%syncTime)
+			require.NoError(t, c.DropBefore(r.Log().LastLSN()+1))
+		}
+		require.NotEqual(t, before, r.Log().Meta(), "the background has saved")
+	})
+}

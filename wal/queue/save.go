@@ -2,6 +2,7 @@ package queue
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -21,6 +22,7 @@ type place uint8
 
 const (
 	anywhere place = iota
+	aside          // anywhere, for the background: see appendAside
 	inLog          // beyond the budget too; into the file if the log refuses it
 	onlyInLog
 )
@@ -80,9 +82,10 @@ func (q *Queue) save(where place) error {
 // writeLedger writes the ledger, if it has changed. Requires saving.
 func (q *Queue) writeLedger(where place) error {
 	s := &q.saving
+	wantsLog := where == inLog || where == onlyInLog
 	q.mu.Lock()
 	changes := q.mu.changes
-	if changes == s.saved && (where == anywhere || s.logged) {
+	if changes == s.saved && (!wantsLog || s.logged) {
 		q.mu.Unlock()
 		return nil
 	}
@@ -95,9 +98,9 @@ func (q *Queue) writeLedger(where place) error {
 	encoded := stored.Encode()
 
 	var err error
-	logged := where != anywhere || s.metaUnsure || q.fitsBudget(stored.Front, len(encoded), acksEach)
+	logged := wantsLog || s.metaUnsure || q.fitsBudget(stored.Front, len(encoded), acksEach)
 	if logged {
-		err = q.appendLedger(encoded)
+		err = q.appendLedger(encoded, where)
 	}
 	if !logged || err != nil && !s.metaUnsure && where != onlyInLog {
 		logged = false
@@ -131,10 +134,15 @@ func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 }
 
 // appendLedger sets the meta. Requires saving.
-func (q *Queue) appendLedger(encoded []byte) error {
+func (q *Queue) appendLedger(encoded []byte, where place) (err error) {
 	var batch wal.Batch
 	batch.SetMeta(encoded)
-	if _, err := q.log.AppendBatch(&batch); err != nil {
+	if where == aside {
+		err = q.appendAside(&batch)
+	} else {
+		_, err = q.log.AppendBatch(&batch)
+	}
+	if err != nil {
 		q.saving.metaUnsure = q.saving.metaUnsure || errors.Is(err, wal.ErrUnknownOutcome)
 		return err
 	}
@@ -145,4 +153,15 @@ func (q *Queue) appendLedger(encoded []byte) error {
 	q.usage.stored += size
 	q.usage.owed = min(q.usage.owed, q.opts.Log.SegmentSize) + size*saveCost
 	return nil
+}
+
+// appendAside is AppendBatch for a caller that will not append again soon. The log takes one that waits for its append for a
+// further producer. It would delay the next Put for that caller, and after some such losses stop gathering the real producers.
+func (q *Queue) appendAside(batch *wal.Batch) error {
+	pending, err := q.log.AppendBatchAsync(batch)
+	if err != nil {
+		return err
+	}
+	_ = q.inside.Line.Flush() // Wait has the outcome
+	return pending.Wait(context.Background())
 }
