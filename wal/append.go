@@ -51,17 +51,26 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 	return l.line.Append(e)
 }
 
-// begin is source.Log.Begin, for package machine.
+// begin is source.Log.Begin.
 func (l *Log) begin(ctx context.Context, data []byte) (commit.Begun, error) {
-	if err := l.mayAppend(len(data)); err != nil {
+	return l.beginEntry(ctx, &commit.Entry{Data: data})
+}
+
+// beginPrefixed is source.Log.BeginPrefixed.
+func (l *Log) beginPrefixed(ctx context.Context, prefix [8]byte, data []byte) (commit.Begun, error) {
+	return l.beginEntry(ctx, &commit.Entry{Parts: [][]byte{prefix[:], data}})
+}
+
+func (l *Log) beginEntry(ctx context.Context, e *commit.Entry) (commit.Begun, error) {
+	if err := l.mayAppend(e.Len()); err != nil {
 		return commit.Begun{}, err
 	}
 	if l.codec == nil {
-		return l.line.Begin(ctx, commit.Entry{Data: data})
+		return l.line.Begin(ctx, *e)
 	}
 	drafts := codec.Borrow()
 	defer drafts.Return()
-	encoded := l.encode(commit.Entry{Data: data}, drafts)
+	encoded := l.encode(*e, drafts)
 	return l.line.Begin(ctx, commit.Entry{Batch: &encoded})
 }
 

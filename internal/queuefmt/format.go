@@ -76,10 +76,10 @@ const (
 	MaxDelay    = 100 * 365 * 24 * time.Hour
 )
 
-// AppendItem appends the record of an item to dst.
-func AppendItem(dst []byte, put time.Time, data []byte) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(put.UnixNano()))
-	return append(dst, data...)
+// ItemHeader returns the bytes that an item's record has before the data.
+func ItemHeader(put time.Time) (header [HeaderSize]byte) {
+	binary.LittleEndian.PutUint64(header[:], uint64(put.UnixNano()))
+	return header
 }
 
 // ParseItem decodes a record. data is a part of it. ok is false if the record is too short.

@@ -160,7 +160,8 @@ func TestQueueThatHasTruncatedBeforeItsSaveIsRestored(t *testing.T) {
 		for id := range queue.ID(backlog) {
 			var b wal.Batch
 			b.SetMeta(ledger.Encode())
-			b.Add(queuefmt.AppendItem(nil, time.Now(), itemAt(id+1)))
+			header := queuefmt.ItemHeader(time.Now())
+			b.Add(append(header[:], itemAt(id+1)...))
 			_, err := o.AppendBatch(&b)
 			o.ok(err)
 		}

@@ -51,6 +51,9 @@ func (c *cursor) oldest() ID {
 func (c *cursor) lag(last ID) uint64 { return uint64(last+1-c.next) + uint64(len(c.pending)) }
 
 func (c *cursor) find(id ID) (at int, ok bool) {
+	if len(c.pending) > 0 && c.pending[0].id == id { // the usual case
+		return 0, true
+	}
 	return slices.BinarySearchFunc(c.pending, id, func(p pending, id ID) int { return cmp.Compare(p.id, id) })
 }
 

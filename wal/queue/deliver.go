@@ -26,17 +26,19 @@ func (c *Consumer) Next(ctx context.Context) (Item, error) {
 	if err := ctx.Err(); err != nil {
 		return Item{}, err
 	}
+	if item, err := c.takeSound(ctx); item.ID != 0 || err != nil {
+		return item, err
+	}
 	if err := c.waiting.lockContext(ctx); err != nil {
 		return Item{}, err
 	}
 	defer c.waiting.unlock()
 	for {
-		item, ok, err := c.TryNext()
-		if ok || err != nil {
-			return item, err
-		}
 		if err := c.await(ctx); err != nil {
 			return Item{}, err
+		}
+		if item, err := c.takeSound(ctx); item.ID != 0 || err != nil {
+			return item, err
 		}
 	}
 }
@@ -77,10 +79,16 @@ func (c *Consumer) await(ctx context.Context) error {
 
 // TryNext is [Consumer.Next] without the wait: ok is false if no item is ready. After a Next, it can fill a batch.
 func (c *Consumer) TryNext() (item Item, ok bool, err error) {
+	item, err = c.takeSound(context.Background())
+	return item, item.ID != 0, err
+}
+
+// takeSound delivers an item if one is ready, and reports the damage before it.
+func (c *Consumer) takeSound(ctx context.Context) (Item, error) {
 	for {
-		item, damage, err := c.take()
+		item, damage, err := c.take(ctx)
 		if damage == nil {
-			return item, item.ID != 0, err
+			return item, err
 		}
 		c.q.logger.Error("queue: a consumer has passed damaged items", "consumer", c.Name(), "first", damage.First,
 			"last", damage.Last, "err", damage.Err)
@@ -109,9 +117,11 @@ func (c *Consumer) choose() (ID, error) {
 }
 
 // take delivers an item, or passes damage. If no item is ready, it returns neither.
-func (c *Consumer) take() (Item, *Damage, error) {
+func (c *Consumer) take(ctx context.Context) (Item, *Damage, error) {
 	q := c.q
-	c.reading.lock()
+	if err := c.reading.lockContext(ctx); err != nil {
+		return Item{}, nil, err
+	}
 	defer c.reading.unlock()
 	for {
 		q.mu.Lock()

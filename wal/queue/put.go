@@ -74,7 +74,8 @@ func (q *Queue) write(ctx context.Context, items [][]byte, size int64) (ID, erro
 	if err := q.admit(ctx, size); err != nil {
 		return 0, err
 	}
-	w, err := q.beginWrite(ctx, items)
+	var w write
+	err := q.beginWrite(ctx, &w, items)
 	if err == nil {
 		err = w.wait(ctx)
 		if err != nil && err == ctx.Err() {
@@ -103,27 +104,31 @@ func (w *write) wait(ctx context.Context) error {
 	return w.batch.Wait(ctx)
 }
 
-// encodings has the memory in which Put makes records. The log copies them.
-var encodings = sync.Pool{New: func() any { return new(wal.Batch) }}
-
-func (q *Queue) beginWrite(ctx context.Context, items [][]byte) (w write, err error) {
-	batch := encodings.Get().(*wal.Batch)
-	defer encodings.Put(batch)
-	batch.Reset()
-	now := time.Now()
-	var record []byte
-	for _, data := range items {
-		record = batch.Extend(queuefmt.HeaderSize + len(data))
-		queuefmt.AppendItem(record[:0], now, data)
-	}
+func (q *Queue) beginWrite(ctx context.Context, w *write, items [][]byte) (err error) {
+	header := queuefmt.ItemHeader(time.Now())
 	if len(items) == 1 {
-		w.single, err = q.inside.Begin(ctx, record)
+		w.single, err = q.inside.BeginPrefixed(ctx, header, items[0])
 		w.first = w.single.First
 	} else {
-		w.batch, err = q.log.AppendBatchContext(ctx, batch)
+		w.batch, err = q.appendBatch(ctx, header[:], items)
 		w.first = w.batch.First
 	}
-	return w, err
+	return err
+}
+
+// batches has the memory in which PutBatch makes records. The log copies them.
+var batches = sync.Pool{New: func() any { return new(wal.Batch) }}
+
+func (q *Queue) appendBatch(ctx context.Context, header []byte, items [][]byte) (wal.Pending, error) {
+	batch := batches.Get().(*wal.Batch)
+	defer batches.Put(batch)
+	batch.Reset()
+	for _, data := range items {
+		record := batch.Extend(len(header) + len(data))
+		copy(record, header)
+		copy(record[len(header):], data)
+	}
+	return q.log.AppendBatchContext(ctx, batch)
 }
 
 // finishAlone waits for a write whose caller has given up. Otherwise its loss would make the log refuse all later ones.

@@ -61,6 +61,11 @@ func (t turn) lock()   { t <- struct{}{} }
 func (t turn) unlock() { <-t }
 
 func (t turn) lockContext(ctx context.Context) error {
+	select { // much cheaper than a select with two channels
+	case t <- struct{}{}:
+		return nil
+	default:
+	}
 	select {
 	case t <- struct{}{}:
 		return nil

@@ -38,6 +38,9 @@ type Log struct {
 
 	// Begin encodes a record, and passes it to Line.Begin.
 	Begin func(ctx context.Context, data []byte) (commit.Begun, error)
+
+	// BeginPrefixed is Begin for a record of two parts. A slice as the prefix would escape to the heap.
+	BeginPrefixed func(ctx context.Context, prefix [8]byte, data []byte) (commit.Begun, error)
 }
 
 // Image is the log at one moment.
