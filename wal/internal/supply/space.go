@@ -109,19 +109,21 @@ func (s *Supply) Review() {
 	}
 }
 
-// StartSmall deletes the unused files, and lets the segments grow from the first size again. Only the
-// leader may call it.
+// StartSmall deletes the unused files, and lets the segments grow from the first size again. It does
+// not wait for the removals, which may be thousands. Only the leader may call it.
 func (s *Supply) StartSmall() {
-	s.Alone(func(bool) {
-		s.FreeSpares() // a removal may have kept another file
-		s.mu.Lock()
-		ready := s.mu.ready
-		s.mu.size = 0
-		s.mu.Unlock()
-		if ready != nil {
-			s.giveUp(ready)
-		}
-	})
+	s.hurryUp()
+	s.mu.Lock()
+	for s.mu.preparing {
+		s.idle.Wait()
+	}
+	ready := s.mu.ready
+	s.mu.size = 0
+	s.mu.Unlock()
+	s.FreeSpares()
+	if ready != nil {
+		s.giveUp(ready)
+	}
 }
 
 // measure looks at the free space. If that is not known, only a full disk limits the log.
