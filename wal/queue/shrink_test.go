@@ -116,3 +116,41 @@ func TestAShrinkKeepsAHeldItemAndRotatesOnce(t *testing.T) {
 		require.Equal(t, before+1, r.Log().Stats().Rotations)
 	})
 }
+
+func TestAnIdleQueueKeepsNoLargeFile(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		for items := 14; items < 50; items += 5 { // the bursts end at all places of a segment
+			for range items {
+				r.put(1, 200_000)
+			}
+			r.drain("a")
+			pass(5 * time.Second)
+			require.Less(t, r.disk.Used(), int64(1<<20), "after %d items", items)
+		}
+	})
+}
+
+func TestSingleItemsBetweenPausesShareASegment(t *testing.T) {
+	for _, first := range []int64{0, 4 << 20} {
+		run(t, queue.Options{Log: wal.Options{FirstSegmentSize: first}}, func(t *testing.T, r *rig) {
+			for range 10 {
+				r.put(1, 100)
+				r.drain("a")
+				pass(5 * time.Second)
+			}
+			require.EqualValues(t, 1, r.Log().Stats().Rotations)
+		})
+	}
+}
+
+func TestALargeSegmentWithoutItemsShrinks(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		r.burst()
+		require.NoError(t, r.Log().Rotate())
+		require.NoError(t, r.Sync())
+		r.awaitShrink()
+		r.disk.Trace()
+		pass(time.Hour)
+		require.Empty(t, r.disk.Trace(), "an idle queue")
+	})
+}

@@ -67,18 +67,20 @@ func (q *Queue) hasDeadSegment(front ID) bool {
 	return err == nil && at > len(q.inside.Chain.Spent())
 }
 
-// hasDeadTail reports whether the newest segment has items, none from front on, and at least that size. A file that has
-// grown to twice that size counts too, however little of it is used.
+// hasDeadTail reports whether the log has no item from front on, and its newest segment is worth a rotation. That needs items
+// of that size, or a file that has grown to twice that size.
 func (q *Queue) hasDeadTail(front ID, size int64) bool {
 	list := *q.inside.Chain.List()
 	if len(list) == 0 || front <= q.log.LastLSN() {
 		return false
 	}
 	newest := list[len(list)-1]
-	if newest.LoadHead() != nil || newest.Base() >= front {
+	if newest.LoadHead() != nil {
 		return false
 	}
-	return newest.End.Load() >= size || newest.Header.Size/2 >= max(size, q.opts.Log.FirstSegmentSize)
+	hasItems := newest.Base() < front && newest.End.Load() >= size
+	hasGrown := size != anyRotation && newest.Header.Size/2 >= max(size, q.opts.Log.FirstSegmentSize)
+	return hasItems || hasGrown
 }
 
 // hasLeftovers reports whether space may come back without a further acknowledgement. Requires saving.

@@ -2,15 +2,19 @@ package queue_test
 
 import (
 	"errors"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/queue"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 func TestSpaceComesBackOnceNoConsumerNeedsIt(t *testing.T) {
@@ -39,32 +43,6 @@ func TestSpaceComesBackOnceNoConsumerNeedsIt(t *testing.T) {
 			r.disk.Trace()
 			pass(time.Hour)
 			require.Empty(t, r.disk.Trace(), "an idle queue")
-		})
-	}
-}
-
-func TestAnIdleQueueKeepsNoLargeFile(t *testing.T) {
-	run(t, queue.Options{}, func(t *testing.T, r *rig) {
-		for items := 14; items < 50; items += 5 { // the bursts end at all places of a segment
-			for range items {
-				r.put(1, 200_000)
-			}
-			r.drain("a")
-			pass(5 * time.Second)
-			require.Less(t, r.disk.Used(), int64(1<<20), "after %d items", items)
-		}
-	})
-}
-
-func TestSingleItemsBetweenPausesShareASegment(t *testing.T) {
-	for _, first := range []int64{0, 4 << 20} {
-		run(t, queue.Options{Log: wal.Options{FirstSegmentSize: first}}, func(t *testing.T, r *rig) {
-			for range 10 {
-				r.put(1, 100)
-				r.drain("a")
-				pass(5 * time.Second)
-			}
-			require.EqualValues(t, 1, r.Log().Stats().Rotations)
 		})
 	}
 }
@@ -178,5 +156,18 @@ func TestSpaceComesBackAfterAHold(t *testing.T) {
 		hold.Release()
 		pass(2 * time.Second)
 		require.EqualValues(t, 6, r.Log().FirstLSN())
+	})
+}
+
+func TestAFailedSaveInTheBackgroundFailsNoPut(t *testing.T) {
+	run(t, queue.Options{}, func(t *testing.T, r *rig) {
+		r.put(1, 10)
+		r.drain("a")
+		r.disk.Fail(waltest.Fault{Err: syscall.ENOSPC, Match: func(c waltest.Call) bool {
+			return c.Op == waltest.Write && c.Size > segment.GroupHeaderSize && strings.HasSuffix(c.Name, ".seg")
+		}})
+		pass(time.Second)
+		require.Positive(t, r.Log().Stats().NoSpace)
+		r.put(1, 10)
 	})
 }

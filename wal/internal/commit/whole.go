@@ -74,14 +74,11 @@ func (l *Line) Rotate() error {
 	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.Rotate(active) })
 }
 
-// RotateSmall is Rotate for a log that has fallen idle. The new segment is as small as the first one
-// after Open, and the log keeps no unused file. A large segment that was not made ahead would lack
-// its zeros, and so slow down many syncs.
+// RotateSmall is Rotate for a log that has fallen idle, and ends an empty segment too. The new one is
+// as small as the first one after Open. A large segment that was not made ahead would lack its zeros,
+// and so slow down many syncs.
 func (l *Line) RotateSmall() error {
-	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error {
-		l.supply.StartSmall()
-		return t.Rotate(t.Active())
-	})
+	return l.leadAndSync(func(t *tail.Tail, _ *tail.Request) error { return t.RotateSmall() })
 }
 
 // Close makes all appends in the queue durable, marks the log as closed, and wakes all waiters.
