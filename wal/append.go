@@ -34,6 +34,7 @@ type manner uint8
 const (
 	waiting manner = iota
 	async
+	aside // waiting, for a caller that appends only now and then
 )
 
 // put encodes e, and puts it into the queue. Only an async append heeds ctx.
@@ -45,10 +46,24 @@ func (l *Log) put(ctx context.Context, e commit.Entry, by manner) (commit.Place,
 		encoded = l.encode(e, drafts)
 		e = commit.Entry{Batch: &encoded, First: e.First}
 	}
-	if by == async {
+	switch by {
+	case async:
 		return l.line.AppendAsync(ctx, e)
+	case aside:
+		return l.line.AppendAside(e)
 	}
 	return l.line.Append(e)
+}
+
+// setMetaAside is source.Log.SetMetaAside.
+func (l *Log) setMetaAside(meta []byte) error {
+	var b Batch
+	b.SetMeta(meta)
+	if err := l.mayAppendBatch(&b); err != nil {
+		return err
+	}
+	_, err := l.put(context.Background(), commit.Entry{Batch: &b.batch}, aside)
+	return err
 }
 
 // begin is source.Log.Begin.

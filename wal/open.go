@@ -315,7 +315,8 @@ func newLog(dir string, o Options) *Log {
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
 	l.tap = func() *source.Log {
 		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await,
-			Swept: func() { l.heldFrom(math.MaxUint64) }, Begin: l.begin, BeginPrefixed: l.beginPrefixed}
+			Swept: func() { l.heldFrom(math.MaxUint64) },
+			Begin: l.begin, BeginPrefixed: l.beginPrefixed, SetMetaAside: l.setMetaAside}
 	}
 	l.logger = slog.New(slog.DiscardHandler)
 	if o.Logger != nil {

@@ -54,6 +54,7 @@ type Options struct {
 	SyncEvery time.Duration
 
 	// Damaged is called when a consumer has passed damaged items. It runs within Next or TryNext, and must not call Next.
+	// Several calls may run at once.
 	Damaged func(Damage)
 
 	// Log has the options of the log. Leave ReadOnly, Sync, Recovery, CoveredLSN and VisibleMeta unset. These have other

@@ -2,7 +2,6 @@ package queue
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -22,7 +21,7 @@ type place uint8
 
 const (
 	anywhere place = iota
-	aside          // anywhere, for the background: see appendAside
+	aside          // anywhere, and the log must not take the caller for a producer
 	inLog          // beyond the budget too; into the file if the log refuses it
 	onlyInLog
 )
@@ -134,15 +133,8 @@ func (q *Queue) fitsBudget(front ID, size int, acksEach int64) bool {
 }
 
 // appendLedger sets the meta. Requires saving.
-func (q *Queue) appendLedger(encoded []byte, where place) (err error) {
-	var batch wal.Batch
-	batch.SetMeta(encoded)
-	if where == aside {
-		err = q.appendAside(&batch)
-	} else {
-		_, err = q.log.AppendBatch(&batch)
-	}
-	if err != nil {
+func (q *Queue) appendLedger(encoded []byte, where place) error {
+	if err := q.setMeta(encoded, where); err != nil {
 		q.saving.metaUnsure = q.saving.metaUnsure || errors.Is(err, wal.ErrUnknownOutcome)
 		return err
 	}
@@ -155,13 +147,12 @@ func (q *Queue) appendLedger(encoded []byte, where place) (err error) {
 	return nil
 }
 
-// appendAside is AppendBatch for a caller that will not append again soon. The log takes one that waits for its append for a
-// further producer. It would delay the next Put for that caller, and after some such losses stop gathering the real producers.
-func (q *Queue) appendAside(batch *wal.Batch) error {
-	pending, err := q.log.AppendBatchAsync(batch)
-	if err != nil {
-		return err
+func (q *Queue) setMeta(meta []byte, where place) error {
+	if where == aside {
+		return q.inside.SetMetaAside(meta)
 	}
-	_ = q.inside.Line.Flush() // Wait has the outcome
-	return pending.Wait(context.Background())
+	var batch wal.Batch
+	batch.SetMeta(meta)
+	_, err := q.log.AppendBatch(&batch)
+	return err
 }

@@ -54,6 +54,8 @@ type Entry struct {
 	Parts [][]byte // of the record, which is their concatenation
 	Batch *Batch
 	First LSN // not 0: the append fails with a ConflictError unless its first record gets this LSN
+
+	awaited bool // the caller is certain to ask for the outcome
 }
 
 // Batch is an append of any number of records, with a meta or a truncation if it has them. After a
@@ -131,6 +133,18 @@ func (l *Line) AppendAsync(ctx context.Context, e Entry) (Place, error) {
 	return p, err
 }
 
+// AppendAside returns once e is durable. It is for a caller that will not append again soon. After
+// Append, gather would delay the next round for that caller, and pause after some such losses.
+func (l *Line) AppendAside(e Entry) (Place, error) {
+	e.awaited = true
+	p, err := l.AppendAsync(context.Background(), e)
+	if err != nil {
+		return p, err
+	}
+	_ = l.Flush() // its caller counts as no committer; wait has the outcome
+	return p, l.wait(context.Background(), want{seq: p.Seq, durable: true})
+}
+
 // enqueue puts e into the queue. If the caller is going to wait for e, w says for what. Then
 // enqueue sets w.seq, and returns the caller's next step.
 func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, err error) {
@@ -147,7 +161,7 @@ func (l *Line) enqueue(ctx context.Context, e Entry, w *want) (p Place, s step, 
 			return p, s, err
 		}
 		if o == nil {
-			p = l.push(e, t.end, w != nil)
+			p = l.push(e, t.end, w != nil || e.awaited)
 			if w != nil {
 				w.seq = p.Seq
 				s = l.nextStep(*w)

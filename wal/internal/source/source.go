@@ -41,6 +41,9 @@ type Log struct {
 
 	// BeginPrefixed is Begin for a record of two parts. A slice as the prefix would escape to the heap.
 	BeginPrefixed func(ctx context.Context, prefix [8]byte, data []byte) (commit.Begun, error)
+
+	// SetMetaAside encodes a meta, and passes it to Line.AppendAside.
+	SetMetaAside func(meta []byte) error
 }
 
 // Image is the log at one moment.
