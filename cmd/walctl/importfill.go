@@ -25,9 +25,11 @@ func (i *importer) fill(r *stream.Reader) error {
 			return err
 		}
 	}
-	if i.cut = errors.Is(err, stream.ErrCutOff); i.cut && !i.partial {
+	i.cut = errors.Is(err, stream.ErrCutOff)
+	if i.cut && !i.partial {
 		return fmt.Errorf("%w; if you want the records that it has, pass -partial", err)
-	} else if !i.cut && err != io.EOF {
+	}
+	if !i.cut && err != io.EOF {
 		return err
 	}
 	if i.root != nil {
