@@ -47,7 +47,7 @@ func (q *Queue) rotate(rotation int64) error {
 	case q.log.Stats().Rotations == 0:
 		q.saving.logged = false
 		return q.writeLedger(onlyInLog)
-	case rotation == anyRotation: // a full disk may have no space for another file than the one that is ready
+	case rotation == anyRotation: // a full disk may need the file that is ready
 		return q.log.Rotate()
 	}
 	return q.inside.Line.RotateSmall()

@@ -133,8 +133,8 @@ func (l *Line) AppendAsync(ctx context.Context, e Entry) (Place, error) {
 	return p, err
 }
 
-// AppendAside returns once e is durable. It is for a caller that will not append again soon. After
-// Append, gather would delay the next round for that caller, and pause after some such losses.
+// AppendAside returns once e is durable. It is for a caller that will not append again soon.
+// Unlike Append, it does not make the next round wait for that caller: see gather.
 func (l *Line) AppendAside(e Entry) (Place, error) {
 	e.awaited = true
 	p, err := l.AppendAsync(context.Background(), e)
