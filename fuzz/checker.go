@@ -10,6 +10,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -62,7 +63,7 @@ func (k *Checker) Row(label string) int {
 //
 // If the image is new, Check returns it unchanged, and the recovered log. For an image that it has
 // seen before, img is nil unless there is an error.
-func (k *Checker) Check(hash uint64, make func() *vfs.Mem, opts wal.Options, b Bounds, process bool) (img *vfs.Mem, v View, err error) {
+func (k *Checker) Check(hash uint64, make func() *memfs.Mem, opts wal.Options, b Bounds, process bool) (img *memfs.Mem, v View, err error) {
 	image := hash ^ uint64(opts.FirstLSN)*0x9e3779b97f4a7c15
 	k.mu.Lock()
 	digest, seen := k.images[image]
@@ -105,7 +106,7 @@ func (k *Checker) add(image, digest uint64, rows []string) bool {
 // recoverImage opens the log in img and verifies what must hold for every log. It returns the
 // contents, and the rows of the decision table that recovery reached. Some checks run only on a
 // part of the images, which pick selects.
-func recoverImage(img *vfs.Mem, opts wal.Options, pick uint64) (v View, rows []string, err error) {
+func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows []string, err error) {
 	reached := map[string]bool{}
 	if err := examineImage(img, reached); err != nil {
 		return v, nil, err
@@ -145,7 +146,7 @@ func recoverImage(img *vfs.Mem, opts wal.Options, pick uint64) (v View, rows []s
 
 // examineImage verifies the whole log, as walctl verify does. A crash damages nothing durable, so a
 // point-in-time recovery must plan the same steps as a strict one.
-func examineImage(img *vfs.Mem, reached map[string]bool) error {
+func examineImage(img *memfs.Mem, reached map[string]bool) error {
 	before := img.Hash()
 	plan, err := recovery.Examine(recovery.Config{FS: img, Dir: dir, Full: true})
 	if err != nil {
@@ -175,7 +176,7 @@ func examineImage(img *vfs.Mem, reached map[string]bool) error {
 
 // goOn opens a recovered log again, which must change nothing. Then it appends three groups, closes
 // the log or ends the process, and opens the log once more.
-func goOn(m *vfs.Mem, opts wal.Options, v View, pick uint64) error {
+func goOn(m *memfs.Mem, opts wal.Options, v View, pick uint64) error {
 	found, before := v.Digest(), m.Clone()
 	v2, again, m, err := openOn(m, opts, func(l *wal.Log) error {
 		if err := sameFiles(l, before, m); err != nil {
@@ -285,7 +286,7 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 }
 
 // sameTwice recovers the log on m twice. It returns an error if the second recovery changes a file.
-func sameTwice(m *vfs.Mem) error {
+func sameTwice(m *memfs.Mem) error {
 	if names, err := m.List(dir); err != nil || len(names) == 0 {
 		return nil
 	}
@@ -309,7 +310,7 @@ func sameTwice(m *vfs.Mem) error {
 
 // openOn opens the log on m, reads it, calls fn if that is not nil, and ends the process. left is
 // the disk after that.
-func openOn(m *vfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *vfs.Mem, err error) {
+func openOn(m *memfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *memfs.Mem, err error) {
 	opts.FS, opts.Codec = m, cmp.Or(opts.Codec, Codec)
 	l, err := wal.Open(dir, &opts)
 	if err != nil {
@@ -327,7 +328,7 @@ func openOn(m *vfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wa
 
 // sameOn opens the log on m and returns an error if it is not v. how describes the opening in that
 // error.
-func sameOn(m *vfs.Mem, opts wal.Options, v View, how string) error {
+func sameOn(m *memfs.Mem, opts wal.Options, v View, how string) error {
 	got, _, _, err := openOn(m, opts, nil)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", how, err)
@@ -340,7 +341,7 @@ func sameOn(m *vfs.Mem, opts wal.Options, v View, how string) error {
 
 // sameReadOnly opens the log on m read-only, if there is one. It returns an error if the log is not
 // v, or if a file changed.
-func sameReadOnly(m *vfs.Mem, opts wal.Options, v View) error {
+func sameReadOnly(m *memfs.Mem, opts wal.Options, v View) error {
 	plan, err := recovery.Examine(recovery.Config{FS: m, Dir: dir})
 	if err != nil || !plan.Exists {
 		return nil

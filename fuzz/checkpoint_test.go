@@ -14,6 +14,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -48,7 +49,7 @@ func checkpoints(t *testing.T) (list []map[string][]byte) {
 }
 
 func takeCheckpoints(t *testing.T) (list []map[string][]byte) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	l, err := wal.Open("log", &wal.Options{FS: fsys, SegmentSize: wal.MinSegmentSize})
 	require.NoError(t, err)
 	appendTo := func(n int) {
@@ -124,9 +125,9 @@ func TestDecodersAgreeOnCheckpoints(t *testing.T) {
 }
 
 // diskOf returns a disk with these files in the log's directory.
-func diskOf(t *testing.T, files map[string][]byte) *vfs.Mem {
+func diskOf(t *testing.T, files map[string][]byte) *memfs.Mem {
 	t.Helper()
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	require.NoError(t, fsys.Mkdir(corpusDir))
 	for name, data := range files {
 		file, err := fsys.Create(filepath.Join(corpusDir, name))

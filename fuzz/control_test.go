@@ -15,13 +15,14 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
 // complaints runs some scripts, each broken in the way that change and handler say,
 // and returns how many times the oracle complains. A nil handler breaks nothing.
-func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(*Script)) int {
+func complaints(t *testing.T, handler func(*memfs.Crash) vfs.Handler, change func(*Script)) int {
 	seedRandom(t, 1)
 	n := 0
 	for _, ops := range []string{"", "aA", "aArA", "aAB", "aAyF", "atac"}[:scale.Pick(t, 3, 6, 6, 6)] {
@@ -30,7 +31,7 @@ func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(
 			change(&s)
 		}
 		e := newEnumeration(8)
-		disk := vfs.NewCrash(s.Unit)
+		disk := memfs.NewCrash(s.Unit)
 		if handler != nil {
 			s.Break = handler(disk)
 		}
@@ -47,8 +48,8 @@ func complaints(t *testing.T, handler func(*vfs.Crash) vfs.Handler, change func(
 }
 
 // skip is a handler that lets calls of op do nothing, and succeed.
-func skip(op vfs.Op) func(*vfs.Crash) vfs.Handler {
-	return func(*vfs.Crash) vfs.Handler {
+func skip(op vfs.Op) func(*memfs.Crash) vfs.Handler {
+	return func(*memfs.Crash) vfs.Handler {
 		return func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			if c.Op == op {
 				return 0, nil
@@ -77,7 +78,7 @@ func TestOracleSeesAnAppendAcknowledgedBeforeTheSync(t *testing.T) {
 
 // The disk does what a sync asks for, but later: before the next call.
 func TestOracleSeesASyncThatReturnsEarly(t *testing.T) {
-	require.Positive(t, complaints(t, func(disk *vfs.Crash) vfs.Handler {
+	require.Positive(t, complaints(t, func(disk *memfs.Crash) vfs.Handler {
 		var late string
 		return func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			if late != "" && !strings.HasSuffix(late, segment.TempExt) {
@@ -101,7 +102,7 @@ func TestOracleSeesASyncThatReturnsEarly(t *testing.T) {
 
 // withoutWatermark is a handler that takes the watermark out of each group written to
 // a segment: it claims what an empty segment claims. All its checksums hold.
-func withoutWatermark(disk *vfs.Crash) vfs.Handler {
+func withoutWatermark(disk *memfs.Crash) vfs.Handler {
 	last := map[string]uint64{} // the checksum of the last header of each file, as it is now
 	return func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		n, err := do(int(c.Size))
@@ -136,9 +137,9 @@ func withoutWatermark(disk *vfs.Crash) vfs.Handler {
 
 // damageDurable appends a few durable records, damages the first of them, and returns
 // what Open then says; or an error of ours if it says nothing and a record is missing.
-func damageDurable(t *testing.T, handler func(*vfs.Crash) vfs.Handler) (opened, silent error) {
+func damageDurable(t *testing.T, handler func(*memfs.Crash) vfs.Handler) (opened, silent error) {
 	seedRandom(t, 1)
-	disk := vfs.NewCrash(512)
+	disk := memfs.NewCrash(512)
 	s := Script{Ops: "aaaa", Unit: 512, Options: wal.Options{SegmentSize: 16 << 10}}
 	if handler != nil {
 		s.Break = handler(disk)
@@ -178,7 +179,7 @@ func TestOracleSeesAWatermarkThatDoesNotAdvance(t *testing.T) {
 }
 
 // notRewritten lets writes to segments that are there at the first call do nothing.
-func notRewritten(disk *vfs.Crash) vfs.Handler {
+func notRewritten(disk *memfs.Crash) vfs.Handler {
 	var old []string
 	return func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if old == nil {
@@ -197,7 +198,7 @@ func notRewritten(disk *vfs.Crash) vfs.Handler {
 
 func TestOracleSeesATailThatIsNotWrittenAgain(t *testing.T) {
 	seedRandom(t, 1)
-	count := func(again func(*vfs.Crash) vfs.Handler) (n int) {
+	count := func(again func(*memfs.Crash) vfs.Handler) (n int) {
 		for _, ops := range []string{"a", "aa", "aA"}[:scale.Pick(t, 1, 3, 3, 3)] {
 			syncs := 1
 			for at := -1; at < syncs; at++ {

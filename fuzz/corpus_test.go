@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -66,7 +67,7 @@ type corpusRecord struct {
 // corpus is a log, its files, and what they mean.
 type corpus struct {
 	name      string
-	mem       *vfs.Mem // pristine; to be cloned
+	mem       *memfs.Mem // pristine; to be cloned
 	files     map[string][]byte
 	names     []string // of files that are not empty, sorted
 	records   map[wal.LSN]corpusRecord
@@ -93,7 +94,7 @@ func buildCorpus(t *testing.T, seed byte) (pair corpusPair) {
 	crand.Reader = rand.NewChaCha8([32]byte{seed})
 	defer func() { crand.Reader = old }()
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		b := &corpusBuilder{t: t, records: map[wal.LSN]corpusRecord{}}
 		var err error
 		b.log, err = wal.Open(corpusDir, corpusOptions(usingFilesOnce(mem)))
@@ -137,9 +138,9 @@ func readyHeader(head []byte, id, size uint64) []byte {
 // corpusBuilder writes the log and notes what is in it.
 type corpusBuilder struct {
 	t       *testing.T
-	mem     *vfs.Mem // of one of the optionCorpora
-	image   *vfs.Mem // what it held when the log was last reopened
-	asItIs  bool     // that is the corpus
+	mem     *memfs.Mem // of one of the optionCorpora
+	image   *memfs.Mem // what it held when the log was last reopened
+	asItIs  bool       // that is the corpus
 	log     *wal.Log
 	n       byte
 	records map[wal.LSN]corpusRecord
@@ -255,7 +256,7 @@ func readAll(t *testing.T, fsys vfs.FS, name string) []byte {
 }
 
 // corpus describes the log in mem.
-func (b *corpusBuilder) corpus(name string, mem *vfs.Mem) *corpus {
+func (b *corpusBuilder) corpus(name string, mem *memfs.Mem) *corpus {
 	c := describe(b.t, name, mem)
 	require.Equal(b.t, []any{wal.LSN(corpusFirst), b.last, b.meta}, []any{c.first, c.last, c.meta})
 	for lsn, r := range b.records {
@@ -269,7 +270,7 @@ func (b *corpusBuilder) corpus(name string, mem *vfs.Mem) *corpus {
 
 // describe says what the log in mem is, as the second decoder reads it, except for its
 // records.
-func describe(t *testing.T, name string, mem *vfs.Mem) *corpus {
+func describe(t *testing.T, name string, mem *memfs.Mem) *corpus {
 	c := &corpus{name: name, mem: mem, files: map[string][]byte{}, layouts: map[string]*layout{}, records: map[wal.LSN]corpusRecord{},
 		segments: map[uint64]*refdecoder.Segment{}}
 	names, err := mem.List(corpusDir)

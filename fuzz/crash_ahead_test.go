@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -27,7 +28,7 @@ import (
 //	s  syncs of all
 //	l  the seals of those that may have one
 type ahead struct {
-	disk     *vfs.Crash
+	disk     *memfs.Crash
 	fs       vfs.FS
 	history  *History
 	points   []Point
@@ -42,7 +43,7 @@ type ahead struct {
 }
 
 func newAhead(unit int) (*ahead, error) {
-	a := &ahead{disk: vfs.NewCrash(unit), history: oracle.NewHistory(View{First: 1})}
+	a := &ahead{disk: memfs.NewCrash(unit), history: oracle.NewHistory(View{First: 1})}
 	a.fs = vfs.Wrap(a.disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if !c.Op.Mutates() {
 			return do(int(c.Size))

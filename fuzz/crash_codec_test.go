@@ -8,7 +8,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -21,7 +21,7 @@ func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 3, 8, 48, 600))
 	for _, ops := range []string{"am", "amc", "mrfB", "wU"}[:scale.Pick(t, 1, 4, 4, 4)] {
-		disk, history := vfs.NewCrash(512), oracle.NewHistory(View{First: 1})
+		disk, history := memfs.NewCrash(512), oracle.NewHistory(View{First: 1})
 		for _, keys := range [][]byte{nil, {1}, {1, 2}} {
 			s := Script{Ops: ops, Unit: 512, Options: wal.Options{SegmentSize: 8 << 10}}
 			if keys != nil {

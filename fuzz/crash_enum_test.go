@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 )
 
@@ -20,9 +20,9 @@ import (
 type enumeration struct {
 	name     string // what it is about, for who waits for it
 	checker  *Checker
-	perPoint int                          // how many images of a point, at most
-	enough   int                          // images; 0: all there are
-	also     func(Script, *vfs.Mem, View) // called with each new image and what it recovers to; may be nil
+	perPoint int                            // how many images of a point, at most
+	enough   int                            // images; 0: all there are
+	also     func(Script, *memfs.Mem, View) // called with each new image and what it recovers to; may be nil
 
 	scripts int
 	waiting []task // points that were not looked at yet
@@ -115,7 +115,7 @@ func (e *enumeration) checkPoint(at task) {
 	found := 0
 	p.State.Each(at.images, uint64(p.Number)+s.Seed, func(picks []int) bool {
 		e.raw.Add(1)
-		image := func() *vfs.Mem { return p.State.Image(picks) }
+		image := func() *memfs.Mem { return p.State.Image(picks) }
 		img, v, err := e.checker.Check(p.State.Hash(picks), image, s.Options, p.Bounds, slices.Equal(picks, newest))
 		if err != nil {
 			e.fail(s, p, picks, err)

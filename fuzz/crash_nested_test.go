@@ -8,14 +8,14 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 )
 
 // crashed is what a crash left, and what is recovered from it.
 type crashed struct {
 	script Script
-	image  *vfs.Mem
+	image  *memfs.Mem
 	view   View
 }
 
@@ -26,7 +26,7 @@ func (c *crashed) again(t *testing.T) (Script, []Point) {
 	s.Ops, s.From = "ac", 0
 	var r *Run
 	execute(t, func() error {
-		r = NewRun(s, vfs.NewCrashFrom(c.image, s.Unit), oracle.NewHistory(c.view))
+		r = NewRun(s, memfs.NewCrashFrom(c.image, s.Unit), oracle.NewHistory(c.view))
 		return r.All()
 	})
 	return s, r.Points
@@ -43,7 +43,7 @@ type pick struct {
 
 // from has e put images into p.
 func (p *pick) from(e *enumeration) {
-	e.also = func(s Script, img *vfs.Mem, v View) {
+	e.also = func(s Script, img *memfs.Mem, v View) {
 		hash := img.Hash()
 		if !p.one(hash, 2) {
 			return

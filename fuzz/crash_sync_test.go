@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -32,7 +33,7 @@ func (f fate) String() string { return [...]string{"kept", "reverted", "dropped"
 
 // failing is a disk that fails a sync.
 type failing struct {
-	disk  *vfs.Crash
+	disk  *memfs.Crash
 	fate  fate
 	at    int // number of the sync of a file that fails, from 0
 	syncs int // so far
@@ -80,14 +81,14 @@ func (f *failing) evict(pick func(n int) int) {
 // runFailed runs s, with a sync that fails; ends the process; opens the log again in
 // the same boot; and appends. It returns the points since, and how many syncs the
 // script had. Calls after the end of the process go through what again returns.
-func runFailed(s Script, at int, what fate, again func(*vfs.Crash) vfs.Handler) (points []Point, syncs int, err error) {
-	disk := vfs.NewCrash(s.Unit)
+func runFailed(s Script, at int, what fate, again func(*memfs.Crash) vfs.Handler) (points []Point, syncs int, err error) {
+	disk := memfs.NewCrash(s.Unit)
 	f := &failing{disk: disk, fate: what, at: at, rand: rand.New(rand.NewPCG(s.Seed, uint64(at)))}
 	s.Break = f.handle
 	s.From = math.MaxInt
 	r := NewRun(s, disk, oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
 	if again == nil {
-		again = func(*vfs.Crash) vfs.Handler { return nil }
+		again = func(*memfs.Crash) vfs.Handler { return nil }
 	}
 	r.died = func() error {
 		if f.name != "" && what != kept {

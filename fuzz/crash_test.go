@@ -19,6 +19,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -160,7 +161,7 @@ func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 			continue
 		}
 		execute(t, func() error {
-			r := NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))
+			r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))
 			err := r.All()
 			if err == nil && reused(t, r.Disk) == 0 {
 				t.Errorf("%v uses no file again", s)

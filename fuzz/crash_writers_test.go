@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -38,7 +38,7 @@ type pointInRun struct {
 
 // runWriters has n goroutines append, while another one rotates and syncs.
 func runWriters(s Script, n, each int) ([]Point, error) {
-	w := &writers{Run: NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))}
+	w := &writers{Run: NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))}
 	w.taken = func() {
 		p := pointInRun{called: len(w.all)}
 		for _, a := range w.all {

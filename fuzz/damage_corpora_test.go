@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -256,7 +256,7 @@ func writeFronts(b *corpusBuilder) {
 func (b *corpusBuilder) byHand(unit int64, synced int) {
 	require := require.New(b.t)
 	require.NoError(b.log.Close())
-	b.log, b.mem = nil, vfs.NewMem()
+	b.log, b.mem = nil, memfs.NewMem()
 	require.NoError(b.mem.Mkdir(corpusDir))
 	front := segment.Front{Log: segment.LogID{1, 2, 3}, First: 1, Oldest: 1}
 	require.NoError(segment.CreateFront(b.mem, corpusDir, filepath.Join(corpusDir, segment.FrontName), front))
@@ -378,7 +378,7 @@ func buildOption(t *testing.T, n int) (c *corpus) {
 	defer func() { crand.Reader = old }()
 	o := optionCorpora[n]
 	synctest.Test(t, func(t *testing.T) {
-		b := &corpusBuilder{t: t, mem: vfs.NewMem(), records: map[wal.LSN]corpusRecord{}}
+		b := &corpusBuilder{t: t, mem: memfs.NewMem(), records: map[wal.LSN]corpusRecord{}}
 		opts := o.opts
 		if opts.FS = b.mem; !o.reuses {
 			opts.FS = usingFilesOnce(b.mem)

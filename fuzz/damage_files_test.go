@@ -19,6 +19,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -222,9 +223,9 @@ func TestDamagedFilesAreFoundOrHarmless(t *testing.T) {
 }
 
 // memOf returns a file system with these files.
-func memOf(t *testing.T, files map[string][]byte) *vfs.Mem {
+func memOf(t *testing.T, files map[string][]byte) *memfs.Mem {
 	t.Helper()
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	require.NoError(t, mem.Mkdir(corpusDir))
 	for name, data := range files {
 		file, err := mem.Create(filepath.Join(corpusDir, name))
@@ -313,13 +314,13 @@ func unreadable(t *testing.T, c *corpus) (n int) {
 	} {
 		mem := c.mem.Clone()
 		before := mem.Hash()
-		faulty := vfs.NewFaulty(mem)
-		faulty.Set(vfs.Fault{Match: reads, At: -1})
+		faulty := memfs.NewFaulty(mem)
+		faulty.Set(memfs.Fault{Match: reads, At: -1})
 		require.NoError(t, run(faulty))
 		calls := faulty.Calls()
 		require.NotZero(t, calls)
 		for at := range calls {
-			faulty.Set(vfs.Fault{Match: reads, At: at, Err: syscall.EIO})
+			faulty.Set(memfs.Fault{Match: reads, At: at, Err: syscall.EIO})
 			err := run(faulty)
 			require.ErrorIs(t, err, syscall.EIO, "%s: call %d of %d", what, at, calls)
 			require.False(t, errors.Is(err, wal.ErrCorrupt), "%s: call %d: a read error is no damage: %v", what, at, err)

@@ -14,7 +14,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/damage"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -49,7 +49,7 @@ func TestDamageStaysLocal(t *testing.T) {
 // sealedLog returns a log of n segments whose process has died.
 func sealedLog(t *testing.T, n int) (log *damage.Log) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l, err := wal.Open("log", &wal.Options{FS: mem, SegmentSize: 16 << 10})
 		require.NoError(t, err)
 		defer l.Close()

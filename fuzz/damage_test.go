@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -66,7 +67,7 @@ func (o outcome) String() string {
 type damageWorker struct {
 	c             *corpus
 	mode          wal.RecoveryMode
-	mem           *vfs.Mem
+	mem           *memfs.Mem
 	files         map[string]vfs.File // open for damaging
 	now           map[string][]byte   // what the files hold, unless a look changes them
 	where         atomic.Pointer[string]

@@ -4,7 +4,7 @@
 // # Crash states
 //
 // A [Script] is a short sequence of operations on a log. It runs once, on a disk in memory that
-// knows which writes are not durable yet ([vfs.Crash]). After each call that changes a file, the
+// knows which writes are not durable yet ([memfs.Crash]). After each call that changes a file, the
 // test notes a [Point]: the state of the disk, and what the log has promised. The power may fail
 // there.
 //
@@ -66,6 +66,8 @@
 // The tests of a rescue and of a repair compare them with a reader that tries every place of every file.
 package fuzz
 
-import "github.com/tidemark/tidemark/internal/vfs"
+import (
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
+)
 
-var _ = (*vfs.Crash)(nil) // for the link in the text above
+var _ = (*memfs.Crash)(nil) // for the link in the text above

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -226,10 +227,10 @@ func TestPowerLossDuringARepairLosesNothing(t *testing.T) {
 	images := 0
 	for seed := range scale.Pick(t, uint64(3), 60, 1000, 10_000) {
 		d := newDamagedLog(t, seed)
-		disk := vfs.NewCrashFrom(d.fsys.(*vfs.Mem), 512)
+		disk := memfs.NewCrashFrom(d.fsys.(*memfs.Mem), 512)
 		d.repairAll()
 		after := listed(d.read().Salvage())
-		var states []*vfs.State
+		var states []*memfs.State
 		d.fsys = vfs.Wrap(disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			n, err := do(int(c.Size))
 			if c.Op.Mutates() {

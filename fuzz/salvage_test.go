@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -36,7 +37,7 @@ func randomLog(t testing.TB, r *rand.Rand) (log, older *damage.Log) {
 	s.Options.Sync = []wal.SyncPolicy{wal.SyncAlways, wal.SyncAlways, wal.SyncNone}[r.IntN(3)]
 	calls, early, crash := 0, r.IntN(10*len(ops)), r.IntN(30*len(ops))
 	synctest.Test(t.(*testing.T), func(t *testing.T) {
-		disk := vfs.NewCrash(512)
+		disk := memfs.NewCrash(512)
 		s.Break = func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			n, err := do(int(c.Size))
 			if calls++; calls == early {
@@ -63,7 +64,7 @@ func randomLog(t testing.TB, r *rand.Rand) (log, older *damage.Log) {
 }
 
 // imageOf returns the log in dir as it is or, if seed is not 0, as a power loss leaves it.
-func imageOf(t *testing.T, state *vfs.State, dir string, seed uint64) *damage.Log {
+func imageOf(t *testing.T, state *memfs.State, dir string, seed uint64) *damage.Log {
 	image := state.Image(state.Newest())
 	if seed != 0 {
 		state.Each(20, seed, func(picks []int) bool {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -52,7 +53,7 @@ func (s Script) String() string {
 
 // Point is a moment between two calls of the file system, at which a crash may happen.
 type Point struct {
-	State  *vfs.State
+	State  *memfs.State
 	Bounds Bounds
 	Op     byte   // the operation of the script that was running; 0: Open
 	After  vfs.Op // the last call before the crash
@@ -65,7 +66,7 @@ const fewDescriptors = 4
 // Run is one execution of a script.
 type Run struct {
 	Script  Script
-	Disk    *vfs.Crash
+	Disk    *memfs.Crash
 	Log     *wal.Log
 	History *History
 	Points  []Point
@@ -89,7 +90,7 @@ type Run struct {
 }
 
 // NewRun prepares the execution of s on a disk that has a log with the history h.
-func NewRun(s Script, disk *vfs.Crash, h *History) *Run {
+func NewRun(s Script, disk *memfs.Crash, h *History) *Run {
 	if s.Copies {
 		disk.CopyOnWrite()
 	}
@@ -98,7 +99,7 @@ func NewRun(s Script, disk *vfs.Crash, h *History) *Run {
 
 // Execute runs s on a new disk and returns its points.
 func (s Script) Execute() ([]Point, error) {
-	r := NewRun(s, vfs.NewCrash(s.Unit), oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
+	r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
 	err := r.All()
 	return r.Points, err
 }

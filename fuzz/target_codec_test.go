@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -86,7 +87,7 @@ func frameIsValid(file []byte, off int, lsn uint64) bool {
 // frameIsWritten has a Writer write the frame, at the same place, and compares.
 func frameIsWritten(t *testing.T, want []byte, f segment.Frame, base uint64) {
 	t.Helper()
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	w, err := segment.Create(mem, ".", workedHeader(8), 0, nil)
 	require.NoError(t, err)
 	defer w.Close()
@@ -258,7 +259,7 @@ func writesTheSame(t *testing.T, m *maker, h segment.Header, synced []bool) {
 	t.Helper()
 	frames := m.frames
 	var w *segment.Writer
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	w, err := segment.Create(mem, ".", h, 0, nil)
 	require.NoError(t, err)
 	defer w.Close()
@@ -423,7 +424,7 @@ func decodeFront(t *testing.T, how uint32, data []byte) {
 // says nothing else.
 func frontUpdates(t *testing.T, how uint32, file []byte, f segment.Front) {
 	t.Helper()
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	disk, err := mem.Create("FRONT")
 	require.NoError(t, err)
 	_, err = disk.WriteAt(file, 0)

@@ -13,6 +13,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -23,11 +24,11 @@ import (
 const dirAllowance = 512 << 10
 
 // dirScans is how many buffers of a file's size recovery may allocate. Each scan has one, and
-// PointInTime scans a damaged file several times. A write also makes [vfs.Mem] copy the file.
+// PointInTime scans a damaged file several times. A write also makes [memfs.Mem] copy the file.
 const dirScans = 12
 
 // boundedDir is [bounded] for fn, which recovers mem. A file is read once for each of its names.
-func boundedDir(t *testing.T, mem *vfs.Mem, fn func()) {
+func boundedDir(t *testing.T, mem *memfs.Mem, fn func()) {
 	t.Helper()
 	names, err := mem.List(corpusDir)
 	require.NoError(t, err)
@@ -243,7 +244,7 @@ func structure(file []byte) (places []int) {
 
 // examined is a directory, and what a full verification says of it.
 type examined struct {
-	mem    *vfs.Mem
+	mem    *memfs.Mem
 	before uint64 // the hash of mem
 	mode   wal.RecoveryMode
 	odd    bool // directories have names of files: any error may come of that
@@ -252,7 +253,7 @@ type examined struct {
 }
 
 // examine verifies what is in mem, which must change nothing.
-func examine(t *testing.T, mem *vfs.Mem, mode wal.RecoveryMode, odd bool) *examined {
+func examine(t *testing.T, mem *memfs.Mem, mode wal.RecoveryMode, odd bool) *examined {
 	t.Helper()
 	e := &examined{mem: mem, before: mem.Hash(), mode: mode, odd: odd}
 	boundedDir(t, mem, func() {
@@ -273,7 +274,7 @@ func (e *examined) whole() bool { return e.sound() && len(e.plan.Report.Corrupti
 
 // refused fails t unless err, of an Open, is understood and has a reason that verification finds, and
 // left, where it was opened, is as it was, except for the lock.
-func (e *examined) refused(t *testing.T, err error, left *vfs.Mem) {
+func (e *examined) refused(t *testing.T, err error, left *memfs.Mem) {
 	t.Helper()
 	require.False(t, e.mode == wal.PointInTime && errors.Is(err, wal.ErrCorrupt), "PointInTime gives up what is damaged: %v", err)
 	if e.odd {
@@ -381,7 +382,7 @@ func (e *examined) readForged(t *testing.T, o wal.Options, measured bool) {
 }
 
 // openCopy opens a copy of mem. If it is measured, what Open allocates is bounded.
-func openCopy(t *testing.T, mem *vfs.Mem, o wal.Options, measured bool) (l *wal.Log, left *vfs.Mem, err error) {
+func openCopy(t *testing.T, mem *memfs.Mem, o wal.Options, measured bool) (l *wal.Log, left *memfs.Mem, err error) {
 	t.Helper()
 	open := func() {
 		if l != nil {
@@ -398,7 +399,7 @@ func openCopy(t *testing.T, mem *vfs.Mem, o wal.Options, measured bool) (l *wal.
 	return l, left, err
 }
 
-func hasName(t *testing.T, mem *vfs.Mem, name string) bool {
+func hasName(t *testing.T, mem *memfs.Mem, name string) bool {
 	t.Helper()
 	names, err := mem.List(corpusDir)
 	require.NoError(t, err)
@@ -406,7 +407,7 @@ func hasName(t *testing.T, mem *vfs.Mem, name string) bool {
 }
 
 // viewDir opens the directory for reading. It returns nil if it is not opened.
-func viewDir(t *testing.T, mem *vfs.Mem, o wal.Options, dirs bool) *seen {
+func viewDir(t *testing.T, mem *memfs.Mem, o wal.Options, dirs bool) *seen {
 	t.Helper()
 	o.ReadOnly = true
 	l, err := openLog(t, mem, o)
@@ -425,7 +426,7 @@ func viewDir(t *testing.T, mem *vfs.Mem, o wal.Options, dirs bool) *seen {
 
 // noSpace opens the log where there is no room for anything: it is what it is where
 // there is.
-func noSpace(t *testing.T, full *vfs.Mem, o wal.Options, want seen) {
+func noSpace(t *testing.T, full *memfs.Mem, o wal.Options, want seen) {
 	t.Helper()
 	l, err := openLog(t, full, o)
 	if err != nil { // FRONT needs space, or what is given up must be named
@@ -444,7 +445,7 @@ func noSpace(t *testing.T, full *vfs.Mem, o wal.Options, want seen) {
 
 // frontNeedsSpace reports whether Open may have to end a checkpoint, to replace FRONT, since that has another name
 // too, or to make it longer, since it was cut off inside its second slot.
-func frontNeedsSpace(t *testing.T, mem *vfs.Mem) bool {
+func frontNeedsSpace(t *testing.T, mem *memfs.Mem) bool {
 	t.Helper()
 	file, err := mem.Open(filepath.Join(corpusDir, segment.FrontName), vfs.ReadOnly)
 	require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -51,7 +52,7 @@ func bubble(t *testing.T, seed byte, fn func(t *testing.T)) {
 // base is a small log that targets begin with, and what is in it.
 type base struct {
 	ops   string
-	mem   *vfs.Mem
+	mem   *memfs.Mem
 	files map[string][]byte
 	names []string // of the files, sorted
 	view  fuzz.View
@@ -139,7 +140,7 @@ func bases(t *testing.T) []*base {
 			if n == 3 {
 				script.Options.FirstLSN = 1000
 			}
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			r := fuzz.NewRun(script, disk, oracle.NewHistory(fuzz.View{First: max(1, script.Options.FirstLSN)}))
 			require.NoError(t, r.Go())
 			b := &base{ops: s.ops, view: r.History.Now(), ahead: s.sync != wal.SyncAlways, files: map[string][]byte{}}
@@ -209,7 +210,7 @@ func (d *dirImage) set(name string, data []byte) {
 }
 
 // mem returns the directory. Names that clash are left out.
-func (d *dirImage) mem(t *testing.T) *vfs.Mem {
+func (d *dirImage) mem(t *testing.T) *memfs.Mem {
 	t.Helper()
 	mem := d.base.mem.Clone()
 	for name := range d.base.files {
@@ -357,7 +358,7 @@ func readsAgree(t *testing.T, l *wal.Log, s seen) {
 // as the second decoder reads it: all of them, if the log is whole. Else the last ones
 // may be of a group of which only the sum of all does not hold, or an index led past
 // what does not verify.
-func isReference(t *testing.T, mem *vfs.Mem, l *wal.Log, s seen, whole bool) {
+func isReference(t *testing.T, mem *memfs.Mem, l *wal.Log, s seen, whole bool) {
 	t.Helper()
 	list := l.Segments()
 	next := s.view.First
@@ -396,7 +397,7 @@ func isReference(t *testing.T, mem *vfs.Mem, l *wal.Log, s seen, whole bool) {
 }
 
 // openLog opens the log in mem; it is closed when t ends.
-func openLog(t *testing.T, mem *vfs.Mem, o wal.Options) (*wal.Log, error) {
+func openLog(t *testing.T, mem *memfs.Mem, o wal.Options) (*wal.Log, error) {
 	t.Helper()
 	o.FS, o.Codec = mem, fuzz.Codec
 	if o.SegmentSize == 0 {
@@ -424,7 +425,7 @@ func understood(t *testing.T, err error) {
 
 // goesOn appends to the log that l is, which showed s, ends it in one of two ways, and
 // opens it again, twice.
-func goesOn(t *testing.T, mem *vfs.Mem, l *wal.Log, s seen, how byte) {
+func goesOn(t *testing.T, mem *memfs.Mem, l *wal.Log, s seen, how byte) {
 	t.Helper()
 	if s.last >= wal.MaxFirstLSN { // no log begins there
 		return

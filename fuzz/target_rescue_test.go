@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -41,7 +41,7 @@ func FuzzRescue(f *testing.F) {
 	})
 }
 
-func rescue(t *testing.T, mem *vfs.Mem) {
+func rescue(t *testing.T, mem *memfs.Mem) {
 	next := segment.LSN(0)
 	for p, err := range recovery.Rescue(recovery.Config{FS: mem, Dir: corpusDir}) {
 		rescueUnderstood(t, err)

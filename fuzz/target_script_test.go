@@ -16,6 +16,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -39,7 +40,7 @@ func FuzzOpScript(f *testing.F) {
 type model struct {
 	*testing.T
 	o    wal.Options
-	mem  *vfs.Mem
+	mem  *memfs.Mem
 	log  *wal.Log
 	view fuzz.View // as ordered
 	n    int       // of the operation
@@ -59,7 +60,7 @@ type heldAt struct {
 }
 
 func newModel(t *testing.T, how byte) *model {
-	m := &model{T: t, mem: vfs.NewMem()}
+	m := &model{T: t, mem: memfs.NewMem()}
 	m.o = wal.Options{FS: m.mem, SegmentSize: []int64{8 << 10, 8 << 10, 9001, 32 << 10}[how>>2&3], Sync: wal.SyncPolicy(how & 3 % 3), MaxRecordSize: 6000,
 		Codec: fuzz.Codec}
 	m.view.First = 1
@@ -459,7 +460,7 @@ func FuzzCrashScript(f *testing.F) {
 			at := &points[p.below(len(points))]
 			picks := picksOf(p, at.State)
 			bubble(t, 'c', func(t *testing.T) {
-				_, _, err := checker.Check(at.State.Hash(picks), func() *vfs.Mem { return at.State.Image(picks) }, s.Options, at.Bounds, slices.Equal(picks, at.State.Newest()))
+				_, _, err := checker.Check(at.State.Hash(picks), func() *memfs.Mem { return at.State.Image(picks) }, s.Options, at.Bounds, slices.Equal(picks, at.State.Newest()))
 				if err != nil {
 					t.Fatalf("script %v\n  after call %d, %v\n  %v\n%s", s, at.Number, at.After, err, at.State.Describe(picks))
 				}
@@ -472,7 +473,7 @@ func FuzzCrashScript(f *testing.F) {
 }
 
 // picksOf returns what a crash leaves, as the tape decides.
-func picksOf(p *tape, s *vfs.State) []int {
+func picksOf(p *tape, s *memfs.State) []int {
 	picks := s.Oldest()
 	choices := s.Choices()
 	switch p.below(8) {
@@ -506,12 +507,12 @@ func picksOf(p *tape, s *vfs.State) []int {
 }
 
 // crashAgain interrupts the recovery of img, and checks what that leaves.
-func crashAgain(t *testing.T, p *tape, img *vfs.Mem, s fuzz.Script, at *fuzz.Point) {
+func crashAgain(t *testing.T, p *tape, img *memfs.Mem, s fuzz.Script, at *fuzz.Point) {
 	t.Helper()
-	disk := vfs.NewCrashFrom(img, s.Unit)
+	disk := memfs.NewCrashFrom(img, s.Unit)
 	stop, calls := p.below(20), 0
 	var mu sync.Mutex
-	var state *vfs.State
+	var state *memfs.State
 	o := s.Options
 	o.FS = vfs.Wrap(disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		n, err := do(int(c.Size))
@@ -531,7 +532,7 @@ func crashAgain(t *testing.T, p *tape, img *vfs.Mem, s fuzz.Script, at *fuzz.Poi
 		state = disk.State()
 	}
 	picks := picksOf(p, state)
-	if _, _, err := fuzz.NewChecker().Check(state.Hash(picks), func() *vfs.Mem { return state.Image(picks) }, s.Options, at.Bounds, false); err != nil {
+	if _, _, err := fuzz.NewChecker().Check(state.Hash(picks), func() *memfs.Mem { return state.Image(picks) }, s.Options, at.Bounds, false); err != nil {
 		t.Fatalf("script %v\n  after call %d, %v, and call %d of the recovery\n  %v\n%s", s, at.Number, at.After, stop, err, state.Describe(picks))
 	}
 }
@@ -551,8 +552,8 @@ func FuzzReaderTail(f *testing.F) {
 type tail struct {
 	*testing.T
 	o    wal.Options
-	mem  *vfs.Mem // what both see
-	view vfs.FS   // mem, for those beside the writer
+	mem  *memfs.Mem // what both see
+	view vfs.FS     // mem, for those beside the writer
 	log  *wal.Log
 	when *tape
 
@@ -579,7 +580,7 @@ func (t turn) Lock()   { t <- struct{}{} }
 func (t turn) Unlock() { <-t }
 
 func newTail(t *testing.T, how byte, when []byte) *tail {
-	l := &tail{T: t, mu: make(turn, 1), mem: vfs.NewMem(), when: &tape{when}}
+	l := &tail{T: t, mu: make(turn, 1), mem: memfs.NewMem(), when: &tape{when}}
 	l.o = wal.Options{Sync: wal.SyncPolicy(how & 3 % 3), SegmentSize: []int64{8 << 10, 8 << 10, 16 << 10, 9001}[how>>2&3], Codec: fuzz.Codec}
 	l.history = []fuzz.View{{First: 1}}
 	l.view = vfs.Wrap(l.mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {

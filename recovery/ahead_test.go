@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -88,8 +89,8 @@ func TestAReadErrorOfAScanAheadIsAReadError(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
 	for id := range uint64(7) {
 		d, _ := long(t)
-		faulty := vfs.NewFaulty(d.fs)
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", id+1) }})
+		faulty := memfs.NewFaulty(d.fs)
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", id+1) }})
 		p, err := Examine(Config{FS: faulty, Dir: "log", Full: true, aheadLeast: 1})
 		require.Equal(t, 1, faulty.Hits())
 		require.ErrorIs(t, err, syscall.EIO)
@@ -119,8 +120,8 @@ func TestNothingGoesOnBehindAnExamination(t *testing.T) {
 			d.plan(Strict)
 		}
 		d, _ := long(t)
-		faulty := vfs.NewFaulty(d.fs)
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", 6) }})
+		faulty := memfs.NewFaulty(d.fs)
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return ofScan(c) && c.Name == segment.Path("log", 6) }})
 		fsys := new(slow).on(faulty)
 		_, err := fsys.examine()
 		require.ErrorIs(t, err, syscall.EIO)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -21,7 +21,7 @@ func TestNoLogIsNoDamage(t *testing.T) {
 	require.NoError(t, p.Apply())
 	require.Empty(t, d.names())
 
-	_, err := Examine(Config{FS: vfs.NewMem(), Dir: "log"})
+	_, err := Examine(Config{FS: memfs.NewMem(), Dir: "log"})
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -23,7 +24,7 @@ func crashes(t *testing.T, durable, last LSN, build func(d *dir)) map[LSN]int {
 // from lowest on, and up to durable that may be proved.
 func crashesBack(t *testing.T, lowest, last, durable LSN, build func(d *dir)) map[LSN]int {
 	t.Helper()
-	crash := vfs.NewCrash(512)
+	crash := memfs.NewCrash(512)
 	build(newDirOn(t, crash))
 	state := crash.State()
 	ends := map[LSN]int{}
@@ -140,10 +141,10 @@ func TestCrashWhileRecoveryIsAtWork(t *testing.T) {
 			a.pinned(a.at(2), 4, 1)
 		},
 	} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		build(newDirOn(t, mem))
 		want := found((&dir{TB: t, fs: mem}).plan(Strict))
-		check := func(after string, image *vfs.Mem) {
+		check := func(after string, image *memfs.Mem) {
 			d := &dir{TB: t, fs: image, disk: image}
 			p := d.plan(Strict)
 			require.Nil(t, p.Refusal(), "%s, %s: %v", name, after, p.Report)
@@ -153,9 +154,9 @@ func TestCrashWhileRecoveryIsAtWork(t *testing.T) {
 		}
 		calls := 1
 		for at := 0; at < calls; at++ {
-			crash := vfs.NewCrashFrom(mem, 512)
-			faulty := vfs.NewFaulty(crash)
-			faulty.Set(vfs.Fault{Match: isChange, At: at, Sticky: true, Short: 700})
+			crash := memfs.NewCrashFrom(mem, 512)
+			faulty := memfs.NewFaulty(crash)
+			faulty.Set(memfs.Fault{Match: isChange, At: at, Sticky: true, Short: 700})
 			p, err := Examine(Config{FS: faulty, Dir: "log"})
 			require.NoError(t, err)
 			if p.Apply() != nil {
@@ -178,7 +179,7 @@ func isChange(c vfs.Call) bool { return c.Op.Mutates() || c.Op == vfs.Truncate }
 // got. What that one was given is there after a power loss.
 func TestWhatWasReadIsDurable(t *testing.T) {
 	for _, mode := range []Mode{Strict, PointInTime} {
-		crash := vfs.NewCrash(512)
+		crash := memfs.NewCrash(512)
 		d := newDirOn(t, crash)
 		a := d.root(1, 1, 2).sync().group(2)
 		b := a.next(2, 1).group(1)

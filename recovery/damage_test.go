@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -32,7 +33,7 @@ func TestRandomDamageIsNeverBelieved(t *testing.T) {
 	accepted := map[Mode]int{}
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		disk := vfs.NewMem()
+		disk := memfs.NewMem()
 		d := newDirOn(t, disk)
 		logs[seed%4](d)
 		what := ""

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -76,7 +77,7 @@ func TestADamagedLogIsSalvagedBesideALiveWriter(t *testing.T) {
 	parts := d.chainOf(3)
 	parts[1].rot(parts[1].ends[0] - 20)
 	for at := 0; ; at++ {
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Open }, At: at, Err: fs.ErrNotExist})
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Open }, At: at, Err: fs.ErrNotExist})
 		p, err := Examine(Config{Dir: "log", FS: d.fs, Mode: PointInTime, Live: true})
 		require.NoError(t, err, "call %d", at)
 		require.Equal(t, LSN(3), p.Report.Last)

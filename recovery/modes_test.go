@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -75,7 +76,7 @@ func TestParanoidAcceptsWhatWasClosed(t *testing.T) {
 // TestOnlyWhatACrashCanTouchIsRead counts what an examination reads of sealed
 // segments: nothing, but for the one where ids do not follow each other.
 func TestOnlyWhatACrashCanTouchIsRead(t *testing.T) {
-	disk := vfs.NewMem()
+	disk := memfs.NewMem()
 	d := newDirOn(t, disk)
 	parts := d.chainOf(4)
 	parts[4].pinned(parts[4].at(9), 9, 1).sync().mark()
@@ -360,7 +361,7 @@ func TestPointInTimeKeepsTheMetaOfThePrefix(t *testing.T) {
 func TestPointInTimeFailsOnAnErrorOfTheDisk(t *testing.T) {
 	d, faulty := newFaultyDir(t)
 	d.chainOf(2)
-	faulty.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Name == segment.Path("log", 2) }})
+	faulty.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Name == segment.Path("log", 2) }})
 	_, err := Examine(Config{FS: d.fs, Dir: "log", Mode: PointInTime})
 	require.Error(t, err)
 	require.NotErrorIs(t, err, segment.ErrCorrupt)
@@ -376,7 +377,7 @@ func TestAnInterruptedPointInTimeIsFinishedByAnyMode(t *testing.T) {
 		p := d.plan(PointInTime)
 		require.NoError(t, p.Apply())
 		d.renew(p)
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Rename || c.Op == vfs.SyncDir }, At: at})
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Rename || c.Op == vfs.SyncDir }, At: at})
 		require.Error(t, p.Finish())
 		faulty.Clear()
 		again := d.plan(Strict)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -24,12 +25,12 @@ func TestAFileThatCannotBeReadFails(t *testing.T) {
 			d, faulty := newFaultyDir(t)
 			d.root(1, 1, 2).sync().next(2, 1).sync().mark()
 			d.ready(3)
-			faulty.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == op && c.Name == filepath.Join("log", name) }})
+			faulty.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == op && c.Name == filepath.Join("log", name) }})
 			d.fails(syscall.EIO, name)
 		}
 	}
 	d, faulty := newFaultyDir(t)
-	faulty.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.List }})
+	faulty.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.List }})
 	_, err := Examine(Config{FS: d.fs, Dir: "log"})
 	require.ErrorIs(t, err, syscall.EIO)
 }
@@ -46,7 +47,7 @@ func TestEveryReadThatFailsIsAnError(t *testing.T) {
 	for n, mode := range []Mode{Strict, Paranoid, PointInTime, Paranoid} {
 		failed := 0
 		for at := 0; ; at++ {
-			faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt || c.Op == vfs.Stat || c.Op == vfs.Open }, At: at})
+			faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt || c.Op == vfs.Stat || c.Op == vfs.Open }, At: at})
 			p, err := Examine(Config{FS: d.fs, Dir: "log", Mode: mode, aheadLeast: int64(n / 3)})
 			if faulty.Hits() == 0 {
 				require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -36,7 +37,7 @@ type part struct {
 	ends []int64 // of groups, in order
 }
 
-func newDir(t testing.TB) *dir { return newDirOn(t, vfs.NewMem()) }
+func newDir(t testing.TB) *dir { return newDirOn(t, memfs.NewMem()) }
 
 // newDirOn returns a log without segments whose first LSN is 1.
 func newDirOn(t testing.TB, fsys vfs.FS) *dir {
@@ -49,10 +50,10 @@ func newDirOn(t testing.TB, fsys vfs.FS) *dir {
 }
 
 // newFaultyDir returns one whose calls can be made to fail.
-func newFaultyDir(t testing.TB) (*dir, *vfs.Faulty) {
+func newFaultyDir(t testing.TB) (*dir, *memfs.Faulty) {
 	t.Helper()
-	mem := vfs.NewMem()
-	faulty := vfs.NewFaulty(mem)
+	mem := memfs.NewMem()
+	faulty := memfs.NewFaulty(mem)
 	d := newDirOn(t, faulty)
 	d.disk = mem
 	return d, faulty

@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // filled writes 1 MiB in groups of n records. Record i has size(i) bytes.
 func filled(b *testing.B, n int, size func(i int) int) *seg {
 	b.Helper()
-	s := create(b, vfs.NewMem(), header(8))
+	s := create(b, memfs.NewMem(), header(8))
 	require.NoError(b, s.w.Open(Opening{Irregular: s.w.Header().ID}, nil, 1, drafts(), false))
 	for i := 0; s.w.Off() < 1<<20; {
 		buf := drafts()

@@ -10,13 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // aside returns a file system with a file of size bytes, none of which is zero, that is set
 // aside, and its path.
-func aside(t testing.TB, size int64) (fsys *vfs.Mem, spare string) {
+func aside(t testing.TB, size int64) (fsys *memfs.Mem, spare string) {
 	t.Helper()
-	fsys = vfs.NewMem()
+	fsys = memfs.NewMem()
 	require.NoError(t, fsys.Mkdir("log"))
 	file, err := fsys.Create(Path("log", 1))
 	require.NoError(t, err)
@@ -41,7 +42,7 @@ func TestReuseCalls(t *testing.T) {
 	} {
 		fsys, spare := aside(t, c.was)
 		fsys.UseZeros()
-		trace := vfs.NewTrace(fsys)
+		trace := memfs.NewTrace(fsys)
 		trace.Also(vfs.Zero)
 		w, err := Reuse(trace, "log", spare, header(8), c.size, func(int64, int64) bool { return true })
 		require.NoError(t, err)

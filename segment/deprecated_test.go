@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestFunctionsReadWhatTheWriterWrote(t *testing.T) {
@@ -48,7 +48,7 @@ func TestFunctionBuildIndexReportsDamage(t *testing.T) {
 }
 
 func TestFunctionFindFlipFindsABitThatFlippedCorrects(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	group := s.w.Off()
 	s.group(rec(45))
 	sound, frame := s.bytes(), s.records()[0]
@@ -78,7 +78,7 @@ func TestFunctionFindFlipFindsABitThatFlippedCorrects(t *testing.T) {
 }
 
 func TestWriteRecordAndWriteSyncWriteOrdinaryGroups(t *testing.T) {
-	faulty := vfs.NewFaulty(vfs.NewMem())
+	faulty := memfs.NewFaulty(memfs.NewMem())
 	s := create(t, faulty, header(512)).open(Pin{}, 1, "").sync()
 	s.w.UseDirect()
 	_, _, ok := s.w.SyncSpan(100)
@@ -90,10 +90,10 @@ func TestWriteRecordAndWriteSyncWriteOrdinaryGroups(t *testing.T) {
 	require.NoError(t, s.w.WriteSync(s.drafts(2, []item{rec(9)}), nil, 0))
 	require.Equal(t, s.w.Off(), s.w.Synced())
 
-	want := create(t, vfs.NewMem(), header(512)).open(Pin{}, 1, "").sync().group(rec(20_001)).group(rec(9))
+	want := create(t, memfs.NewMem(), header(512)).open(Pin{}, 1, "").sync().group(rec(20_001)).group(rec(9))
 	require.Equal(t, want.bytes(), s.bytes())
 
-	faulty.Set(vfs.Fault{Err: io.ErrClosedPipe})
+	faulty.Set(memfs.Fault{Err: io.ErrClosedPipe})
 	var failed *SyncError
 	require.ErrorAs(t, s.w.WriteSync(s.drafts(3, []item{rec(9)}), nil, 0), &failed)
 }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/unhash"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // toggle flips a bit of b.
@@ -77,7 +77,7 @@ func TestFlippedBitsOfSeveralFramesAreFoundInOneScan(t *testing.T) {
 // frameOf returns a segment whose last group has one record with the data, and that record.
 func frameOf(t testing.TB, data []byte) (s *seg, f Frame) {
 	t.Helper()
-	s = create(t, vfs.NewMem(), header(8))
+	s = create(t, memfs.NewMem(), header(8))
 	s.open(Pin{}, 1, "")
 	f = Frame{Off: s.w.Off() + GroupHeaderSize, Type: TypeRecord, LSN: 1, Data: data}
 	require.NoError(t, s.w.Write(AppendDraft(drafts(), TypeRecord, false, data)))

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 var (
@@ -117,7 +118,7 @@ func TestReadFrontFailsAsTheFileDoes(t *testing.T) {
 }
 
 func TestCreateFrontSyncsBeforeItNames(t *testing.T) {
-	fsys := vfs.NewTrace(vfs.NewMem())
+	fsys := memfs.NewTrace(memfs.NewMem())
 	require.NoError(t, fsys.Mkdir("log"))
 	fsys.Take()
 	require.NoError(t, CreateFront(fsys, "log", "log/FRONT", oldFront))
@@ -136,7 +137,7 @@ func TestCrashLeavesNoHalfOfFront(t *testing.T) {
 	there := 0
 	onCrash(t, func(fsys vfs.FS) {
 		require.NoError(t, CreateFront(fsys, "log", "log/FRONT", oldFront))
-	}, func(image *vfs.Mem, done bool) {
+	}, func(image *memfs.Mem, done bool) {
 		file, err := image.Open("log/FRONT", vfs.ReadOnly)
 		if err != nil {
 			require.False(t, done)
@@ -159,10 +160,10 @@ func TestCrashInUpdateLeavesTheOldOrTheNew(t *testing.T) {
 		seen := map[Front]int{}
 		onCrash(t, func(crash vfs.FS) {
 			require.NoError(t, CreateFront(crash, "log", "log/FRONT", oldFront))
-			faulty := vfs.NewFaulty(crash)
+			faulty := memfs.NewFaulty(crash)
 			f, file := openFront(t, faulty)
 			states = []Front{oldFront, newFront}
-			faulty.Set(vfs.Fault{Match: isWrite, At: failAt, Short: 2048, Err: syscall.ENOSPC})
+			faulty.Set(memfs.Fault{Match: isWrite, At: failAt, Short: 2048, Err: syscall.ENOSPC})
 			if failAt >= 0 {
 				before := f
 				require.True(t, vfs.IsNoSpace(f.Update(file, newFront)))
@@ -175,7 +176,7 @@ func TestCrashInUpdateLeavesTheOldOrTheNew(t *testing.T) {
 			states = []Front{newFront, again}
 			require.NoError(t, f.Update(file, again))
 			states = states[1:]
-		}, func(image *vfs.Mem, done bool) {
+		}, func(image *memfs.Mem, done bool) {
 			if names, _ := image.List("log"); !slices.Contains(names, FrontName) {
 				return // it is being made
 			}
@@ -192,12 +193,12 @@ func TestCrashInUpdateLeavesTheOldOrTheNew(t *testing.T) {
 func TestFailedUpdateSaysWhetherTheOldOneCounts(t *testing.T) {
 	for i := range 9 {
 		at, short := i/3, []int{0, 512, slotSize - 1}[i%3]
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		require.NoError(t, faulty.Mkdir("log"))
 		require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
 		f, file := openFront(t, faulty)
 		before := f
-		faulty.Set(vfs.Fault{Match: isChange, At: at, Short: short})
+		faulty.Set(memfs.Fault{Match: isChange, At: at, Short: short})
 		err := f.Update(file, newFront)
 		require.ErrorIs(t, err, syscall.EIO)
 		require.Equal(t, before, f)
@@ -212,12 +213,12 @@ func TestFailedUpdateSaysWhetherTheOldOneCounts(t *testing.T) {
 
 // TestUpdateWithSpaceForOneSlot succeeds, as that one counts, and the next one writes both.
 func TestUpdateWithSpaceForOneSlot(t *testing.T) {
-	faulty := vfs.NewFaulty(vfs.NewMem())
+	faulty := memfs.NewFaulty(memfs.NewMem())
 	require.NoError(t, faulty.Mkdir("log"))
 	require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
 	f, file := openFront(t, faulty)
 	for range 3 {
-		faulty.Set(vfs.Fault{Match: isWrite, At: 1, Err: syscall.ENOSPC})
+		faulty.Set(memfs.Fault{Match: isWrite, At: 1, Err: syscall.ENOSPC})
 		require.NoError(t, f.Update(file, newFront))
 		now, _ := openFront(t, faulty)
 		require.Equal(t, newFront.content(), now.content())
@@ -234,7 +235,7 @@ func TestUpdateWithSpaceForOneSlot(t *testing.T) {
 // TestFrontAsksAgainForItsSpaceAfterAnyError: if the file had no descriptor at the moment when
 // there was space, the next update on a full disk would find none.
 func TestFrontAsksAgainForItsSpaceAfterAnyError(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	mem.CopyOnWrite()
 	require.NoError(t, mem.Mkdir("log"))
 	require.NoError(t, CreateFront(mem, "log", "log/FRONT", oldFront))
@@ -270,12 +271,12 @@ func isChange(c vfs.Call) bool { return c.Op.Mutates() }
 
 // TestFrontIsSettledWhenBothSlotsSayTheSame stops an Update between its slots.
 func TestFrontIsSettledWhenBothSlotsSayTheSame(t *testing.T) {
-	faulty := vfs.NewFaulty(vfs.NewMem())
+	faulty := memfs.NewFaulty(memfs.NewMem())
 	require.NoError(t, faulty.Mkdir("log"))
 	require.NoError(t, CreateFront(faulty, "log", "log/FRONT", oldFront))
 	f, file := openFront(t, faulty)
 	require.True(t, f.Settled())
-	faulty.Set(vfs.Fault{Match: isChange, At: 1, Sticky: true})
+	faulty.Set(memfs.Fault{Match: isChange, At: 1, Sticky: true})
 	require.Error(t, f.Update(file, newFront))
 	faulty.Clear()
 	f, file = openFront(t, faulty)
@@ -308,7 +309,7 @@ func TestFrontWithAnotherNameIsNotWritten(t *testing.T) {
 		file, err := OpenFront(crash, "log", "log/FRONT", &f)
 		require.NoError(t, err)
 		require.NoError(t, f.Update(file, newFront))
-	}, func(image *vfs.Mem, done bool) {
+	}, func(image *memfs.Mem, done bool) {
 		if !linked {
 			return
 		}

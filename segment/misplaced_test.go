@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestAFrameThatWentAstrayIsNotRead: a disk may write a sector to another place, or not
@@ -17,7 +17,7 @@ func TestAFrameThatWentAstrayIsNotRead(t *testing.T) {
 	attempt := func(salt uint64, marks int, data string) (s *seg, off int64) {
 		h := header(8)
 		h.Salt = salt
-		s = create(t, vfs.NewMem(), h).open(Pin{}, 10, "")
+		s = create(t, memfs.NewMem(), h).open(Pin{}, 10, "")
 		for range marks {
 			s.mark()
 		}

@@ -6,12 +6,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // An error of a segment's file names the path that it has, and neither the one under which it
 // was made nor that of the segment that it was before.
 func TestErrorsNameThePathThatTheFileHas(t *testing.T) {
-	for name, fsys := range map[string]vfs.FS{"os": vfs.OS(), "mem": vfs.NewMem(), "wrap": vfs.Wrap(vfs.NewMem(), nil), "crash": vfs.NewCrash(512)} {
+	for name, fsys := range map[string]vfs.FS{"os": vfs.OS(), "mem": memfs.NewMem(), "wrap": vfs.Wrap(memfs.NewMem(), nil), "crash": memfs.NewCrash(512)} {
 		t.Run(name, func(t *testing.T) {
 			dir := "log"
 			if name == "os" {

@@ -13,13 +13,13 @@ import (
 
 	"github.com/tidemark/tidemark/index"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // long writes a segment with records of the given size in groups of the given
 // number, so that its index has many entries.
 func long(t testing.TB, unit int64, groups, records, size int) *seg {
-	s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(1))
+	s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(1))
 	for g := range groups {
 		var items []item
 		for range records {
@@ -79,7 +79,7 @@ func TestReadAppendsAndReadsNothingBehindItsLimit(t *testing.T) {
 // TestReadOfASmallRecordReadsLittle has small records before and behind a large
 // one, with which they share an entry of the index.
 func TestReadOfASmallRecordReadsLittle(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(10), rec(8<<20), rec(20)).sync()
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(10), rec(8<<20), rec(20)).sync()
 	b := s.bytes()
 	one := new(Index)
 	one.Add(0, s.records()[0].Off)
@@ -96,12 +96,12 @@ func TestReadOfASmallRecordReadsLittle(t *testing.T) {
 // TestReadOfRecordsOfOneSizeReadsOneAlone has records of one size in one group, and in a
 // group each, where an index leads to the record itself.
 func TestReadOfRecordsOfOneSizeReadsOneAlone(t *testing.T) {
-	one := create(t, vfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(250))
+	one := create(t, memfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(250))
 	for range 200 {
 		one.group(rec(250))
 	}
 	for stride, s := range map[int64]*seg{
-		int64(FrameSize(250)):                   create(t, vfs.NewMem(), header(8)).open(Pin{}, 10, "", slices.Repeat([]item{rec(250)}, 200)...).sync(),
+		int64(FrameSize(250)):                   create(t, memfs.NewMem(), header(8)).open(Pin{}, 10, "", slices.Repeat([]item{rec(250)}, 200)...).sync(),
 		int64(FrameSize(250) + GroupHeaderSize): one.sync(),
 	} {
 		b, x := s.bytes(), s.w.Index()
@@ -137,7 +137,7 @@ func (w *watched) ReadAt(p []byte, off int64) (int, error) {
 // each frame, and each other place, for each record, and reads all behind it; and one
 // of two entries, the second of which is wrong too.
 func TestWrongIndexEntryCannotReturnAnotherRecord(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(512)).open(Pin{}, 10, "m", rec(16), rec(16))
+	s := create(t, memfs.NewMem(), header(512)).open(Pin{}, 10, "m", rec(16), rec(16))
 	s.group(rec(16), rec(16).and(), meta("m"), rec(16)).mark().group(rec(16), rec(0), rec(0)).sync()
 	b, last := s.bytes(), s.w.Next()
 	var d Reader
@@ -170,7 +170,7 @@ func TestWrongIndexEntryCannotReturnAnotherRecord(t *testing.T) {
 func TestReadBelievesNoDamage(t *testing.T) {
 	t.Parallel()
 	eachUnit(t, func(t *testing.T, unit int64) {
-		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(16), rec(16))
+		s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(16), rec(16))
 		s.group(rec(16), rec(16).and(), meta("m"), rec(600)).mark().group(rec(16), rec(0), rec(40), rec(5)).sync()
 		x := new(Index)
 		x.Add(0, s.records()[0].Off)
@@ -202,7 +202,7 @@ func TestReadBelievesNoDamage(t *testing.T) {
 
 // TestReadThatIsLedToZerosIsCorrupt loses a frame on the way to the record.
 func TestReadThatIsLedToZerosIsCorrupt(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(16), rec(16), rec(16)).sync()
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 10, "", rec(16), rec(16), rec(16)).sync()
 	b, f := s.bytes(), s.records()
 	clear(b[f[1].Off:f[1].End()])
 	var d Reader
@@ -281,7 +281,7 @@ func TestLocateFindsWhereAPinMayEnd(t *testing.T) {
 // segment: its records are part of the step and yet must not be kept.
 func TestLocateBeforeTheFirstRecordOfAnOpeningStep(t *testing.T) {
 	for _, m := range []string{"", "in force"} {
-		s := create(t, vfs.NewMem(), header(8))
+		s := create(t, memfs.NewMem(), header(8))
 		items := []item{rec(3).and(), meta("of the batch").and(), rec(4), rec(5)}
 		o := Opening{Prev: Pin{ID: 1, Length: 5000, Durable: 5000, Last: 9}, Irregular: 1}
 		var force []byte
@@ -385,11 +385,11 @@ func TestSealWithoutAnIndexCounts(t *testing.T) {
 // group: it stands at the next multiple of the unit behind that end.
 func TestSealBehindACutInAGroup(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
-		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "").group(rec(30), rec(500)).sync()
+		s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "").group(rec(30), rec(500)).sync()
 		end, chain := s.records()[0].End(), s.w.chain
 		b := s.bytes()[:end]
 		at := (end + unit - 1) / unit * unit
-		w := &Writer{file: create(t, vfs.NewMem(), header(unit)).w.File(), head: s.w.Header(), index: new(Index),
+		w := &Writer{file: create(t, memfs.NewMem(), header(unit)).w.File(), head: s.w.Header(), index: new(Index),
 			off: at, synced: at, chain: chain, base: 10, next: 11}
 		require.NoError(t, w.write(Group{Kind: KindSeal}, AppendDraft(drafts(), typeSeal, false,
 			Seal{Length: end, Last: 10, Records: 1}.encode()), nil))
@@ -424,7 +424,7 @@ func TestFirstIsTheOpeningStep(t *testing.T) {
 
 func TestMetaThatIsEmptyIsNotAbsent(t *testing.T) {
 	for _, m := range [][]byte{nil, {}, []byte("m")} {
-		s := create(t, vfs.NewMem(), header(8))
+		s := create(t, memfs.NewMem(), header(8))
 		require.NoError(t, s.w.Open(Opening{Irregular: 2}, m, 1, s.drafts(1, []item{rec(1)}), false))
 		first, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 		require.NoError(t, err)
@@ -462,7 +462,7 @@ func TestOpeningObeysItsRules(t *testing.T) {
 			change(&o, data)
 			data = append(o.encode()[:openingSize-8], data[openingSize-8:]...)
 		}
-		s := create(t, vfs.NewMem(), header(8))
+		s := create(t, memfs.NewMem(), header(8))
 		s.w.base, s.w.next, s.w.chain = 10, 10, o.Prev.Chain
 		if name == "another chain" {
 			s.w.chain--
@@ -488,7 +488,7 @@ var _ io.ReaderAt = failing{}
 
 func TestLocateByFindsWhatLocateFinds(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
-		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(3))
+		s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(3))
 		for _, n := range []int{1, scale.Pick(t, 40, 200, 200, 200), 1, 1, 30, 2, scale.Pick(t, 20, 90, 90, 90)} {
 			s.group(slices.Repeat([]item{rec(300), meta("m")}, n)...).sync().mark().group(rec(5000))
 		}

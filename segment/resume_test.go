@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // rescued returns copies of all frames that a scan of b finds which resumes after each damage.
@@ -103,7 +103,7 @@ func TestBytesThatLookLikeFramesTakeNoLongTime(t *testing.T) {
 		binary.LittleEndian.PutUint32(data[at:], uint32(len(data)-at-FrameHeaderSize))
 		data[at+frmType] = byte(TypeRecord)
 	}
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	drafts := AppendDraft(drafts(), TypeRecord, false, data)
 	require.NoError(t, s.w.Write(AppendDraft(drafts, TypeRecord, false, []byte("after"))))
 	b := s.bytes()
@@ -116,7 +116,7 @@ func TestBytesThatLookLikeFramesTakeNoLongTime(t *testing.T) {
 
 // The search for the LSN of a record must not go on at 0 after the highest LSN.
 func TestSearchEndsAtTheHighestLSN(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	off := s.w.Off()
 	require.NoError(t, s.w.Write(AppendDraft(drafts(), TypeRecord, false, []byte("record"))))
 	b := s.bytes()[:s.w.Off()]

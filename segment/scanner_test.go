@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // units are the ones that tests run with.
@@ -195,7 +195,7 @@ func TestAWrongLengthAllocatesNoMoreThanTheFile(t *testing.T) {
 
 func TestScanGoesOnWhenTheLimitRises(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
-		s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 1, "", rec(5))
+		s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 1, "", rec(5))
 		var sc Scanner
 		sc.Start(fileOf(s.w.File(), "x", s.w.Header()), s.w.Off())
 		n, wrong := compare(&sc, s.frames)
@@ -234,7 +234,7 @@ func TestALimitInAGroupIsALimit(t *testing.T) {
 func TestAnyFrameIsAStart(t *testing.T) {
 	eachUnit(t, func(t *testing.T, unit int64) {
 		for gap := range 5 { // so that zero bytes of all lengths stand before the limit
-			s := create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(0), rec(1)).sync()
+			s := create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "m", rec(0), rec(1)).sync()
 			s.group(rec(8), meta("").and(), rec(30)).group(rec(0)).mark().group(rec(100), rec(0), rec(1320-8*gap))
 			b, h := s.bytes(), s.w.Header()
 			var sc Scanner
@@ -254,7 +254,7 @@ func TestAnyFrameIsAStart(t *testing.T) {
 
 // TestAScanThatGoesOnReadsMoreAtATime but no more than is bounded.
 func TestAScanThatGoesOnReadsMoreAtATime(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	for range 30 {
 		s.group(rec(100_000))
 	}
@@ -276,7 +276,7 @@ func TestAScanThatGoesOnReadsMoreAtATime(t *testing.T) {
 
 // TestAScanThatSkipsReadsNoMoreAtATime than at first.
 func TestAScanThatSkipsReadsNoMoreAtATime(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	for range 6 {
 		s.group(rec(3 * scanChunk))
 	}
@@ -317,7 +317,7 @@ func TestAnyHeaderIsAStart(t *testing.T) {
 }
 
 func TestAGroupIsValidOnlyWhereItWasWritten(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(100)).group(rec(100)).group(rec(100))
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(100)).group(rec(100)).group(rec(100))
 	b, h := s.bytes(), s.w.Header()
 	one := int64(GroupHeaderSize + FrameHeaderSize + 104)
 	at := func(n int64) []byte { return b[int64(len(b))-n*one:][:one] }
@@ -340,7 +340,7 @@ func TestAGroupIsValidOnlyWhereItWasWritten(t *testing.T) {
 // TestAFrameIsValidOnlyInItsPlace swaps two records of equal shape, and their
 // order in LSNs.
 func TestAFrameIsValidOnlyInItsPlace(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8), rec(8), rec(8))
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8), rec(8), rec(8))
 	b, f := s.bytes(), s.records()
 	copy(b[f[1].Off:f[1].End()], s.bytes()[f[2].Off:f[2].End()])
 	frames, stop := scanned(b, s.w.Header())
@@ -358,7 +358,7 @@ func TestAFrameIsValidOnlyInItsPlace(t *testing.T) {
 // second: what was written behind the first attempt does not follow it.
 func TestAReplacedGroupBreaksTheChain(t *testing.T) {
 	attempt := func(second byte) *seg {
-		s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8))
+		s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8))
 		require.NoError(t, s.w.Write(AppendDraft(drafts(), TypeRecord, false, []byte{second})))
 		return s.group(rec(8))
 	}
@@ -373,8 +373,8 @@ func TestAReplacedGroupBreaksTheChain(t *testing.T) {
 // TestAHeaderOfAnotherAttemptDoesNotTakeTheFrames puts the second attempt's
 // header before the frames of the first.
 func TestAHeaderOfAnotherAttemptDoesNotTakeTheFrames(t *testing.T) {
-	a := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8))
-	b := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	a := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "").group(rec(8))
+	b := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	off := b.w.Off()
 	other := addRecord(drafts(), "other  8", false)
 	require.NoError(t, b.w.Write(other))

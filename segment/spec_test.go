@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 //go:embed doc.go
@@ -43,7 +44,7 @@ func exampleHeader() Header {
 
 // example writes the segment that section 9 describes and returns its bytes.
 func example(t *testing.T) []byte {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	require.NoError(t, fsys.Mkdir("log"))
 	w, err := Create(fsys, "log", exampleHeader(), 0, nil)
 	require.NoError(t, err)

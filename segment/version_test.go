@@ -6,12 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // begun is a segment with one record, to which a test adds what is new.
 func begun(t testing.TB, unit int64) *seg {
-	return create(t, vfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(8)).sync()
+	return create(t, memfs.NewMem(), header(unit)).open(Pin{}, 10, "", rec(8)).sync()
 }
 
 // newerAt asserts that a scan ends at off because of what it finds there, and
@@ -138,14 +138,14 @@ func TestGroupKindsFrom128OnAreSkipped(t *testing.T) {
 // TestOpeningWithAFeatureIsOfANewerVersion is for what a segment learned after
 // its header was made.
 func TestOpeningWithAFeatureIsOfANewerVersion(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8))
+	s := create(t, memfs.NewMem(), header(8))
 	require.NoError(t, s.w.Open(Opening{Irregular: 2, incompat: 1}, nil, 1, drafts(), false))
 	_, err := firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())
 	require.NoError(t, err, "encode leaves it out")
 
 	o := Opening{Irregular: 2, Compat: 1 << 40}.encode()
 	o[opnIncompat] = 4
-	s = create(t, vfs.NewMem(), header(8))
+	s = create(t, memfs.NewMem(), header(8))
 	s.w.base, s.w.next = 1, 1
 	s.kind(Group{Kind: KindOpening}, item{typ: typeOpening, size: openingSize, meta: string(o)})
 	_, err = firstOf(s.w.File(), "x", s.w.Header(), s.w.Off())

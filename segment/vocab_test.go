@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // seg is a segment that a test writes, and what a scan of it must find.
@@ -204,7 +205,7 @@ func (p piece) dull(off int64) bool {
 // with a meta, groups of one and of many, a mark, a seal and its index.
 func every(t testing.TB, unit int64) *seg {
 	t.Helper()
-	s := create(t, vfs.NewMem(), header(unit))
+	s := create(t, memfs.NewMem(), header(unit))
 	s.open(Pin{ID: 1, Salt: 4, Length: 5000, Durable: 4200, Chain: 3, Last: 9}, 10, "in force", rec(0), rec(1)).sync()
 	s.group(rec(7), rec(8), rec(300)).sync()
 	s.group(rec(3).and(), meta("vote").and(), rec(40)).group(rec(700)).sync()
@@ -266,9 +267,9 @@ func allocated(f func()) int64 {
 // onCrash runs run on a file system with a directory log, and gives every state
 // that a crash behind each of its calls can leave to check, those behind the
 // last call with done set.
-func onCrash(t testing.TB, run func(vfs.FS), check func(image *vfs.Mem, done bool)) {
+func onCrash(t testing.TB, run func(vfs.FS), check func(image *memfs.Mem, done bool)) {
 	t.Helper()
-	crash := vfs.NewCrash(512)
+	crash := memfs.NewCrash(512)
 	require.NoError(t, crash.Mkdir("log"))
 	require.NoError(t, crash.SyncDir("."))
 	look := func(done bool) {

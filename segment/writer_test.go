@@ -11,12 +11,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestWriterCalls fixes which calls are made, and in which order: a sync that is
 // missing shows here.
 func TestWriterCalls(t *testing.T) {
-	trace := vfs.NewTrace(vfs.NewMem())
+	trace := memfs.NewTrace(memfs.NewMem())
 	require.NoError(t, trace.Mkdir("log"))
 	calls := func(want string) {
 		t.Helper()
@@ -61,7 +62,7 @@ truncate 0000000000000002.seg 7168
 }
 
 func TestCreateReservesRoomForTheHeaderAtLeast(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8))
+	s := create(t, memfs.NewMem(), header(8))
 	want := header(8)
 	want.Size = HeaderSize
 	require.Equal(t, want.Encode(), s.bytes())
@@ -73,9 +74,9 @@ func TestCreateReservesRoomForTheHeaderAtLeast(t *testing.T) {
 // TestFailedCreateLeavesNoTemporaryFile fails each call of Create.
 func TestFailedCreateLeavesNoTemporaryFile(t *testing.T) {
 	for at := range 6 {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		require.NoError(t, faulty.Mkdir("log"))
-		faulty.Set(vfs.Fault{Match: isChange, At: at, Short: 100})
+		faulty.Set(memfs.Fault{Match: isChange, At: at, Short: 100})
 		_, err := Create(faulty, "log", header(8), 1<<16, nil)
 		require.ErrorIs(t, err, syscall.EIO)
 		var sync *SyncError
@@ -88,7 +89,7 @@ func TestFailedCreateLeavesNoTemporaryFile(t *testing.T) {
 			require.Empty(t, names, "call %d", at)
 		}
 	}
-	_, err := Create(vfs.NewMem(), "log", header(8), 0, nil)
+	_, err := Create(memfs.NewMem(), "log", header(8), 0, nil)
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
@@ -99,7 +100,7 @@ func TestNamedSegmentHasItsHeader(t *testing.T) {
 	onCrash(t, func(fsys vfs.FS) {
 		_, err := Create(fsys, "log", header(8), 1<<13, nil)
 		require.NoError(t, err)
-	}, func(image *vfs.Mem, done bool) {
+	}, func(image *memfs.Mem, done bool) {
 		file, err := image.Open(Path("log", 2), vfs.ReadOnly)
 		if err != nil {
 			require.False(t, done)
@@ -144,8 +145,8 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 	}
 	for i, step := range steps {
 		for at := range step.calls {
-			for _, fault := range []vfs.Fault{{}, {Short: 100}, {Short: 1 << 20}, {After: true}} {
-				faulty := vfs.NewFaulty(vfs.NewMem())
+			for _, fault := range []memfs.Fault{{}, {Short: 100}, {Short: 1 << 20}, {After: true}} {
+				faulty := memfs.NewFaulty(memfs.NewMem())
 				s := create(t, faulty, header(512))
 				for _, before := range steps[:i] {
 					require.NoError(t, before.do(s))
@@ -174,11 +175,11 @@ func TestFailedWriteChangesNothing(t *testing.T) {
 // the failed one is there.
 func TestCutTakesBackAFailedGroup(t *testing.T) {
 	for _, short := range []int{1, 63, 600, 2999} {
-		crash := vfs.NewCrash(512)
-		faulty := vfs.NewFaulty(crash)
+		crash := memfs.NewCrash(512)
+		faulty := memfs.NewFaulty(crash)
 		s := create(t, faulty, header(8)).open(Pin{}, 1, "", rec(9)).sync().group(rec(700))
 		require.NoError(t, crash.SyncDir("."))
-		faulty.Set(vfs.Fault{Match: isWrite, Short: short, Err: syscall.ENOSPC})
+		faulty.Set(memfs.Fault{Match: isWrite, Short: short, Err: syscall.ENOSPC})
 		err := s.w.Write(s.drafts(3, []item{rec(3000)}))
 		require.True(t, vfs.IsNoSpace(err))
 		require.NoError(t, s.w.Cut())
@@ -203,9 +204,9 @@ func TestCutTakesBackAFailedGroup(t *testing.T) {
 
 func TestFailedCutIsNotDurable(t *testing.T) {
 	for at := range 2 {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		s := create(t, faulty, header(8)).open(Pin{}, 1, "", rec(9))
-		faulty.Set(vfs.Fault{At: at})
+		faulty.Set(memfs.Fault{At: at})
 		require.ErrorIs(t, s.w.Cut(), syscall.EIO)
 		require.Equal(t, int64(HeaderSize), s.w.Synced())
 	}
@@ -220,7 +221,7 @@ func TestWatermarkIsWhatSyncsCovered(t *testing.T) {
 			2: func(offs []int64, i int) int64 { return offs[i-i%2] },
 			0: func([]int64, int) int64 { return HeaderSize },
 		} {
-			s := create(t, vfs.NewMem(), header(unit))
+			s := create(t, memfs.NewMem(), header(unit))
 			var offs []int64 // of groups
 			for i := range 10 {
 				offs = append(offs, s.w.Off())
@@ -306,7 +307,7 @@ func TestSegmentBeyondItsLimitIsRefused(t *testing.T) {
 // TestBytesPerRecord is what docs/library/space.md promises: at most 16 bytes a record and
 // 64 a group beside the data, and 1.07 bytes a byte with all there is.
 func TestBytesPerRecord(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8)).open(Pin{}, 1, "")
+	s := create(t, memfs.NewMem(), header(8)).open(Pin{}, 1, "")
 	for _, n := range []int{1, 2, 64, 1000} {
 		before := s.w.Off()
 		items := make([]item, n)
@@ -317,7 +318,7 @@ func TestBytesPerRecord(t *testing.T) {
 		require.Equal(t, int64(n*(256+16)+64), s.w.Off()-before)
 	}
 
-	s = create(t, vfs.NewMem(), header(8))
+	s = create(t, memfs.NewMem(), header(8))
 	require.NoError(t, s.w.Open(Opening{Irregular: 2}, nil, 1, drafts(), false))
 	const groups, records, size = 200, 64, 256
 	items := make([]item, records)
@@ -360,7 +361,7 @@ func TestRoomIsADraft(t *testing.T) {
 }
 
 func TestOnlyMarksLeaveASegmentEmpty(t *testing.T) {
-	s := create(t, vfs.NewMem(), header(8))
+	s := create(t, memfs.NewMem(), header(8))
 	require.True(t, s.w.Empty())
 	s.open(Pin{ID: 1, Length: 5000, Durable: 5000, Last: 9}, 10, "in force").mark()
 	require.True(t, s.w.Empty())

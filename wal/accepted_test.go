@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
@@ -31,7 +32,7 @@ func (l *testLog) accepts(first LSN, records ...string) {
 func TestReadAcceptedFollowsARecordToTheDisk(t *testing.T) {
 	long := strings.Repeat("x", 200)
 	for _, c := range []*Codec{nil, encrypting(t, 1), compressing(t)} {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		bubble(t, Options{FS: g, Codec: c}, func(t *testing.T, l *testLog) {
 			l.append("one", "old").async("dropped")
 			b := newBatch("new", "", long)
@@ -80,7 +81,7 @@ func TestReadAcceptedForgetsLostAppends(t *testing.T) {
 }
 
 func TestReadAcceptedReportsDamageAndFailure(t *testing.T) {
-	g := newGate(vfs.NewMem())
+	g := newGate(memfs.NewMem())
 	bubble(t, Options{FS: g}, func(t *testing.T, l *testLog) {
 		l.append("one").async("not synced")
 		pass(2 * commit.HandAfter)

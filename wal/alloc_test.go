@@ -18,7 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // warm appends enough for all memory that is kept to have grown.
@@ -152,7 +152,7 @@ func bytesPerRun(runs uint64, f func()) uint64 {
 
 func TestReadingOneRecordAllocatesLittle(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	l, places := sized(t, vfs.NewMem())
+	l, places := sized(t, memfs.NewMem())
 	kept := l.reader(1, l.LastLSN())
 	for name, one := range shortReads {
 		most := uint64(8 << 10)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Open and its options.
@@ -35,7 +36,7 @@ func TestFirstLSNIsOfALogThatIsCreated(t *testing.T) {
 }
 
 func TestMustExist(t *testing.T) {
-	fsys := vfs.NewTrace(vfs.NewMem())
+	fsys := memfs.NewTrace(memfs.NewMem())
 	failsWith(t, second(Open("log", &Options{FS: fsys, MustExist: true})), fs.ErrNotExist, "log")
 	require.NoError(t, fsys.Mkdir("log"))
 	fsys.Take()
@@ -66,7 +67,7 @@ func TestExpectLSN(t *testing.T) {
 		require.NotEmpty(t, at.Path)
 	}
 	l.openAgain().is(1, 5)
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	require.Error(t, second(Open("new", &Options{FS: fsys, ExpectLSN: 1})), "there is nothing")
 	require.ErrorIs(t, second(fsys.List("new")), fs.ErrNotExist)
 	require.NoError(t, fsys.Mkdir("new"))
@@ -90,7 +91,7 @@ func TestSlowSyncIsLoggedAndHooked(t *testing.T) {
 		var out lines
 		var hooked []time.Duration
 		l := open(t, Options{
-			FS:       slow(vfs.NewMem(), on(vfs.Sync), 200*time.Millisecond),
+			FS:       slow(memfs.NewMem(), on(vfs.Sync), 200*time.Millisecond),
 			SlowSync: 150 * time.Millisecond,
 			Logger:   out.logger(),
 			Hooks:    Hooks{SlowSync: func(took time.Duration) { hooked = append(hooked, took) }},
@@ -228,7 +229,7 @@ func TestBatchThatTruncatesIsAtomicUnderACrash(t *testing.T) {
 
 // crashAfterABatchThatTruncates opens the log in each state that a crash may leave.
 func crashAfterABatchThatTruncates(t *testing.T) (states int) {
-	disk := vfs.NewCrash(512)
+	disk := memfs.NewCrash(512)
 	l := open(t, Options{FS: disk, SegmentSize: small, Sync: SyncNone}).fill(10)
 	require.NoError(t, l.Sync())
 	before := maps.Clone(l.want)
@@ -253,7 +254,7 @@ func crashAfterABatchThatTruncates(t *testing.T) (states int) {
 }
 
 func TestEmptyBatchIsABarrier(t *testing.T) {
-	bubble(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Second)}, func(t *testing.T, l *testLog) {
+	bubble(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync), time.Second)}, func(t *testing.T, l *testLog) {
 		a := l.async("a")
 		p, err := l.AppendBatchAsync(new(Batch))
 		require.NoError(t, err)
@@ -325,7 +326,7 @@ func TestWaitOfNothing(t *testing.T) {
 }
 
 func TestDurableLSNNeverClaimsRecordsBehindATruncation(t *testing.T) {
-	g := newGate(vfs.NewMem())
+	g := newGate(memfs.NewMem())
 	l := open(t, Options{Sync: SyncNone, FS: g}).fill(10)
 	require.NoError(t, l.Sync())
 	g.shut(t, onFile(vfs.Sync, segment2), nil)

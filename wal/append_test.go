@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestAppendPartsAppendsOneRecord(t *testing.T) {
@@ -48,11 +49,11 @@ func isClosed(done <-chan struct{}) bool {
 }
 
 // gated runs f under each policy, with a log whose calls of the file system f can hold back.
-func gated(t *testing.T, f func(t *testing.T, l *testLog, g *gate, mem *vfs.Mem)) {
+func gated(t *testing.T, f func(t *testing.T, l *testLog, g *gate, mem *memfs.Mem)) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		t.Run(fmt.Sprint(policy), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				mem := vfs.NewMem()
+				mem := memfs.NewMem()
 				g := newGate(mem)
 				l := open(t, Options{FS: g, Sync: policy, SegmentSize: small, gatherOff: true}).fill(1)
 				require.NoError(t, l.Sync())
@@ -64,7 +65,7 @@ func gated(t *testing.T, f func(t *testing.T, l *testLog, g *gate, mem *vfs.Mem)
 }
 
 func TestDoneAsksForTheSyncAndWaitsForIt(t *testing.T) {
-	gated(t, func(t *testing.T, l *testLog, g *gate, _ *vfs.Mem) {
+	gated(t, func(t *testing.T, l *testLog, g *gate, _ *memfs.Mem) {
 		g.shut(t, onSegments(vfs.Sync), nil)
 		p := l.async("in the sync")
 		early := p.Done()
@@ -84,7 +85,7 @@ func TestDoneAsksForTheSyncAndWaitsForIt(t *testing.T) {
 }
 
 func TestDoneIsClosedByAFailureAndByClose(t *testing.T) {
-	gated(t, func(t *testing.T, l *testLog, g *gate, _ *vfs.Mem) {
+	gated(t, func(t *testing.T, l *testLog, g *gate, _ *memfs.Mem) {
 		g.shut(t, onSegments(vfs.Sync), syscall.EIO)
 		p := l.async("unknown")
 		done := p.Done()
@@ -93,7 +94,7 @@ func TestDoneIsClosedByAFailureAndByClose(t *testing.T) {
 		require.True(t, isClosed(done))
 		require.ErrorIs(t, p.Wait(ctx), ErrUnknownOutcome)
 	})
-	gated(t, func(t *testing.T, l *testLog, g *gate, _ *vfs.Mem) {
+	gated(t, func(t *testing.T, l *testLog, g *gate, _ *memfs.Mem) {
 		g.shut(t, onSegments(vfs.WriteAt), nil)
 		l.async("being written").Done()
 		synctest.Wait()
@@ -107,7 +108,7 @@ func TestDoneIsClosedByAFailureAndByClose(t *testing.T) {
 }
 
 func TestDoneOfAGroupThatIsPartlyLostReportsNothing(t *testing.T) {
-	gated(t, func(t *testing.T, l *testLog, g *gate, mem *vfs.Mem) {
+	gated(t, func(t *testing.T, l *testLog, g *gate, mem *memfs.Mem) {
 		g.shut(t, onSegments(vfs.WriteAt), nil)
 		l.async("being written").Done()
 		synctest.Wait()

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestBadOptionsAreRefused(t *testing.T) {
@@ -33,7 +34,7 @@ func TestBadOptionsAreRefused(t *testing.T) {
 		"Options.SegmentSize is 1, want 8192 to 4294967296": {SegmentSize: 1, ReadOnly: true},
 		"Options.MaxRecordSize is -2147483648, want":        {MaxRecordSize: -1 << 31},
 	} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		o.FS = mem
 		require.ErrorContains(t, second(Open("log", &o)), words)
 		require.ErrorIs(t, second(mem.List("log")), fs.ErrNotExist, "nothing was made")
@@ -49,7 +50,7 @@ func TestLargestAndSmallestOptions(t *testing.T) {
 
 func TestDirectoryThatIsNotOurs(t *testing.T) {
 	for _, name := range []string{"photo.jpg", "FRONT2", "0000000000000001.log", "lost+found.txt"} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		require.NoError(t, mem.Mkdir("log"))
 		put(t, mem, filepath.Join("log", name), "of somebody else")
 		refused(t, mem, Options{}, nil, "log", name)
@@ -58,7 +59,7 @@ func TestDirectoryThatIsNotOurs(t *testing.T) {
 }
 
 func TestRootOfAVolumeMayHoldALog(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	require.NoError(t, mem.Mkdir("log"))
 	others := []string{".DS_Store", ".snapshot", "lost+found"}
 	for _, name := range others {
@@ -175,7 +176,7 @@ func TestReadOnlyDirectory(t *testing.T) {
 			l, f := faultyLog(t, Options{})
 			l.fill(3)
 			l.close()
-			f.Set(vfs.Fault{Sticky: true, Err: errno, Match: func(c vfs.Call) bool { return c.Op.Mutates() || c.Op == vfs.Lock }})
+			f.Set(memfs.Fault{Sticky: true, Err: errno, Match: func(c vfs.Call) bool { return c.Op.Mutates() || c.Op == vfs.Lock }})
 			_, err := Open("log", &l.opts)
 			require.ErrorIs(t, err, errno)
 			require.ErrorContains(t, err, filepath.Join("log", "LOCK"))
@@ -242,7 +243,7 @@ func TestOpenAfterACrashWithoutSpace(t *testing.T) {
 }
 
 func TestOpenOfANewLogWithoutSpace(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	mem.SetLimit(1000)
 	failsWith(t, second(Open("log", &Options{FS: mem})), syscall.ENOSPC, frontFile)
 	mem.SetLimit(0)
@@ -457,8 +458,8 @@ func TestFailedOpenLeaksNothing(t *testing.T) {
 		l.close()
 		change(t, image, s.Path, s.Size+24, "torn")
 		for at := range 100 {
-			f := vfs.NewFaulty(image.Clone())
-			f.Set(vfs.Fault{At: at})
+			f := memfs.NewFaulty(image.Clone())
+			f.Set(memfs.Fault{At: at})
 			k, err := Open("log", &Options{FS: f, SegmentSize: small})
 			hit := f.Hits() > 0
 			f.Clear()
@@ -541,7 +542,7 @@ func TestLossOfTheSegmentThatARecoveryBeganIsNoticed(t *testing.T) {
 func TestOfAFailedLogTruncateFrontSaysSo(t *testing.T) {
 	l, faulty := faultyLog(t, Options{})
 	l.fill(6)
-	faulty.Set(vfs.Fault{Sticky: true, Match: on(vfs.Sync)})
+	faulty.Set(memfs.Fault{Sticky: true, Match: on(vfs.Sync)})
 	require.ErrorIs(t, l.TruncateBack(2), ErrFailed)
 	for first := LSN(1); first < 9; first++ {
 		require.ErrorIs(t, l.TruncateFront(first), ErrFailed)
@@ -551,13 +552,13 @@ func TestOfAFailedLogTruncateFrontSaysSo(t *testing.T) {
 // TestDirectoryThatCannotBeMadeDurableIsNotUsed: its parent may be written to, and not
 // read. The second Open does not take it for an old one.
 func TestDirectoryThatCannotBeMadeDurableIsNotUsed(t *testing.T) {
-	faulty := vfs.NewFaulty(vfs.NewMem())
-	faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EACCES, Match: onFile(vfs.SyncDir, ".")})
+	faulty := memfs.NewFaulty(memfs.NewMem())
+	faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EACCES, Match: onFile(vfs.SyncDir, ".")})
 	for range 2 {
 		require.ErrorIs(t, second(Open("log", &Options{FS: faulty})), fs.ErrPermission)
 	}
 	faulty.Clear()
 	l := open(t, Options{FS: faulty}).fill(1)
-	faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EACCES, Match: onFile(vfs.SyncDir, ".")})
+	faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EACCES, Match: onFile(vfs.SyncDir, ".")})
 	l.reopen().is(1, 1)
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
@@ -37,7 +38,7 @@ func TestAppendContextChecksTheContextAndTheLSN(t *testing.T) {
 }
 
 func TestCancelledAppendLetsLaterOnesPass(t *testing.T) {
-	g := newGate(vfs.NewMem())
+	g := newGate(memfs.NewMem())
 	bubble(t, Options{FS: g}, func(t *testing.T, l *testLog) {
 		l.append("one")
 		g.shut(t, on(vfs.Sync), nil)
@@ -56,7 +57,7 @@ func TestCancelledAppendLetsLaterOnesPass(t *testing.T) {
 }
 
 func TestAppendContextLeadsNoWrite(t *testing.T) {
-	g := newGate(vfs.NewMem())
+	g := newGate(memfs.NewMem())
 	bubble(t, Options{FS: g}, func(t *testing.T, l *testLog) {
 		l.append("one").async("queued")
 		g.shut(t, on(vfs.WriteAt), nil)
@@ -72,7 +73,7 @@ func TestAppendContextLeadsNoWrite(t *testing.T) {
 }
 
 func TestContextEndsTheSearchForSpace(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	g := newGate(mem)
 	bubble(t, Options{FS: g, SegmentSize: small}, func(t *testing.T, l *testLog) {
 		mem.SetLimit(1)
@@ -92,7 +93,7 @@ func TestContextEndsTheSearchForSpace(t *testing.T) {
 }
 
 func TestContextEndsTheWaitOfATruncation(t *testing.T) {
-	g := newGate(vfs.NewMem())
+	g := newGate(memfs.NewMem())
 	bubble(t, Options{FS: g}, func(t *testing.T, l *testLog) {
 		l.append("one").async("two")
 		l.async("three")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -86,7 +87,7 @@ func TestCheckpointBesideTheWriter(t *testing.T) {
 // The copy is the log as it was at one moment.
 func TestCheckpointBesideEachChange(t *testing.T) {
 	t.Parallel()
-	old := vfs.NewMem()
+	old := memfs.NewMem()
 	l := open(t, Options{FS: old, SegmentSize: small}).fill(60)
 	l.checkpointBeside("copy")
 	l.fill(60).truncateFront(40)
@@ -165,7 +166,7 @@ func TestCheckpointsBesideAWriterUnderLoadAreSoundPrefixes(t *testing.T) {
 func TestCrashLeavesTheOldCheckpointOrTheNewOneOfAReadOnlyLog(t *testing.T) {
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			l := open(t, Options{FS: disk, SegmentSize: small}).fillSegments(3)
 			l.setMeta("m")
 			var old *view.View
@@ -180,7 +181,7 @@ func TestCrashLeavesTheOldCheckpointOrTheNewOneOfAReadOnlyLog(t *testing.T) {
 					now = beside.checkpoint("copy")
 					returned()
 					beside.close()
-				}, func(img *vfs.Mem, done bool) {
+				}, func(img *memfs.Mem, done bool) {
 					if done {
 						isOneOf(t, img, "copy", &now)
 						return
@@ -210,7 +211,7 @@ func TestCrashLeavesTheOldCheckpointOrTheNewOneOfAReadOnlyLog(t *testing.T) {
 
 // The writer could not seal a file that has another name, and would append to it.
 func TestCheckpointBesideTheWriterLeavesItsFilesAlone(t *testing.T) {
-	fsys, n := written(vfs.NewMem())
+	fsys, n := written(memfs.NewMem())
 	l := open(t, Options{FS: fsys, SegmentSize: small}).fillSegments(4)
 	l.settle()
 	for range 3 {
@@ -233,7 +234,7 @@ func TestCheckpointBesideTheWriterLeavesItsFilesAlone(t *testing.T) {
 // After a failed write to the disk, the page cache may lose bytes that were read before.
 func TestCheckpointVerifiesWhatItCopiesBesideTheWriter(t *testing.T) {
 	for _, times := range []int{1, 1000} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(3)
 		old := l.checkpointBeside("copy")
 		want := first(viewOf(l.fill(5).Log))
@@ -270,7 +271,7 @@ func TestCheckpointVerifiesWhatItCopiesBesideTheWriter(t *testing.T) {
 }
 
 func TestCloseEndsACheckpointBesideAWriterThatChangesTheLog(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	open(t, Options{FS: mem}).fill(5)
 	tries, closed := 0, make(chan error, 1)
 	var beside *Log

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -38,10 +39,10 @@ var how = map[string]func(FS) FS{
 
 // crashes runs do, and then calls check with the images that a crash at any of its calls could have
 // left. done says that do had called returned before the crash.
-func crashes(t *testing.T, disk *vfs.Crash, most int, do func(fsys FS, returned func()), check func(img *vfs.Mem, done bool)) (images int) {
+func crashes(t *testing.T, disk *memfs.Crash, most int, do func(fsys FS, returned func()), check func(img *memfs.Mem, done bool)) (images int) {
 	t.Helper()
 	type moment struct {
-		*vfs.State
+		*memfs.State
 		done bool
 	}
 	var mu sync.Mutex
@@ -79,7 +80,7 @@ func crashes(t *testing.T, disk *vfs.Crash, most int, do func(fsys FS, returned 
 
 // isOneOf checks that img has one of the logs in dir, and that it can be used. A nil view stands
 // for no log.
-func isOneOf(t *testing.T, img *vfs.Mem, dir string, views ...*view.View) {
+func isOneOf(t *testing.T, img *memfs.Mem, dir string, views ...*view.View) {
 	t.Helper()
 	o := Options{FS: img.Clone(), SegmentSize: small, ReadOnly: true}
 	l, err := Open(dir, &o)
@@ -105,7 +106,7 @@ func TestCrashLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 	t.Parallel()
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			l := open(t, Options{FS: disk, SegmentSize: small}).fillSegments(3)
 			l.setMeta("m")
 			var old *view.View
@@ -118,7 +119,7 @@ func TestCrashLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 					now = l.openAgain().fill(3).checkpoint("copy")
 					returned()
 					l.close()
-				}, func(img *vfs.Mem, done bool) {
+				}, func(img *memfs.Mem, done bool) {
 					if done {
 						isOneOf(t, img, "copy", &now)
 						return
@@ -150,13 +151,13 @@ func TestCrashOfTheFirstOpenLeavesTheCheckpoint(t *testing.T) {
 	t.Parallel()
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			l := open(t, Options{FS: wrap(disk), SegmentSize: small})
 			for _, records := range []int{0, 200, 50} {
 				was := l.fill(records).checkpoint("copy")
 				l.fill(100).checkpoint("copy of more") // so that the next segment is there too
 				l.settle()
-				base := vfs.NewCrashFrom(disk.State().Image(disk.State().Newest()), 512)
+				base := memfs.NewCrashFrom(disk.State().Image(disk.State().Newest()), 512)
 				if records > 0 {
 					require.NoError(t, base.Link("copy of more/"+lastSegment(t, base, "copy of more"), "copy/"+lastSegment(t, base, "copy of more")))
 					require.NoError(t, base.SyncDir("copy"))
@@ -169,7 +170,7 @@ func TestCrashOfTheFirstOpenLeavesTheCheckpoint(t *testing.T) {
 					require.NoError(t, second(opened.Append([]byte("more"))))
 					returned()
 					require.NoError(t, opened.Close())
-				}, func(img *vfs.Mem, done bool) {
+				}, func(img *memfs.Mem, done bool) {
 					if done {
 						isOneOf(t, img, "copy", &more)
 					} else {
@@ -206,7 +207,7 @@ func TestFailedCallLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 		for _, errno := range sample(t, 2, []syscall.Errno{syscall.EIO, syscall.ENOSPC}) {
 			for _, after := range []bool{false, true} {
 				t.Run(fmt.Sprintf("%s, %v, after the call: %v", name, errno, after), func(t *testing.T) {
-					mem := vfs.NewMem()
+					mem := memfs.NewMem()
 					l := open(t, Options{FS: wrap(mem), SegmentSize: small}).fillSegments(3)
 					var old *view.View
 					for range 2 {
@@ -216,12 +217,12 @@ func TestFailedCallLeavesTheOldCheckpointOrTheNewOne(t *testing.T) {
 						failed := 0
 						for at := 0; ; at += scale.Pick(t, 3, 1, 1, 1) {
 							img := mem.Clone()
-							faulty := vfs.NewFaulty(img)
+							faulty := memfs.NewFaulty(img)
 							o := l.opts
 							o.FS = wrap(faulty)
 							again, err := Open("log", &o)
 							require.NoError(t, err)
-							faulty.Set(vfs.Fault{At: at, Err: errno, After: after})
+							faulty.Set(memfs.Fault{At: at, Err: errno, After: after})
 							last, err := again.Checkpoint("copy")
 							hits := faulty.Hits()
 							faulty.Clear()

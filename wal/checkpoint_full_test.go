@@ -5,12 +5,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Only the earlier checkpoint has the dropped records, and their space is all that the disk has.
 func TestCheckpointOnADiskThatTheEarlierOneFills(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(12)
 	old := l.checkpoint("copy")
 	l.fill(1).settle()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -102,7 +103,7 @@ func TestCheckpointsUnderLoadAreSoundPrefixes(t *testing.T) {
 	for name, wrap := range how {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 			t.Run(fmt.Sprintf("%s, policy %d", name, policy), func(t *testing.T) {
-				fsys := wrap(vfs.NewMem())
+				fsys := wrap(memfs.NewMem())
 				l := open(t, Options{FS: fsys, SegmentSize: 64 << 10, Sync: policy})
 				all, acked := &records{data: map[LSN]string{}}, new(atomic.Uint64)
 				count := scale.Pick(t, 3, 8, 250, 2500)
@@ -144,7 +145,7 @@ func written(base FS) (FS, *atomic.Int64) {
 func TestCheckpointWritesOnlyWhatIsNew(t *testing.T) {
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
-			fsys, n := written(vfs.NewMem())
+			fsys, n := written(memfs.NewMem())
 			l := open(t, Options{FS: wrap(fsys), SegmentSize: 256 << 10})
 			appendTo := func(bytes int) {
 				for range bytes >> 10 {
@@ -173,7 +174,7 @@ func TestCheckpointWritesOnlyWhatIsNew(t *testing.T) {
 // An examination beside Checkpoint, which replaces the files that it reads, finds one of the
 // checkpoints.
 func TestExaminationBesideACheckpointFindsOneOfThem(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(3)
 	l.checkpoint("copy")
 	type span struct{ first, last LSN }

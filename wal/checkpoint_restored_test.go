@@ -6,13 +6,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // The newer checkpoint may be the only copy of the lost records.
 func TestRestoredLogKeepsItsNewerCheckpoint(t *testing.T) {
 	for _, more := range []int{5, 500} { // with 5, the restored log has another segment with the name of the newest one
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem, SegmentSize: small}).fill(5)
 		l.checkpoint("older")
 		l.fill(more)
@@ -28,7 +28,7 @@ func TestRestoredLogKeepsItsNewerCheckpoint(t *testing.T) {
 // A copied file ends where the log ended in that segment. After a restore the log may end later in
 // it.
 func TestCheckpointCompletesAShortSegment(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	o := Options{FS: withoutLinks(mem), SegmentSize: small}
 	l := open(t, o).fill(20)
 	l.checkpoint("older")

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
@@ -40,11 +41,11 @@ func filesIn(t testing.TB, fsys FS, dir string) map[string]string {
 
 // duringCheckpoint calls do while a Checkpoint is about to get its first segment, and then lets it
 // go on.
-func duringCheckpoint(t *testing.T, o Options, do func(l *testLog, mem *vfs.Mem)) {
+func duringCheckpoint(t *testing.T, o Options, do func(l *testLog, mem *memfs.Mem)) {
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				mem := vfs.NewMem()
+				mem := memfs.NewMem()
 				g := newGate(wrap(mem))
 				o.FS, o.SegmentSize = g, small
 				l := open(t, o).fillSegments(6)
@@ -66,7 +67,7 @@ func duringCheckpoint(t *testing.T, o Options, do func(l *testLog, mem *vfs.Mem)
 }
 
 func TestTruncateFrontDoesNotWaitForACheckpoint(t *testing.T) {
-	duringCheckpoint(t, Options{}, func(l *testLog, mem *vfs.Mem) {
+	duringCheckpoint(t, Options{}, func(l *testLog, mem *memfs.Mem) {
 		before := mem.Used()
 		l.truncateFront(l.LastLSN())
 		l.is(l.LastLSN(), l.LastLSN())
@@ -78,7 +79,7 @@ func TestTruncateFrontDoesNotWaitForACheckpoint(t *testing.T) {
 
 func TestSpaceComesBackAfterACheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(withoutLinks(vfs.NewMem()))
+		g := newGate(withoutLinks(memfs.NewMem()))
 		l := open(t, Options{FS: g, SegmentSize: small, Sync: SyncNone}).fillSegments(6)
 		g.shut(t, func(c vfs.Call) bool { return c.Op == vfs.Link }, nil)
 		done := begin(func() error { return second(l.Checkpoint("copy")) })
@@ -94,7 +95,7 @@ func TestSpaceComesBackAfterACheckpoint(t *testing.T) {
 
 func TestCheckpointBesideTruncateBackAndReset(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
-		duringCheckpoint(t, Options{Sync: policy}, func(l *testLog, _ *vfs.Mem) {
+		duringCheckpoint(t, Options{Sync: policy}, func(l *testLog, _ *memfs.Mem) {
 			last := l.LastLSN()
 			l.truncateBack(last - 3)
 			l.fill(10)
@@ -107,7 +108,7 @@ func TestCheckpointBesideTruncateBackAndReset(t *testing.T) {
 }
 
 func TestFullDiskDuringACheckpoint(t *testing.T) {
-	duringCheckpoint(t, Options{}, func(l *testLog, mem *vfs.Mem) {
+	duringCheckpoint(t, Options{}, func(l *testLog, mem *memfs.Mem) {
 		mem.SetLimit(mem.Used())
 		for l.tries(1000) {
 		}
@@ -120,7 +121,7 @@ func TestFullDiskDuringACheckpoint(t *testing.T) {
 func TestCheckpointOnAFullDisk(t *testing.T) {
 	for name, wrap := range how {
 		t.Run(name, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			l := open(t, Options{FS: wrap(mem), SegmentSize: small}).fillSegments(3)
 			old := l.checkpoint("copy")
 			l.fillSegments(12).settle()
@@ -147,7 +148,7 @@ func (l *testLog) isOneOf(dir string, want view.View) {
 
 func TestFirstOpenOfACheckpointNeedsSpace(t *testing.T) {
 	for _, records := range []int{0, 100} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem, SegmentSize: small}).fill(records)
 		want := l.checkpoint("copy")
 		l.settle()
@@ -171,7 +172,7 @@ func TestFirstOpenOfACheckpointNeedsSpace(t *testing.T) {
 func TestCloseEndsACheckpoint(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.Link, vfs.WriteAt, vfs.Sync} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(withoutLinks(vfs.NewMem()))
+			g := newGate(withoutLinks(memfs.NewMem()))
 			l := open(t, Options{FS: g, SegmentSize: small}).fillSegments(6)
 			old := l.checkpoint("copy")
 			l.fillSegments(12)
@@ -212,7 +213,7 @@ func TestCheckpointsAtTheSameTime(t *testing.T) {
 // A checkpoint shares files with the log, which may then do anything: they stay as they are.
 func TestLogNeverChangesTheFilesOfACheckpoint(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem, SegmentSize: small, Sync: policy}).fillSegments(5)
 		l.checkpoint("copy")
 		was := filesIn(t, mem, "copy")
@@ -235,7 +236,7 @@ func TestLogNeverChangesTheFilesOfACheckpoint(t *testing.T) {
 		l.fillSegments(4).reopen().fill(10)
 		same()
 	}
-	mem := vfs.NewMem() // a log that was just opened has no active segment
+	mem := memfs.NewMem() // a log that was just opened has no active segment
 	l := open(t, Options{FS: mem, SegmentSize: small}).fill(20).reopen()
 	l.isCheckpoint("copy", l.checkpoint("copy"))
 	was := filesIn(t, mem, "copy")
@@ -296,7 +297,7 @@ func TestCheckpointOfACheckpoint(t *testing.T) {
 // A read-only log shows the earlier checkpoint until the new one counts.
 func TestReadOnlyLogFollowsCheckpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g, SegmentSize: small}).fillSegments(3)
 		old := l.checkpoint("copy")
 		reader, err := Open("copy", &Options{FS: g, ReadOnly: true})
@@ -329,7 +330,7 @@ func TestCheckpointRefusesOtherDirectories(t *testing.T) {
 
 // refusesOtherDirectories lets the log that by returns make the checkpoints.
 func refusesOtherDirectories(t *testing.T, by func(*testLog) *testLog) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(3)
 	other := openAt(t, "other", Options{FS: mem, SegmentSize: small}).fill(3)
 	other.checkpoint("checkpoint of another log")
@@ -383,15 +384,15 @@ func refusesOtherDirectories(t *testing.T, by func(*testLog) *testLog) {
 
 // Damage to a checkpoint is never taken for an earlier end.
 func TestDamagedCheckpointIsRefused(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: withoutLinks(mem), SegmentSize: small}).fillSegments(4).fill(20)
 	want := l.checkpoint("copy")
 	last := "copy/" + lastSegment(t, mem, "copy")
-	for name, damage := range map[string]func(m *vfs.Mem, f vfs.File) error{
-		"cut":     func(_ *vfs.Mem, f vfs.File) error { return f.Truncate(5000) },
-		"zeros":   func(_ *vfs.Mem, f vfs.File) error { return f.Clear(5000) },
-		"flipped": func(_ *vfs.Mem, f vfs.File) error { return second(f.WriteAt([]byte("X"), 5000)) },
-		"missing": func(m *vfs.Mem, _ vfs.File) error { return m.Remove(last) },
+	for name, damage := range map[string]func(m *memfs.Mem, f vfs.File) error{
+		"cut":     func(_ *memfs.Mem, f vfs.File) error { return f.Truncate(5000) },
+		"zeros":   func(_ *memfs.Mem, f vfs.File) error { return f.Clear(5000) },
+		"flipped": func(_ *memfs.Mem, f vfs.File) error { return second(f.WriteAt([]byte("X"), 5000)) },
+		"missing": func(m *memfs.Mem, _ vfs.File) error { return m.Remove(last) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := mem.Clone()
@@ -420,8 +421,8 @@ func TestDamagedCheckpointIsRefused(t *testing.T) {
 // Linux lets a user link only files that the user may write.
 func TestCheckpointCopiesWhatItMayNotLink(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EPERM, syscall.EMLINK, syscall.EOPNOTSUPP} {
-		fsys := vfs.NewFaulty(vfs.NewMem())
-		fsys.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Link }, Sticky: true, Err: errno})
+		fsys := memfs.NewFaulty(memfs.NewMem())
+		fsys.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Link }, Sticky: true, Err: errno})
 		l := open(t, Options{FS: fsys, SegmentSize: small}).fillSegments(4)
 		l.isCheckpoint("copy", l.checkpoint("copy"))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -359,7 +360,7 @@ func TestFollowerWaitsAtAMetaUntilItHasTheKey(t *testing.T) {
 
 // A release that does not know the bits of a slot of FRONT takes the other slot.
 func TestBothSlotsNameTheCodecBeforeAnyFrameHasIt(t *testing.T) {
-	disk := vfs.NewCrash(512)
+	disk := memfs.NewCrash(512)
 	l := open(t, Options{FS: disk}).fill(1).with(compressing(t))
 	file, err := worst(disk.State()).Open("log/FRONT", vfs.ReadOnly)
 	require.NoError(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // crowd calls every method of a log from many goroutines until it is closed, and
@@ -154,7 +155,7 @@ func TestAllMethodsAtOnce(t *testing.T) {
 			everywhere(t, Options{SegmentSize: small, Sync: policy}, func(t *testing.T, l *testLog) { crowd(t, l, calls) })
 			t.Run("bubble", func(t *testing.T) { // which tells if all of them wait for ever
 				synctest.Test(t, func(t *testing.T) {
-					crowd(t, open(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), SegmentSize: small, Sync: policy}), calls)
+					crowd(t, open(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync), time.Millisecond), SegmentSize: small, Sync: policy}), calls)
 				})
 			})
 		})

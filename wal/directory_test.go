@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -218,7 +219,7 @@ func TestLogEndsWhenItsFileIsRemovedWhileThePoolHasItClosed(t *testing.T) {
 		segment.FrontName:      func(l *testLog) error { return l.TruncateFront(2) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			pool := vfs.NewPool(mem, 100)
 			l := open(t, Options{FS: pool}).fill(3)
 			mem.SetOpen(2) // the directory is one
@@ -277,7 +278,7 @@ func TestBackupByHardLinksOfAnOpenLog(t *testing.T) {
 // own, and nothing shows that the log was closed.
 func TestOpenOfABackupWritesNothingWhereTheLogAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem}).fill(3)
 		pass(time.Second) // the last group is proved
 		backup := l.dir + ".backup"
@@ -323,7 +324,7 @@ func TestNewLogBelowDirectoriesThatCannotBeSynced(t *testing.T) {
 		"directory below the mount, made by an Open": {"/image/mount", "/image/mount/a", syscall.EIO, syscall.EIO},
 	} {
 		t.Run(name, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			if c.mount != "" {
 				mem.Mount(c.mount)
 			}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/commit"
 )
 
@@ -26,7 +27,7 @@ import (
 func TestLogIsReplacedInOneStep(t *testing.T) {
 	for _, next := range []LSN{1, 5, 100} { // below, inside and above the log
 		for records := range 3 {
-			fsys, m := moment(vfs.NewCrash(512), func(c vfs.Call) bool { return c.Op.Mutates() })
+			fsys, m := moment(memfs.NewCrash(512), func(c vfs.Call) bool { return c.Op.Mutates() })
 			l := open(t, Options{FS: fsys, SegmentSize: small}).fill(9)
 			l.setMeta("old")
 			_, before := m.taken()
@@ -134,7 +135,7 @@ func TestCoveredLSNOfANewLogIsBeforeItsFirst(t *testing.T) {
 
 // TestOpenBehindTheEngineNeedsSpace: without it Open fails, and succeeds later.
 func TestOpenBehindTheEngineNeedsSpace(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: mem}).fill(3)
 	l.close()
 	l.opts.CoveredLSN = 7
@@ -148,7 +149,7 @@ func TestOpenBehindTheEngineNeedsSpace(t *testing.T) {
 // TestOpenBehindTheEngineUsesTheSpaceOfItsOldRecords: the disk is full, and the engine needs none
 // of the records that are left.
 func TestOpenBehindTheEngineUsesTheSpaceOfItsOldRecords(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	l := open(t, Options{FS: mem, SegmentSize: small, firstSegment: small}).fillSegments(4)
 	last := l.LastLSN()
 	l.close()
@@ -207,7 +208,7 @@ func TestEngineAheadOfTheLogCannotAppend(t *testing.T) {
 func TestWaitDurableWaitsForOneRecord(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
-			l := open(t, Options{FS: slow(vfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, SyncEvery: time.Hour, gatherOff: true}).fill(1)
+			l := open(t, Options{FS: slow(memfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, SyncEvery: time.Hour, gatherOff: true}).fill(1)
 			require.NoError(t, l.Sync())
 			began := time.Now()
 			require.NoError(t, l.WaitDurable(ctx, 1))
@@ -238,7 +239,7 @@ func TestWaitDurableWaitsForOneRecord(t *testing.T) {
 func TestWaitDurableIsAboutTheRecordThatHasTheLSNNow(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
 		synctest.Test(t, func(t *testing.T) {
-			l := open(t, Options{FS: slow(vfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, gatherOff: true}).fill(9)
+			l := open(t, Options{FS: slow(memfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, gatherOff: true}).fill(9)
 			require.NoError(t, l.Sync())
 			b := newBatch("new")
 			b.TruncateBack(4)
@@ -260,7 +261,7 @@ func TestWaitDurableWaitsForAResetThatSkipsTheLSN(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
 		for lsn, dropped := range map[LSN]bool{33: false, 7: true} {
 			synctest.Test(t, func(t *testing.T) {
-				l := open(t, Options{FS: slow(vfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, gatherOff: true}).fill(9)
+				l := open(t, Options{FS: slow(memfs.NewMem(), onSegments(vfs.Sync), time.Second), Sync: policy, gatherOff: true}).fill(9)
 				require.NoError(t, l.Sync())
 				b := newBatch()
 				if dropped {
@@ -282,7 +283,7 @@ func TestWaitDurableWaitsForAResetThatSkipsTheLSN(t *testing.T) {
 func TestWaitDurableReportsTheLossOfItsOwnRecordAlone(t *testing.T) {
 	for _, taken := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			l := open(t, Options{FS: slow(mem, onSegments(vfs.Sync), time.Second), SegmentSize: small, firstSegment: small, gatherOff: true}).fill(1)
 			pass(10 * time.Second)
 			mem.SetLimit(1)
@@ -311,7 +312,7 @@ func TestWaitDurableOfALostRecordFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, f := faultyLog(t, Options{})
 		l.fill(1)
-		f.Set(vfs.Fault{Match: onSegments(vfs.Sync), Err: syscall.EIO})
+		f.Set(memfs.Fault{Match: onSegments(vfs.Sync), Err: syscall.EIO})
 		l.async("lost")
 		require.ErrorIs(t, l.WaitDurable(ctx, 2), ErrUnknownOutcome)
 		require.NoError(t, l.WaitDurable(ctx, 1))
@@ -325,7 +326,7 @@ func TestWaitDurableOfAFailedLogFails(t *testing.T) {
 			l, f := faultyLog(t, Options{Sync: policy})
 			l.fill(1)
 			require.NoError(t, l.Sync())
-			f.Set(vfs.Fault{Match: onSegments(vfs.WriteAt), Err: syscall.EIO})
+			f.Set(memfs.Fault{Match: onSegments(vfs.WriteAt), Err: syscall.EIO})
 			lost := l.async("lost")
 			require.ErrorIs(t, lost.Wait(ctx), ErrUnknownOutcome)
 			require.ErrorIs(t, l.WaitDurable(ctx, lost.First), ErrUnknownOutcome)
@@ -397,7 +398,7 @@ func TestWaitDurableAfterAFailure(t *testing.T) {
 					l, disk := faultyLog(t, Options{Sync: policy})
 					l.fill(4)
 					require.NoError(t, l.Sync())
-					disk.Set(vfs.Fault{Match: onSegments(failing), Sticky: true})
+					disk.Set(memfs.Fault{Match: onSegments(failing), Sticky: true})
 					b, next := newBatch("new"), LSN(5)
 					if truncates {
 						b.TruncateBack(1)

@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -47,8 +48,8 @@ var otherDisks = []disk{
 // faultyDisk makes calls fail as its fault says, and writes down all calls.
 type faultyDisk struct {
 	fs     FS // the log's
-	crash  *vfs.Crash
-	faulty *vfs.Faulty
+	crash  *memfs.Crash
+	faulty *memfs.Faulty
 	fault  injected
 	pages  pages        // what becomes of what a failed sync should have made durable
 	over   atomic.Int64 // operations of the log that are over
@@ -102,20 +103,20 @@ type called struct {
 }
 
 // newFaultyDisk returns a disk with what is in base.
-func newFaultyDisk(base *vfs.Mem, f injected) *faultyDisk {
-	d := &faultyDisk{crash: vfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept,
+func newFaultyDisk(base *memfs.Mem, f injected) *faultyDisk {
+	d := &faultyDisk{crash: memfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept,
 		unsynced: map[string]bool{}, untold: map[string]bool{}}
-	d.faulty = vfs.NewFaulty(d.crash)
+	d.faulty = memfs.NewFaulty(d.crash)
 	d.faulty.Decide(d.decide)
 	d.fs = vfs.Wrap(d.faulty, d.watch)
 	return d
 }
 
 // decide says which calls fail, and how.
-func (d *faultyDisk) decide(c vfs.Call) (vfs.Fault, bool) {
+func (d *faultyDisk) decide(c vfs.Call) (memfs.Fault, bool) {
 	active := d.activeAt(c)
 	if d.paused {
-		return vfs.Fault{}, false
+		return memfs.Fault{}, false
 	}
 	number := len(d.counts)
 	d.counts = append(d.counts, counted{c, d.phase})
@@ -124,12 +125,12 @@ func (d *faultyDisk) decide(c vfs.Call) (vfs.Fault, bool) {
 		d.hit = hit{Call: c, ok: true, number: number, phase: d.phase, active: active}
 	case d.failsSecond(c, number):
 		d.second = true
-		return vfs.Fault{Err: d.fault.then}, true
+		return memfs.Fault{Err: d.fault.then}, true
 	case !d.failsToo(c):
-		return vfs.Fault{}, false
+		return memfs.Fault{}, false
 	}
 	short, _ := d.fault.part.of(c)
-	return vfs.Fault{Err: d.fault.err, After: d.fault.part == after, Short: short}, true
+	return memfs.Fault{Err: d.fault.err, After: d.fault.part == after, Short: short}, true
 }
 
 // failsFirst reports whether c is the first call that fails. Where goroutines run concurrently, another
@@ -190,7 +191,7 @@ func (d *faultyDisk) limitOpen() {
 
 // set changes what decide uses.
 func (d *faultyDisk) set(change func()) {
-	d.faulty.Decide(func(vfs.Call) (vfs.Fault, bool) { return vfs.Fault{}, false }) // waits for one that is under way
+	d.faulty.Decide(func(vfs.Call) (memfs.Fault, bool) { return memfs.Fault{}, false }) // waits for one that is under way
 	change()
 	d.faulty.Decide(d.decide)
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 )
 
 // viewIn returns what the log in a copy of m is when it is opened.
-func viewIn(t *testing.T, m *vfs.Mem, mode RecoveryMode) (w view.View) {
+func viewIn(t *testing.T, m *memfs.Mem, mode RecoveryMode) (w view.View) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		var err error
@@ -209,7 +210,7 @@ func (r *run) judge() {
 	r.judgeSurvivor(r.model.worlds(false))
 }
 
-func (r *run) judgeImages(when string, s *vfs.State, m *model) {
+func (r *run) judgeImages(when string, s *memfs.State, m *model) {
 	newest := fmt.Sprint(s.Newest())
 	atPowerLoss, atKill := m.worlds(true), m.worlds(false)
 	s.Each(r.each, uint64(r.fault.at), func(picks []int) bool {
@@ -260,7 +261,7 @@ func (r *run) judgeSurvivor(want map[string]bool) {
 }
 
 // judgeDurable requires that the log is w after any crash now.
-func (r *run) judgeDurable(what string, state *vfs.State, w view.View) {
+func (r *run) judgeDurable(what string, state *memfs.State, w view.View) {
 	for _, picks := range [][]int{state.Oldest(), state.Newest()} {
 		r.images++
 		if got, err := r.read(state.Image(picks)); err != nil || got.String() != w.String() {

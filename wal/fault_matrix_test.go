@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 )
 
@@ -209,9 +210,9 @@ func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 }
 
 // begin returns what the workload begins on.
-func (wl workload) begin(t *testing.T) (base *vfs.Mem, start view.View) {
+func (wl workload) begin(t *testing.T) (base *memfs.Mem, start view.View) {
 	if wl.before == nil {
-		return vfs.NewMem(), view.View{First: 1}
+		return memfs.NewMem(), view.View{First: 1}
 	}
 	base = wl.before(t)
 	return base, viewIn(t, base, wl.opts.Recovery)
@@ -221,7 +222,7 @@ func (wl workload) begin(t *testing.T) (base *vfs.Mem, start view.View) {
 const hangs = time.Minute
 
 // run runs the workload on the disk with the fault and judges what is left.
-func (wl workload) run(t *testing.T, base *vfs.Mem, start view.View, d disk, f injected, judge func(*run)) *run {
+func (wl workload) run(t *testing.T, base *memfs.Mem, start view.View, d disk, f injected, judge func(*run)) *run {
 	guard := time.AfterFunc(hangs, func() {
 		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2)
 		panic(fmt.Sprintf("%s, %s, with %v has not returned after %v", wl.name, d.name, f, hangs))

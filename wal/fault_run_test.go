@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 )
 
@@ -33,7 +34,7 @@ type run struct {
 	serial  int
 	full    bool // the disk has been full, too
 
-	atFailure *vfs.State // what a crash would have left when the first operation did not succeed
+	atFailure *memfs.State // what a crash would have left when the first operation did not succeed
 	modelThen *model
 
 	// What was found.
@@ -52,7 +53,7 @@ type waited struct {
 }
 
 // newRun returns a run on what is in base, which holds start.
-func newRun(base *vfs.Mem, start view.View, f injected) *run {
+func newRun(base *memfs.Mem, start view.View, f injected) *run {
 	r := &run{faultyDisk: newFaultyDisk(base, f), opts: faultOptions, model: &model{start: start}}
 	r.opts.FS = r.fs
 	return r

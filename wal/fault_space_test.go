@@ -14,14 +14,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
 // onFullDisk runs f with a log on a full disk. Before the appends that filled it, the disk had one
 // segment and room for so many more bytes.
-func onFullDisk(t *testing.T, room int64, f func(l *testLog, disk *vfs.Crash)) {
+func onFullDisk(t *testing.T, room int64, f func(l *testLog, disk *memfs.Crash)) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewCrash(512)
+		disk := memfs.NewCrash(512)
 		l := open(t, Options{FS: disk, SegmentSize: small}).fill(1)
 		synctest.Wait()
 		disk.SetLimit(disk.Used() + room)
@@ -32,7 +33,7 @@ func onFullDisk(t *testing.T, room int64, f func(l *testLog, disk *vfs.Crash)) {
 
 func TestAppendsResumeWhenThereIsSpace(t *testing.T) {
 	for _, room := range []int64{0, 1, 4096, 5000, 8192, 20000} {
-		onFullDisk(t, room, func(l *testLog, disk *vfs.Crash) {
+		onFullDisk(t, room, func(l *testLog, disk *memfs.Crash) {
 			last := l.LastLSN()
 			l.is(1, last)
 			require.False(t, l.tries(0))
@@ -48,7 +49,7 @@ func TestAppendsResumeWhenThereIsSpace(t *testing.T) {
 func TestRecordWithoutSpaceNeverAppears(t *testing.T) {
 	t.Parallel()
 	for _, room := range []int64{0, 1, 700, 4096, 5000, 8192, 20000} {
-		onFullDisk(t, room, func(l *testLog, disk *vfs.Crash) {
+		onFullDisk(t, room, func(l *testLog, disk *memfs.Crash) {
 			state := disk.State()
 			state.Each(100, 1, func(picks []int) bool {
 				left := state.Image(picks)
@@ -62,7 +63,7 @@ func TestRecordWithoutSpaceNeverAppears(t *testing.T) {
 }
 
 func TestTruncateFrontAndCloseNeedNoSpace(t *testing.T) {
-	onFullDisk(t, 30000, func(l *testLog, disk *vfs.Crash) {
+	onFullDisk(t, 30000, func(l *testLog, disk *memfs.Crash) {
 		disk.SetLimit(disk.Used())
 		l.truncateFront(10)
 		synctest.Wait()
@@ -79,7 +80,7 @@ func TestTruncateFrontAndCloseNeedNoSpace(t *testing.T) {
 
 // TestTruncationsWithoutSpaceDidNotHappen: each of them needs a new segment.
 func TestTruncationsWithoutSpaceDidNotHappen(t *testing.T) {
-	onFullDisk(t, 5000, func(l *testLog, disk *vfs.Crash) {
+	onFullDisk(t, 5000, func(l *testLog, disk *memfs.Crash) {
 		require.ErrorIs(t, l.TruncateBack(1), ErrNoSpace)
 		require.ErrorIs(t, l.Reset(100), ErrNoSpace)
 		b := newBatch("in place of the second")
@@ -99,10 +100,10 @@ func TestTruncationsWithoutSpaceDidNotHappen(t *testing.T) {
 func TestWriteWithoutSpaceIsTakenBack(t *testing.T) {
 	for _, short := range []int{0, 1, 70, 600, 1099} {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
-			faulty := vfs.NewFaulty(disk)
+			disk := memfs.NewCrash(512)
+			faulty := memfs.NewFaulty(disk)
 			l := open(t, Options{FS: faulty, SegmentSize: small}).append("one")
-			faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Off > 4096 },
+			faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Off > 4096 },
 				Err: syscall.ENOSPC, Short: short})
 			require.ErrorIs(t, second(l.Append([]byte(strings.Repeat("-", 1000)))), ErrNoSpace)
 			require.Equal(t, 1, faulty.Hits())
@@ -118,7 +119,7 @@ func TestWriteWithoutSpaceIsTakenBack(t *testing.T) {
 // show must not come back.
 func TestCutThatWasNotSyncedIsMadeDurable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewCrash(512)
+		disk := memfs.NewCrash(512)
 		var full, cut atomic.Bool
 		l := open(t, Options{SegmentSize: small, FS: vfs.Wrap(disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			switch {
@@ -151,7 +152,7 @@ func TestCutThatWasNotSyncedIsMadeDurable(t *testing.T) {
 func TestSyncHidesNoLossThatAnotherWasTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // on a real clock, the flusher may find the disk full between the appends
 		l, faulty := faultyLog(t, Options{SegmentSize: small})
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c vfs.Call) bool {
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c vfs.Call) bool {
 			return c.Op == vfs.Create && strings.HasSuffix(c.Name, segment.TempExt) && !strings.HasSuffix(c.Name, "01.tmp")
 		}})
 		large := string(make([]byte, 3000))
@@ -170,12 +171,12 @@ func TestALogWithADamagedSlotOfFrontOpensOnAFullDisk(t *testing.T) {
 		l := open(t, Options{ReuseLSNs: true, Recovery: mode}).fill(1)
 		l.close()
 		change(t, l.fs, frontFile, 4096+2000, "\x01")
-		writes, faulty := 0, vfs.NewFaulty(l.fs)
-		faulty.Decide(func(c vfs.Call) (vfs.Fault, bool) {
+		writes, faulty := 0, memfs.NewFaulty(l.fs)
+		faulty.Decide(func(c vfs.Call) (memfs.Fault, bool) {
 			if onFile(vfs.WriteAt, frontFile)(c) {
 				writes++ // the first writes the whole slot again
 			}
-			return vfs.Fault{Err: syscall.ENOSPC}, c.Op == vfs.WriteAt && writes > 1
+			return memfs.Fault{Err: syscall.ENOSPC}, c.Op == vfs.WriteAt && writes > 1
 		})
 		l.on(faulty).is(1, 1)
 		require.Greater(t, writes, 1)
@@ -203,7 +204,7 @@ func TestAppendThatDoesNotFitIsRefused(t *testing.T) {
 func TestLessSpaceIsAskedForWhereThereIsLess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var quota atomic.Bool // the free space of the disk does not show it
-		l := open(t, Options{SegmentSize: DefaultSegmentSize, FS: intercept(vfs.NewMem(), func(c vfs.Call) error {
+		l := open(t, Options{SegmentSize: DefaultSegmentSize, FS: intercept(memfs.NewMem(), func(c vfs.Call) error {
 			if quota.Load() && c.Op == vfs.Allocate && c.Size > 16<<10 {
 				return syscall.ENOSPC
 			}
@@ -221,7 +222,7 @@ func TestLessSpaceIsAskedForWhereThereIsLess(t *testing.T) {
 func TestGroupLargerThanItsSegmentHasItsSpaceReserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var reserved sync.Map // by the file's name without its extension, which changes
-		l := open(t, Options{SegmentSize: DefaultSegmentSize, FS: intercept(vfs.NewMem(), func(c vfs.Call) error {
+		l := open(t, Options{SegmentSize: DefaultSegmentSize, FS: intercept(memfs.NewMem(), func(c vfs.Call) error {
 			switch name := strings.TrimSuffix(c.Name, filepath.Ext(c.Name)); {
 			case c.Op == vfs.Allocate:
 				reserved.Store(name, c.Size)

@@ -12,18 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestOutcomeIsToldToAllWhoWait: seven appends commit together, while another one syncs. Whatever
 // becomes of them, each returns it.
 func TestOutcomeIsToldToAllWhoWait(t *testing.T) {
-	for want, fault := range map[error]vfs.Fault{
+	for want, fault := range map[error]memfs.Fault{
 		nil:               {At: -1},
 		ErrUnknownOutcome: {Match: onSegments(vfs.Sync), At: 1, Err: syscall.EIO},
 		ErrNoSpace:        {Match: onSegments(vfs.WriteAt), Err: syscall.ENOSPC},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			faulty := vfs.NewFaulty(vfs.NewMem())
+			faulty := memfs.NewFaulty(memfs.NewMem())
 			g := newGate(faulty)
 			l := open(t, Options{FS: g, SegmentSize: small}).fill(1)
 			g.shut(t, onSegments(vfs.Sync), nil)
@@ -45,11 +46,11 @@ func TestOutcomeIsToldToAllWhoWait(t *testing.T) {
 func TestFailedSyncEndsTheLog(t *testing.T) {
 	for _, cause := range []syscall.Errno{syscall.EIO, syscall.ENOSPC, syscall.EDQUOT} {
 		synctest.Test(t, func(t *testing.T) {
-			faulty := vfs.NewFaulty(vfs.NewMem())
-			trace := vfs.NewTrace(faulty)
+			faulty := memfs.NewFaulty(memfs.NewMem())
+			trace := memfs.NewTrace(faulty)
 			l := open(t, Options{FS: trace, SegmentSize: small}).append("durable")
 
-			faulty.Set(vfs.Fault{Match: onSegments(vfs.Sync), Err: cause})
+			faulty.Set(memfs.Fault{Match: onSegments(vfs.Sync), Err: cause})
 			a, b := l.async("a"), l.async("b")
 			trace.Take()
 			require.ErrorIs(t, second(l.Append([]byte("c"))), ErrUnknownOutcome)
@@ -83,7 +84,7 @@ func TestFailedWriteEndsTheLog(t *testing.T) {
 		l, faulty := faultyLog(t, Options{SegmentSize: small})
 		l.append("durable")
 		synctest.Wait() // what the background does is no part of it
-		faulty.Set(vfs.Fault{Match: on(vfs.WriteAt), Short: 70})
+		faulty.Set(memfs.Fault{Match: on(vfs.WriteAt), Short: 70})
 		require.ErrorIs(t, second(l.Append([]byte("half"))), ErrUnknownOutcome)
 		err := second(l.Append([]byte("none")))
 		require.ErrorIs(t, err, ErrFailed)
@@ -104,7 +105,7 @@ func TestFollowerGetsAllThatIsDurableBehindAFailure(t *testing.T) {
 			got, err = collect(l.Follow(ctx, 1))
 			return err
 		})
-		faulty.Set(vfs.Fault{Match: onSegments(vfs.Sync), At: 1})
+		faulty.Set(memfs.Fault{Match: onSegments(vfs.Sync), At: 1})
 		l.append("two")
 		require.ErrorIs(t, second(l.Append([]byte("three"))), ErrUnknownOutcome)
 		require.ErrorIs(t, <-followed, ErrFailed)
@@ -117,7 +118,7 @@ func TestFollowerGetsAllThatIsDurableBehindAFailure(t *testing.T) {
 func TestPinNamesOnlyWhatIsDurable(t *testing.T) {
 	for size := range 64 { // one has the mark end where a sector does, so that nothing writes it once more
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			l := open(t, Options{FS: disk, SegmentSize: small}).append("one", strings.Repeat("2", 300+8*size))
 			require.NoError(t, l.Sync()) // writes the mark
 			require.NoError(t, disk.FailSync(segment1))
@@ -134,8 +135,8 @@ func TestPinNamesOnlyWhatIsDurable(t *testing.T) {
 // the disk has the old one. The next Open must write FRONT before it drops segments by it.
 func TestFrontIsDurableBeforeItIsBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewCrash(512)
-		faulty := vfs.NewFaulty(disk)
+		disk := memfs.NewCrash(512)
+		faulty := memfs.NewFaulty(disk)
 		l := open(t, Options{SegmentSize: small, FS: vfs.Wrap(faulty, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			n, err := do(int(c.Size))
 			if c.Op == vfs.Sync && err != nil {
@@ -147,7 +148,7 @@ func TestFrontIsDurableBeforeItIsBelieved(t *testing.T) {
 			l.append(fmt.Sprint(i, strings.Repeat("-", 2500)))
 		}
 		synctest.Wait()
-		faulty.Set(vfs.Fault{Match: onFile(vfs.Sync, frontFile)})
+		faulty.Set(memfs.Fault{Match: onFile(vfs.Sync, frontFile)})
 		require.ErrorIs(t, l.TruncateFront(7), ErrUnknownOutcome)
 		require.Equal(t, 1, faulty.Hits())
 		require.Error(t, l.Close())
@@ -171,7 +172,7 @@ func TestFailureSaysWhatToDo(t *testing.T) {
 			l.fillSegments(3)
 			require.True(t, l.newest().Header.Reused())
 			synctest.Wait()
-			f.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(op)})
+			f.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(op)})
 			cause := fmt.Sprintf("wal: failed, open the log again: %s %s: input/output error", call, l.newest().Path)
 			require.EqualError(t, second(l.Append([]byte("x"))), "wal: outcome unknown: "+cause)
 			require.EqualError(t, second(l.Append([]byte("x"))), cause)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -20,7 +21,7 @@ import (
 // that before made; nil: there is none.
 type workload struct {
 	name   string
-	before func(t *testing.T) *vfs.Mem
+	before func(t *testing.T) *memfs.Mem
 	opts   Options // only Sync, Recovery and how segments grow count
 	do     func(r *run)
 }
@@ -189,16 +190,16 @@ var workloads = []workload{
 
 // makes returns what make leaves in an empty file system. It runs in a bubble: it is
 // the same every time, since what is due after a time is not done meanwhile.
-func makes(fill func(t *testing.T, c *vfs.Crash) *vfs.Mem) func(*testing.T) *vfs.Mem {
-	return func(t *testing.T) (m *vfs.Mem) {
-		synctest.Test(t, func(t *testing.T) { m = fill(t, vfs.NewCrash(512)) })
+func makes(fill func(t *testing.T, c *memfs.Crash) *memfs.Mem) func(*testing.T) *memfs.Mem {
+	return func(t *testing.T) (m *memfs.Mem) {
+		synctest.Test(t, func(t *testing.T) { m = fill(t, memfs.NewCrash(512)) })
 		return m
 	}
 }
 
 // logOf returns a log of n records that was closed, in segments of its own.
-func logOf(n int) func(*testing.T) *vfs.Mem {
-	return makes(func(t *testing.T, c *vfs.Crash) *vfs.Mem {
+func logOf(n int) func(*testing.T) *memfs.Mem {
+	return makes(func(t *testing.T, c *memfs.Crash) *memfs.Mem {
 		l := open(t, Options{FS: c, SegmentSize: small})
 		for i := range n {
 			l.append(fmt.Sprintf("old%05d%s", i, strings.Repeat("-", 800)))
@@ -213,7 +214,7 @@ var tornLog = makes(tear)
 
 // tear returns what a crash on c left of a log: a write that was not synced lacks a
 // part, and nothing proves the group before it.
-func tear(t *testing.T, c *vfs.Crash) (torn *vfs.Mem) {
+func tear(t *testing.T, c *memfs.Crash) (torn *memfs.Mem) {
 	armed := false
 	l := open(t, Options{SegmentSize: 64 << 10, FS: intercept(c, func(call vfs.Call) error { // a segment so large that nothing happens in the background
 		if armed && call.Op == vfs.Sync && torn == nil {
@@ -233,7 +234,7 @@ func tear(t *testing.T, c *vfs.Crash) (torn *vfs.Mem) {
 
 // damagedLog is a log with damage in a sealed segment, so that a point-in-time
 // recovery gives up all that is after it.
-var damagedLog = func(t *testing.T) *vfs.Mem {
+var damagedLog = func(t *testing.T) *memfs.Mem {
 	m := logOf(30)(t)
 	require.Greater(t, len(list(t, m, "log")), 4)
 	f, err := m.Open("log/0000000000000002.seg", vfs.ReadWrite)

@@ -13,11 +13,12 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // fullBesideRemovals returns a log on a full disk that has just truncated its front. The files are
 // not removed before the gate opens.
-func fullBesideRemovals(t *testing.T, mem *vfs.Mem, base FS, opts Options) (*testLog, *gate) {
+func fullBesideRemovals(t *testing.T, mem *memfs.Mem, base FS, opts Options) (*testLog, *gate) {
 	g := newGate(base)
 	opts.FS, opts.SegmentSize = g, small
 	mem.SetLimit(100_000)
@@ -49,7 +50,7 @@ func TestAppendWaitsForTheSpaceThatATruncationFrees(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				mem := vfs.NewMem()
+				mem := memfs.NewMem()
 				l, g := fullBesideRemovals(t, mem, mem, Options{Sync: c.policy})
 				done := begin(func() error { return c.do(l) })
 				require.Empty(t, done, "it did not wait")
@@ -65,9 +66,9 @@ func TestAppendWaitsForTheSpaceThatATruncationFrees(t *testing.T) {
 // A removal that fails frees nothing: the append that waited for it says that the disk is full.
 func TestAppendThatWaitsForARemovalThatFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
-		faulty := vfs.NewFaulty(mem)
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: onSegments(vfs.Remove)})
+		mem := memfs.NewMem()
+		faulty := memfs.NewFaulty(mem)
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: onSegments(vfs.Remove)})
 		l, g := fullBesideRemovals(t, mem, faulty, Options{})
 		done := begin(func() error { return second(l.Append(make([]byte, 1000))) })
 		require.Empty(t, done, "it did not wait")
@@ -82,7 +83,7 @@ func TestAppendThatWaitsForARemovalThatFails(t *testing.T) {
 // Close wakes an append that waits for a removal that hangs.
 func TestCloseWakesWhoWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l, g := fullBesideRemovals(t, mem, mem, Options{})
 		done := begin(func() error { return second(l.Append(make([]byte, 1000))) })
 		require.Empty(t, done)
@@ -98,7 +99,7 @@ func TestCloseWakesWhoWaitsForSpace(t *testing.T) {
 func TestLargeRecordInAnEmptySegmentWaitsForSpace(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			g := newGate(mem)
 			l := open(t, Options{FS: g, SegmentSize: small, Sync: policy}).fillSegments(6)
 			require.NoError(t, l.Rotate())
@@ -127,7 +128,7 @@ func TestWriteWithoutSpaceWaitsForWhatATruncationFrees(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newGate(vfs.NewMem())
+				g := newGate(memfs.NewMem())
 				var full atomic.Bool
 				l := open(t, Options{Sync: c.policy, SegmentSize: small, FS: vfs.Wrap(g, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 					if full.Load() && onSegments(vfs.WriteAt)(c) {
@@ -159,7 +160,7 @@ func TestWriteWithoutSpaceWaitsForWhatATruncationFrees(t *testing.T) {
 // The space of a removed file is free once nobody reads it any more.
 func TestAppendWaitsForTheSpaceOfAFileThatIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		mem.SetLimit(100_000)
 		g := newGate(mem)
 		l := open(t, Options{FS: g, SegmentSize: small})
@@ -179,16 +180,16 @@ func TestAppendWaitsForTheSpaceOfAFileThatIsRead(t *testing.T) {
 // TestLogGoesOnWhenTheSpaceOfATruncationIsFreeLater than its files are removed, as on btrfs and
 // XFS: until then appends find no space, and no call ends the log.
 func TestLogGoesOnWhenTheSpaceOfATruncationIsFreeLater(t *testing.T) {
-	for kind, use := range map[string]func(*vfs.Mem){
-		"in place":        func(*vfs.Mem) {},
-		"copies on write": (*vfs.Mem).CopyOnWrite,
-		"shared blocks":   (*vfs.Mem).Share,
+	for kind, use := range map[string]func(*memfs.Mem){
+		"in place":        func(*memfs.Mem) {},
+		"copies on write": (*memfs.Mem).CopyOnWrite,
+		"shared blocks":   (*memfs.Mem).Share,
 	} {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 			for _, later := range []int{1, 5, 60} {
 				t.Run(fmt.Sprint(kind, policy, later), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
-						mem := vfs.NewMem()
+						mem := memfs.NewMem()
 						use(mem)
 						mem.FreeLater(later)
 						l := open(t, Options{FS: mem, SegmentSize: small, Sync: policy}).fillSegments(4)
@@ -213,7 +214,7 @@ func TestLogGoesOnWhenTheSpaceOfATruncationIsFreeLater(t *testing.T) {
 // space until FRONT has its spare space again.
 func TestAppendsLeaveTheSpaceThatTruncationsNeed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		mem.CopyOnWrite()
 		l := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(4)
 		mem.FreeLater(1 << 30)
@@ -236,7 +237,7 @@ func TestAppendsLeaveTheSpaceThatTruncationsNeed(t *testing.T) {
 // write. Here the log is making a segment meanwhile, and other programs leave a single free block.
 func TestNothingTakesTheSpareSpaceOfFront(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		mem.CopyOnWrite()
 		slow := intercept(mem, func(c vfs.Call) error {
 			switch {
@@ -260,7 +261,7 @@ func TestNothingTakesTheSpareSpaceOfFront(t *testing.T) {
 func TestTruncateFrontFindsTheSpaceThatOthersHaveFreed(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			mem.CopyOnWrite()
 			l := open(t, Options{FS: slow(mem, onSegments(vfs.Remove), time.Second), SegmentSize: small, Sync: policy}).fillSegments(8)
 			synctest.Wait()
@@ -293,17 +294,17 @@ func TestTruncateFrontWithABackupUsesTheFilesKeptForReuse(t *testing.T) {
 // try again at once.
 func TestOnlyTruncationsOfTheFrontTakeItsSpareSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		mem.CopyOnWrite()
-		faulty := vfs.NewFaulty(mem)
+		faulty := memfs.NewFaulty(mem)
 		l := open(t, Options{FS: faulty, SegmentSize: small}).fill(3)
 		writes := 0
-		faulty.Decide(func(c vfs.Call) (vfs.Fault, bool) {
+		faulty.Decide(func(c vfs.Call) (memfs.Fault, bool) {
 			front := onFile(vfs.WriteAt, frontFile)(c)
 			if front {
 				writes++
 			}
-			return vfs.Fault{Err: syscall.ENOSPC}, front && writes <= 2 // without a sync, then with one
+			return memfs.Fault{Err: syscall.ENOSPC}, front && writes <= 2 // without a sync, then with one
 		})
 		l.truncateBack(2)
 		pass(time.Second)
@@ -340,7 +341,7 @@ func TestFullDiskWhereBlocksAreCopied(t *testing.T) {
 }
 
 func fullDisk(t *testing.T, always bool, o Options) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	if always {
 		mem.CopyOnWrite()
 	}
@@ -384,8 +385,8 @@ func TestOutcomeIsUnknownOnlyOfWhatMayBeLeft(t *testing.T) {
 				l.fill(3)
 				require.NoError(t, l.Sync())
 				synctest.Wait()
-				f.Decide(func(call vfs.Call) (vfs.Fault, bool) {
-					return vfs.Fault{Err: syscall.ENOSPC, After: call.Op == vfs.WriteAt}, call.Op == c.fails || call.Op == vfs.Clear
+				f.Decide(func(call vfs.Call) (memfs.Fault, bool) {
+					return memfs.Fault{Err: syscall.ENOSPC, After: call.Op == vfs.WriteAt}, call.Op == c.fails || call.Op == vfs.Clear
 				})
 				_, err := l.Append(make([]byte, c.size))
 				require.ErrorIs(t, err, syscall.ENOSPC)
@@ -404,7 +405,7 @@ func TestOutcomeIsUnknownOnlyOfWhatMayBeLeft(t *testing.T) {
 // TestOpenNeedsNoSpaceWhereBlocksAreCopied, though nothing proves the last group of a process that
 // died, and so Open would write it again.
 func TestOpenNeedsNoSpaceWhereBlocksAreCopied(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	mem.CopyOnWrite()
 	l := open(t, Options{FS: mem}).fill(3)
 	l.dies(mem)

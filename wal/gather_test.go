@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // countingDisk is a disk in memory that counts the syncs of segments. Each sync takes so long.
@@ -24,7 +25,7 @@ type countingDisk struct {
 
 func newCountingDisk(sync time.Duration) *countingDisk {
 	d := &countingDisk{}
-	d.FS = intercept(vfs.NewMem(), func(c vfs.Call) error {
+	d.FS = intercept(memfs.NewMem(), func(c vfs.Call) error {
 		if c.Op == vfs.Sync {
 			if onSegments(vfs.Sync)(c) {
 				d.syncs.Add(1)

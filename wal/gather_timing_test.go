@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // clocked is a log that notes the writes and syncs of its segments, each with the time since the last
@@ -25,7 +26,7 @@ type clocked struct {
 
 func openClocked(t *testing.T, o Options) *clocked {
 	c := &clocked{start: time.Now()}
-	o.FS = intercept(vfs.NewMem(), func(call vfs.Call) error {
+	o.FS = intercept(memfs.NewMem(), func(call vfs.Call) error {
 		if onSegments(vfs.WriteAt)(call) || onSegments(vfs.Sync)(call) {
 			c.mu.Lock()
 			c.calls = append(c.calls, call.Op.String()+" "+time.Since(c.start).String())

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 var updateGolden = flag.Bool("update", false, "write the calls as they are now to testdata")
@@ -35,7 +36,7 @@ func golden(t *testing.T, name, calls string) {
 // held up, so that the order is the same every time.
 type traced struct {
 	FS
-	trace *vfs.Trace
+	trace *memfs.Trace
 
 	mu    sync.Mutex
 	holds bool
@@ -43,7 +44,7 @@ type traced struct {
 }
 
 func newTraced(base FS) *traced {
-	trace := vfs.NewTrace(base)
+	trace := memfs.NewTrace(base)
 	return &traced{FS: trace, trace: trace}
 }
 
@@ -209,7 +210,7 @@ func TestCallsOfTheFileSystem(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				tr := newTraced(vfs.NewMem())
+				tr := newTraced(memfs.NewMem())
 				l := open(t, Options{FS: tr, background: tr.background, SegmentSize: 16 << 10})
 				l.append("one", "two", "three")
 				tr.quiet()
@@ -229,12 +230,12 @@ func TestCallsOfOpen(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		mem  func(t *testing.T) *vfs.Mem
+		mem  func(t *testing.T) *memfs.Mem
 	}{
-		{"open-new", func(*testing.T) *vfs.Mem { return vfs.NewMem() }},
-		{"open-closed", func(t *testing.T) *vfs.Mem { l := old(t); l.close(); return l.memory() }},
-		{"open-torn", func(t *testing.T) *vfs.Mem { return tear(t, vfs.NewCrash(512)) }},
-		{"open-killed", func(t *testing.T) *vfs.Mem { return old(t).memory().Clone() }},
+		{"open-new", func(*testing.T) *memfs.Mem { return memfs.NewMem() }},
+		{"open-closed", func(t *testing.T) *memfs.Mem { l := old(t); l.close(); return l.memory() }},
+		{"open-torn", func(t *testing.T) *memfs.Mem { return tear(t, memfs.NewCrash(512)) }},
+		{"open-killed", func(t *testing.T) *memfs.Mem { return old(t).memory().Clone() }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -54,7 +55,7 @@ func (l *testLog) newestFile() (path string, made, now int64) {
 }
 
 // refusesCuts checks that Open notices if the process dies now, and the newest file is then cut short.
-func (l *testLog) refusesCuts(disk *vfs.Mem) (cuts int) {
+func (l *testLog) refusesCuts(disk *memfs.Mem) (cuts int) {
 	path, made, now := l.newestFile()
 	for size := made; size < now-kib; size += 3 * kib { // a mark may have enlarged the file since the sync
 		left := disk.Clone()
@@ -82,7 +83,7 @@ func TestCutOfAGrownSegmentIsReported(t *testing.T) {
 
 func TestFailedNoteOfAGrowthIsRepeated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		disk := vfs.NewMem()
+		disk := memfs.NewMem()
 		var full atomic.Bool
 		fsys := intercept(disk, func(c vfs.Call) error {
 			if onFile(vfs.WriteAt, "log/FRONT")(c) && full.Swap(false) {
@@ -116,7 +117,7 @@ func TestSegmentAfterAGrownOneMayBeSmall(t *testing.T) {
 // FRONT must not have a size before that is durable. Open would take the file for cut short.
 func TestPowerLossDuringAGrowthIsNoDamage(t *testing.T) {
 	eachGrowth(t, func(t *testing.T, o Options, sizes []int) {
-		disk := vfs.NewCrash(512)
+		disk := memfs.NewCrash(512)
 		fsys, moments := moment(disk, func(c vfs.Call) bool { return c.Op.Mutates() })
 		o.FS = fsys
 		l := open(t, o)

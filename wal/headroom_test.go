@@ -7,11 +7,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestOnlyRecordsTakeTheHeadroom(t *testing.T) {
-	kindsOfLog(t, 16*mib, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, 16*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
 		o.Headroom = 4 * mib
 		var logs []*testLog
 		for i := range 20 {
@@ -33,7 +33,7 @@ func TestOnlyRecordsTakeTheHeadroom(t *testing.T) {
 }
 
 func TestSmallSegmentGrowsInPlace(t *testing.T) {
-	kindsOfLog(t, 256*mib, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, 256*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
 		o.FirstSegmentSize, o.GrowTo = MinSegmentSize, 256*kib
 		l := openAt(t, "log", o)
 		before := freeOn(t, disk)

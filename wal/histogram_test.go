@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestBucketsAreAQuarterWide(t *testing.T) {
@@ -67,7 +68,7 @@ func TestQuantileIsAQuarterTooLargeAtMost(t *testing.T) {
 func TestStatsTellHowLongCommitsTook(t *testing.T) {
 	const took = 3 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
-		slow := intercept(vfs.NewMem(), func(c vfs.Call) error {
+		slow := intercept(memfs.NewMem(), func(c vfs.Call) error {
 			if onFile(vfs.Sync, segment1)(c) {
 				pass(took)
 			}
@@ -113,7 +114,7 @@ func TestCommitThatWasThrownAwayIsNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan struct{})
 		var full atomic.Bool
-		l := open(t, Options{FS: intercept(vfs.NewMem(), func(c vfs.Call) error {
+		l := open(t, Options{FS: intercept(memfs.NewMem(), func(c vfs.Call) error {
 			if full.Load() && onSegments(vfs.WriteAt)(c) {
 				<-hold
 				return &fs.PathError{Op: "write", Path: c.Name, Err: syscall.ENOSPC}

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 var histories = flag.Int("histories", 0, "random histories of a log to be compared with the model; the default depends on -scale")
@@ -284,7 +284,7 @@ func TestRandomHistoriesMatchTheModel(t *testing.T) {
 	t.Parallel()
 	for seed := range historyCount(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			fsys := FS(mem)
 			switch seed % 4 {
 			case 1:

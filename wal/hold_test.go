@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // A TruncateFront keeps what it is to drop reserved until it returns, whatever fails meanwhile.
@@ -27,7 +28,7 @@ func TestHoldThatIsGivenOutlivesTheFailuresOfOthers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var l *testLog
 				tries, given := false, 0
-				g := newGate(vfs.NewMem())
+				g := newGate(memfs.NewMem())
 				l = open(t, Options{FS: intercept(g, func(vfs.Call) error {
 					if tries && second(l.Hold("late", 6)) == nil {
 						given++
@@ -58,7 +59,7 @@ func TestHoldThatIsGivenOutlivesTheFailuresOfOthers(t *testing.T) {
 // reserves nothing any more when it has returned.
 func TestTruncateFrontOfWhatWasThrownAwayDropsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(5)
 		synctest.Wait()
 		g.shut(t, onSegments(vfs.WriteAt), syscall.ENOSPC)
@@ -79,7 +80,7 @@ func TestTruncateFrontOfWhatWasThrownAwayDropsNothing(t *testing.T) {
 // binds the TruncateFront.
 func TestHoldThatIsGivenBesideAResetOutlivesItsFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		g := newGate(faulty)
 		l := open(t, Options{FS: g}).fill(10)
 		synctest.Wait()
@@ -88,7 +89,7 @@ func TestHoldThatIsGivenBesideAResetOutlivesItsFailure(t *testing.T) {
 		front := begin(func() error { return l.TruncateFront(8) })
 		reset := begin(func() error { return l.Reset(1) })
 		h := l.hold("h", 6)
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EDQUOT, Match: on(vfs.Create)})
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EDQUOT, Match: on(vfs.Create)})
 		g.open()
 		require.ErrorIs(t, <-reset, ErrNoSpace)
 		require.NoError(t, <-front)
@@ -101,12 +102,12 @@ func TestHoldThatIsGivenBesideAResetOutlivesItsFailure(t *testing.T) {
 // FirstLSN is above what a pending Reset, which then fails, would make it.
 func TestHoldIsOfARecordThatIsThere(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		g := newGate(faulty)
 		l := open(t, Options{FS: g}).fill(10)
 		l.truncateFront(8)
 		synctest.Wait()
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EDQUOT, Match: on(vfs.Create)})
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EDQUOT, Match: on(vfs.Create)})
 		g.shut(t, on(vfs.Create), nil)
 		reset := begin(func() error { return l.Reset(1) })
 		require.True(t, g.held())
@@ -131,18 +132,18 @@ func TestTruncateBackBesideATruncationThatFails(t *testing.T) {
 		for _, fails := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s, fails %v", name, fails), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					faulty := vfs.NewFaulty(vfs.NewMem())
+					faulty := memfs.NewFaulty(memfs.NewMem())
 					g := newGate(faulty)
 					l := open(t, Options{FS: g, SegmentSize: 16 << 10}).fill(10)
 					synctest.Wait()
 					g.shut(t, c.match, nil)
 					left := c.fails
-					faulty.Decide(func(call vfs.Call) (vfs.Fault, bool) {
+					faulty.Decide(func(call vfs.Call) (memfs.Fault, bool) {
 						if !fails || left == 0 || !c.match(call) {
-							return vfs.Fault{}, false
+							return memfs.Fault{}, false
 						}
 						left--
-						return vfs.Fault{Err: syscall.ENOSPC}, true
+						return memfs.Fault{Err: syscall.ENOSPC}, true
 					})
 					other := begin(func() error { return c.other(l) })
 					require.True(t, g.held())
@@ -166,7 +167,7 @@ func TestTruncateBackBesideATruncationThatFails(t *testing.T) {
 // A TruncateBack to a record that is gone for good waits for no other truncation.
 func TestTruncateBackToWhatIsGoneIsRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(10)
 		l.truncateFront(5)
 		synctest.Wait()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -88,10 +89,10 @@ func TestOpenRemovesTheHoldsOfADeadProcess(t *testing.T) {
 func TestTruncateFrontDoesNotNeedTheFileOfTheHolds(t *testing.T) {
 	onHolds := func(c vfs.Call) bool { return filepath.Base(c.Name) == segment.HoldsName+segment.TempExt }
 	for _, op := range []vfs.Op{vfs.Create, vfs.WriteAt, vfs.Rename} {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		l := open(t, Options{FS: faulty, SegmentSize: small}).fill(100)
 		l.hold("a", 10)
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == op && onHolds(c) }, Sticky: true, Err: syscall.ENOSPC})
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == op && onHolds(c) }, Sticky: true, Err: syscall.ENOSPC})
 		l.truncateFront(50)
 		l.settle()
 		require.Equal(t, 1, faulty.Hits())
@@ -100,7 +101,7 @@ func TestTruncateFrontDoesNotNeedTheFileOfTheHolds(t *testing.T) {
 		l.fill(10).is(10, 110)
 	}
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g, SegmentSize: small}).fill(100)
 		h := l.hold("a", 10)
 		g.shut(t, func(c vfs.Call) bool { return c.Op == vfs.WriteAt && onHolds(c) }, nil)

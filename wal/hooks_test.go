@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // noted are hooks that write down what they are called with. They take no lock:
@@ -76,7 +77,7 @@ func TestHookOfNoSpaceAndOfFailure(t *testing.T) {
 		lines = nil
 		k, f := faultyLog(t, Options{Hooks: noted(&lines)})
 		k.fill(1)
-		f.Set(vfs.Fault{Match: on(vfs.Sync)})
+		f.Set(memfs.Fault{Match: on(vfs.Sync)})
 		require.Error(t, second(k.Append(nil)))
 		require.Error(t, second(k.Append(nil)))
 		synctest.Wait()
@@ -156,7 +157,7 @@ func TestLoggerMayBeSlowAndUseTheLog(t *testing.T) {
 				_, _ = l.Append([]byte(r.Message))
 			}
 		})
-		l = open(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), SlowSync: 1, Logger: slog.New(handler)})
+		l = open(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync), time.Millisecond), SlowSync: 1, Logger: slog.New(handler)})
 		began := time.Now()
 		require.NoError(t, second(l.Append([]byte("a"))))
 		require.Less(t, time.Since(began), time.Second)
@@ -200,7 +201,7 @@ func TestHandlerMayAppendUnderTheLockOfItsLevel(t *testing.T) {
 				require.NoError(t, second(l.Append([]byte(r.Message)))) // its sync is slow, too
 			}
 		}}
-		l = open(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), SlowSync: 1, Logger: slog.New(handler)})
+		l = open(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync), time.Millisecond), SlowSync: 1, Logger: slog.New(handler)})
 		l.fill(1)
 		pass(time.Second)
 		require.Equal(t, LSN(4), l.DurableLSN())
@@ -215,7 +216,7 @@ func TestHookThatHangsHoldsBackABoundedNumberOfCalls(t *testing.T) {
 		defer release()
 		var rotated, failures int
 		var failing atomic.Bool
-		disk := intercept(vfs.NewMem(), func(c vfs.Call) error {
+		disk := intercept(memfs.NewMem(), func(c vfs.Call) error {
 			if failing.Load() && c.Op == vfs.Sync {
 				return syscall.EIO
 			}
@@ -258,8 +259,8 @@ func TestHookMayEndItsGoroutine(t *testing.T) {
 func TestFailingOpenWaitsForNoHook(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, crashed *testLog) {
 		crashed.fill(5)
-		f := vfs.NewFaulty(crashed.memory().Clone())
-		f.Set(vfs.Fault{Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && filepath.Base(c.Name) == "0000000000000002.seg" }})
+		f := memfs.NewFaulty(crashed.memory().Clone())
+		f.Set(memfs.Fault{Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && filepath.Base(c.Name) == "0000000000000002.seg" }})
 		gate, calls := make(chan struct{}), 0
 		call := func() { <-gate; calls++ }
 		_, err := Open(crashed.dir, &Options{FS: f, Hooks: Hooks{Failed: func(error) { call() }},

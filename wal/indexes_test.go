@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestReadersOfManySegmentsKeepFewFilesOpen reads a log that has more segments than files may be
 // open, in this run and in the next.
 func TestReadersOfManySegmentsKeepFewFilesOpen(t *testing.T) {
 	const segments = 100
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	mem.SetOpen(10)
 	l := open(t, Options{FS: vfs.NewPool(mem, 1000), SegmentSize: small})
 	l.moreSegments(segments)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
@@ -26,7 +27,7 @@ type made struct{ kib, pieces int64 }
 func openMaking(t *testing.T, o Options, piece time.Duration) (*testLog, func() []made) {
 	var mu sync.Mutex
 	var list []made
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.UseZeros()
 	o.FS = intercept(m, func(c vfs.Call) error {
 		mu.Lock()
@@ -122,7 +123,7 @@ func TestPreparationDelaysNoRemoval(t *testing.T) {
 // before its own.
 func TestSegmentThatIsGoneIsNotSealed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		var out lines
 		var sealed []LSN
 		l := open(t, Options{FS: g, Logger: out.logger(), Hooks: Hooks{Sealed: func(s SegmentInfo) { sealed = append(sealed, s.First) }}}).fill(1)
@@ -159,13 +160,13 @@ func TestFailedSyncOfANewSegmentIsNotTriedAgain(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				faulty := vfs.NewFaulty(vfs.NewMem())
-				trace := vfs.NewTrace(faulty)
+				faulty := memfs.NewFaulty(memfs.NewMem())
+				trace := memfs.NewTrace(faulty)
 				l := open(t, Options{FS: trace, SegmentSize: 16 << 10, firstSegment: 8 << 10})
 				l.append("one")
 				synctest.Wait() // the next one is ready
 				trace.Take()
-				faulty.Set(vfs.Fault{Match: match, Err: syscall.ENOSPC})
+				faulty.Set(memfs.Fault{Match: match, Err: syscall.ENOSPC})
 				l.append(string(make([]byte, 9000)))
 				synctest.Wait() // another was to be made
 				require.ErrorIs(t, second(l.Append(make([]byte, 9000))), ErrFailed)
@@ -180,7 +181,7 @@ func TestFailedSyncOfANewSegmentIsNotTriedAgain(t *testing.T) {
 // space to make it large enough.
 func TestSpaceOfASegmentThatIsTooSmallIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		l := open(t, Options{FS: m, SegmentSize: 64 << 10, firstSegment: 8 << 10})
 		l.append("one", half[:3000])
 		synctest.Wait() // the next one is ready
@@ -196,11 +197,11 @@ func TestSpaceOfASegmentThatIsTooSmallIsGivenBack(t *testing.T) {
 // TestSegmentThatCannotBeEnlargedIsNotUsed if the disk has said more than that it is full.
 func TestSegmentThatCannotBeEnlargedIsNotUsed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		l := open(t, Options{FS: faulty, SegmentSize: 64 << 10, firstSegment: 8 << 10})
 		l.append("one", half[:3000])
 		synctest.Wait() // the next one is ready
-		faulty.Set(vfs.Fault{Match: onFile(vfs.Allocate, segment2), Err: syscall.EIO})
+		faulty.Set(memfs.Fault{Match: onFile(vfs.Allocate, segment2), Err: syscall.EIO})
 		require.ErrorIs(t, second(l.Append(make([]byte, 100_000))), syscall.EIO)
 		require.ErrorIs(t, second(faulty.Open(segment2, vfs.ReadOnly)), fs.ErrNotExist)
 		l.append("two")
@@ -214,7 +215,7 @@ func TestSegmentThatCannotBeEnlargedIsNotUsed(t *testing.T) {
 func TestFilesThatCannotBeRemovedDoNotPileUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, f := faultyLog(t, Options{SegmentSize: small})
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.EPERM, Match: func(c vfs.Call) bool { return c.Op == vfs.Rename || c.Op == vfs.Remove }})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.EPERM, Match: func(c vfs.Call) bool { return c.Op == vfs.Rename || c.Op == vfs.Remove }})
 		left := func() (n int) {
 			synctest.Wait() // the next segment has such a name while it is made
 			names := list(t, l.fs, l.dir)
@@ -238,7 +239,7 @@ func TestFilesThatCannotBeRemovedDoNotPileUp(t *testing.T) {
 // TestCloseLeavesSlowRemovalsToTheNextOpen: an embedder has little time to stop.
 func TestCloseLeavesSlowRemovalsToTheNextOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{SegmentSize: small, FS: intercept(mem, func(c vfs.Call) error {
 			if c.Op == vfs.Remove {
 				pass(100 * time.Millisecond)
@@ -260,7 +261,7 @@ func TestCloseLeavesSlowRemovalsToTheNextOpen(t *testing.T) {
 // TestSegmentsWaitForTheirSealInABoundedNumber: each has an index.
 func TestSegmentsWaitForTheirSealInABoundedNumber(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{SegmentSize: small, FS: g})
 		g.shut(t, on(vfs.Truncate), nil) // a seal ends with it
 		done := begin(func() (err error) {
@@ -285,7 +286,7 @@ func TestSegmentsWaitForTheirSealInABoundedNumber(t *testing.T) {
 // sealed in full, and then Close goes on.
 func TestCloseWaitsForTheBackgroundAndNoLonger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{SegmentSize: small, FS: g})
 		g.shut(t, onFile(vfs.Truncate, segment1), nil) // the last step of its seal
 		l.fillSegments(2)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // descriptors returns the files below dir that this process has open. It skips the test if the system
@@ -64,8 +65,8 @@ func TestNothingIsOpenAfterClose(t *testing.T) {
 		for at, calls := -1, 1; at < calls; at += stride {
 			dir := filepath.Join(t.TempDir(), "log")
 			synctest.Test(t, func(t *testing.T) {
-				f := vfs.NewFaulty(vfs.OS())
-				f.Set(vfs.Fault{At: at, Sticky: sticky, Err: syscall.EIO})
+				f := memfs.NewFaulty(vfs.OS())
+				f.Set(memfs.Fault{At: at, Sticky: sticky, Err: syscall.EIO})
 				leaky(Options{FS: f, Name: dir, SegmentSize: MinSegmentSize})
 				if at < 0 {
 					calls = f.Calls()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -47,7 +48,7 @@ func TestReadAfterAnErrorThatHasPassed(t *testing.T) {
 	l, faulty := faultyLog(t, Options{})
 	l.fill(1).moreSegments(4)
 	l.reopen()
-	faulty.Set(vfs.Fault{Err: fs.ErrPermission, Match: onFile(vfs.Open, segment.Path(l.Log.dir, 3))})
+	faulty.Set(memfs.Fault{Err: fs.ErrPermission, Match: onFile(vfs.Open, segment.Path(l.Log.dir, 3))})
 	l.truncateBack(3) // Read would try once more
 	l.read(3)
 }
@@ -158,7 +159,7 @@ func TestFollowerWaitsAtATornTail(t *testing.T) {
 }
 
 // flip flips one bit of a file, and returns a copy of the file system with that file.
-func flip(t testing.TB, mem *vfs.Mem, path string, bit int64) *vfs.Mem {
+func flip(t testing.TB, mem *memfs.Mem, path string, bit int64) *memfs.Mem {
 	t.Helper()
 	mem = mem.Clone()
 	change(t, mem, path, bit/8, string([]byte{content(t, mem, path)[bit/8] ^ 1<<(bit%8)}))
@@ -203,7 +204,7 @@ func TestOnlyAWriterThatCanOpenTheLogFlipsABitBack(t *testing.T) {
 		l.fill(3).moreSegments(2)
 		last := l.fill(1).Segments()[2]
 		l.settle()
-		flipped := func() *vfs.Mem { return flip(t, l.memory(), last.Path, 8*(last.Size-9)) }
+		flipped := func() *memfs.Mem { return flip(t, l.memory(), last.Path, 8*(last.Size-9)) }
 
 		refused(t, flipped(), Options{Recovery: Paranoid}, ErrCorrupt)
 		require.Equal(t, LSN(5), l.viewOn(flipped()).LastLSN())

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestFailureIsLogged(t *testing.T) {
@@ -18,7 +19,7 @@ func TestFailureIsLogged(t *testing.T) {
 		var out lines
 		l, f := faultyLog(t, Options{Logger: out.logger()})
 		l.fill(3)
-		f.Set(vfs.Fault{Err: syscall.EIO, Match: on(vfs.Sync)})
+		f.Set(memfs.Fault{Err: syscall.EIO, Match: on(vfs.Sync)})
 		require.ErrorIs(t, second(l.Append([]byte("x"))), ErrUnknownOutcome)
 		require.ErrorIs(t, second(l.Append([]byte("x"))), ErrFailed)
 		require.Len(t, out.with("level=ERROR", "failed", filepath.FromSlash("path=log/0000000000000001.seg"), "durable=3", "written=4", "input/output error"), 1,
@@ -35,7 +36,7 @@ func TestStallIsLoggedOnce(t *testing.T) {
 			l, f := faultyLog(t, Options{Logger: out.logger()})
 			l.fill(3)
 			for round := 1; round <= 2; round++ {
-				f.Set(vfs.Fault{Sticky: true, Err: err, Match: func(c vfs.Call) bool { return c.Op == vfs.Create || c.Op == vfs.Allocate }})
+				f.Set(memfs.Fault{Sticky: true, Err: err, Match: func(c vfs.Call) bool { return c.Op == vfs.Create || c.Op == vfs.Allocate }})
 				for range 5 {
 					require.ErrorIs(t, second(l.Append(make([]byte, 2<<20))), err)
 					require.NoError(t, l.Sync()) // it writes nothing
@@ -58,9 +59,9 @@ func TestLogThatFailsWhileItLooksForSpaceLogsNoStall(t *testing.T) {
 		var out lines
 		l, f := faultyLog(t, Options{Logger: out.logger()})
 		l.fill(3)
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: on(vfs.Create)})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: on(vfs.Create)})
 		require.ErrorIs(t, second(l.Append(make([]byte, 2<<20))), ErrNoSpace)
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(vfs.Sync)})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(vfs.Sync)})
 		require.ErrorIs(t, second(l.Append(make([]byte, 2<<20))), ErrFailed)
 		require.Len(t, out.with("refused"), 1, "%s", out.String())
 	})
@@ -70,14 +71,14 @@ func TestLogThatFailsWhileItLooksForSpaceLogsNoStall(t *testing.T) {
 func TestHandlerMayAppendAboutAFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *testLog
-		f := vfs.NewFaulty(vfs.NewMem())
+		f := memfs.NewFaulty(memfs.NewMem())
 		l = open(t, Options{FS: f, Logger: slog.New(slog.NewTextHandler(writer(func(p []byte) {
 			if bytes.Contains(p, []byte("refused")) {
 				_, _ = l.AppendAsync(p)
 				_ = l.Err()
 			}
 		}), nil))}).fill(3)
-		f.Set(vfs.Fault{Err: syscall.ENOSPC, Match: on(vfs.Create)})
+		f.Set(memfs.Fault{Err: syscall.ENOSPC, Match: on(vfs.Create)})
 		require.ErrorIs(t, second(l.Append(make([]byte, 2<<20))), ErrNoSpace)
 	})
 }
@@ -89,7 +90,7 @@ func (w writer) Write(p []byte) (int, error) { w(p); return len(p), nil }
 // What a recovery changed is logged, and nothing of a log that was closed in order.
 func TestRecoveryIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := vfs.NewCrash(512)
+		c := memfs.NewCrash(512)
 		l := open(t, Options{FS: c, SegmentSize: small, Sync: SyncNone}).fillSegments(3)
 		l.truncateFront(l.Segments()[2].First)
 		l.fill(20)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -22,14 +22,14 @@ func TestLostFileOfAShortRunIsNoticed(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		left func(l *testLog) *vfs.Mem // what the run, and perhaps the next one, leave
+		left func(l *testLog) *memfs.Mem // what the run, and perhaps the next one, leave
 	}{
-		{"idle", func(l *testLog) *vfs.Mem { pass(time.Second); return l.memory().Clone() }},
-		{"killed, then idle", func(l *testLog) *vfs.Mem { l = l.killed(); pass(time.Second); return l.memory().Clone() }},
-		{"killed, then closed", func(l *testLog) *vfs.Mem { l = l.killed(); l.close(); return l.memory() }},
-		{"power loss, then idle", func(l *testLog) *vfs.Mem { l = powerLoss(l); pass(time.Second); return l.memory().Clone() }},
-		{"power loss, then closed", func(l *testLog) *vfs.Mem { l = powerLoss(l); l.close(); return l.memory() }},
-		{"disk full", func(l *testLog) *vfs.Mem { l.full(); l.close(); return l.memory() }},
+		{"idle", func(l *testLog) *memfs.Mem { pass(time.Second); return l.memory().Clone() }},
+		{"killed, then idle", func(l *testLog) *memfs.Mem { l = l.killed(); pass(time.Second); return l.memory().Clone() }},
+		{"killed, then closed", func(l *testLog) *memfs.Mem { l = l.killed(); l.close(); return l.memory() }},
+		{"power loss, then idle", func(l *testLog) *memfs.Mem { l = powerLoss(l); pass(time.Second); return l.memory().Clone() }},
+		{"power loss, then closed", func(l *testLog) *memfs.Mem { l = powerLoss(l); l.close(); return l.memory() }},
+		{"disk full", func(l *testLog) *memfs.Mem { l.full(); l.close(); return l.memory() }},
 	} {
 		for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 			t.Run(c.name, func(t *testing.T) {

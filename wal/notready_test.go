@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // A file that cannot be made is no full disk: the append has an error of its own, with the
@@ -42,7 +43,7 @@ func TestFileThatCannotBeMadeIsNotReady(t *testing.T) {
 				l, f := faultyLog(t, Options{Hooks: Hooks{NoSpace: func(err error) { full = err }}})
 				l.fill(3)
 				synctest.Wait()
-				f.Set(vfs.Fault{Sticky: true, Err: c.err, Match: on(c.op)})
+				f.Set(memfs.Fault{Sticky: true, Err: c.err, Match: on(c.op)})
 				large := make([]byte, 2<<20)
 				refused := func(err error) {
 					require.ErrorIs(t, err, c.is)
@@ -71,7 +72,7 @@ func TestFileThatCannotBeMadeIsNotReady(t *testing.T) {
 // cannot be opened while unread has an error.
 func oldSegmentUnread(t *testing.T, hooks Hooks) (l *testLog, unread *error, old LSN) {
 	unread = new(error)
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	w := open(t, Options{FS: mem, SegmentSize: small}).fillSegments(4)
 	old = w.Segments()[0].First + 2
 	w.close()
@@ -147,7 +148,7 @@ func TestTruncateBackIsOfTheLogInWhichItIsOrdered(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newGate(vfs.NewMem())
+				g := newGate(memfs.NewMem())
 				l := open(t, Options{FS: g, SegmentSize: small}).fill(500)
 				l.reopen()
 				synctest.Wait()
@@ -167,7 +168,7 @@ func TestTruncateBackIsOfTheLogInWhichItIsOrdered(t *testing.T) {
 // A TruncateFront may drop the segment that a truncation of the back, ordered since, ends.
 func TestTruncateBackIntoWhatATruncateFrontDrops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g, SegmentSize: small}).fillSegments(4)
 		synctest.Wait()
 		at := l.Segments()[2].First
@@ -195,7 +196,7 @@ func TestTruncationWithoutAFileLeavesTheActiveSegment(t *testing.T) {
 						var out lines
 						l, f := faultyLog(t, Options{Sync: policy, Logger: out.logger(), firstSegment: 64 << 10})
 						l.fill(10)
-						f.Set(vfs.Fault{Sticky: true, Err: errno, Match: on(vfs.Create)})
+						f.Set(memfs.Fault{Sticky: true, Err: errno, Match: on(vfs.Create)})
 						require.ErrorIs(t, truncate(l), errno)
 						require.NoError(t, l.Err())
 						l.fill(5)
@@ -216,10 +217,10 @@ func TestSyncOfAFailedLogTellsTheLossToo(t *testing.T) {
 		l, f := faultyLog(t, Options{})
 		l.fill(3)
 		synctest.Wait()
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Create || c.Op == vfs.Allocate }})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Create || c.Op == vfs.Allocate }})
 		require.NoError(t, second(l.AppendAsync(make([]byte, 2<<20))))
 		synctest.Wait()
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(vfs.Sync)})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: on(vfs.Sync)})
 		require.ErrorIs(t, l.TruncateFront(2), ErrFailed)
 		err := l.Sync()
 		require.ErrorIs(t, err, ErrFailed)
@@ -234,7 +235,7 @@ func TestLargeRecordForWhichTheFileCannotGrowIsNotReady(t *testing.T) {
 		l.fill(1)
 		require.NoError(t, l.Rotate())
 		synctest.Wait()
-		f.Set(vfs.Fault{Err: syscall.EIO, Match: on(vfs.Allocate)})
+		f.Set(memfs.Fault{Err: syscall.EIO, Match: on(vfs.Allocate)})
 		require.ErrorIs(t, second(l.Append(make([]byte, 2*small))), ErrNotReady)
 		l.fill(3).exact(1, 4)
 	})
@@ -243,7 +244,7 @@ func TestLargeRecordForWhichTheFileCannotGrowIsNotReady(t *testing.T) {
 // TestLogWithoutADescriptorGoesOn where it was, once others have given one back.
 func TestLogWithoutADescriptorGoesOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: vfs.NewPool(mem, 100), SegmentSize: small}).fill(3)
 		takeDescriptors(t, l, mem)
 		_, err := l.Append([]byte("refused"))
@@ -263,7 +264,7 @@ func TestLogWithoutADescriptorGoesOn(t *testing.T) {
 }
 
 // takeDescriptors leaves l no descriptor but that of its lock.
-func takeDescriptors(t *testing.T, l *testLog, mem *vfs.Mem) {
+func takeDescriptors(t *testing.T, l *testLog, mem *memfs.Mem) {
 	mem.SetOpen(2)
 	another, err := l.fs.Create("another")
 	require.NoError(t, err)
@@ -276,7 +277,7 @@ func takeDescriptors(t *testing.T, l *testLog, mem *vfs.Mem) {
 // when it begins that segment.
 func TestSegmentThatCannotBeOpenedIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: vfs.NewPool(mem, 100), SegmentSize: small})
 		l.want[1] = string(make([]byte, small/3))
 		l.append(l.want[1])

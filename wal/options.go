@@ -11,6 +11,7 @@ import (
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/supply"
@@ -59,7 +60,7 @@ type FS = vfs.FS
 
 // NewMemFS returns a new, empty file system in memory. A log on it works like any other, and is
 // gone when the process ends.
-func NewMemFS() FS { return vfs.NewMem() }
+func NewMemFS() FS { return memfs.NewMem() }
 
 // The defaults and the limits of [Options].
 const (

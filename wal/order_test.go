@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestResetTakesNoHarmFromATruncateFrontCalledBeforeIt(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(vfs.NewMem())
+			g := newGate(memfs.NewMem())
 			l := open(t, Options{FS: g, Sync: policy}).fill(60)
 			g.shut(t, on(vfs.Sync), nil)
 			begin(func() error { return second(l.Append([]byte("hangs in its sync"))) })
@@ -64,7 +65,7 @@ func TestSegmentsThatABusyLogDropsAreDeleted(t *testing.T) {
 // hangs: at some point ordering waits.
 func TestQueueIsBoundedInAppendsToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(1)
 		g.shut(t, on(vfs.Sync), nil)
 		begin(func() error { return second(l.Append([]byte("hangs in its sync"))) })
@@ -101,7 +102,7 @@ func TestLargeBatchesAndSmallAppendsStarveNobody(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					write := make(chan struct{})
-					l := open(t, Options{Sync: policy, SegmentSize: 64 << 20, FS: intercept(vfs.NewMem(), func(c vfs.Call) error {
+					l := open(t, Options{Sync: policy, SegmentSize: 64 << 20, FS: intercept(memfs.NewMem(), func(c vfs.Call) error {
 						if c.Op == vfs.WriteAt && c.Size >= 1000 && c.Off >= 4096 {
 							<-write // the write of a group ends when the test says so
 						}

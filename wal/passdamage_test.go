@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -25,7 +26,7 @@ import (
 // specimen is a sound log, and the places of its headers and frames.
 type specimen struct {
 	*testLog
-	mem    *vfs.Mem
+	mem    *memfs.Mem
 	last   LSN
 	paths  []string
 	pieces []piece
@@ -154,7 +155,7 @@ type outlook struct {
 	pieces       []piece
 }
 
-func (s *specimen) injure(in injury) (*vfs.Mem, outlook) {
+func (s *specimen) injure(in injury) (*memfs.Mem, outlook) {
 	mem, was := s.mem.Clone(), content(s.t, s.mem, in.path)
 	require.NoError(s.t, mem.Remove(in.path))
 	if in.bytes != nil {
@@ -283,7 +284,7 @@ func TestPassDamageCostsOnlyTheDamagedRecords(t *testing.T) {
 }
 
 // expect returns the last LSN and the outlook that a read-only log finds after an injury.
-func (s *specimen) expect(in injury) (*vfs.Mem, outlook, LSN) {
+func (s *specimen) expect(in injury) (*memfs.Mem, outlook, LSN) {
 	mem, o := s.injure(in)
 	v := s.viewOn(mem)
 	defer v.close()
@@ -295,7 +296,7 @@ func TestPassDamageSurvivesAPowerLossAtEachCall(t *testing.T) {
 	eachInjury(t, scale.Pick(t, 199, 13, 3, 1), func(s *specimen, in injury) {
 		mem, o, last := s.expect(in)
 		changes := on(vfs.WriteAt, vfs.Sync, vfs.SyncDir, vfs.Rename, vfs.Remove, vfs.Truncate)
-		fsys, moments := moment(vfs.NewCrashFrom(mem, 512), changes)
+		fsys, moments := moment(memfs.NewCrashFrom(mem, 512), changes)
 		s.on(fsys).close()
 		_, states := moments.taken()
 		for i, state := range states {
@@ -333,8 +334,8 @@ func TestPassDamagePassesNoReadError(t *testing.T) {
 	eachInjury(t, scale.Pick(t, 199, 7, 1, 1), func(s *specimen, in injury) {
 		mem, o, last := s.expect(in)
 		for at, hit := 0, true; hit; at++ {
-			faulty, opts := vfs.NewFaulty(mem.Clone()), s.opts
-			faulty.Set(vfs.Fault{Err: syscall.EIO, At: at, Match: readsBytes})
+			faulty, opts := memfs.NewFaulty(mem.Clone()), s.opts
+			faulty.Set(memfs.Fault{Err: syscall.EIO, At: at, Match: readsBytes})
 			opts.FS = faulty
 			l, err := Open("log", &opts)
 			hit = faulty.Hits() > 0
@@ -425,7 +426,7 @@ func TestPassDamageInACheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSpecimen(t, "wrw", Options{})
 		require.NoError(t, second(s.Checkpoint("copy")))
-		s.mem, s.paths, s.pieces = vfs.NewMem(), nil, nil
+		s.mem, s.paths, s.pieces = memfs.NewMem(), nil, nil
 		require.NoError(t, s.mem.Mkdir("log"))
 		for _, name := range list(t, s.fs, "copy") {
 			put(t, s.mem, "log/"+name, string(content(t, s.fs, "copy/"+name)))
@@ -504,7 +505,7 @@ func TestPassDamageRefuses(t *testing.T) {
 
 // TestPassDamageEndsWhereThePowerLossDoes has damage before segments that no sync has covered, so Open scans several.
 func TestPassDamageEndsWhereThePowerLossDoes(t *testing.T) {
-	fsys, moments := moment(vfs.NewCrash(512), onSegments(vfs.Sync))
+	fsys, moments := moment(memfs.NewCrash(512), onSegments(vfs.Sync))
 	bubble(t, Options{FS: fsys, Sync: SyncNone, SegmentSize: small, PassDamage: true}, func(t *testing.T, l *testLog) {
 		require.NoError(t, l.append("first", "second").Sync())
 		require.NoError(t, l.append("third").Sync())

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -26,7 +27,7 @@ type spoiled struct {
 const spoiledSegment, page = 512 << 10, 4096
 
 func newSpoiled(t testing.TB) *spoiled {
-	s := &spoiled{t: t, mem: vfs.NewMem()}
+	s := &spoiled{t: t, mem: memfs.NewMem()}
 	l, err := wal.Open("log", &wal.Options{FS: s.mem, Sync: wal.SyncNone, SegmentSize: spoiledSegment, FirstSegmentSize: spoiledSegment})
 	require.NoError(t, err)
 	var b wal.Batch

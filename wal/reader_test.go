@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -434,7 +435,7 @@ func TestReadersVerifyEveryRecord(t *testing.T) {
 func TestReadErrorIsNoDamage(t *testing.T) {
 	l, f := faultyLog(t, Options{})
 	l.fill(5)
-	f.Set(vfs.Fault{Match: on(vfs.ReadAt), Sticky: true})
+	f.Set(memfs.Fault{Match: on(vfs.ReadAt), Sticky: true})
 	_, err := l.Read(3, nil)
 	require.NotErrorIs(t, err, ErrCorrupt)
 	require.ErrorContains(t, err, "input/output error")
@@ -541,7 +542,7 @@ func TestReadersBesideWritersAndTruncations(t *testing.T) {
 // The truncation comes between the look at what is visible and the read of it.
 func TestReaderAtItsLimitMeetsATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g, SegmentSize: small}).fillSegments(4).reopen()
 		l.life++
 		r := l.readerAt(30)
@@ -560,7 +561,7 @@ func TestReaderAtItsLimitMeetsATruncation(t *testing.T) {
 // The truncation comes while the record is being read.
 func TestReaderGivesOutNothingOfAnotherHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(100).reopen()
 		r := l.readerAt(50)
 		g.shut(t, theFirst(on(vfs.ReadAt)), nil)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
 
@@ -64,7 +65,7 @@ func TestReadOnlyOnTheDisk(t *testing.T) {
 
 func TestReadOnlyChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		trace := vfs.NewTrace(vfs.NewMem())
+		trace := memfs.NewTrace(memfs.NewMem())
 		l := open(t, Options{FS: trace, SegmentSize: small}).fillSegments(3)
 		pass(time.Second)
 		synctest.Wait()
@@ -102,7 +103,7 @@ func TestReadOnlyOfATornLogChangesNothing(t *testing.T) {
 }
 
 func TestReadOnlyWithoutALog(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	_, err := Open("log", &Options{FS: mem, ReadOnly: true})
 	require.ErrorIs(t, err, fs.ErrNotExist)
 	require.ErrorContains(t, err, "log")

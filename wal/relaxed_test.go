@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // relaxedPolicies are those under which an append waits for the operating system alone.
@@ -24,7 +25,7 @@ func eachRelaxed(t *testing.T, took time.Duration, f func(t *testing.T, l *testL
 	t.Helper()
 	for name, policy := range relaxedPolicies {
 		t.Run(name, func(t *testing.T) {
-			disk := slow(vfs.NewMem(), onSegments(vfs.Sync), took)
+			disk := slow(memfs.NewMem(), onSegments(vfs.Sync), took)
 			bubble(t, Options{FS: disk, Sync: policy, SegmentSize: small}, f)
 		})
 	}
@@ -83,7 +84,7 @@ func TestSyncThatFailsBesideTheLeaderEndsTheLog(t *testing.T) {
 	for name, policy := range relaxedPolicies {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newGate(vfs.NewMem())
+				g := newGate(memfs.NewMem())
 				l := open(t, Options{FS: g, Sync: policy}).fill(1)
 				require.NoError(t, l.Sync())
 				g.shut(t, onSegments(vfs.Sync), syscall.EIO)
@@ -110,7 +111,7 @@ func TestSyncThatFailsBesideTheLeaderEndsTheLog(t *testing.T) {
 func TestSyncThatFailsAndThatNobodyAwaitsEndsTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, faulty := faultyLog(t, Options{Sync: SyncInterval})
-		faulty.Set(vfs.Fault{Match: onSegments(vfs.Sync)})
+		faulty.Set(memfs.Fault{Match: onSegments(vfs.Sync)})
 		l.fill(1)
 		pass(time.Second)
 		require.ErrorIs(t, l.Err(), ErrFailed)
@@ -155,7 +156,7 @@ func TestAppendsWaitForNoTruncateFrontAndNoRotate(t *testing.T) {
 	} {
 		for _, policy := range relaxedPolicies {
 			t.Run(name, func(t *testing.T) {
-				bubble(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync, vfs.SyncDir), time.Minute), Sync: policy}, func(t *testing.T, l *testLog) {
+				bubble(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync, vfs.SyncDir), time.Minute), Sync: policy}, func(t *testing.T, l *testLog) {
 					l.fill(5)
 					done := make(chan error, 1)
 					began := time.Now()
@@ -195,7 +196,7 @@ func (l *testLog) steady(n int, every time.Duration) {
 
 func TestAppendsDoNotWaitForTheNextFile(t *testing.T) {
 	for _, policy := range relaxedPolicies {
-		opts := Options{FS: slow(vfs.NewMem(), on(vfs.Sync, vfs.SyncDir), 300*time.Millisecond), Sync: policy, SegmentSize: 1 << 20, firstSegment: 16 << 10}
+		opts := Options{FS: slow(memfs.NewMem(), on(vfs.Sync, vfs.SyncDir), 300*time.Millisecond), Sync: policy, SegmentSize: 1 << 20, firstSegment: 16 << 10}
 		bubble(t, opts, func(t *testing.T, l *testLog) {
 			l.fill(1) // waits for the first file
 			l.steady(8000, time.Millisecond)
@@ -244,7 +245,7 @@ func TestTruncateFrontThatWaitsForASyncIsServed(t *testing.T) {
 func TestTruncateFrontFailsWithTheSyncThatItWaitsFor(t *testing.T) {
 	for _, policy := range relaxedPolicies {
 		synctest.Test(t, func(t *testing.T) {
-			g := newGate(vfs.NewMem())
+			g := newGate(memfs.NewMem())
 			l := open(t, Options{FS: g, Sync: policy}).fill(5)
 			synctest.Wait()
 			g.shut(t, onSegments(vfs.Sync), syscall.EIO)
@@ -261,7 +262,7 @@ func TestTruncateFrontFailsWithTheSyncThatItWaitsFor(t *testing.T) {
 func TestWaitWithAContextThatNobodyLeadsForIsServed(t *testing.T) {
 	for name, policy := range map[string]SyncPolicy{"SyncAlways": SyncAlways, "SyncInterval": SyncInterval, "SyncNone": SyncNone} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, Options{FS: slow(vfs.NewMem(), on(vfs.Sync), time.Millisecond), Sync: policy}, func(t *testing.T, l *testLog) {
+			bubble(t, Options{FS: slow(memfs.NewMem(), on(vfs.Sync), time.Millisecond), Sync: policy}, func(t *testing.T, l *testLog) {
 				within, cancel := context.WithTimeout(ctx, time.Minute)
 				defer cancel()
 				l.fill(1)
@@ -280,7 +281,7 @@ func TestWaitWithAContextThatNobodyLeadsForIsServed(t *testing.T) {
 
 func TestPowerLossAheadOfTheSyncsLeavesAPrefix(t *testing.T) {
 	for _, policy := range relaxedPolicies {
-		fsys, m := moment(vfs.NewCrash(512), func(c vfs.Call) bool { return c.Op.Mutates() })
+		fsys, m := moment(memfs.NewCrash(512), func(c vfs.Call) bool { return c.Op.Mutates() })
 		g := newGate(fsys)
 		l := open(t, Options{Sync: policy, SegmentSize: small, FS: g}).fill(3)
 		require.NoError(t, l.Sync())
@@ -343,8 +344,8 @@ func BenchmarkAppendBesideSlowSyncs(b *testing.B) {
 // none, is at it. A second one would stay open, and in the directory.
 func TestOneSegmentIsMadeAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		faulty := vfs.NewFaulty(vfs.NewMem())
-		faulty.Set(vfs.Fault{At: -1, Match: on(vfs.Allocate)})
+		faulty := memfs.NewFaulty(memfs.NewMem())
+		faulty.Set(memfs.Fault{At: -1, Match: on(vfs.Allocate)})
 		l := open(t, Options{FS: slow(faulty, on(vfs.Allocate), time.Millisecond), Sync: SyncNone})
 		leader := begin(l.prepare)
 		l.makeNow()
@@ -357,7 +358,7 @@ func TestOneSegmentIsMadeAtATime(t *testing.T) {
 // of space and its sync. A segment that grew may then be larger than it was made.
 func TestCutOfASegmentThatGrewIsMadeDurable(t *testing.T) {
 	for _, appends := range []int{2, 10} { // the second grows
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		var full, cut atomic.Bool
 		disk := vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			switch first := filepath.Base(c.Name) == filepath.Base(segment1); {
@@ -382,7 +383,7 @@ func TestCutOfASegmentThatGrewIsMadeDurable(t *testing.T) {
 		full.Store(true)
 		require.Error(t, second(l.Append(make([]byte, 1000))))
 		_ = l.Close()
-		trace := vfs.NewTrace(mem)
+		trace := memfs.NewTrace(mem)
 		open(t, Options{FS: trace}).close()
 		require.Contains(t, trace.Take(), "sync 0000000000000001.seg")
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/internal/supply"
 )
 
@@ -18,7 +19,7 @@ const kib, mib = 1 << 10, 1 << 20
 
 // kindsOfLog runs f in a bubble for each way in which a log makes its segments. Its disk has that
 // many bytes (0: no limit), and lets the log reuse files.
-func kindsOfLog(t *testing.T, bytes int64, f func(t *testing.T, disk *vfs.Mem, o Options)) {
+func kindsOfLog(t *testing.T, bytes int64, f func(t *testing.T, disk *memfs.Mem, o Options)) {
 	for name, o := range map[string]Options{"durable": {}, "ready": {KeepReady: true}, "relaxed": {Sync: SyncNone}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -30,8 +31,8 @@ func kindsOfLog(t *testing.T, bytes int64, f func(t *testing.T, disk *vfs.Mem, o
 	}
 }
 
-func diskOf(bytes int64) *vfs.Mem {
-	disk := vfs.NewMem()
+func diskOf(bytes int64) *memfs.Mem {
+	disk := memfs.NewMem()
 	disk.UseZeros()
 	disk.SetLimit(bytes)
 	return disk
@@ -54,7 +55,7 @@ func (l *testLog) dropAll() {
 }
 
 // unused returns the bytes of disk that the segments of l have not written.
-func (l *testLog) unused(disk *vfs.Mem) int64 {
+func (l *testLog) unused(disk *memfs.Mem) int64 {
 	synctest.Wait()
 	bytes := disk.Used()
 	for _, s := range l.Segments() {
@@ -63,7 +64,7 @@ func (l *testLog) unused(disk *vfs.Mem) int64 {
 	return bytes
 }
 
-func freeOn(t *testing.T, disk *vfs.Mem) int64 {
+func freeOn(t *testing.T, disk *memfs.Mem) int64 {
 	synctest.Wait()
 	space, err := vfs.SpaceOf(disk, "log")
 	require.NoError(t, err)
@@ -72,7 +73,7 @@ func freeOn(t *testing.T, disk *vfs.Mem) int64 {
 
 // An engine needs the rest of the disk for its snapshot. Without one it cannot truncate.
 func TestLogReservesAQuarterOfTheFreeSpace(t *testing.T) {
-	kindsOfLog(t, 6*mib, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, 6*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
 		l := open(t, o)
 		for range 3 {
 			for range 12 {
@@ -86,7 +87,7 @@ func TestLogReservesAQuarterOfTheFreeSpace(t *testing.T) {
 }
 
 func TestManySmallLogsShareADisk(t *testing.T) {
-	kindsOfLog(t, 32*mib, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, 32*mib, func(t *testing.T, disk *memfs.Mem, o Options) {
 		const logs = 12
 		for i := range logs {
 			openAt(t, fmt.Sprint("log", i), o).write(48 * kib)
@@ -97,7 +98,7 @@ func TestManySmallLogsShareADisk(t *testing.T) {
 
 // The disk has no limit. A queue drops its records as soon as it has written them.
 func TestSegmentsFollowTheLiveData(t *testing.T) {
-	kindsOfLog(t, 0, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, 0, func(t *testing.T, disk *memfs.Mem, o Options) {
 		o.FirstSegmentSize = 32 * kib
 		l := open(t, o)
 		l.write(mib)
@@ -206,7 +207,7 @@ func TestFirstSegmentSizeAndNoZeros(t *testing.T) {
 
 func TestRecordsLeaveSpaceFree(t *testing.T) {
 	const keep, room = 256 * kib, 512 * kib
-	kindsOfLog(t, keep+room, func(t *testing.T, disk *vfs.Mem, o Options) {
+	kindsOfLog(t, keep+room, func(t *testing.T, disk *memfs.Mem, o Options) {
 		var logged lines
 		o.KeepFree, o.Logger = keep, logged.logger()
 		l := open(t, o)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -648,7 +649,7 @@ func TestReadOnlyLogForgetsALogThatWasThereForAMoment(t *testing.T) {
 // TestReadOnlyLogReadsACopyInItsPlace when it has closed its files, as they were idle.
 func TestReadOnlyLogReadsACopyInItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{FS: vfs.NewPool(vfs.NewMem(), 100), SegmentSize: small}).fillSegments(9)
+		l := open(t, Options{FS: vfs.NewPool(memfs.NewMem(), 100), SegmentSize: small}).fillSegments(9)
 		last := l.LastLSN()
 		l.close()
 		v := l.view().is(1, last)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -66,7 +67,7 @@ func (l *testLog) spares() []string {
 // after a while.
 func TestFilesAreUsedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		trace := vfs.NewTrace(vfs.NewMem())
+		trace := memfs.NewTrace(memfs.NewMem())
 		o := reusing
 		o.FS = trace
 		l := open(t, o).turnOver(5)
@@ -199,7 +200,7 @@ func TestReaderIsNotGivenWhatAFileHasNow(t *testing.T) {
 // TestFileThatIsReadIsNotSetAside: it is removed, as others are. A slow reader delays nobody.
 func TestFileThatIsReadIsNotSetAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g, SegmentSize: reusing.SegmentSize}).fillSegments(3)
 		synctest.Wait()
 		g.shut(t, theFirst(onFile(vfs.ReadAt, segment1)), nil)
@@ -426,7 +427,7 @@ func TestSegmentsInFilesThatAreUsedAgainAreNoLarger(t *testing.T) {
 func TestFileThatFailedIsNotSetAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, faulty := faultyLog(t, reusing)
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: onSegments(vfs.Truncate)})
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: onSegments(vfs.Truncate)})
 		l.turnOver(4)
 		require.Empty(t, l.spares())
 		require.Zero(t, l.reused())
@@ -456,7 +457,7 @@ func TestFileThatCannotBeUsedAgainIsReplaced(t *testing.T) {
 		t.Run(what, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, faulty := faultyLog(t, reusing)
-				faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EACCES, Match: fails})
+				faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EACCES, Match: fails})
 				l.turnOver(8)
 				require.NoError(t, l.Rotate()) // which waits for the next segment
 				require.NotZero(t, faulty.Hits())

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -19,7 +19,7 @@ func TestDamagedTruncationIsNotUndoneAfterAPowerLoss(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-				disk := vfs.NewCrash(512)
+				disk := memfs.NewCrash(512)
 				// The clock of a bubble stands still, so no timer syncs FRONT before the power loss.
 				bubble(t, Options{FS: disk, Sync: policy}, func(t *testing.T, l *testLog) {
 					l.fill(30)

@@ -12,19 +12,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
 // What a policy promises: when Append returns, and what a crash takes.
 
 func TestSyncAlwaysReturnsAfterTheSync(t *testing.T) {
-	l := open(t, Options{FS: vfs.NewCrash(512)}).fill(3)
+	l := open(t, Options{FS: memfs.NewCrash(512)}).fill(3)
 	require.Equal(t, LSN(3), l.DurableLSN())
 	l.crashed().is(1, 3)
 }
 
 func TestSyncIntervalReturnsAfterTheWrite(t *testing.T) {
-	bubble(t, Options{FS: vfs.NewCrash(512), Sync: SyncInterval, SyncEvery: time.Second}, func(t *testing.T, l *testLog) {
+	bubble(t, Options{FS: memfs.NewCrash(512), Sync: SyncInterval, SyncEvery: time.Second}, func(t *testing.T, l *testLog) {
 		l.fill(3)
 		require.Zero(t, l.DurableLSN())
 		require.Equal(t, LSN(3), l.LastLSN())
@@ -38,7 +39,7 @@ func TestSyncIntervalReturnsAfterTheWrite(t *testing.T) {
 }
 
 func TestSyncNoneNeverSyncsByItself(t *testing.T) {
-	bubble(t, Options{FS: vfs.NewCrash(512), Sync: SyncNone}, func(t *testing.T, l *testLog) {
+	bubble(t, Options{FS: memfs.NewCrash(512), Sync: SyncNone}, func(t *testing.T, l *testLog) {
 		l.fill(3)
 		pass(time.Hour)
 		require.Equal(t, LSN(3), l.LastLSN())
@@ -51,7 +52,7 @@ func TestSyncNoneNeverSyncsByItself(t *testing.T) {
 }
 
 func TestSyncNoneKeepsWhatARotationSynced(t *testing.T) {
-	l := open(t, Options{FS: vfs.NewCrash(512), Sync: SyncNone}).fill(3)
+	l := open(t, Options{FS: memfs.NewCrash(512), Sync: SyncNone}).fill(3)
 	require.NoError(t, l.Rotate())
 	require.Equal(t, LSN(3), l.DurableLSN())
 	l.fill(2)
@@ -67,7 +68,7 @@ func TestEveryPolicySurvivesAKilledProcess(t *testing.T) {
 
 func TestWaitIsDurableUnderEveryPolicy(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-		l := open(t, Options{FS: vfs.NewCrash(512), Sync: policy})
+		l := open(t, Options{FS: memfs.NewCrash(512), Sync: policy})
 		l.want[1] = "a"
 		p := l.async("a")
 		require.NoError(t, p.Wait(ctx))
@@ -123,7 +124,7 @@ func TestAsyncIsSyncedWithinSyncEvery(t *testing.T) {
 
 func TestAsyncWaitsOnlyWhileTheBufferIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g})
 		g.shut(t, onFile(vfs.Sync, segment1), nil)
 		leads := l.async("a")
@@ -182,7 +183,7 @@ func TestReadersSeeOnlyWhatIsVisible(t *testing.T) {
 func TestReadersNeverSeeWhatAFailedSyncTakesBack(t *testing.T) {
 	l, f := faultyLog(t, Options{})
 	l.fill(2)
-	f.Set(vfs.Fault{Match: on(vfs.Sync)})
+	f.Set(memfs.Fault{Match: on(vfs.Sync)})
 	require.ErrorIs(t, second(l.Append([]byte("lost"))), ErrUnknownOutcome)
 	l.is(1, 2)
 }
@@ -324,7 +325,7 @@ func TestTruncationsAreOrderedBehindAsyncAppends(t *testing.T) {
 
 func TestTruncationsAreDurableOnReturn(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncNone} {
-		l := open(t, Options{FS: vfs.NewCrash(512), Sync: policy, SegmentSize: small}).fill(200)
+		l := open(t, Options{FS: memfs.NewCrash(512), Sync: policy, SegmentSize: small}).fill(200)
 		require.NoError(t, l.Sync())
 		l.truncateBack(150)
 		l.crashed().is(1, 150)
@@ -341,7 +342,7 @@ func TestTruncationsAreDurableOnReturn(t *testing.T) {
 
 func TestCloseMakesEverythingOrderedDurable(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-		bubble(t, Options{FS: vfs.NewCrash(512), Sync: policy}, func(t *testing.T, l *testLog) {
+		bubble(t, Options{FS: memfs.NewCrash(512), Sync: policy}, func(t *testing.T, l *testLog) {
 			var last Pending
 			for range 10 {
 				last = l.async("x")
@@ -460,7 +461,7 @@ func TestFailedLogGoesOnReading(t *testing.T) {
 	l, f := faultyLog(t, Options{SegmentSize: small})
 	l.fill(200)
 	active := l.Segments()[len(l.Segments())-1].Path // what is done in the background does not meet it
-	f.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Name == active }})
+	f.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.WriteAt && c.Name == active }})
 	_, err := l.Append([]byte("x"))
 	require.ErrorIs(t, err, ErrUnknownOutcome)
 	require.ErrorIs(t, err, syscall.EIO)
@@ -484,7 +485,7 @@ func TestFollowerIsWokenByAFailure(t *testing.T) {
 		got := make(chan error)
 		go func() { got <- second(collect(l.Follow(ctx, 1))) }()
 		synctest.Wait()
-		f.Set(vfs.Fault{Match: on(vfs.Sync)})
+		f.Set(memfs.Fault{Match: on(vfs.Sync)})
 		require.ErrorIs(t, second(l.Append([]byte("x"))), ErrUnknownOutcome)
 		require.ErrorIs(t, <-got, ErrFailed)
 	})
@@ -495,7 +496,7 @@ func TestFollowerIsWokenByAFailure(t *testing.T) {
 func TestFailedLogOrdersNothing(t *testing.T) {
 	l, f := faultyLog(t, Options{})
 	l.fill(2)
-	f.Set(vfs.Fault{Match: onFile(vfs.Sync, segment1)})
+	f.Set(memfs.Fault{Match: onFile(vfs.Sync, segment1)})
 	require.ErrorIs(t, second(l.Append([]byte("lost"))), ErrUnknownOutcome)
 	for range 3 {
 		require.ErrorIs(t, second(l.AppendAsync([]byte("late"))), ErrFailed)

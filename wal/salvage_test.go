@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -255,9 +256,9 @@ func TestFailedPointInTimeRecoveryDeletesNothing(t *testing.T) {
 	l.close()
 	change(t, l.fs, segment1, segment.HeaderSize, "rotten")
 	l.opts.Recovery, l.opts.ReuseLSNs = PointInTime, true
-	faulty.Set(vfs.Fault{Match: onSegments(vfs.Rename)})
+	faulty.Set(memfs.Fault{Match: onSegments(vfs.Rename)})
 	require.Error(t, second(Open(l.dir, &l.opts)))
-	faulty.Set(vfs.Fault{At: -1})
+	faulty.Set(memfs.Fault{At: -1})
 	l.openAgain()
 	require.Len(t, l.Recovery().Quarantined, before)
 	require.Empty(t, l.Recovery().Removed)
@@ -344,8 +345,8 @@ func TestPointInTimeIsStrictWhereNothingIsDamaged(t *testing.T) {
 	for _, mode := range []RecoveryMode{Strict, PointInTime} {
 		for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EMFILE, syscall.EACCES, syscall.EIO} {
 			l := open(t, Options{}).fill(5)
-			f := vfs.NewFaulty(l.memory().Clone())
-			f.Set(vfs.Fault{Sticky: true, Err: errno, Match: on(vfs.Create)})
+			f := memfs.NewFaulty(l.memory().Clone())
+			f.Set(memfs.Fault{Sticky: true, Err: errno, Match: on(vfs.Create)})
 			l.opts.Recovery = mode
 			k := l.on(f)
 			require.Equal(t, LSN(5), k.LastLSN())

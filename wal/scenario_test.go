@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -24,7 +25,7 @@ import (
 // Torn or damaged.
 
 func TestNoSegmentBeginsBeforeTheOneBeforeItIsDurable(t *testing.T) {
-	fsys, m := moment(vfs.NewCrash(512), func(c vfs.Call) bool {
+	fsys, m := moment(memfs.NewCrash(512), func(c vfs.Call) bool {
 		return onSegments(vfs.WriteAt)(c) && c.Off == segment.HeaderSize
 	})
 	l := open(t, Options{FS: fsys, SegmentSize: small})
@@ -51,7 +52,7 @@ func TestFailedSyncLeavesNoSeal(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			var failing atomic.Bool
 			l := open(t, Options{Sync: SyncNone, SegmentSize: small, FS: intercept(disk, func(c vfs.Call) error {
 				if failing.Load() && onFile(vfs.Sync, segment1)(c) { // the pages are clean now, and not on the disk
@@ -72,7 +73,7 @@ func TestFailedSyncLeavesNoSeal(t *testing.T) {
 
 func TestTornWriteSparesTheDurableRecordsOfItsSector(t *testing.T) {
 	for _, unit := range []int{512, 4096} {
-		fsys, m := moment(vfs.NewCrash(unit), onFile(vfs.Sync, segment1))
+		fsys, m := moment(memfs.NewCrash(unit), onFile(vfs.Sync, segment1))
 		l := open(t, Options{FS: fsys, SegmentSize: small}).fill(6)
 		_, states := m.taken()
 		l.each(states[5], func(k *testLog) {
@@ -101,10 +102,10 @@ func TestGroupThatWasCutInItsMiddleIsNoDamageLater(t *testing.T) {
 
 func TestBatchOfWhichAPartWasWrittenIsNotThere(t *testing.T) {
 	for short := 0; short < 3000; short += 250 {
-		mem := vfs.NewMem()
-		f := vfs.NewFaulty(mem)
+		mem := memfs.NewMem()
+		f := memfs.NewFaulty(mem)
 		l := open(t, Options{FS: f, Sync: SyncNone}).fill(3)
-		f.Set(vfs.Fault{Match: onFile(vfs.WriteAt, segment1), Short: short})
+		f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment1), Short: short})
 		_, err := l.AppendBatch(newBatch(strings.Repeat("a", 1000), strings.Repeat("b", 1000), strings.Repeat("c", 1000)))
 		require.ErrorIs(t, err, ErrUnknownOutcome)
 		l.is(1, 3)
@@ -149,7 +150,7 @@ func TestDamagedTruncationIsNotUndone(t *testing.T) {
 }
 
 func TestResetDownwardsHoldsBeforeFrontSaysSo(t *testing.T) {
-	fsys, m := moment(vfs.NewCrash(512), onFile(vfs.WriteAt, frontFile))
+	fsys, m := moment(memfs.NewCrash(512), onFile(vfs.WriteAt, frontFile))
 	l := open(t, Options{FS: fsys, FirstLSN: 500}).fill(10)
 	l.truncateFront(505)
 	_, before := m.taken()
@@ -170,7 +171,7 @@ func TestEmptyLogKnowsItsNextLSN(t *testing.T) {
 }
 
 func TestTruncateFrontMakesDurableWhatIsBefore(t *testing.T) {
-	l := open(t, Options{FS: vfs.NewCrash(512), Sync: SyncNone, SegmentSize: small}).fill(120)
+	l := open(t, Options{FS: memfs.NewCrash(512), Sync: SyncNone, SegmentSize: small}).fill(120)
 	l.truncateFront(110)
 	l.crashed().is(110, 120)
 	l.fill(5)
@@ -180,7 +181,7 @@ func TestTruncateFrontMakesDurableWhatIsBefore(t *testing.T) {
 
 func TestNothingIsRemovedBeforeFrontSaysSo(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval, SyncNone} {
-		fsys, m := moment(vfs.NewCrash(512), func(c vfs.Call) bool {
+		fsys, m := moment(memfs.NewCrash(512), func(c vfs.Call) bool {
 			return (c.Op == vfs.Remove || c.Op == vfs.Rename) && filepath.Ext(c.Name) == segment.Ext
 		})
 		l := open(t, Options{FS: fsys, SegmentSize: small, Sync: policy}).fillSegments(5)
@@ -198,7 +199,7 @@ func TestNothingIsRemovedBeforeFrontSaysSo(t *testing.T) {
 }
 
 func TestTornOpeningGroupLeavesTheMetaBefore(t *testing.T) {
-	fsys, m := moment(vfs.NewCrash(512), onFile(vfs.Sync, segment2))
+	fsys, m := moment(memfs.NewCrash(512), onFile(vfs.Sync, segment2))
 	l := open(t, Options{FS: fsys, SegmentSize: small}).fill(3)
 	l.setMeta("old")
 	require.NoError(t, second(l.AppendBatch(func() *Batch { b := newBatch(half); b.SetMeta([]byte("new")); return b }())))
@@ -212,7 +213,7 @@ func TestTornOpeningGroupLeavesTheMetaBefore(t *testing.T) {
 // No space.
 
 func TestGroupsWrittenBeforeTheOneWithoutSpaceAreKept(t *testing.T) {
-	c := vfs.NewCrash(512)
+	c := memfs.NewCrash(512)
 	bubble(t, Options{FS: c, SegmentSize: small}, func(t *testing.T, l *testLog) {
 		l.fill(1)
 		c.SetLimit(c.Used())
@@ -231,10 +232,10 @@ func TestGroupsWrittenBeforeTheOneWithoutSpaceAreKept(t *testing.T) {
 }
 
 func TestCutMakesDurableWhatIsBeforeIt(t *testing.T) {
-	c := vfs.NewCrash(512)
-	f := vfs.NewFaulty(c)
+	c := memfs.NewCrash(512)
+	f := memfs.NewFaulty(c)
 	l := open(t, Options{FS: f, Sync: SyncNone}).fill(2)
-	f.Set(vfs.Fault{Match: onFile(vfs.WriteAt, segment1), Err: syscall.ENOSPC, Short: 30})
+	f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment1), Err: syscall.ENOSPC, Short: 30})
 	require.ErrorIs(t, second(l.Append([]byte("x"))), ErrNoSpace)
 	require.Equal(t, LSN(2), l.DurableLSN())
 	l.each(c.State(), func(k *testLog) { k.is(1, 2) })
@@ -243,7 +244,7 @@ func TestCutMakesDurableWhatIsBeforeIt(t *testing.T) {
 func TestOpeningGroupWithoutSpaceLeavesAGapOfIDs(t *testing.T) {
 	l, f := faultyLog(t, Options{SegmentSize: small})
 	l.fill(1)
-	f.Set(vfs.Fault{Match: onFile(vfs.WriteAt, segment2), Err: syscall.ENOSPC, Short: 30})
+	f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment2), Err: syscall.ENOSPC, Short: 30})
 	require.ErrorIs(t, second(l.Append(make([]byte, small))), ErrNoSpace)
 	l.is(1, 1).fill(2)
 	segments := l.Segments()
@@ -254,7 +255,7 @@ func TestOpeningGroupWithoutSpaceLeavesAGapOfIDs(t *testing.T) {
 
 func TestFailedSyncOfACutIsPoison(t *testing.T) {
 	full := false
-	l := open(t, Options{FS: vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+	l := open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		switch {
 		case full && onFile(vfs.WriteAt, segment1)(c):
 			n, _ := do(70)
@@ -275,7 +276,7 @@ func TestFailedSyncOfACutIsPoison(t *testing.T) {
 // Which file is what.
 
 func TestSealIsWrittenBehindTheDurableOpeningOfTheNext(t *testing.T) {
-	fsys, m := moment(vfs.NewCrash(512), onFile(vfs.WriteAt, segment1))
+	fsys, m := moment(memfs.NewCrash(512), onFile(vfs.WriteAt, segment1))
 	l := open(t, Options{FS: fsys, SegmentSize: small}).fillSegments(2)
 	l.close()
 	_, states := m.taken()
@@ -290,14 +291,14 @@ func TestSealIsWrittenBehindTheDurableOpeningOfTheNext(t *testing.T) {
 
 func TestOpenAppendsToNoFileOfAnEarlierRun(t *testing.T) {
 	for _, killed := range []bool{false, true} {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{FS: mem}).fill(3)
 		image := mem.Clone()
 		if !killed {
 			l.close()
 			image = mem
 		}
-		trace := vfs.NewTrace(image)
+		trace := memfs.NewTrace(image)
 		k := l.on(trace)
 		trace.Take()
 		k.fill(3).close()
@@ -341,7 +342,7 @@ func TestWhatARecoveryHandedOutIsProved(t *testing.T) {
 }
 
 func TestOneDescriptorFromCreationToSeal(t *testing.T) {
-	trace := vfs.NewTrace(vfs.NewMem())
+	trace := memfs.NewTrace(memfs.NewMem())
 	trace.Also(vfs.Open)
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, Options{FS: trace, SegmentSize: small}).fillSegments(4)
@@ -371,7 +372,7 @@ func TestDataHandedOutIsNoViewOfTheFile(t *testing.T) {
 // A log that is made.
 
 func TestCrashWhileALogIsMadeLeavesOneOrNone(t *testing.T) {
-	c := vfs.NewCrash(512)
+	c := memfs.NewCrash(512)
 	fsys, m := moment(c, func(c vfs.Call) bool { return c.Op.Mutates() })
 	l := openAt(t, "a/b/log", Options{FS: fsys, SegmentSize: small}).fill(1)
 	l.each(c.State(), func(k *testLog) { k.is(1, 1) })
@@ -396,12 +397,12 @@ func TestSegmentsWithoutFrontAreNoNewLog(t *testing.T) {
 // rawLog is a log whose segments the test writes.
 type rawLog struct {
 	t  *testing.T
-	fs *vfs.Mem
+	fs *memfs.Mem
 }
 
 func newRawLog(t *testing.T) *rawLog {
 	t.Helper()
-	r := &rawLog{t, vfs.NewMem()}
+	r := &rawLog{t, memfs.NewMem()}
 	require.NoError(t, r.fs.Mkdir("log"))
 	require.NoError(t, segment.CreateFront(r.fs, "log", frontFile, segment.Front{Log: segment.LogID{1}, First: 1, Oldest: 1}))
 	return r
@@ -516,9 +517,9 @@ func TestRewrittenSegmentIsOfANewerVersion(t *testing.T) {
 // TestLogThatADeadProcessMadeIsDurableOnceItIsOpen: a process made FRONT, and
 // died before its name was durable.
 func TestLogThatADeadProcessMadeIsDurableOnceItIsOpen(t *testing.T) {
-	c := vfs.NewCrash(512)
-	f := vfs.NewFaulty(c)
-	f.Set(vfs.Fault{Match: onFile(vfs.SyncDir, "log")})
+	c := memfs.NewCrash(512)
+	f := memfs.NewFaulty(c)
+	f.Set(memfs.Fault{Match: onFile(vfs.SyncDir, "log")})
 	require.ErrorIs(t, second(Open("log", &Options{FS: f, FirstLSN: 500})), syscall.EIO)
 	l := open(t, Options{FS: c, FirstLSN: 7}).is(500, 499)
 	l.opts.MustExist = true
@@ -528,10 +529,10 @@ func TestLogThatADeadProcessMadeIsDurableOnceItIsOpen(t *testing.T) {
 // TestOpeningGroupWithoutSpaceIsGoneForGood: all of it may have reached the disk, and the
 // append returned that it is not in the log.
 func TestOpeningGroupWithoutSpaceIsGoneForGood(t *testing.T) {
-	c := vfs.NewCrash(512)
-	f := vfs.NewFaulty(c)
+	c := memfs.NewCrash(512)
+	f := memfs.NewFaulty(c)
 	l := open(t, Options{FS: f, SegmentSize: small}).fill(3)
-	f.Set(vfs.Fault{Match: onFile(vfs.WriteAt, segment2), Err: syscall.ENOSPC, At: 1, After: true})
+	f.Set(memfs.Fault{Match: onFile(vfs.WriteAt, segment2), Err: syscall.ENOSPC, At: 1, After: true})
 	b := newBatch("never there")
 	b.TruncateBack(1)
 	require.ErrorIs(t, second(l.AppendBatch(b)), ErrNoSpace)
@@ -542,7 +543,7 @@ func TestOpeningGroupWithoutSpaceIsGoneForGood(t *testing.T) {
 // TestDirectoryThatADeadProcessMadeIsDurableOnceTheLogIsOpen: a process made it, and
 // died before its name was durable.
 func TestDirectoryThatADeadProcessMadeIsDurableOnceTheLogIsOpen(t *testing.T) {
-	c := vfs.NewCrash(512)
+	c := memfs.NewCrash(512)
 	require.NoError(t, c.Mkdir("a"))
 	require.NoError(t, c.Mkdir("a/log"))
 	l := openAt(t, "a/log", Options{FS: c, SegmentSize: small}).fill(1)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -170,7 +171,7 @@ func TestScrubFindsAMissingFile(t *testing.T) {
 // TestScrubOfAGroupThatACrashTore opens what a power loss may leave of a group of several
 // records, appends, and finds no damage.
 func TestScrubOfAGroupThatACrashTore(t *testing.T) {
-	fsys, m := moment(vfs.NewCrash(512), onFile(vfs.Sync, segment1))
+	fsys, m := moment(memfs.NewCrash(512), onFile(vfs.Sync, segment1))
 	l := open(t, Options{FS: fsys, SegmentSize: small}).fill(3)
 	for lsn := LSN(4); lsn < 24; lsn++ {
 		l.async(text(lsn, 0))
@@ -242,7 +243,7 @@ func TestScrubKeepsItsRate(t *testing.T) {
 
 func TestWithoutARateNothingIsScrubbed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		trace := vfs.NewTrace(vfs.NewMem())
+		trace := memfs.NewTrace(memfs.NewMem())
 		open(t, Options{FS: trace, SegmentSize: small}).fillSegments(3)
 		passes(time.Second) // the idle mark
 		trace.Take()
@@ -255,9 +256,9 @@ func TestWithoutARateNothingIsScrubbed(t *testing.T) {
 func TestScrubTellsAnErrorOfReadingFromDamage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen sights
-		faulty := vfs.NewFaulty(vfs.NewMem())
+		faulty := memfs.NewFaulty(memfs.NewMem())
 		l := scrubbed(t, faulty, 4, 1<<20, &seen)
-		faulty.Set(vfs.Fault{Sticky: true, Err: syscall.EIO, Match: onFile(vfs.ReadAt, segment2)})
+		faulty.Set(memfs.Fault{Sticky: true, Err: syscall.EIO, Match: onFile(vfs.ReadAt, segment2)})
 		l.reopen()
 		passes(time.Minute)
 		require.Equal(t, []uint64{1, 3, 4}, seen.sound)

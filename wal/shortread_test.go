@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -52,7 +53,7 @@ func sized(t *testing.T, fsys FS) (l *testLog, places []LSN) {
 
 // countingReads returns a file system that adds the bytes of each read to read.
 func countingReads(read *atomic.Int64) FS {
-	return vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+	return vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		n, err := do(int(c.Size))
 		if c.Op == vfs.ReadAt {
 			read.Add(int64(n))
@@ -93,7 +94,7 @@ func TestReadingOneRecordReadsLittle(t *testing.T) {
 
 func TestReaderThatReadsOnReadsLargePieces(t *testing.T) {
 	var reads atomic.Int64
-	l := open(t, Options{SegmentSize: 1 << 20, Sync: SyncNone, FS: vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+	l := open(t, Options{SegmentSize: 1 << 20, Sync: SyncNone, FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if c.Op == vfs.ReadAt {
 			reads.Add(1)
 		}

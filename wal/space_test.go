@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // While no segment can be made, Err, the log lines and the hook follow the cause.
@@ -25,7 +26,7 @@ func TestRefusedAppendsTellTheirCause(t *testing.T) {
 			is    error
 			full  int
 		}{{syscall.EMFILE, ErrNotReady, 0}, {syscall.ENOSPC, ErrNoSpace, 1}, {syscall.EACCES, ErrNotReady, 1}, {syscall.EDQUOT, ErrNoSpace, 2}} {
-			f.Set(vfs.Fault{Sticky: true, Err: c.errno, Match: on(vfs.Create)})
+			f.Set(memfs.Fault{Sticky: true, Err: c.errno, Match: on(vfs.Create)})
 			for range 3 {
 				err := second(l.Append(large))
 				require.ErrorIs(t, err, c.errno)
@@ -71,7 +72,7 @@ func TestLargeAppendWithoutSpaceRefusesNoSmallOne(t *testing.T) {
 // no space at all.
 func TestSmallAppendLooksForSpaceAfterALargeOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		g := newGate(mem)
 		l := open(t, Options{FS: g}).fill(3)
 		synctest.Wait()
@@ -109,7 +110,7 @@ func TestNothingToWriteNeedsNoSpace(t *testing.T) {
 // Sync does not report a loss that the Wait of the append has reported.
 func TestSyncDoesNotTellWhatEachWaitHasTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(3)
 		synctest.Wait()
 		g.shut(t, onSegments(vfs.WriteAt), syscall.ENOSPC)
@@ -132,7 +133,7 @@ func TestSyncDoesNotTellWhatEachWaitHasTold(t *testing.T) {
 // An append that looks for space waits for the syncs of ended segments as others do, and goes on.
 func TestAppendLooksForSpaceWhileSyncsAreSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		g := newGate(mem)
 		l := open(t, Options{SegmentSize: small, Sync: SyncNone, FS: g}).fill(3)
 		synctest.Wait()

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -53,7 +54,7 @@ func TestSyncsOfEachOperation(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			opts := c.opts
-			tr := newTraced(vfs.NewMem())
+			tr := newTraced(memfs.NewMem())
 			opts.FS = tr
 			l := open(t, opts)
 			if !c.fresh {
@@ -77,7 +78,7 @@ func TestSyncsOfEachOperation(t *testing.T) {
 
 func TestKeepReadyHasTheSegmentForATruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, Options{FS: fsys, KeepReady: true})
 		l.append("one", "two", "three", "four")
 		for _, truncate := range []func(*Batch){func(b *Batch) { b.TruncateBack(3) }, func(b *Batch) { b.TruncateAll(9) }} {
@@ -96,7 +97,7 @@ func TestKeepReadyHasTheSegmentForATruncation(t *testing.T) {
 
 func TestKeepReadyLetsSegmentsGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{FS: vfs.NewMem(), KeepReady: true, SegmentSize: 4 << 20})
+		l := open(t, Options{FS: memfs.NewMem(), KeepReady: true, SegmentSize: 4 << 20})
 		for range 1000 {
 			l.append(strings.Repeat("x", 8<<10))
 			synctest.Wait()
@@ -109,7 +110,7 @@ func TestStatsShowALoneAppendDuringItsSync(t *testing.T) {
 	var l *testLog
 	var queued atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
-		l = open(t, Options{FS: vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		l = open(t, Options{FS: vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			if c.Op == vfs.Sync && l != nil {
 				queued.Store(int64(l.Stats().QueuedBytes))
 			}
@@ -143,7 +144,7 @@ func installSnapshot(t *testing.T, l *testLog) {
 func TestPowerLossAfterARotationThatFollowsAMark(t *testing.T) {
 	for _, policy := range []SyncPolicy{SyncAlways, SyncInterval} {
 		synctest.Test(t, func(t *testing.T) {
-			disk := vfs.NewCrash(512)
+			disk := memfs.NewCrash(512)
 			l := open(t, Options{FS: disk, Sync: policy, SegmentSize: small, firstSegment: small})
 			l.append("one", strings.Repeat("2", 300))
 			pass(time.Second)

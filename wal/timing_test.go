@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestHandingOverIsDueFromTheFirstAppend orders appends every 400 µs that nobody waits
@@ -85,7 +86,7 @@ func TestIdleLogSleepsAfterAFailedTruncation(t *testing.T) {
 			l, f := faultyLog(t, Options{Sync: policy, firstSegment: 64 << 10}) // no other file is ready
 			l.fill(1)
 			require.NoError(t, l.Sync())
-			f.Set(vfs.Fault{Sticky: true, Err: syscall.EMFILE, Match: on(vfs.Create)})
+			f.Set(memfs.Fault{Sticky: true, Err: syscall.EMFILE, Match: on(vfs.Create)})
 			require.ErrorIs(t, l.Reset(9), ErrNotReady)
 			pass(time.Hour)
 			require.Greater(t, time.Since(l.flusherTurned()), 59*time.Minute, "it wakes for nothing")
@@ -96,7 +97,7 @@ func TestIdleLogSleepsAfterAFailedTruncation(t *testing.T) {
 // The mark that Sync writes after an append that is not synced yet does not claim the append.
 func TestIdleLogClaimsAnAppendBesideASync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		l := open(t, Options{Sync: SyncInterval, FS: slow(mem, onSegments(vfs.Sync), time.Second)}).fill(1)
 		begin(l.Sync)
 		l.append("beside the sync")

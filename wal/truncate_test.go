@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // truncation is one change of a log's range, with the range that it leaves.
@@ -334,7 +335,7 @@ func TestHoldThatWasGivenBinds(t *testing.T) {
 // that was ordered meanwhile.
 func TestTruncateFrontThatFailsLeavesAResetAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newGate(vfs.NewMem())
+		g := newGate(memfs.NewMem())
 		l := open(t, Options{FS: g}).fill(10)
 		g.shut(t, onFile(vfs.WriteAt, frontFile), syscall.ENOSPC)
 		front := begin(func() error { return l.TruncateFront(5) })
@@ -354,7 +355,7 @@ func TestTruncateFrontThatFailsDropsNothing(t *testing.T) {
 		l, f := faultyLog(t, Options{SegmentSize: small, Sync: policy})
 		l.fill(100)
 		require.NoError(t, l.Sync()) // FRONT is up to date
-		f.Set(vfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: onFile(vfs.WriteAt, frontFile)})
+		f.Set(memfs.Fault{Sticky: true, Err: syscall.ENOSPC, Match: onFile(vfs.WriteAt, frontFile)})
 		require.ErrorIs(t, l.TruncateFront(60), ErrNoSpace)
 		f.Clear()
 		h := l.hold("h", 1)

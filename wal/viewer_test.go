@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -93,7 +94,7 @@ func TestLookListsTheNamesOnlyIfTheyMayHaveChanged(t *testing.T) {
 // TestDamageThatTheWriterWritesBehindIsFound: a view that cannot go on examines the log again.
 func TestDamageThatTheWriterWritesBehindIsFound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{FS: vfs.NewMem()}).fill(10)
+		l := open(t, Options{FS: memfs.NewMem()}).fill(10)
 		v := l.viewOn(l.fs)
 		s := l.Segments()[0]
 		l.fill(3)
@@ -154,7 +155,7 @@ func TestLookAtWhatACrashLeftCostsLittle(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			crash.opts.FS, crash.opts.firstSegment, crash.opts.SegmentSize = vfs.NewMem(), 4<<20, 4<<20
+			crash.opts.FS, crash.opts.firstSegment, crash.opts.SegmentSize = memfs.NewMem(), 4<<20, 4<<20
 			bubble(t, crash.opts, func(t *testing.T, l *testLog) {
 				l.setMeta(strings.Repeat("m", 2000)) // the opening step is larger than a sector
 				pass(time.Second)                    // FRONT names the first segment, and not the second
@@ -240,7 +241,7 @@ func TestLookCountsFromWhenItBegan(t *testing.T) {
 
 // TestLookAfterManyRotationsReadsTheLastSegmentAlone, however many there were.
 func TestLookAfterManyRotationsReadsTheLastSegmentAlone(t *testing.T) {
-	l := open(t, Options{FS: vfs.NewMem(), SegmentSize: 64 << 10, Sync: SyncNone}).fill(1)
+	l := open(t, Options{FS: memfs.NewMem(), SegmentSize: 64 << 10, Sync: SyncNone}).fill(1)
 	fsys, read, _ := watched(l)
 	v := l.viewOn(fsys)
 	for range 1000 {
@@ -287,7 +288,7 @@ func TestRewindThatNothingShowsEndsAReadOnlyReader(t *testing.T) {
 // A writer that has no space cuts what a read-only log may have seen already.
 func TestReadOnlyLogTakesBackWhatIsCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		mem := vfs.NewMem()
+		mem := memfs.NewMem()
 		var v *testLog
 		full := false
 		fsys := vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
@@ -352,7 +353,7 @@ func TestTornRecordAtRestIsReadOnce(t *testing.T) {
 // TestDamageIsExaminedSeldom, and the records before it can be read meanwhile.
 func TestDamageIsExaminedSeldom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, Options{FS: slow(vfs.NewMem(), on(vfs.ReadAt), time.Millisecond)}).fill(10)
+		l := open(t, Options{FS: slow(memfs.NewMem(), on(vfs.ReadAt), time.Millisecond)}).fill(10)
 		fsys, _, lists := watched(l)
 		v := l.viewOn(fsys)
 		at := l.Segments()[0]

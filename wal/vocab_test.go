@@ -19,6 +19,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
@@ -142,7 +143,7 @@ func everywhere(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
 	t.Run("mem", func(t *testing.T) { f(t, open(t, opts)) })
 	t.Run("few descriptors", func(t *testing.T) {
 		opts := opts
-		opts.FS = withFewDescriptors(vfs.NewMem())
+		opts.FS = withFewDescriptors(memfs.NewMem())
 		f(t, open(t, opts))
 	})
 }
@@ -151,7 +152,7 @@ func everywhere(t *testing.T, opts Options, f func(t *testing.T, l *testLog)) {
 // and another file. Then they are taken from files all the time.
 const leastOpen = 4
 
-func withFewDescriptors(m *vfs.Mem) *vfs.Pool {
+func withFewDescriptors(m *memfs.Mem) *vfs.Pool {
 	m.SetOpen(leastOpen)
 	return vfs.NewPool(m, 100)
 }
@@ -514,7 +515,7 @@ func (l *testLog) damagedAt(lsn LSN) {
 
 // refused checks that a directory in memory is not opened, in no way, with an
 // error that is want and says the words, and that nothing is changed.
-func refused(t testing.TB, mem *vfs.Mem, opts Options, want error, words ...string) {
+func refused(t testing.TB, mem *memfs.Mem, opts Options, want error, words ...string) {
 	t.Helper()
 	before := mem.Hash()
 	for range 2 {
@@ -582,11 +583,11 @@ func (l *testLog) viewOn(fsys FS) *testLog {
 // later lets so much time pass that a read-only log looks again.
 func later() { pass(2 * viewer.LookEvery) }
 
-func (l *testLog) memory() *vfs.Mem {
+func (l *testLog) memory() *memfs.Mem {
 	if p, ok := l.opts.FS.(*vfs.Pool); ok {
-		return p.FS.(*vfs.Mem)
+		return p.FS.(*memfs.Mem)
 	}
-	return l.opts.FS.(*vfs.Mem)
+	return l.opts.FS.(*memfs.Mem)
 }
 
 // killed returns the log as a process crash leaves it, opened again: everything
@@ -609,14 +610,14 @@ func (l *testLog) dies(disk interface{ Kill() }) {
 // crashed returns the log as the power loss that loses most leaves it.
 func (l *testLog) crashed() *testLog {
 	l.t.Helper()
-	return l.on(worst(l.opts.FS.(*vfs.Crash).State()))
+	return l.on(worst(l.opts.FS.(*memfs.Crash).State()))
 }
 
 // worst is the power loss that loses most.
-func worst(s *vfs.State) *vfs.Mem { return s.Image(s.Oldest()) }
+func worst(s *memfs.State) *memfs.Mem { return s.Image(s.Oldest()) }
 
 // each opens the log on what a power loss may leave.
-func (l *testLog) each(s *vfs.State, check func(k *testLog)) {
+func (l *testLog) each(s *memfs.State, check func(k *testLog)) {
 	l.t.Helper()
 	s.Each(scale.Pick(l.t, 24, 100, 100, 100), 1, func(picks []int) bool {
 		k := l.on(s.Image(picks))
@@ -630,12 +631,12 @@ func (l *testLog) each(s *vfs.State, check func(k *testLog)) {
 type moments struct {
 	sync.Mutex
 	calls  []vfs.Call
-	states []*vfs.State
+	states []*memfs.State
 }
 
 // moment returns a file system on c that takes down the moments of the calls that
 // match.
-func moment(c *vfs.Crash, match func(vfs.Call) bool) (FS, *moments) {
+func moment(c *memfs.Crash, match func(vfs.Call) bool) (FS, *moments) {
 	m := &moments{}
 	return intercept(c, func(call vfs.Call) error {
 		if match(call) {
@@ -648,7 +649,7 @@ func moment(c *vfs.Crash, match func(vfs.Call) bool) (FS, *moments) {
 }
 
 // taken returns the moments so far.
-func (m *moments) taken() ([]vfs.Call, []*vfs.State) {
+func (m *moments) taken() ([]vfs.Call, []*memfs.State) {
 	m.Lock()
 	defer m.Unlock()
 	return slices.Clone(m.calls), slices.Clone(m.states)
@@ -755,9 +756,9 @@ func (g *gate) held() bool {
 }
 
 // faultyLog opens a log in memory whose calls of the file system can be made to fail.
-func faultyLog(t testing.TB, opts Options) (*testLog, *vfs.Faulty) {
+func faultyLog(t testing.TB, opts Options) (*testLog, *memfs.Faulty) {
 	t.Helper()
-	f := vfs.NewFaulty(vfs.NewMem())
+	f := memfs.NewFaulty(memfs.NewMem())
 	opts.FS = f
 	return open(t, opts), f
 }

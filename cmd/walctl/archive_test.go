@@ -15,6 +15,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 )
@@ -36,7 +37,7 @@ func withStore(fsys vfs.FS, store string, lines ...string) string {
 func TestArchiveHistoryAndRestore(t *testing.T) {
 	store := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		appendAll(t, l, "one", "two")
 		require.NoError(t, l.Sync())
@@ -59,7 +60,7 @@ func TestArchiveHistoryAndRestore(t *testing.T) {
 func TestArchiveFollowsUntilItIsInterruptedAndReportsAGap(t *testing.T) {
 	store := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		appendAll(t, l, "one")
 		require.NoError(t, l.Sync())
@@ -83,7 +84,7 @@ func TestArchiveFollowsUntilItIsInterruptedAndReportsAGap(t *testing.T) {
 }
 
 func TestRestoreWritesTheSnapshotAndRepairTakesGroupsFromTheRestoredLog(t *testing.T) {
-	store, fsys, keys := t.TempDir(), vfs.NewMem(), codectest.NewKeys(1)
+	store, fsys, keys := t.TempDir(), memfs.NewMem(), codectest.NewKeys(1)
 	l := must(wal.Open(dir, &wal.Options{FS: fsys, Codec: must(wal.NewCodec(wal.CodecOptions{Keys: keys.Get}))}))
 	a := must(archive.Start(l, archive.Dir(store), nil))
 	appendAll(t, l, "one", "two")

@@ -6,11 +6,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestBackupOfARaftNodeHasItsSnapshot(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	l := open(t, fsys)
 	defer l.Close()
 	appendAll(t, l, "one", "two", "three")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -37,8 +38,8 @@ func keyFile(t *testing.T, numbers ...byte) string {
 }
 
 // encrypted returns a closed log. Record 1 is plain, 2 and 3 have key 1, and 4 has key 2.
-func encrypted(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func encrypted(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
 		l := open(t, fsys)
 		appendAll(t, l, "one")
@@ -154,7 +155,7 @@ func TestForgedRecordIsLostOnlyToACommandWithKeys(t *testing.T) {
 }
 
 func TestEncryptedRaftNodeKeepsItsSnapshotWithoutAKey(t *testing.T) {
-	fsys, c := vfs.NewMem(), withKeys(1)
+	fsys, c := memfs.NewMem(), withKeys(1)
 	l := must(wal.Open(dir, &wal.Options{FS: fsys, Codec: c, VisibleMeta: func([]byte) int { return len(raftMeta(0)) }}))
 	appendAll(t, l, "one", "two", "three")
 	head := []byte("etcdraft snapshot/2\n\x04\x10\x02\x18\x01")
@@ -175,7 +176,7 @@ func TestEncryptedRaftNodeKeepsItsSnapshotWithoutAKey(t *testing.T) {
 }
 
 func TestEncryptedSetIsKnownWithoutAKey(t *testing.T) {
-	fsys, keys := vfs.NewMem(), keyFile(t, 1)
+	fsys, keys := memfs.NewMem(), keyFile(t, 1)
 	o := &streams.Options{Log: wal.Options{FS: fsys, Codec: must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(keys)}))}}
 	set := must(streams.Open(dir, o))
 	appendTo(must(set.Create("orders", 1)), strings.Repeat("long", 2000), "second")

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/fuzz/damage"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -20,7 +20,7 @@ import (
 // crashedLog returns a log of that many records, as its process left it when it died. A group has 20
 // records. No watermark covers the last one yet.
 func crashedLog(t *testing.T, records, perSegment int) *damage.Log {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 64 << 10})
 	require.NoError(t, err)
 	for n := 1; n <= records; n++ {

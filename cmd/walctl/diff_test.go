@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -102,7 +102,7 @@ func TestDiffOfACopyAndOfAReplica(t *testing.T) {
 
 // Each log gives back what the other one has lost.
 func TestDiffOfDamagedLogs(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	a, b := threeSegments(t), threeSegments(t)
 	flip(t, a, path(1), "two")
 	zero(t, b, path(2), 0, 4096) // its records can still be read

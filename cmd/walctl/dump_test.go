@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/need"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -132,7 +132,7 @@ func TestDecodeNeedsNoFlush(t *testing.T) {
 		t.Skip("the programs need sh")
 	}
 	need.Programs(t, "sh", "sort")
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	var b wal.Batch
 	for range 20_000 {
 		b.Add([]byte("x"))
@@ -147,7 +147,7 @@ func TestDecodeNeedsNoFlush(t *testing.T) {
 }
 
 func TestStatsCountEveryByte(t *testing.T) {
-	for name, fsys := range map[string]*vfs.Mem{"varied": varied(t), "three": threeSegments(t), "crashed": crashed(t, "one", "two")} {
+	for name, fsys := range map[string]*memfs.Mem{"varied": varied(t), "three": threeSegments(t), "crashed": crashed(t, "one", "two")} {
 		size := int64(0)
 		for _, file := range must(fsys.List(dir)) {
 			if _, ok := segment.ParseName(file); ok {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -29,7 +30,7 @@ type verified struct {
 }
 
 // after returns a log of three segments that was closed cleanly and then changed.
-func after(change func(t *testing.T, fsys *vfs.Mem)) func(*testing.T) vfs.FS {
+func after(change func(t *testing.T, fsys *memfs.Mem)) func(*testing.T) vfs.FS {
 	return func(t *testing.T) vfs.FS {
 		fsys := threeSegments(t)
 		change(t, fsys)
@@ -38,7 +39,7 @@ func after(change func(t *testing.T, fsys *vfs.Mem)) func(*testing.T) vfs.FS {
 }
 
 // afterCrash returns a log that was left by a crash and then changed.
-func afterCrash(change func(t *testing.T, fsys *vfs.Mem)) func(*testing.T) vfs.FS {
+func afterCrash(change func(t *testing.T, fsys *memfs.Mem)) func(*testing.T) vfs.FS {
 	return func(t *testing.T) vfs.FS {
 		fsys := crashed(t, "one", "two", strings.Repeat("three", 500))
 		change(t, fsys)
@@ -47,83 +48,83 @@ func afterCrash(change func(t *testing.T, fsys *vfs.Mem)) func(*testing.T) vfs.F
 }
 
 var verdicts = []verified{
-	{"closed in order", after(func(t *testing.T, fsys *vfs.Mem) {}), 0, "sound: nothing is damaged"},
-	{"strays", after(func(t *testing.T, fsys *vfs.Mem) { write(t, fsys, "log/README", nil) }), 0, "README"},
-	{"one copy of a header", after(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(2), 0, 2048) }), 5, "at 0: a copy of the header does not verify"},
-	{"process died", afterCrash(func(t *testing.T, fsys *vfs.Mem) {}), 0, "Open would: rewrite and sync 0000000000000001.seg"},
-	{"index of a seal", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"closed in order", after(func(t *testing.T, fsys *memfs.Mem) {}), 0, "sound: nothing is damaged"},
+	{"strays", after(func(t *testing.T, fsys *memfs.Mem) { write(t, fsys, "log/README", nil) }), 0, "README"},
+	{"one copy of a header", after(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(2), 0, 2048) }), 5, "at 0: a copy of the header does not verify"},
+	{"process died", afterCrash(func(t *testing.T, fsys *memfs.Mem) {}), 0, "Open would: rewrite and sync 0000000000000001.seg"},
+	{"index of a seal", after(func(t *testing.T, fsys *memfs.Mem) {
 		b := read(t, fsys, path(1))
 		b[len(b)-1] ^= 1
 		write(t, fsys, path(1), b)
 	}), 5, "the index in the seal does not verify"},
-	{"segment made ready", afterCrash(func(t *testing.T, fsys *vfs.Mem) {
+	{"segment made ready", afterCrash(func(t *testing.T, fsys *memfs.Mem) {
 		b := read(t, fsys, path(1))
 		h := must(segment.DecodeHeader(b, path(1)))
 		h.ID = 2
 		write(t, fsys, path(2), append(h.Encode(), make([]byte, h.Size-segment.HeaderSize)...))
 	}), 0, "remove 0000000000000002.seg"},
 
-	{"missing directory", func(t *testing.T) vfs.FS { return vfs.NewMem() }, 1, "list log"},
+	{"missing directory", func(t *testing.T) vfs.FS { return memfs.NewMem() }, 1, "list log"},
 	{"empty directory", func(t *testing.T) vfs.FS { return emptyDir(t) }, 1, "no log in log"},
 	{"other files", func(t *testing.T) vfs.FS {
 		fsys := emptyDir(t)
 		write(t, fsys, "log/main.go", []byte("package main"))
 		return fsys
 	}, 1, "no log in log"},
-	{"segment with another's name", after(func(t *testing.T, fsys *vfs.Mem) { write(t, fsys, "log/1.seg", nil) }), 1, "log/1.seg: not a segment's name"},
-	{"newer version of a segment", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"segment with another's name", after(func(t *testing.T, fsys *memfs.Mem) { write(t, fsys, "log/1.seg", nil) }), 1, "log/1.seg: not a segment's name"},
+	{"newer version of a segment", after(func(t *testing.T, fsys *memfs.Mem) {
 		b := read(t, fsys, path(3))
 		b[8], b[2048+8] = 2, 2
 		write(t, fsys, path(3), b)
 	}), 1, "version 2 is not known"},
-	{"newer version of FRONT", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"newer version of FRONT", after(func(t *testing.T, fsys *memfs.Mem) {
 		b := read(t, fsys, "log/FRONT")
 		b[8], b[4096+8] = 7, 7
 		write(t, fsys, "log/FRONT", b)
 	}), 1, "version 7 is not known"},
 	{"unreadable", func(t *testing.T) vfs.FS {
-		fsys := vfs.NewFaulty(threeSegments(t))
-		fsys.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Name == path(2) }})
+		fsys := memfs.NewFaulty(threeSegments(t))
+		fsys.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.ReadAt && c.Name == path(2) }})
 		return fsys
 	}, 1, "unknown: a file cannot be read: read log/0000000000000002.seg: " + syscall.EIO.Error()},
 
-	{"record in a sealed segment", after(func(t *testing.T, fsys *vfs.Mem) { flip(t, fsys, path(1), "two") }), 2, "the log has record 1\n"},
-	{"record below the watermark", after(func(t *testing.T, fsys *vfs.Mem) { flip(t, fsys, path(3), "five") }), 2, "records 1 to 4"},
-	{"missing segment", after(func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, path(2)) }), 2, "the file is missing"},
-	{"missing oldest segment", after(func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
-	{"missing only segment", afterCrash(func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
-	{"missing newest segment", after(func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, path(3)) }), 2, "the records from LSN 5 on"},
-	{"missing FRONT", after(func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, "log/FRONT") }), 2, "log/FRONT"},
-	{"both slots of FRONT", after(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, "log/FRONT", 0, 8192) }), 2, "neither slot verifies"},
-	{"header", after(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(2), 0, 4096) }), 2, "no record is lost"},
-	{"opening group that was durable", after(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(3), 4096, 4200) }), 2, path(3)},
-	{"segment cut short", after(func(t *testing.T, fsys *vfs.Mem) { write(t, fsys, path(1), read(t, fsys, path(1))[:4300]) }), 2, path(1)},
-	{"active segment cut short", afterCrash(func(t *testing.T, fsys *vfs.Mem) {
+	{"record in a sealed segment", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "two") }), 2, "the log has record 1\n"},
+	{"record below the watermark", after(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(3), "five") }), 2, "records 1 to 4"},
+	{"missing segment", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(2)) }), 2, "the file is missing"},
+	{"missing oldest segment", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
+	{"missing only segment", afterCrash(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(1)) }), 2, "the file is missing"},
+	{"missing newest segment", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, path(3)) }), 2, "the records from LSN 5 on"},
+	{"missing FRONT", after(func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, "log/FRONT") }), 2, "log/FRONT"},
+	{"both slots of FRONT", after(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, "log/FRONT", 0, 8192) }), 2, "neither slot verifies"},
+	{"header", after(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(2), 0, 4096) }), 2, "no record is lost"},
+	{"opening group that was durable", after(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(3), 4096, 4200) }), 2, path(3)},
+	{"segment cut short", after(func(t *testing.T, fsys *memfs.Mem) { write(t, fsys, path(1), read(t, fsys, path(1))[:4300]) }), 2, path(1)},
+	{"active segment cut short", afterCrash(func(t *testing.T, fsys *memfs.Mem) {
 		write(t, fsys, path(1), read(t, fsys, path(1))[:5000])
 	}), 2, "it has 5000 bytes of at least 65536"},
-	{"last segment of a closed log cut short", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"last segment of a closed log cut short", after(func(t *testing.T, fsys *memfs.Mem) {
 		write(t, fsys, path(3), read(t, fsys, path(3))[:4480])
 	}), 2, "it has 4480 bytes of at least 4544"},
-	{"segment of another log", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"segment of another log", after(func(t *testing.T, fsys *memfs.Mem) {
 		write(t, fsys, path(2), read(t, threeSegments(t), path(2)))
 	}), 2, "missing: records 3 to 4"},
-	{"segment under another's name", after(func(t *testing.T, fsys *vfs.Mem) {
+	{"segment under another's name", after(func(t *testing.T, fsys *memfs.Mem) {
 		write(t, fsys, path(2), read(t, fsys, path(1)))
 	}), 2, "missing: records 3 to 4"},
 
-	{"one slot of FRONT", after(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, "log/FRONT", 0, 4096) }), 5, "a slot of FRONT does not verify"},
-	{"one bit of the last group, unclaimed", afterCrash(func(t *testing.T, fsys *vfs.Mem) { flip(t, fsys, path(1), "three") }), 4, "ambiguous: "},
-	{"a header that never arrived", afterCrash(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(1), 4416, 4608) }), 3, "torn: "},
-	{"zero sectors, which a record may hold", afterCrash(func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(1), 4608, 6144) }), 4, "ambiguous: "},
-	{"last group, unclaimed", afterCrash(func(t *testing.T, fsys *vfs.Mem) {
+	{"one slot of FRONT", after(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, "log/FRONT", 0, 4096) }), 5, "a slot of FRONT does not verify"},
+	{"one bit of the last group, unclaimed", afterCrash(func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "three") }), 4, "ambiguous: "},
+	{"a header that never arrived", afterCrash(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(1), 4416, 4608) }), 3, "torn: "},
+	{"zero sectors, which a record may hold", afterCrash(func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(1), 4608, 6144) }), 4, "ambiguous: "},
+	{"last group, unclaimed", afterCrash(func(t *testing.T, fsys *memfs.Mem) {
 		b := read(t, fsys, path(1))
 		copy(b[5000:], "?!*?!*")
 		write(t, fsys, path(1), b)
 	}), 4, "ambiguous: "},
 }
 
-func emptyDir(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func emptyDir(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	require.NoError(t, fsys.Mkdir(dir))
 	return fsys
 }
@@ -238,7 +239,7 @@ func TestBehindTwoDashesThereAreNoFlags(t *testing.T) {
 
 // A crash can leave the file of a segment that Reset has dropped.
 func TestLsTellsWhatIsDead(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
 		l := open(t, fsys)
 		appendAll(t, l, "one")
@@ -276,7 +277,7 @@ func TestVerifyWaitsOutAWriteUnderWay(t *testing.T) {
 		"reset":      func(t *testing.T, l *wal.Log, whole func()) { require.NoError(t, l.Reset(1)) },
 	} {
 		inStillTime(t, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			l, err := wal.Open(dir, &wal.Options{FS: mem, SegmentSize: 64 << 10})
 			require.NoError(t, err)
 			appendAll(t, l, "one", "two", strings.Repeat("three", 500))
@@ -303,7 +304,7 @@ func TestVerifyWaitsOutAWriteUnderWay(t *testing.T) {
 func TestVerifyWaitsOutAWriteOfFront(t *testing.T) {
 	for _, stays := range []bool{false, true} {
 		inStillTime(t, func(t *testing.T) {
-			mem := vfs.NewMem()
+			mem := memfs.NewMem()
 			l := open(t, mem)
 			appendAll(t, l, "one")
 			front := "log/" + segment.FrontName
@@ -333,8 +334,8 @@ func TestVerifyWaitsOutAWriteOfFront(t *testing.T) {
 func TestSegmentRemovedMeanwhileIsNoError(t *testing.T) {
 	for _, cmd := range []string{"ls", "dump", "verify"} {
 		for at := range 2 {
-			fsys := vfs.NewFaulty(threeSegments(t))
-			fsys.Set(vfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
+			fsys := memfs.NewFaulty(threeSegments(t))
+			fsys.Set(memfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
 			r := walctl(fsys, "", cmd, dir)
 			require.Equal(t, 0, r.exit, "%s, %d: %s%s", cmd, at, r.out, r.errors)
 		}
@@ -449,21 +450,21 @@ func TestAppendThatFailsSaysWhatIsDurable(t *testing.T) {
 	cases := map[string]struct {
 		args  string
 		stdin io.Reader
-		fault vfs.Fault
+		fault memfs.Fault
 		says  string
 	}{
 		"line too long": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\n"), io.LimitReader(zeros{}, wal.DefaultMaxRecordSize+1)),
-			vfs.Fault{At: -1}, "standard input, line 3: longer than 16777216 bytes; durable so far: 2 lines, records 1 to 2"},
+			memfs.Fault{At: -1}, "standard input, line 3: longer than 16777216 bytes; durable so far: 2 lines, records 1 to 2"},
 		"input fails": {"append log -segment-size 8192", io.MultiReader(strings.NewReader("a\nb\nc\n"), failing{}),
-			vfs.Fault{At: -1}, "line 4: the cable is out; durable so far: 3 lines, records 1 to 3"},
+			memfs.Fault{At: -1}, "line 4: the cable is out; durable so far: 3 lines, records 1 to 3"},
 		"sync fails": {"append log -segment-size 8192", strings.NewReader("a\n"),
-			vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && c.Name == path(1) }}, "durable so far: 0 lines"},
+			memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && c.Name == path(1) }}, "durable so far: 0 lines"},
 		"no space": {"append log -segment-size 8192", strings.NewReader("a\n"),
-			vfs.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Allocate }}, "no space"},
+			memfs.Fault{Err: syscall.ENOSPC, Sticky: true, Match: func(c vfs.Call) bool { return c.Op == vfs.Allocate }}, "no space"},
 	}
 	for name, c := range cases {
 		t.Run(strings.ReplaceAll(name, " ", "-"), func(t *testing.T) {
-			fsys := vfs.NewFaulty(vfs.NewMem())
+			fsys := memfs.NewFaulty(memfs.NewMem())
 			fsys.Set(c.fault)
 			var errs strings.Builder
 			exit := runOn(context.Background(), fsys, strings.Fields(c.args), c.stdin, io.Discard, &errs)
@@ -499,7 +500,7 @@ func TestAppendRefusesWhatIsNotItsOwn(t *testing.T) {
 func TestAppendReadsAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "lines")
 	require.NoError(t, os.WriteFile(file, []byte("a\nb\n"), 0o666))
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	require.Contains(t, walctl(fsys, "", "append", dir, file).out, "durable: records 1 to 2; 2 B in ")
 	require.Equal(t, 0, walctl(fsys, "", "verify", dir).exit)
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -26,7 +27,7 @@ import (
 func beside(t *testing.T, line string, build, change func(*testing.T, vfs.FS, *wal.Log), check func(t *testing.T, r result, before, after string)) {
 	for at, reached := scale.Pick[int64](t, 2, 1, 1, 1), true; reached; at += scale.Pick[int64](t, 3, 1, 1, 1) {
 		inStillTime(t, func(t *testing.T) {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			l := open(t, fsys)
 			build(t, fsys, l)
 			synctest.Wait()
@@ -54,7 +55,7 @@ func appendMeta(l *wal.Log, meta string) {
 
 // imported returns the contents of the log that import makes of in, or its error.
 func imported(t *testing.T, in string, flags ...string) string {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	if r := walctl(fsys, in, append([]string{"import", "-", "copy"}, flags...)...); r.exit != 0 {
 		require.Equal(t, exitError, r.exit, r.errors)
 		_, err := fsys.List("copy")
@@ -113,7 +114,7 @@ func TestSavingBesideATruncationIsWholeOrSaysSo(t *testing.T) {
 
 func TestFailedExportIsNotImported(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		appendAll(t, l, strings.Repeat("x", 5000), strings.Repeat("y", 5000), "bad")
 		require.NoError(t, l.Rotate())
@@ -176,8 +177,8 @@ func buildRaftNode(t *testing.T, fsys vfs.FS, l *wal.Log) {
 	takeSnapshot(t, fsys, l, 1)
 }
 
-func raftNode(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func raftNode(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	l := open(t, fsys)
 	buildRaftNode(t, fsys, l)
 	require.NoError(t, l.Close())
@@ -241,7 +242,7 @@ func TestStoredExportsAreImported(t *testing.T) {
 		"snapshot.json":      "records 1 to 3: one two three meta " + raftMeta(1),
 	} {
 		inStillTime(t, func(t *testing.T) {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			write(t, fsys, "in", must(os.ReadFile(filepath.Join("testdata", "released", sample))))
 			r := walctl(fsys, "", "import", "in", "copy")
 			require.Zero(t, r.exit, "%s: %s", sample, r.errors)
@@ -292,7 +293,7 @@ func TestImportGivesNoLowerLSNsSilently(t *testing.T) {
 			{without(`"end"`), "-partial", "The input was cut off"},
 			{"\xff\xfe{\x00\"", "-partial -json", `"cut":true`},
 		} {
-			require.Contains(t, walctl(vfs.NewMem(), c.in, strings.Fields("import - copy "+c.flags)...).out, c.want)
+			require.Contains(t, walctl(memfs.NewMem(), c.in, strings.Fields("import - copy "+c.flags)...).out, c.want)
 		}
 	})
 }

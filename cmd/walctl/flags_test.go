@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestEveryNumberOfEveryCommandIsDecimal(t *testing.T) {
@@ -44,7 +44,7 @@ func TestEveryNumberOfEveryCommandIsDecimal(t *testing.T) {
 }
 
 func TestTruncateKeepsTenRecordsFor010(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	require.Zero(t, walctl(fsys, strings.Repeat("x\n", 20), "append", "-segment-size", "8KiB", dir).exit)
 	require.Equal(t, walctl(fsys, "", "truncate", "-n", "-after", "10", dir), walctl(fsys, "", "truncate", "-n", "-after", "010", dir))
 }
@@ -56,7 +56,7 @@ func TestAppendReadsWindowsTextAndSaysSo(t *testing.T) {
 		{"-raw=false", "a\x00\n\x00b\x00", "", "line 1: .*UTF-16.*-raw"},
 		{"-raw", "\uFEFFa\r\nb\r\n", "\uFEFFa\rb\r", "^$"},
 	} {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		require.Regexp(t, c.says, walctl(fsys, c.text, "append", "-segment-size=8KiB", c.flag, dir).errors)
 		require.Equal(t, c.want, walctl(fsys, "", "cat", dir, "1", "2").out)
 	}
@@ -66,7 +66,7 @@ func TestAppendSearchesAFileToItsEnd(t *testing.T) {
 	name, line := filepath.Join(t.TempDir(), "lines"), strings.Repeat("x", 70_000)+"\r\n"
 	require.NoError(t, os.WriteFile(name, []byte("a\r\n"+line+"b\n"), 0o600))
 	for _, args := range [][]string{{dir, name}, {dir}} {
-		stdin, fsys := must(os.Open(name)), vfs.NewMem()
+		stdin, fsys := must(os.Open(name)), memfs.NewMem()
 		var out strings.Builder
 		exit := runOn(t.Context(), fsys, append([]string{"append", "-segment-size=128KiB"}, args...), stdin, &out, &out)
 		require.NoError(t, stdin.Close())
@@ -76,6 +76,6 @@ func TestAppendSearchesAFileToItsEnd(t *testing.T) {
 }
 
 func TestABadFlagPrintsItsCauseWithoutTheWholeHelp(t *testing.T) {
-	r := walctl(vfs.NewMem(), "", "dump", "-from", "1,000", dir)
+	r := walctl(memfs.NewMem(), "", "dump", "-from", "1,000", dir)
 	require.Regexp(t, `^invalid value .*comma.*\nwant: walctl dump .*\nsee: walctl help dump\n$`, r.errors)
 }

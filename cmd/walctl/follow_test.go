@@ -19,6 +19,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -52,7 +53,7 @@ func following(fsys vfs.FS, line string) (out *output, stop func() int) {
 
 func TestFollowShowsWhatTheLogDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		for n := range 12 {
 			appendAll(t, l, fmt.Sprintf("old %d", n+1))
@@ -163,7 +164,7 @@ func TestFollowerHasTheLog(t *testing.T) {
 	for seed := range scale.Pick[uint64](t, 25, 100, 100, 100) {
 		synctest.Test(t, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			l := open(t, fsys)
 			appendAll(t, l, "first")
 			out, stop := following(fsys, "dump -follow -from 1 -json log")
@@ -236,7 +237,7 @@ func TestReadersGoOnIfTheWriterDropsEverySegment(t *testing.T) {
 	} {
 		for call, reached := 1, true; reached; call += scale.Pick(t, 3, 1, 1, 1) {
 			synctest.Test(t, func(t *testing.T) {
-				mem, calls := vfs.NewMem(), 0
+				mem, calls := memfs.NewMem(), 0
 				l := open(t, mem)
 				defer l.Close()
 				appendAll(t, l, "1", "2")

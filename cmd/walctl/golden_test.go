@@ -6,18 +6,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
 func TestHelpSaysWhatThereIs(t *testing.T) {
-	golden(t, "help", session(vfs.NewMem(), "help", "version -h"))
+	golden(t, "help", session(memfs.NewMem(), "help", "version -h"))
 }
 
 // everything returns a log with a batch, metas, truncations at both ends, a rotation, and a
 // segment made in advance.
-func everything(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func everything(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	l := open(t, fsys)
 	appendAll(t, l, "alpha", "beta\x00\xff", "")
 	var b wal.Batch
@@ -59,7 +59,7 @@ func TestDumpOfAPart(t *testing.T) {
 // one is there.
 func TestCheckpoint(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		appendAll(t, l, "one", "two")
 		_, err := l.Checkpoint("copy")
@@ -96,7 +96,7 @@ func TestDamagedSegment(t *testing.T) {
 
 func TestAppendSaysHowMuchIsDurable(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		r := walctl(fsys, "a\nb\r\n\nlast, without newline", "append", "-raw", dir)
 		require.Equal(t, result{0, "durable: records 1 to 4; 24 B in 0s, 4000000 lines a second\n", ""}, r)
 		r = walctl(fsys, "5\n6\n7\n", "append", "-batch", "2", "--", dir)

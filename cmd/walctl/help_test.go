@@ -12,21 +12,21 @@ import (
 
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/internal/need"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // manPage is the man page in the repository.
 const manPage = "docs/walctl.1"
 
 func TestManPageIsThatOfTheHelp(t *testing.T) {
-	page := walctl(vfs.NewMem(), "", "man").out
+	page := walctl(memfs.NewMem(), "", "man").out
 	if *update {
 		require.NoError(t, os.WriteFile(filepath.Join(root, manPage), []byte(page), 0o666))
 	}
 	require.Equal(t, page, document(t, manPage))
 	plain := strings.NewReplacer(`\-`, "-", `\e`, `\`, `\&`, "").Replace(page)
 	for _, c := range all() {
-		help := walctl(vfs.NewMem(), "", "help", c.name).out
+		help := walctl(memfs.NewMem(), "", "help", c.name).out
 		for _, line := range strings.Split(strings.TrimSpace(c.long), "\n") {
 			require.Contains(t, help, line)
 			require.Contains(t, plain, line, c.name)
@@ -44,7 +44,7 @@ func TestManPageIsThatOfTheHelp(t *testing.T) {
 }
 
 func TestHelpHasTheFormsOfInput(t *testing.T) {
-	help := walctl(vfs.NewMem(), "", "help", "input")
+	help := walctl(memfs.NewMem(), "", "help", "input")
 	require.Equal(t, exitSound, help.exit)
 	require.Equal(t, human.Forms+"\n", help.out)
 }
@@ -69,7 +69,7 @@ func TestCompletionsWorkInTheShell(t *testing.T) {
 	}
 	need.Programs(t, "bash")
 	complete := func(words string) string {
-		script := walctl(vfs.NewMem(), "", "completion", "bash").out +
+		script := walctl(memfs.NewMem(), "", "completion", "bash").out +
 			"COMP_WORDS=(" + words + "); COMP_CWORD=$((${#COMP_WORDS[@]}-1)); _walctl; echo ${COMPREPLY[@]}"
 		out, err := exec.Command("bash", "-c", script).CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -78,6 +78,6 @@ func TestCompletionsWorkInTheShell(t *testing.T) {
 	require.Equal(t, "verify version", complete("walctl ver"))
 	require.Equal(t, "-expect", complete("walctl verify -e"))
 	require.Equal(t, "dump", complete("walctl help du"))
-	require.Contains(t, walctl(vfs.NewMem(), "", "completion", "fish").out, "-a verify -d ")
-	require.Equal(t, exitError, walctl(vfs.NewMem(), "", "completion", "tcsh").exit)
+	require.Contains(t, walctl(memfs.NewMem(), "", "completion", "fish").out, "-a verify -d ")
+	require.Equal(t, exitError, walctl(memfs.NewMem(), "", "completion", "tcsh").exit)
 }

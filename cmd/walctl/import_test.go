@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -32,8 +33,8 @@ func contents(t *testing.T, fsys vfs.FS, dir string) string {
 }
 
 // batches returns a log that begins at LSN 3 and has two batches with metas.
-func batches(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func batches(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
 		l := open(t, fsys)
 		appendAll(t, l, "one", "two", "three", "four")
@@ -72,7 +73,7 @@ func TestImportMakesTheLogThatWasSaved(t *testing.T) {
 
 func TestEmptyLogKeepsItsNextLSN(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		require.NoError(t, l.Reset(501))
 		require.NoError(t, l.Close())
@@ -120,7 +121,7 @@ func TestImportAsksWhatToDoAtAGap(t *testing.T) {
 func TestImportSaysThatAMetaMayBeLost(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		for damaged, isOld := range map[string]bool{"older": false, "newer": true} {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			l := open(t, fsys)
 			for _, meta := range []string{"older", "newer"} {
 				var b wal.Batch
@@ -187,7 +188,7 @@ func TestKilledImportCanBeRepeated(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
 		saved := walctl(raftNode(t), "", "export", dir, "-").out
 		for calls, done := 0, false; !done; calls++ {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			var left atomic.Int64
 			left.Store(int64(calls))
 			killed := vfs.Wrap(fsys, func(c vfs.Call, do func(int) (int, error)) (int, error) {
@@ -216,7 +217,7 @@ func TestInterruptedCommandDoesNotWaitForItsInput(t *testing.T) {
 			exit := make(chan int)
 			var out bytes.Buffer
 			go func() {
-				exit <- runOn(ctx, vfs.NewMem(), strings.Fields(args), in, &out, io.Discard)
+				exit <- runOn(ctx, memfs.NewMem(), strings.Fields(args), in, &out, io.Discard)
 			}()
 			if strings.HasPrefix(args, "append") {
 				_, err := typed.Write([]byte("one\ntwo\nthr"))

@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
 // varied returns a log with a batch, metas, a rotation, and truncations at both ends. It was closed.
-func varied(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func varied(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	l := open(t, fsys)
 	appendAll(t, l, "alpha", "beta\x00\xff", "")
 	var b wal.Batch
@@ -49,10 +50,10 @@ var changes = []string{"repair log", "truncate -before 3 log", "truncate -after 
 // states are the directories that every command is shown on.
 var states = []struct {
 	name string
-	make func(t *testing.T) *vfs.Mem
+	make func(t *testing.T) *memfs.Mem
 }{
 	{"sound", varied},
-	{"torn", func(t *testing.T) *vfs.Mem {
+	{"torn", func(t *testing.T) *memfs.Mem {
 		fsys := crashed(t, "one", "two", string(make([]byte, 2000)))
 		b := read(t, fsys, path(1))
 		clear(b[4416:5632]) // sectors of the last group that never reached the disk
@@ -60,20 +61,20 @@ var states = []struct {
 		write(t, fsys, path(1), b)
 		return fsys
 	}},
-	{"damaged", func(t *testing.T) *vfs.Mem {
+	{"damaged", func(t *testing.T) *memfs.Mem {
 		fsys := varied(t)
 		flip(t, fsys, path(1), "in a batch")
 		remove(t, fsys, path(2))
 		zero(t, fsys, "log/FRONT", 4096, 4200)
 		return fsys
 	}},
-	{"bare", func(t *testing.T) *vfs.Mem { // a log without records
-		fsys := vfs.NewMem()
+	{"bare", func(t *testing.T) *memfs.Mem { // a log without records
+		fsys := memfs.NewMem()
 		require.NoError(t, open(t, fsys).Close())
 		return fsys
 	}},
 	{"empty", emptyDir},
-	{"foreign", func(t *testing.T) *vfs.Mem {
+	{"foreign", func(t *testing.T) *memfs.Mem {
 		fsys := emptyDir(t)
 		write(t, fsys, "log/main.go", []byte("package main"))
 		write(t, fsys, "log/FRONT", []byte("a book about the coast"))

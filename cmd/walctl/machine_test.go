@@ -15,6 +15,7 @@ import (
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -72,8 +73,8 @@ func onLog(fsys vfs.FS) machine.Options {
 	return machine.Options{Log: wal.Options{FS: fsys, SegmentSize: 64 << 10}}
 }
 
-func smallMachine(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func smallMachine(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	fillMachine(t, dir, onLog(fsys), 0)
 	return fsys
 }
@@ -99,7 +100,7 @@ func answers(t *testing.T, fsys vfs.FS, line string, exit int, part string) {
 }
 
 func TestEncodedMachineIsCopiedWithoutKeys(t *testing.T) {
-	fsys, store := vfs.NewMem(), t.TempDir()
+	fsys, store := memfs.NewMem(), t.TempDir()
 	o := onLog(fsys)
 	o.Log.Codec = must(wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(1).Get, Compressor: codectest.Runs{}}))
 	fillMachine(t, dir, o, 0)
@@ -163,7 +164,7 @@ func TestDamagedSnapshotOfAMachineNeedsACopy(t *testing.T) {
 }
 
 func TestDamageThatTheSnapshotCoversCostsNothing(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	fillMachine(t, dir, onLog(fsys), 2)
 	spoil(t, fsys, "second")
 	answers(t, fsys, "repair log", exitCorrupt, "import -from 3 OUT NEW")
@@ -195,8 +196,8 @@ func TestMachineWithAllItsRecordsGetsOneRemedy(t *testing.T) {
 }
 
 // twoMachines returns a set with the machines a and b. spoil finds the records of a.
-func twoMachines(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func twoMachines(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	fillMachine(t, "a", machine.Options{Set: set}, 0)
 	fillMachine(t, "b", machine.Options{Set: set}, 0)
@@ -254,7 +255,7 @@ func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
 }
 
 func TestSaveOfAMachineLooksLikeNoGap(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	o := onLog(fsys)
 	m := must(machine.Open(dir, newShout, &o))
 	defer m.Close()
@@ -275,7 +276,7 @@ func TestSaveOfAMachineLooksLikeNoGap(t *testing.T) {
 }
 
 func TestRestoreWantsASnapshotOnlyBeforeAnAdoption(t *testing.T) {
-	fsys, store := vfs.NewMem(), t.TempDir()
+	fsys, store := memfs.NewMem(), t.TempDir()
 	l := open(t, fsys)
 	appendAll(t, l, "first", "second")
 	a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
@@ -294,7 +295,7 @@ func TestRestoreWantsASnapshotOnlyBeforeAnAdoption(t *testing.T) {
 }
 
 func TestKilledSetNamesTheRemedyForADamagedSnapshot(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	defer set.Close()
 	fillMachine(t, "a", machine.Options{Set: set}, 0)
@@ -317,7 +318,7 @@ func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {
 	defer m.Close()
 	dropLeaves := func(states ...string) {
 		for image := range disk.State().Images(scale.Pick(t, 3, 20, 100, 100), 1) {
-			after, moved := image.Disk(), vfs.NewMem()
+			after, moved := image.Disk(), memfs.NewMem()
 			require.NoError(t, moved.Mkdir(dir))
 			for _, file := range must(after.ReadDir("data/log")) {
 				write(t, moved, dir+"/"+file.Name(), must(after.ReadFile("data/log/"+file.Name())))
@@ -366,7 +367,7 @@ func runStore(t *testing.T, name string, o machine.Options, saved wal.LSN, recor
 
 func TestDamageThatAStoreHasSavedCostsNothing(t *testing.T) {
 	for damaged, saved := range map[string]wal.LSN{"first": 1, "second": 2, "third": 3} {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		runStore(t, dir, onLog(fsys), 0, "first", "second", "third")
 		spoil(t, fsys, damaged)
 		remedy := fmt.Sprintf("import -from %d ", saved+1)
@@ -380,7 +381,7 @@ func TestDamageThatAStoreHasSavedCostsNothing(t *testing.T) {
 }
 
 func TestDamageThatAStoreOnAStreamHasSavedCostsNothing(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	runStore(t, "a", machine.Options{Set: set}, 0, "first", "second", "third")
 	require.NoError(t, set.Close())

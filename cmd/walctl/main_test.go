@@ -7,13 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/journal"
 )
 
 // journaled returns a file system with the closed log data/log, and its journal.
-func journaled(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func journaled(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	j := must(journal.Open("data", &journal.Options{FS: fsys, Sharing: journal.Always}))
 	l := must(wal.Open("data/log", &wal.Options{FS: j.FS(), SegmentSize: 8 << 10}))
 	appendAll(t, l, "one", "two")
@@ -28,8 +29,8 @@ func TestJournalThatCannotBeReadFailsTheCommand(t *testing.T) {
 			args := strings.Fields(line)
 			require.Equal(t, exitSound, walctl(journaled(t), "", args...).exit, line)
 
-			unreadable := vfs.NewFaulty(journaled(t))
-			unreadable.Set(vfs.Fault{Sticky: true, Match: func(c vfs.Call) bool {
+			unreadable := memfs.NewFaulty(journaled(t))
+			unreadable.Set(memfs.Fault{Sticky: true, Match: func(c vfs.Call) bool {
 				return c.Op == vfs.ReadAt && strings.Contains(c.Name, journal.Dir)
 			}})
 			damaged := journaled(t)

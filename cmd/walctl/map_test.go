@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -29,24 +30,24 @@ func mapData(t *testing.T, fsys vfs.FS) string {
 }
 
 func TestMapHasTheDataOfTheLog(t *testing.T) {
-	for name, change := range map[string]func(t *testing.T) *vfs.Mem{
+	for name, change := range map[string]func(t *testing.T) *memfs.Mem{
 		"everything": everything,
-		"torn": func(t *testing.T) *vfs.Mem {
+		"torn": func(t *testing.T) *memfs.Mem {
 			fsys := crashed(t, "one", "two", strings.Repeat("three", 400))
 			b := read(t, fsys, path(1))
 			clear(b[4416:5632]) // sectors that never reached the disk
 			write(t, fsys, path(1), b)
 			return fsys
 		},
-		"damaged": func(t *testing.T) *vfs.Mem {
+		"damaged": func(t *testing.T) *memfs.Mem {
 			fsys := threeSegments(t)
 			flip(t, fsys, path(1), "two")
 			remove(t, fsys, path(2))
 			zero(t, fsys, path(3), 0, 2048)
 			return fsys
 		},
-		"empty": func(t *testing.T) *vfs.Mem {
-			fsys := vfs.NewMem()
+		"empty": func(t *testing.T) *memfs.Mem {
+			fsys := memfs.NewMem()
 			require.NoError(t, open(t, fsys).Close())
 			return fsys
 		},
@@ -171,8 +172,8 @@ func TestMapCanBeInterrupted(t *testing.T) {
 // A writer may remove a segment at any time after walctl has listed the directory.
 func TestMapOfALogWhoseSegmentIsRemoved(t *testing.T) {
 	for at := range 4 {
-		fsys := vfs.NewFaulty(threeSegments(t))
-		fsys.Set(vfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
+		fsys := memfs.NewFaulty(threeSegments(t))
+		fsys.Set(memfs.Fault{At: at, Err: fs.ErrNotExist, Match: func(c vfs.Call) bool { return c.Op == vfs.Open && c.Name == path(1) }})
 		r := walctl(fsys, "", "map", dir)
 		require.Equal(t, 0, r.exit, "%d: %s", at, r.errors)
 		require.Contains(t, r.out, "<h1>The log is sound.</h1>", "%d", at)

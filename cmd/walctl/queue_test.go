@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -48,7 +49,7 @@ func withOutbox(t *testing.T, f func(t *testing.T, fsys vfs.FS, c *wal.Codec, ke
 	strict := must(wal.NewCodec(wal.CodecOptions{Keys: wal.KeyFile(file)}))
 	for keys, c := range map[string]*wal.Codec{"": nil, " -keys " + file: strict} {
 		inStillTime(t, func(t *testing.T) {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			require.NoError(t, outbox(t, fsys, c).Close())
 			pass()
 			f(t, fsys, c, keys)
@@ -87,7 +88,7 @@ func wipeItem(t *testing.T, fsys vfs.FS, id segment.LSN) {
 
 func TestQueueSession(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		q := outbox(t, fsys, nil)
 		got := session(fsys, "consumers log", "consumers -json log", "consumers absent", "drop -consumer audit log",
 			"cat -json log 2", "dump -from 5 log", "dump -raw -from 4 log", "dump -json -last 1 -n 1 log")

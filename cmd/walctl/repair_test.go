@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -26,32 +27,32 @@ func swap(t *testing.T, fsys vfs.FS, a, b string) {
 }
 
 // repairable are damages that cost no record.
-var repairable = map[string]func(t *testing.T, fsys *vfs.Mem){
-	"first copy of a header":  func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(1), 0, 2048) },
-	"second copy of a header": func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(3), 2048, 4096) },
-	"both copies of a header": func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(2), 0, 4096) },
-	"a bit in both copies": func(t *testing.T, fsys *vfs.Mem) {
+var repairable = map[string]func(t *testing.T, fsys *memfs.Mem){
+	"first copy of a header":  func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(1), 0, 2048) },
+	"second copy of a header": func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(3), 2048, 4096) },
+	"both copies of a header": func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(2), 0, 4096) },
+	"a bit in both copies": func(t *testing.T, fsys *memfs.Mem) {
 		flipBit(t, fsys, path(3), 500)
 		flipBit(t, fsys, path(3), 2048*8+99)
 	},
-	"a slot of FRONT":     func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, "log/FRONT", 0, 4096) },
-	"both slots of FRONT": func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, "log/FRONT", 0, 8192) },
-	"a bit in both slots": func(t *testing.T, fsys *vfs.Mem) {
+	"a slot of FRONT":     func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, "log/FRONT", 0, 4096) },
+	"both slots of FRONT": func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, "log/FRONT", 0, 8192) },
+	"a bit in both slots": func(t *testing.T, fsys *memfs.Mem) {
 		flipBit(t, fsys, "log/FRONT", 500)
 		flipBit(t, fsys, "log/FRONT", 40000)
 	},
-	"FRONT":                    func(t *testing.T, fsys *vfs.Mem) { remove(t, fsys, "log/FRONT") },
-	"a record":                 func(t *testing.T, fsys *vfs.Mem) { flip(t, fsys, path(1), "two") },
-	"two records":              func(t *testing.T, fsys *vfs.Mem) { flip(t, fsys, path(1), "two"); flip(t, fsys, path(3), "five") },
-	"the header of a group":    func(t *testing.T, fsys *vfs.Mem) { flipBit(t, fsys, path(2), (4304+20)*8) },
-	"an opening":               func(t *testing.T, fsys *vfs.Mem) { flipBit(t, fsys, path(2), (4160+40)*8) },
-	"the header of a seal":     func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(1), 4416, 4440) },
-	"a seal":                   func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(1), 4500, 4520) },
-	"an index":                 func(t *testing.T, fsys *vfs.Mem) { flipBit(t, fsys, path(1), 4580*8) },
-	"swapped files":            func(t *testing.T, fsys *vfs.Mem) { swap(t, fsys, path(1), path(3)) },
-	"three files in a ring":    func(t *testing.T, fsys *vfs.Mem) { swap(t, fsys, path(1), path(3)); swap(t, fsys, path(1), path(2)) },
-	"a renamed file":           func(t *testing.T, fsys *vfs.Mem) { require.NoError(t, fsys.Rename(path(2), "log/2.seg.old")) },
-	"a swap and a lost header": func(t *testing.T, fsys *vfs.Mem) { zero(t, fsys, path(2), 0, 4096); swap(t, fsys, path(1), path(2)) },
+	"FRONT":                    func(t *testing.T, fsys *memfs.Mem) { remove(t, fsys, "log/FRONT") },
+	"a record":                 func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "two") },
+	"two records":              func(t *testing.T, fsys *memfs.Mem) { flip(t, fsys, path(1), "two"); flip(t, fsys, path(3), "five") },
+	"the header of a group":    func(t *testing.T, fsys *memfs.Mem) { flipBit(t, fsys, path(2), (4304+20)*8) },
+	"an opening":               func(t *testing.T, fsys *memfs.Mem) { flipBit(t, fsys, path(2), (4160+40)*8) },
+	"the header of a seal":     func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(1), 4416, 4440) },
+	"a seal":                   func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(1), 4500, 4520) },
+	"an index":                 func(t *testing.T, fsys *memfs.Mem) { flipBit(t, fsys, path(1), 4580*8) },
+	"swapped files":            func(t *testing.T, fsys *memfs.Mem) { swap(t, fsys, path(1), path(3)) },
+	"three files in a ring":    func(t *testing.T, fsys *memfs.Mem) { swap(t, fsys, path(1), path(3)); swap(t, fsys, path(1), path(2)) },
+	"a renamed file":           func(t *testing.T, fsys *memfs.Mem) { require.NoError(t, fsys.Rename(path(2), "log/2.seg.old")) },
+	"a swap and a lost header": func(t *testing.T, fsys *memfs.Mem) { zero(t, fsys, path(2), 0, 4096); swap(t, fsys, path(1), path(2)) },
 }
 
 func TestRepairLosesNothing(t *testing.T) {
@@ -90,7 +91,7 @@ func TestRepairSavesWhatItWritesOver(t *testing.T) {
 }
 
 func TestLossMustBeAccepted(t *testing.T) {
-	damage := func(t *testing.T) *vfs.Mem {
+	damage := func(t *testing.T) *memfs.Mem {
 		fsys := threeSegments(t)
 		zero(t, fsys, path(2), 4370, 4390)
 		return fsys
@@ -126,7 +127,7 @@ func TestLossMustBeAccepted(t *testing.T) {
 
 func TestRepairOfALogInUseIsRefused(t *testing.T) {
 	inStillTime(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		defer l.Close()
 		require.Contains(t, walctl(fsys, "", "repair", dir).errors, "a program has the log in log open: end it first")

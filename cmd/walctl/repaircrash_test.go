@@ -12,6 +12,7 @@ import (
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestCrashDuringARepairLosesNothing cuts the power after each call of "walctl repair". The log has
@@ -29,7 +30,7 @@ func TestCrashDuringARepairLosesNothing(t *testing.T) {
 			mem, err := l.Write(dir)
 			require.NoError(t, err)
 			before, after := l.Salvage(), repaired(t, mem.Clone())
-			for i, state := range statesOf(vfs.NewCrashFrom(mem, 512), func(fsys vfs.FS) { walctl(fsys, "", "repair", dir) }) {
+			for i, state := range statesOf(memfs.NewCrashFrom(mem, 512), func(fsys vfs.FS) { walctl(fsys, "", "repair", dir) }) {
 				state.Each(scale.Pick(t, 2, 4, 50, 500), uint64(i), func(picks []int) bool {
 					images++
 					image := state.Image(picks)
@@ -48,7 +49,7 @@ func TestCrashDuringARepairLosesNothing(t *testing.T) {
 }
 
 // statesOf returns what a power loss can leave after each call of do that changes something.
-func statesOf(disk *vfs.Crash, do func(vfs.FS)) (states []*vfs.State) {
+func statesOf(disk *memfs.Crash, do func(vfs.FS)) (states []*memfs.State) {
 	do(vfs.Wrap(disk, func(c vfs.Call, fn func(int) (int, error)) (int, error) {
 		n, err := fn(int(c.Size))
 		if c.Op.Mutates() {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -27,7 +28,7 @@ func backUp(t *testing.T, fsys vfs.FS, to string) {
 }
 
 // withBackup returns the log of threeSegments and a backup of it.
-func withBackup(t *testing.T) *vfs.Mem {
+func withBackup(t *testing.T) *memfs.Mem {
 	fsys := threeSegments(t)
 	backUp(t, fsys, copyOfLog)
 	return fsys
@@ -151,28 +152,28 @@ func reopen(t *testing.T, fsys vfs.FS, dir string, do func(l *wal.Log)) {
 func TestCopyThatDoesNotHelpChangesNothing(t *testing.T) {
 	sound := withBackup(t)
 	record := func(fsys vfs.FS, name string) { zero(t, fsys, name, 4370, 4390) }
-	for says, harm := range map[string]func(fsys *vfs.Mem){
-		"damaged at the same place": func(fsys *vfs.Mem) { record(fsys, path(2)); record(fsys, copyPath(2)) },
-		"ends at 4304: the copy is too old": func(fsys *vfs.Mem) {
+	for says, harm := range map[string]func(fsys *memfs.Mem){
+		"damaged at the same place": func(fsys *memfs.Mem) { record(fsys, path(2)); record(fsys, copyPath(2)) },
+		"ends at 4304: the copy is too old": func(fsys *memfs.Mem) {
 			record(fsys, path(2))
 			cutFile(t, fsys, copyPath(2), 4304)
 		},
-		"the copy is too old, or has dropped": func(fsys *vfs.Mem) { remove(t, fsys, path(2)); remove(t, fsys, copyPath(2)) },
-		"is a hard link": func(fsys *vfs.Mem) { // repair alone would write the header again
+		"the copy is too old, or has dropped": func(fsys *memfs.Mem) { remove(t, fsys, path(2)); remove(t, fsys, copyPath(2)) },
+		"is a hard link": func(fsys *memfs.Mem) { // repair alone would write the header again
 			remove(t, fsys, copyPath(2))
 			require.NoError(t, fsys.Link(path(2), copyPath(2)))
 			zero(t, fsys, path(2), 0, 2048)
 			record(fsys, path(2))
 		},
-		"is a copy of another log": func(fsys *vfs.Mem) {
+		"is a copy of another log": func(fsys *memfs.Mem) {
 			record(fsys, path(2))
 			write(t, fsys, "copy/FRONT", read(t, threeSegments(t), "log/FRONT"))
 		},
-		"is a segment of another log": func(fsys *vfs.Mem) {
+		"is a segment of another log": func(fsys *memfs.Mem) {
 			record(fsys, path(2))
 			write(t, fsys, copyPath(2), read(t, threeSegments(t), path(2)))
 		},
-		"only this file says which records were dropped": func(fsys *vfs.Mem) { remove(t, fsys, path(1)); remove(t, fsys, "log/FRONT") },
+		"only this file says which records were dropped": func(fsys *memfs.Mem) { remove(t, fsys, path(1)); remove(t, fsys, "log/FRONT") },
 	} {
 		fsys := sound.Clone()
 		harm(fsys)
@@ -219,7 +220,7 @@ func TestCopyOfAnotherTimelineIsNotTaken(t *testing.T) {
 }
 
 func TestCopyBringsNoDroppedRecordBack(t *testing.T) {
-	sound := vfs.NewMem()
+	sound := memfs.NewMem()
 	reopen(t, sound, dir, func(l *wal.Log) {
 		appendAll(t, l, "dropped")
 		must(0, l.Rotate())
@@ -253,8 +254,8 @@ func TestCopyBringsNoDroppedRecordBack(t *testing.T) {
 
 // After a crash nothing says where the log ended. A raft node must learn that it has lost records.
 func TestOldCopyDoesNotHideALoss(t *testing.T) {
-	var sound *vfs.Mem
-	fsys := vfs.NewMem()
+	var sound *memfs.Mem
+	fsys := memfs.NewMem()
 	reopen(t, fsys, dir, func(l *wal.Log) {
 		appendAll(t, l, "one", "two")
 		backUp(t, fsys, copyOfLog)
@@ -294,7 +295,7 @@ func TestCrashDuringARepairFromACopyLosesNothing(t *testing.T) {
 		remove(t, mem, path(1))
 		zero(t, mem, path(2), 0, 4200)
 		cutFile(t, mem, path(3), 4380)
-		states := statesOf(vfs.NewCrashFrom(mem, 512), func(fsys vfs.FS) { repairFrom(t, fsys, copyOfLog) })
+		states := statesOf(memfs.NewCrashFrom(mem, 512), func(fsys vfs.FS) { repairFrom(t, fsys, copyOfLog) })
 		for i, state := range states {
 			state.Each(scale.Pick(t, 2, 4, 50, 500), uint64(i), func(picks []int) bool {
 				image, where := state.Image(picks), fmt.Sprintf("call %d:\n%s", i, state.Describe(picks))

@@ -15,12 +15,13 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
 
 // badDirectories returns a file system with a torn, a damaged and a foreign directory.
-func badDirectories(t *testing.T) *vfs.Mem {
+func badDirectories(t *testing.T) *memfs.Mem {
 	fsys := crashed(t, "one", "two", string(make([]byte, 2000)))
 	b := read(t, fsys, path(1))
 	clear(b[4416:5632]) // sectors of the last group that never reached the disk
@@ -43,7 +44,7 @@ func badDirectories(t *testing.T) *vfs.Mem {
 
 func TestBackup(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		appendAll(t, l, "one", "two")
 		require.NoError(t, l.Rotate())
@@ -75,7 +76,7 @@ func TestTruncateAndRotate(t *testing.T) {
 
 func TestHolds(t *testing.T) {
 	inFixedWorld(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		for range 3 {
 			appendAll(t, l, "a", "b")

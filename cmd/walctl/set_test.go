@@ -14,6 +14,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
@@ -36,12 +37,12 @@ func appendTo(st *streams.Stream, records ...string) {
 
 // smallSet returns a set that was closed, and the same set as its process left it when it died. Only
 // the closed one has a recap of the ops from "tail meta" on. It needs [inStillTime].
-func smallSet(t *testing.T) (closed, died *vfs.Mem) {
+func smallSet(t *testing.T) (closed, died *memfs.Mem) {
 	rest := func() { // the background work may wait a moment for other committers
 		time.Sleep(5 * time.Millisecond)
 		synctest.Wait()
 	}
-	closed = vfs.NewMem()
+	closed = memfs.NewMem()
 	set := openSetIn(t, closed, dir)
 	rest()
 	a := must(set.Create("a", 1))
@@ -139,7 +140,7 @@ func TestMapShowsTheStreamsThatHoldTheLog(t *testing.T) {
 }
 
 func TestManyStreamsFitOnAScreen(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	set, b := openSetIn(t, fsys, dir), new(streams.Batch)
 	for i := range 50 {
 		b.Create(fmt.Sprint("s", i), 1).Add(make([]byte, i))
@@ -223,7 +224,7 @@ func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
 		name = dir + "/snapshot-00000000000000000030-7"
 		file = "etcdraft snapshot/1\n\x0e\x0a\x08\x08\x01\x08\x02\x08\x03\x10\x04\x10\x1e\x18\x02state 30\xc8\x9f\x94\xfb"
 	)
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	require.NoError(t, must(set.Create("east", 1)).SetMeta([]byte(groupMeta)))
 	require.NoError(t, set.Close())
@@ -243,7 +244,7 @@ func TestSnapshotsOfRaftGroupsAreChecked(t *testing.T) {
 }
 
 func TestQuotedNameMeansTheStreamThatIsPrintedSo(t *testing.T) {
-	fsys := vfs.NewMem()
+	fsys := memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	appendTo(must(set.Create(`east`, 1)), "plain")
 	appendTo(must(set.Create(`"east"`, 1)), "quoted")
@@ -270,7 +271,7 @@ func TestImportedSetNeverHidesALoss(t *testing.T) {
 			inputs[fmt.Sprint("without line ", n)] = strings.Join(lines[:n-1], "") + strings.Join(lines[n:], "")
 		}
 		for name, input := range inputs {
-			fsys := vfs.NewMem()
+			fsys := memfs.NewMem()
 			r := walctl(fsys, input, "import", "-partial", "-", dir)
 			require.Equal(t, exitSound, r.exit, "%s: %s", name, r.errors)
 			verdict := walctl(fsys, "", "verify", dir).exit
@@ -280,7 +281,7 @@ func TestImportedSetNeverHidesALoss(t *testing.T) {
 			}
 		}
 		huge := strings.Join(lines[:3], "") + `{"lsn":99999999999,"data":""}`
-		require.Contains(t, walctl(vfs.NewMem(), huge, "import", "-", dir).errors, "want at most")
+		require.Contains(t, walctl(memfs.NewMem(), huge, "import", "-", dir).errors, "want at most")
 	})
 }
 
@@ -290,7 +291,7 @@ func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
 	const sector = 512
 	inStillTime(t, func(t *testing.T) {
 		closed, died := smallSet(t)
-		for _, origin := range []*vfs.Mem{closed, died} {
+		for _, origin := range []*memfs.Mem{closed, died} {
 			for _, name := range []string{path(1), path(2), path(3)} {
 				end := len(bytes.TrimRight(read(t, origin, name), "\x00"))
 				for at := 0; at+sector < end; at += sector * scale.Pick(t, 9, 1, 1, 1) { // zeros at the very end look like no write
@@ -303,7 +304,7 @@ func TestAdviceOfVerifyHoldsForEachDamagedSector(t *testing.T) {
 	})
 }
 
-func followAdvice(t *testing.T, fsys *vfs.Mem, dir, damage string) {
+func followAdvice(t *testing.T, fsys *memfs.Mem, dir, damage string) {
 	walctl(fsys, "", "repair", "-search", "1", dir)
 	r := walctl(fsys, "", "verify", dir)
 	damage += "\n" + r.out + r.errors

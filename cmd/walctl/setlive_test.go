@@ -14,13 +14,14 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
 func TestFollowShowsWhatAStreamDoes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		set := openSetIn(t, fsys, dir)
 		defer set.Close()
 		a, other := must(set.Create("a", 1)), must(set.Create("other", 1))

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -119,8 +120,8 @@ func appendAll(t *testing.T, l *wal.Log, records ...string) {
 
 // threeSegments returns a file system with a log that was closed cleanly. Its segments 1 to 3
 // have two records each, 1 to 6.
-func threeSegments(t *testing.T) *vfs.Mem {
-	fsys := vfs.NewMem()
+func threeSegments(t *testing.T) *memfs.Mem {
+	fsys := memfs.NewMem()
 	inStillTime(t, func(t *testing.T) {
 		l := open(t, fsys)
 		appendAll(t, l, "one", "two")
@@ -135,10 +136,10 @@ func threeSegments(t *testing.T) *vfs.Mem {
 
 // crashed returns a file system with a log of one segment, as the process left it when it died.
 // The last record was acknowledged, but no watermark covers it yet.
-func crashed(t *testing.T, records ...string) *vfs.Mem {
-	var left *vfs.Mem
+func crashed(t *testing.T, records ...string) *memfs.Mem {
+	var left *memfs.Mem
 	inStillTime(t, func(t *testing.T) {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		// The segment is so large that the log does not make the next one yet.
 		l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 64 << 10})
 		require.NoError(t, err)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -29,7 +29,7 @@ func TestNoCommandTakesAURLForAPath(t *testing.T) {
 
 func TestPlainCopyOfALogWithoutRecordsGoesOnAtItsLSN(t *testing.T) {
 	for _, meta := range []string{"", "format 1"} {
-		fsys := vfs.NewMem()
+		fsys := memfs.NewMem()
 		l := open(t, fsys)
 		if meta != "" {
 			appendMeta(l, meta)
@@ -42,7 +42,7 @@ func TestPlainCopyOfALogWithoutRecordsGoesOnAtItsLSN(t *testing.T) {
 }
 
 func TestRestoreAsksAboutTheSnapshotAlsoInADamagedArchive(t *testing.T) {
-	store, fsys := t.TempDir(), vfs.NewMem()
+	store, fsys := t.TempDir(), memfs.NewMem()
 	l := open(t, fsys)
 	appendAll(t, l, "one")
 	a := must(archive.Start(l, archive.Dir(store), &archive.Options{Logger: slog.New(slog.DiscardHandler)}))
@@ -57,7 +57,7 @@ func TestRestoreAsksAboutTheSnapshotAlsoInADamagedArchive(t *testing.T) {
 }
 
 func TestRestoreOfRaftGroupsWithSnapshotFilesNeedsLogOnly(t *testing.T) {
-	store, fsys := t.TempDir(), vfs.NewMem()
+	store, fsys := t.TempDir(), memfs.NewMem()
 	set := openSetIn(t, fsys, dir)
 	require.NoError(t, errors.Join(must(set.Create("east", 1)).SetMeta([]byte(groupMeta)), set.Close()))
 	require.Contains(t, withStore(fsys, store, "archive log STORE"), "has no snapshot files")

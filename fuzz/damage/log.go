@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/fuzz/refdecoder"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Front is the name of the file FRONT.
@@ -58,8 +59,8 @@ func read(fsys vfs.FS, name string) ([]byte, error) {
 func (l *Log) Clone() *Log { return &Log{maps.Clone(l.Files), maps.Clone(l.Denied), l.Middle} }
 
 // Write writes the files into a new file system in memory, into the new directory dir.
-func (l *Log) Write(dir string) (*vfs.Mem, error) {
-	mem := vfs.NewMem()
+func (l *Log) Write(dir string) (*memfs.Mem, error) {
+	mem := memfs.NewMem()
 	if err := mem.Mkdir(dir); err != nil {
 		return nil, err
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -331,7 +332,7 @@ func (h *history) read(data string, err error) answer {
 
 // round has all clients run on the disk until the crash, and returns the disk that
 // is left and what the log on it holds.
-func (h *history) round(disk *vfs.Crash, rnd *rand.Rand) (*vfs.Crash, View, error) {
+func (h *history) round(disk *memfs.Crash, rnd *rand.Rand) (*memfs.Crash, View, error) {
 	d := &crashing{fuse: 1 + rnd.IntN(120)}
 	l, err := wal.Open(dir, &wal.Options{FS: vfs.Wrap(disk, d.handle), SegmentSize: wal.MinSegmentSize, Sync: h.policy})
 	if err == nil {
@@ -360,7 +361,7 @@ func (h *history) round(disk *vfs.Crash, rnd *rand.Rand) (*vfs.Crash, View, erro
 			return true
 		})
 	}
-	disk = vfs.NewCrashFrom(state.Image(picks), 512)
+	disk = memfs.NewCrashFrom(state.Image(picks), 512)
 	v, err := found(state.Image(picks))
 	if err != nil {
 		return nil, v, fmt.Errorf("%w\nafter a crash with\n%s", err, state.Describe(picks))
@@ -370,7 +371,7 @@ func (h *history) round(disk *vfs.Crash, rnd *rand.Rand) (*vfs.Crash, View, erro
 }
 
 // found returns what the log on m holds.
-func found(m *vfs.Mem) (View, error) {
+func found(m *memfs.Mem) (View, error) {
 	l, err := wal.Open(dir, &wal.Options{FS: m, SegmentSize: wal.MinSegmentSize})
 	if err != nil {
 		return View{}, fmt.Errorf("open: %w", err)
@@ -388,7 +389,7 @@ type checked struct {
 // runHistory runs and checks one history.
 func runHistory(seed uint64) (list []checked, err error) {
 	rnd := rand.New(rand.NewPCG(seed, 2))
-	disk := vfs.NewCrash(512)
+	disk := memfs.NewCrash(512)
 	now := View{First: 1}
 	policy := []wal.SyncPolicy{wal.SyncAlways, wal.SyncAlways, wal.SyncInterval, wal.SyncNone}[rnd.IntN(4)]
 	for n := range rounds {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -103,12 +103,12 @@ func (r *run) power(o op) error {
 			return fmt.Errorf("%w\nafter a power loss with\n%s", err, state.Describe(p))
 		}
 	}
-	r.disk = vfs.NewCrashFrom(state.Image(picks[0]), r.unit)
+	r.disk = memfs.NewCrashFrom(state.Image(picks[0]), r.unit)
 	r.limited = false
 	r.hits["power losses"]++
 	r.hits["outcomes of power losses"] += len(picks)
 	if int(o.b)%len(picks) != 0 {
-		r.disk = vfs.NewCrashFrom(state.Image(picks[int(o.b)%len(picks)]), r.unit)
+		r.disk = memfs.NewCrashFrom(state.Image(picks[int(o.b)%len(picks)]), r.unit)
 		if err := r.found(state.Image(picks[0])); err != nil {
 			return fmt.Errorf("%w\nafter a power loss with\n%s", err, state.Describe(picks[0]))
 		}
@@ -117,7 +117,7 @@ func (r *run) power(o op) error {
 }
 
 // found opens the log on m, which must be as the line says.
-func (r *run) found(m *vfs.Mem) error {
+func (r *run) found(m *memfs.Mem) error {
 	l, err := wal.Open(dir, r.options(m, true))
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
@@ -169,7 +169,7 @@ func (r *run) recover(o op) error {
 			last = slices.Clone(p)
 			return true
 		})
-		r.disk = vfs.NewCrashFrom(state.Image(last), r.unit)
+		r.disk = memfs.NewCrashFrom(state.Image(last), r.unit)
 		r.limited = false
 	}
 	if err := r.open(true); err != nil {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -32,7 +33,7 @@ var ctx = context.Background()
 // run is a script on its way. Its fields belong to the goroutine of the script.
 type run struct {
 	script
-	disk *vfs.Crash
+	disk *memfs.Crash
 	log  *wal.Log
 	line line
 
@@ -66,7 +67,7 @@ type hold struct {
 
 // process is what the calls of one process of a run go through.
 type process struct {
-	disk  *vfs.Crash
+	disk  *memfs.Crash
 	mu    sync.Mutex // taken for a call that changes something
 	ended bool
 	fuse  int // so many calls from now on the disk fails; 0: it does not
@@ -170,7 +171,7 @@ func duration(c vfs.Call) time.Duration {
 
 // execute runs s, and counts in hits what it reached. It must be called in a bubble.
 func execute(s script, hits map[string]int) error {
-	r := &run{script: s, hits: hits, disk: vfs.NewCrash(s.unit), line: newLine(View{First: s.first})}
+	r := &run{script: s, hits: hits, disk: memfs.NewCrash(s.unit), line: newLine(View{First: s.first})}
 	defer r.end()
 	if err := r.open(false); err != nil {
 		return err

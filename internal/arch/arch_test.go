@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -44,19 +44,19 @@ var diagram = []row{
 	{"fuzz/combined", core + " fuzz/oracle wal/archive"}, // for tests
 	{"fuzz/oracle", "wal internal/view"},
 	{"fuzz/kill", "wal segment internal/vfs"},
-	{"fuzz/mutants", ""},                                  // runs tests of this module, but uses none of its code
-	{"fuzz/damage", "fuzz/refdecoder internal/vfs"},       // for tests
-	{"fuzz/refdecoder", ""},                               // must not share mistakes with package segment
-	{"internal/sampledisk", "wal/waltest internal/scale"}, // for tests
-	{"internal/storetest", "wal/archive"},                 // for tests
+	{"fuzz/mutants", ""},                                               // runs tests of this module, but uses none of its code
+	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"}, // for tests
+	{"fuzz/refdecoder", ""},                                            // must not share mistakes with package segment
+	{"internal/sampledisk", "wal/waltest internal/scale"},              // for tests
+	{"internal/storetest", "wal/archive"},                              // for tests
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
-	{"wal/waltest", "wal wal/files internal/vfs"},
+	{"wal/waltest", "wal wal/files internal/vfs/memfs internal/vfs"},
 	{"wal/files", "internal/vfs"},
-	{"wal", "internal/queuefmt internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs"},
+	{"wal", "internal/queuefmt internal/machinefmt wal/internal/source wal/internal/redo internal/owner internal/streamop wal/internal/backup wal/internal/viewer wal/internal/commit wal/internal/tail wal/internal/supply wal/internal/chain internal/archivefile internal/codec recovery segment internal/vfs/memfs internal/vfs"},
 	{"wal/internal/reserve", "wal/internal/source wal/internal/commit segment internal/vfs"},
 	{"wal/internal/source", "wal/internal/viewer wal/internal/commit wal/internal/chain internal/codec recovery segment internal/vfs"},
 	{"wal/internal/redo", "wal/internal/chain internal/codec recovery segment internal/vfs"},
@@ -81,6 +81,7 @@ var diagram = []row{
 	{"internal/unhash", ""},
 	{"internal/human", ""},
 	{"internal/vfs/vfstest", "internal/vfs"},
+	{"internal/vfs/memfs", "internal/vfs"},
 	{"internal/vfs", ""},
 	{"internal/child", ""},  // for tests
 	{"internal/manual", ""}, // for tests
@@ -106,7 +107,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",

@@ -9,18 +9,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/vfs/vfstest"
 )
 
 func TestConformance(t *testing.T) {
 	crashed := func() vfs.FS {
-		c := vfs.NewCrash(512)
+		c := memfs.NewCrash(512)
 		c.Mkdir("/t")
 		s := c.State()
-		return vfs.NewCrashFrom(s.Image(s.Newest()), 4096)
+		return memfs.NewCrashFrom(s.Image(s.Newest()), 4096)
 	}
 	mem := func(wrap func(vfs.FS) vfs.FS) vfs.FS {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		m.Mkdir("/t")
 		return wrap(m)
 	}
@@ -30,16 +31,16 @@ func TestConformance(t *testing.T) {
 	}{
 		{"OS", t.TempDir(), vfs.OS()},
 		{"Mem", "/t", mem(func(m vfs.FS) vfs.FS { return m })},
-		{"MemRoot", ".", vfs.NewMem()},
-		{"Clone", "/t", mem(func(m vfs.FS) vfs.FS { return m.(*vfs.Mem).Clone() })},
-		{"Crash", ".", vfs.NewCrash(512)},
+		{"MemRoot", ".", memfs.NewMem()},
+		{"Clone", "/t", mem(func(m vfs.FS) vfs.FS { return m.(*memfs.Mem).Clone() })},
+		{"Crash", ".", memfs.NewCrash(512)},
 		{"CrashFrom", "/t", crashed()},
 		{"Wrap", "/t", mem(func(m vfs.FS) vfs.FS { return vfs.Wrap(m, nil) })},
-		{"Faulty", "/t", mem(func(m vfs.FS) vfs.FS { return vfs.NewFaulty(m) })},
-		{"Trace", "/t", mem(func(m vfs.FS) vfs.FS { return vfs.NewTrace(m) })},
-		{"CopyOnWrite", "/t", mem(func(m vfs.FS) vfs.FS { m.(*vfs.Mem).CopyOnWrite(); return m })},
+		{"Faulty", "/t", mem(func(m vfs.FS) vfs.FS { return memfs.NewFaulty(m) })},
+		{"Trace", "/t", mem(func(m vfs.FS) vfs.FS { return memfs.NewTrace(m) })},
+		{"CopyOnWrite", "/t", mem(func(m vfs.FS) vfs.FS { m.(*memfs.Mem).CopyOnWrite(); return m })},
 		{"Pool", "/t", mem(func(m vfs.FS) vfs.FS { return vfs.NewPool(m, 100) })},
-		{"TraceOS", t.TempDir(), vfs.NewTrace(vfs.NewFaulty(vfs.OS()))},
+		{"TraceOS", t.TempDir(), memfs.NewTrace(memfs.NewFaulty(vfs.OS()))},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if err := vfstest.Run(tc.fs, tc.dir); err != nil {
@@ -107,7 +108,7 @@ func TestConformanceFindsFaults(t *testing.T) {
 		if tc.group == "lockgone" && runtime.GOOS == "windows" { // it has no such promise
 			continue
 		}
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		require.NoError(t, m.Mkdir("/t"))
 		err := vfstest.Run(vfs.Wrap(m, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			if c.Op == tc.op {

@@ -13,7 +13,7 @@ func osRenameNew(from, to string) error {
 	_, err := os.Lstat(to)
 	switch {
 	case err == nil:
-		return linkError("rename", from, to, fs.ErrExist)
+		return LinkError("rename", from, to, fs.ErrExist)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}

@@ -50,7 +50,7 @@ func (d *osDir) open(name string, flag int, elsewhere func(name string) (File, e
 		return err
 	})
 	if err != nil {
-		return nil, pathError("open", name, err)
+		return nil, PathError("open", name, err)
 	}
 	if d.perm == 0 && perm&^filePerm != 0 { // the umask may have removed rights
 		_ = unix.Fchmod(file, perm) // some file systems have no modes
@@ -81,14 +81,14 @@ func (d *osDir) RenameNew(from, to string) error {
 func (d *osDir) rename(from, to string, rename func(fd int, from, to string) error) error {
 	err := d.at(func(fd int) error { return rename(fd, filepath.Base(from), filepath.Base(to)) })
 	if err != nil {
-		return linkError("rename", from, to, err)
+		return LinkError("rename", from, to, err)
 	}
 	return nil
 }
 
 func osRenameNew(from, to string) error {
 	if err := retry(func() error { return osRenameNewAt(unix.AT_FDCWD, from, to) }); err != nil {
-		return linkError("rename", from, to, err)
+		return LinkError("rename", from, to, err)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (d *osDir) Link(from, to string) error {
 		return unix.Linkat(fromDir, fromName, toDir, toName, 0)
 	})
 	if err != nil {
-		return linkError("link", from, to, err)
+		return LinkError("link", from, to, err)
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (d *osDir) Remove(name string) error {
 		return d.osFS.Remove(name)
 	}
 	if err := d.at(func(fd int) error { return unix.Unlinkat(fd, filepath.Base(name), 0) }); err != nil {
-		return pathError("remove", name, err)
+		return PathError("remove", name, err)
 	}
 	return nil
 }
@@ -188,7 +188,7 @@ func openPlain(name string, flag int, perm fs.FileMode) (*os.File, error) {
 		return err
 	})
 	if err != nil {
-		return nil, pathError("open", name, err)
+		return nil, PathError("open", name, err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }

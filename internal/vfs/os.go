@@ -193,7 +193,7 @@ func (d *osDir) Check() error {
 	}
 	now, err := os.Stat(d.real)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(open, now) {
-		return pathError("find", d.path, ErrMoved)
+		return PathError("find", d.path, ErrMoved)
 	}
 	return err
 }

@@ -73,7 +73,7 @@ func (f *osFile) each(op string, call func(fd uintptr)) error {
 		f.every.err = fs.ErrClosed // the only reason why it is not called
 	}
 	if err := f.every.err; err != nil {
-		return pathError(op, f.Name(), err)
+		return PathError(op, f.Name(), err)
 	}
 	return nil
 }

@@ -62,14 +62,14 @@ func osRename(from, to string) error {
 		return inSteps.replace(from, to)
 	}
 	if err != nil {
-		return linkError("rename", from, to, err)
+		return LinkError("rename", from, to, err)
 	}
 	return nil
 }
 
 func osRenameNew(from, to string) error {
 	if err := whileBusy(func(time.Duration) error { return moveName(from, to, 0) }); err != nil {
-		return linkError("rename", from, to, err)
+		return LinkError("rename", from, to, err)
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func osRemove(name string) error {
 	}
 	err := inSteps.discard(name)
 	if failed, ok := err.(*os.LinkError); ok {
-		return pathError("remove", name, failed.Err)
+		return PathError("remove", name, failed.Err)
 	}
 	return err
 }
@@ -194,7 +194,7 @@ func osSyncDir(dir string) error {
 		return err
 	}
 	if !info.IsDir() {
-		return pathError("sync", dir, windows.ERROR_DIRECTORY)
+		return PathError("sync", dir, windows.ERROR_DIRECTORY)
 	}
 	h, err := openShared(dir, windows.GENERIC_WRITE, windows.OPEN_EXISTING, windows.FILE_FLAG_BACKUP_SEMANTICS)
 	if err == nil {
@@ -206,5 +206,5 @@ func osSyncDir(dir string) error {
 		windows.ERROR_INVALID_FUNCTION, windows.ERROR_INVALID_HANDLE, windows.ERROR_INVALID_PARAMETER, windows.ERROR_NOT_SUPPORTED:
 		return nil
 	}
-	return pathError("sync", dir, err)
+	return PathError("sync", dir, err)
 }

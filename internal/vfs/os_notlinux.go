@@ -66,7 +66,7 @@ func (f *osFile) Sync() error {
 		s.err = fs.ErrClosed // the only reason why it is not called
 	}
 	if s.err != nil {
-		return pathError("sync", f.name, s.err)
+		return PathError("sync", f.name, s.err)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"errors"
@@ -8,17 +8,20 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // stepDisk has the file f with the content "old", and tmp with "new". It never replaces a file.
 type stepDisk struct {
-	*Mem
-	steps
+	*memfs.Mem
+	vfs.Steps
 	fail func(call int) error // the error of a call, which then does nothing
 }
 
 func newStepDisk(t *testing.T, fail func(call int) error) *stepDisk {
-	d, calls := &stepDisk{Mem: NewMem(), fail: fail}, 0
+	d, calls := &stepDisk{Mem: memfs.NewMem(), fail: fail}, 0
 	try := func(do func() error) error {
 		if calls++; d.fail != nil {
 			if err := d.fail(calls); err != nil {
@@ -27,10 +30,10 @@ func newStepDisk(t *testing.T, fail func(call int) error) *stepDisk {
 		}
 		return do()
 	}
-	d.steps = steps{
-		renameNew: func(from, to string) error { return try(func() error { return d.moveNew(from, to) }) },
-		unlink:    func(name string) error { return try(func() error { return d.Remove(name) }) },
-	}
+	d.Steps = vfs.NewSteps(
+		func(from, to string) error { return try(func() error { return d.moveNew(from, to) }) },
+		func(name string) error { return try(func() error { return d.Remove(name) }) },
+	)
 	for name, content := range map[string]string{"f": "old", "tmp": "new"} {
 		f, err := d.Create(name)
 		require.NoError(t, err)
@@ -42,7 +45,7 @@ func newStepDisk(t *testing.T, fail func(call int) error) *stepDisk {
 
 // moveNew is RenameNew. Like Windows, it first opens the source.
 func (d *stepDisk) moveNew(from, to string) error {
-	f, err := d.Open(from, ReadOnly)
+	f, err := d.Open(from, vfs.ReadOnly)
 	if err != nil {
 		return err
 	}
@@ -57,11 +60,11 @@ func (d *stepDisk) listed(t *testing.T) map[string]string {
 	for range 2 {
 		all, err := d.List(".")
 		require.NoError(t, err)
-		names = slices.DeleteFunc(all, func(name string) bool { return d.tidy(".", name) })
+		names = slices.DeleteFunc(all, func(name string) bool { return d.Tidy(".", name) })
 	}
 	files := map[string]string{}
 	for _, name := range names {
-		f, err := d.Open(name, ReadOnly)
+		f, err := d.Open(name, vfs.ReadOnly)
 		require.NoError(t, err)
 		content := make([]byte, 3)
 		_, err = f.ReadAt(content, 0)
@@ -81,7 +84,7 @@ func crashedAt(t *testing.T, n int) (d *stepDisk, ok bool) {
 		ok = true
 		return fs.ErrClosed
 	})
-	_ = d.replace("tmp", "f")
+	_ = d.Replace("tmp", "f")
 	d.fail = nil
 	return d, ok
 }
@@ -95,7 +98,7 @@ func TestReplacementInStepsLeavesOneOfTheFilesAfterACrash(t *testing.T) {
 		names, err := d.List(".")
 		require.NoError(t, err)
 		for _, name := range names {
-			require.NotContains(t, name, removedExt, "the old file keeps its space")
+			require.NotContains(t, name, vfs.RemovedExt, "the old file keeps its space")
 		}
 	}
 	require.Equal(t, []string{"old", "new"}, slices.Compact(seen), "the file is lost")
@@ -105,8 +108,8 @@ func TestRemovedFileDoesNotReturnFromAReplacementInSteps(t *testing.T) {
 	for n, crashed := 1, true; crashed; n++ {
 		var d *stepDisk
 		d, crashed = crashedAt(t, n)
-		d.settle("f")
-		require.NoError(t, d.discard("f"))
+		d.Settle("f")
+		require.NoError(t, d.Discard("f"))
 		require.NotContains(t, d.listed(t), "f", "the removed file is back")
 	}
 }
@@ -115,33 +118,34 @@ func TestReplacementInStepsIsUndoneIfTheOldFileCannotMove(t *testing.T) {
 	var d *stepDisk
 	refused := false
 	d = newStepDisk(t, func(int) error {
-		if _, err := d.Open(nextOf("f"), ReadOnly); err == nil && !refused {
+		if _, err := d.Open(vfs.NextOf("f"), vfs.ReadOnly); err == nil && !refused {
 			refused = true
 			return fs.ErrPermission
 		}
 		return nil
 	})
-	require.ErrorIs(t, d.replace("tmp", "f"), fs.ErrPermission)
+	require.ErrorIs(t, d.Replace("tmp", "f"), fs.ErrPermission)
 	require.Equal(t, map[string]string{"f": "old", "tmp": "new"}, d.listed(t), "the rename has failed, but changed a name")
 }
 
 func TestReaderMayFinishAReplacementInSteps(t *testing.T) {
 	var d *stepDisk
 	d = newStepDisk(t, func(int) error {
-		reader := steps{renameNew: d.moveNew, unlink: d.Remove}
+		reader := vfs.NewSteps(d.moveNew, d.Remove)
 		names, err := d.List(".")
 		for _, name := range names {
-			reader.tidy(".", name)
+			reader.Tidy(".", name)
 		}
 		return err
 	})
-	require.NoError(t, d.replace("tmp", "f"))
+	require.NoError(t, d.Replace("tmp", "f"))
 	require.Equal(t, map[string]string{"f": "new"}, d.listed(t))
 }
 
 func TestFileIsDiscardedOnAFullDisk(t *testing.T) {
 	d := newStepDisk(t, nil)
-	d.renameNew = func(from, to string) error { return linkError("rename", from, to, syscall.ENOSPC) }
-	require.NoError(t, d.discard("f"))
+	full := func(from, to string) error { return vfs.LinkError("rename", from, to, syscall.ENOSPC) }
+	d.Steps = vfs.NewSteps(full, d.Remove)
+	require.NoError(t, d.Discard("f"))
 	require.Equal(t, map[string]string{"tmp": "new"}, d.listed(t))
 }

@@ -57,7 +57,7 @@ func openFile(name string, flag int, perm fs.FileMode) (*os.File, error) {
 		return os.OpenFile(name, flag, perm) // it tells a directory from a lack of rights
 	}
 	if err != nil {
-		return nil, pathError("open", name, err)
+		return nil, PathError("open", name, err)
 	}
 	f := os.NewFile(uintptr(h), name)
 	if flag&os.O_TRUNC != 0 {

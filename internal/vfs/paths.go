@@ -18,15 +18,6 @@ func (osFS) hasFile(name string) bool {
 
 func (w *wrapFS) hasFile(name string) bool { return w.base.hasFile(name) }
 
-func (c *Crash) hasFile(name string) bool { return c.mem.hasFile(name) }
-
-func (m *Mem) hasFile(name string) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	_, _, _, err := m.lookup("stat", name)
-	return err == nil
-}
-
 // RealPath returns a result of [FS.Abs] without symbolic links. An end that does not exist stays as it is.
 func RealPath(fsys FS, path string) string { return fsys.realPath(path) }
 

@@ -15,11 +15,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // pooled returns a Pool of that many idle files on a trace of m.
-func pooled(m *vfs.Mem, idle int) (*vfs.Pool, *vfs.Trace) {
-	tr := vfs.NewTrace(m)
+func pooled(m *memfs.Mem, idle int) (*vfs.Pool, *memfs.Trace) {
+	tr := memfs.NewTrace(m)
 	tr.Also(vfs.Open)
 	return vfs.NewPool(tr, idle), tr
 }
@@ -44,7 +45,7 @@ func contentOf(t *testing.T, f vfs.File) string {
 // TestFilesShareDescriptors has more files in use, by more goroutines, than may be open.
 func TestFilesShareDescriptors(t *testing.T) {
 	const files, rounds = 40, 200
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.SetOpen(4)
 	p, _ := pooled(m, 100)
 	var wg sync.WaitGroup
@@ -81,7 +82,7 @@ func TestFilesShareDescriptors(t *testing.T) {
 
 // TestFileIsSyncedBeforeItsDescriptorIsTaken, so that no error of the disk is told to nobody.
 func TestFileIsSyncedBeforeItsDescriptorIsTaken(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.SetOpen(1)
 	p, tr := pooled(m, 100)
 	a := newFile(t, p, "a", "A")
@@ -96,7 +97,7 @@ func TestFileIsSyncedBeforeItsDescriptorIsTaken(t *testing.T) {
 
 // Sync makes no call for a file that the Pool has closed.
 func TestLargerSizeIsSyncedBeforeTheDescriptorIsTaken(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.SetOpen(1)
 	p, tr := pooled(m, 100)
 	a := newFile(t, p, "a", "A")
@@ -109,12 +110,12 @@ func TestLargerSizeIsSyncedBeforeTheDescriptorIsTaken(t *testing.T) {
 
 func TestFailedSyncOfThePoolIsTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
-		faulty := vfs.NewFaulty(m)
+		m := memfs.NewMem()
+		faulty := memfs.NewFaulty(m)
 		p := vfs.NewPool(faulty, 100)
 		a := newFile(t, p, "a", "A")
 		m.SetOpen(1)
-		faulty.Set(vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Sync }})
+		faulty.Set(memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Sync }})
 		_, err := p.Create("b")
 		require.ErrorIs(t, err, syscall.EMFILE, "a is not closed")
 		require.Equal(t, 1, faulty.Hits())
@@ -126,7 +127,7 @@ func TestFailedSyncOfThePoolIsTold(t *testing.T) {
 }
 
 // takeAll has p close all of its files, as another one needs their descriptors.
-func takeAll(t *testing.T, p *vfs.Pool, m *vfs.Mem) {
+func takeAll(t *testing.T, p *vfs.Pool, m *memfs.Mem) {
 	m.SetOpen(1)
 	require.NoError(t, newFile(t, p, "another", "").Close())
 	m.SetOpen(0)
@@ -136,7 +137,7 @@ func takeAll(t *testing.T, p *vfs.Pool, m *vfs.Mem) {
 // TestFileWithoutADescriptor says so, changes nothing, and goes on once there is one.
 func TestFileWithoutADescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		p, _ := pooled(m, 100)
 		a := newFile(t, p, "a", "A")
 		takeAll(t, p, m)
@@ -162,7 +163,7 @@ func TestFileWithoutADescriptor(t *testing.T) {
 // and the next call finds another one.
 func TestStalledDiskHoldsUpNoOtherFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m, stalled := vfs.NewMem(), make(chan struct{})
+		m, stalled := memfs.NewMem(), make(chan struct{})
 		p := vfs.NewPool(vfs.Wrap(m, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 			if c.Op == vfs.Sync && c.Name == "stalled" {
 				<-stalled
@@ -190,7 +191,7 @@ func TestStalledDiskHoldsUpNoOtherFile(t *testing.T) {
 // TestIdleFilesAreClosed if they are only read.
 func TestIdleFilesAreClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, tr := pooled(vfs.NewMem(), 100)
+		p, tr := pooled(memfs.NewMem(), 100)
 		b := newFile(t, p, "b", "B")
 		require.NoError(t, b.Sync())
 		var read []vfs.File
@@ -215,7 +216,7 @@ func TestIdleFilesAreClosed(t *testing.T) {
 }
 
 func TestMostIdleFilesAreClosedAtOnce(t *testing.T) {
-	p, tr := pooled(vfs.NewMem(), 2)
+	p, tr := pooled(memfs.NewMem(), 2)
 	for _, name := range []string{"a", "b", "c", "d"} {
 		require.NoError(t, newFile(t, p, name, name).Sync())
 	}
@@ -226,7 +227,7 @@ func TestMostIdleFilesAreClosedAtOnce(t *testing.T) {
 // TestFileIsKnownByItselfAndNotByItsName when it is opened again.
 func TestFileIsKnownByItselfAndNotByItsName(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		p, _ := pooled(m, 100)
 		a, b, c := newFile(t, p, "a", "A"), newFile(t, p, "b", "B"), newFile(t, p, "c", "C")
 		takeAll(t, p, m)
@@ -247,7 +248,7 @@ func TestFileIsKnownByItselfAndNotByItsName(t *testing.T) {
 // TestCallsWithoutADescriptorWaitAtTheSameTime, and not one after the other.
 func TestCallsWithoutADescriptorWaitAtTheSameTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		newFile(t, m, "others", "")
 		m.SetOpen(1)
 		p, _ := pooled(m, 100)
@@ -268,7 +269,7 @@ func TestCallsWithoutADescriptorWaitAtTheSameTime(t *testing.T) {
 
 // TestIdleFilesAreClosedAfterTheClockWasSetBack: that of a bubble begins in the year 2000.
 func TestIdleFilesAreClosedAfterTheClockWasSetBack(t *testing.T) {
-	p, tr := pooled(vfs.NewMem(), 100)
+	p, tr := pooled(memfs.NewMem(), 100)
 	require.NoError(t, newFile(t, p, "a", "A").Close())
 	synctest.Test(t, func(t *testing.T) {
 		a, err := p.Open("a", vfs.ReadOnly)
@@ -282,7 +283,7 @@ func TestIdleFilesAreClosedAfterTheClockWasSetBack(t *testing.T) {
 
 func TestStrictPoolSyncsWrittenFilesToStayWithinItsLimit(t *testing.T) {
 	open, fails := 0, true
-	p := vfs.NewStrictPool(vfs.Wrap(vfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+	p := vfs.NewStrictPool(vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if c.Op == vfs.Sync && c.Name == "0" && fails {
 			fails = false
 			return 0, syscall.EIO

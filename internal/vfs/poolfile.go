@@ -74,7 +74,7 @@ func (f *pooledFile) acquire(op string) (File, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
-		return nil, pathError(op, f.name, fs.ErrClosed)
+		return nil, PathError(op, f.name, fs.ErrClosed)
 	}
 	if f.users.Load() < fileOpen {
 		switch err := f.open(); {
@@ -96,14 +96,14 @@ func (f *pooledFile) open() error {
 		return err
 	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return pathError("open", f.name, fmt.Errorf("%w: %w", ErrRemoved, fs.ErrNotExist))
+		return PathError("open", f.name, fmt.Errorf("%w: %w", ErrRemoved, fs.ErrNotExist))
 	}
 	if err != nil {
 		return err
 	}
 	info, err := base.Stat()
 	if err == nil && info.ID != f.id {
-		err = pathError("open", f.name, fmt.Errorf("%w: %w: another file has its name", ErrRemoved, fs.ErrNotExist))
+		err = PathError("open", f.name, fmt.Errorf("%w: %w: another file has its name", ErrRemoved, fs.ErrNotExist))
 	}
 	if err != nil {
 		_ = base.Close() // err is the cause
@@ -190,7 +190,7 @@ func (f *pooledFile) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed {
-		return pathError("close", f.name, fs.ErrClosed)
+		return PathError("close", f.name, fs.ErrClosed)
 	}
 	f.closed = true
 	if f.users.Load() < fileOpen || f.users.Add(-fileOpen) > 0 {

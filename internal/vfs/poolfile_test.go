@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"runtime"
@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // TestSyncBesideAFailedSyncOfThePoolFails: the Pool syncs a file while Sync begins. The disk reports
@@ -17,13 +19,13 @@ import (
 func TestSyncBesideAFailedSyncOfThePoolFails(t *testing.T) {
 	rounds := scale.Pick(t, 250, 1_000, 1_000, 1_000)
 	var failed atomic.Bool
-	p := NewPool(Wrap(NewMem(), func(c Call, do func(int) (int, error)) (int, error) {
-		if c.Op == Sync && !failed.Swap(true) {
+	p := vfs.NewPool(vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		if c.Op == vfs.Sync && !failed.Swap(true) {
 			return 0, syscall.EIO
 		}
 		return do(int(c.Size))
 	}), 100)
-	var next atomic.Pointer[pooledFile] // nil again once the Pool is done with it
+	var next atomic.Pointer[vfs.PooledFile] // nil again once the Pool is done with it
 	var over atomic.Bool
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -31,7 +33,7 @@ func TestSyncBesideAFailedSyncOfThePoolFails(t *testing.T) {
 	wg.Go(func() {
 		spinUntil(func() bool {
 			if f := next.Load(); f != nil {
-				f.suspend(true)
+				f.Suspend()
 				next.Store(nil)
 			}
 			return over.Load()
@@ -43,7 +45,7 @@ func TestSyncBesideAFailedSyncOfThePoolFails(t *testing.T) {
 		_, err = f.WriteAt([]byte("A"), 0)
 		require.NoError(t, err)
 		failed.Store(false)
-		next.Store(f.(*pooledFile))
+		next.Store(f.(*vfs.PooledFile))
 		for range round % 500 { // another delay in each round
 			over.Load()
 		}
@@ -64,10 +66,10 @@ func spinUntil(done func() bool) {
 }
 
 func TestSyncMakesANewSizeDurableAfterThePoolHasClosedTheFile(t *testing.T) {
-	for _, resize := range []func(File, int64) error{File.Truncate, File.Allocate} {
+	for _, resize := range []func(vfs.File, int64) error{vfs.File.Truncate, vfs.File.Allocate} {
 		syncs := 0
-		p := NewPool(Wrap(NewMem(), func(c Call, do func(int) (int, error)) (int, error) {
-			if c.Op == Sync {
+		p := vfs.NewPool(vfs.Wrap(memfs.NewMem(), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+			if c.Op == vfs.Sync {
 				syncs++
 			}
 			return do(int(c.Size))
@@ -76,7 +78,7 @@ func TestSyncMakesANewSizeDurableAfterThePoolHasClosedTheFile(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, resize(f, 100))
 		for range 2 {
-			require.True(t, f.(*pooledFile).suspended() || f.(*pooledFile).suspend(true))
+			require.True(t, f.(*vfs.PooledFile).Suspended() || f.(*vfs.PooledFile).Suspend())
 			require.NoError(t, f.Sync())
 			require.Equal(t, 1, syncs)
 		}

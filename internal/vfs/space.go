@@ -13,24 +13,13 @@ type Space struct {
 }
 
 // SpaceOf returns the space of the file system that has dir. If the system cannot tell it, or a
-// [Mem] has no limit, the error is errors.ErrUnsupported. It is no method of [FS], since a type
-// that embeds an FS may have its own method of that name.
+// simulated disk has no limit, the error is errors.ErrUnsupported. It is no method of [FS], since a
+// type that embeds an FS may have its own method of that name.
 func SpaceOf(fsys FS, dir string) (Space, error) { return fsys.space(dir) }
 
 func (osFS) space(dir string) (Space, error) { return osSpace(dir) }
 
 func (w *wrapFS) space(dir string) (Space, error) { return w.base.space(dir) }
-
-func (c *Crash) space(dir string) (Space, error) { return c.mem.space(dir) }
-
-func (m *Mem) space(string) (Space, error) {
-	m.disk.mu.Lock()
-	defer m.disk.mu.Unlock()
-	if m.disk.limit == 0 {
-		return Space{}, errors.ErrUnsupported
-	}
-	return Space{Free: max(0, m.disk.limit-m.disk.used), Total: m.disk.limit}, nil
-}
 
 // spaceInBlocks returns the space of a file system that counts blocks of size bytes. free is
 // negative on BSD once root has taken its share. A FUSE file system without statfs has no blocks.

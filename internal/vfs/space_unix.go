@@ -11,7 +11,7 @@ import (
 func osSpace(dir string) (Space, error) {
 	var st unix.Statfs_t
 	if err := retry(func() error { return unix.Statfs(dir, &st) }); err != nil {
-		return Space{}, pathError("statfs", dir, err)
+		return Space{}, PathError("statfs", dir, err)
 	}
 	return statSpace(&st)
 }
@@ -23,7 +23,7 @@ func (d *osDir) space(dir string) (Space, error) {
 	}
 	var st unix.Statfs_t
 	if err := d.at(func(fd int) error { return unix.Fstatfs(fd, &st) }); err != nil {
-		return Space{}, pathError("statfs", dir, err)
+		return Space{}, PathError("statfs", dir, err)
 	}
 	return statSpace(&st)
 }

@@ -18,7 +18,7 @@ func osSpace(dir string) (Space, error) {
 		err = windows.GetDiskFreeSpaceEx(name, &free, &total, nil)
 	}
 	if err != nil {
-		return Space{}, pathError("get free space", dir, err)
+		return Space{}, PathError("get free space", dir, err)
 	}
 	return spaceInBlocks(int64(free), total, 1)
 }

@@ -1,10 +1,9 @@
 // Package vfs is the file system that a log uses. The interface [FS] has few calls, and says of
 // each what is durable after it.
 //
-// [OS] is the real file system. [Mem] keeps everything in memory, in production and in tests.
-// [Crash] is a Mem that can build every file system that a power loss may leave. [Wrap] puts a
-// function around every call of another file system. [Faulty] makes calls fail, and [Trace] writes
-// them down.
+// [OS] is the real file system, and package memfs has the simulated ones. [Wrap] puts a function
+// around every call of another file system. A [Pool] limits the open files, and [Watch] reports
+// calls that hang.
 //
 // # Durability
 //

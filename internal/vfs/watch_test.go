@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"testing"
@@ -6,40 +6,36 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // watching returns a Watched that sends the name of each call that has run for a minute.
-func watching(t *testing.T) (*Watched, chan string) {
-	dir, err := NewMem().Lock("LOCK")
+func watching(t *testing.T) (*vfs.Watched, chan string) {
+	dir, err := memfs.NewMem().Lock("LOCK")
 	require.NoError(t, err)
-	w, stuck := Watch(dir, "."), make(chan string, 9)
-	w.Notify(time.Minute, func(c Call, _ time.Duration) { stuck <- c.Name })
+	w, stuck := vfs.Watch(dir, "."), make(chan string, 9)
+	w.Notify(time.Minute, func(c vfs.Call, _ time.Duration) { stuck <- c.Name })
 	return w, stuck
-}
-
-func (w *Watched) isArmed() bool {
-	synctest.Wait()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.armed
 }
 
 func TestWatchedReportsEachOfOverlappingCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, stuck := watching(t)
 		began := time.Now()
-		quick := w.begin(Sync, "quick")
-		w.begin(Sync, "first")
+		quick := vfs.BeginCall(w, vfs.Sync, "quick")
+		vfs.BeginCall(w, vfs.Sync, "first")
 		time.Sleep(10 * time.Second)
-		w.end(quick)
-		w.begin(Sync, "second")
+		vfs.EndCall(w, quick)
+		vfs.BeginCall(w, vfs.Sync, "second")
 		require.Equal(t, 10*time.Second, w.Age())
 		require.Equal(t, "first", <-stuck)
 		require.Equal(t, time.Minute, time.Since(began))
 		require.Equal(t, "second", <-stuck)
 		require.Equal(t, 70*time.Second, time.Since(began))
 
-		w.begin(Sync, "third")
+		vfs.BeginCall(w, vfs.Sync, "third")
 		require.NoError(t, w.Close())
 		time.Sleep(time.Hour)
 		require.Empty(t, stuck)
@@ -49,18 +45,18 @@ func TestWatchedReportsEachOfOverlappingCalls(t *testing.T) {
 func TestIdleWatchedHasNoTimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := watching(t)
-		require.False(t, w.isArmed())
+		require.False(t, w.IsArmed())
 		require.NoError(t, w.SyncDir("."))
 		time.Sleep(30 * time.Second)
 		require.NoError(t, w.SyncDir(".")) // it must not put the timer off
-		require.True(t, w.isArmed())
+		require.True(t, w.IsArmed())
 		time.Sleep(30 * time.Second)
-		require.False(t, w.isArmed(), "the timer runs")
+		require.False(t, w.IsArmed(), "the timer runs")
 	})
 }
 
 func TestWatchingAllocatesNothing(t *testing.T) {
 	w, _ := watching(t)
 	defer w.Close()
-	require.Zero(t, testing.AllocsPerRun(100, func() { w.end(w.begin(Sync, "file")) }))
+	require.Zero(t, testing.AllocsPerRun(100, func() { vfs.EndCall(w, vfs.BeginCall(w, vfs.Sync, "file")) }))
 }

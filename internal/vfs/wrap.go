@@ -30,17 +30,17 @@ const (
 	Stat
 	Close
 
-	opCount
+	OpCount // the number of operations
 )
 
-var opNames = [opCount]string{
+var opNames = [OpCount]string{
 	"mkdir", "list", "create", "open", "rename", "remove", "link", "syncdir", "lock",
 	"read", "write", "allocate", "zero", "clear", "truncate", "sync", "stat", "close",
 }
 
 // String returns the name in lower case. ReadAt and WriteAt are "read" and "write".
 func (op Op) String() string {
-	if op < opCount {
+	if op < OpCount {
 		return opNames[op]
 	}
 	return "unknown"
@@ -216,7 +216,7 @@ func (w *wrapFS) follow(from, to string) {
 	from, to = filepath.Clean(from), filepath.Clean(to)
 	for f := range w.files {
 		was := filepath.Clean(f.name)
-		if now := moved(was, from, to); now != was {
+		if now := MovedPath(was, from, to); now != was {
 			f.name = now
 		}
 	}

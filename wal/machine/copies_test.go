@@ -20,7 +20,7 @@ import (
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
@@ -83,7 +83,7 @@ func eachOriginal(t *testing.T, test func(*testing.T, *original)) {
 
 func newOriginal(t *testing.T, kind string) *original {
 	o := &original{t: t, inSet: strings.HasSuffix(kind, "stream"), keys: codectest.NewKeys(1), midway: func() error { return nil }}
-	o.log = wal.Options{FS: vfs.NewMem(), SegmentSize: 16 << 10, Logger: slog.New(slog.DiscardHandler)}
+	o.log = wal.Options{FS: memfs.NewMem(), SegmentSize: 16 << 10, Logger: slog.New(slog.DiscardHandler)}
 	if strings.HasPrefix(kind, "encoded") {
 		o.useNewCodec()
 	}
@@ -127,7 +127,7 @@ func (o *original) write() (err error) {
 // stateIn opens a copy as its program would, and leaves it unchanged.
 func (o *original) stateIn(fsys wal.FS, dir string) (text string) {
 	c := original{t: o.t, log: o.log, inSet: o.inSet}
-	c.log.FS = fsys.(*vfs.Mem).Clone()
+	c.log.FS = fsys.(*memfs.Mem).Clone()
 	c.log.MustExist = true
 	c.open(dir)
 	defer c.close()
@@ -184,7 +184,7 @@ func (o *original) archive(keep time.Duration) (*archive.Archiver, archive.Store
 
 // restore returns the restored state. It passes no key, and checks that a rehearsal with keys agrees.
 func (o *original) restore(store archive.Store, opts archive.RestoreOptions) (string, error) {
-	opts.FS = vfs.NewMem()
+	opts.FS = memfs.NewMem()
 	p, err := archive.Restore(o.t.Context(), store, "copy", &opts)
 	opts.Codec = o.log.Codec
 	_, rehearsed := archive.Rehearse(o.t.Context(), store, "rehearsal", &opts)
@@ -326,7 +326,7 @@ func (s *tally) Apply(wal.LSN, []byte) (wal.LSN, error) {
 }
 
 func TestArchiveContinuesAnOldCopyOfAStore(t *testing.T) {
-	o := &machine.Options{Log: wal.Options{FS: vfs.NewMem(), SegmentSize: 16 << 10}}
+	o := &machine.Options{Log: wal.Options{FS: memfs.NewMem(), SegmentSize: 16 << 10}}
 	m, err := machine.OpenStore("log", new(tally), o)
 	require.NoError(t, err)
 	store := &objects{data: map[string]string{}}

@@ -7,17 +7,18 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // cause is the result of the experiments on a failure. Its methods put it into words.
 type cause struct {
 	*timeline
-	cut   int        // the moment of the power cut
-	picks []int      // the smallest image that fails
-	lost  []vfs.Part // by that image
-	harm  int        // the first moment at which the loss fails
-	write int        // the write whose acknowledgement did the harm; -1: the call before harm did
-	cure  int        // if nothing is lost: the first later moment that passes, or 0
+	cut   int          // the moment of the power cut
+	picks []int        // the smallest image that fails
+	lost  []memfs.Part // by that image
+	harm  int          // the first moment at which the loss fails
+	write int          // the write whose acknowledgement did the harm; -1: the call before harm did
+	cure  int          // if nothing is lost: the first later moment that passes, or 0
 }
 
 // kind is equal for causes that differ only in numbers.
@@ -72,7 +73,7 @@ func (c cause) mistake() string {
 }
 
 // ownWrite reports whether the harmful call changed the content of p itself. No sync can prevent that loss.
-func (c cause) ownWrite(p vfs.Part) bool {
+func (c cause) ownWrite(p memfs.Part) bool {
 	if c.write >= 0 || c.harm == 0 || p.Op != vfs.WriteAt {
 		return false
 	}
@@ -82,7 +83,7 @@ func (c cause) ownWrite(p vfs.Part) bool {
 }
 
 // loss says what the power loss took, and which call had made it.
-func (c cause) loss(p vfs.Part) string {
+func (c cause) loss(p memfs.Part) string {
 	first := slices.IndexFunc(c.moments, func(m moment) bool { return m.state.Pending(p) })
 	origin, name := c.moments[max(first-1, 0)], filepath.ToSlash(p.Name)
 	switch {
@@ -110,7 +111,7 @@ func (c cause) missingCall() string {
 }
 
 // missingSync names the sync that p lacks, and says whether it failed, came late or never came.
-func (c cause) missingSync(p vfs.Part) string {
+func (c cause) missingSync(p memfs.Part) string {
 	sync, what := syncOf(p), "file"
 	if sync.Op == SyncDir {
 		what = "directory"
@@ -128,7 +129,7 @@ func (c cause) missingSync(p vfs.Part) string {
 }
 
 // syncFailed reports whether the trouble has failed a sync that would have made p durable.
-func (c cause) syncFailed(p vfs.Part) bool {
+func (c cause) syncFailed(p memfs.Part) bool {
 	t := c.trouble
 	if t == nil || t.Mishap != failedCall || !t.hit() || t.moment > c.cut {
 		return false
@@ -138,7 +139,7 @@ func (c cause) syncFailed(p vfs.Part) bool {
 }
 
 // syncOf returns the call that makes p durable.
-func syncOf(p vfs.Part) Call {
+func syncOf(p memfs.Part) Call {
 	if p.Op == vfs.WriteAt {
 		return Call{Op: Sync, Name: p.Name}
 	}

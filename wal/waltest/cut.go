@@ -3,7 +3,7 @@ package waltest
 import (
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // cutAll cuts the power at each moment, and then during the recovery from one image of each. In this
@@ -66,7 +66,7 @@ func (x *explorer[E]) cut(tl *timeline, i, random int) (passed [][]int) {
 
 // images returns the images that lose nothing, each part alone, and everything, and some random
 // ones. So a single missing sync is found with any seed.
-func (x *explorer[E]) images(s *vfs.State, random int) [][]int {
+func (x *explorer[E]) images(s *memfs.State, random int) [][]int {
 	oldest, newest := s.Oldest(), s.Newest()
 	images := [][]int{newest}
 	for _, p := range s.Parts() {

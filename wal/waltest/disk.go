@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -26,9 +27,9 @@ var _ files.FS = (*Disk)(nil)
 type Disk struct {
 	// Set at creation, then read only.
 	sector int
-	core   *vfs.Crash // shared by all processes
-	faulty *vfs.Faulty
-	trace  *vfs.Trace
+	core   *memfs.Crash // shared by all processes
+	faulty *memfs.Faulty
+	trace  *memfs.Trace
 	fs     vfs.FS // core, wrapped in faulty, trace and handle
 
 	appending sync.Mutex // held while an append finds the end of the file and writes there
@@ -50,14 +51,14 @@ func New(sector int) *Disk {
 	if sector != 512 && sector != 4096 {
 		panic(fmt.Sprintf("waltest: sector of %d bytes, want 512 or 4096", sector))
 	}
-	return newDisk(vfs.NewCrash(sector), sector)
+	return newDisk(memfs.NewCrash(sector), sector)
 }
 
 // newDisk returns the file system core as a new process sees it.
-func newDisk(core *vfs.Crash, sector int) *Disk {
+func newDisk(core *memfs.Crash, sector int) *Disk {
 	d := &Disk{sector: sector, core: core}
-	d.faulty = vfs.NewFaulty(core)
-	d.trace = vfs.NewTrace(d.faulty)
+	d.faulty = memfs.NewFaulty(core)
+	d.trace = memfs.NewTrace(d.faulty)
 	d.fs = vfs.Wrap(d.trace, d.handle)
 	d.turn.left = -1
 	return d

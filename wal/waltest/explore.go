@@ -6,14 +6,14 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // explorer is one execution of a Test. It first records a run of the work, and then cuts the power
 // at the recorded moments. So the engine's goroutines need not repeat their order.
 type explorer[E io.Closer] struct {
 	Test[E]
-	initial *vfs.Mem // the files of From
+	initial *memfs.Mem // the files of From
 	rand    *rand.Rand
 	hung    bool
 

@@ -5,6 +5,7 @@ import (
 	"syscall"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Op is the kind of a call.
@@ -104,7 +105,7 @@ type Fault struct {
 // each run. Some errors do no harm, and neither the log nor the engine reports them. Failed
 // says whether a call was made to fail.
 func (d *Disk) Fail(f Fault) {
-	fault := vfs.Fault{At: f.At, Sticky: f.Sticky, Err: f.Err, After: f.After, Short: f.Short}
+	fault := memfs.Fault{At: f.At, Sticky: f.Sticky, Err: f.Err, After: f.After, Short: f.Short}
 	if fault.Err == nil {
 		fault.Err = syscall.EIO
 	}

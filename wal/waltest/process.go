@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // abort is a panic or a hang. No trouble of the disk excuses it.
@@ -18,8 +18,8 @@ type abort struct{ what, stack string }
 func (a abort) Error() string { return a.what + "\n" + a.stack }
 
 // boot returns a disk with a durable copy of m.
-func (x *explorer[E]) boot(m *vfs.Mem) *Disk {
-	core := vfs.NewCrashFrom(m, x.Sector)
+func (x *explorer[E]) boot(m *memfs.Mem) *Disk {
+	core := memfs.NewCrashFrom(m, x.Sector)
 	if x.Rules == Ext4 {
 		core.OrderNames()
 	}
@@ -27,7 +27,7 @@ func (x *explorer[E]) boot(m *vfs.Mem) *Disk {
 }
 
 // check recovers the engine from m, and checks it. If recovery is not nil, it gets the moments of Open.
-func (x *explorer[E]) check(m *vfs.Mem, h History, recovery *timeline) error {
+func (x *explorer[E]) check(m *memfs.Mem, h History, recovery *timeline) error {
 	d := x.boot(m)
 	opened := func() {}
 	if recovery != nil {

@@ -9,7 +9,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
@@ -18,8 +18,8 @@ import (
 type saved struct {
 	When, Cause string
 	History     History
-	Image       *vfs.Dump // nil if the work itself failed
-	Plan        plan      // of that work
+	Image       *memfs.Dump // nil if the work itself failed
+	Plan        plan        // of that work
 }
 
 // replays is how often a replay runs the work before it takes a failure for gone.
@@ -52,7 +52,7 @@ func (f Failure) replayNote() string {
 	return "\nreplay: the old code wrote this disk. To test a fix of the writing, run without Replay."
 }
 
-func load(path string) (s saved, image *vfs.Mem, err error) {
+func load(path string) (s saved, image *memfs.Mem, err error) {
 	data, err := files.OS().ReadFile(path)
 	if err != nil {
 		return s, nil, err

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Report is the result of [Explore].
@@ -43,7 +43,7 @@ type Failure struct {
 	History History // the writes at that time
 	Cause   string  // the early step, the loss and the missing sync; empty for a hang, or without a power cut
 
-	image *vfs.Dump
+	image *memfs.Dump
 	plan  plan
 }
 
@@ -79,7 +79,7 @@ func shape(text string) string {
 }
 
 // shapes returns the set of the shapes of the parts.
-func shapes(parts []vfs.Part) string {
+func shapes(parts []memfs.Part) string {
 	var set []string
 	for _, p := range parts {
 		set = append(set, p.Op.String()+" "+shape(p.Name))

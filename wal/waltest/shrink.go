@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // fail counts an image of moment i that the engine did not survive. If its symptoms are new, fail
@@ -143,7 +143,7 @@ func (x *explorer[E]) cure(tl *timeline, i int) int {
 
 func alike(got, want error) bool { return got != nil && shape(got.Error()) == shape(want.Error()) }
 
-func lostParts(s *vfs.State, picks []int) []vfs.Part {
+func lostParts(s *memfs.State, picks []int) []memfs.Part {
 	newest := s.Newest()
-	return slices.DeleteFunc(s.Parts(), func(p vfs.Part) bool { return !p.Differs(picks, newest) })
+	return slices.DeleteFunc(s.Parts(), func(p memfs.Part) bool { return !p.Differs(picks, newest) })
 }

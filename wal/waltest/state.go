@@ -5,13 +5,13 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // State is everything that a power loss at one moment may leave. It never changes. Its methods
 // may be called concurrently.
 type State struct {
-	vfs    *vfs.State
+	vfs    *memfs.State
 	sector int
 }
 
@@ -57,7 +57,7 @@ type Image struct {
 // another one.
 func (img Image) Disk() *Disk {
 	m := img.state.vfs.Image(img.picks)
-	return newDisk(vfs.NewCrashFrom(m, img.state.sector), img.state.sector)
+	return newDisk(memfs.NewCrashFrom(m, img.state.sector), img.state.sector)
 }
 
 // String describes the image, for the message of a failing test. It has a line for each change

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // timeline is the moments of one disk, from its start after a power loss or from its creation.
@@ -21,7 +21,7 @@ type timeline struct {
 // moment is the time just before a call that changes the disk, or the end of a process. It has the
 // most acknowledgements that its state must serve.
 type moment struct {
-	state   *vfs.State
+	state   *memfs.State
 	history History
 	call    Call // zero at the end of a process
 	stack   []uintptr

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // mishap is a kind of trouble. Its text is followed by the call in a report.
@@ -60,21 +61,21 @@ func (t *trouble) arm(d *Disk, w *Writes, moment int) {
 	t.mu.Lock()
 	t.changes = moment
 	t.mu.Unlock()
-	d.faulty.Decide(func(c vfs.Call) (vfs.Fault, bool) {
+	d.faulty.Decide(func(c vfs.Call) (memfs.Fault, bool) {
 		if !t.count(callOf(c)) {
-			return vfs.Fault{}, false
+			return memfs.Fault{}, false
 		}
 		switch t.Mishap {
 		case failedCall:
-			return vfs.Fault{Short: int(c.Size / 2)}, true
+			return memfs.Fault{Short: int(c.Size / 2)}, true
 		case fullDisk:
 			d.SetLimit(max(1, d.Used()))
 		case killed:
 			w.end()
 			d.end() // a call that changes the disk holds the turn
-			return vfs.Fault{Err: fs.ErrClosed}, true
+			return memfs.Fault{Err: fs.ErrClosed}, true
 		}
-		return vfs.Fault{}, false
+		return memfs.Fault{}, false
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -23,7 +24,7 @@ import (
 type scene struct {
 	*wal.Log
 	t       *testing.T
-	disk    *vfs.Crash
+	disk    *memfs.Crash
 	options wal.Options
 	before  func(vfs.Call) error // is called before each call of a backup
 	written int
@@ -32,7 +33,7 @@ type scene struct {
 func play(t *testing.T, name string, do func(s *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &scene{t: t, disk: vfs.NewCrash(512), options: wal.Options{SegmentSize: wal.MinSegmentSize}}
+			s := &scene{t: t, disk: memfs.NewCrash(512), options: wal.Options{SegmentSize: wal.MinSegmentSize}}
 			s.open()
 			defer func() { _ = s.Close() }()
 			do(s)
@@ -108,10 +109,10 @@ func (s *scene) restore(dir string) {
 }
 
 // crash ends the process, leaves the disk as picks says, calls then, and opens the log again.
-func (s *scene) crash(picks func(*vfs.State) []int, then func()) {
+func (s *scene) crash(picks func(*memfs.State) []int, then func()) {
 	state := s.disk.State()
 	s.ok(s.Close())
-	s.disk = vfs.NewCrashFrom(state.Image(picks(state)), 512)
+	s.disk = memfs.NewCrashFrom(state.Image(picks(state)), 512)
 	then()
 	s.open()
 }
@@ -208,13 +209,13 @@ func TestLossIsRefused(t *testing.T) {
 		"ambiguous tail": func(s *scene) {
 			s.fill(5)
 			s.backUp("copy")
-			s.crash((*vfs.State).Newest, func() { s.damage("log", "<5>") })
+			s.crash((*memfs.State).Newest, func() { s.damage("log", "<5>") })
 		},
 		"power loss takes the only segment": func(s *scene) {
 			s.neverSync()
 			s.fill(5)
 			s.backUp("copy")
-			s.crash((*vfs.State).Oldest, func() {})
+			s.crash((*memfs.State).Oldest, func() {})
 			s.fill(1)
 		},
 		"power loss takes the newest segment": func(s *scene) {
@@ -222,7 +223,7 @@ func TestLossIsRefused(t *testing.T) {
 			s.neverSync()
 			s.fill(5)
 			s.backUp("copy")
-			s.crash((*vfs.State).Oldest, func() {})
+			s.crash((*memfs.State).Oldest, func() {})
 			s.fill(1)
 		},
 		"point-in-time recovery": func(s *scene) {
@@ -258,7 +259,7 @@ func TestTruncationIsFollowed(t *testing.T) {
 		"reset to an LSN of the backup": func(s *scene) { s.ok(s.Reset(7)) },
 		"front beyond the backup":       func(s *scene) { s.ok(s.Rotate()); s.fill(2); s.ok(s.TruncateFront(12)) },
 		"back to where a run has ended": func(s *scene) {
-			s.crash((*vfs.State).Newest, func() {})
+			s.crash((*memfs.State).Newest, func() {})
 			s.fill(2)
 			s.backUp("copy")
 			s.ok(s.TruncateBack(10))
@@ -402,7 +403,7 @@ func hasState(t *testing.T, disk vfs.FS) []string {
 
 func TestSidecar(t *testing.T) {
 	play(t, "survives a power loss", func(s *scene) {
-		var moments []*vfs.State
+		var moments []*memfs.State
 		s.before = func(c vfs.Call) error {
 			if c.Op.Mutates() {
 				moments = append(moments, s.disk.State())

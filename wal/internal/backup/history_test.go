@@ -18,6 +18,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/internal/view"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -68,7 +69,7 @@ type history struct {
 	links  bool
 	policy wal.SyncPolicy
 
-	disk    *vfs.Crash
+	disk    *memfs.Crash
 	log     *wal.Log
 	rewinds []rewind
 	targets [2]*saved
@@ -76,11 +77,11 @@ type history struct {
 
 	mu     sync.Mutex
 	fault  func(vfs.Call) error
-	states []*vfs.State // after each call; nil: not collected
+	states []*memfs.State // after each call; nil: not collected
 }
 
 func runHistory(t *testing.T, seed uint64, counts map[string]int) {
-	h := &history{t: t, rng: rand.New(rand.NewPCG(seed, 1)), counts: counts, disk: vfs.NewCrash(512), targets: [2]*saved{{dir: "a"}, {dir: "b"}}}
+	h := &history{t: t, rng: rand.New(rand.NewPCG(seed, 1)), counts: counts, disk: memfs.NewCrash(512), targets: [2]*saved{{dir: "a"}, {dir: "b"}}}
 	h.links, h.policy = h.oneIn(2), []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone}[h.rng.IntN(2)]
 	require.NoError(t, h.open())
 	defer func() { _ = h.log.Close() }()
@@ -207,14 +208,14 @@ func (h *history) noteLoss() {
 }
 
 // crash ends the process. The disk is left as picks says.
-func (h *history) crash(picks func(*vfs.State) []int) {
+func (h *history) crash(picks func(*memfs.State) []int) {
 	state := h.disk.State()
 	_ = h.log.Close() // on the disk that is given up
-	h.disk = vfs.NewCrashFrom(state.Image(picks(state)), 512)
+	h.disk = memfs.NewCrashFrom(state.Image(picks(state)), 512)
 }
 
 func (h *history) losePower() {
-	h.crash((*vfs.State).Oldest)
+	h.crash((*memfs.State).Oldest)
 	require.NoError(h.t, h.open())
 	if h.policy == wal.SyncNone {
 		h.noteLoss()
@@ -228,7 +229,7 @@ func (h *history) damageTail() {
 		return
 	}
 	newest := h.log.Segments()[len(h.log.Segments())-1].Path
-	h.crash((*vfs.State).Newest)
+	h.crash((*memfs.State).Newest)
 	undo := func() {}
 	if at := strings.LastIndex(filesIn(h.t, h.disk, "log")[filepath.Base(newest)], now.Records[len(now.Records)-1]); at >= 0 && linksOf(h.t, h.disk, newest) == 1 {
 		undo = damage(h.t, h.disk, newest, int64(at))
@@ -308,7 +309,7 @@ func (h *history) backUp(target int, crashes bool) {
 	source := viewOf(t, h.log)
 	var tr trouble
 	if crashes {
-		tr.end, h.states = func() {}, []*vfs.State{h.disk.State()}
+		tr.end, h.states = func() {}, []*memfs.State{h.disk.State()}
 	} else {
 		tr = h.makeTrouble(s)
 	}
@@ -405,7 +406,7 @@ func (h *history) checkFailure(s *saved, tr trouble, err error, before map[strin
 
 // checkPowerLoss checks that a power loss in each of the states leaves the earlier backup or now.
 // In the last one the backup has returned.
-func (h *history) checkPowerLoss(states []*vfs.State, s *saved, now *view.View) {
+func (h *history) checkPowerLoss(states []*memfs.State, s *saved, now *view.View) {
 	seen := map[uint64]bool{}
 	for i, state := range slices.Backward(states) {
 		state.Each(3, h.rng.Uint64(), func(picks []int) bool {

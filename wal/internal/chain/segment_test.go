@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -27,7 +28,7 @@ func written(t *testing.T, fsys vfs.FS) *segment.Writer {
 // opened and closed count how often the file is opened and closed.
 func reading(t *testing.T) (s *Segment, opened, closed *atomic.Int64, goOn func()) {
 	opened, closed = new(atomic.Int64), new(atomic.Int64)
-	held, mem := make(chan struct{}), vfs.NewMem()
+	held, mem := make(chan struct{}), memfs.NewMem()
 	written(t, mem)
 	s = New(vfs.Wrap(mem, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		switch {
@@ -76,7 +77,7 @@ func TestFileThatIsReadStaysOpenAfterItsRemoval(t *testing.T) {
 
 // A reader asks for the index before the segment is dropped, and gets it after that.
 func TestIndexReadWhileASegmentGoesIsNotKept(t *testing.T) {
-	mem := vfs.NewMem()
+	mem := memfs.NewMem()
 	w := written(t, mem)
 	c := New(mem, "log")
 	s := c.NewSegment(1)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/tail"
 )
@@ -19,7 +19,7 @@ import (
 // looks at what is due.
 func TestLeadPassesOverAWaiterThatMayLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := open(t, vfs.NewMem(), false)
+		l := open(t, memfs.NewMem(), false)
 		l.mu.Lock()
 		lead := l.take() // somebody's sync is in progress
 		l.mu.Unlock()
@@ -67,7 +67,7 @@ func (l lateLocker) Lock() {
 func TestLargeBatchThatIsRefusedLetsTheNextOneThrough(t *testing.T) {
 	for _, relaxed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			l := open(t, vfs.NewMem(), relaxed)
+			l := open(t, memfs.NewMem(), relaxed)
 			late := lateLocker{&l.mu, make(chan struct{})}
 			l.room.L = late
 			hung, goOn := make(chan struct{}), make(chan struct{})
@@ -103,7 +103,7 @@ func TestLargeBatchThatIsRefusedLetsTheNextOneThrough(t *testing.T) {
 // TestLoneWaiterWithAContextIsOneCommitter has the flusher lead for a caller that may leave. The
 // two are one committer, and nobody waits for a second one.
 func TestLoneWaiterWithAContextIsOneCommitter(t *testing.T) {
-	l := open(t, vfs.NewMem(), false)
+	l := open(t, memfs.NewMem(), false)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	for range 10 {

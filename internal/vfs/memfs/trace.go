@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // Trace is a file system that writes a line for each call when it returns. Names are base names:
@@ -22,33 +24,33 @@ import (
 //
 // Reads and writes have offset+size, Clear has the offset, Allocate and Truncate have the size. If
 // the call has failed, ": " and the cause follow. At first, Trace has the operations for which
-// [Op.Mutates] is true, and Close. Also and Except change that. All methods may be called
+// [vfs.Op.Mutates] is true, and Close. Also and Except change that. All methods may be called
 // concurrently.
 type Trace struct {
-	FS
+	vfs.FS
 
 	mu    sync.Mutex
-	ops   [opCount]bool
+	ops   [vfs.OpCount]bool
 	lines strings.Builder
 }
 
 // NewTrace returns base with an empty trace.
-func NewTrace(base FS) *Trace {
+func NewTrace(base vfs.FS) *Trace {
 	t := &Trace{}
-	for op := range opCount {
-		t.ops[op] = op.Mutates() || op == Close
+	for op := range vfs.OpCount {
+		t.ops[op] = op.Mutates() || op == vfs.Close
 	}
-	t.FS = Wrap(base, t.handle)
+	t.FS = vfs.Wrap(base, t.handle)
 	return t
 }
 
 // Also adds operations to the trace.
-func (t *Trace) Also(ops ...Op) { t.set(true, ops) }
+func (t *Trace) Also(ops ...vfs.Op) { t.set(true, ops) }
 
 // Except removes operations from the trace.
-func (t *Trace) Except(ops ...Op) { t.set(false, ops) }
+func (t *Trace) Except(ops ...vfs.Op) { t.set(false, ops) }
 
-func (t *Trace) set(on bool, ops []Op) {
+func (t *Trace) set(on bool, ops []vfs.Op) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, op := range ops {
@@ -65,7 +67,7 @@ func (t *Trace) Take() string {
 	return s
 }
 
-func (t *Trace) handle(c Call, do func(int) (int, error)) (int, error) {
+func (t *Trace) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 	n, err := do(int(c.Size))
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -74,13 +76,13 @@ func (t *Trace) handle(c Call, do func(int) (int, error)) (int, error) {
 	}
 	fmt.Fprintf(&t.lines, "%v %s", c.Op, filepath.Base(c.Name))
 	switch c.Op {
-	case ReadAt, WriteAt:
+	case vfs.ReadAt, vfs.WriteAt:
 		fmt.Fprintf(&t.lines, " %d+%d", c.Off, c.Size)
-	case Clear:
+	case vfs.Clear:
 		fmt.Fprintf(&t.lines, " %d", c.Off)
-	case Allocate, Truncate:
+	case vfs.Allocate, vfs.Truncate:
 		fmt.Fprintf(&t.lines, " %d", c.Size)
-	case Rename, Link:
+	case vfs.Rename, vfs.Link:
 		fmt.Fprintf(&t.lines, " %s", filepath.Base(c.To))
 	}
 	if err != nil {

@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // session does a bit of everything that changes something, up to the first error.
@@ -52,16 +53,16 @@ close 1.seg
 `
 
 func TestTraceIsGolden(t *testing.T) {
-	tr := vfs.NewTrace(vfs.NewMem())
+	tr := memfs.NewTrace(memfs.NewMem())
 	require.NoError(t, session(tr))
 	require.Equal(t, sessionTrace, tr.Take())
 	require.Empty(t, tr.Take())
 }
 
 func TestTraceOfErrorsAndReads(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.SetLimit(5)
-	tr := vfs.NewTrace(m)
+	tr := memfs.NewTrace(m)
 	tr.Also(vfs.Lock, vfs.Open, vfs.List, vfs.ReadAt, vfs.Stat)
 	tr.Except(vfs.Close)
 	l, err := tr.Lock("d/L")
@@ -93,7 +94,7 @@ rename no b: file does not exist
 }
 
 func TestOpenFilesFollowTheirName(t *testing.T) {
-	tr := vfs.NewTrace(vfs.NewMem())
+	tr := memfs.NewTrace(memfs.NewMem())
 	tr.Except(vfs.Create, vfs.Rename, vfs.Remove)
 	create := func(name string) vfs.File {
 		f, err := tr.Create(name)
@@ -121,15 +122,15 @@ func TestOpenFilesFollowTheirName(t *testing.T) {
 
 func TestEachCallCanFail(t *testing.T) {
 	cause := errors.New("cause")
-	count := vfs.NewFaulty(vfs.NewMem())
+	count := memfs.NewFaulty(memfs.NewMem())
 	require.NoError(t, session(count))
 	require.Equal(t, 12, count.Calls())
 	require.Zero(t, count.Hits())
 	lines := strings.SplitAfter(sessionTrace, "\n")
 	for at := range count.Calls() {
-		tr := vfs.NewTrace(vfs.NewMem())
-		f := vfs.NewFaulty(tr)
-		f.Set(vfs.Fault{At: at, Err: cause})
+		tr := memfs.NewTrace(memfs.NewMem())
+		f := memfs.NewFaulty(tr)
+		f.Set(memfs.Fault{At: at, Err: cause})
 		err := session(f)
 		require.ErrorIs(t, err, cause)
 		var path *fs.PathError
@@ -148,10 +149,10 @@ func TestEachCallCanFail(t *testing.T) {
 }
 
 // faulty returns a file system with a file a, and a trace below the faults.
-func faulty(t *testing.T, fault vfs.Fault) (*vfs.Faulty, *vfs.Trace, vfs.File) {
+func faulty(t *testing.T, fault memfs.Fault) (*memfs.Faulty, *memfs.Trace, vfs.File) {
 	t.Helper()
-	tr := vfs.NewTrace(vfs.NewMem())
-	f := vfs.NewFaulty(tr)
+	tr := memfs.NewTrace(memfs.NewMem())
+	f := memfs.NewFaulty(tr)
 	file, err := f.Create("a")
 	require.NoError(t, err)
 	tr.Take()
@@ -162,7 +163,7 @@ func faulty(t *testing.T, fault vfs.Fault) (*vfs.Faulty, *vfs.Trace, vfs.File) {
 func isWrite(c vfs.Call) bool { return c.Op == vfs.WriteAt }
 
 func TestFaultFailsTheAtThMatch(t *testing.T) {
-	f, tr, file := faulty(t, vfs.Fault{Match: isWrite, At: 1, Err: syscall.ENOSPC})
+	f, tr, file := faulty(t, memfs.Fault{Match: isWrite, At: 1, Err: syscall.ENOSPC})
 	for i, fails := range []bool{false, true, false} {
 		require.NoError(t, file.Sync())
 		n, err := file.WriteAt([]byte("AB"), int64(2*i))
@@ -180,7 +181,7 @@ func TestFaultFailsTheAtThMatch(t *testing.T) {
 }
 
 func TestFaultSticks(t *testing.T) {
-	f, tr, file := faulty(t, vfs.Fault{Match: isWrite, At: 1, Sticky: true})
+	f, tr, file := faulty(t, memfs.Fault{Match: isWrite, At: 1, Sticky: true})
 	for i := range 4 {
 		_, err := file.WriteAt([]byte("AB"), 0)
 		require.Equal(t, i > 0, errors.Is(err, syscall.EIO), "write %d: %v", i, err)
@@ -195,7 +196,7 @@ func TestFaultSticks(t *testing.T) {
 }
 
 func TestFaultAfterTheEffect(t *testing.T) {
-	f, tr, file := faulty(t, vfs.Fault{At: 0, Sticky: true, After: true, Short: -1})
+	f, tr, file := faulty(t, memfs.Fault{At: 0, Sticky: true, After: true, Short: -1})
 	n, err := file.WriteAt([]byte("AB"), 0)
 	require.ErrorIs(t, err, syscall.EIO)
 	require.Zero(t, n)
@@ -217,26 +218,26 @@ func TestFaultAfterTheEffect(t *testing.T) {
 }
 
 func TestFaultShortensWrites(t *testing.T) {
-	f, tr, file := faulty(t, vfs.Fault{Match: isWrite, Short: 3})
+	f, tr, file := faulty(t, memfs.Fault{Match: isWrite, Short: 3})
 	n, err := file.WriteAt([]byte("ABCDE"), 1)
 	require.ErrorIs(t, err, syscall.EIO)
 	require.Equal(t, 3, n)
 	require.Equal(t, "write a 1+3\n", tr.Take())
-	f.Set(vfs.Fault{Match: isWrite, Short: 2, After: true})
+	f.Set(memfs.Fault{Match: isWrite, Short: 2, After: true})
 	n, err = file.WriteAt([]byte("VWXYZ"), 1)
 	require.ErrorIs(t, err, syscall.EIO)
 	require.Equal(t, 2, n)
 	require.Equal(t, "a=_VWXYZ", show(t, tr, "."))
-	f.Set(vfs.Fault{Match: isWrite, Short: 100})
+	f.Set(memfs.Fault{Match: isWrite, Short: 100})
 	n, err = file.WriteAt([]byte("AB"), 1)
 	require.ErrorIs(t, err, syscall.EIO)
 	require.Equal(t, 2, n)
 }
 
 func TestFaultsAreDecidedCallByCall(t *testing.T) {
-	f, tr, file := faulty(t, vfs.Fault{})
-	f.Decide(func(c vfs.Call) (vfs.Fault, bool) {
-		return vfs.Fault{Err: syscall.EDQUOT, Short: int(c.Size) - 1}, c.Op == vfs.WriteAt && c.Off > 0
+	f, tr, file := faulty(t, memfs.Fault{})
+	f.Decide(func(c vfs.Call) (memfs.Fault, bool) {
+		return memfs.Fault{Err: syscall.EDQUOT, Short: int(c.Size) - 1}, c.Op == vfs.WriteAt && c.Off > 0
 	})
 	_, err := file.WriteAt([]byte("AB"), 0)
 	require.NoError(t, err)
@@ -251,14 +252,14 @@ func TestFaultsAreDecidedCallByCall(t *testing.T) {
 	f.Clear()
 	_, err = file.WriteAt([]byte("CD"), 2)
 	require.NoError(t, err)
-	f.Decide(func(vfs.Call) (vfs.Fault, bool) { return vfs.Fault{}, true })
+	f.Decide(func(vfs.Call) (memfs.Fault, bool) { return memfs.Fault{}, true })
 	require.ErrorIs(t, file.Sync(), syscall.EIO)
-	f.Set(vfs.Fault{At: -1})
+	f.Set(memfs.Fault{At: -1})
 	require.NoError(t, file.Sync())
 }
 
 func TestFailingCloseCloses(t *testing.T) {
-	f, _, file := faulty(t, vfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Close }, Sticky: true})
+	f, _, file := faulty(t, memfs.Fault{Match: func(c vfs.Call) bool { return c.Op == vfs.Close }, Sticky: true})
 	require.ErrorIs(t, file.Close(), syscall.EIO)
 	require.ErrorIs(t, file.Sync(), fs.ErrClosed)
 	l, err := f.Lock("L")
@@ -271,7 +272,7 @@ func TestFailingCloseCloses(t *testing.T) {
 }
 
 func TestHandlersMustNotInventFiles(t *testing.T) {
-	lazy := vfs.Wrap(vfs.NewMem(), func(vfs.Call, func(int) (int, error)) (int, error) { return 0, nil })
+	lazy := vfs.Wrap(memfs.NewMem(), func(vfs.Call, func(int) (int, error)) (int, error) { return 0, nil })
 	require.NoError(t, lazy.Mkdir("d"), "a disk that lies")
 	require.Panics(t, func() { lazy.Create("f") })
 	require.Panics(t, func() { lazy.Lock("f") })

@@ -1,10 +1,12 @@
-package vfs
+package memfs
 
 import (
 	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // This file has the names of a [Crash].
@@ -29,7 +31,7 @@ type node struct {
 // change is a change of the names in a directory, or in two. All names are base names.
 type change struct {
 	seq    uint64
-	op     Op
+	op     vfs.Op
 	from   string   // the name that goes away, if any
 	to     string   // the name that comes, if any
 	node   node     // of the name to, or the directory that was removed
@@ -105,7 +107,7 @@ func (c *Crash) keep(changes []change) {
 // left returns the changes that moved something out of the directory, and that are not durable.
 func (e *entries) left() (seqs []uint64) {
 	for _, ch := range e.changes {
-		if e == ch.source && (e != ch.target || ch.op == Remove && ch.node.dir != nil) {
+		if e == ch.source && (e != ch.target || ch.op == vfs.Remove && ch.node.dir != nil) {
 			seqs = ch.and(seqs)
 		}
 	}
@@ -166,7 +168,7 @@ func (c *Crash) rename(from, to string, rename func(from, to string) error) erro
 	c.free(old, freed)
 	c.files[ino].name = to
 	c.files[ino].snap = nil
-	ch := change{op: Rename, from: filepath.Base(from), to: filepath.Base(to), node: node{file: ino}}
+	ch := change{op: vfs.Rename, from: filepath.Base(from), to: filepath.Base(to), node: node{file: ino}}
 	source, target := c.entries(filepath.Dir(from)), c.entries(filepath.Dir(to))
 	if source != target {
 		ch.needs = source.gave(nil, ch.node) // or the file could keep a name before from
@@ -181,7 +183,7 @@ func (c *Crash) rename(from, to string, rename func(from, to string) error) erro
 // renameDir is rename for a directory. Requires mu.
 func (c *Crash) renameDir(from, to string, rename func(from, to string) error) error {
 	if dir := filepath.Dir(to); dir != filepath.Dir(from) && c.isDir(dir) {
-		return linkError("rename", from, to, errors.ErrUnsupported)
+		return vfs.LinkError("rename", from, to, errors.ErrUnsupported)
 	}
 	e := c.entries(from)
 	if err := rename(from, to); err != nil {
@@ -192,9 +194,9 @@ func (c *Crash) renameDir(from, to string, rename func(from, to string) error) e
 		e.path = path
 	}
 	for _, h := range c.files {
-		h.name, h.snap = moved(h.name, from, to), nil
+		h.name, h.snap = vfs.MovedPath(h.name, from, to), nil
 	}
-	c.note(to, change{op: Rename, from: filepath.Base(from), to: filepath.Base(to), node: node{dir: e}})
+	c.note(to, change{op: vfs.Rename, from: filepath.Base(from), to: filepath.Base(to), node: node{dir: e}})
 	return nil
 }
 

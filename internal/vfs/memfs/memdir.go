@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"errors"
@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // This file locks and moves directories of a [Mem].
@@ -21,13 +23,13 @@ type memLock struct {
 	gone  bool // the directory was removed
 }
 
-// Lock implements [FS]. It locks out users of this Mem only.
-func (m *Mem) Lock(name string) (LockedDir, error) {
+// Lock implements [vfs.FS]. It locks out users of this Mem only.
+func (m *Mem) Lock(name string) (vfs.LockedDir, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	dir := filepath.Dir(m.clean(name))
 	if m.locks[dir] != nil {
-		return nil, pathError("lock", name, ErrLocked)
+		return nil, vfs.PathError("lock", name, vfs.ErrLocked)
 	}
 	ino, _, _, err := m.lookup("lock", name)
 	var f *memFile
@@ -35,27 +37,27 @@ func (m *Mem) Lock(name string) (LockedDir, error) {
 		f, err = m.create(name)
 	} else if err == nil {
 		if err = m.mayOpen("lock", name); err == nil {
-			f = m.handle(ino, name, ReadWrite)
+			f = m.handle(ino, name, vfs.ReadWrite)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
 	l := &memLock{f: f, path: dir, files: m.dir(dir)}
-	l.Mem = &Mem{memState: m.memState, home: l}
+	l.Mem = newMem(m.memState, l)
 	m.locks[dir] = l
 	return l, nil
 }
 
-// Check implements [LockedDir].
+// Check implements [vfs.LockedDir].
 func (l *memLock) Check() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	switch {
 	case !l.open[l.f]:
-		return pathError("find", l.path, fs.ErrClosed)
+		return vfs.PathError("find", l.path, fs.ErrClosed)
 	case l.locks[l.path] != l:
-		return pathError("find", l.path, ErrMoved)
+		return vfs.PathError("find", l.path, vfs.ErrMoved)
 	}
 	return nil
 }
@@ -80,13 +82,13 @@ func (m *Mem) renameDir(from, to string) error {
 	was, now := m.clean(from), m.clean(to)
 	parent, base, err := m.parent("rename", to)
 	if err != nil {
-		return linkError("rename", from, to, err)
+		return vfs.LinkError("rename", from, to, err)
 	}
 	if _, taken := parent[base]; taken {
-		return linkError("rename", from, to, fs.ErrExist)
+		return vfs.LinkError("rename", from, to, fs.ErrExist)
 	}
 	if isRoot(was) || strings.HasPrefix(now, was+string(filepath.Separator)) {
-		return linkError("rename", from, to, syscall.EINVAL)
+		return vfs.LinkError("rename", from, to, syscall.EINVAL)
 	}
 	delete(m.dirs[filepath.Dir(was)], filepath.Base(was))
 	parent[base] = nil
@@ -98,17 +100,9 @@ func (m *Mem) renameDir(from, to string) error {
 // move changes the path of a directory, and the paths below it, in a map.
 func move[T any](all map[string]T, from, to string) {
 	for path, v := range all {
-		if now := moved(path, from, to); now != path {
+		if now := vfs.MovedPath(path, from, to); now != path {
 			delete(all, path)
 			all[now] = v
 		}
 	}
-}
-
-// moved returns the path of a file after the directory from, which may be above it, got the path to.
-func moved(path, from, to string) string {
-	if rest, ok := strings.CutPrefix(path, from); ok && (rest == "" || rest[0] == filepath.Separator) {
-		return to + rest
-	}
-	return path
 }

@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"maps"
@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 func TestOrderedNamesSurviveAsAPrefix(t *testing.T) {
 	c := NewCrash(512)
 	c.OrderNames()
-	create := func(name string) File {
+	create := func(name string) vfs.File {
 		f, err := c.Create(name)
 		require.NoError(t, err)
 		return f

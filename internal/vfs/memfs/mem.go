@@ -1,13 +1,14 @@
-package vfs
+package memfs
 
 import (
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // Mem is a file system in memory. Nothing in it survives the process, so Sync and SyncDir make
@@ -16,9 +17,9 @@ import (
 //
 // It behaves like Unix: open files and locked directories can be renamed, removed and replaced.
 type Mem struct {
-	Sealed
+	vfs.Simulated
 	*memState
-	home *memLock // set if this is a [LockedDir]
+	home *memLock // set if this is a [vfs.LockedDir]
 }
 
 // memState is shared by a Mem and its locked directories.
@@ -41,15 +42,22 @@ type memDir map[string]*inode
 
 // NewMem returns an empty file system without a limit.
 func NewMem() *Mem {
-	return &Mem{memState: &memState{dirs: map[string]memDir{}, locks: map[string]*memLock{}, open: map[*memFile]bool{}}}
+	return newMem(&memState{dirs: map[string]memDir{}, locks: map[string]*memLock{}, open: map[*memFile]bool{}}, nil)
 }
 
-// UseZeros makes [File.Zero] write zeros, in m and its later clones. Call it before m is used.
+// newMem returns a view of state. home is nil, or the directory that the view has locked.
+func newMem(state *memState, home *memLock) *Mem {
+	m := &Mem{memState: state, home: home}
+	m.Simulated = vfs.Simulate(m.space, m.hasFile)
+	return m
+}
+
+// UseZeros makes [vfs.File.Zero] write zeros, in m and its later clones. Call it before m is used.
 func (m *Mem) UseZeros() { m.zeros = true }
 
 // SetOpen limits how many files and locks may be open at a time. 0 is no limit. A call that needs
 // one more fails with syscall.EMFILE. So do List and SyncDir, which open the directory, except in a
-// [LockedDir].
+// [vfs.LockedDir].
 func (m *Mem) SetOpen(most int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -63,7 +71,7 @@ func (m *Mem) Chdir(dir string) {
 	m.cwd = m.clean(dir)
 }
 
-// Abs implements [FS].
+// Abs implements [vfs.FS].
 func (m *Mem) Abs(name string) (string, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -81,36 +89,36 @@ func (m *Mem) clean(name string) string {
 // Mount makes [Mem.IsRoot] true for dir. Call it before m is used.
 func (m *Mem) Mount(dir string) { m.mount = filepath.Clean(dir) }
 
-// IsRoot implements [FS].
+// IsRoot implements [vfs.FS].
 func (m *Mem) IsRoot(dir string) bool { return m.mount != "" && m.mount == filepath.Clean(dir) }
 
-// MayCreate implements [FS].
+// MayCreate implements [vfs.FS].
 func (m *Mem) MayCreate(string) error { return nil }
 
-// ListedAt implements [FS]. The time is never known.
+// ListedAt implements [vfs.FS]. The time is never known.
 func (m *Mem) ListedAt(string) (at time.Time, ok bool) { return at, false }
 
-// Mkdir implements [FS].
+// Mkdir implements [vfs.FS].
 func (m *Mem) Mkdir(dir string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	path := m.clean(dir)
 	if m.dir(path) != nil {
-		return pathError("mkdir", dir, fs.ErrExist)
+		return vfs.PathError("mkdir", dir, fs.ErrExist)
 	}
 	parent, base, err := m.parent("mkdir", dir)
 	if err != nil {
 		return err
 	}
 	if _, ok := parent[base]; ok {
-		return pathError("mkdir", dir, fs.ErrExist)
+		return vfs.PathError("mkdir", dir, fs.ErrExist)
 	}
 	parent[base] = nil
 	m.dirs[path] = memDir{}
 	return nil
 }
 
-// List implements [FS].
+// List implements [vfs.FS].
 func (m *Mem) List(dir string) ([]string, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -126,8 +134,8 @@ func (m *Mem) List(dir string) ([]string, error) {
 	return names, nil
 }
 
-// Create implements [FS].
-func (m *Mem) Create(name string) (File, error) {
+// Create implements [vfs.FS].
+func (m *Mem) Create(name string) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f, err := m.create(name)
@@ -143,7 +151,7 @@ func (m *Mem) create(name string) (*memFile, error) {
 		return nil, err
 	}
 	if _, ok := parent[base]; ok {
-		return nil, pathError("create", name, fs.ErrExist)
+		return nil, vfs.PathError("create", name, fs.ErrExist)
 	}
 	if err := m.mayOpen("create", name); err != nil {
 		return nil, err
@@ -151,11 +159,11 @@ func (m *Mem) create(name string) (*memFile, error) {
 	ino := newInode(&m.disk)
 	ino.links = 1
 	parent[base] = ino
-	return m.handle(ino, name, ReadWrite), nil
+	return m.handle(ino, name, vfs.ReadWrite), nil
 }
 
-// Open implements [FS].
-func (m *Mem) Open(name string, mode Mode) (File, error) {
+// Open implements [vfs.FS].
+func (m *Mem) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	ino, _, _, err := m.lookup("open", name)
@@ -168,27 +176,27 @@ func (m *Mem) Open(name string, mode Mode) (File, error) {
 	return m.handle(ino, name, mode), nil
 }
 
-func (m *Mem) handle(ino *inode, name string, mode Mode) *memFile {
+func (m *Mem) handle(ino *inode, name string, mode vfs.Mode) *memFile {
 	f := &memFile{fs: m, ino: ino, name: name, mode: mode}
 	ino.handles++
 	m.open[f] = true
 	return f
 }
 
-// Rename implements [FS].
+// Rename implements [vfs.FS].
 func (m *Mem) Rename(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.rename(from, to)
 }
 
-// RenameNew implements [FS].
+// RenameNew implements [vfs.FS].
 func (m *Mem) RenameNew(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if parent, base, err := m.parent("rename", to); err == nil {
 		if _, taken := parent[base]; taken {
-			return linkError("rename", from, to, fs.ErrExist)
+			return vfs.LinkError("rename", from, to, fs.ErrExist)
 		}
 	}
 	return m.rename(from, to)
@@ -200,16 +208,16 @@ func (m *Mem) rename(from, to string) error {
 	}
 	ino, fromDir, fromBase, err := m.lookup("rename", from)
 	if err != nil {
-		return linkError("rename", from, to, err)
+		return vfs.LinkError("rename", from, to, err)
 	}
 	toDir, toBase, err := m.parent("rename", to)
 	if err != nil {
-		return linkError("rename", from, to, err)
+		return vfs.LinkError("rename", from, to, err)
 	}
 	old, taken := toDir[toBase]
 	switch {
 	case taken && old == nil:
-		return linkError("rename", from, to, syscall.EISDIR)
+		return vfs.LinkError("rename", from, to, syscall.EISDIR)
 	case old == ino: // POSIX: two names of one file both stay
 		return nil
 	case taken:
@@ -220,14 +228,14 @@ func (m *Mem) rename(from, to string) error {
 	return nil
 }
 
-// Remove implements [FS].
+// Remove implements [vfs.FS].
 func (m *Mem) Remove(name string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	path := m.clean(name)
 	if d, ok := m.dirs[path]; ok && filepath.Dir(path) != path {
 		if len(d) > 0 {
-			return pathError("remove", name, syscall.ENOTEMPTY)
+			return vfs.PathError("remove", name, syscall.ENOTEMPTY)
 		}
 		if parent := m.dirs[filepath.Dir(path)]; parent != nil {
 			delete(parent, filepath.Base(path))
@@ -248,27 +256,27 @@ func (m *Mem) Remove(name string) error {
 	return nil
 }
 
-// Link implements [FS].
+// Link implements [vfs.FS].
 func (m *Mem) Link(from, to string) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	ino, _, _, err := m.lookup("link", from)
 	if err != nil {
-		return linkError("link", from, to, err)
+		return vfs.LinkError("link", from, to, err)
 	}
 	parent, base, err := m.parent("link", to)
 	if err != nil {
-		return linkError("link", from, to, err)
+		return vfs.LinkError("link", from, to, err)
 	}
 	if _, ok := parent[base]; ok {
-		return linkError("link", from, to, fs.ErrExist)
+		return vfs.LinkError("link", from, to, fs.ErrExist)
 	}
 	parent[base] = ino
 	ino.links++
 	return nil
 }
 
-// SyncDir implements [FS]. It fails only if there is no such directory.
+// SyncDir implements [vfs.FS]. It fails only if there is no such directory.
 func (m *Mem) SyncDir(dir string) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -284,7 +292,7 @@ func (m *Mem) openDir(op, dir string) (memDir, error) {
 	}
 	d, ok := m.dirs[path]
 	if !ok && !isRoot(path) {
-		return nil, pathError(op, dir, fs.ErrNotExist)
+		return nil, vfs.PathError(op, dir, fs.ErrNotExist)
 	}
 	return d, m.mayOpen(op, dir)
 }
@@ -292,7 +300,7 @@ func (m *Mem) openDir(op, dir string) (memDir, error) {
 // mayOpen returns an error if no more files may be open. Requires mu.
 func (m *Mem) mayOpen(op, name string) error {
 	if m.most > 0 && len(m.open) >= m.most {
-		return pathError(op, name, syscall.EMFILE)
+		return vfs.PathError(op, name, syscall.EMFILE)
 	}
 	return nil
 }
@@ -329,10 +337,10 @@ func (m *Mem) parent(op, name string) (memDir, string, error) {
 	path := m.clean(name)
 	d := m.dir(filepath.Dir(path))
 	if d == nil {
-		return nil, "", pathError(op, name, fs.ErrNotExist)
+		return nil, "", vfs.PathError(op, name, fs.ErrNotExist)
 	}
 	if isRoot(path) || filepath.Base(path) == ".." {
-		return nil, "", pathError(op, name, fs.ErrInvalid)
+		return nil, "", vfs.PathError(op, name, fs.ErrInvalid)
 	}
 	return d, filepath.Base(path), nil
 }
@@ -340,7 +348,7 @@ func (m *Mem) parent(op, name string) (memDir, string, error) {
 // lookup returns the file of that name, its directory and its base name.
 func (m *Mem) lookup(op, name string) (*inode, memDir, string, error) {
 	if isRoot(m.clean(name)) {
-		return nil, nil, "", pathError(op, name, syscall.EISDIR)
+		return nil, nil, "", vfs.PathError(op, name, syscall.EISDIR)
 	}
 	d, base, err := m.parent(op, name)
 	if err != nil {
@@ -348,10 +356,10 @@ func (m *Mem) lookup(op, name string) (*inode, memDir, string, error) {
 	}
 	ino, ok := d[base]
 	if !ok {
-		return nil, nil, "", pathError(op, name, fs.ErrNotExist)
+		return nil, nil, "", vfs.PathError(op, name, fs.ErrNotExist)
 	}
 	if ino == nil {
-		return nil, nil, "", pathError(op, name, syscall.EISDIR)
+		return nil, nil, "", vfs.PathError(op, name, syscall.EISDIR)
 	}
 	return ino, d, base, nil
 }
@@ -376,14 +384,10 @@ func (m *Mem) reap(ino *inode) {
 // isRoot reports whether the cleaned path is "/" or ".", which have no parent.
 func isRoot(path string) bool { return filepath.Dir(path) == path }
 
-func pathError(op, name string, err error) error {
-	return &fs.PathError{Op: op, Path: name, Err: err}
-}
-
-// linkError wraps err, or its cause if it is an *fs.PathError.
-func linkError(op, from, to string, err error) error {
-	if p, ok := err.(*fs.PathError); ok {
-		err = p.Err
-	}
-	return &os.LinkError{Op: op, Old: from, New: to, Err: err}
+// hasFile answers [vfs.HasFile].
+func (m *Mem) hasFile(name string) bool {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	_, _, _, err := m.lookup("stat", name)
+	return err == nil
 }

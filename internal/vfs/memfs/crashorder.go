@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 // OrderNames makes c treat names as a file system with one journal does. A crash keeps a change of
 // a name only with all earlier ones, in any directory. The Sync of a file makes its names durable.

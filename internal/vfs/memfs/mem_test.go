@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"bytes"
@@ -10,12 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // limited returns an empty file, f, of a file system with that limit.
-func limited(t *testing.T, limit int64) (*vfs.Mem, vfs.File) {
+func limited(t *testing.T, limit int64) (*memfs.Mem, vfs.File) {
 	t.Helper()
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	m.SetLimit(limit)
 	f, err := m.Create("f")
 	require.NoError(t, err)
@@ -136,7 +137,7 @@ func TestIsNoSpace(t *testing.T) {
 }
 
 func TestMemNamesAreCleaned(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	require.NoError(t, m.Mkdir("/d/"))
 	require.NoError(t, m.Mkdir("/d//./e"))
 	f, err := m.Create("/d/../d/e/f")
@@ -203,7 +204,7 @@ func TestCloneIsApart(t *testing.T) {
 }
 
 func TestHashIsStable(t *testing.T) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	require.Zero(t, m.Hash())
 	require.NoError(t, m.Mkdir("d"))
 	f, err := m.Create("d/f")
@@ -215,13 +216,13 @@ func TestHashIsStable(t *testing.T) {
 
 func TestHashSeesEverything(t *testing.T) {
 	seen := map[uint64]string{}
-	add := func(what string, m *vfs.Mem) {
+	add := func(what string, m *memfs.Mem) {
 		h := m.Hash()
 		require.Empty(t, seen[h], what)
 		seen[h] = what
 	}
 	for _, name := range []string{"f", "g"} {
-		m := vfs.NewMem()
+		m := memfs.NewMem()
 		f, err := m.Create(name)
 		require.NoError(t, err)
 		add(name, m)
@@ -237,13 +238,13 @@ func TestHashSeesEverything(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	require.NoError(t, m.Mkdir("f"))
 	add("directory", m)
 }
 
 func BenchmarkHash(b *testing.B) {
-	m := vfs.NewMem()
+	m := memfs.NewMem()
 	f, _ := m.Create("f")
 	f.Allocate(1 << 20)
 	b.SetBytes(1 << 20)
@@ -255,7 +256,7 @@ func BenchmarkHash(b *testing.B) {
 
 // BenchmarkCrash is a group written and synced, and 64 crashes in between.
 func BenchmarkCrash(b *testing.B) {
-	c := vfs.NewCrash(512)
+	c := memfs.NewCrash(512)
 	f, _ := c.Create("f")
 	f.Allocate(1 << 16)
 	f.Sync()

@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"fmt"
@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // mover moves one file between directories, which it also makes, renames and removes. No name is
@@ -73,7 +73,7 @@ func TestMovedFileIsNeverLost(t *testing.T) {
 	seeds := scale.Pick(t, 20, 100, 100, 100)
 	for seed := range uint64(seeds) {
 		m := &mover{Rand: rand.New(rand.NewPCG(seed, 0)), dirs: []string{"."}, file: "f"}
-		c := vfs.NewCrash(4)
+		c := memfs.NewCrash(4)
 		play(t, c, "create f", "syncdir .")
 		var script []string
 		for range 25 {

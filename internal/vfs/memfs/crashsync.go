@@ -1,9 +1,11 @@
-package vfs
+package memfs
 
 import (
 	"cmp"
 	"path/filepath"
 	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // This file has more that a system may do with pages that it could not write: see [Crash.FailSync].
@@ -61,7 +63,7 @@ func (c *Crash) Evict(pick func(name string, off int64, n int) int) {
 	}
 }
 
-// Forget implements [File]. Bytes that a failed Sync has lost then read as the disk has them.
+// Forget implements [vfs.File]. Bytes that a failed Sync has lost then read as the disk has them.
 func (f *crashFile) Forget(off, end int64) {
 	f.change(func(h *history, _ *uint64) {
 		for i := off / h.unit; i*h.unit < end; i++ {
@@ -92,5 +94,5 @@ func (h *history) restore(c *Crash, i int64) {
 
 // file returns an open file whose changes the history does not note.
 func (h *history) file(c *Crash) *memFile {
-	return &memFile{fs: c.mem, ino: h.ino, name: h.name, mode: ReadWrite}
+	return &memFile{fs: c.mem, ino: h.ino, name: h.name, mode: vfs.ReadWrite}
 }

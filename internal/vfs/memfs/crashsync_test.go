@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestRevertedSyncReadsWhatTheDiskHas(t *testing.T) {
@@ -17,14 +18,14 @@ func TestRevertedSyncReadsWhatTheDiskHas(t *testing.T) {
 		"trunc a 3":      "a=ABCDEFGH",
 		"alloc a 20":     "a=ABCDEFGH",
 	} {
-		c := vfs.NewCrash(4)
+		c := memfs.NewCrash(4)
 		play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", script, "revert a")
 		require.Equal(t, want, show(t, c, "."), script)
 		leaves(t, c, want)
 		play(t, c, "write a 8 k", "sync a")
 		leaves(t, c, "a=ABCDEFGHk")
 	}
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "write a 0 AB", "sync a", "trunc a 0")
 	c.SetLimit(1)
 	require.True(t, vfs.IsNoSpace(c.RevertSync("a")))
@@ -36,7 +37,7 @@ func TestRevertedSyncReadsWhatTheDiskHas(t *testing.T) {
 func TestEvictedPageIsReadFromTheDisk(t *testing.T) {
 	begin := []string{"create a", "write a 0 ABCDEFGH", "sync a", "syncdir .",
 		"write a 2 w", "write a 2 x", "write a 4 y", "fail a", "sync a"}
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, begin...)
 	require.Equal(t, "a=ABxDyFGH", show(t, c, "."))
 	play(t, c, "evict a 0 0")
@@ -46,7 +47,7 @@ func TestEvictedPageIsReadFromTheDisk(t *testing.T) {
 	require.Equal(t, "a=ABCDyFGH", show(t, c, "."))
 	leaves(t, c, "a=ABCDyFGH")
 
-	c = vfs.NewCrash(4)
+	c = memfs.NewCrash(4)
 	play(t, c, begin...)
 	play(t, c, "evict a 0 1")
 	require.Equal(t, "a=ABwDyFGH", show(t, c, "."))
@@ -58,7 +59,7 @@ func TestEvictedPageIsReadFromTheDisk(t *testing.T) {
 // TestOnlyLostPagesAreEvicted has pages that a sync could not write, and dirty ones,
 // which the system must keep.
 func TestOnlyLostPagesAreEvicted(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "create b", "write a 0 ABCDEFGH", "write b 0 A", "sync a", "sync b", "syncdir .")
 	play(t, c, "write a 0 w", "write a 4 x", "write b 0 z", "fail a", "write a 5 y")
 	var asked []int64
@@ -78,7 +79,7 @@ func TestOnlyLostPagesAreEvicted(t *testing.T) {
 // TestEvictionOfAFreshUnit evicts what was written behind the durable end, of a size
 // that a sync has made durable.
 func TestEvictionOfAFreshUnit(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "alloc a 12", "sync a", "syncdir .", "write a 8 AB")
 	require.NoError(t, errors.Join(c.FailSync("a"), step(c, []string{"sync", "a"})))
 	play(t, c, "evict a 8 0")
@@ -88,7 +89,7 @@ func TestEvictionOfAFreshUnit(t *testing.T) {
 
 // TestEvictionNeedsNoSpace, not even where each write takes some.
 func TestEvictionNeedsNoSpace(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	c.CopyOnWrite()
 	play(t, c, "create a", "write a 0 ABCD", "sync a", "syncdir .", "write a 0 w", "fail a")
 	c.SetLimit(1)
@@ -98,7 +99,7 @@ func TestEvictionNeedsNoSpace(t *testing.T) {
 
 // TestLockedDirectoryOfACrashIsOpen, so that it can be listed and synced without a descriptor.
 func TestLockedDirectoryOfACrashIsOpen(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	require.NoError(t, c.Mkdir("d"))
 	require.NoError(t, c.SyncDir("."))
 	l, err := c.Lock("d/LOCK")

@@ -1,15 +1,17 @@
-package vfs
+package memfs
 
 import (
 	"cmp"
 	"slices"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // Part is the choices of a [State] that lack the same sync: one change of a name, or the size and
 // the blocks of one file.
 type Part struct {
 	Name    string
-	Op      Op     // the call that changed the name, or WriteAt for a file's size and blocks
+	Op      vfs.Op // the call that changed the name, or WriteAt for a file's size and blocks
 	Seq     uint64 // identifies its first change in all states of one Crash
 	choices []int
 }
@@ -25,7 +27,7 @@ func (s *State) Parts() []Part {
 	}
 	for _, choices := range s.byFile {
 		c := s.choices[choices[0]]
-		parts = append(parts, Part{c.Name, WriteAt, c.seq, choices})
+		parts = append(parts, Part{c.Name, vfs.WriteAt, c.seq, choices})
 	}
 	slices.SortFunc(parts, func(a, b Part) int { return cmp.Compare(a.Seq, b.Seq) })
 	return parts

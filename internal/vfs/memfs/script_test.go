@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // Tests of Crash are scripts in a small language, run with units of 4 bytes. Words are
@@ -21,7 +22,7 @@ import (
 //	rename a b    remove a            link a b       mkdir d        syncdir d
 //	lock a        fail a (a sync that fails)       revert a (so does this one)
 //	evict a 4 0   (of the unit at 4 the disk has what it had before, or the n-th since)
-func play(t *testing.T, c *vfs.Crash, script ...string) {
+func play(t *testing.T, c *memfs.Crash, script ...string) {
 	t.Helper()
 	for _, line := range script {
 		if err := step(c, strings.Fields(line)); err != nil {
@@ -30,7 +31,7 @@ func play(t *testing.T, c *vfs.Crash, script ...string) {
 	}
 }
 
-func step(c *vfs.Crash, w []string) error {
+func step(c *memfs.Crash, w []string) error {
 	if steps[w[0]] == nil {
 		return errors.New("no such step")
 	}
@@ -38,16 +39,16 @@ func step(c *vfs.Crash, w []string) error {
 }
 
 // steps are the calls by the first word of a line.
-var steps = map[string]func(c *vfs.Crash, w []string) error{
-	"create":  func(c *vfs.Crash, w []string) error { return closed(c.Create(w[1])) },
-	"lock":    func(c *vfs.Crash, w []string) error { return closed(c.Lock(w[1])) },
-	"rename":  func(c *vfs.Crash, w []string) error { return c.Rename(w[1], w[2]) },
-	"remove":  func(c *vfs.Crash, w []string) error { return c.Remove(w[1]) },
-	"link":    func(c *vfs.Crash, w []string) error { return c.Link(w[1], w[2]) },
-	"mkdir":   func(c *vfs.Crash, w []string) error { return c.Mkdir(w[1]) },
-	"syncdir": func(c *vfs.Crash, w []string) error { return c.SyncDir(w[1]) },
-	"fail":    func(c *vfs.Crash, w []string) error { return c.FailSync(w[1]) },
-	"revert":  func(c *vfs.Crash, w []string) error { return c.RevertSync(w[1]) },
+var steps = map[string]func(c *memfs.Crash, w []string) error{
+	"create":  func(c *memfs.Crash, w []string) error { return closed(c.Create(w[1])) },
+	"lock":    func(c *memfs.Crash, w []string) error { return closed(c.Lock(w[1])) },
+	"rename":  func(c *memfs.Crash, w []string) error { return c.Rename(w[1], w[2]) },
+	"remove":  func(c *memfs.Crash, w []string) error { return c.Remove(w[1]) },
+	"link":    func(c *memfs.Crash, w []string) error { return c.Link(w[1], w[2]) },
+	"mkdir":   func(c *memfs.Crash, w []string) error { return c.Mkdir(w[1]) },
+	"syncdir": func(c *memfs.Crash, w []string) error { return c.SyncDir(w[1]) },
+	"fail":    func(c *memfs.Crash, w []string) error { return c.FailSync(w[1]) },
+	"revert":  func(c *memfs.Crash, w []string) error { return c.RevertSync(w[1]) },
 	"write": onFile(func(f vfs.File, w []string) error {
 		_, err := f.WriteAt([]byte(w[3]), num(w[2]))
 		return err
@@ -55,7 +56,7 @@ var steps = map[string]func(c *vfs.Crash, w []string) error{
 	"alloc": onFile(func(f vfs.File, w []string) error { return f.Allocate(num(w[2])) }),
 	"trunc": onFile(func(f vfs.File, w []string) error { return f.Truncate(num(w[2])) }),
 	"sync":  onFile(func(f vfs.File, _ []string) error { return f.Sync() }),
-	"evict": func(c *vfs.Crash, w []string) error {
+	"evict": func(c *memfs.Crash, w []string) error {
 		c.Evict(func(name string, off int64, n int) int {
 			if name == w[1] && off == num(w[2]) {
 				return min(int(num(w[3])), n-1)
@@ -75,8 +76,8 @@ func closed(f io.Closer, err error) error {
 	return f.Close()
 }
 
-func onFile(fn func(f vfs.File, w []string) error) func(*vfs.Crash, []string) error {
-	return func(c *vfs.Crash, w []string) error {
+func onFile(fn func(f vfs.File, w []string) error) func(*memfs.Crash, []string) error {
+	return func(c *memfs.Crash, w []string) error {
 		f, err := c.Open(w[1], vfs.ReadWrite)
 		if err != nil {
 			return err
@@ -130,7 +131,7 @@ func text(t *testing.T, f vfs.File) string {
 }
 
 // leaves wants a crash now to leave exactly these file systems.
-func leaves(t *testing.T, c *vfs.Crash, want ...string) {
+func leaves(t *testing.T, c *memfs.Crash, want ...string) {
 	t.Helper()
 	got := map[string]bool{}
 	hashes := map[uint64]string{}

@@ -1,16 +1,18 @@
-package vfs
+package memfs
 
 import (
 	"io/fs"
 	"sync"
 	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // Fault says which calls fail, and how.
 type Fault struct {
 	// Match says whether a call counts. nil: all do. It must not use the file system. Calls of it
 	// do not overlap.
-	Match func(Call) bool
+	Match func(vfs.Call) bool
 
 	// At is the number, from 0, of the matching call that fails. If it is negative, none fails, and
 	// Faulty only counts.
@@ -33,19 +35,19 @@ type Fault struct {
 // Faulty is a file system whose calls fail on demand. A Close that fails still closes the file, as
 // on real systems. All methods may be called concurrently.
 type Faulty struct {
-	FS
+	vfs.FS
 
 	mu     sync.Mutex
 	fault  Fault
-	decide func(Call) (Fault, bool) // replaces fault, unless it is nil
+	decide func(vfs.Call) (Fault, bool) // replaces fault, unless it is nil
 	calls  int
 	hits   int
 }
 
 // NewFaulty returns base with no fault set.
-func NewFaulty(base FS) *Faulty {
+func NewFaulty(base vfs.FS) *Faulty {
 	f := &Faulty{fault: Fault{At: -1}}
-	f.FS = Wrap(base, f.handle)
+	f.FS = vfs.Wrap(base, f.handle)
 	return f
 }
 
@@ -59,7 +61,7 @@ func (f *Faulty) Set(fault Fault) {
 // Decide replaces the fault by fn, which says of every call whether it fails, and how. Match, At
 // and Sticky of its result have no effect. fn must not use the file system. Calls of it do not
 // overlap. Decide sets the counts to 0.
-func (f *Faulty) Decide(fn func(Call) (Fault, bool)) {
+func (f *Faulty) Decide(fn func(vfs.Call) (Fault, bool)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fault, f.decide, f.calls, f.hits = Fault{}, fn, 0, 0
@@ -88,7 +90,7 @@ func (f *Faulty) Hits() int {
 }
 
 // pick counts the call, and returns true and the fault if it fails.
-func (f *Faulty) pick(c Call) (Fault, bool) {
+func (f *Faulty) pick(c vfs.Call) (Fault, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.fault.Match != nil && !f.fault.Match(c) {
@@ -110,18 +112,18 @@ func (f *Faulty) pick(c Call) (Fault, bool) {
 	return f.fault, true
 }
 
-func (f *Faulty) handle(c Call, do func(int) (int, error)) (int, error) {
+func (f *Faulty) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 	fault, hit := f.pick(c)
 	if !hit {
 		return do(int(c.Size))
 	}
 	n, short := 0, 0
-	if c.Op == WriteAt || c.Op == ReadAt {
+	if c.Op == vfs.WriteAt || c.Op == vfs.ReadAt {
 		short = min(max(fault.Short, 0), int(c.Size))
 	}
 	var err error
 	switch {
-	case fault.After || c.Op == Close:
+	case fault.After || c.Op == vfs.Close:
 		n, err = do(int(c.Size))
 	case short > 0:
 		n, err = do(short)

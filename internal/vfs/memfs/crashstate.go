@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"cmp"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // State is everything that a crash at one moment may leave. It is a list of independent choices.
@@ -31,7 +33,7 @@ type State struct {
 // Choice is one part of the file system that a crash may leave in several versions.
 type Choice struct {
 	What    string // "entry", "size" or "block"
-	Op      Op     // of an entry: the call that changed it; pick 1 keeps the change
+	Op      vfs.Op // of an entry: the call that changed it; pick 1 keeps the change
 	Name    string // path of the entry or of the file
 	N       int    // the picks are 0 to N-1
 	Off     int64  // of a block: its offset in the file
@@ -163,7 +165,7 @@ func (s *State) Describe(picks []int) string {
 	for i, c := range s.choices {
 		fmt.Fprintf(&b, "%d/%d %s %s", picks[i], c.N, c.What, c.Name)
 		switch {
-		case c.What == "entry" && c.change.op == Rename:
+		case c.What == "entry" && c.change.op == vfs.Rename:
 			from := c.change.from
 			if c.change.source != c.change.target {
 				from = filepath.Join(s.dirs[c.change.source].path, from)

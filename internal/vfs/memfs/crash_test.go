@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -11,10 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 func TestNothingIsKeptUnsynced(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	leaves(t, c, "")
 	play(t, c, "create a")
 	leaves(t, c, "", "a=")
@@ -23,7 +24,7 @@ func TestNothingIsKeptUnsynced(t *testing.T) {
 }
 
 func TestSyncKeepsContentButNoName(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEF", "sync a")
 	leaves(t, c, "", "a=ABCDEF")
 	play(t, c, "syncdir .")
@@ -31,7 +32,7 @@ func TestSyncKeepsContentButNoName(t *testing.T) {
 }
 
 func TestSyncDirKeepsNameButNoContent(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 AB", "syncdir .")
 	leaves(t, c, "a=", "a=AB", "a=__", "a=##")
 	play(t, c, "sync a")
@@ -39,7 +40,7 @@ func TestSyncDirKeepsNameButNoContent(t *testing.T) {
 }
 
 func TestRenameIsAtomicAndUnorderedAgainstData(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 OLD", "sync a", "syncdir .")
 	play(t, c, "create tmp", "syncdir .", "write tmp 0 NEW", "rename tmp a")
 	tmp := []string{"", "___", "NEW", "###"}
@@ -51,13 +52,13 @@ func TestRenameIsAtomicAndUnorderedAgainstData(t *testing.T) {
 }
 
 func TestRenameMayOutliveCreate(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 A", "sync a", "rename a b")
 	leaves(t, c, "", "a=A", "b=A")
 }
 
 func TestEntriesAreIndependent(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "create b", "create d", "syncdir .", "remove a", "link b c", "rename b e", "remove d")
 	leaves(t, c,
 		"a= b= d=", "b= d=", "a= b= c= d=", "b= c= d=", "a= d= e=", "d= e=", "a= c= d= e=", "c= d= e=",
@@ -65,7 +66,7 @@ func TestEntriesAreIndependent(t *testing.T) {
 }
 
 func TestRemovedComesBack(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 OLD", "sync a", "syncdir .", "remove a", "create a", "write a 0 N", "sync a")
 	leaves(t, c, "a=OLD", "", "a=N")
 	play(t, c, "syncdir .")
@@ -73,7 +74,7 @@ func TestRemovedComesBack(t *testing.T) {
 }
 
 func TestUnitsAreIndependent(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "write a 2 wxyz")
 	leaves(t, c, "a=ABCDEFGH", "a=ABwxEFGH", "a=ABCDyzGH", "a=ABwxyzGH")
 	play(t, c, "write a 4 kl")
@@ -83,7 +84,7 @@ func TestUnitsAreIndependent(t *testing.T) {
 }
 
 func TestGarbageOnlyWhereNoDurableByte(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "alloc a 6", "sync a", "syncdir .", "write a 0 ABCDEFGHIJ")
 	leaves(t, c, append(
 		each([]string{"a="}, []string{"____", "ABCD"}, []string{"__", "EF"}),
@@ -95,7 +96,7 @@ func TestGarbageOnlyWhereNoDurableByte(t *testing.T) {
 }
 
 func TestZerosWrittenMayBeGarbage(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "alloc a 4", "syncdir .")
 	leaves(t, c, "a=", "a=____")
 	f, err := c.Open("a", vfs.ReadWrite)
@@ -106,13 +107,13 @@ func TestZerosWrittenMayBeGarbage(t *testing.T) {
 }
 
 func TestSizeIsIndependent(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCD", "sync a", "syncdir .", "alloc a 6", "write a 0 WXYZ", "alloc a 9")
 	leaves(t, c, "a=ABCD", "a=WXYZ", "a=ABCD__", "a=WXYZ__", "a=ABCD_____", "a=WXYZ_____")
 }
 
 func TestTruncateLeavesZeros(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "trunc a 2", "trunc a 6")
 	leaves(t, c, slices.Concat(
 		each([]string{"a="}, []string{"ABCD", "AB__"}, []string{"EFGH", "____", "EF", "__"}), []string{"a=AB"})...)
@@ -123,7 +124,7 @@ func TestTruncateLeavesZeros(t *testing.T) {
 }
 
 func TestDirectoriesAreEntries(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "create d/a", "write d/a 0 A", "sync d/a", "syncdir d")
 	leaves(t, c, "", "d/ d/a=A")
 	play(t, c, "syncdir .", "mkdir d/./e", "lock d/e/L")
@@ -133,7 +134,7 @@ func TestDirectoriesAreEntries(t *testing.T) {
 }
 
 func TestRemovedDirectoryComesBackWithWhatIsDurableInIt(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "create d/a", "write d/a 0 A", "sync d/a", "create d/b", "syncdir d", "syncdir .")
 	play(t, c, "remove d/a", "syncdir d", "remove d/b", "remove d")
 	leaves(t, c, "d/ d/b=", "d/", "")
@@ -147,7 +148,7 @@ func TestRemovedDirectoryComesBackWithWhatIsDurableInIt(t *testing.T) {
 }
 
 func TestRenamedDirectoryHasOneName(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "mkdir d/e", "create d/e/a", "syncdir d/e", "syncdir d", "syncdir .")
 	play(t, c, "rename d x", "write x/e/a 0 A", "sync x/e/a")
 	leaves(t, c, "d/ d/e/ d/e/a=A", "x/ x/e/ x/e/a=A")
@@ -160,7 +161,7 @@ func TestRenamedDirectoryHasOneName(t *testing.T) {
 }
 
 func TestLockedDirectoryKeepsItsNamesWhereverItIs(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "syncdir .")
 	l, err := c.Lock("d/L")
 	require.NoError(t, err)
@@ -173,7 +174,7 @@ func TestLockedDirectoryKeepsItsNamesWhereverItIs(t *testing.T) {
 }
 
 func TestLinkIsOneFile(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "link a b", "syncdir .", "write a 0 A", "sync b", "write b 0 B")
 	leaves(t, c, "a=A b=A", "a=B b=B")
 	play(t, c, "rename a b", "sync a")
@@ -188,7 +189,7 @@ func TestLinkIsOneFile(t *testing.T) {
 
 func TestRenameIntoAnotherDirectoryIsOneChange(t *testing.T) {
 	for _, synced := range []string{"d", "e"} {
-		c := vfs.NewCrash(4)
+		c := memfs.NewCrash(4)
 		play(t, c, "mkdir d", "mkdir e", "create d/a", "write d/a 0 A", "sync d/a", "create e/a", "syncdir d", "syncdir e", "syncdir .")
 		play(t, c, "create e/b", "create d/c", "rename d/a e/a", "remove e/b")
 		s := c.State()
@@ -208,7 +209,7 @@ func TestRenameIntoAnotherDirectoryIsOneChange(t *testing.T) {
 }
 
 func TestRenameIntoAnotherDirectoryLosesNothing(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "mkdir d", "mkdir d/e", "rename a d/e/a")
 	leaves(t, c, "a=", "a= d/", "a= d/ d/e/", "d/ d/e/ d/e/a=")
 	play(t, c, "syncdir d/e") // which makes the names of d and e durable
@@ -224,14 +225,14 @@ func TestRenameIntoAnotherDirectoryLosesNothing(t *testing.T) {
 }
 
 func TestRenameOfADirectoryIntoAnotherIsUnsupported(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "mkdir e")
 	require.ErrorIs(t, c.Rename("d", "e/d"), errors.ErrUnsupported)
 	require.Equal(t, "d/ e/", show(t, c, "."))
 }
 
 func TestUnnamedFilesAreForgotten(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	f, err := c.Create("a")
 	require.NoError(t, err)
 	play(t, c, "remove a", "syncdir .")
@@ -243,7 +244,7 @@ func TestUnnamedFilesAreForgotten(t *testing.T) {
 }
 
 func TestRefusedWritesLeaveNothing(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABC", "sync a", "syncdir .")
 	f, err := c.Open("a", vfs.ReadOnly)
 	require.NoError(t, err)
@@ -263,7 +264,7 @@ func TestRefusedWritesLeaveNothing(t *testing.T) {
 }
 
 func TestGarbageIsWhatAFileThatIsGoneHeld(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 OLDOLDOLD", "write a 12 X", "sync a", "create b", "syncdir .", "remove a", "write b 3 NEWNEWNEWNEW")
 	s := c.State()
 	noise := s.Oldest()
@@ -281,7 +282,7 @@ func TestGarbageIsWhatAFileThatIsGoneHeld(t *testing.T) {
 }
 
 func TestFailedSyncIsNotMadeGood(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "write a 2 wxyz", "fail a", "sync a")
 	leaves(t, c, "a=ABCDEFGH", "a=ABwxEFGH", "a=ABCDyzGH", "a=ABwxyzGH")
 	play(t, c, "write a 0 k", "sync a")
@@ -294,7 +295,7 @@ func TestFailedSyncIsNotMadeGood(t *testing.T) {
 // A write that made the file larger, and failed to reach the disk, did not make it
 // larger there.
 func TestFailedSyncLosesTheSizeThatAWriteMade(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 AB", "sync a", "syncdir .", "write a 2 CDEFGH", "fail a", "sync a")
 	sizes := []string{"a=AB", "a=AB______", "a=ABCD____", "a=AB__EFGH", "a=ABCDEFGH", "a=AB__####", "a=ABCD####"}
 	leaves(t, c, sizes...)
@@ -303,14 +304,14 @@ func TestFailedSyncLosesTheSizeThatAWriteMade(t *testing.T) {
 	play(t, c, "write a 0 ABCDEFGH", "sync a")
 	leaves(t, c, "a=ABCDEFGH")
 
-	c = vfs.NewCrash(4)
+	c = memfs.NewCrash(4)
 	play(t, c, "create a", "sync a", "syncdir .", "alloc a 6", "write a 0 A", "fail a", "sync a")
 	leaves(t, c, "a=______", "a=A_____", "a=####__")
 }
 
 func TestEvictedPagesShowTheDisk(t *testing.T) {
 	for pick, want := range []string{"a=ABCDEFGH", "a=ABwxyzGH"} {
-		c := vfs.NewCrash(4)
+		c := memfs.NewCrash(4)
 		play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "write a 2 wxyz", "fail a")
 		require.Equal(t, "a=ABwxyzGH", show(t, c, "."))
 		c.Evict(func(_ string, _ int64, n int) int {
@@ -322,7 +323,7 @@ func TestEvictedPagesShowTheDisk(t *testing.T) {
 		play(t, c, "write a 7 K")
 		leaves(t, c, want, want[:len(want)-1]+"K")
 	}
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "write a 0 ABCDEF", "fail a", "write a 0 WXYZ")
 	c.Evict(func(_ string, _ int64, n int) int { return n - 1 })
 	require.Equal(t, "a=WXYZ##", show(t, c, "."), "what was written since is kept")
@@ -330,7 +331,7 @@ func TestEvictedPagesShowTheDisk(t *testing.T) {
 }
 
 func TestKillClosesAndReleases(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	l, err := c.Lock("L")
 	require.NoError(t, err)
 	f, err := c.Create("a")

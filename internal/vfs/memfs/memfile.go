@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"errors"
@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // maxFileSize is more than any log needs, and fits a slice.
@@ -41,20 +43,20 @@ type memFile struct {
 	fs   *Mem
 	ino  *inode
 	name string // for errors
-	mode Mode
+	mode vfs.Mode
 
 	closed bool // under ino.mu
 }
 
-// ReadAt implements [File].
+// ReadAt implements [vfs.File].
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	f.ino.mu.RLock()
 	defer f.ino.mu.RUnlock()
 	if f.closed {
-		return 0, pathError("read", f.name, fs.ErrClosed)
+		return 0, vfs.PathError("read", f.name, fs.ErrClosed)
 	}
 	if off < 0 {
-		return 0, pathError("read", f.name, errNegative)
+		return 0, vfs.PathError("read", f.name, errNegative)
 	}
 	if off >= int64(len(f.ino.data)) {
 		if len(p) == 0 {
@@ -69,7 +71,7 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// WriteAt implements [File].
+// WriteAt implements [vfs.File].
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 	f.ino.mu.Lock()
 	defer f.ino.mu.Unlock()
@@ -80,20 +82,20 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, nil
 	}
 	if off > maxFileSize-int64(len(p)) {
-		return 0, pathError("write", f.name, syscall.EFBIG)
+		return 0, vfs.PathError("write", f.name, syscall.EFBIG)
 	}
 	end := f.ino.space(off, off+int64(len(p)))
 	if end <= off {
-		return 0, pathError("write", f.name, syscall.ENOSPC)
+		return 0, vfs.PathError("write", f.name, syscall.ENOSPC)
 	}
 	n := copy(f.ino.data[off:end], p)
 	if n < len(p) {
-		return n, pathError("write", f.name, syscall.ENOSPC)
+		return n, vfs.PathError("write", f.name, syscall.ENOSPC)
 	}
 	return n, nil
 }
 
-// Allocate implements [File].
+// Allocate implements [vfs.File].
 func (f *memFile) Allocate(size int64) error {
 	f.ino.mu.Lock()
 	defer f.ino.mu.Unlock()
@@ -101,17 +103,17 @@ func (f *memFile) Allocate(size int64) error {
 		return err
 	}
 	if size > maxFileSize {
-		return pathError("allocate", f.name, syscall.EFBIG)
+		return vfs.PathError("allocate", f.name, syscall.EFBIG)
 	}
 	if f.ino.disk.copies == always {
 		f.ino.grow(size)
 	} else if f.ino.extend(0, size) < size {
-		return pathError("allocate", f.name, syscall.ENOSPC)
+		return vfs.PathError("allocate", f.name, syscall.ENOSPC)
 	}
 	return nil
 }
 
-// Zero implements [File]. It does nothing without [Mem.UseZeros].
+// Zero implements [vfs.File]. It does nothing without [Mem.UseZeros].
 func (f *memFile) Zero(off, end int64) (bool, error) {
 	if !f.fs.zeros {
 		return false, nil
@@ -120,28 +122,28 @@ func (f *memFile) Zero(off, end int64) (bool, error) {
 	return true, err
 }
 
-// Spare implements [File].
+// Spare implements [vfs.File].
 func (f *memFile) Spare(size int64) error {
 	f.ino.mu.Lock()
 	defer f.ino.mu.Unlock()
 	if err := f.ino.keepSpare(size); err != nil {
-		return pathError("allocate", f.name, err)
+		return vfs.PathError("allocate", f.name, err)
 	}
 	return nil
 }
 
-// Forget implements [File].
+// Forget implements [vfs.File].
 func (f *memFile) Forget(off, end int64) {}
 
-// InPlace implements [File].
+// InPlace implements [vfs.File].
 func (f *memFile) InPlace() bool { return true }
 
 func (f *memFile) Renamed(name string) { f.name = name }
 
-// SyncsFollow implements [File].
+// SyncsFollow implements [vfs.File].
 func (f *memFile) SyncsFollow() {}
 
-// Clear implements [File].
+// Clear implements [vfs.File].
 func (f *memFile) Clear(off int64) error {
 	f.ino.mu.Lock()
 	defer f.ino.mu.Unlock()
@@ -155,7 +157,7 @@ func (f *memFile) Clear(off int64) error {
 	return nil
 }
 
-// Truncate implements [File].
+// Truncate implements [vfs.File].
 func (f *memFile) Truncate(size int64) error {
 	f.ino.mu.Lock()
 	defer f.ino.mu.Unlock()
@@ -163,17 +165,17 @@ func (f *memFile) Truncate(size int64) error {
 		return err
 	}
 	if size > maxFileSize {
-		return pathError("truncate", f.name, syscall.EFBIG)
+		return vfs.PathError("truncate", f.name, syscall.EFBIG)
 	}
 	if size < int64(len(f.ino.data)) {
 		f.ino.cut(int(size))
 	} else if f.ino.extend(size-1, size) < size {
-		return pathError("truncate", f.name, syscall.ENOSPC)
+		return vfs.PathError("truncate", f.name, syscall.ENOSPC)
 	}
 	return nil
 }
 
-// Sync implements [File].
+// Sync implements [vfs.File].
 func (f *memFile) Sync() error {
 	f.fs.mu.RLock()
 	defer f.fs.mu.RUnlock()
@@ -181,32 +183,32 @@ func (f *memFile) Sync() error {
 	defer f.ino.mu.RUnlock()
 	switch {
 	case f.closed:
-		return pathError("sync", f.name, fs.ErrClosed)
+		return vfs.PathError("sync", f.name, fs.ErrClosed)
 	case f.ino.links == 0:
-		return pathError("sync", f.name, ErrRemoved)
+		return vfs.PathError("sync", f.name, vfs.ErrRemoved)
 	}
 	return nil
 }
 
-// Stat implements [File].
-func (f *memFile) Stat() (Info, error) {
+// Stat implements [vfs.File].
+func (f *memFile) Stat() (vfs.Info, error) {
 	f.fs.mu.RLock()
 	defer f.fs.mu.RUnlock()
 	f.ino.mu.RLock()
 	defer f.ino.mu.RUnlock()
 	if f.closed {
-		return Info{}, pathError("stat", f.name, fs.ErrClosed)
+		return vfs.Info{}, vfs.PathError("stat", f.name, fs.ErrClosed)
 	}
-	return Info{Size: int64(len(f.ino.data)), Links: f.ino.links, ID: FileID{f.ino.id}}, nil
+	return vfs.Info{Size: int64(len(f.ino.data)), Links: f.ino.links, ID: vfs.FileID{f.ino.id}}, nil
 }
 
-// Acquire implements [File].
+// Acquire implements [vfs.File].
 func (f *memFile) Acquire() error { return nil }
 
-// Release implements [File].
+// Release implements [vfs.File].
 func (f *memFile) Release() {}
 
-// Close implements [File].
+// Close implements [vfs.File].
 func (f *memFile) Close() error {
 	f.fs.mu.Lock()
 	defer f.fs.mu.Unlock()
@@ -220,7 +222,7 @@ func (f *memFile) close() error {
 	f.closed = true
 	f.ino.mu.Unlock()
 	if closed {
-		return pathError("close", f.name, fs.ErrClosed)
+		return vfs.PathError("close", f.name, fs.ErrClosed)
 	}
 	delete(f.fs.open, f)
 	f.ino.handles--
@@ -233,11 +235,11 @@ func (f *memFile) close() error {
 func (f *memFile) writable(op string, off int64) error {
 	switch {
 	case f.closed:
-		return pathError(op, f.name, fs.ErrClosed)
-	case f.mode != ReadWrite:
-		return pathError(op, f.name, syscall.EBADF)
+		return vfs.PathError(op, f.name, fs.ErrClosed)
+	case f.mode != vfs.ReadWrite:
+		return vfs.PathError(op, f.name, syscall.EBADF)
 	case off < 0:
-		return pathError(op, f.name, errNegative)
+		return vfs.PathError(op, f.name, errNegative)
 	}
 	f.ino.own()
 	return nil

@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ type crashFile struct {
 	c *Crash
 }
 
-// WriteAt implements [File].
+// WriteAt implements [vfs.File].
 func (f *crashFile) WriteAt(p []byte, off int64) (n int, err error) {
 	f.change(func(h *history, seq *uint64) {
 		n, err = f.memFile.WriteAt(p, off)
@@ -24,7 +24,7 @@ func (f *crashFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// Allocate implements [File].
+// Allocate implements [vfs.File].
 func (f *crashFile) Allocate(size int64) (err error) {
 	f.change(func(h *history, seq *uint64) {
 		err = f.memFile.Allocate(size)
@@ -33,7 +33,7 @@ func (f *crashFile) Allocate(size int64) (err error) {
 	return err
 }
 
-// Zero implements [File].
+// Zero implements [vfs.File].
 func (f *crashFile) Zero(off, end int64) (bool, error) {
 	if !f.fs.zeros {
 		return false, nil
@@ -42,7 +42,7 @@ func (f *crashFile) Zero(off, end int64) (bool, error) {
 	return true, err
 }
 
-// Clear implements [File].
+// Clear implements [vfs.File].
 func (f *crashFile) Clear(off int64) (err error) {
 	f.change(func(h *history, seq *uint64) {
 		err = f.memFile.Clear(off)
@@ -51,7 +51,7 @@ func (f *crashFile) Clear(off int64) (err error) {
 	return err
 }
 
-// Truncate implements [File].
+// Truncate implements [vfs.File].
 func (f *crashFile) Truncate(size int64) (err error) {
 	f.change(func(h *history, seq *uint64) {
 		old := h.size()
@@ -62,7 +62,7 @@ func (f *crashFile) Truncate(size int64) (err error) {
 	return err
 }
 
-// Sync implements [File].
+// Sync implements [vfs.File].
 func (f *crashFile) Sync() (err error) {
 	f.change(func(h *history, _ *uint64) {
 		if err = f.memFile.Sync(); err == nil {
@@ -304,3 +304,6 @@ func (s *snapshot) content() ([]byte, uint64) {
 	})
 	return s.base, s.sum
 }
+
+// zeros is as long as the largest unit. It is never written to.
+var zeros [64 << 10]byte

@@ -1,9 +1,11 @@
-package vfs
+package memfs
 
 import (
 	"errors"
 	"sync"
 	"syscall"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // This file counts the space that the files of a [Mem] take.
@@ -43,7 +45,7 @@ const blockSize = 4 << 10
 // SetLimit limits the sum of the sizes of all files to that many bytes. 0 is no limit. A file with
 // several names counts once, and a file without a name counts until it is closed. Existing bytes
 // stay, even if they are more. A WriteAt or Allocate beyond the limit does what fits and then fails
-// with syscall.ENOSPC, for which [IsNoSpace] is true. A Truncate that grows a file does all or
+// with syscall.ENOSPC, for which [vfs.IsNoSpace] is true. A Truncate that grows a file does all or
 // nothing.
 func (m *Mem) SetLimit(bytes int64) {
 	m.disk.mu.Lock()
@@ -129,7 +131,7 @@ type blocks struct {
 	held  int64          // bytes [0, held) have space; the others are a hole
 	lent  int64          // a copy shares bytes [0, lent), except for the blocks in own
 	own   map[int64]bool // numbers of blocks that were written to since
-	spare int64          // bytes: see [File.Spare]
+	spare int64          // bytes: see [vfs.File.Spare]
 }
 
 // space finds space for a write from off to end. It grows the data as extend does, and takes new
@@ -213,7 +215,7 @@ func (ino *inode) free(off int64) (bytes int64) {
 	return bytes
 }
 
-// keepSpare implements [File.Spare].
+// keepSpare implements [vfs.File.Spare].
 func (ino *inode) keepSpare(size int64) error {
 	if ino.disk.copies == never {
 		return errors.ErrUnsupported
@@ -226,4 +228,14 @@ func (ino *inode) keepSpare(size int64) error {
 		return syscall.ENOSPC
 	}
 	return nil
+}
+
+// space answers [vfs.SpaceOf].
+func (m *Mem) space() (vfs.Space, error) {
+	m.disk.mu.Lock()
+	defer m.disk.mu.Unlock()
+	if m.disk.limit == 0 {
+		return vfs.Space{}, errors.ErrUnsupported
+	}
+	return vfs.Space{Free: max(0, m.disk.limit-m.disk.used), Total: m.disk.limit}, nil
 }

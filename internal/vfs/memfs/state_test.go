@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"fmt"
@@ -9,12 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/internal/vfs/memfs"
 )
 
 // wide returns a state with n blocks of 4 picks each, and no other choice.
-func wide(t *testing.T, n int) *vfs.State {
+func wide(t *testing.T, n int) *memfs.State {
 	t.Helper()
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", fmt.Sprint("alloc a ", 4*n), "sync a", "syncdir .")
 	for i := range n {
 		for _, version := range []string{"AAAA", "BBBB", "CCCC"} {
@@ -25,7 +26,7 @@ func wide(t *testing.T, n int) *vfs.State {
 }
 
 // picksOf returns what Each yields, as strings.
-func picksOf(t *testing.T, s *vfs.State, limit int, seed uint64) []string {
+func picksOf(t *testing.T, s *memfs.State, limit int, seed uint64) []string {
 	t.Helper()
 	var all []string
 	seen := map[string]bool{}
@@ -47,7 +48,7 @@ func TestEachIsCompleteBelowTheLimit(t *testing.T) {
 	require.Len(t, picksOf(t, s, 64, 1), 64)
 	require.Len(t, picksOf(t, s, 1000, 1), 64)
 	require.Equal(t, []string{"[0 0 0]", "[1 0 0]"}, picksOf(t, s, 64, 1)[:2])
-	require.Equal(t, []string{"[]"}, picksOf(t, vfs.NewCrash(4).State(), 1, 0))
+	require.Equal(t, []string{"[]"}, picksOf(t, memfs.NewCrash(4).State(), 1, 0))
 	require.Empty(t, picksOf(t, s, 0, 1))
 }
 
@@ -95,7 +96,7 @@ func TestEachNearTheLimitEnds(t *testing.T) {
 }
 
 func TestEachSamplesGarbage(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "syncdir .", "write a 0 ABCDEFGHIJKLMNOPQRSTUVWXYZABCDEFGHIJKLMNOPQRSTUVWXYZ")
 	s := c.State()
 	last := len(s.Choices()) - 1
@@ -124,14 +125,14 @@ func TestEachStops(t *testing.T) {
 }
 
 func TestChoicesAreInOrderOfTime(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEF")
 	c.State()
 	play(t, c, "rename a b")
 	require.Equal(t, "b", c.State().Choices()[1].Name)
 	play(t, c, "write b 1 xx", "remove b")
 	s := c.State()
-	require.Equal(t, []vfs.Choice{
+	require.Equal(t, []memfs.Choice{
 		{What: "entry", Op: vfs.Create, Name: "a", N: 2},
 		{What: "size", Name: "b", N: 2},
 		{What: "block", Name: "b", N: 4, Garbage: true},
@@ -147,7 +148,7 @@ func TestChoicesAreInOrderOfTime(t *testing.T) {
 }
 
 func TestStateDoesNotChange(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "write a 0 ABCDEFGH", "sync a", "syncdir .", "write a 0 w")
 	s := c.State()
 	before := []string{show(t, s.Image(s.Oldest()), "."), show(t, s.Image(s.Newest()), ".")}
@@ -167,11 +168,11 @@ func TestStateDoesNotChange(t *testing.T) {
 }
 
 func TestImageCrashesAgain(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "mkdir d", "create d/a", "write d/a 0 ABCDEF", "create b")
 	s := c.State()
 	m := s.Image(s.Newest())
-	again := vfs.NewCrashFrom(m, 4)
+	again := memfs.NewCrashFrom(m, 4)
 	leaves(t, again, "b= d/ d/a=ABCDEF")
 	play(t, again, "write d/a 5 ZZZZ", "remove b")
 	names := []string{"b= d/ d/a=", "d/ d/a="}
@@ -195,7 +196,7 @@ func TestImageCrashesAgain(t *testing.T) {
 }
 
 func TestStatesBesideWriters(t *testing.T) {
-	c := vfs.NewCrash(4)
+	c := memfs.NewCrash(4)
 	play(t, c, "create a", "sync a", "syncdir .")
 	var wg sync.WaitGroup
 	stop := make(chan struct{})

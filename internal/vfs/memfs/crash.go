@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // Crash is a [Mem] that remembers what is not durable. [Crash.State] returns everything that a
@@ -45,10 +47,10 @@ import (
 // The model lacks a Rename of a directory into another one, which fails with errors.ErrUnsupported.
 // All methods may be called concurrently. Those that change something run one at a time.
 type Crash struct {
-	Sealed
+	vfs.Simulated
 	*crashState
 	mem  *Mem       // the file system that running programs see
-	home *crashLock // set if this is a [LockedDir]
+	home *crashLock // set if this is a [vfs.LockedDir]
 }
 
 // crashState is shared by a Crash and its locked directories.
@@ -76,6 +78,7 @@ func NewCrashFrom(m *Mem, unit int) *Crash {
 		crashState: &crashState{unit: int64(unit), files: map[*inode]*history{}, dirs: map[string]*entries{}},
 		mem:        m.Clone(),
 	}
+	c.Simulated = c.mem.Simulated
 	for path := range c.mem.dirs {
 		c.dirs[path] = &entries{path: path, durable: names{}}
 	}
@@ -118,10 +121,10 @@ func (c *Crash) Used() int64 { return c.mem.Used() }
 // crashed.
 func (c *Crash) Kill() { c.mem.Kill() }
 
-// Abs implements [FS].
+// Abs implements [vfs.FS].
 func (c *Crash) Abs(name string) (string, error) { return c.mem.Abs(name) }
 
-// Mkdir implements [FS].
+// Mkdir implements [vfs.FS].
 func (c *Crash) Mkdir(dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -130,15 +133,15 @@ func (c *Crash) Mkdir(dir string) error {
 	}
 	path := filepath.Clean(dir)
 	c.dirs[path] = &entries{path: path, durable: names{}}
-	c.note(path, change{op: Mkdir, to: filepath.Base(path), node: node{dir: c.dirs[path]}})
+	c.note(path, change{op: vfs.Mkdir, to: filepath.Base(path), node: node{dir: c.dirs[path]}})
 	return nil
 }
 
-// List implements [FS].
+// List implements [vfs.FS].
 func (c *Crash) List(dir string) ([]string, error) { return c.mem.List(dir) }
 
-// Create implements [FS].
-func (c *Crash) Create(name string) (File, error) {
+// Create implements [vfs.FS].
+func (c *Crash) Create(name string) (vfs.File, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f, err := c.mem.Create(name)
@@ -152,12 +155,12 @@ func (c *Crash) Create(name string) (File, error) {
 func (c *Crash) created(name string, f *memFile) *crashFile {
 	path := filepath.Clean(name)
 	c.files[f.ino] = newHistory(path, f.ino, c.unit)
-	c.note(path, change{op: Create, to: filepath.Base(path), node: node{file: f.ino}})
+	c.note(path, change{op: vfs.Create, to: filepath.Base(path), node: node{file: f.ino}})
 	return &crashFile{memFile: f, c: c}
 }
 
-// Open implements [FS].
-func (c *Crash) Open(name string, mode Mode) (File, error) {
+// Open implements [vfs.FS].
+func (c *Crash) Open(name string, mode vfs.Mode) (vfs.File, error) {
 	f, err := c.mem.Open(name, mode)
 	if err != nil {
 		return nil, err
@@ -165,13 +168,13 @@ func (c *Crash) Open(name string, mode Mode) (File, error) {
 	return &crashFile{memFile: f.(*memFile), c: c}, nil
 }
 
-// Rename implements [FS]. A directory must stay in its parent.
+// Rename implements [vfs.FS]. A directory must stay in its parent.
 func (c *Crash) Rename(from, to string) error { return c.rename(from, to, c.mem.Rename) }
 
-// RenameNew implements [FS]. A directory must stay in its parent.
+// RenameNew implements [vfs.FS]. A directory must stay in its parent.
 func (c *Crash) RenameNew(from, to string) error { return c.rename(from, to, c.mem.RenameNew) }
 
-// Remove implements [FS].
+// Remove implements [vfs.FS].
 func (c *Crash) Remove(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,7 +184,7 @@ func (c *Crash) Remove(name string) error {
 	if err := c.mem.Remove(name); err != nil {
 		return err
 	}
-	ch := change{op: Remove, from: filepath.Base(path)}
+	ch := change{op: vfs.Remove, from: filepath.Base(path)}
 	if ino == nil {
 		ch.node.dir = c.dirs[path]
 		ch.needs = ch.node.dir.left()
@@ -192,7 +195,7 @@ func (c *Crash) Remove(name string) error {
 	return nil
 }
 
-// Link implements [FS].
+// Link implements [vfs.FS].
 func (c *Crash) Link(from, to string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,20 +203,20 @@ func (c *Crash) Link(from, to string) error {
 		return err
 	}
 	path := filepath.Clean(to)
-	c.note(path, change{op: Link, to: filepath.Base(path), node: node{file: c.find(path)}})
+	c.note(path, change{op: vfs.Link, to: filepath.Base(path), node: node{file: c.find(path)}})
 	return nil
 }
 
-// IsRoot implements [FS].
+// IsRoot implements [vfs.FS].
 func (c *Crash) IsRoot(dir string) bool { return c.mem.IsRoot(dir) }
 
-// MayCreate implements [FS].
+// MayCreate implements [vfs.FS].
 func (c *Crash) MayCreate(dir string) error { return c.mem.MayCreate(dir) }
 
-// ListedAt implements [FS]. The time is never known.
+// ListedAt implements [vfs.FS]. The time is never known.
 func (c *Crash) ListedAt(dir string) (time.Time, bool) { return c.mem.ListedAt(dir) }
 
-// SyncDir implements [FS].
+// SyncDir implements [vfs.FS].
 func (c *Crash) SyncDir(dir string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,8 +234,8 @@ func (c *Crash) SyncDir(dir string) error {
 	return nil
 }
 
-// Lock implements [FS]. A file that it creates is as durable as any other new one.
-func (c *Crash) Lock(name string) (LockedDir, error) {
+// Lock implements [vfs.FS]. A file that it creates is as durable as any other new one.
+func (c *Crash) Lock(name string) (vfs.LockedDir, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l, err := c.mem.Lock(name)
@@ -244,22 +247,23 @@ func (c *Crash) Lock(name string) (LockedDir, error) {
 	}
 	locked := &crashLock{lock: l, path: filepath.Dir(filepath.Clean(name))}
 	locked.dir = c.entries(locked.path)
-	locked.Crash = &Crash{crashState: c.crashState, mem: l.(*memLock).Mem, home: locked}
+	mem := l.(*memLock).Mem
+	locked.Crash = &Crash{Simulated: mem.Simulated, crashState: c.crashState, mem: mem, home: locked}
 	return locked, nil
 }
 
 // crashLock is a locked directory.
 type crashLock struct {
 	*Crash // with home set to the crashLock
-	lock   LockedDir
+	lock   vfs.LockedDir
 	path   string // of the directory when it was locked
 	dir    *entries
 }
 
-// Check implements [LockedDir].
+// Check implements [vfs.LockedDir].
 func (l *crashLock) Check() error { return l.lock.Check() }
 
-// Close implements [LockedDir].
+// Close implements [vfs.LockedDir].
 func (l *crashLock) Close() error { return l.lock.Close() }
 
 // FailSync does to the file what a failed Sync does: bytes written since the last successful one
@@ -270,7 +274,7 @@ func (c *Crash) FailSync(name string) error {
 	defer c.mu.Unlock()
 	h := c.files[c.find(filepath.Clean(name))]
 	if h == nil {
-		_, err := c.mem.Open(name, ReadOnly)
+		_, err := c.mem.Open(name, vfs.ReadOnly)
 		return err
 	}
 	h.fail()
