@@ -354,6 +354,34 @@ func TestSealSaysWhatTheSegmentHolds(t *testing.T) {
 	})
 }
 
+func TestSealIsFoundWithoutTheEnd(t *testing.T) {
+	s := every(t, 8)
+	end := s.sealed()
+	f := fileOf(s.w.File(), "x", s.w.Header(), First{Base: 10})
+	seal, ok := f.FindSeal(s.w.Off())
+	require.True(t, ok)
+	require.Equal(t, end, seal.Length)
+	_, ok = f.FindSeal(end)
+	require.False(t, ok, "the file ends before its seal")
+}
+
+func TestScanHasAnErrorOnlyBeforeItsLimit(t *testing.T) {
+	s := every(t, 8)
+	scanTo := func(file io.ReaderAt, limit int64) error {
+		var sc Scanner
+		sc.Start(fileOf(file, "x", s.w.Header(), First{}), limit)
+		for !sc.Ended() {
+			sc.Next()
+		}
+		return sc.Err()
+	}
+	const firstFrame = HeaderSize + GroupHeaderSize
+	require.NoError(t, scanTo(s.w.File(), s.sealed()))
+	require.NoError(t, scanTo(s.w.File(), firstFrame), "the limit is inside a group")
+	require.ErrorIs(t, scanTo(s.w.File(), firstFrame+1), ErrCorrupt, "the limit is inside a frame")
+	require.Equal(t, errRead, scanTo(failing{}, firstFrame))
+}
+
 // TestSealWithoutAnIndexCounts damages the index, by a bit and by what it says.
 func TestSealWithoutAnIndexCounts(t *testing.T) {
 	s := every(t, 8)

@@ -207,6 +207,15 @@ func (s *Scanner) AtLimit() bool { return s.ended && s.stop.Off == s.limit }
 // Stop says why the scan has ended.
 func (s *Scanner) Stop() Stop { return s.stop }
 
+// Err returns the error that has kept the scan from its limit, or nil. A limit inside a group is no
+// error, since a truncation can end a segment there.
+func (s *Scanner) Err() error {
+	if s.AtLimit() && s.stop.Kind != StopRead {
+		return nil
+	}
+	return s.stop.Err
+}
+
 // SkipGroup moves to the end of the current group without a look at its frames.
 func (s *Scanner) SkipGroup() {
 	s.off = s.begin + s.group.Length

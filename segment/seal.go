@@ -59,3 +59,18 @@ func (w *Writer) sealDrafts(next Pin, now int64) []byte {
 	buf = AppendDraft(buf, typeSeal, false, data)
 	return AppendDraft(buf, typeIndex, false, entries)
 }
+
+// FindSeal returns the seal of a segment whose end is not known. The file has size bytes. FindSeal
+// follows the headers of the groups, and verifies no record. ok is false if there is no seal, or if
+// the seal or a header before it is damaged or cannot be read.
+func (f *File) FindSeal(size int64) (seal Seal, ok bool) {
+	var s Scanner
+	s.Start(f, size)
+	for s.Next() == StepGroup {
+		if s.Group().Kind == KindSeal && s.Next() == StepFrame {
+			return DecodeSeal(s.Frame())
+		}
+		s.SkipGroup()
+	}
+	return Seal{}, false
+}

@@ -175,8 +175,8 @@ func (s *scrubber) verify(l *Log, list chain.List, at int) (end int64, err error
 	if err := s.scan(l.chain.First.Load()); err != nil {
 		return end, err
 	}
-	if !sc.AtLimit() { // the limit may be inside a group, since a truncation can end a segment there
-		return end, sc.Stop().Err
+	if err := sc.Err(); err != nil {
+		return end, err
 	}
 	if got := sc.NextLSN(); next != nil && got != next.Base() {
 		return end, &CorruptError{Path: e.Path, Offset: end, LSN: got,

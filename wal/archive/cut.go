@@ -218,10 +218,10 @@ func (p *piece) noteMeta(visible []byte) {
 // checkEnd returns an error unless the scan has verified all up to want. It has come to got. If want has
 // only a length, any chain and LSN are right.
 func checkEnd(sc *segment.Scanner, path string, got, want pin) error {
-	switch stop := sc.Stop(); {
-	case !sc.AtLimit() && stop.Err != nil, stop.Kind == segment.StopRead:
-		return stop.Err
-	case got.Length != want.Length || want.Chain != 0 && (got.Chain != want.Chain || got.Last != want.Last):
+	if err := sc.Err(); err != nil {
+		return err
+	}
+	if got.Length != want.Length || want.Chain != 0 && (got.Chain != want.Chain || got.Last != want.Last) {
 		return &segment.CorruptError{Path: path, Offset: got.Length, LSN: got.Last + 1, Reason: "the segment does not end where the log says"}
 	}
 	return nil

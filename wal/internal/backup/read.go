@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -97,10 +98,10 @@ func (t *target) scan(f *file, end segment.Pin) (contents, error) {
 	sc := &t.scanner
 	sc.Start(s, cmp.Or(end.Length, f.size))
 	c := walk(sc, s)
-	switch stop := sc.Stop(); {
-	case end.Length == 0 && stop.Kind <= segment.StopInvalid:
-	case !sc.AtLimit() && stop.Err != nil, stop.Kind == segment.StopRead:
-		return c, stop.Err
+	switch err := sc.Err(); {
+	case end.Length == 0 && (err == nil || errors.Is(err, segment.ErrCorrupt)):
+	case err != nil:
+		return c, err
 	case c.end.Length != end.Length || c.end.Chain != end.Chain || c.end.Last != end.Last:
 		return c, &segment.CorruptError{Path: f.path, Offset: c.end.Length, LSN: c.end.Last + 1,
 			Reason: fmt.Sprintf("the segment does not end as the log says: at %d, with LSN %d", end.Length, end.Last)}

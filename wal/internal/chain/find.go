@@ -89,20 +89,13 @@ func (l List) Load(at int) error {
 // endAtSeal sets End to the end in the seal of s, if s has a seal that names the segment next.
 // Without such a seal, next may have begun with a truncation that dropped any records of s.
 func (s *Segment) endAtSeal(next uint64) bool {
-	var scan segment.Scanner
-	for scan.Start(&s.File, s.size); scan.Next() == segment.StepGroup; scan.SkipGroup() {
-		if scan.Group().Kind != segment.KindSeal || scan.Next() != segment.StepFrame {
-			continue
-		}
-		seal, ok := segment.DecodeSeal(scan.Frame())
-		if !ok || seal.Next != next {
-			return false
-		}
-		s.sealedAt.Store(&seal.Last)
-		s.End.CompareAndSwap(0, seal.Length)
-		return true
+	seal, ok := s.FindSeal(s.size)
+	if !ok || seal.Next != next {
+		return false
 	}
-	return false
+	s.sealedAt.Store(&seal.Last)
+	s.End.CompareAndSwap(0, seal.Length)
+	return true
 }
 
 // EndAfter returns where the log ends if last is its last record. first is its first record.

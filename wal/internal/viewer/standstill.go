@@ -5,13 +5,11 @@ import (
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/recovery"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/chain"
 )
 
-// This file tells damage from the end of the log. A look cannot: damage may be zeros, and under
-// SyncNone no watermark covers it. But a writer writes its groups in order, and a power loss would
-// end the viewer too. So if a new group appears after the end, the bytes at the end are damaged.
+// A look cannot tell damage from the end of the log. So while the log stands still, the viewer asks
+// [recovery.LiveTail.Overtaken] to search for groups after the end. This file decides when.
 
 // searchedFor limits the searches for such groups to a hundredth of the time. Each reads the rest of
 // the segment.
@@ -67,13 +65,8 @@ func (v *Viewer) search() {
 	if settled(info.Written.Add(longWrite)) {
 		s.searched = info.Written
 	}
-	x := t.X
-	found, err := new(segment.Scanner).Claims(&segment.File{ReaderAt: file, Header: t.Header}, x+8, info.Size)
-	if err != nil || found.Headers == 0 || s.left != 0 && found.Last <= s.left && found.Durable <= x {
-		return
-	}
-	if _, ok := v.readTail(); ok && t.X == x { // the writer wrote these bytes before the group that was found
-		s.damage = &segment.CorruptError{Path: t.Path, Offset: x, LSN: t.EndLSN + 1, ValidBeyond: true,
-			Reason: "the writer has gone on after bytes that do not verify"}
-	}
+	s.damage = t.Overtaken(file, info.Size, s.left, func() bool {
+		_, ok := v.readTail()
+		return ok
+	})
 }
