@@ -45,7 +45,7 @@ host_at() {
 }
 
 # published DIR reports whether users can install the module in DIR.
-published() { [[ ! $1 =~ (^|/)(bench|fuzz|internal|check|browser)(/|$) ]]; }
+published() { [[ ! $1 =~ (^|/)(bench|fuzz|internal|check)(/|$) ]]; }
 
 # need PROGRAM PACKAGE... installs the packages with apt-get on Linux, if the program is missing.
 need() {

@@ -26,7 +26,7 @@ describe() {
 }
 
 readonly log='go.mod go.sum wal segment index recovery internal :!internal/arch :!internal/compat :!internal/testreport'
-readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!fuzz/engines :!bench/engines :!bench/otel :!bench/peers"
+readonly root="$log cmd examples fuzz bench :!fuzz/mutants :!fuzz/model :!bench/engines :!bench/peers"
 readonly below_service="$log adapter/etcdraft adapter/prometheus adapter/s3"
 readonly everything='*.go *go.mod *go.sum *go.work'
 
@@ -35,7 +35,7 @@ part lint 'go vet for five platforms, and staticcheck for the tools and the othe
 part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench"
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
 part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
-part engines "Pebble and goleveldb in waltest's crash test" 'go test -C fuzz/engines . -scale ci -v -timeout 30m' fuzz/engines "$log"
+part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
 part codecs 'the crash tests with five codecs' with_codecs 'fuzz :!fuzz/mutants adapter/compress' "$log"
@@ -44,8 +44,8 @@ part nobody 'go test ./... as the user nobody, on a tmpfs, with a space in its p
 part wine 'the log and walctl for Windows' 'bash .ci/wine ./wal/... ./segment ./index ./recovery ./internal/... ./cmd/... -timeout 30m' "$log cmd .ci/wine"
 part processors 'the format on 32-bit and big-endian processors' on_other_processors 'index segment recovery fuzz :!fuzz/mutants' "$log"
 part adapters 'the adapters at scale ci, with SeaweedFS' adapters_at_ci 'adapter .ci/seaweedfs' "$log cmd service"
-part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/otel' "$log adapter/compress"
-part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs bench/otel "$log adapter/otel"
+part collector "the OpenTelemetry collector's own tests on adapter/otel, and 20 kills of a real collector" with_collector 'adapter/otel bench/engines/otel bench/engines/go.mod' "$log adapter/compress"
+part backlog 'the start of wal/queue and of adapter/otel after a kill, with 1 GiB and 10 GiB' large_backlogs 'bench/engines/otel bench/engines/go.mod' "$log adapter/otel"
 part service 'the server at scale ci, with Chromium' service_at_ci 'service docs/cluster' "$below_service"
 part simulation 'the cluster with 1,000 seeds' 'go test -C service ./cluster -scale ci -sim.seeds 1000 -timeout 30m' service/cluster "$below_service service"
 part kafka "franz-go's suite, and Apache Kafka's clients, MirrorMaker and broker" with_kafka 'service/internal/apache service/internal/kafka' "$below_service service"
@@ -218,17 +218,17 @@ adapters_at_ci() {
 }
 
 with_collector() {
-	bench/otel/upstream/run.sh
-	bench/otel/collector/run.sh
+	bench/engines/otel/upstream/run.sh
+	bench/engines/otel/collector/run.sh
 }
 
-large_backlogs() { go run -C bench/otel ./backlog -dir "$work"; }
+large_backlogs() { go run -C bench/engines ./otel/backlog -dir "$work"; }
 
 service_at_ci() {
 	need_chromium
 	cd service
 	# shellcheck disable=SC2046
-	TEST_SCALE=ci go test $(go list ./engine ./... ./server/browser | grep -vxF "$module/service/cluster") -timeout 30m
+	TEST_SCALE=ci go test $(go list ./engine ./... ./bench/browser | grep -vxF "$module/service/cluster") -timeout 30m
 }
 
 with_kafka() {
@@ -293,12 +293,14 @@ fuzz_modules() {
 # shellcheck disable=SC2046
 fuzz_log() { fuzz_modules . $(adapters); }
 
-# unpublished tests the modules that are neither in the gate nor in another part.
+# unpublished tests the packages that are neither in the gate nor in another part.
 unpublished() {
-	local dir
+	local dir packages
 	for dir in $modules; do
-		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model|fuzz/engines|service/server/browser)$ ]]; then continue; fi
+		if published "$dir" || [[ $dir =~ ^(internal/compat|fuzz/model)$ ]]; then continue; fi
 		step "$dir"
-		TEST_SCALE=test go test -C "$dir" ./... -timeout 30m
+		packages=$(go list -C "$dir" ./... | grep -vxE "$module/(bench/engines/crashtest|service/bench/browser)")
+		# shellcheck disable=SC2086
+		TEST_SCALE=test go test -C "$dir" $packages -timeout 30m
 	done
 }

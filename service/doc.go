@@ -6,7 +6,7 @@
 //
 // docs/architecture.md describes the packages. After a change in proto, run proto/generate.sh.
 //
-// The benchmarks in bench and the tests in server/browser are modules of their own. They are not
+// The benchmarks and the browser tests are a module of their own, in bench. They are not
 // published, and the pattern ./... leaves them out.
 //
 // # Tests
@@ -23,7 +23,7 @@
 //	internal/access    Each caller has exactly its rights on each protocol. Revocation ends streams.
 //	internal/pressure  One caller's stalled tails and uploads leave memory for the others. Input past
 //	                   a limit is refused promptly.
-//	server             Each error is right on each protocol. In server/browser, Chromium uses the page.
+//	server             Each error is right on each protocol. In bench/browser, Chromium uses the page.
 //	bench/soak         Memory stays flat under load, and no goroutine or descriptor leaks.
 //	cluster, faults    A cluster keeps its promises under simulated faults, and under real ones.
 package service

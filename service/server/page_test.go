@@ -10,7 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
-// The tests that open the page are in the directory browser.
+// The tests that open the page are in service/bench/browser.
 
 func TestPageHasAStrictPolicy(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})

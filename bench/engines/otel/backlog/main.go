@@ -1,6 +1,6 @@
 // Command backlog measures how wal/queue and adapter/otel start with a large backlog. It needs Linux.
 //
-//	go run ./backlog -dir DIR
+//	go run ./otel/backlog -dir DIR
 //
 // One process fills a queue, and gets SIGKILL while it still puts items. A second process opens the queue, takes the
 // first item, and puts one. The figures are those of that whole process. The extension runs under the persistent

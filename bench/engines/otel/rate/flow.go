@@ -11,8 +11,8 @@ import (
 
 	"github.com/open-telemetry/opentelemetry-collector-contrib/extension/storage/filestorage"
 
-	"github.com/tidemark/tidemark/bench/otel/internal/pipeline"
-	"github.com/tidemark/tidemark/bench/otel/internal/proc"
+	"github.com/tidemark/tidemark/bench/engines/otel/internal/pipeline"
+	"github.com/tidemark/tidemark/bench/engines/otel/internal/proc"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"os"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/otel/internal/pipeline"
-	"github.com/tidemark/tidemark/bench/otel/internal/proc"
+	"github.com/tidemark/tidemark/bench/engines/otel/internal/pipeline"
+	"github.com/tidemark/tidemark/bench/engines/otel/internal/proc"
 	"github.com/tidemark/tidemark/wal/queue"
 )
 

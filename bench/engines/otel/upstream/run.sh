@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Runs two suites of the OpenTelemetry project on the checkout's adapter/otel: the tests of the collector's persistent
-# queue, and those of the client and the extension of file_storage. ../go.mod pins their versions.
+# queue, and those of the client and the extension of file_storage. ../../go.mod pins their versions.
 #
 # The script copies each module to a temporary directory, where the files in testdata redirect its tests. It changes
 # no assertion. The stores are on a tmpfs, since one test puts two million items.
-source "$(dirname "${BASH_SOURCE[0]}")/../../../.ci/lib.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../../../.ci/lib.sh"
 
-readonly testdata=$checkout/bench/otel/upstream/testdata
+readonly testdata=$checkout/bench/engines/otel/upstream/testdata
 work=$(mktemp -d)
 stores=$(TMPDIR=/dev/shm mktemp -d)
 trap 'rm -rf "$work" "$stores"' EXIT
@@ -14,7 +14,7 @@ failed=
 
 # enter MODULE moves to a copy of the module. The copy takes Tidemark from the checkout.
 enter() {
-	local ours=$checkout/bench/otel dir
+	local ours=$checkout/bench/engines dir
 	step "$(go list -C "$ours" -m "$1")"
 	go mod download -C "$ours" "$1"
 	cp -r --no-preserve=mode "$(go list -C "$ours" -m -f '{{.Dir}}' "$1")" "$work/${1##*/}"

@@ -1,7 +1,7 @@
-// Package engines runs Pebble and goleveldb, with their own logs, in the crash test of waltest. It
-// shows that the test suits engines that were not written for it. The module is not published.
+// Package crashtest runs Pebble and goleveldb, with their own logs, in the crash test of waltest. It
+// shows that the test suits engines that were not written for it.
 //
-//	go test -C fuzz/engines . -v -scale test
+//	go test -C bench/engines ./crashtest -v -scale test
 //
 // Under waltest.Ext4 neither engine loses an acknowledged write, also if it goes on writing after a
 // power loss. With their syncs off both lose writes, and the report names the unsynced log. The
@@ -19,4 +19,4 @@
 // The release 1.0.0 of goleveldb fails these tests. Its Open points CURRENT at a new manifest that
 // it has not synced. After a power loss, a database with acknowledged writes then does not open.
 // The later commit has that sync.
-package engines
+package crashtest

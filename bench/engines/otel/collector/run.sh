@@ -5,7 +5,7 @@
 #
 # The collector's builder gets HEAD as a user gets it: as module zips from a proxy, and with the pinned core.
 # That proxy is a local directory. With -tree the builder takes the files of the checkout instead.
-source "$(dirname "${BASH_SOURCE[0]}")/../../../.ci/lib.sh"
+source "$(dirname "${BASH_SOURCE[0]}")/../../../../.ci/lib.sh"
 source .ci/versions.sh
 
 readonly manual=$checkout/docs/adapters/otel.md
@@ -61,4 +61,4 @@ go version -m "$work/otelcol/otelcol" | grep -F -e "$module" -e '=>'
 
 step 'test it'
 block extensions >"$work/config.yaml"
-go test -C bench/otel ./collector -trimpath -count 1 -v -collector "$work/otelcol/otelcol" -config "$work/config.yaml" "$@"
+go test -C bench/engines ./otel/collector -trimpath -count 1 -v -collector "$work/otelcol/otelcol" -config "$work/config.yaml" "$@"

@@ -1,7 +1,7 @@
 // Command rate compares adapter/otel with file_storage, under the persistent queue of the OpenTelemetry collector.
 // It needs Linux and strace.
 //
-//	go run ./rate -dir DIR
+//	go run ./otel/rate -dir DIR
 //
 // Eight producers put items of 4 KiB, and ten consumers export them to nowhere. The clock stops when the queue is
 // empty and closed. In each round the stores take turns in a new random order, each in a new process and an empty

@@ -241,7 +241,7 @@ func TestPageTellsSkippedRecordsFromCompactedOnes(t *testing.T) {
 
 // TestPageFitsOnOneScreen also makes the picture in docs/server/start.md. In the directory service:
 //
-//	TEST_NIGHT=true go test ./server/browser -run PageFits -page-picture ../../page.png
+//	TEST_NIGHT=true go test ./bench/browser -run PageFits -page-picture ../../page.png
 func TestPageFitsOnOneScreen(t *testing.T) {
 	s := servertest.Start(t, servertest.Options{})
 	for name, partitions := range map[string]uint32{"audit": 1, "clicks": 2, "orders": 1} {
