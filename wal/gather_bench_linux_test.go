@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 var (
@@ -47,17 +49,20 @@ func BenchmarkBesideComputing(b *testing.B) {
 func besideComputing(b *testing.B, work busy, committers int) {
 	var rates, ofOne, ofOff []float64
 	for b.Loop() {
-		for range *busyRounds {
-			var rate [3]float64 // one, several, without gathering
-			for _, i := range rand.Perm(len(rate)) {
-				n := committers
-				if i == 0 {
-					n = 1
-				}
-				rate[i] = work.run(b, n, i == 2)
+		const one, several, off = 0, 1, 2
+		rate, err := rounds.Measure(rounds.Plan{Contestants: 3, Rounds: *busyRounds}, func(i int) (float64, error) {
+			n := committers
+			if i == one {
+				n = 1
 			}
-			rates, ofOne, ofOff = append(rates, rate[1]), append(ofOne, rate[1]/rate[0]), append(ofOff, rate[1]/rate[2])
+			return work.run(b, n, i == off), nil
+		})
+		if err != nil {
+			b.Fatal(err)
 		}
+		rates = append(rates, rate[several]...)
+		ofOne = append(ofOne, rounds.Ratios(rate[several], rate[one])...)
+		ofOff = append(ofOff, rounds.Ratios(rate[several], rate[off])...)
 	}
 	for _, m := range []struct {
 		name string

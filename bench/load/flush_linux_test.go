@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 // BenchmarkFlush says whether the logs of a process could share the flush of the device. Each of n
@@ -72,10 +74,10 @@ func flushes(b *testing.B, n int) {
 		}
 	}
 	b.ReportMetric(0, "ns/op") // a turn has a fixed length
-	b.ReportMetric(median(alone), "one-file-records/s")
+	b.ReportMetric(rounds.Median(alone), "one-file-records/s")
 	for i, way := range ways {
-		b.ReportMetric(median(ratios[i]), way.name)
-		b.ReportMetric(median(device[i]), way.name+"-flushes")
+		b.ReportMetric(rounds.Median(ratios[i]), way.name)
+		b.ReportMetric(rounds.Median(device[i]), way.name+"-flushes")
 	}
 }
 
@@ -123,7 +125,7 @@ type flushWay struct {
 }
 
 func (f *flusher) ways() []flushWay {
-	return []flushWay{{"one-file", 1, f.oneFile}, {"n-goroutines", rounds, f.together}, {"in-turn", 1, f.inTurn},
+	return []flushWay{{"one-file", 1, f.oneFile}, {"n-goroutines", recordsEach, f.together}, {"in-turn", 1, f.inTurn},
 		{"syncfs", 1, f.syncfs}, {"range", 1, f.ranges}}
 }
 
@@ -140,8 +142,8 @@ func (f *flusher) oneFile() error {
 	return syncData(f.files[0])
 }
 
-// rounds is how many records each goroutine of together writes. It does not wait for the others.
-const rounds = 8
+// recordsEach is how many records each goroutine of together writes. It does not wait for the others.
+const recordsEach = 8
 
 func (f *flusher) together() error {
 	errs := make([]error, len(f.files))
@@ -149,7 +151,7 @@ func (f *flusher) together() error {
 	var all sync.WaitGroup
 	for i, file := range f.files {
 		all.Go(func() {
-			for range rounds {
+			for range recordsEach {
 				_, err := file.WriteAt(f.record[:CommonSize], off)
 				errs[i] = errors.Join(errs[i], err, syncData(file))
 			}

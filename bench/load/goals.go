@@ -7,6 +7,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 // goal is a ratio that Tidemark should reach: relative to the disk, to the best of the other
@@ -147,7 +149,7 @@ func (r *Report) versus(label, workload, other string, f func(Result) float64) f
 			v = append(v, f(ours)/best)
 		}
 	}
-	return found{label, median(v), len(v) > 0}
+	return found{label, rounds.Median(v), len(v) > 0}
 }
 
 // versusWorkload compares the figures of the first target in two workloads.

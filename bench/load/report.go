@@ -11,6 +11,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 // Report has the results of a [Plan].
@@ -100,7 +102,7 @@ func (m Measured) Median(target string, f func(Round, Result) float64) (float64,
 			v = append(v, f(r, res))
 		}
 	}
-	return median(v), len(v) > 0
+	return rounds.Median(v), len(v) > 0
 }
 
 // VersusDisk returns the median throughput of the target relative to the disk. It returns false if

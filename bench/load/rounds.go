@@ -9,8 +9,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 type Plan struct {
@@ -77,10 +78,12 @@ func Run(p Plan) (*Report, error) {
 // measure runs the rounds of a workload.
 func (p Plan) measure(w Workload, rng *rand.Rand) (m Measured, err error) {
 	const usual = 5 * time.Second
-	p.Rounds, p.For = cmp.Or(p.Rounds, w.Rounds, 7), cmp.Or(p.For, w.For, usual)
+	p.Rounds = cmp.Or(p.Rounds, w.Rounds, 7)
+	p.For = cmp.Or(p.For, w.For, usual)
 	m = Measured{Workload: w.Name, For: p.For, Left: map[string]string{}}
 	if w.Targets != nil {
-		p.Targets, p.Pages = w.Targets, int64(float64(p.Pages)*min(1, p.For.Seconds()/usual.Seconds()))
+		p.Targets = w.Targets
+		p.Pages = int64(float64(p.Pages) * min(1, p.For.Seconds()/usual.Seconds()))
 	}
 	for _, t := range w.Targets {
 		m.Targets = append(m.Targets, t.Name)
@@ -92,15 +95,42 @@ func (p Plan) measure(w Workload, rng *rand.Rand) (m Measured, err error) {
 			err = errors.Join(err, failed)
 		}
 	}()
-	for n := range p.Rounds {
-		round, err := p.round(w, &m, runs, rng)
+	var round Round
+	plan := rounds.Plan{Contestants: len(p.Targets), Rounds: p.Rounds, Rand: rng}
+	plan.Before = func(int) (err error) {
+		round = Round{Results: map[string]Result{}}
+		round.Limit[0], err = p.limit(w)
+		return err
+	}
+	plan.After = func(n int) (err error) {
+		round.Limit[1], err = p.limit(w)
 		if err != nil {
-			return m, err
+			return err
 		}
 		m.Rounds = append(m.Rounds, round)
-		p.say("%s, round %d of %d, the disk %.0f/s before and %.0f/s after\n", w.Name, n+1, p.Rounds, round.Limit[0], round.Limit[1])
+		p.say("%s, round %d of %d, the disk %.0f/s before and %.0f/s after\n",
+			w.Name, n+1, p.Rounds, round.Limit[0], round.Limit[1])
+		return nil
 	}
-	return m, nil
+	err = plan.Run(func(i int) error {
+		t := p.Targets[i]
+		if m.Left[t.Name] != "" {
+			return nil
+		}
+		res, left, err := p.turn(w, t, &runs[i], rng.Uint64())
+		if err != nil {
+			return fmt.Errorf("%s: %w", t.Name, err)
+		}
+		if left != "" {
+			m.Left[t.Name] = left
+			return nil
+		}
+		round.Results[t.Name] = res
+		p.say("  %-24s %12.0f/s  p50 %v  p99 %v  p99.9 %v\n",
+			t.Name, res.Rate(), res.Latency.P50, res.Latency.P99, res.Latency.P999)
+		return nil
+	})
+	return m, err
 }
 
 func (p Plan) say(format string, args ...any) {
@@ -109,33 +139,17 @@ func (p Plan) say(format string, args ...any) {
 	}
 }
 
-func (p Plan) round(w Workload, m *Measured, runs []Running, rng *rand.Rand) (r Round, err error) {
-	r.Results = map[string]Result{}
-	if r.Limit[0], err = p.limit(w); err != nil {
-		return r, err
+// turn measures t once. If the workload keeps its log open, run holds that log until the next turn of t.
+func (p Plan) turn(w Workload, t Target, run *Running, seed uint64) (res Result, left string, err error) {
+	run.Target = t
+	run.Options = w.Options
+	run.For = p.For
+	run.Seed = seed
+	res, left, err = p.one(w, run)
+	if err == nil && !w.StaysOpen {
+		res.OnDisk, err = run.end()
 	}
-	for _, i := range rng.Perm(len(p.Targets)) {
-		t, run := p.Targets[i], &runs[i]
-		if m.Left[t.Name] != "" {
-			continue
-		}
-		run.Target, run.Options, run.For, run.Seed = t, w.Options, p.For, rng.Uint64()
-		res, left, err := p.one(w, run)
-		if err == nil && !w.StaysOpen {
-			res.OnDisk, err = run.end()
-		}
-		if err != nil {
-			return r, fmt.Errorf("%s: %w", t.Name, err)
-		}
-		if left != "" {
-			m.Left[t.Name] = left
-			continue
-		}
-		r.Results[t.Name] = res
-		p.say("  %-24s %12.0f/s  p50 %v  p99 %v  p99.9 %v\n", t.Name, res.Rate(), res.Latency.P50, res.Latency.P99, res.Latency.P999)
-	}
-	r.Limit[1], err = p.limit(w)
-	return r, err
+	return res, left, err
 }
 
 func (p Plan) limit(w Workload) (float64, error) {
@@ -163,7 +177,8 @@ func (t Target) unfit(w Workload) string {
 // one measures the target of r with one workload. left says why it was left out, or is "".
 func (p Plan) one(w Workload, r *Running) (res Result, left string, err error) {
 	t := r.Target
-	if left = t.unfit(w); left != "" {
+	left = t.unfit(w)
+	if left != "" {
 		return res, left, nil
 	}
 	if r.Dir == "" {
@@ -243,17 +258,4 @@ func settle(dir string) error {
 	}
 	remove(file)
 	return err
-}
-
-// median returns the median of v, or 0 if v is empty.
-func median(v []float64) float64 {
-	if len(v) == 0 {
-		return 0
-	}
-	v = slices.Clone(v)
-	slices.Sort(v)
-	if n := len(v); n%2 == 0 {
-		return (v[n/2-1] + v[n/2]) / 2
-	}
-	return v[len(v)/2]
 }

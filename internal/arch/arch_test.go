@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -36,7 +36,7 @@ var diagram = []row{
 	{"examples/kv/internal/engine", "wal wal/machine"},
 	{"examples/kv/internal/progress", ""},
 	{"bench", "bench/load wal internal/vfs"},
-	{"bench/load", "wal wal/archive wal/streams"},
+	{"bench/load", "wal wal/archive wal/streams internal/rounds"},
 	{"fuzz/soak", "wal segment internal/vfs"},
 	{"fuzz/histories", "wal recovery"},
 	{"fuzz/world", "wal"},
@@ -77,6 +77,7 @@ var diagram = []row{
 	{"segment", "index internal/unhash internal/vfs"},
 	{"index", ""},
 	{"internal/archivefile", ""},
+	{"internal/rounds", ""},
 	{"internal/spin", ""},
 	{"internal/unhash", ""},
 	{"internal/human", ""},

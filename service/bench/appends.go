@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 const (
@@ -55,7 +55,7 @@ func latency(d time.Duration) work {
 		if err != nil {
 			return result{}, err
 		}
-		return s.result(peer.Median(times)), nil
+		return s.result(rounds.Median(times)), nil
 	}
 }
 

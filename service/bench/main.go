@@ -164,7 +164,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -176,6 +175,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 	"github.com/tidemark/tidemark/wal/files"
 )
@@ -336,21 +336,17 @@ func only[Row any](expression string, rows []Row, name func(Row) string) ([]Row,
 // measure returns the results by line and round. The programs are in bin, and the data goes to
 // root.
 func measure(ctx context.Context, bin, root string, r row) ([][]result, error) {
-	results := make([][]result, len(r.lines))
-	for range r.rounds {
-		for _, i := range rand.Perm(len(r.lines)) {
-			dir, err := os.MkdirTemp(root, "round-")
-			if err != nil {
-				return nil, err
-			}
-			result, err := r.lines[i].measure(ctx, bin, dir)
-			if err := errors.Join(err, os.RemoveAll(dir), settle(root)); err != nil {
-				return nil, fmt.Errorf("%s, %s: %w", r.name, r.lines[i].name, err)
-			}
-			results[i] = append(results[i], result)
+	return rounds.Measure(rounds.Plan{Contestants: len(r.lines), Rounds: r.rounds}, func(i int) (result, error) {
+		dir, err := os.MkdirTemp(root, "round-")
+		if err != nil {
+			return result{}, err
 		}
-	}
-	return results, nil
+		measured, err := r.lines[i].measure(ctx, bin, dir)
+		if err := errors.Join(err, os.RemoveAll(dir), settle(root)); err != nil {
+			return result{}, fmt.Errorf("%s, %s: %w", r.name, r.lines[i].name, err)
+		}
+		return measured, nil
+	})
 }
 
 // settle keeps the next measurement from paying for the garbage and the removed files of the last.

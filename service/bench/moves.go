@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 	"github.com/tidemark/tidemark/service/client"
 )
@@ -278,7 +279,7 @@ func (g *growth) printShares(ctx context.Context, earlier map[string]int64) (map
 	}
 	var data float64
 	for _, copies := range partitions {
-		data += peer.Median(copies)
+		data += rounds.Median(copies)
 	}
 	fmt.Fprintf(g.w, "\n| %d partitions, %.0f MiB | share of the data | off even, %% | leaders |\n|---|---|---|---|\n", len(partitions), data/(1<<20))
 	for i, m := range status.Members {

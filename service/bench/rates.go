@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
@@ -83,7 +83,8 @@ type turn struct {
 func (p plan) ratesTable() (table, error) {
 	selected, err := only(p.only, contests(), func(c *contest) string { return c.name })
 	if err == nil && p.baseline != "" {
-		if p.baseline, err = exec.LookPath(p.baseline); err == nil {
+		p.baseline, err = exec.LookPath(p.baseline)
+		if err == nil {
 			p.baseline, err = filepath.Abs(p.baseline)
 		}
 	}
@@ -134,7 +135,8 @@ func (p plan) hold(ctx context.Context, c *contest, program, dir string) error {
 	}
 	if p.ceiling != "" && len(c.toOne)+len(c.toApache) > 0 {
 		var err error
-		if memory, err = os.MkdirTemp(p.ceiling, "bench"); err != nil {
+		memory, err = os.MkdirTemp(p.ceiling, "bench")
+		if err != nil {
 			return err
 		}
 		for _, n := range p.partitions {
@@ -178,20 +180,21 @@ func (c *contest) enter(ctx context.Context, name string, group peer.Group, part
 	return group.Explain(err)
 }
 
-// each calls f for one entrant after the other, in a new random order.
-func (c *contest) each(f func(*entrant) error) error {
-	for _, i := range rand.Perm(len(c.entrants)) {
+// turnOf makes f a turn for package rounds. Its error names the entrant.
+func (c *contest) turnOf(f func(*entrant) error) func(int) error {
+	return func(i int) error {
 		e := c.entrants[i]
 		if err := f(e); err != nil {
 			return fmt.Errorf("%s, %d partitions: %w", e.name, e.topic.partitions, e.topic.group.Explain(err))
 		}
+		return nil
 	}
-	return nil
 }
 
 func (p plan) takeTurns(ctx context.Context, c *contest) error {
-	err := c.each(func(e *entrant) (err error) {
-		if e.before, err = e.count(ctx); err != nil {
+	warmUp := func(e *entrant) (err error) {
+		e.before, err = e.count(ctx)
+		if err != nil {
 			return err
 		}
 		d := p.period
@@ -200,25 +203,26 @@ func (p plan) takeTurns(ctx context.Context, c *contest) error {
 		}
 		_, err = e.play(ctx, c.traffic, d)
 		return err
-	})
-	for round := 0; round < p.rounds && err == nil; round++ {
-		err = c.each(func(e *entrant) error {
-			t, err := e.play(ctx, c.traffic, p.period)
-			e.turns = append(e.turns, t)
-			return err
-		})
 	}
-	if err != nil {
+	play := func(e *entrant) error {
+		t, err := e.play(ctx, c.traffic, p.period)
+		e.turns = append(e.turns, t)
 		return err
 	}
-	return c.each(func(e *entrant) error {
+	finish := func(e *entrant) error {
 		now, err := e.count(ctx)
-		e.elections, e.written = now.epochs-e.before.epochs, float64(now.written-e.before.written)/float64(e.clients.bytes.Load())
+		e.elections = now.epochs - e.before.epochs
+		e.written = float64(now.written-e.before.written) / float64(e.clients.bytes.Load())
 		if err == nil && p.profile != "" && e.name == ours {
 			err = p.record(ctx, c, e)
 		}
 		return errors.Join(err, e.topic.check(ctx, e.clients.records.Load()))
-	})
+	}
+	schedule := rounds.Plan{Contestants: len(c.entrants), Rounds: p.rounds, WarmUp: c.turnOf(warmUp)}
+	if err := schedule.Run(c.turnOf(play)); err != nil {
+		return err
+	}
+	return schedule.Each(c.turnOf(finish))
 }
 
 // play runs the load for d. It then keeps the next turn from paying for the work that this one has
@@ -233,11 +237,13 @@ func (e *entrant) play(ctx context.Context, l traffic, d time.Duration) (t turn,
 		times = append(times, took)
 	}), d)
 	after, afterErr := peer.ReadMachineTime()
-	if err = errors.Join(err, beforeErr, afterErr); err != nil {
+	err = errors.Join(err, beforeErr, afterErr)
+	if err != nil {
 		return t, err
 	}
 	t.busy = after.BusySince(before)
-	if slices.Sort(times); len(times) > 0 {
+	slices.Sort(times)
+	if len(times) > 0 {
 		t.p50, t.p99 = times[len(times)/2], times[len(times)*99/100]
 	}
 	err = awaitQuiet(ctx, e.topic.group, d)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 // find returns nil if the contest has no such entrant.
@@ -29,11 +29,7 @@ func (t turn) tail() float64   { return t.p99.Seconds() * 1e3 }
 func (t turn) cost() float64   { return t.result(0).cpu }
 
 func (e *entrant) median(of figure) float64 {
-	var values []float64
-	for _, t := range e.turns {
-		values = append(values, of(t))
-	}
-	return peer.Median(values)
+	return rounds.Median(rounds.Figures(e.turns, of))
 }
 
 // ratio returns the median and the range of the ratios within the rounds, or "" without an other.
@@ -41,11 +37,8 @@ func (e *entrant) ratio(other *entrant, of figure, b bar) string {
 	if other == nil || other == e {
 		return ""
 	}
-	var ratios []float64
-	for round, t := range e.turns {
-		ratios = append(ratios, of(t)/of(other.turns[round]))
-	}
-	median := peer.Median(ratios)
+	ratios := rounds.Ratios(rounds.Figures(e.turns, of), rounds.Figures(other.turns, of))
+	median := rounds.Median(ratios)
 	return fmt.Sprintf("%.2f (%.2f–%.2f)%s", median, slices.Min(ratios), slices.Max(ratios), b.verdict(median))
 }
 

@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 // row is one comparison. Its first line is compared with each of the others.
@@ -91,7 +91,9 @@ var cpuBars = map[string]bar{kafkaPipelined: {"<=", 0.333}}
 
 // printCPU writes the CPU times in the results as a row of their own.
 func (r row) printCPU(w io.Writer, results [][]result, b bar) {
-	r.title, r.unit, r.lines = "server CPU a record", "µs", slices.Clone(r.lines)
+	r.title = "server CPU a record"
+	r.unit = "µs"
+	r.lines = slices.Clone(r.lines)
 	times := make([][]result, len(results))
 	for i := range r.lines {
 		r.lines[i].bar = &b
@@ -110,23 +112,24 @@ const head = `| row | server | result | server CPU a record, µs | first line ÷
 // print writes the results, which are by line and round.
 func (r row) print(w io.Writer, results [][]result) {
 	title := r.name + ": " + r.title
+	value := func(r result) float64 { return r.value }
+	first := rounds.Figures(results[0], value)
 	for i, l := range r.lines {
-		var values, costs, ratios []float64
-		for round, result := range results[i] {
-			values, costs = append(values, result.value), append(costs, result.cpu)
-			ratios = append(ratios, results[0][round].value/result.value)
-		}
+		values := rounds.Figures(results[i], value)
+		costs := rounds.Figures(results[i], func(r result) float64 { return r.cpu })
 		var cost, ratio, bar, met string
 		if slices.Max(costs) > 0 {
-			cost = number(peer.Median(costs))
+			cost = number(rounds.Median(costs))
 		}
 		judged := values
 		if i > 0 {
-			judged, ratio = ratios, spread(ratios, "")
+			judged = rounds.Ratios(first, values)
+			ratio = spread(judged, "")
 		}
 		if l.bar != nil {
-			bar, met = fmt.Sprintf("%s %g", l.bar.relation, l.bar.bound), "NO"
-			if l.bar.met(peer.Median(judged)) {
+			bar = fmt.Sprintf("%s %g", l.bar.relation, l.bar.bound)
+			met = "NO"
+			if l.bar.met(rounds.Median(judged)) {
 				met = "yes"
 			}
 		}
@@ -136,7 +139,7 @@ func (r row) print(w io.Writer, results [][]result) {
 }
 
 func spread(values []float64, unit string) string {
-	median := number(peer.Median(values)) + unit
+	median := number(rounds.Median(values)) + unit
 	if len(values) == 1 {
 		return median
 	}

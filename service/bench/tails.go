@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/service/client"
 )
 
@@ -73,7 +73,7 @@ func tailLatency(d time.Duration) work {
 		if err := group.Wait(); err != nil {
 			return result{}, err
 		}
-		return s.result(peer.Median(times[len(times)-int(s.records):])), nil
+		return s.result(rounds.Median(times[len(times)-int(s.records):])), nil
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
@@ -25,12 +25,12 @@ type clusterLoad struct {
 
 type counts struct{ seconds, commits, messages, syncs float64 }
 
-func (l clusterLoad) row(name string, result func(counts) float64) rounds.Row {
+func (l clusterLoad) row(name string, result func(counts) float64) compare.Row {
 	disk := "one real disk"
 	if l.sync > 0 {
 		disk = fmt.Sprint("sync of ", l.sync)
 	}
-	return rounds.Row{
+	return compare.Row{
 		Name: fmt.Sprintf("%s, %s, %d writers", name, disk, l.writers),
 		Measure: func(loop, dir string, d time.Duration) (float64, error) {
 			c, err := l.measure(loop, dir, d)

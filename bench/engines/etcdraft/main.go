@@ -9,15 +9,15 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 )
 
 const entrySize = 256 // bytes of data
 
-func main() { rounds.Main(tables()...) }
+func main() { compare.Main(tables()...) }
 
-func tables() []rounds.Table {
-	saves := rounds.Table{Unit: "saves/s", Targets: []string{tidemark, etcd}}
+func tables() []compare.Table {
+	saves := compare.Table{Unit: "saves/s", Targets: []string{tidemark, etcd}}
 	for _, load := range []saveLoad{
 		{1, 1, true}, {1, 16, true}, {64, 1, true}, {64, 16, true},
 		{1, 1, false}, {1, 16, false}, {64, 1, false}, {64, 16, false},
@@ -27,11 +27,11 @@ func tables() []rounds.Table {
 			age = "log in use"
 		}
 		name := fmt.Sprintf("%s, %d x %d B, %d in flight", age, load.entries, entrySize, load.inFlight)
-		saves.Rows = append(saves.Rows, rounds.Row{Name: name, Measure: load.measure})
+		saves.Rows = append(saves.Rows, compare.Row{Name: name, Measure: load.measure})
 	}
 
 	loops := []string{pipelined, plain, sendsFirst, unpaced, eager}
-	commits := rounds.Table{Unit: "commits/s", Targets: loops}
+	commits := compare.Table{Unit: "commits/s", Targets: loops}
 	for _, sync := range []time.Duration{0, 2 * time.Millisecond} {
 		for _, writers := range []int{1, 64, 256} {
 			load := clusterLoad{writers, sync}
@@ -39,9 +39,9 @@ func tables() []rounds.Table {
 		}
 	}
 	busy := clusterLoad{writers: 64}
-	causes := rounds.Table{Unit: "per 100 commits", Targets: loops, Rows: []rounds.Row{
+	causes := compare.Table{Unit: "per 100 commits", Targets: loops, Rows: []compare.Row{
 		busy.row("messages", func(c counts) float64 { return 100 * c.messages / c.commits }),
 		busy.row("syncs", func(c counts) float64 { return 100 * c.syncs / c.commits }),
 	}}
-	return []rounds.Table{saves, commits, causes}
+	return []compare.Table{saves, commits, causes}
 }

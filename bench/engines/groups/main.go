@@ -18,7 +18,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 )
 
 const (
@@ -28,19 +28,19 @@ const (
 	onTidemark, onPebble, onBolt, onLog = "etcdraft", "Pebble", "bbolt", "a plain log"
 )
 
-func main() { rounds.Main(tables(1000)...) }
+func main() { compare.Main(tables(1000)...) }
 
-func tables(groups int) []rounds.Table {
+func tables(groups int) []compare.Table {
 	ceiling := table(groups)
 	ceiling.Targets, ceiling.Goal = []string{onLog, onPebble}, 0
-	return []rounds.Table{table(groups), ceiling}
+	return []compare.Table{table(groups), ceiling}
 }
 
-func table(groups int) rounds.Table {
-	t := rounds.Table{Unit: "saves/s", Targets: []string{onTidemark, onPebble, onBolt}, Goal: 2}
+func table(groups int) compare.Table {
+	t := compare.Table{Unit: "saves/s", Targets: []string{onTidemark, onPebble, onBolt}, Goal: 2}
 	for _, l := range []load{{groups, 1, groups}, {groups, 1, 64}, {groups, 64, 1}} {
 		name := fmt.Sprintf("%d groups, writers %d, groups in a step %d", l.groups, l.writers, l.step)
-		t.Rows = append(t.Rows, rounds.Row{Name: name, Measure: l.measure})
+		t.Rows = append(t.Rows, compare.Row{Name: name, Measure: l.measure})
 	}
 	return t
 }

@@ -17,18 +17,19 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/tidemark/tidemark/adapter/hashiraft"
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/wal/streams"
 )
 
 var median = flag.Bool("median", false, "report the median time of an operation instead of the mean")
 
-func main() { rounds.Main(table, streamTable) }
+func main() { compare.Main(table, streamTable) }
 
-var table = rounds.Table{
+var table = compare.Table{
 	Unit:    "µs",
 	Targets: []string{"Tidemark", "raft-wal", "raft-boltdb"},
-	Rows: []rounds.Row{
+	Rows: []compare.Row{
 		row("StoreLogs, 1 x 256 B", nil, func(n *node) { n.append(1, 256) }),
 		row("StoreLogs, 64 x 256 B", nil, func(n *node) { n.append(64, 256) }),
 		row("StoreLogs, 64 x 1 KiB", nil, func(n *node) { n.append(64, 1024) }),
@@ -51,18 +52,18 @@ var table = rounds.Table{
 
 const onStream = "Tidemark, on a stream"
 
-var streamTable = rounds.Table{
+var streamTable = compare.Table{
 	Unit:    "µs",
 	Targets: []string{onStream, "raft-wal", "raft-boltdb"},
-	Rows: []rounds.Row{
+	Rows: []compare.Row{
 		row("stream: StoreLogs, 1 x 256 B", nil, func(n *node) { n.append(1, 256) }),
 		row("stream: replace a suffix, back to back", (*node).fill, (*node).replaceSuffix),
 	},
 }
 
 // row measures op again and again. Before each call it runs prepare, if there is one.
-func row(name string, prepare, op func(*node)) rounds.Row {
-	return rounds.Row{Name: name, Measure: func(target, dir string, d time.Duration) (float64, error) {
+func row(name string, prepare, op func(*node)) compare.Row {
+	return compare.Row{Name: name, Measure: func(target, dir string, d time.Duration) (float64, error) {
 		n := &node{target: target, dir: dir, first: 1, next: 1}
 		if n.open(); n.err != nil {
 			return 0, n.err
@@ -79,7 +80,7 @@ func row(name string, prepare, op func(*node)) rounds.Row {
 		}
 		n.close()
 		if *median {
-			return rounds.Quantile(took, 0.5), n.err
+			return rounds.Median(took), n.err
 		}
 		sum := 0.0
 		for _, t := range took {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 )
 
 func TestEachRowRuns(t *testing.T) {
-	require.NoError(t, rounds.Plan{Dir: t.TempDir(), Rounds: 1}.Run(io.Discard, table, streamTable))
+	require.NoError(t, compare.Plan{Dir: t.TempDir(), Rounds: 1}.Run(io.Discard, table, streamTable))
 }

@@ -2,11 +2,10 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"runtime"
 	"time"
 
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
@@ -23,22 +22,15 @@ func (s *series) addMillis(work func() error) error {
 	return err
 }
 
-func (s series) median() float64 { return rounds.Quantile(s, 0.5) }
-
-// interleave calls each turn once a round. Unlike in package rounds, a target stays open between its turns, and a turn
+// interleave calls each turn once a round. Unlike in package compare, a target stays open between its turns, and a turn
 // may have several results.
 func (p plan) interleave(turns ...func() error) error {
-	for range p.rounds {
-		for _, i := range rand.Perm(len(turns)) {
-			if err := p.settle(); err != nil {
-				return err
-			}
-			if err := turns[i](); err != nil {
-				return err
-			}
+	return rounds.Plan{Contestants: len(turns), Rounds: p.rounds}.Run(func(i int) error {
+		if err := p.settle(); err != nil {
+			return err
 		}
-	}
-	return nil
+		return turns[i]()
+	})
 }
 
 // settle keeps the next turn from paying for the garbage and the removed files of the last one.
@@ -64,10 +56,7 @@ func atMost(bound float64) goal {
 
 // compare writes a row with the ratio of first to second.
 func (p plan) compare(name string, first, second series, judge goal) {
-	var ratios series
-	for round := range first {
-		ratios.add(first[round] / second[round])
-	}
-	fmt.Fprintf(p.out, "| %s | %.0f | %.0f | %.2f (%.2f to %.2f) | %s |\n", name, first.median(), second.median(),
-		ratios.median(), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75), judge(ratios.median()))
+	ratios := rounds.Ratios(first, second)
+	fmt.Fprintf(p.out, "| %s | %.0f | %.0f | %.2f (%.2f to %.2f) | %s |\n", name, rounds.Median(first), rounds.Median(second),
+		rounds.Median(ratios), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75), judge(rounds.Median(ratios)))
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/rounds"
 )
 
 func TestEachPartMeasuresSomething(t *testing.T) {
@@ -40,5 +42,5 @@ func TestPeakShowsABuffer(t *testing.T) {
 		return nil
 	}))
 	runtime.KeepAlive(buffer)
-	require.InEpsilon(t, 32<<10, peak.median(), 0.1)
+	require.InEpsilon(t, 32<<10, rounds.Median(peak), 0.1)
 }

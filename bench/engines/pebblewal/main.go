@@ -18,7 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/tidemark/tidemark/adapter/pebblewal"
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 )
 
 func main() {
-	rounds.Main(table(
+	compare.Main(table(
 		load{writers: 1, memtable: 16 << 20},
 		load{writers: 16, memtable: 16 << 20},
 		load{writers: 64, memtable: 16 << 20},
@@ -43,13 +43,13 @@ type load struct {
 	warm     bool
 }
 
-func table(loads ...load) rounds.Table {
-	t := rounds.Table{Unit: "commits/s", Targets: []string{ours, theirs}}
+func table(loads ...load) compare.Table {
+	t := compare.Table{Unit: "commits/s", Targets: []string{ours, theirs}}
 	for _, state := range []string{"new", "warm"} {
 		for _, l := range loads {
 			l.warm = state == "warm"
 			name := fmt.Sprintf("%s, memtable %d MiB, writers %d", state, l.memtable>>20, l.writers)
-			t.Rows = append(t.Rows, rounds.Row{Name: name, Measure: l.measure})
+			t.Rows = append(t.Rows, compare.Row{Name: name, Measure: l.measure})
 		}
 	}
 	return t

@@ -10,22 +10,22 @@ import (
 	original "github.com/tidwall/wal"
 
 	adapter "github.com/tidemark/tidemark/adapter/tidwall"
-	"github.com/tidemark/tidemark/bench/engines/internal/rounds"
+	"github.com/tidemark/tidemark/bench/engines/internal/compare"
 )
 
-func main() { rounds.Main(table(40_000)) }
+func main() { compare.Main(table(40_000)) }
 
 var data = make([]byte, 256)
 
 // table returns the comparison. With 40,000 entries a small log has 10 MB, and tidwall/wal keeps it
 // in memory. A large log has 100 MB, which is more than its cache holds.
-func table(small uint64) rounds.Table {
+func table(small uint64) compare.Table {
 	write := func(l *log, i uint64) error { return l.Write(i+1, data) }
 	read := func(l *log, _ uint64) error {
 		_, err := l.Read(1 + rand.Uint64N(l.last))
 		return err
 	}
-	return rounds.Table{Unit: "µs", Targets: []string{"Tidemark", "tidwall/wal"}, Rows: []rounds.Row{
+	return compare.Table{Unit: "µs", Targets: []string{"Tidemark", "tidwall/wal"}, Rows: []compare.Row{
 		workload{step: write}.row("Write"),
 		workload{step: func(l *log, _ uint64) error { return l.add(64) }}.row("WriteBatch of 64"),
 		workload{step: write, noSync: true}.row("Write, NoSync"),
@@ -50,7 +50,7 @@ type workload struct {
 	step    func(l *log, i uint64) error
 }
 
-func (w workload) row(name string) rounds.Row { return rounds.Row{Name: name, Measure: w.measure} }
+func (w workload) row(name string) compare.Row { return compare.Row{Name: name, Measure: w.measure} }
 
 // measure returns the mean time of a step in µs.
 func (w workload) measure(target, dir string, d time.Duration) (float64, error) {

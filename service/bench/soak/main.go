@@ -38,6 +38,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
@@ -160,7 +161,7 @@ func (s *soak) watch(ctx context.Context) (lines [][]float64, err error) {
 		}
 		now := s.acknowledged.Load()
 		fmt.Fprintf(s.out, "%8v  %12.1f (%6.1f, %7.1f)  %8.1f  %10.0f  %11.0f  %5.0f  %9.0f  %8.1f\n",
-			time.Since(began).Round(time.Second), peer.Median(resident), slices.Min(resident), slices.Max(resident),
+			time.Since(began).Round(time.Second), rounds.Median(resident), slices.Min(resident), slices.Max(resident),
 			m.heap/(1<<20), m.goroutines, m.descriptors, m.tails,
 			float64(now-acknowledged)/time.Since(last).Seconds(), float64(disk)/(1<<20))
 		lines, last, acknowledged = append(lines, resident), time.Now(), now
@@ -178,9 +179,9 @@ func judgeMemory(w io.Writer, lines [][]float64) error {
 	lines = lines[len(lines)/6:]
 	var medians []float64
 	for _, samples := range lines {
-		medians = append(medians, peer.Median(samples))
+		medians = append(medians, rounds.Median(samples))
 	}
-	samples, middle := slices.Concat(lines...), peer.Median(medians)
+	samples, middle := slices.Concat(lines...), rounds.Median(medians)
 	below, above := slices.Min(medians)/middle-1, slices.Max(medians)/middle-1
 	fmt.Fprintf(w, "resident memory in the last %d lines: median %.1f MiB, lines %+.1f %% to %+.1f %%, samples %.1f to %.1f MiB\n",
 		len(lines), middle, 100*below, 100*above, slices.Min(samples), slices.Max(samples))

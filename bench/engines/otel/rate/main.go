@@ -17,7 +17,6 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"regexp"
@@ -26,14 +25,15 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
 var (
-	dir      = flag.String("dir", ".", "a `directory` on the disk to measure")
-	rounds   = flag.Int("rounds", 9, "how often to measure each store")
-	duration = flag.Duration("for", time.Second, "how long the producers work in one round")
-	only     = flag.String("store", "", "run only this store, once, in -dir itself, and print JSON: "+strings.Join(stores, ", "))
+	dir        = flag.String("dir", ".", "a `directory` on the disk to measure")
+	roundCount = flag.Int("rounds", 9, "how often to measure each store")
+	duration   = flag.Duration("for", time.Second, "how long the producers work in one round")
+	only       = flag.String("store", "", "run only this store, once, in -dir itself, and print JSON: "+strings.Join(stores, ", "))
 )
 
 func main() {
@@ -49,8 +49,8 @@ func main() {
 }
 
 func compare() error {
-	if *rounds < 1 || *duration <= 0 {
-		return fmt.Errorf("-rounds is %d and -for is %v, want both above 0", *rounds, *duration)
+	if *roundCount < 1 || *duration <= 0 {
+		return fmt.Errorf("-rounds is %d and -for is %v, want both above 0", *roundCount, *duration)
 	}
 	syncs := map[string]float64{}
 	for _, store := range stores {
@@ -60,35 +60,35 @@ func compare() error {
 		}
 		syncs[store] = float64(len(syncCall.FindAllString(trace, -1))) / r.Items
 	}
+	results, err := rounds.Measure(rounds.Plan{Contestants: len(stores), Rounds: *roundCount}, func(i int) (result, error) {
+		r, _, err := measure(stores[i])
+		return r, err
+	})
+	if err != nil {
+		return err
+	}
 	rates := map[string][]float64{}
 	written := map[string][]float64{}
+	for i, store := range stores {
+		rates[store] = rounds.Figures(results[i], func(r result) float64 { return r.Items / r.Seconds })
+		written[store] = rounds.Figures(results[i], func(r result) float64 { return r.Written / r.Items / itemSize })
+	}
 	ratios := map[string][]float64{}
-	for round := range *rounds {
-		for _, i := range rand.Perm(len(stores)) {
-			store := stores[i]
-			r, _, err := measure(store)
-			if err != nil {
-				return err
-			}
-			rates[store] = append(rates[store], r.Items/r.Seconds)
-			written[store] = append(written[store], r.Written/r.Items/itemSize)
-		}
-		for _, store := range stores {
-			ratios[store] = append(ratios[store], rates[ours][round]/rates[store][round])
-		}
+	for _, store := range stores {
+		ratios[store] = rounds.Ratios(rates[ours], rates[store])
 	}
 
-	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the range.\n\n", load.Machine(*dir), *rounds, *duration)
+	fmt.Printf("%s\nMedians of %d rounds of %v. In brackets: the range.\n\n", load.Machine(*dir), *roundCount, *duration)
 	fmt.Println("| store | items/s | Tidemark is this many times as fast | syncs an item | bytes written per byte |")
 	fmt.Println("|---|---|---|---|---|")
 	for _, s := range stores {
-		fmt.Printf("| %s | %.0f | %.2f (%.2f to %.2f) | %.2f | %.1f |\n",
-			s, median(rates[s]), median(ratios[s]), slices.Min(ratios[s]), slices.Max(ratios[s]), syncs[s], median(written[s]))
+		fmt.Printf("| %s | %.0f | %.2f (%.2f to %.2f) | %.2f | %.1f |\n", s, rounds.Median(rates[s]),
+			rounds.Median(ratios[s]), slices.Min(ratios[s]), slices.Max(ratios[s]), syncs[s], rounds.Median(written[s]))
 	}
 	verdict := map[bool]string{true: "met", false: "missed"}
 	fmt.Printf("\nAt most 1.1 syncs an item: %s\n", verdict[syncs[ours] <= 1.1])
-	fmt.Printf("At least 5 times as fast as %s: %s\n", synced, verdict[median(ratios[synced]) >= 5])
-	fmt.Printf("As fast as %s: %s\n", unsynced, verdict[median(ratios[unsynced]) >= 1])
+	fmt.Printf("At least 5 times as fast as %s: %s\n", synced, verdict[rounds.Median(ratios[synced]) >= 5])
+	fmt.Printf("As fast as %s: %s\n", unsynced, verdict[rounds.Median(ratios[unsynced]) >= 1])
 	return nil
 }
 
@@ -112,9 +112,4 @@ func measure(store string, tracer ...string) (r result, trace string, err error)
 	}
 	err = json.Unmarshal(out, &r)
 	return r, stderr.String(), err
-}
-
-func median(values []float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark/tidemark/service/bench/internal/peer"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -38,7 +38,7 @@ func main() {
 	if err := errors.Join(warmUpErr, err, l.Close()); err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println(peer.Median(times), float64(len(times))/took.Seconds())
+	fmt.Println(rounds.Median(times), float64(len(times))/took.Seconds())
 }
 
 // appendFor returns the time of each append in µs. Each writer appends at least once.

@@ -74,9 +74,3 @@ func ReadMachineTime() (MachineTime, error) {
 func (t MachineTime) BusySince(before MachineTime) float64 {
 	return 1 - float64(t.idle-before.idle)/float64(max(1, t.all-before.all))
 }
-
-// Median returns the middle one of the values, or the mean of the two in the middle.
-func Median(values []float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
-}

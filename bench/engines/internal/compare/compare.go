@@ -1,7 +1,6 @@
-// Package rounds compares Tidemark with its rivals on a noisy machine. In each round the targets
-// take turns in a new random order, each in an empty directory. A ratio is always that of two
-// results of the same round.
-package rounds
+// Package compare has the flags and the tables of the commands that compare an adapter with its rivals. In each round the
+// targets take turns in a new random order, each in an empty directory. A ratio is always that of two results of the same round.
+package compare
 
 import (
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"math/rand/v2"
 	"os"
 	"regexp"
 	"runtime"
@@ -18,6 +16,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/bench/load"
+	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/wal/files"
 )
 
@@ -68,22 +67,26 @@ func (p Plan) Run(w io.Writer, tables ...Table) error {
 	if p.Rounds < 1 {
 		return fmt.Errorf("-rounds is %d, want at least 1", p.Rounds)
 	}
-	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. In brackets: how many times as fast the first column is, and the quartiles of that.\n",
+	fmt.Fprintf(w, "%s\nMedians of %d rounds of %v. "+
+		"In brackets: how many times as fast the first column is, and the quartiles of that.\n",
 		load.Machine(p.Dir), p.Rounds, p.For)
 	err = fmt.Errorf("-run: no row matches %q", p.Rows)
 	for _, t := range tables {
-		head := fmt.Sprintf("\n| %s | %s |\n|---|%s\n", t.Unit, strings.Join(t.Targets, " | "), strings.Repeat("---|", len(t.Targets)))
+		head := fmt.Sprintf("\n| %s | %s |\n|---|%s\n", t.Unit, strings.Join(t.Targets, " | "),
+			strings.Repeat("---|", len(t.Targets)))
 		goals := ""
 		for _, row := range t.Rows {
 			if !selected.MatchString(row.Name) {
 				continue
 			}
 			var results [][]float64
-			if results, err = p.measure(t.Targets, row); err != nil {
+			results, err = p.measure(t.Targets, row)
+			if err != nil {
 				return err
 			}
 			fmt.Fprintf(w, "%s| %s | %s |\n", head, row.Name, strings.Join(t.cells(results), " | "))
-			head, goals = "", goals+t.goal(row, results)
+			head = ""
+			goals += t.goal(row, results)
 		}
 		if goals != "" {
 			fmt.Fprint(w, "\n", goals)
@@ -94,21 +97,17 @@ func (p Plan) Run(w io.Writer, tables ...Table) error {
 
 // measure returns the results by target and round.
 func (p Plan) measure(targets []string, row Row) ([][]float64, error) {
-	results := make([][]float64, len(targets))
-	for range p.Rounds {
-		for _, i := range rand.Perm(len(targets)) {
-			dir, err := os.MkdirTemp(p.Dir, "rounds-")
-			if err != nil {
-				return nil, err
-			}
-			result, err := row.Measure(targets[i], dir, p.For)
-			if err := errors.Join(err, os.RemoveAll(dir), settle(p.Dir)); err != nil {
-				return nil, fmt.Errorf("%s, %s: %w", row.Name, targets[i], err)
-			}
-			results[i] = append(results[i], result)
+	return rounds.Measure(rounds.Plan{Contestants: len(targets), Rounds: p.Rounds}, func(i int) (float64, error) {
+		dir, err := os.MkdirTemp(p.Dir, "rounds-")
+		if err != nil {
+			return 0, err
 		}
-	}
-	return results, nil
+		result, err := row.Measure(targets[i], dir, p.For)
+		if err := errors.Join(err, os.RemoveAll(dir), settle(p.Dir)); err != nil {
+			return 0, fmt.Errorf("%s, %s: %w", row.Name, targets[i], err)
+		}
+		return result, nil
+	})
 }
 
 // settle keeps the next target from paying for the garbage and the removed files of the last one.
@@ -118,24 +117,21 @@ func settle(dir string) error {
 }
 
 func (t Table) cells(results [][]float64) []string {
-	cells := []string{number(Quantile(results[0], 0.5))}
+	cells := []string{number(rounds.Median(results[0]))}
 	for _, rival := range results[1:] {
-		ratios := make([]float64, len(rival))
-		for round, ours := range results[0] {
-			ratios[round] = t.ratio(ours, rival[round])
-		}
+		ratios := t.ratios(results[0], rival)
 		cells = append(cells, fmt.Sprintf("%s (%.2f, %.2f to %.2f)",
-			number(Quantile(rival, 0.5)), Quantile(ratios, 0.5), Quantile(ratios, 0.25), Quantile(ratios, 0.75)))
+			number(rounds.Median(rival)), rounds.Median(ratios), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75)))
 	}
 	return cells
 }
 
-// ratio returns how many times as fast as the rival we are.
-func (t Table) ratio(ours, rival float64) float64 {
+// ratios returns how many times as fast as the rival we are, in each round.
+func (t Table) ratios(ours, rival []float64) []float64 {
 	if strings.HasSuffix(t.Unit, "/s") {
-		return ours / rival
+		return rounds.Ratios(ours, rival)
 	}
-	return rival / ours
+	return rounds.Ratios(rival, ours)
 }
 
 // goal returns a line that compares the first target with the best rival of each round.
@@ -143,14 +139,14 @@ func (t Table) goal(row Row, results [][]float64) string {
 	if t.Goal == 0 {
 		return ""
 	}
-	ratios := make([]float64, len(results[0]))
-	for round, ours := range results[0] {
-		ratios[round] = math.Inf(1)
-		for _, rival := range results[1:] {
-			ratios[round] = min(ratios[round], t.ratio(ours, rival[round]))
+	toBest := slices.Repeat([]float64{math.Inf(1)}, len(results[0]))
+	for _, rival := range results[1:] {
+		for round, ratio := range t.ratios(results[0], rival) {
+			toBest[round] = min(toBest[round], ratio)
 		}
 	}
-	median, verdict := Quantile(ratios, 0.5), "met"
+	median := rounds.Median(toBest)
+	verdict := "met"
 	if median < t.Goal {
 		verdict = "missed"
 	}
@@ -162,13 +158,4 @@ func number(x float64) string {
 		return fmt.Sprintf("%.3g", x)
 	}
 	return fmt.Sprintf("%.0f", x)
-}
-
-// Quantile returns the value that a share q of the values does not exceed: 0.5 for the median. It
-// interpolates between two values.
-func Quantile(values []float64, q float64) float64 {
-	sorted := slices.Sorted(slices.Values(values))
-	at := q * float64(len(sorted)-1)
-	below, above := sorted[int(at)], sorted[min(int(at)+1, len(sorted)-1)]
-	return below + (above-below)*(at-float64(int(at)))
 }
