@@ -90,7 +90,7 @@ func (c *candidate) valid() bool { return c != nil && c.headErr == nil && c.open
 // yet, it returns nil.
 func (c *candidate) foreign() *segment.CorruptError {
 	log := c.plan.Front.Log
-	if log == (segment.LogID{}) || c.Header.Log == log {
+	if !isOfOtherLog(c.Header, log) {
 		return nil
 	}
 	return &segment.CorruptError{Path: c.Path, Reason: fmt.Sprintf("the segment is of log %s, want %s", c.Header.Log, log)}
@@ -98,7 +98,7 @@ func (c *candidate) foreign() *segment.CorruptError {
 
 // isOldest reports whether the log begins with c.
 func (c *candidate) isOldest() bool {
-	return c.First.Prev.ID == 0 || c.First.Prev.ID < c.plan.Front.Oldest
+	return !isKept(c.plan.Front, c.First.Prev.ID)
 }
 
 // close closes the file. c may be nil.

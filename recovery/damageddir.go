@@ -116,48 +116,33 @@ func (d *damagedDir) keepLog() {
 	})
 }
 
-// arrange finds the segments of the log, newest first. A first group that verifies names the
-// segment before, and where that ends. Segments between the two are dead.
+// arrange finds the segments of the log.
 func (d *damagedDir) arrange() {
-	id, pin := d.newest()
-	for id != 0 && id >= d.front.Oldest {
-		f := d.segment(id, pin)
-		if f != nil {
-			f.pin = pin
-			d.files = append(d.files, f)
+	Walk(d.front, d.ids, func(l Link) *segment.Pin {
+		f := d.segment(l.ID, l.End)
+		if f == nil {
+			return nil
 		}
-		if f != nil && f.opens {
-			prev := f.First.Prev
-			id, pin = prev.ID, &prev
-		} else {
-			id, pin = d.before(id), nil
+		f.pin = l.End
+		d.files = append(d.files, f)
+		if !f.opens {
+			return nil
 		}
-	}
+		return &f.First.Prev
+	})
 	slices.Reverse(d.files)
 	if n := len(d.files); n > 0 && d.front.First == 0 && d.files[0].err != nil && !d.files[0].named {
 		d.files = d.files[1:] // a truncation may have dropped it: without FRONT nothing says that it is missing
 	}
 }
 
-// newest returns the id of the newest segment, and its end if FRONT says so.
-func (d *damagedDir) newest() (id uint64, pin *segment.Pin) {
-	if d.front.Ended {
-		if end := d.front.End; end.ID != 0 {
-			return end.ID, &end
-		}
-		return 0, nil
-	}
-	return max(d.before(1<<63), d.front.Newest), nil
-}
-
-// before returns the highest id of a file that is below id; 0: there is none.
-func (d *damagedDir) before(id uint64) (highest uint64) {
+// ids yields the ids of the files. A file that gets its header back may get another id with it.
+func (d *damagedDir) ids(yield func(uint64) bool) {
 	for _, f := range d.found {
-		if f.id < id {
-			highest = max(highest, f.id)
+		if !yield(f.id) {
+			return
 		}
 	}
-	return highest
 }
 
 // segment returns the file of segment id. pin is what a later segment says about it; nil: nothing. If
@@ -188,7 +173,7 @@ func (d *damagedDir) segment(id uint64, pin *segment.Pin) *damagedFile {
 // somebody made, it prefers the one with more records, and then the one with the right name.
 func (d *damagedDir) bestCopy(id uint64, pin *segment.Pin) (best *damagedFile) {
 	for _, f := range d.found {
-		isCopy := f.known && f.id == id && (pin == nil || f.Header.Salt == pin.Salt)
+		isCopy := f.known && f.id == id && (pin == nil || isPinned(f.Header, *pin))
 		if isCopy && (best == nil || d.isBetter(f, best, pin)) {
 			best = f
 		}
@@ -274,7 +259,7 @@ func (d *damagedDir) findReset() {
 		if f.id <= d.front.Newest {
 			continue
 		}
-		if at == 0 && f.opens && f.First.Prev.ID == 0 || f.first != 0 && f.first < d.first {
+		if at == 0 && f.opens && beginsAnew(d.front, f.id, f.First) || f.first != 0 && f.first < d.first {
 			d.first = f.first
 		}
 	}
@@ -295,9 +280,8 @@ func (d *damagedDir) findFirst() {
 // endOf says why the log should go on after last, the last group that was found. isSealed: another
 // segment followed. isCut: the file of the newest segment is missing or too short.
 func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
-	isClosed := last.Kind == segment.KindMark && last.Flags&segment.FlagClean != 0
 	f := d.last
-	if d.front.Ended || isClosed || f == nil {
+	if d.front.Ended || isMarkOfClose(last) || f == nil {
 		return false, false
 	}
 	return last.Kind == segment.KindSeal, f.id == d.front.Trimmed || f.err != nil || f.size < d.front.FullSize(f.Header)

@@ -121,11 +121,11 @@ func (d *damagedDir) firstIn(f *damagedFile) (first LSN) {
 
 // wasSynced reports whether anything proves that a group in f was synced.
 func (d *damagedDir) wasSynced(f *damagedFile) bool {
-	synced := f.pin != nil && f.pin.Durable > segment.HeaderSize
+	synced := f.pin != nil && provesOpening(f.pin.Durable)
 	if !synced {
 		d.reading(f, func() {
 			c, err := new(segment.Scanner).Claims(&f.File, segment.HeaderSize, f.size)
-			synced = err == nil && c.Durable > segment.HeaderSize
+			synced = err == nil && provesOpening(c.Durable)
 		})
 	}
 	return synced

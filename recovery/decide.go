@@ -151,12 +151,30 @@ func Labels() []string {
 	return labels
 }
 
+// wasDurable reports whether the watermark w covers the byte at x. This is X < W of the package comment:
+// if that byte does not verify, it is damaged, and no crash has torn it.
+func wasDurable(x, w int64) bool { return x < w }
+
+// provesOpening reports whether the watermark w covers the opening group of its segment. The log syncs its
+// segments in their order, so all earlier segments were durable too.
+func provesOpening(w int64) bool { return wasDurable(segment.HeaderSize, w) }
+
+// isMarkOfClose reports whether the log was closed in order after g.
+func isMarkOfClose(g segment.Group) bool {
+	return g.Kind == segment.KindMark && g.Flags&segment.FlagClean != 0
+}
+
+// restFacts returns the facts that the bytes from x on show by themselves. c describes these bytes.
+func restFacts(role Role, x int64, c segment.Claims) Facts {
+	return Facts{Role: role, Below: wasDurable(x, c.Durable), Torn: !c.Zero, Sealed: c.Sealed}
+}
+
 // lastFacts returns the facts of the last segment of the log.
 func (s *Scan) lastFacts() Facts {
 	return Facts{
 		Role:     RoleLast,
 		File:     s.fileState(),
-		Below:    s.X < s.Proved || s.endsTooEarly(),
+		Below:    s.below(),
 		Torn:     !s.claims.Zero || s.inGroup,
 		Sealed:   s.claims.Sealed,
 		Unproved: s.EndFrame > s.Proved,
@@ -175,7 +193,7 @@ func (s *Scan) earlierFacts(proved bool) Facts {
 	if s.whole() {
 		return f
 	}
-	f.Torn, f.Below = true, s.X < s.Proved || s.endsTooEarly()
+	f.Torn, f.Below = true, s.below()
 	if s.X == s.pin.Length { // all groups verify, but the pin names others
 		f.Below, s.Why = true, &segment.CorruptError{Path: s.Path, Offset: s.X, LSN: s.EndLSN + 1,
 			Reason: "the next segment follows another group: checksum of the last group", Stored: s.EndChain, Computed: s.pin.Chain}
@@ -187,8 +205,16 @@ func (s *Scan) earlierFacts(proved bool) Facts {
 
 // whole reports whether the segment verifies up to its pin and has the groups that the pin names.
 func (s *Scan) whole() bool {
-	return s.X == s.pin.Length && s.EndChain == s.pin.Chain && s.EndLSN == s.pin.Last
+	return s.X == s.pin.Length && s.endsWith(*s.pin)
 }
+
+// endsWith reports whether the last group and the last record of the segment are those that pin names.
+func (s *Scan) endsWith(pin segment.Pin) bool {
+	return s.EndChain == pin.Chain && s.EndLSN == pin.Last
+}
+
+// below returns the fact [Facts.Below].
+func (s *Scan) below() bool { return wasDurable(s.X, s.Proved) || s.endsTooEarly() }
 
 // endsTooEarly reports whether records before the log's first LSN are missing at the end. They were
 // durable when FRONT was written.
@@ -196,7 +222,7 @@ func (s *Scan) endsTooEarly() bool { return s.EndLSN+1 < s.frontLSN }
 
 // fileState returns what became of the file of a segment whose end nothing newer confirms.
 func (s *Scan) fileState() FileState {
-	if s.Size >= s.least || s.claims.Sealed || s.X < s.Proved && s.Size > s.closedAt {
+	if !s.isShort() || s.claims.Sealed || wasDurable(s.X, s.Proved) && s.Size > s.closedAt {
 		return FileSound
 	}
 	return FileShort
@@ -215,6 +241,9 @@ func (s *Scan) damage(f Facts) *segment.CorruptError {
 	e.ValidBeyond = true
 	return &e
 }
+
+// isShort reports whether the file is smaller than FRONT and its header allow.
+func (f *segmentFile) isShort() bool { return f.Size < f.least }
 
 // short returns the error for a file that is shorter than it may be.
 func (f *segmentFile) short(off int64, lsn LSN) *segment.CorruptError {

@@ -68,7 +68,7 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 			top = c
 			continue
 		}
-		if c.unused && (c.headErr != nil || c.Size < c.least) {
+		if c.unused && (c.headErr != nil || c.isShort()) {
 			p.passBeyond(c)
 			c.close()
 			continue
@@ -111,7 +111,7 @@ func (p *Plan) judgeBeyond(c *candidate) (Action, error) {
 	if c.headErr != nil {
 		return p.decide(Facts{Role: RoleBeyond, File: FileHeaderless}, c.headErr), nil
 	}
-	if c.Size < c.least {
+	if c.isShort() {
 		return p.decide(Facts{Role: RoleBeyond, File: FileShort}, c.short(c.Size, 0)), nil
 	}
 	claims, err := p.scanner.Claims(&c.File, segment.HeaderSize, c.Size)
@@ -121,13 +121,13 @@ func (p *Plan) judgeBeyond(c *candidate) (Action, error) {
 	if claims.Newer != "" {
 		return Refuse, &segment.VersionError{Path: c.Path, Offset: claims.At, What: claims.Newer}
 	}
-	durable := claims.Durable > segment.HeaderSize
-	if p.cfg.Live && durable && c.ReadFirst(c.Size) == nil {
+	f := restFacts(RoleBeyond, segment.HeaderSize, claims)
+	if p.cfg.Live && f.Below && c.ReadFirst(c.Size) == nil {
 		return Refuse, errMoved // the writer has written the opening group since it was read
 	}
-	what := p.decide(Facts{Role: RoleBeyond, Below: durable, Torn: !claims.Zero, Sealed: claims.Sealed}, c.openErr)
+	what := p.decide(f, c.openErr)
 	p.Report.LostTo = max(p.Report.LostTo, claims.Last)
-	if what == Remove && !claims.Zero { // its records may have been acknowledged
+	if what == Remove && f.Torn { // its records may have been acknowledged
 		p.cut = cut{tornOrAmbiguous(segment.HeaderSize, claims), c.Path, segment.HeaderSize, claims.Used - segment.HeaderSize}
 	}
 	return what, nil
@@ -180,7 +180,7 @@ func (p *Plan) rewrite(s *Scan) {
 // segment yet, and the segment follows nothing, the log begins with the segment.
 func (p *Plan) checkFirst(oldest *candidate) {
 	base := oldest.First.Base
-	if oldest.First.Prev.ID == 0 && oldest.ID > p.Front.Newest {
+	if beginsAnew(p.Front, oldest.ID, oldest.First) {
 		p.Front.First = base
 	} else if p.Front.First < base {
 		p.corrupt(&segment.CorruptError{Path: filepath.Join(p.cfg.Dir, segment.FrontName), LSN: p.Front.First,
@@ -218,7 +218,7 @@ func (p *Plan) judgeChain(top *candidate, older []uint64) (torn uint64, err erro
 	f := s.lastFacts()
 	p.accept(s, p.decide(f, s.damage(f)))
 	p.noteGivenUp(top)
-	w.proved = s.Proved > segment.HeaderSize
+	w.proved = provesOpening(s.Proved)
 	return w.descend(older)
 }
 
@@ -287,7 +287,7 @@ func (w *descent) judgeNext(pin segment.Pin) (on bool, err error) {
 	}
 	f := s.earlierFacts(w.proved)
 	what := w.decide(f, s.damage(f))
-	w.proved = w.proved || pin.Durable > segment.HeaderSize
+	w.proved = w.proved || provesOpening(pin.Durable)
 	switch {
 	case what.cuts():
 		w.drop()
@@ -305,7 +305,7 @@ func (w *descent) judgeNext(pin segment.Pin) (on bool, err error) {
 // which it reports. If the opening group does not verify, that is damage only if the group was
 // durable. proved says that something newer proves it.
 func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
-	if p.passing && (proved || pin.Durable > segment.HeaderSize || !p.dir.has(pin.ID)) {
+	if p.passing && (proved || provesOpening(pin.Durable) || !p.dir.has(pin.ID)) {
 		p.sealed = max(p.sealed, pin.ID)
 	}
 	if !p.dir.has(pin.ID) && !p.passing {
@@ -323,7 +323,7 @@ func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
 	switch {
 	case c.headErr != nil:
 		p.decide(Facts{Role: RoleEarlier, File: FileHeaderless}, c.headErr)
-	case c.openErr != nil && (proved || pin.Durable > segment.HeaderSize):
+	case c.openErr != nil && (proved || provesOpening(pin.Durable)):
 		p.decide(Facts{Role: RoleEarlier, Below: true}, c.openErr)
 	default:
 		return c, nil
@@ -349,7 +349,7 @@ func (p *Plan) noteGivenUp(c *candidate) {
 func (w *descent) finish(older []uint64) {
 	p := w.Plan
 	if p.Chain = w.chain; p.dropped {
-		p.Chain = slices.DeleteFunc(p.Chain, func(id uint64) bool { return id < p.Front.Oldest })
+		p.Chain = slices.DeleteFunc(p.Chain, func(id uint64) bool { return isDropped(p.Front, id) })
 	}
 	slices.Reverse(p.Chain)
 	for _, id := range older {

@@ -120,6 +120,13 @@ func (p *Plan) lastID() uint64 {
 	return p.Last.ID
 }
 
+// droppedMeanwhile reads FRONT again, and reports whether a live writer has dropped segment id.
+func droppedMeanwhile(cfg Config, id uint64) (now segment.Front, dropped bool) {
+	p := Plan{cfg: cfg, dir: &directory{front: true}}
+	err := p.readFront()
+	return p.Front, err == nil && isDropped(p.Front, id)
+}
+
 // adoptTruncation is called after segment id could not be judged. It reads FRONT again. If a live
 // writer has dropped the segment meanwhile, the log is what FRONT says now. Then adoptTruncation
 // keeps only the first n corruptions, which are in newer segments, and returns true. The FRONT of a
@@ -128,12 +135,12 @@ func (p *Plan) adoptTruncation(id uint64, n int) bool {
 	if !p.cfg.Live || !p.Exists || p.Front.Ended {
 		return false
 	}
-	now := Plan{cfg: p.cfg, dir: &directory{front: true}}
-	err := now.readFront()
-	if err != nil || now.Front.Log != p.Front.Log || now.Front.Oldest <= id || now.Front.Oldest > p.Last.ID || now.Front.First > p.Last.EndLSN+1 {
+	now, dropped := droppedMeanwhile(p.cfg, id)
+	if !dropped || now.Log != p.Front.Log || isDropped(now, p.Last.ID) || now.First > p.Last.EndLSN+1 {
 		return false
 	}
-	p.Front, p.dropped = now.Front, true
+	p.Front = now
+	p.dropped = true
 	if p.Report.Corruptions = p.Report.Corruptions[:n]; n == 0 {
 		p.refusal = nil
 	}
@@ -187,7 +194,7 @@ func (p *Plan) LiveTail() *LiveTail {
 // GoOn, and then Next.
 func (t *LiveTail) Next(f segment.File) *LiveTail {
 	pin := f.First.Prev
-	if f.Header.Log != t.Header.Log || pin.ID != t.ID || pin.Salt != t.Header.Salt || pin.Length != t.End || pin.Chain != t.EndChain || pin.Last != t.EndLSN {
+	if f.Header.Log != t.Header.Log || !isPinned(t.Header, pin) || pin.Length != t.End || !t.endsWith(pin) {
 		return nil
 	}
 	t.marks = append(t.marks, mark{t.EndFrame, t.EndLSN})

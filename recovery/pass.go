@@ -107,7 +107,7 @@ func (s *Scan) runPassing() error {
 	if s.head != nil {
 		s.passBelow = max(s.passBelow, s.head.damage.Offset+1)
 	}
-	if s.Lost != nil || s.Size < s.least && !all.Sealed { // the file has lost its last watermarks
+	if s.Lost != nil || s.isShort() && !all.Sealed { // the file has lost its last watermarks
 		s.passBelow = s.Size + 1
 	}
 	if err := s.run(); err != nil {
@@ -125,8 +125,8 @@ func (s *Scan) runPassing() error {
 // for another reason, or if nothing verifies after the damage.
 func (s *Scan) passGap() bool {
 	stop, at := s.sc.Stop(), &s.at
-	wasDurable := stop.Off < s.passBelow || s.pin == nil && at.EndLSN+1 < s.frontLSN
-	if s.passBelow == 0 || !wasDurable || stop.Kind > segment.StopInvalid || s.pin != nil && stop.Off == s.pin.Length {
+	isDamage := wasDurable(stop.Off, s.passBelow) || s.pin == nil && at.EndLSN+1 < s.frontLSN
+	if s.passBelow == 0 || !isDamage || stop.Kind > segment.StopInvalid || s.pin != nil && stop.Off == s.pin.Length {
 		return false
 	}
 	if s.openGap() == nil {

@@ -79,7 +79,7 @@ func (c *candidate) rebuild(durable uint64) error {
 	p, f := c.plan, c.segmentFile
 	if c.headErr == nil && c.ID > durable {
 		claims, err := p.scanner.Claims(&f.File, segment.HeaderSize, f.Size)
-		if err != nil || claims.Durable <= segment.HeaderSize {
+		if err != nil || !provesOpening(claims.Durable) {
 			c.unused = true
 			return err
 		}

@@ -140,12 +140,14 @@ func (r *rescuer) read(f *damagedFile) {
 // wasDropped reports whether a live writer has dropped f since the Rescue began. Then the log begins
 // with a later record now.
 func (r *rescuer) wasDropped(f *damagedFile) bool {
-	now := Plan{cfg: r.cfg, dir: &directory{front: true}}
-	if !r.cfg.Live || now.readFront() != nil || now.Front.Oldest <= f.id {
+	if !r.cfg.Live {
 		return false
 	}
-	r.next = max(r.next, now.Front.First)
-	return true
+	now, dropped := droppedMeanwhile(r.cfg, f.id)
+	if dropped {
+		r.next = max(r.next, now.First)
+	}
+	return dropped
 }
 
 // step takes a step of the scan of f, and goes on after damage. It returns false at the end.
@@ -187,7 +189,7 @@ func (r *rescuer) resume(f *damagedFile, holes *holeReader) bool {
 	stop, blank, before := r.scan.Stop(), !inGroup && r.scan.Blank(), r.scan
 	on := r.scan.Resume()
 	if blank && !on {
-		if f.pin != nil && f.pin.Durable > stop.Off {
+		if f.pin != nil && wasDurable(stop.Off, f.pin.Durable) {
 			r.damaged(f.Path, stop.Off, ErrUnwritten)
 		}
 		return false

@@ -125,7 +125,7 @@ func (s *salvage) readSeal() error {
 func (s *salvage) root() *candidate {
 	r := s.after[0]
 	if r == nil || r.ID <= s.Front.Newest {
-		at := slices.IndexFunc(s.valid, func(c *candidate) bool { return c.ID >= s.Front.Oldest })
+		at := slices.IndexFunc(s.valid, func(c *candidate) bool { return isKept(s.Front, c.ID) })
 		if at < 0 {
 			return nil
 		}
@@ -146,7 +146,7 @@ func (s *salvage) root() *candidate {
 // keeps the files of the segments before the new oldest one.
 func (s *salvage) rootAfterLoss() *candidate {
 	for _, c := range slices.Backward(s.valid) {
-		if c.ID < s.Front.Oldest || c.First.Base > s.Front.First || c.First.Prev.ID > s.Front.Newest {
+		if isDropped(s.Front, c.ID) || c.First.Base > s.Front.First || c.First.Prev.ID > s.Front.Newest {
 			continue
 		}
 		s.refuted = true
@@ -164,7 +164,7 @@ func (s *salvage) rootAfterLoss() *candidate {
 // valid segment names it. If there is none, reportGap reports nothing.
 func (s *salvage) reportGap(id uint64) error {
 	for _, c := range s.valid {
-		if c.ID <= id || c.ID < s.Front.Oldest || c.First.Prev.ID == 0 {
+		if c.ID <= id || isDropped(s.Front, c.ID) || c.First.Prev.ID == 0 {
 			continue
 		}
 		before, err := s.openEarlier(c.First.Prev, true)
@@ -180,7 +180,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 	if next != nil && next.First.Base <= s.Front.First {
 		return next, nil // all records of at were dropped, so damage to them does not matter
 	}
-	if next == nil || next.First.Prev.Salt != at.Header.Salt {
+	if next == nil || !isPinned(at.Header, next.First.Prev) {
 		return nil, s.endIn(at)
 	}
 	pin := next.First.Prev
@@ -206,7 +206,7 @@ func (s *salvage) climb(at *candidate) (next *candidate, err error) {
 
 // endIn ends the log in at, which no segment follows.
 func (s *salvage) endIn(at *candidate) error {
-	if end := s.Front.End; end.ID == at.ID && end.Salt == at.Header.Salt {
+	if end := s.Front.End; isPinned(at.Header, end) {
 		return s.endAtFront(at)
 	}
 	scan, err := at.scan(nil)
@@ -239,7 +239,7 @@ func (s *salvage) noteCodecs(scan *Scan) {
 func (s *salvage) provedFrom(next *candidate) (bool, error) {
 	for ; next != nil; next = s.after[next.ID] {
 		c, err := s.scanner.Claims(&next.File, segment.HeaderSize, next.Size)
-		if err != nil || c.Durable > segment.HeaderSize {
+		if err != nil || provesOpening(c.Durable) {
 			return err == nil, err
 		}
 	}
@@ -278,7 +278,7 @@ func (s *salvage) hidesRecords() bool {
 
 // wasTruncated reports whether segment id, which is not in the chain, was dropped by a truncation.
 func (s *salvage) wasTruncated(id uint64) bool {
-	return id < s.Front.Oldest || len(s.Chain) > 0 && id < s.Chain[len(s.Chain)-1] && !s.aside[id]
+	return isDropped(s.Front, id) || len(s.Chain) > 0 && id < s.Chain[len(s.Chain)-1] && !s.aside[id]
 }
 
 // reportNewest reports the newest meta, and the last LSN that the log had before it was damaged.

@@ -216,7 +216,7 @@ func (s *Scan) takeGroup(g segment.Group) {
 	if g.Kind == segment.KindSeal {
 		return
 	}
-	s.Closed = g.Kind == segment.KindMark && g.Flags&segment.FlagClean != 0
+	s.Closed = isMarkOfClose(g)
 	s.groupLast = g.End() - 1
 	s.at.EndChain, s.at.endGroup, s.at.watermark = g.Sum, s.at.End, g.Durable
 }
@@ -256,7 +256,7 @@ func (s *Scan) pass() {
 // prove notes that a watermark covers the segment up to w.
 func (s *Scan) prove(w int64) {
 	s.Proved = max(s.Proved, w)
-	for s.Proved > segment.HeaderSize && len(s.marks) > 0 && s.marks[0].off <= s.Proved {
+	for provesOpening(s.Proved) && len(s.marks) > 0 && s.marks[0].off <= s.Proved {
 		s.Durable, s.marks = s.marks[0].lsn, s.marks[1:]
 	}
 }
@@ -303,13 +303,13 @@ func (s *Scan) claimLive() error {
 		if err != nil {
 			return err
 		}
-		if c.Durable <= s.X || !s.sc.Again() {
+		if !wasDurable(s.X, c.Durable) || !s.sc.Again() {
 			return s.claimed(c)
 		}
 		if err := s.goOn(); err != nil {
 			return err
 		}
-		if s.X < c.Durable {
+		if wasDurable(s.X, c.Durable) {
 			return errors.Join(s.claimed(c), s.checkReplaced())
 		}
 	}

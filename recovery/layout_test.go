@@ -1,0 +1,127 @@
+package recovery
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// arranged returns the heads of all segments, with open files, and their layout.
+func (d *dir) arranged() (heads []*Head, l Layout) {
+	for _, name := range d.names() {
+		id, ok := segment.ParseName(name)
+		if !ok {
+			continue
+		}
+		file, err := d.fs.Open(segment.Path("log", id), vfs.ReadOnly)
+		require.NoError(d, err)
+		info, err := file.Stat()
+		require.NoError(d, err)
+		h := &Head{File: segment.File{ReaderAt: file}, ID: id, Size: info.Size}
+		h.Header, h.HeaderErr = segment.ReadHeader(file, name, id)
+		if h.HeaderErr == nil {
+			h.OpeningErr = h.ReadFirst(h.Size)
+		}
+		heads = append(heads, h)
+	}
+	return heads, Arrange(d.front, heads)
+}
+
+// isArranged checks the place of each file. If Examine accepts the log, it must find the same segments.
+func (d *dir) isArranged(want string, lacking ...uint64) {
+	d.Helper()
+	heads, l := d.arranged()
+	var places []string
+	var live []uint64
+	for _, h := range heads {
+		place := "spare"
+		switch {
+		case h.Dead:
+			place = "dead"
+		case h.Foreign:
+			place = "foreign"
+		case h.Parted:
+			place = "parted"
+		case slices.Contains(l.Live, h):
+			place = "live"
+			live = append(live, h.ID)
+		}
+		places = append(places, fmt.Sprint(h.ID, " ", place))
+	}
+	require.Equal(d, want, strings.Join(places, ", "))
+	require.Equal(d, lacking, l.Lacking)
+	if p := d.plan(Strict); p.Refusal() == nil {
+		require.Equal(d, p.Chain, live)
+		require.Equal(d, p.Report.First, l.First)
+	}
+}
+
+func TestTruncationsAndResetsLeaveDeadFiles(t *testing.T) {
+	d := newDir(t)
+	second := d.root(1, 1, 2).sync().next(2, 2).sync()
+	second.next(3, 2).sync()
+	d.isArranged("1 live, 2 live, 3 live")
+	second.pinned(second.at(3), 4, 1).sync()
+	d.ready(5)
+	d.isArranged("1 live, 2 live, 3 dead, 4 live, 5 spare")
+	d.setFront(3, 2, 4).isArranged("1 dead, 2 live, 3 dead, 4 live, 5 spare")
+	d.root(6, 100, 1).sync()
+	d.isArranged("1 dead, 2 dead, 3 dead, 4 dead, 5 dead, 6 live")
+}
+
+func TestLostSegmentPartsTheOneBefore(t *testing.T) {
+	d := newDir(t)
+	second := d.root(1, 1, 2).sync().next(2, 2).sync()
+	second.next(3, 2).sync()
+	second.rot(segment.HeaderSize)
+	d.isArranged("1 parted, 2 live, 3 live", 2)
+	second.remove()
+	d.isArranged("1 parted, 3 live", 2)
+}
+
+func TestSegmentWithAnotherSaltIsForeign(t *testing.T) {
+	d := newDir(t)
+	first := d.root(1, 1, 2).sync()
+	pin := first.at(2)
+	pin.Salt++
+	first.pinned(pin, 2, 1).sync()
+	d.isArranged("1 foreign, 2 live", 1)
+}
+
+func TestHeadAndExamineAgreeOnWhatIsTorn(t *testing.T) {
+	for group, isTorn := range map[int]bool{1: false, 2: true} {
+		d := newDir(t)
+		d.root(1, 1, 1).sync().group(1).sync().group(1).tear(group, 1)
+		heads, _ := d.arranged()
+		var sc segment.Scanner
+		sc.Start(&heads[0].File, heads[0].Size)
+		for sc.Next() != segment.StepEnd {
+		}
+		require.Equal(t, isTorn, heads[0].IsEnd(&sc))
+		require.Equal(t, isTorn, d.plan(Strict).Refusal() == nil)
+	}
+}
+
+func TestExtentOfSealedActiveAndUnusedSegments(t *testing.T) {
+	d := newDir(t)
+	first := d.root(1, 1, 2).sync()
+	second := first.next(2, 1).sync()
+	first.seal(second)
+	d.ready(3)
+	heads, _ := d.arranged()
+	for i, want := range []Extent{
+		{Used: first.ends[0], Last: 2, Sealed: true},
+		{Used: second.ends[0], Last: 3},
+		{Used: segment.HeaderSize, Unused: true},
+	} {
+		got, err := heads[i].Extent()
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+	}
+}
