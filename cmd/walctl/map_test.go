@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -211,4 +212,25 @@ func TestMapOfALogInUse(t *testing.T) {
 	close(stop)
 	require.NoError(t, <-done)
 	require.NoError(t, l.Close())
+}
+
+// The files of a checkpoint may have newer records than its FRONT names.
+func TestMapEndsADamagedCheckpointWhereItsFrontDoes(t *testing.T) {
+	inStillTime(t, func(t *testing.T) {
+		fsys := emptyDir(t)
+		l := must(wal.Open("origin", &wal.Options{FS: fsys, SegmentSize: 8 << 10}))
+		appendAll(t, l, "one", "two")
+		succeeds(t, fsys, "backup", "origin", dir)
+		appendAll(t, l, "three")
+		require.NoError(t, l.Rotate())
+		appendAll(t, l, "four")
+		require.NoError(t, l.Close())
+		for _, id := range []uint64{1, 2} {
+			write(t, fsys, path(id), read(t, fsys, segment.Path("origin", id)))
+		}
+		flip(t, fsys, path(1), "one")
+		var drawn picture.Log
+		require.NoError(t, json.Unmarshal([]byte(mapData(t, fsys)), &drawn))
+		require.EqualValues(t, 2, drawn.Segments[0].Last)
+	})
 }

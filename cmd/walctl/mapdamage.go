@@ -39,6 +39,11 @@ func (m *mapper) identify(dir string) (err error) {
 		p.dead, p.foreign, p.parted = false, false, false
 		m.linkPrevious(p)
 	}
+	for _, p := range m.segments {
+		if end := m.front.End; end.ID == p.id && end.Salt == p.Header.Salt {
+			p.next, p.end = 0, &end
+		}
+	}
 	m.findDead()
 	return nil
 }
