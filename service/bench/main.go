@@ -119,7 +119,7 @@
 // than it saves in syncs. So the figure of -ceiling is no upper bound there.
 //
 // Apache Kafka is one process in KRaft mode with its default settings: see apache.go. Maven gets it
-// once, into tidemark-bench in the user's cache directory. The process has all topics of a row, so
+// once, into tidemark-apache in the user's cache directory. The process has all topics of a row, so
 // all profit from its warm-up. Each number of partitions has one topic without a sync, and one with
 // flush.messages=1.
 //
