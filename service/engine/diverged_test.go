@@ -12,7 +12,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -168,7 +168,7 @@ func (n *node) skipScan() {
 	const header = 8 // bytes
 	saved := new(pb.Checkpoint)
 	require.NoError(n.t, proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(data[header:], saved))
-	replaceFile(n.t, n.disk, n.path("checkpoint"), partition.CheckpointFile(saved, saved.Owner))
+	replaceFile(n.t, n.disk, n.path("checkpoint"), committed.CheckpointFile(saved, saved.Owner))
 	n.options.Cluster.SkipScan = true
 }
 

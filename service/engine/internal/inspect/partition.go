@@ -14,7 +14,8 @@ import (
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/wal"
@@ -96,12 +97,12 @@ type partitionCheck struct {
 
 	// Set by examineGroup, on a member.
 	group    *storedGroup
-	snapshot partition.State
+	snapshot committed.State
 
 	first    wal.LSN // of the write-ahead log
 	report   Report
-	saved    partition.State // of the checkpoint
-	state    partition.State // after the last entry; empty at the start and after damage
+	saved    committed.State // of the checkpoint
+	state    committed.State // after the last entry; empty at the start and after damage
 	open     []*Span         // of the damage since the last readable entry, which the next one closes
 	lastLost wal.LSN         // the end of the last gap; if no entry follows, the checkpoint may know its offset
 	begun    bool            // there was an entry or damage
@@ -115,11 +116,11 @@ type partitionCheck struct {
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
 	// The checkpoint comes first: a running server keeps the log ahead of it.
-	if c.saved, err = partition.ReadCheckpoint(c.store, c.Location); err != nil {
+	if c.saved, err = ondisk.ReadCheckpoint(c.store, c.Location); err != nil {
 		c.badCheckpoint(err.Error())
 	}
 	defer c.forgetOffsets()
-	c.state, c.report.Start, c.report.Next = partition.EmptyState(), c.saved.Start, c.saved.Start
+	c.state, c.report.Start, c.report.Next = committed.Empty(), c.saved.Start, c.saved.Start
 	manifest, _ := c.store.Manifest(c.RunsDir()) // checkManifest reads it again
 	plan, owner := c.examineGroup()
 	if plan == nil {
@@ -172,7 +173,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 	whole := plan.Refusal() == nil
 	for piece, err := range recovery.Rescue(recovery.Config{FS: c.directory.FS(), Dir: c.WALDir, Live: true}) {
 		if piece.Kind == recovery.PieceRecord && piece.LSN != c.state.LSN+1 {
-			c.state = partition.EmptyState() // Rescue skips the segments that a server drops meanwhile
+			c.state = committed.Empty() // Rescue skips the segments that a server drops meanwhile
 		}
 		if c.state.LSN == 0 { // the entries before this piece may be in runs
 			if err := c.walkRuns(ctx, visit); err != nil {
@@ -187,7 +188,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 		case whole && piece.LSN > plan.Report.Last: // a torn write, or an append since the examination
 			return c.walkRuns(ctx, visit)
 		case piece.Kind == recovery.PieceGap && whole: // a trim or a compaction since the examination
-			c.state = partition.EmptyState()
+			c.state = committed.Empty()
 		case piece.Kind == recovery.PieceGap:
 			f := findingOf(piece.Why, nil)
 			if f.Verdict == Damaged {
@@ -216,7 +217,7 @@ func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit fu
 // lose notes that entries are lost here, and returns their offsets. The next entry sets the end.
 func (c *partitionCheck) lose() *Span {
 	span := &Span{From: c.report.Next}
-	c.open, c.state, c.begun = append(c.open, span), partition.EmptyState(), true
+	c.open, c.state, c.begun = append(c.open, span), committed.Empty(), true
 	return span
 }
 
@@ -314,7 +315,7 @@ func (c *partitionCheck) examineGroup() (plan *recovery.Plan, owner string) {
 		err = g.checkBounds(c.WALDir, plan.Report.First, plan.Report.Last)
 	}
 	if err == nil && g != nil && g.snapshot != nil {
-		c.snapshot, err = partition.DecodeSnapshot(g.snapshot.GetData())
+		c.snapshot, err = committed.DecodeSnapshot(g.snapshot.GetData())
 	}
 	if err != nil {
 		c.report.add(findingOf(err, nil))

@@ -11,7 +11,7 @@ import (
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/compact"
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -116,7 +116,7 @@ func (c *runCheck) decode(piece recovery.Piece) (e entry.Entry, err error) {
 	}
 	r, err := c.run.Decode(record)
 	if err == nil {
-		e, err = partition.Stretched(r)
+		e, err = ondisk.Stretched(r)
 	}
 	if err == nil {
 		for _, err = range entry.Records(e) { // an error is the last step

@@ -91,7 +91,7 @@ func (l *Log) EndOfEpoch(n uint32, epoch int32) (uint64, error) {
 	if end, restored := catalog.RestoredEnd(l.command, n, epoch); restored {
 		return max(end, p.Committed().Start), nil
 	}
-	return partition.FirstOfTerm(p, func(term uint64) bool { return catalog.LeaderEpoch(l.command, term) > epoch })
+	return p.FirstOfTerm(func(term uint64) bool { return catalog.LeaderEpoch(l.command, term) > epoch })
 }
 
 // Set is the logs that callers can find. A [Reconciler] fills it. Its methods are safe for concurrent use.

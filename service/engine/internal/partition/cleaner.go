@@ -5,267 +5,181 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"sync"
 	"time"
 
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
-	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/service/reason"
-	"github.com/tidemark/tidemark/wal"
 )
-
-const (
-	// A pass rewrites all runs. So if there is little to do, the cleaner first waits: for
-	// minPatience, plus a second for each idleRate bytes in the runs.
-	minPatience = time.Minute
-	idleRate    = 64 << 10
-
-	// After a failed pass the cleaner waits for minPatience, plus retryFactor times the duration of that pass.
-	retryFactor = 10
-
-	century = 100 * 365 * 24 * time.Hour
-)
-
-// Compaction describes the compaction of a partition.
-type Compaction struct {
-	compact.Stats
-	Clean uint64 // compaction has covered the offsets below it
-	Dirty int64  // bytes in the segments with later offsets
-	Err   error  // of the last pass
-}
-
-func millis(ms uint64) time.Duration {
-	return time.Duration(min(ms, uint64(century.Milliseconds()))) * time.Millisecond
-}
 
 // A Cleaner compacts the partitions of a server, one at a time.
+//
+// A pass merges the runs with the oldest entries of the tail, and keeps the last record of each key. Those
+// entries are dirty before, and clean afterwards. A pass has three steps:
+//
+//  1. Under Maintenance, preparePass chooses the entries, and writes a checkpoint. No replay can read them
+//     afterwards, so the checkpoint must have their producers and their trims.
+//  2. Without that lock, package compact writes the new runs, and drops the entries from the write-ahead log.
+//     Appends and reads go on meanwhile.
+//  3. The partition's passHistory notes the outcome, which sets the time and the speed of the next pass.
+//
+// dueCoverage decides when a pass is worth the work.
 type Cleaner struct {
-	share   float64
-	maxKeys int
-	slot    chan struct{} // is full during a pass
+	share   float64       // the least compact.Pass.Share
+	maxKeys int           // compact.Pass.MaxKeys
+	running chan struct{} // is full during a pass
 }
 
+// NewCleaner returns a cleaner whose passes work for that share of the time. A maxKeys of 0 means the default.
 func NewCleaner(share float64, maxKeys int) *Cleaner {
-	return &Cleaner{share, cmp.Or(maxKeys, compact.DefaultMaxKeys), make(chan struct{}, 1)}
-}
-
-// cleaning is the work of a cleaner on one partition.
-type cleaning struct {
-	*Log
-	cleaner *Cleaner
+	return &Cleaner{share: share, maxKeys: cmp.Or(maxKeys, compact.DefaultMaxKeys), running: make(chan struct{}, 1)}
 }
 
 // Compact covers all entries that are old enough. If lost is not nil, it gives up damaged records,
 // and calls lost with their offsets.
-func (c *Cleaner) Compact(ctx context.Context, log *Log, lost func(first, end uint64)) error {
-	p := cleaning{log, c}
-	return p.compact(ctx, p.coverAll, lost)
+func (c *Cleaner) Compact(ctx context.Context, p *Log, lost func(first, end uint64)) error {
+	return c.compact(ctx, p, coverAll, lost)
 }
 
 // CompactIfDue runs a pass if that is worth the work.
-func (c *Cleaner) CompactIfDue(ctx context.Context, log *Log) {
-	p := cleaning{log, c}
-	p.mu.Lock()
-	closed, failed, retry := p.mu.closed, p.mu.cleanerErr != nil, p.mu.cleanerRetry
-	p.mu.Unlock()
-	if closed != nil || p.committer.Err() != nil || failed && time.Now().Before(retry) {
+func (c *Cleaner) CompactIfDue(ctx context.Context, p *Log) {
+	if p.refusal() != nil || p.committer.Err() != nil || p.passes.isBackingOff() {
 		return
 	}
-	if cover := p.due(); cover != nil {
-		p.compact(ctx, cover, nil) // it reports its error
+	if cover := dueCoverage(p); cover != nil {
+		c.compact(ctx, p, cover, nil) // it reports its error
 	}
-}
-
-func (p cleaning) patience() time.Duration {
-	return minPatience + time.Duration(p.Manifest().Bytes()/idleRate)*time.Second
-}
-
-// olderThan returns the end of the entries in the tail that are at least that old. It reports whether
-// these have records that compaction has not covered.
-func (p cleaning) olderThan(age time.Duration) (end wal.LSN, dirty bool, err error) {
-	bounds, last, err := p.view()
-	found, clean := hit{lsn: last + 1, base: bounds.HighWatermark}, max(p.Manifest().End, bounds.Start)
-	if err == nil && age > 0 && clean < bounds.HighWatermark {
-		newest := time.Now().Add(-age).UnixMilli()
-		found, err = p.search(func(h entry.Header) bool { return h.Time >= newest })
-	}
-	return found.lsn, found.base > clean, cmp.Or(err, found.damage)
-}
-
-// due returns the function that prepares a pass, or nil if a pass is not worth the work yet.
-func (p cleaning) due() (cover func() (wal.LSN, error)) {
-	config, m := p.config.Load(), p.Manifest()
-	lag, haste := millis(config.MinCompactionLagMs), min(p.patience(), millis(cmp.Or(config.GetSegmentMs(), math.MaxInt64)))
-	end, dirty, err := p.olderThan(lag)
-	if err != nil {
-		return p.coverAll // it reports the error
-	}
-	if dirty {
-		// A busy log ends its segments by itself.
-		ratio := *cmp.Or(config.MinDirtyRatio, new(0.5))
-		enough := func(size int64) bool { return float64(size) >= ratio*float64(size+m.Bytes()) }
-		if before, size := p.sealedBelow(end); size > 0 && enough(size) {
-			return func() (wal.LSN, error) { return before, nil }
-		}
-		wait := millis(*cmp.Or(config.MaxCompactionLagMs, new(uint64(math.MaxInt64))))
-		if config.MinDirtyRatio == nil {
-			wait = min(wait, lag+p.patience())
-		}
-		if (config.MinDirtyRatio != nil || config.GetSegmentMs() > 0) && enough(p.Stats().Bytes-m.Bytes()) {
-			wait = min(wait, lag+haste)
-		}
-		if _, waiting, _ := p.olderThan(wait); waiting {
-			return p.coverAll
-		}
-	}
-	if at, ok := m.Expiry(millis(config.DeleteRetentionMs)); ok && time.Since(at) >= haste {
-		return p.coverAll
-	}
-	return nil
-}
-
-// sealedBelow returns the end and the size of the dirty segments that lie wholly below LSN end.
-func (p cleaning) sealedBelow(end wal.LSN) (before wal.LSN, size int64) {
-	segments, tail := p.WAL.Segments(), p.Manifest().Tail
-	for i := 1; i < len(segments) && segments[i].First < end; i++ {
-		if segments[i].First > tail {
-			before, size = segments[i].First, size+segments[i-1].Size
-		}
-	}
-	return before, size
-}
-
-// coverAll returns the LSN below which all entries are old enough for compaction. It ends their
-// segment, so that its space comes back.
-func (p cleaning) coverAll() (before wal.LSN, err error) {
-	lag := millis(p.config.Load().MinCompactionLagMs)
-	before, dirty, err := p.olderThan(lag)
-	if err != nil || !dirty {
-		return 1, err
-	}
-	if segments := p.WAL.Segments(); len(segments) > 0 && segments[len(segments)-1].First < before {
-		if err := p.WAL.Rotate(); err != nil {
-			return 0, err
-		}
-		p.committer.Settle() // the segment may have taken more entries
-		if before, _, err = p.olderThan(lag); err != nil {
-			return 0, err
-		}
-	}
-	if bounds, last, _ := p.view(); last < before && p.committer.KeepsLastEntry() {
-		err = p.AppendTrim(context.Background(), bounds.Start)
-	}
-	return before, err
 }
 
 // compact runs one pass over the entries below the LSN that cover returns. lost is Pass.Lost.
-func (p cleaning) compact(ctx context.Context, cover func() (wal.LSN, error), lost func(first, end uint64)) error {
+func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func(first, end uint64)) error {
 	select {
-	case p.cleaner.slot <- struct{}{}:
-		defer func() { <-p.cleaner.slot }()
+	case c.running <- struct{}{}:
+		defer func() { <-c.running }()
 	case <-ctx.Done():
 		return storage.Translate(p.Name, ctx.Err())
 	}
 	began := time.Now()
-	pass, err := p.preparePass(cover)
-	if pass.Lost = lost; err == nil {
-		err = p.runPass(ctx, pass)
+	pass, err := c.preparePass(p, cover)
+	if err == nil {
+		pass.Lost = lost
+		err = c.runPass(ctx, p, pass)
 	}
 	if errors.Is(err, compact.ErrStaged) { // the leader's runs replace these
 		return nil
 	}
 	err = p.committer.Advise(p.Explain(err))
-	if _, _, closed := p.view(); closed != nil || ctx.Err() != nil || reason.Of(err) == reason.Invalid {
-		return err
+	if p.refusal() != nil || ctx.Err() != nil || reason.Of(err) == reason.Invalid {
+		return err // the pass was called off, which is no failure
 	}
 	if err != nil {
 		p.Logger.Warn("compaction failed and has lost no record; trying again later", "error", err)
 		err = fmt.Errorf("compaction has stopped: %w", err)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.mu.cleanerErr, p.mu.cleanerRetry = err, time.Now().Add(minPatience+retryFactor*time.Since(began))
+	p.passes.noteOutcome(err, time.Since(began))
 	return err
 }
 
-// runPass runs a pass. If the appends were faster than the pass, the next pass gets twice the share of the time.
-func (p cleaning) runPass(ctx context.Context, pass compact.Pass) error {
-	p.mu.Lock()
-	end := p.mu.committed.Next
-	pass.Share = max(p.mu.share, p.cleaner.share)
-	p.mu.Unlock()
-	clean := max(p.Manifest().End, pass.Start)
-
-	if err := p.runs.Load().Compact(ctx, pass); err != nil {
-		return err
-	}
-	covered := max(p.Manifest().End, clean) - clean
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.mu.share = pass.Share / 2; covered > 0 && p.mu.committed.Next-end > covered {
-		p.mu.share = min(1, 2*pass.Share)
-	}
-	return nil
-}
-
-func (p cleaning) preparePass(cover func() (wal.LSN, error)) (pass compact.Pass, err error) {
+func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err error) {
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
-	if _, _, closed := p.view(); closed != nil {
+	if closed := p.refusal(); closed != nil {
 		return pass, closed
 	}
-	if err := p.checkCompact(); err != nil {
+	if err := checkSetToCompact(p); err != nil {
 		return pass, err
 	}
 	if err := p.BeginRuns(); err != nil {
 		return pass, err
 	}
-	before, err := cover()
+	before, err := cover(p)
 	if err != nil {
 		return pass, err
 	}
 	// The pass drops trim entries and the batches of producers. Start and the checkpoint replace them.
 	bounds, _, _ := p.view()
-	config := p.config.Load()
-	return compact.Pass{
-		Before: before, Start: bounds.Start, KeepTombstones: millis(config.DeleteRetentionMs),
-		MaxKeys: p.cleaner.maxKeys, RunSize: int64(config.SegmentBytes), Room: p.allowWrite,
-	}, p.checkpoint()
+	config := p.Config()
+	pass = compact.Pass{
+		Before:         before,
+		Start:          bounds.Start,
+		KeepTombstones: millis(config.DeleteRetentionMs),
+		MaxKeys:        c.maxKeys,
+		RunSize:        int64(config.SegmentBytes),
+		Room: func(size int64) error {
+			return cmp.Or(checkSetToCompact(p), p.env.Dir.Space.RoomToCompact(p.Name, size))
+		},
+	}
+	return pass, p.checkpoint()
 }
 
-// allowWrite returns an error unless the pass may go on, and write size more bytes.
-func (p cleaning) allowWrite(size int64) error {
-	return cmp.Or(p.checkCompact(), p.dir.Space.RoomToCompact(p.Name, size))
+// runPass runs a pass. If the appends were faster than the pass, the next pass gets twice the share of the time.
+// Otherwise it gets half, down to the share of the cleaner.
+func (c *Cleaner) runPass(ctx context.Context, p *Log, pass compact.Pass) error {
+	endBefore := p.Committed().Next
+	pass.Share = max(p.passes.nextShare(), c.share)
+	cleanBefore := max(p.Manifest().End, pass.Start)
+
+	if err := p.Runs().Compact(ctx, pass); err != nil {
+		return err
+	}
+	covered := max(p.Manifest().End, cleanBefore) - cleanBefore
+	appended := p.Committed().Next - endBefore
+	if covered > 0 && appended > covered {
+		p.passes.setNextShare(min(1, 2*pass.Share))
+	} else {
+		p.passes.setNextShare(pass.Share / 2)
+	}
+	return nil
 }
 
-func (p cleaning) checkCompact() error {
-	if !p.config.Load().Compact {
+func checkSetToCompact(p *Log) error {
+	if !p.Config().Compact {
 		return reason.New(reason.Invalid, "%s is not set to compact", p.Name)
 	}
 	return nil
 }
 
-// compaction returns nil if the partition has no runs, and is not set to compact.
-func (p *Log) compaction(b Bounds, tailBytes int64) *Compaction {
-	c := &Compaction{Clean: max(p.Manifest().End, b.Start), Err: p.CompactionErr()}
-	if runs := p.runs.Load(); runs != nil {
-		c.Stats = runs.Stats()
-	} else if !p.config.Load().Compact {
-		return nil
+// After a failed pass the cleaner waits for minPatience, plus retryFactor times the duration of that pass.
+const retryFactor = 10
+
+// A passHistory has the effects of a partition's last pass on its next one.
+type passHistory struct {
+	mu struct {
+		sync.Mutex
+		share   float64   // for the next pass, if that is above the share of the cleaner
+		err     error     // of the last pass
+		retryAt time.Time // after an error, no pass is due before it
 	}
-	if c.Clean < b.HighWatermark {
-		c.Dirty = tailBytes
-	}
-	return c
 }
 
-// CompactionErr returns the error of the last compaction.
-func (p *Log) CompactionErr() error {
-	if !p.config.Load().Compact {
-		return nil
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.cleanerErr
+func (h *passHistory) noteOutcome(err error, took time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.err = err
+	h.mu.retryAt = time.Now().Add(minPatience + retryFactor*took)
+}
+
+func (h *passHistory) lastErr() error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.err
+}
+
+func (h *passHistory) isBackingOff() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.err != nil && time.Now().Before(h.mu.retryAt)
+}
+
+func (h *passHistory) nextShare() float64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mu.share
+}
+
+func (h *passHistory) setNextShare(share float64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.mu.share = share
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -22,7 +24,7 @@ var ctx = context.Background()
 // manual is a committer that writes at once, and commits when the test says so.
 type manual struct {
 	*Log
-	Direct
+	ondisk.Direct
 	sync.Mutex
 	t       *testing.T
 	onWrite func()
@@ -54,10 +56,11 @@ func openOn(t *testing.T, disk *waltest.Disk) *manual {
 	c := &pb.LogCommand{LogId: 1, Log: "a", Config: &pb.LogConfig{Compact: true}}
 	m := &manual{t: t, onWrite: func() {}}
 	m.Log = New(Env{Dir: dir, CheckEpoch: func(entry.Producer) error { return nil }, Admit: dir.Space.Take}, dir.Locate(c, 0), c.Config, m)
-	m.Of = &m.Files
+	m.Of = m.Files
 	saved, err := m.LoadCheckpoint()
 	require.NoError(t, err)
-	if m.WAL, err = dir.OpenPartition(m.Location, c.Config, saved.LSN); err != nil {
+	m.WAL, err = dir.OpenPartition(m.Location, c.Config, saved.LSN)
+	if err != nil {
 		m.WAL, err = dir.CreatePartition(m.Location, c.Config)
 		require.NoError(t, err)
 		err = m.SetOwner(m.Owner)
@@ -87,11 +90,11 @@ func (m *manual) fill(n int) {
 	}
 }
 
-func (m *manual) has(start, committed, next uint64) {
+func (m *manual) has(start, highWatermark, next uint64) {
 	m.t.Helper()
 	b, err := m.Bounds()
 	require.NoError(m.t, err)
-	require.Equal(m.t, []uint64{start, committed, next}, []uint64{b.Start, b.HighWatermark, b.Next})
+	require.Equal(m.t, []uint64{start, highWatermark, next}, []uint64{b.Start, b.HighWatermark, b.Next})
 }
 
 func sequence(n uint32) Conditions { return Conditions{Producer: entry.Producer{ID: 7, Sequence: n}} }
@@ -149,9 +152,9 @@ func TestOnlyAnEntryOfItsOwnTermCommitsAProposal(t *testing.T) {
 }
 
 func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
-	for name, forge := range map[string]func(State, string) []byte{
-		"log":  func(s State, _ string) []byte { return encodeCheckpoint(s, "another") },
-		"copy": func(s State, owner string) []byte { s.Next++; return encodeCheckpoint(s, owner) },
+	for name, forge := range map[string]func(committed.State, string) []byte{
+		"log":  func(s committed.State, _ string) []byte { return committed.EncodeCheckpoint(s, "another") },
+		"copy": func(s committed.State, owner string) []byte { s.Next++; return committed.EncodeCheckpoint(s, owner) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := waltest.New(512)
@@ -160,7 +163,7 @@ func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
 			require.NoError(t, m.WAL.Close())
 			other := m.Committed()
 			other.Start = 4
-			require.NoError(t, m.dir.Replace(m.CheckpointFile(), forge(other, m.Owner)))
+			require.NoError(t, m.env.Dir.Replace(m.CheckpointFile(), forge(other, m.Owner)))
 			openOn(t, disk).has(0, 6, 6)
 		})
 	}
@@ -169,12 +172,11 @@ func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
 func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {
 	m, cleaner := openOn(t, waltest.New(512)), NewCleaner(0.125, 0)
 	m.fill(2)
-	p := cleaning{m.Log, cleaner}
-	pass, err := p.preparePass(p.coverAll)
+	pass, err := cleaner.preparePass(m.Log, coverAll)
 	require.NoError(t, err)
 	pass.Room = func(int64) error { m.fill(3); return nil }
-	require.NoError(t, p.runPass(ctx, pass))
-	require.Equal(t, 0.25, p.mu.share)
+	require.NoError(t, cleaner.runPass(ctx, m.Log, pass))
+	require.Equal(t, 0.25, m.passes.nextShare())
 	require.NoError(t, cleaner.Compact(ctx, m.Log, nil))
-	require.Equal(t, 0.125, p.mu.share)
+	require.Equal(t, 0.125, m.passes.nextShare())
 }

@@ -1,15 +1,11 @@
-// Package partition is one partition, whichever way it commits. It admits appends, gives them their
-// offsets, recognizes repeated ones, reads, applies retention, and decides when to compact. Its runs
-// are the files with the compacted records. Packages single and replica each supply a [Committer].
 package partition
 
 import (
 	"context"
 	"iter"
 
+	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/entry"
-	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -143,6 +139,14 @@ type Stats struct {
 	Compaction *Compaction // nil if it has no runs, and is not set to compact
 }
 
+// Compaction describes the compaction of a partition.
+type Compaction struct {
+	compact.Stats
+	Clean uint64 // compaction has covered the offsets below it
+	Dirty int64  // bytes in the segments with later offsets
+	Err   error  // of the last pass
+}
+
 // Managed is what the engine itself needs of a Partition.
 type Managed interface {
 	Partition
@@ -150,50 +154,4 @@ type Managed interface {
 	Maintain(context.Context) error // retention, checkpoints, and the removal of trimmed files
 	Err() error                     // why it takes no appends, if another Open may help
 	Close(cause error) error        // later calls return cause
-}
-
-// Broken is a partition that could not be opened.
-type Broken struct {
-	Cause error
-	Lead  Leader
-}
-
-func (b Broken) Append(entry.Batch, Conditions) (Ticket, error)  { return nil, b.Cause }
-func (b Broken) Bounds() (Bounds, error)                         { return Bounds{}, b.Cause }
-func (b Broken) ReadBarrier(context.Context) error               { return b.Cause }
-func (b Broken) Leader() Leader                                  { return b.Lead }
-func (b Broken) Cursor(uint64) (Cursor, error)                   { return nil, b.Cause }
-func (b Broken) FindTime(context.Context, int64) (uint64, error) { return 0, b.Cause }
-func (b Broken) Changed() <-chan struct{}                        { return nil }
-func (b Broken) Trim(context.Context, uint64) (uint64, error)    { return 0, b.Cause }
-func (b Broken) Stats() Stats                                    { return Stats{Err: b.Cause, Leader: b.Lead} }
-func (b Broken) Opened() (*Log, error)                           { return nil, b.Cause }
-func (b Broken) Maintain(context.Context) error                  { return nil }
-func (b Broken) Close(error) error                               { return nil }
-
-func (b Broken) Err() error {
-	if r := reason.Of(b.Cause); r == reason.Corrupt || r == reason.Unsupported {
-		return nil
-	}
-	return b.Cause
-}
-
-// Leader says who leads a partition or the meta log, as far as this server knows.
-type Leader struct {
-	Peer  *pb.Peer // nil if there is no leader. Do not change it
-	Epoch uint64
-	Here  bool // this server leads, and takes appends
-}
-
-// Err returns nil if this server leads. Otherwise the reason is NotLeader, and the error names the
-// leader if there is one.
-func (l Leader) Err(where string) error {
-	if l.Here {
-		return nil
-	} else if l.Peer == nil {
-		return reason.New(reason.NotLeader, "%s has no leader now", where)
-	}
-	err := reason.New(reason.NotLeader, "%s is led by %s at %s", where, l.Peer.Name, l.Peer.ClientAddress)
-	err.Info.LeaderId, err.Info.LeaderAddress = l.Peer.Name, l.Peer.ClientAddress
-	return err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -22,15 +23,7 @@ type Restored struct {
 	Copied *pb.BackupPosition // nil: the partition is newer than the point
 	Point  time.Time
 
-	files Files
-}
-
-// SizeLimit returns the bytes that retention keeps in a partition, or 0 if it keeps all.
-func SizeLimit(c *pb.LogConfig) int64 {
-	if !c.GetDelete() {
-		return 0
-	}
-	return int64(c.RetentionBytes)
+	files *ondisk.Files
 }
 
 // Fit compacts the partition if it has a limit on its size. It reports whether retention by size will still drop records.
@@ -39,8 +32,7 @@ func (p *Restored) Fit(ctx context.Context, dir *storage.Dir, at storage.Locatio
 	if limit == 0 {
 		return false, nil
 	}
-	p.files.WAL = log
-	p.files.init(dir, at, Direct{&p.files})
+	p.files = ondisk.NewDirect(dir, at, log)
 	defer p.files.CloseRuns()
 
 	lag := millis(p.Config.MinCompactionLagMs)
@@ -62,7 +54,7 @@ func (p *Restored) Fit(ctx context.Context, dir *storage.Dir, at storage.Locatio
 	if err != nil {
 		return false, storage.Translate(at.Name, err)
 	}
-	start, err := p.files.startForSize(limit, log.LastLSN())
+	start, err := p.files.StartForSize(limit, log.LastLSN())
 	return start > p.Copied.GetStart(), err
 }
 

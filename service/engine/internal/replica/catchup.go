@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/compact"
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -53,7 +53,7 @@ func (p *Replica) Accept(o raft.Offer) bool {
 }
 
 func (p *Replica) install(o raft.Offer) error {
-	s, err := partition.DecodeSnapshot(o.State)
+	s, err := committed.DecodeSnapshot(o.State)
 	if err != nil {
 		return err
 	}
@@ -81,7 +81,7 @@ func (p *Replica) install(o raft.Offer) error {
 
 // installOrOpenRuns installs a snapshot if neither it nor this member has runs. Otherwise it
 // returns the runs of this member. It holds Maintenance, so that no first compaction begins on the old log.
-func (p *Replica) installOrOpenRuns(o raft.Offer, s partition.State) (*compact.Log, error) {
+func (p *Replica) installOrOpenRuns(o raft.Offer, s committed.State) (*compact.Log, error) {
 	p.Maintenance.Lock()
 	defer p.Maintenance.Unlock()
 	_, err := p.Log.Bounds()
@@ -99,7 +99,7 @@ func (p *Replica) installOrOpenRuns(o raft.Offer, s partition.State) (*compact.L
 }
 
 // stage copies the runs that belong to snapshot s from another member.
-func (p *Replica) stage(runs *compact.Log, from uint64, s partition.State) error {
+func (p *Replica) stage(runs *compact.Log, from uint64, s committed.State) error {
 	h := p.host
 	votes := slices.Contains(p.Group.Voters(), p.Group.Self)
 	turns := h.copyingLearners

@@ -9,6 +9,8 @@ import (
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -57,19 +59,19 @@ func (h *Host) locate(s catalog.Slot, id uint64) storage.Location {
 }
 
 // load builds the committed state from the checkpoint or the snapshot, and the entries after it.
-func (p *Replica) load(s partition.State) error {
+func (p *Replica) load(s committed.State) error {
 	snapshot, err := p.Group.Storage().Snapshot()
 	if err != nil {
 		return err
 	}
 	if index := snapshot.GetMetadata().GetIndex(); index > uint64(s.LSN) {
-		if s, err = partition.DecodeSnapshot(snapshot.GetData()); err != nil {
+		if s, err = committed.DecodeSnapshot(snapshot.GetData()); err != nil {
 			return err
 		}
 	} else if index < uint64(s.LSN) {
 		if h, err := p.Header(s.LSN, new([]byte)); err != nil {
 			return err
-		} else if partition.After(s.LSN, h) != s.Position {
+		} else if committed.After(s.LSN, h) != s.Position {
 			return reason.New(reason.Corrupt, "%s: the checkpoint is of another copy of the log", p.Name)
 		}
 	}
@@ -88,8 +90,8 @@ func (p *Replica) load(s partition.State) error {
 }
 
 // adopt takes over the write-ahead log of a single server, in place.
-func (p *Replica) adopt(log *wal.Log, saved partition.State) (a etcdraft.Adoption, err error) {
-	snapshot, err := partition.Adopt(p.host.Dir, p.Location, log, saved)
+func (p *Replica) adopt(log *wal.Log, saved committed.State) (a etcdraft.Adoption, err error) {
+	snapshot, err := ondisk.Adopt(p.host.Dir, p.Location, log, saved)
 	if a.AppState = adoptedState(log); snapshot != nil {
 		a.Snapshot = adoptedSnapshot(log.FirstLSN()-1, snapshot)
 	}
@@ -221,7 +223,7 @@ func (p *Replica) mayCutAt(index uint64) bool {
 	} else if snapshot.GetMetadata().GetIndex() == 0 {
 		return true
 	}
-	s, err := partition.DecodeSnapshot(snapshot.GetData())
+	s, err := committed.DecodeSnapshot(snapshot.GetData())
 	return err == nil && uint64(s.Covered) <= index
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/entry"
@@ -214,13 +215,13 @@ func (p *Replica) Trim(ctx context.Context, before uint64) (uint64, error) {
 
 // Locate implements raft.Machine.
 func (p *Replica) Locate(snapshot []byte) (entry.Header, error) {
-	s, err := partition.DecodeSnapshot(snapshot)
+	s, err := committed.DecodeSnapshot(snapshot)
 	return s.Header(), err
 }
 
 // Restore implements raft.Machine.
 func (p *Replica) Restore(_ uint64, snapshot []byte) error {
-	s, err := partition.DecodeSnapshot(snapshot)
+	s, err := committed.DecodeSnapshot(snapshot)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -198,7 +199,7 @@ func (t *target) finish(now int64) error {
 		Lsn: uint64(lsn), Term: partition.LocalTerm, StartOffset: trim.Start(), NextOffset: t.next,
 		TimeMs: t.time, MaxTimeMs: t.maxTime, Producers: t.producers.Encode(),
 	}
-	return storage.Translate(t.Name, t.dir.Replace(t.CheckpointFile(), partition.CheckpointFile(c, t.Owner)))
+	return storage.Translate(t.Name, t.dir.Replace(t.CheckpointFile(), committed.CheckpointFile(c, t.Owner)))
 }
 
 // fit brings a finished partition back to the size that it had on the old server.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -20,7 +21,7 @@ const keptBuffer = 256 << 10 // bytes; an idle partition keeps no larger buffer
 // on a single goroutine.
 type local struct {
 	*partition.Log
-	partition.Direct
+	ondisk.Direct
 	leader  partition.Leader
 	backlog *backlog
 	watched bool // under backlog.mu: settle will look at it
@@ -33,7 +34,7 @@ type local struct {
 func (s *Server) newLocal(c *pb.LogCommand, n int) *local {
 	p := &local{leader: s.Coordinator(), backlog: &s.backlog}
 	p.Log = partition.New(s.set.Env(s.dir.Space.Take), s.dir.Locate(c, n), c.Config, p)
-	p.Of = &p.Files
+	p.Of = p.Files
 	p.SetLeader(partition.Leadership{Term: partition.LocalTerm, Here: true})
 	return p
 }
