@@ -5,6 +5,10 @@ import (
 	"io"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/member"
@@ -20,18 +24,18 @@ import (
 
 // The limits.
 const (
-	DefaultPartitionLimit = catalog.DefaultPartitionLimit // see Options.PartitionLimit
-	MaxPartitionLimit     = catalog.MaxPartitionLimit     // the highest value of Options.PartitionLimit
-	MaxPartitions         = catalog.OldPartitionLimit     // the limit of a cluster while a member has a version without Options.PartitionLimit
+	DefaultPartitionLimit = logs.DefaultPartitionLimit // see Options.PartitionLimit
+	MaxPartitionLimit     = logs.MaxPartitionLimit     // the highest value of Options.PartitionLimit
+	MaxPartitions         = logs.OldPartitionLimit     // the limit of a cluster while a member has a version without Options.PartitionLimit
 
-	MemberLimit       = catalog.MaxMembers        // voters and learners of a cluster together
-	MaxMembers        = catalog.OldMaxMembers     // the same while a member has a version without [Placement]
-	MaxReplicas       = catalog.MaxReplicas       // the highest replication factor
-	MaxGroupName      = catalog.MaxGroupName      // bytes in the name of a consumer group
-	MaxOffsetMetadata = catalog.MaxOffsetMetadata // bytes in the metadata of a committed offset
-	DefaultMaxRecord  = logset.DefaultMaxRecord   // bytes in the key, the value and the headers of a record
-	DefaultMaxBatch   = logset.DefaultMaxBatch    // bytes of a Kafka batch whose records may be larger than that
-	DefaultMaxAhead   = logset.DefaultMaxAhead    // how far a timestamp may be in the future
+	MemberLimit       = rosters.MaxMembers          // voters and learners of a cluster together
+	MaxMembers        = rosters.OldMaxMembers       // the same while a member has a version without [Placement]
+	MaxReplicas       = logs.MaxReplicas            // the highest replication factor
+	MaxGroupName      = consumers.MaxName           // bytes in the name of a consumer group
+	MaxOffsetMetadata = consumers.MaxOffsetMetadata // bytes in the metadata of a committed offset
+	DefaultMaxRecord  = logset.DefaultMaxRecord     // bytes in the key, the value and the headers of a record
+	DefaultMaxBatch   = logset.DefaultMaxBatch      // bytes of a Kafka batch whose records may be larger than that
+	DefaultMaxAhead   = logset.DefaultMaxAhead      // how far a timestamp may be in the future
 )
 
 // The methods and fields of these types are documented where they are declared.
@@ -47,12 +51,12 @@ type (
 	Compaction = partition.Compaction // describes its compaction
 	Leader     = partition.Leader     // says who leads a partition or the meta log
 
-	Replicas   = catalog.Replicas  // names the members of a partition
+	Replicas   = logs.Replicas     // names the members of a partition
 	Assignment = member.Assignment // asks for the members of a partition
 
-	Identity     = storage.Identity     // the content of server.json
-	ProducerName = catalog.ProducerName // describes the name of a producer
-	Usage        = catalog.Usage        // the room that partitions, consumer groups and names of producers take
+	Identity     = storage.Identity // the content of server.json
+	ProducerName = producers.Name   // describes the name of a producer
+	Usage        = catalog.Usage    // the room that partitions, consumer groups and names of producers take
 
 	Network = peers.Network // connects the members; at the other end, it calls [Engine.Receive] and [Engine.Answer]
 	Packet  = peers.Packet  // what one member sends to another in one step
@@ -87,16 +91,16 @@ var (
 )
 
 // CheckName returns an error with the reason Invalid unless a log may have that name.
-func CheckName(name string) error { return catalog.CheckName(name) }
+func CheckName(name string) error { return logs.CheckName(name) }
 
 // CheckConfig returns the error with which CreateLog and UpdateLog refuse the settings in c.
-func CheckConfig(c *pb.LogConfig) error { return catalog.CheckConfig(c) }
+func CheckConfig(c *pb.LogConfig) error { return logs.CheckConfig(c) }
 
 // CheckGroupName returns an error with the reason Invalid unless a group may have that name.
-func CheckGroupName(name string) error { return catalog.CheckGroupName(name) }
+func CheckGroupName(name string) error { return consumers.CheckName(name) }
 
 // CheckMemberName returns an error with the reason Invalid unless a member may have that name.
-func CheckMemberName(name string) error { return catalog.CheckMemberName(name) }
+func CheckMemberName(name string) error { return rosters.CheckName(name) }
 
 // Verify reads and checks a whole data directory. It returns a report on the meta log, and then one
 // on each partition that the server has. It calls progress with the bytes that it has checked, and with their total.

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -19,11 +21,11 @@ import (
 
 // Groups returns the durable state of all consumer groups, sorted by name. The caller must not
 // change the states. Groups never waits for a sync.
-func (e *Engine) Groups() []*pb.GroupState { return e.meta.Groups() }
+func (e *Engine) Groups() []*pb.GroupState { return e.meta.Groups().Sorted() }
 
 // Group is like [Engine.Groups], but returns one group, or nil if it does not exist. A group exists
 // while it has offsets or members.
-func (e *Engine) Group(name string) *pb.GroupState { return e.meta.Group(name) }
+func (e *Engine) Group(name string) *pb.GroupState { return e.meta.Groups().Find(name) }
 
 // GroupBarrier is [Engine.Barrier] for the groups alone. It does not wait for the files of new or deleted logs.
 func GroupBarrier(ctx context.Context, e *Engine) error {
@@ -50,29 +52,29 @@ func (e *Engine) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 // DeleteOffsets drops the offsets that the group has for these logs and partitions, and returns once
 // that is durable. It is no error if the group has none.
 func (e *Engine) DeleteOffsets(group string, offsets []*pb.GroupOffset) error {
-	return e.changeGroup(e.meta.DeleteOffsets(group, offsets))
+	return e.changeGroup(consumers.DeleteOffsets(e.meta.Find, group, offsets))
 }
 
 // SetMembership stores a copy of the last stable generation of a group, and returns once that is
 // durable. The reasons of an error include TooLarge, as for [Engine.CommitOffsets], and Invalid if a
 // string of m is not UTF-8.
 func (e *Engine) SetMembership(group string, m *pb.Membership) error {
-	return e.changeGroup(catalog.SetMembership(group, m))
+	return e.changeGroup(consumers.SetMembership(group, m))
 }
 
 // DeleteGroup drops the offsets and the members of a group, and returns once that is durable. The
 // reasons of an error include NoSuchGroup.
 func (e *Engine) DeleteGroup(name string) error {
-	return e.changeGroup(catalog.DeleteGroup(name, nil))
+	return e.changeGroup(consumers.DeleteGroup(name, nil))
 }
 
 // DeleteIdleGroup is like [Engine.DeleteGroup], but fails with GroupInUse if the group has members,
 // or was used within that time. No commit comes between that check and the deletion.
 func (e *Engine) DeleteIdleGroup(name string, idle time.Duration) error {
-	return e.changeGroup(catalog.DeleteGroup(name, &idle))
+	return e.changeGroup(consumers.DeleteGroup(name, &idle))
 }
 
-func (e *Engine) changeGroup(c *catalog.GroupChange) error {
+func (e *Engine) changeGroup(c *consumers.Change) error {
 	return e.queue.Commit(c, e.Coordinator().Epoch)
 }
 
@@ -123,8 +125,8 @@ func (t *tidying) tidy(e *Engine) error {
 func expireGroups(e *Engine, idle time.Duration) error {
 	var deletions errgroup.Group
 	room := expiredAtOnce
-	for _, g := range e.meta.Groups() {
-		if room == 0 || !catalog.IsIdle(g, idle) {
+	for _, g := range e.meta.Groups().Sorted() {
+		if room == 0 || !consumers.IsIdle(g, idle) {
 			continue
 		}
 		room--
@@ -157,11 +159,12 @@ func expireGroups(e *Engine, idle time.Duration) error {
 func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 	if name == "" {
 		return entry.Producer{ID: catalog.RandomID()}, nil
-	} else if len(name) > catalog.MaxProducerName {
-		return entry.Producer{}, reason.New(reason.Invalid, "the producer's name has %d bytes, and the limit is %d", len(name), catalog.MaxProducerName)
+	} else if len(name) > producers.MaxName {
+		return entry.Producer{}, reason.New(reason.Invalid, "the producer's name has %d bytes, and the limit is %d",
+			len(name), producers.MaxName)
 	}
 	c, err := e.mode.Decide(catalog.NextEpoch(name))
-	for err == catalog.ErrNoRoomForName {
+	for err == producers.ErrNoRoom {
 		if err = e.makeRoomForName(name); err == nil {
 			c, err = e.mode.Decide(catalog.NextEpoch(name))
 		}
@@ -174,14 +177,15 @@ func (e *Engine) InitProducer(name string) (entry.Producer, error) {
 
 // makeRoomForName frees the least recently used names, unless another caller has made room.
 func (e *Engine) makeRoomForName(name string) error {
-	names, err := catalog.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), name, dedup.Life)
+	names, err := producers.LeastUsed(e.meta.ProducerNames(e.logs.NoteAppends), name, dedup.Life)
 	if len(names) == 0 {
 		return err
 	}
 	var freed []ProducerName
 	_, err = e.mode.Decide(catalog.FreeNames(names, &freed))
 	if reason.Of(err) == reason.Unsupported {
-		return reason.New(reason.TooLarge, "the server has %d named producers, which is its limit; %s", catalog.MaxNamedProducers, reason.InfoOf(err).Message)
+		return reason.New(reason.TooLarge, "the server has %d named producers, which is its limit; %s",
+			producers.MaxNames, reason.InfoOf(err).Message)
 	} else if err == nil && len(freed) > 0 {
 		e.options.Logger.Warn("at the limit of producer names: the least recently used ones are freed, and their producers are fenced",
 			"names", len(freed), "last_used", freed[len(freed)-1].Used)

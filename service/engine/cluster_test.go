@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -291,7 +292,7 @@ func TestMemberPastTheLimitIsRefused(t *testing.T) {
 			for id := uint64(2); id <= MemberLimit; id++ {
 				r.Members = append(r.Members, &pb.Peer{Id: id, Name: fmt.Sprint("x", id), Role: pb.Peer_LEARNER})
 			}
-			return catalog.SetRoster(r), catalog.CheckRoster(r)
+			return rosters.NextVersion(r), rosters.Check(r)
 		})
 		require.NoError(t, err)
 		err = a.AddMember(ctx, &pb.AddMemberRequest{Id: extra.name, PeerAddress: extra.name})

@@ -101,7 +101,7 @@ type Engine struct {
 	dir     *storage.Dir
 	meta    *catalog.State
 	logs    *logset.Set
-	queue   catalog.Queue
+	queue   *catalog.Queue
 	stop    context.CancelFunc
 	working sync.WaitGroup
 	tidying tidying
@@ -190,7 +190,7 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 	if err := keys.Remember(); err != nil {
 		options.Logger.Warn("the next start checks the keys again", "error", err)
 	}
-	e.queue.State, e.queue.Log = e.meta, e.mode
+	e.queue = catalog.NewQueue(e.meta, e.mode)
 	if !stepped {
 		maintain := func(ctx context.Context) {
 			if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {

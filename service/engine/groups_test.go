@@ -15,7 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/internal/scale"
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -80,12 +81,12 @@ func (r *rig) committing(group, offsets string) func() error {
 func (r *rig) together(changes ...func() error) []error {
 	var running sync.WaitGroup
 	errs := make([]error, len(changes))
-	r.queue.Log.Lock()
+	r.mode.Lock()
 	for i, change := range changes {
 		running.Go(func() { errs[i] = change() })
 		synctest.Wait()
 	}
-	r.queue.Log.Unlock()
+	r.mode.Unlock()
 	running.Wait()
 	return errs
 }
@@ -202,7 +203,7 @@ func TestLaterLogOfTheSameNameHasNoOffsets(t *testing.T) {
 	r.commit("g", "a/0=1 b/0=2")
 	r.commit("h", "a/0=3")
 
-	late, err := r.meta.CommitOffsets("late", positions("a/0=4"))
+	late, err := consumers.CommitOffsets(r.meta.Find, "late", positions("a/0=4"))
 	require.NoError(t, err)
 	require.NoError(t, r.DeleteLog("a"))
 	_, err = r.CreateLog("a", nil)
@@ -222,8 +223,9 @@ func TestSnapshotFitsAtAllLimits(t *testing.T) {
 	r := onFiles(t, nil)
 	r.commit("g", "a/0=1")
 	full, lsn := r.meta.Snapshot()
-	for i := range catalog.MaxNamedProducers {
-		full.Producers = append(full.Producers, &pb.NamedProducer{Name: fmt.Sprintf("%0*d", catalog.MaxProducerName, i), Id: 1<<63 - 1, Epoch: 1<<32 - 1})
+	for i := range producers.MaxNames {
+		name := fmt.Sprintf("%0*d", producers.MaxName, i)
+		full.Producers = append(full.Producers, &pb.NamedProducer{Name: name, Id: 1<<63 - 1, Epoch: 1<<32 - 1})
 	}
 	full.FreedIds = make([]uint64, 50_000)
 	data, err := proto.Marshal(full)

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -112,13 +112,13 @@ func TestANewNameReplacesUnusedOnesAndFencesThem(t *testing.T) {
 		r.put(batchAt(0, 1), by(busy.ID, 0, 0))
 		time.Sleep(time.Second)
 		var last entry.Producer
-		for i := range catalog.MaxNamedProducers - 2 {
+		for i := range producers.MaxNames - 2 {
 			last = r.named(fmt.Sprint("job-", i))
 		}
 		require.Len(t, r.Usage().Warnings(), 1)
 
 		r.named("one more")
-		require.Equal(t, catalog.MaxNamedProducers-100+1, r.Usage().ProducerNames)
+		require.Equal(t, producers.MaxNames-100+1, r.Usage().ProducerNames)
 		r.put(batchAt(1, 1), by(busy.ID, 0, 1))
 		r.put(batchAt(2, 1), by(last.ID, 0, 0))
 		r.refuses(reason.Fenced, batchAt(3, 1), by(unused.ID, 0, 0))
@@ -129,7 +129,7 @@ func TestANewNameReplacesUnusedOnesAndFencesThem(t *testing.T) {
 func TestNamesThatAppendStayForSevenDays(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := inMemory(t, nil)
-		for i := range catalog.MaxNamedProducers {
+		for i := range producers.MaxNames {
 			r.put(batchAt(uint64(i), 1), by(r.named(fmt.Sprint(i)).ID, 0, 0))
 		}
 		_, err := r.InitProducer("new")

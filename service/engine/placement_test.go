@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -169,7 +169,7 @@ func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		running, err := placement.Moves(ctx)
 		require.NoError(t, err)
-		require.Len(t, slices.DeleteFunc(running.Moves, (*pb.Move).GetWaiting), catalog.MaxCopies)
+		require.Len(t, slices.DeleteFunc(running.Moves, (*pb.Move).GetWaiting), moves.MaxCopies)
 		f.dropNothing()
 		f.rest()
 		f.awaitLeads(slices.Repeat([]uint32{6}, 7)...)

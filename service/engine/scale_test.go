@@ -20,6 +20,9 @@ import (
 
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal/waltest"
@@ -195,9 +198,9 @@ func TestCostsOfTheCatalog(t *testing.T) {
 			require.NoError(t, err)
 			return len(payload), planning, applying
 		}
-		edit := func(title string, change func(*catalog.Editor)) {
+		edit := func(title string, change func(*moves.Editor)) {
 			size, planning, applying := commit(func(c *catalog.Catalog) (*pb.Command, error) {
-				e := c.Edit(func(uint64) bool { return true })
+				e := c.Edit(func(uint64) bool { return true }, moves.Census{})
 				change(e)
 				return e.Command(), nil
 			})
@@ -207,7 +210,7 @@ func TestCostsOfTheCatalog(t *testing.T) {
 			for id := len(roster.Members) + 1; id <= members; id++ {
 				roster.Members = append(roster.Members, &pb.Peer{Id: uint64(id), Name: fmt.Sprint("member-", id), Rack: fmt.Sprint("rack-", id%5)})
 			}
-			commit(func(*catalog.Catalog) (*pb.Command, error) { return catalog.SetRoster(roster), nil })
+			commit(func(*catalog.Catalog) (*pb.Command, error) { return rosters.NextVersion(roster), nil })
 		}
 
 		t.Logf("%d partitions with 3 replicas, on %d members in 5 racks", partitions, MemberLimit-1)
@@ -218,8 +221,9 @@ func TestCostsOfTheCatalog(t *testing.T) {
 				size, planning, applying := commit(func(c *catalog.Catalog) (*pb.Command, error) {
 					command, err := catalog.CreateLog(fmt.Sprint("log", left), factor(uint32(n), 3), partitions)(c)
 					require.NoError(t, err)
-					require.NoError(t, c.Edit(func(uint64) bool { return true }).PlaceLog(command.GetCreateLog(), nil, nil))
-					return command, c.CheckSize(command.GetCreateLog())
+					e := c.Edit(func(uint64) bool { return true }, moves.Census{})
+					require.NoError(t, e.PlaceLog(command.GetCreateLog(), nil, nil))
+					return command, c.Logs.CheckSize(command.GetCreateLog())
 				})
 				t.Logf("  the command for a log of %d: %d bytes, %v to plan, %v to apply", n, size, planning, applying)
 			}
@@ -228,17 +232,19 @@ func TestCostsOfTheCatalog(t *testing.T) {
 		t.Logf("  the catalog: %d bytes of heap, %d in a snapshot", heap, proto.Size(snapshot))
 
 		grow(MemberLimit)
-		edit("a rebalance after one more member", func(e *catalog.Editor) { e.Rebalance() })
-		moves, hello := 0, &pb.Hello{Leads: new(pb.Leads)}
+		edit("a rebalance after one more member", func(e *moves.Editor) { e.Rebalance() })
+		copies, hello := 0, &pb.Hello{Leads: new(pb.Leads)}
 		for s := range state.View().Slots {
 			r := s.Replicas(roster)
-			if moves += len(r.Adding); r.Members[0] == 1 {
+			if copies += len(r.Adding); r.Members[0] == 1 {
 				hello.Leads.Groups, hello.Leads.Terms = append(hello.Leads.Groups, s.Group()), append(hello.Leads.Terms, 2)
 			}
 		}
 		least := 3 * partitions / MemberLimit
-		require.LessOrEqual(t, 10*moves, 12*least)
-		t.Logf("  it copies %d replicas, and the least is %d. The leaders add %d bytes to a hello", moves, least, proto.Size(hello))
-		edit("the command that begins the next moves", func(e *catalog.Editor) { e.Advance(nil, func(catalog.Slot) bool { return true }) })
+		require.LessOrEqual(t, 10*copies, 12*least)
+		t.Logf("  it copies %d replicas, and the least is %d. The leaders add %d bytes to a hello", copies, least, proto.Size(hello))
+		edit("the command that begins the next moves", func(e *moves.Editor) {
+			e.Advance(nil, func(logs.Slot) bool { return true })
+		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -204,7 +205,7 @@ func TestMemberThatForgetsItsPromotionInACrashComesToLead(t *testing.T) {
 		_, err := a.mode.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
 			r := proto.CloneOf(c.Roster)
 			r.Promoted = 2 // as if b's command had been committed just before its crash
-			return catalog.SetRoster(r), nil
+			return rosters.NextVersion(r), nil
 		})
 		require.NoError(f.t, err)
 		f.settle()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -48,7 +49,7 @@ func (t Tenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 	if err := t.e.Coordinator().Err(storage.MetaName); err != nil {
 		return err
 	}
-	change, err := t.e.meta.CommitOffsets(group, offsets)
+	change, err := consumers.CommitOffsets(t.e.meta.Find, group, offsets)
 	if err != nil {
 		return err
 	}
@@ -57,5 +58,5 @@ func (t Tenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 
 // SetMembership is [Engine.SetMembership].
 func (t Tenant) SetMembership(group string, m *pb.Membership) error {
-	return t.e.changeGroup(catalog.SetMembership(group, m).For(t.principal))
+	return t.e.changeGroup(consumers.SetMembership(group, m).For(t.principal))
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -67,8 +69,8 @@ func (l *metaLog) replay(first wal.LSN, commit uint64) (*State, error) {
 	return m, err
 }
 
-// logs returns the names of the logs, each with its id.
-func logs(m *State) (all []string) {
+// logsOf returns the names of the logs, each with its id.
+func logsOf(m *State) (all []string) {
 	for _, c := range m.View().Logs {
 		all = append(all, fmt.Sprint(c.Log, c.LogId))
 	}
@@ -78,7 +80,7 @@ func logs(m *State) (all []string) {
 func TestIDOfALogIsNeverUsedAgain(t *testing.T) {
 	l := newMetaLog(t)
 	l.decide(CreateLog("a", nil, limit), CreateLog("b", nil, limit), DeleteLog("b"), DeleteLog("a"), CreateLog("a", nil, limit))
-	require.Equal(t, []string{"a3"}, logs(l.State))
+	require.Equal(t, []string{"a3"}, logsOf(l.State))
 }
 
 func TestPlanRefusesABadChange(t *testing.T) {
@@ -87,8 +89,15 @@ func TestPlanRefusesABadChange(t *testing.T) {
 	for want, plans := range map[reason.Reason][]Plan{
 		reason.LogExists: {CreateLog("a", nil, limit)},
 		reason.NoSuchLog: {UpdateLog("b", nil, limit), DeleteLog("b")},
-		reason.Invalid:   {UpdateLog("a", &pb.LogConfig{Partitions: 1}, limit), CreateLog("b", &pb.LogConfig{Compression: "none of them"}, limit), DeleteLog("a/b")},
-		reason.TooLarge:  {CreateLog("b", &pb.LogConfig{Partitions: limit - 1}, limit), UpdateLog("a", &pb.LogConfig{Partitions: limit + 1}, limit)},
+		reason.Invalid: {
+			UpdateLog("a", &pb.LogConfig{Partitions: 1}, limit),
+			CreateLog("b", &pb.LogConfig{Compression: "none of them"}, limit),
+			DeleteLog("a/b"),
+		},
+		reason.TooLarge: {
+			CreateLog("b", &pb.LogConfig{Partitions: limit - 1}, limit),
+			UpdateLog("a", &pb.LogConfig{Partitions: limit + 1}, limit),
+		},
 	} {
 		for i, p := range plans {
 			_, _, err := l.Plan(p)
@@ -105,12 +114,13 @@ func TestCommandOfAClusterIsValidForOneVersion(t *testing.T) {
 	require.True(t, l.commit(a))
 	require.False(t, l.commit(a), "it is repeated")
 	require.False(t, l.commit(b), "it is overtaken")
-	require.Equal(t, []string{"a1"}, logs(l.State))
+	require.Equal(t, []string{"a1"}, logsOf(l.State))
 
-	change, err := l.CommitOffsets("g", []*pb.GroupOffset{{Log: "a", Offset: 5}})
+	change, err := consumers.CommitOffsets(l.Find, "g", []*pb.GroupOffset{{Log: "a", Offset: 5}})
 	require.NoError(t, err)
-	change.command.Nonce, change.command.Version = 9, 1
-	require.True(t, l.commit(change.command))
+	change.Command.Nonce = 9
+	change.Command.Version = 1
+	require.True(t, l.commit(change.Command))
 	version, _ := l.Current()
 	require.EqualValues(t, 1, version, "a change of a group overtakes nothing")
 }
@@ -129,8 +139,8 @@ func TestSnapshotReplacesTheCommandsBeforeIt(t *testing.T) {
 			continue
 		}
 		require.NoError(t, err)
-		require.Equal(t, []string{"a1", "c3"}, logs(m))
-		require.Equal(t, reason.Fenced, reason.Of(m.CheckEpoch(entry.Producer{ID: state.Producers[0].Id})))
+		require.Equal(t, []string{"a1", "c3"}, logsOf(m))
+		require.Equal(t, reason.Fenced, reason.Of(m.Epochs().Check(entry.Producer{ID: state.Producers[0].Id})))
 	}
 }
 
@@ -140,7 +150,7 @@ func TestReplayOfAMemberOnlyChecksUncommittedEntries(t *testing.T) {
 	l.decide(CreateLog("a", nil, limit), CreateLog("b", nil, limit))
 	m, err := l.replay(1, 2)
 	require.NoError(t, err)
-	require.Equal(t, []string{"a1"}, logs(m))
+	require.Equal(t, []string{"a1"}, logsOf(m))
 
 	l.add(entry.KindCommand, []byte{0xff})
 	_, err = l.replay(1, 2)
@@ -164,7 +174,7 @@ func TestUnknownCommandIsFromANewerVersion(t *testing.T) {
 
 func TestALowerLimitRefusesOnlyNewPartitions(t *testing.T) {
 	l := newMetaLog(t)
-	l.decide(CreateLog("a", &pb.LogConfig{Partitions: MaxPartitionLimit}, MaxPartitionLimit))
+	l.decide(CreateLog("a", &pb.LogConfig{Partitions: logs.MaxPartitionLimit}, logs.MaxPartitionLimit))
 	require.NoError(t, l.View().Check())
 	l.decide(UpdateLog("a", &pb.LogConfig{Compact: true}, limit))
 	_, _, err := l.Plan(CreateLog("b", nil, limit))
@@ -176,7 +186,8 @@ func TestAViewKeepsItsLogsWhileTheCatalogChanges(t *testing.T) {
 	l := newMetaLog(t)
 	var views, copies [][]*pb.LogCommand
 	for _, p := range []Plan{
-		CreateLog("c", nil, limit), CreateLog("b", nil, limit), CreateLog("a", nil, limit), UpdateLog("c", &pb.LogConfig{Partitions: 3}, limit),
+		CreateLog("c", nil, limit), CreateLog("b", nil, limit), CreateLog("a", nil, limit),
+		UpdateLog("c", &pb.LogConfig{Partitions: 3}, limit),
 		CreateLog("d", nil, limit), DeleteLog("d"), CreateLog("e", nil, limit), DeleteLog("b"),
 	} {
 		l.decide(p)

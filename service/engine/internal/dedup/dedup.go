@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/share"
@@ -51,7 +51,7 @@ func (p Producer) With(h entry.Header) Producer {
 // Check returns the original if the batch is a repetition, and an error if it is out of turn.
 func (p Producer) Check(where string, ref entry.Producer, count uint32) (original *Batch, err error) {
 	if ref.Epoch < p.epoch {
-		return nil, catalog.Fenced(ref, p.epoch)
+		return nil, producers.Fenced(ref, p.epoch)
 	}
 	if ref.Epoch > p.epoch {
 		p = Producer{}

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -30,7 +32,7 @@ func (d *directory) generations(log *pb.LogCommand) map[int][]uint64 {
 }
 
 // present returns the copy of a partition that the server uses, and reports whether there should be one.
-func (d *directory) present(s catalog.Slot, onDisk []uint64) (held storage.Copy, here bool) {
+func (d *directory) present(s logs.Slot, onDisk []uint64) (held storage.Copy, here bool) {
 	held.Partition = s.N
 	switch self := d.Identity().MemberID; {
 	case self == 0:
@@ -45,21 +47,21 @@ func (d *directory) present(s catalog.Slot, onDisk []uint64) (held storage.Copy,
 }
 
 // awaitsFiles reports whether a member has been given a replica, and may not have made its files yet.
-func (d *directory) awaitsFiles(s catalog.Slot, held storage.Copy) bool {
+func (d *directory) awaitsFiles(s logs.Slot, held storage.Copy) bool {
 	id, at := d.Identity(), d.LocateCopy(s.Log, held)
 	replica := raft.ReplicaID(id.MemberID, held.Generation)
 	if id.MemberID == 0 || !isListed(s.Log) || s.MustExist(replica, d.made, id.Takeover) || at.CheckMark(d.Dir) != nil {
 		return false
 	}
 	_, err := os.Stat(at.Dir)
-	return s.Assigned(replica) > 0 || err != nil
+	return s.AssignedAt(replica) > 0 || err != nil
 }
 
 // copiesToCheck returns the present copies of a log's partitions. It adds a note to head for those that it leaves out.
 func (d *directory) copiesToCheck(log *pb.LogCommand, head *Report) (copies []storage.Copy) {
 	onDisk := d.generations(log)
 	for n := range int(log.Config.GetPartitions()) {
-		s := catalog.Slot{Log: log, N: n}
+		s := logs.Slot{Log: log, N: n}
 		held, here := d.present(s, onDisk[n])
 		if here && d.awaitsFiles(s, held) {
 			head.note("The member has not opened its copy of %s yet. It does so when it runs.", storage.PartitionName(log, n))
@@ -80,7 +82,7 @@ func (r *Report) note(format string, args ...any) {
 }
 
 // copyToDump returns the copy with a generation, or the present one if that is nil.
-func (d *directory) copyToDump(s catalog.Slot, generation *uint64) (storage.Copy, error) {
+func (d *directory) copyToDump(s logs.Slot, generation *uint64) (storage.Copy, error) {
 	onDisk := d.generations(s.Log)[s.N]
 	held, here := d.present(s, onDisk)
 	problem := "is not on this member"
@@ -92,8 +94,8 @@ func (d *directory) copyToDump(s catalog.Slot, generation *uint64) (storage.Copy
 		here, problem = false, "has not been copied to this member yet"
 	case !here && isListed(s.Log):
 		var names []string
-		for _, id := range catalog.Before(s.Placement()) {
-			names = append(names, catalog.PeerByID(d.roster, id).GetName())
+		for _, id := range logs.MembersBeforeMove(s.Placement()) {
+			names = append(names, rosters.PeerByID(d.roster, id).GetName())
 		}
 		problem += ", but on " + strings.Join(names, ", ")
 	}
@@ -120,7 +122,7 @@ func offerCopies(generations []uint64) string {
 func (c *partitionCheck) isStillNeeded(now *catalog.State, unknown error) bool {
 	d, log := c.directory, c.slot.Log
 	if unknown == nil {
-		s := catalog.Slot{Log: now.Find(log.Log), N: c.slot.N}
+		s := logs.Slot{Log: now.Find(log.Log), N: c.slot.N}
 		if s.Log.GetLogId() != log.LogId {
 			return false
 		}

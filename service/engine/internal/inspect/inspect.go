@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -134,11 +135,11 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 		return Report{}, err
 	}
 	defer d.Close()
-	logs := d.logsOnDisk()
-	i := slices.IndexFunc(logs, func(c *pb.LogCommand) bool { return c.Log == log })
+	listed := d.logsOnDisk()
+	i := slices.IndexFunc(listed, func(c *pb.LogCommand) bool { return c.Log == log })
 	var found *pb.LogCommand
 	if i >= 0 {
-		found = logs[i]
+		found = listed[i]
 	} else if m, err := d.loadMeta(); errors.Is(err, wal.ErrKey) {
 		return Report{}, err
 	} else if err != nil {
@@ -149,7 +150,7 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 	if partition >= int(found.Config.GetPartitions()) {
 		return Report{}, reason.New(reason.NoSuchLog, "log %s has no partition %d in %s", log, partition, dir)
 	}
-	held, err := d.copyToDump(catalog.Slot{Log: found, N: partition}, generation)
+	held, err := d.copyToDump(logs.Slot{Log: found, N: partition}, generation)
 	if err != nil {
 		return Report{}, err
 	}
@@ -347,7 +348,7 @@ func (d *directory) logsOnDisk() (logs []*pb.LogCommand) {
 
 func (d *directory) newCheck(log *pb.LogCommand, held storage.Copy) *partitionCheck {
 	c := &partitionCheck{Location: d.LocateCopy(log, held), directory: d, store: d.Dir, progress: func(int) {}}
-	c.slot = catalog.Slot{Log: log, N: held.Partition}
+	c.slot = logs.Slot{Log: log, N: held.Partition}
 	c.report = Report{Log: log.Log, Partition: held.Partition, Generation: held.Generation, Dir: c.WALDir}
 	m, _ := d.Manifest(c.RunsDir())
 	c.size = m.Bytes()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/service/compact"
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -91,7 +91,7 @@ type partitionCheck struct {
 	storage.Location
 	directory *directory
 	store     *storage.Dir
-	slot      catalog.Slot
+	slot      logs.Slot
 	size      int64          // bytes in the files
 	progress  func(size int) // is called for each record
 

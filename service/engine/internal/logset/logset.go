@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -37,7 +39,7 @@ type Log struct {
 // Partition returns partition n, counted from 0. If there is none, the reason is NoSuchLog.
 func (l *Log) Partition(n uint32) (partition.Partition, error) {
 	if uint64(n) >= uint64(len(l.partitions)) {
-		return nil, catalog.NoSuchPartition(l.Name, l.Config, n)
+		return nil, logs.NoSuchPartition(l.Name, l.Config, n)
 	}
 	return l.partitions[n], nil
 }
@@ -52,8 +54,8 @@ func (l *Log) Stats() []partition.Stats {
 }
 
 // Replicas says for each partition which members have it.
-func (l *Log) Replicas() []catalog.Replicas {
-	all := make([]catalog.Replicas, len(l.partitions))
+func (l *Log) Replicas() []logs.Replicas {
+	all := make([]logs.Replicas, len(l.partitions))
 	for n := range all {
 		all[n] = l.ReplicasOf(uint32(n))
 	}
@@ -61,10 +63,10 @@ func (l *Log) Replicas() []catalog.Replicas {
 }
 
 // ReplicasOf is Replicas for one partition, which must exist.
-func (l *Log) ReplicasOf(n uint32) catalog.Replicas {
+func (l *Log) ReplicasOf(n uint32) logs.Replicas {
 	_, roster := l.set.Catalog.Current()
 	if roster == nil {
-		roster = &pb.Roster{Members: []*pb.Peer{{Id: catalog.FounderID}}}
+		roster = &pb.Roster{Members: []*pb.Peer{{Id: rosters.FounderID}}}
 	}
 	return SlotOf(l, int(n)).Replicas(roster)
 }
@@ -75,7 +77,7 @@ func (l *Log) LeaderEpoch(term uint64) int32 {
 	if l.set.older() != "" {
 		return -1
 	}
-	return catalog.LeaderEpoch(l.command, term)
+	return logs.LeaderEpoch(l.command, term)
 }
 
 // EndOfEpoch returns the offset up to which partition n still has the records that it had in a
@@ -88,10 +90,10 @@ func (l *Log) EndOfEpoch(n uint32, epoch int32) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if end, restored := catalog.RestoredEnd(l.command, n, epoch); restored {
+	if end, restored := logs.RestoredEnd(l.command, n, epoch); restored {
 		return max(end, p.Committed().Start), nil
 	}
-	return p.FirstOfTerm(func(term uint64) bool { return catalog.LeaderEpoch(l.command, term) > epoch })
+	return p.FirstOfTerm(func(term uint64) bool { return logs.LeaderEpoch(l.command, term) > epoch })
 }
 
 // Set is the logs that callers can find. A [Reconciler] fills it. Its methods are safe for concurrent use.
@@ -146,7 +148,13 @@ func (s *Set) ByUUID(id [16]byte) *Log {
 
 // Env returns what the partitions share. admit is Env.Admit.
 func (s *Set) Env(admit func(string, int64, *pb.LogConfig) error) partition.Env {
-	return partition.Env{Dir: s.Dir, CheckpointEvery: s.CheckpointEvery, CheckEpoch: s.Catalog.CheckEpoch, Admit: admit, AllowsOwners: s.allowsOwners}
+	return partition.Env{
+		Dir:             s.Dir,
+		CheckpointEvery: s.CheckpointEvery,
+		CheckEpoch:      s.Catalog.Epochs().Check,
+		Admit:           admit,
+		AllowsOwners:    s.allowsOwners,
+	}
 }
 
 func (s *Set) allowsOwners() bool { return s.Dir.Identity().MemberID == 0 || s.Catalog.AllowsOwners() }
@@ -155,7 +163,7 @@ func (s *Set) Get(name string) (*Log, error) {
 	if log := s.byName()[name]; log != nil {
 		return log, nil
 	}
-	return nil, catalog.NoSuchLog(name)
+	return nil, logs.NoSuchLog(name)
 }
 
 // IDOf returns the Log.ID of a log in the catalog.
@@ -174,7 +182,7 @@ func (s *Set) All() []*Log {
 func PartitionsOf(l *Log) []partition.Managed { return l.partitions }
 
 // SlotOf is a function for the same reason.
-func SlotOf(l *Log, n int) catalog.Slot { return catalog.Slot{Log: l.command, N: n} }
+func SlotOf(l *Log, n int) logs.Slot { return logs.Slot{Log: l.command, N: n} }
 
 // Opened yields the partitions that could be opened.
 func (s *Set) Opened(yield func(*partition.Log) bool) {

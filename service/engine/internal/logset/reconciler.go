@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -49,7 +49,7 @@ func NewReconciler[P Kind](set *Set) *Reconciler[P] {
 }
 
 // At returns a partition, if it is open.
-func (r *Reconciler[P]) At(s catalog.Slot) P { return r.open[s.Log.LogId].at(s.N) }
+func (r *Reconciler[P]) At(s logs.Slot) P { return r.open[s.Log.LogId].at(s.N) }
 
 func (l *openLog[P]) at(n int) (p P) {
 	if l != nil && n < len(l.partitions) {
@@ -83,7 +83,7 @@ func (r *Reconciler[P]) entry(c *pb.LogCommand) *openLog[P] {
 }
 
 // Put replaces a partition, which the caller closes. Callers find the new one after the next Reconcile.
-func (r *Reconciler[P]) Put(s catalog.Slot, p P) {
+func (r *Reconciler[P]) Put(s logs.Slot, p P) {
 	l := r.entry(s.Log)
 	l.partitions = append(l.partitions, make([]P, max(0, s.N+1-len(l.partitions)))...)
 	if l.partitions[s.N], l.changed = p, true; l.log != nil {
@@ -92,12 +92,12 @@ func (r *Reconciler[P]) Put(s catalog.Slot, p P) {
 }
 
 // Closed returns the partitions of the logs that are not open.
-func (r *Reconciler[P]) Closed(logs ...*pb.LogCommand) (slots []catalog.Slot) {
+func (r *Reconciler[P]) Closed(commands ...*pb.LogCommand) (slots []logs.Slot) {
 	var none P
-	for _, c := range logs {
+	for _, c := range commands {
 		for l, n := r.open[c.LogId], 0; n < int(c.Config.Partitions); n++ {
 			if l.at(n) == none {
-				slots = append(slots, catalog.Slot{Log: c, N: n})
+				slots = append(slots, logs.Slot{Log: c, N: n})
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func (r *Reconciler[P]) Closed(logs ...*pb.LogCommand) (slots []catalog.Slot) {
 
 // Open opens partitions, up to the first error. It calls open concurrently, which may return the zero
 // value to skip one. undo closes the partitions that Open has opened, and leaves their files.
-func (r *Reconciler[P]) Open(slots []catalog.Slot, open func(catalog.Slot) (P, error)) (opened []P, undo func(cause error), err error) {
+func (r *Reconciler[P]) Open(slots []logs.Slot, open func(logs.Slot) (P, error)) (opened []P, undo func(cause error), err error) {
 	var none P
 	results := make([]P, len(slots))
 	workers, failed := errgroup.WithContext(context.Background())
@@ -142,7 +142,7 @@ func (r *Reconciler[P]) Open(slots []catalog.Slot, open func(catalog.Slot) (P, e
 
 // Stale returns the ids of the deleted logs that are open or have files. It leaves out ids that the
 // catalog has not reached: a member that rejoins keeps the files of newer logs.
-func (r *Reconciler[P]) Stale(view catalog.View) ([]uint64, error) {
+func (r *Reconciler[P]) Stale(view logs.View) ([]uint64, error) {
 	ids, _, err := r.set.Dir.LogIDs()
 	ids = slices.DeleteFunc(ids, func(id uint64) bool { return id >= view.NextLogID || r.open[id] != nil })
 	ids = slices.DeleteFunc(slices.AppendSeq(ids, maps.Keys(r.open)), func(id uint64) bool { return view.ByID(id) != nil })
@@ -152,7 +152,7 @@ func (r *Reconciler[P]) Stale(view catalog.View) ([]uint64, error) {
 
 // Reconcile publishes the logs of view in one step, and then removes the stale ones. Callers find the
 // result of absent in place of a partition that is not open.
-func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, absent func(catalog.Slot) partition.Managed) {
+func (r *Reconciler[P]) Reconcile(view logs.View, stale []uint64, absent func(logs.Slot) partition.Managed) {
 	logs, published, rest := map[string]*Log{}, []P(nil), view.Logs
 	if n := len(r.current); n > 0 && n <= len(rest) && slices.Equal(r.current, rest[:n]) { // logs were only added
 		logs, published, rest = maps.Clone(r.set.byName()), r.Published(), rest[n:]
@@ -173,14 +173,14 @@ func (r *Reconciler[P]) Reconcile(view catalog.View, stale []uint64, absent func
 	}
 }
 
-func (r *Reconciler[P]) newLog(c *pb.LogCommand, absent func(catalog.Slot) partition.Managed) *Log {
+func (r *Reconciler[P]) newLog(c *pb.LogCommand, absent func(logs.Slot) partition.Managed) *Log {
 	var none P
-	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config, UUID: catalog.UUID(r.set.cluster(), c), set: r.set, command: c}
+	log := &Log{Name: c.Log, ID: r.set.IDOf(c), Config: c.Config, UUID: logs.UUID(r.set.cluster(), c), set: r.set, command: c}
 	log.compression, _ = entry.ParseCompression(c.Config.Compression) // CheckConfig has accepted it
 	for l, n := r.open[c.LogId], 0; n < int(c.Config.Partitions); n++ {
 		p := l.at(n)
 		if p == none {
-			log.partitions = append(log.partitions, absent(catalog.Slot{Log: c, N: n}))
+			log.partitions = append(log.partitions, absent(logs.Slot{Log: c, N: n}))
 			continue
 		} else if p, err := p.Opened(); err == nil {
 			p.Configure(c.Config)
@@ -194,7 +194,7 @@ func (r *Reconciler[P]) newLog(c *pb.LogCommand, absent func(catalog.Slot) parti
 func (r *Reconciler[P]) Remove(id uint64) {
 	if l := r.open[id]; l != nil {
 		opened := l.opened()
-		r.Aside(func() { r.closeAll(opened, catalog.WasDeleted(l.name)) })
+		r.Aside(func() { r.closeAll(opened, logs.WasDeleted(l.name)) })
 	}
 	r.Aside(func() { r.set.Dir.RemoveLog(id) })
 }

@@ -9,6 +9,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -28,7 +31,7 @@ type Admin struct{ *Member }
 // changeRoster calls change on a copy of the roster, and commits the result.
 func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) error {
 	_, err := m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
-		e := m.edit(c, catalog.Census{})
+		e := m.edit(c, moves.Census{})
 		if err := m.editRoster(e, change); err != nil {
 			return nil, err
 		} else if !e.Roster.Places && c.Roster.Places && c.NeedsPlaces() {
@@ -41,21 +44,21 @@ func (m Admin) changeRoster(ctx context.Context, change func(*pb.Roster) error) 
 
 // editRoster calls change on the roster of an editor. A member that no longer votes gives up its placed
 // partitions in the same step: to the member that replaces it, or else to the others.
-func (m Admin) editRoster(e *catalog.Editor, change func(*pb.Roster) error) error {
+func (m Admin) editRoster(e *moves.Editor, change func(*pb.Roster) error) error {
 	old := proto.CloneOf(e.Roster)
 	if err := change(e.Roster); err != nil || proto.Equal(e.Roster, old) {
 		return err
 	}
 	for i, was := range old.Members {
 		if now := e.Roster.Members[i]; now.Role != was.Role && now.Role != pb.Peer_VOTER {
-			heir, _ := catalog.PeerByName(e.Roster, now.Name)
+			heir, _ := rosters.PeerByName(e.Roster, now.Name)
 			if heir.GetRole() != pb.Peer_VOTER {
 				heir = nil
 			}
 			e.Vacate(now.Id, heir.GetId())
 		}
 	}
-	if len(catalog.Rotation(e.Roster)) > len(catalog.Rotation(old)) {
+	if len(rosters.Rotation(e.Roster)) > len(rosters.Rotation(old)) {
 		e.Refill()
 	}
 	m.Peers.Prune(e.Roster)
@@ -73,7 +76,7 @@ func (m Admin) AddMember(ctx context.Context, req *pb.AddMemberRequest) error {
 		return err
 	}
 	return m.changeRoster(ctx, func(r *pb.Roster) error {
-		if added, err := catalog.AddMember(r, req, newcomer); !added {
+		if added, err := rosters.AddMember(r, req, newcomer); !added {
 			return err
 		}
 		if r.Owners && !newcomer.Owners {
@@ -89,14 +92,14 @@ func (m Admin) SetRole(ctx context.Context, name string, role pb.Peer_Role) erro
 	if err != nil {
 		return err
 	}
-	_, _, err = Mover(m).change(ctx, false, census, func(e *catalog.Editor) error { return m.editRole(e, name, role) })
+	_, _, err = Mover(m).change(ctx, false, census, func(e *moves.Editor) error { return m.editRole(e, name, role) })
 	return err
 }
 
 // editRole refuses to take the vote of a live member if the others lack room. A lost member must always
 // be removable, so its moves wait instead.
-func (m Admin) editRole(e *catalog.Editor, name string, role pb.Peer_Role) error {
-	p, err := catalog.PeerByName(e.Roster, name)
+func (m Admin) editRole(e *moves.Editor, name string, role pb.Peer_Role) error {
+	p, err := rosters.PeerByName(e.Roster, name)
 	if err != nil {
 		return err
 	}
@@ -115,7 +118,7 @@ func (m Admin) editRole(e *catalog.Editor, name string, role pb.Peer_Role) error
 
 // identify asks the server that a request names who it is.
 func (m Admin) identify(ctx context.Context, req *pb.AddMemberRequest) (*pb.Identify, error) {
-	if err := catalog.CheckMemberName(req.Id); err != nil {
+	if err := rosters.CheckName(req.Id); err != nil {
 		return nil, err
 	}
 	address := req.PeerAddress
@@ -141,15 +144,15 @@ func (m Admin) named(ctx context.Context, name string) (*pb.Peer, error) {
 		return nil, err
 	}
 	roster, _ := m.Peers.Roster()
-	return catalog.PeerByName(roster, name)
+	return rosters.PeerByName(roster, name)
 }
 
 // checkRoster refuses a roster under which the cluster cannot work.
 func (m Admin) checkRoster(r *pb.Roster) error {
-	err := catalog.CheckRoster(r)
-	if promoted := catalog.PeerByID(r, r.Promoted); err == nil && m.Options.Manual && promoted.GetRole() != pb.Peer_VOTER {
+	err := rosters.Check(r)
+	if promoted := rosters.PeerByID(r, r.Promoted); err == nil && m.Options.Manual && promoted.GetRole() != pb.Peer_VOTER {
 		return reason.New(reason.Invalid, "%s is meant to lead, so it must vote: first run tidemark promote for another member", promoted.Name)
-	} else if err == nil && r.Places && len(catalog.Rotation(r)) == 0 {
+	} else if err == nil && r.Places && len(rosters.Rotation(r)) == 0 {
 		return reason.New(reason.Invalid, "all other voters are drained, so none could take a partition: first add a member, or run tidemark rebalance --cancel")
 	}
 	return err
@@ -202,7 +205,7 @@ func (m Admin) Resign(ctx context.Context) {
 
 func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss, error) {
 	roster, _ := m.Peers.Roster()
-	p, err := catalog.PeerByName(roster, req.Id)
+	p, err := rosters.PeerByName(roster, req.Id)
 	switch hello, _ := m.Peers.Heard(p.GetId()); {
 	case !m.Options.Manual && !hello.GetManual(): // for a forced promotion, only that member may run with manual elections
 		return nil, reason.New(reason.Invalid, "this server elects leaders by itself: use tidemark transfer, or start it with --elect manual")
@@ -245,9 +248,9 @@ func (m Admin) Promote(ctx context.Context, req *pb.PromoteRequest) ([]*pb.Loss,
 func (m Admin) leadsAll(id uint64, forced bool) bool {
 	groups, complete := m.groups.survey()
 	roster, _ := m.Peers.Roster()
-	meta := catalog.PeerByID(catalog.MetaRoster(roster), id).GetRole() == pb.Peer_VOTER
+	meta := rosters.PeerByID(rosters.MetaRoster(roster), id).GetRole() == pb.Peer_VOTER
 	return complete && !slices.ContainsFunc(groups, func(g raft.Standing) bool {
-		if forced && catalog.ForkOf(m.Dir.Identity().Takeover, g.Group).GetAbsent() {
+		if forced && takeovers.ForkOf(m.Dir.Identity().Takeover, g.Group).GetAbsent() {
 			return false
 		}
 		return g.Leader != id && (g.Group != 0 || meta) && (!g.Placed || raft.Seat(g.Seats, id) == pb.Peer_VOTER)
@@ -258,11 +261,11 @@ func (m Admin) leadsAll(id uint64, forced bool) bool {
 func (m Admin) designate(ctx context.Context) error {
 	self := m.Peers.Self()
 	err := m.changeRoster(ctx, func(r *pb.Roster) error {
-		p, err := catalog.PeerByName(r, self.Name)
+		p, err := rosters.PeerByName(r, self.Name)
 		if err != nil || p.Id != self.Id {
 			return reason.New(reason.Invalid, "%s %w", self.Name, peers.ErrRemoved)
 		}
-		if old := catalog.PeerByID(r, r.Promoted); p.Role == pb.Peer_LEARNER && old.GetRole() == pb.Peer_VOTER {
+		if old := rosters.PeerByID(r, r.Promoted); p.Role == pb.Peer_LEARNER && old.GetRole() == pb.Peer_VOTER {
 			old.Role = pb.Peer_LEARNER
 		}
 		p.Role, r.Promoted = pb.Peer_VOTER, p.Id

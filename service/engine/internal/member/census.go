@@ -7,7 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -15,8 +16,8 @@ import (
 const censusTimeout = 3 * time.Second
 
 // census asks the live members for their room, and for their replicas of the partitions that move or match.
-func (m *Member) census(ctx context.Context, view catalog.View, match func(catalog.Slot) bool) catalog.Census {
-	c := catalog.Census{Spare: map[uint64]int64{}, Partitions: map[uint64]catalog.Measured{}}
+func (m *Member) census(ctx context.Context, view logs.View, match func(logs.Slot) bool) moves.Census {
+	c := moves.Census{Spare: map[uint64]int64{}, Partitions: map[uint64]moves.Measured{}}
 	roster, _ := m.Peers.Roster()
 	live, fit, groups := m.Peers.Live(), m.Peers.Fit(), map[uint64][]uint64{}
 	c.Short = slices.DeleteFunc(slices.Clone(live), func(id uint64) bool { return slices.Contains(fit, id) })
@@ -24,7 +25,7 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 		if !s.Moves() && !match(s) {
 			continue
 		}
-		c.Partitions[s.Group()] = catalog.Measured{Held: map[uint64]int64{}, Whole: s.Whole(roster)}
+		c.Partitions[s.Group()] = moves.Measured{Held: map[uint64]int64{}, Whole: s.Whole(roster)}
 		for _, id := range live {
 			if s.ReplicaOn(id) != 0 {
 				groups[id] = append(groups[id], s.Group())
@@ -37,7 +38,7 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 		return &pb.PeerRequest{Request: &pb.PeerRequest_Probe{Probe: &pb.Probe{Groups: groups[member]}}}
 	})
 	for id, report := range reports {
-		c.Spare[id] = catalog.Unlimited
+		c.Spare[id] = moves.Unlimited
 		if report.Spare != nil {
 			c.Spare[id] = *report.Spare
 		}
@@ -64,21 +65,21 @@ func (m *Member) census(ctx context.Context, view catalog.View, match func(catal
 }
 
 // censusForPlan is census for the partitions of the latest catalog that may move.
-func (m *Member) censusForPlan(ctx context.Context) (catalog.Census, error) {
+func (m *Member) censusForPlan(ctx context.Context) (moves.Census, error) {
 	if _, err := m.Confirm(ctx); err != nil {
-		return catalog.Census{}, err
+		return moves.Census{}, err
 	}
-	return m.census(ctx, m.Catalog.View(), catalog.Slot.MayMove), nil
+	return m.census(ctx, m.Catalog.View(), logs.Slot.MayMove), nil
 }
 
 // waits describes the moves that cannot go on. Those that lack room get a warning, since they need the operator.
-func (m *Member) waits(ctx context.Context, view catalog.View, roster *pb.Roster) (warnings, notices []string) {
-	for s, obstacle := range m.census(ctx, view, catalog.Slot.Moves).Moves(view, roster) {
+func (m *Member) waits(ctx context.Context, view logs.View, roster *pb.Roster) (warnings, notices []string) {
+	for s, obstacle := range m.census(ctx, view, logs.Slot.Moves).Moves(view, roster) {
 		if obstacle == nil {
 			continue
 		}
 		line := fmt.Sprintf("the move of %s waits for %v", storage.PartitionName(s.Log, s.N), obstacle)
-		if errors.Is(obstacle, catalog.ErrRoom) {
+		if errors.Is(obstacle, moves.ErrRoom) {
 			warnings = append(warnings, line+": free space, or add a member and run tidemark rebalance")
 		} else {
 			notices = append(notices, line)

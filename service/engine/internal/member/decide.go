@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
@@ -24,11 +27,11 @@ func (m *Member) Decide(p catalog.Plan) (*pb.Command, error) {
 
 // decide commits the command of a plan, and returns it. If another command overtakes it, it makes the plan again.
 func (m *Member) decide(ctx context.Context, p catalog.Plan) (*pb.Command, error) {
-	return m.decideWith(ctx, catalog.Census{}, p)
+	return m.decideWith(ctx, moves.Census{}, p)
 }
 
 // decideWith is decide for a plan that may move the partitions of a log that it updates.
-func (m *Member) decideWith(ctx context.Context, census catalog.Census, p catalog.Plan) (*pb.Command, error) {
+func (m *Member) decideWith(ctx context.Context, census moves.Census, p catalog.Plan) (*pb.Command, error) {
 	for {
 		l, err := m.Confirm(ctx)
 		if err != nil {
@@ -97,17 +100,17 @@ func (m *Member) GroupWriter() (func([][]byte) error, uint64, error) {
 // to elect leaders, so that the first append finds one.
 func (m *Member) ChangeLog(name string, config *pb.LogConfig, p catalog.Plan) (*logset.Log, error) {
 	// This member needs room for the new partitions. CheckFit looks at the others.
-	if want, have := max(config.GetPartitions(), 1), m.Catalog.Find(name).GetConfig().GetPartitions(); want > have && want <= catalog.MaxPartitionLimit {
+	if want, have := max(config.GetPartitions(), 1), m.Catalog.Find(name).GetConfig().GetPartitions(); want > have && want <= logs.MaxPartitionLimit {
 		if err := m.Dir.Space.Take("log "+name, int64(want-have)*storage.NewPartitionSize, config); err != nil {
 			return nil, err
 		}
 	}
-	var census catalog.Census
+	var census moves.Census
 	if config.GetReplicationFactor() > 0 {
 		if _, err := m.Confirm(context.Background()); err != nil {
 			return nil, err
-		} else if catalog.Replans(m.Catalog.Find(name), config) {
-			census = m.census(m.Life, m.Catalog.View(), func(s catalog.Slot) bool { return s.Log.Log == name })
+		} else if moves.Replans(m.Catalog.Find(name), config) {
+			census = m.census(m.Life, m.Catalog.View(), func(s logs.Slot) bool { return s.Log.Log == name })
 		}
 	}
 	if _, err := m.decideWith(context.Background(), census, p); err != nil {
@@ -129,8 +132,8 @@ var errManual = reason.New(reason.Invalid, "with --elect manual, one member lead
 
 // place gives a log that is being created or updated its placements, and checks that its members can
 // take it. Until then, a Placement.next in the command asks for those members.
-func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats, census catalog.Census) error {
-	old, voters := all.Logs[c.Log], len(catalog.Rotation(all.Roster))
+func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats, census moves.Census) error {
+	old, voters := all.Logs.Find(c.Log), len(rosters.Rotation(all.Roster))
 	have := int(old.GetConfig().GetPartitions())
 	var assigned [][]uint64
 	for _, p := range c.Placements[min(have, len(c.Placements)):] {
@@ -147,11 +150,11 @@ func (m *Member) place(all *catalog.Catalog, c *pb.LogCommand, meta *pb.Seats, c
 	case int(factor) > voters:
 		return reason.New(reason.Invalid, "log %s: replication_factor is %d, and the cluster has %d voters that take partitions", c.Log, factor, voters)
 	}
-	added, total := all.Growth(c)
+	added, total := all.Logs.Growth(c)
 	if err := m.edit(all, census).PlaceLog(c, m.founders(all.Roster, meta), assigned); err != nil {
 		return err
 	}
-	return cmp.Or(m.set.CheckVersions(c), all.CheckSize(c), m.Peers.CheckFit(c, int(added), int(total)))
+	return cmp.Or(m.set.CheckVersions(c), all.Logs.CheckSize(c), m.Peers.CheckFit(c, int(added), int(total)))
 }
 
 // mayPlace returns nil if a partition may be on only some members.
@@ -164,24 +167,22 @@ func (m *Member) mayPlace(r *pb.Roster) error {
 	return nil
 }
 
-func (m *Member) edit(all *catalog.Catalog, census catalog.Census) *catalog.Editor {
+func (m *Member) edit(all *catalog.Catalog, census moves.Census) *moves.Editor {
 	fit := m.Peers.Fit()
-	e := all.Edit(func(member uint64) bool { return slices.Contains(fit, member) })
-	e.Census = census
-	return e
+	return all.Edit(func(member uint64) bool { return slices.Contains(fit, member) }, census)
 }
 
 // founders returns the first voters of a new partition on all members. They are the voters that the meta log
 // has seated. A member that is still catching up joins later, so it cannot hold up the new groups.
 func (m *Member) founders(r *pb.Roster, meta *pb.Seats) []uint64 {
-	voters := slices.DeleteFunc(slices.Clone(meta.Voters), func(id uint64) bool { return catalog.PeerByID(r, id).GetRole() != pb.Peer_VOTER })
+	voters := slices.DeleteFunc(slices.Clone(meta.Voters), func(id uint64) bool { return rosters.PeerByID(r, id).GetRole() != pb.Peer_VOTER })
 	live := slices.DeleteFunc(m.Peers.Live(), func(id uint64) bool { return !slices.Contains(voters, id) })
 	if 2*len(live) <= len(voters) { // the meta log still needs a voter that is leaving
 		return meta.Voters
 	}
-	if capped := catalog.MetaRoster(r); capped != r {
+	if capped := rosters.MetaRoster(r); capped != r {
 		for _, p := range m.Peers.InSync() {
-			if !slices.Contains(voters, p.Id) && catalog.PeerByID(r, p.Id).GetRole() == pb.Peer_VOTER && slices.Contains(meta.Learners, p.Id) {
+			if !slices.Contains(voters, p.Id) && rosters.PeerByID(r, p.Id).GetRole() == pb.Peer_VOTER && slices.Contains(meta.Learners, p.Id) {
 				voters = append(voters, p.Id)
 			}
 		}
@@ -190,7 +191,10 @@ func (m *Member) founders(r *pb.Roster, meta *pb.Seats) []uint64 {
 }
 
 func (m *Member) amendment(old *pb.Roster) *pb.Command {
-	command := catalog.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover, !old.GetPlaces() && m.versions().AreUpgraded(old))
+	command := rosters.Amendment(old, m.Peers.Self(), m.Dir.Identity().Takeover)
+	if command == nil && !old.GetPlaces() && m.versions().AreUpgraded(old) {
+		command = rosters.Upgrade(old)
+	}
 	return cmp.Or(command, m.allowOwners(old))
 }
 

@@ -11,7 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
@@ -53,7 +54,7 @@ type groups struct {
 		progress           chan struct{} // is closed when published changes
 		unopened           error         // why some partitions are not open
 		moving             []*replica.Replica
-		strays             map[uint64][]string // by the id of a log: see catalog.Slot.IsStray
+		strays             map[uint64][]string // by the id of a log: see logs.Slot.IsStray
 		queued             bool                // some move waits for its turn
 		noCensusBeforeTick int                 // after a census that has let no move begin
 	}
@@ -177,7 +178,7 @@ func (g *groups) saveIdentity(id storage.Identity) error {
 // reconcile opens, publishes and removes logs until they are those of the catalog.
 func (g *groups) reconcile(l *replica.Meta) error {
 	view := g.Catalog.View()
-	if id := g.Dir.Identity(); view.Version == 0 && (id.MemberID != catalog.FounderID || id.Takeover != nil) {
+	if id := g.Dir.Identity(); view.Version == 0 && (id.MemberID != rosters.FounderID || id.Takeover != nil) {
 		// The logs from before the cluster all have the version 0. So their files are made together.
 		return nil
 	}
@@ -210,7 +211,7 @@ func (g *groups) reconcile(l *replica.Meta) error {
 	for _, p := range append(opened, created...) {
 		p.Group.Start()
 	}
-	g.logs.Reconcile(view, stale, func(s catalog.Slot) partition.Managed {
+	g.logs.Reconcile(view, stale, func(s logs.Slot) partition.Managed {
 		if unopened == nil || !g.wants(s) {
 			return g.Remote(s)
 		}
@@ -224,7 +225,7 @@ func (g *groups) reconcile(l *replica.Meta) error {
 }
 
 // publish wakes the callers that wait for a version of the catalog, and notes the moves in it.
-func (g *groups) publish(view catalog.View, unopened error) {
+func (g *groups) publish(view logs.View, unopened error) {
 	var moving []*replica.Replica
 	var placed, queued bool
 	for s := range view.Slots {
@@ -245,16 +246,16 @@ func (g *groups) publish(view catalog.View, unopened error) {
 }
 
 // assigned returns the id of the replica that this member should run, or 0.
-func (g *groups) assigned(s catalog.Slot) uint64 { return s.ReplicaOn(g.Peers.Self().Id) }
+func (g *groups) assigned(s logs.Slot) uint64 { return s.ReplicaOn(g.Peers.Self().Id) }
 
-func (g *groups) wants(s catalog.Slot) bool {
+func (g *groups) wants(s logs.Slot) bool {
 	return g.assigned(s) != 0 && g.Damages.Of(s.Group()) == nil
 }
 
 // follow closes the replicas that are damaged or have left, and gives the others their placements. It
 // returns the logs whose placements have changed.
-func (g *groups) follow(view catalog.View) (changed []*pb.LogCommand) {
-	drop := func(s catalog.Slot, p *replica.Replica) {
+func (g *groups) follow(view logs.View) (changed []*pb.LogCommand) {
+	drop := func(s logs.Slot, p *replica.Replica) {
 		if err := p.Close(g.Remote(s).Refusal()); err != nil {
 			p.Logger.Debug("a replica has closed with an error", "error", err) // its files are not needed again
 		}
@@ -269,7 +270,7 @@ func (g *groups) follow(view catalog.View) (changed []*pb.LogCommand) {
 		}
 		changed = append(changed, c)
 		for n := range int(c.Config.Partitions) {
-			s := catalog.Slot{Log: c, N: n}
+			s := logs.Slot{Log: c, N: n}
 			if p := g.logs.At(s); p != nil && p.Group.Self != g.assigned(s) {
 				drop(s, p)
 			} else if p != nil {
@@ -291,9 +292,9 @@ func (g *groups) follow(view catalog.View) (changed []*pb.LogCommand) {
 }
 
 // open opens the replicas that have files, as far as it can. It then creates all others, or none.
-func (g *groups) open(logs []*pb.LogCommand, made uint64) (opened, created []*replica.Replica, err error) {
-	mustExist := func(s catalog.Slot) bool { return s.MustExist(g.assigned(s), made, g.Dir.Identity().Takeover) }
-	open := func(s catalog.Slot) (p *replica.Replica, err error) {
+func (g *groups) open(commands []*pb.LogCommand, made uint64) (opened, created []*replica.Replica, err error) {
+	mustExist := func(s logs.Slot) bool { return s.MustExist(g.assigned(s), made, g.Dir.Identity().Takeover) }
+	open := func(s logs.Slot) (p *replica.Replica, err error) {
 		if g.Life.Err() != nil {
 			return nil, storage.ErrStopping
 		}
@@ -307,8 +308,8 @@ func (g *groups) open(logs []*pb.LogCommand, made uint64) (opened, created []*re
 		}
 		return p, err
 	}
-	var old, fresh []catalog.Slot
-	for _, s := range g.logs.Closed(logs...) {
+	var old, fresh []logs.Slot
+	for _, s := range g.logs.Closed(commands...) {
 		if g.wants(s) && mustExist(s) {
 			old = append(old, s)
 		} else if g.wants(s) {
@@ -338,7 +339,7 @@ func (g *groups) sweep(c *pb.LogCommand) {
 	}
 	var strays []string
 	for _, held := range copies {
-		s, id, at := catalog.Slot{Log: c, N: held.Partition}, raft.ReplicaID(g.Peers.Self().Id, held.Generation), g.Dir.LocateCopy(c, held)
+		s, id, at := logs.Slot{Log: c, N: held.Partition}, raft.ReplicaID(g.Peers.Self().Id, held.Generation), g.Dir.LocateCopy(c, held)
 		if s.IsStray(id, g.Dir.Identity().Takeover) {
 			strays = append(strays, fmt.Sprintf("%s has a copy of %s in %s, and a forced promotion has lost the move that brought it there. "+
 				"If the partition has no leader, get its records with tidemark dump", g.Dir.Name, at.Name, at.Dir))

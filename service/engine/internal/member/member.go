@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
@@ -52,7 +54,7 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 	dir := set.Dir
 	if dir.Path == "" || o.Network == nil || o.PeerAddress == "" {
 		return nil, reason.New(reason.Invalid, "engine: a member needs Options.Dir, Cluster.Network and Cluster.PeerAddress")
-	} else if err := catalog.CheckMemberName(dir.Name); err != nil {
+	} else if err := rosters.CheckName(dir.Name); err != nil {
 		return nil, err
 	} else if err := checkOptions(o); err != nil {
 		return nil, err
@@ -90,10 +92,10 @@ func Open(set *logset.Set, o peers.Options, chunkSize int) (*Member, error) {
 
 func checkOptions(o peers.Options) error {
 	switch {
-	case o.Rack != "" && catalog.CheckMemberName(o.Rack) != nil:
+	case o.Rack != "" && rosters.CheckName(o.Rack) != nil:
 		return reason.New(reason.Invalid, `%.60q is not the name of a rack: want a letter or digit, and then up to 252 letters, digits, ".", "_" and "-"`, o.Rack)
-	case o.ReplicationFactor < 0 || o.ReplicationFactor > catalog.MaxReplicas:
-		return reason.New(reason.Invalid, "the default replication factor is %d, want 0 to %d", o.ReplicationFactor, catalog.MaxReplicas)
+	case o.ReplicationFactor < 0 || o.ReplicationFactor > logs.MaxReplicas:
+		return reason.New(reason.Invalid, "the default replication factor is %d, want 0 to %d", o.ReplicationFactor, logs.MaxReplicas)
 	}
 	return nil
 }
@@ -119,7 +121,7 @@ func readDirectory(dir *storage.Dir, o peers.Options) (held *wal.Log, err error)
 	case err != nil:
 	case o.Bootstrap:
 		id := *dir.Identity()
-		id.ClusterID, id.MemberID = id.ServerID, catalog.FounderID
+		id.ClusterID, id.MemberID = id.ServerID, rosters.FounderID
 		err = dir.SaveIdentity(id) // the commit point; each log is adopted when it is opened
 	case s.MetaLog.LastLSN() > 0:
 		err = storage.NotEmpty(dir.Path)

@@ -9,6 +9,9 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -38,16 +41,16 @@ func (m *Member) advanceIfDue(now int) {
 		}
 	}
 	roster, _ := m.Peers.Roster()
-	if len(arrived) == 0 && (resting || !m.Coordinator().Here || !queued && !slices.ContainsFunc(roster.GetMembers(), catalog.IsEmptying)) {
+	if len(arrived) == 0 && (resting || !m.Coordinator().Here || !queued && !slices.ContainsFunc(roster.GetMembers(), rosters.IsEmptying)) {
 		return
 	}
-	var census catalog.Census
+	var census moves.Census
 	advance := func(c *catalog.Catalog) (*pb.Command, error) {
 		if m.Dir.Identity().Takeover != takeover { // the groups may have other seats now
 			return nil, nil
 		}
 		e := m.edit(c, census)
-		e.Advance(arrived, func(s catalog.Slot) bool {
+		e.Advance(arrived, func(s logs.Slot) bool {
 			p := m.replicaOf(s.Group())
 			return p != nil && p.Group.Current() || m.leaders().Of(s.Group(), s.Placement()).Leader != 0
 		})
@@ -63,7 +66,7 @@ func (m *Member) advanceIfDue(now int) {
 		}
 		census.Spare = map[uint64]int64{} // no copy begins unmeasured
 		if queued {
-			census = m.census(m.Life, m.Catalog.View(), catalog.Slot.Moves)
+			census = m.census(m.Life, m.Catalog.View(), logs.Slot.Moves)
 		}
 		if hasWork() {
 			m.decide(m.Life, advance) // after an error, a later tick tries again
@@ -79,7 +82,7 @@ func (m *Member) advanceIfDue(now int) {
 type Mover struct{ *Member }
 
 // change commits an edit, unless dry is set. It returns the logs and the roster after it.
-func (m Mover) change(ctx context.Context, dry bool, census catalog.Census, edit func(*catalog.Editor) error) (after catalog.View, roster *pb.Roster, err error) {
+func (m Mover) change(ctx context.Context, dry bool, census moves.Census, edit func(*moves.Editor) error) (after logs.View, roster *pb.Roster, err error) {
 	_, err = m.decide(ctx, func(c *catalog.Catalog) (*pb.Command, error) {
 		e := m.edit(c, census)
 		if err := edit(e); err != nil {
@@ -98,8 +101,8 @@ func (m Mover) MayPlace() error {
 }
 
 func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.MoveList, error) {
-	if n := req.BytesPerSecond; n != 0 && (n < catalog.MinMoveRate || n > 1<<50) {
-		return nil, reason.New(reason.Invalid, "the rate is %d bytes a second, want %d to 2^50", n, catalog.MinMoveRate)
+	if n := req.BytesPerSecond; n != 0 && (n < moves.MinRate || n > 1<<50) {
+		return nil, reason.New(reason.Invalid, "the rate is %d bytes a second, want %d to 2^50", n, moves.MinRate)
 	}
 	if req.Remove != "" && (!req.DryRun || req.Drain != "" || req.RateOnly) {
 		return nil, reason.New(reason.Invalid, "remove needs dry_run, and goes with neither drain nor rate_only")
@@ -112,7 +115,7 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	}
 	var reordered int
 	var short []string
-	view, roster, err := m.change(ctx, req.DryRun, census, func(e *catalog.Editor) error {
+	view, roster, err := m.change(ctx, req.DryRun, census, func(e *moves.Editor) error {
 		if req.Remove != "" {
 			return Admin(m).editRole(e, req.Remove, pb.Peer_REMOVED)
 		} else if err := m.mayPlace(e.Roster); err != nil {
@@ -135,9 +138,9 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	list := m.list(ctx, view, roster)
 	list.Reordered = uint32(reordered)
 	list.Notices = outcome(view, roster)
-	for _, id := range catalog.Rotation(roster) {
+	for _, id := range rosters.Rotation(roster) {
 		if _, answers := census.Spare[id]; !answers && !req.RateOnly {
-			list.Notices = append(list.Notices, catalog.PeerByID(roster, id).Name+" has not answered, so the plan may leave it out, or wait for it")
+			list.Notices = append(list.Notices, rosters.PeerByID(roster, id).Name+" has not answered, so the plan may leave it out, or wait for it")
 		}
 	}
 	for _, name := range short {
@@ -146,12 +149,12 @@ func (m Mover) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb.Mov
 	return list, nil
 }
 
-func drain(e *catalog.Editor, name string) error {
-	p, err := catalog.PeerByName(e.Roster, name)
+func drain(e *moves.Editor, name string) error {
+	p, err := rosters.PeerByName(e.Roster, name)
 	if err != nil {
 		return err
 	}
-	if p.Draining = true; len(catalog.Rotation(e.Roster)) == 0 {
+	if p.Draining = true; len(rosters.Rotation(e.Roster)) == 0 {
 		return reason.New(reason.Invalid, "%s is the last voter that takes partitions: add a member first", name)
 	} else if s := e.Vacate(p.Id, 0); s != nil {
 		return reason.New(reason.Invalid, "%s has no other member to go to: add one, or lower the replication factor", storage.PartitionName(s.Log, s.N))
@@ -160,7 +163,7 @@ func drain(e *catalog.Editor, name string) error {
 }
 
 // outcome returns what the status will say about the replicas and the racks once all moves have ended.
-func outcome(view catalog.View, roster *pb.Roster) []string {
+func outcome(view logs.View, roster *pb.Roster) []string {
 	view = view.AfterMoves()
 	warnings, notices := view.Differences(roster)
 	return append(abridge(append(warnings, notices...), moreDifferences), view.RackRisks(roster)...)
@@ -175,7 +178,7 @@ func (m Mover) Moves(ctx context.Context) (*pb.MoveList, error) {
 }
 
 func (m Mover) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
-	view, roster, err := m.change(ctx, false, catalog.Census{}, func(e *catalog.Editor) error {
+	view, roster, err := m.change(ctx, false, moves.Census{}, func(e *moves.Editor) error {
 		e.CancelAll()
 		return nil
 	})
@@ -188,18 +191,18 @@ func (m Mover) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
 }
 
 // list describes the moves in a view. It asks the members for the sizes of their copies.
-func (m Mover) list(ctx context.Context, view catalog.View, roster *pb.Roster) *pb.MoveList {
-	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), catalog.DefaultMoveRate), ChecksRoom: true}
-	census := m.census(ctx, view, catalog.Slot.Moves)
+func (m Mover) list(ctx context.Context, view logs.View, roster *pb.Roster) *pb.MoveList {
+	list := &pb.MoveList{BytesPerSecond: cmp.Or(roster.GetMoveRate(), moves.DefaultRate), ChecksRoom: true}
+	census := m.census(ctx, view, logs.Slot.Moves)
 	names := func(ids []uint64) (all []string) {
 		for _, id := range ids {
-			all = append(all, catalog.PeerByID(roster, id).GetName())
+			all = append(all, rosters.PeerByID(roster, id).GetName())
 		}
 		return all
 	}
 	for s, obstacle := range census.Moves(view, roster) {
 		p, r := s.Placement(), s.Replicas(roster)
-		move := &pb.Move{Log: s.Log.Log, Partition: uint32(s.N), From: names(catalog.Before(p)), Copying: names(r.Adding), Waiting: len(p.Next) > 0}
+		move := &pb.Move{Log: s.Log.Log, Partition: uint32(s.N), From: names(logs.MembersBeforeMove(p)), Copying: names(r.Adding), Waiting: len(p.Next) > 0}
 		if r.Placed {
 			move.To = names(r.Members)
 		}
@@ -228,7 +231,7 @@ var ErrNoMove = errors.New("has no move that can be cancelled")
 
 func (m Mover) Assign(ctx context.Context, all []Assignment) ([]error, error) {
 	results := make([]error, len(all))
-	_, _, err := m.change(ctx, false, catalog.Census{}, func(e *catalog.Editor) error {
+	_, _, err := m.change(ctx, false, moves.Census{}, func(e *moves.Editor) error {
 		for i, a := range all {
 			s, err := e.Find(a.Log, a.Partition)
 			if err == nil && a.Members != nil {

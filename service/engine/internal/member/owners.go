@@ -3,7 +3,7 @@ package member
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
@@ -20,5 +20,5 @@ func (m *Member) allowOwners(old *pb.Roster) *pb.Command {
 	}
 	r := proto.CloneOf(old)
 	r.Owners = true
-	return catalog.SetRoster(r)
+	return rosters.NextVersion(r)
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -29,9 +31,9 @@ func (m *Member) repair() {
 	if roster, _ := m.Peers.Roster(); !roster.GetPlaces() {
 		return
 	}
-	turns, self := catalog.MaxCopies-m.copying(), m.Peers.Self().Id
+	turns, self := moves.MaxCopies-m.copying(), m.Peers.Self().Id
 	view, damages, groups := m.Catalog.View(), map[[2]uint64]*replica.Damage{}, map[uint64][]uint64{}
-	census := m.census(m.Life, view, func(s catalog.Slot) bool { return m.Damages.Of(s.Group()) != nil })
+	census := m.census(m.Life, view, func(s logs.Slot) bool { return m.Damages.Of(s.Group()) != nil })
 	room := census.Room(view)
 	for _, d := range m.Damages.All() {
 		s, found := view.Slot(d.Group())
@@ -73,7 +75,7 @@ func (m *Member) copying() (n int) {
 	for _, p := range m.groups.logs.Published() {
 		if !p.Group.Joining() || p.Leader().Peer == nil {
 			continue
-		} else if before := catalog.Before(p.Slot().Placement()); before == nil || slices.Contains(before, m.Peers.Self().Id) {
+		} else if before := logs.MembersBeforeMove(p.Slot().Placement()); before == nil || slices.Contains(before, m.Peers.Self().Id) {
 			n++
 		}
 	}
@@ -104,7 +106,7 @@ func (m *Member) damageWarnings() (warnings []string) {
 			next = "It copies the partition again once all members are upgraded"
 		} else if lacks := d.Lacks.Load(); lacks > 0 {
 			next = fmt.Sprintf("The new copy waits for %v. Free space, or delete the damaged files in %s: the others are a majority",
-				catalog.NeedsRoom(name, lacks), d.At.Dir)
+				moves.NeedsRoom(name, lacks), d.At.Dir)
 		}
 		warnings = append(warnings, reason.Text(fmt.Sprintf("%s is damaged on %s: %s. %s", d.At.Name, name, reason.InfoOf(d.Cause).Message, next)))
 	}
@@ -116,7 +118,7 @@ func (m *Member) damageWarnings() (warnings []string) {
 	return abridge(warnings, "more partitions need attention on "+name)
 }
 
-func (m *Member) othersOf(s catalog.Slot, roster *pb.Roster) string {
+func (m *Member) othersOf(s logs.Slot, roster *pb.Roster) string {
 	var names []string
 	for _, id := range s.Replicas(roster).Members {
 		if id != m.Peers.Self().Id {
@@ -127,7 +129,7 @@ func (m *Member) othersOf(s catalog.Slot, roster *pb.Roster) string {
 }
 
 // orphanWarnings names the placed partitions that wait for members that are down.
-func (m *Member) orphanWarnings(view catalog.View, groups []raft.Standing) (warnings []string) {
+func (m *Member) orphanWarnings(view logs.View, groups []raft.Standing) (warnings []string) {
 	live := m.Peers.Live()
 	for _, g := range groups {
 		s, found := view.Slot(g.Group)
@@ -135,7 +137,7 @@ func (m *Member) orphanWarnings(view catalog.View, groups []raft.Standing) (warn
 			continue
 		}
 		var down []string
-		for _, id := range catalog.MembersOf(slices.Concat(g.Seats.Voters, g.Seats.Learners)) {
+		for _, id := range logs.MembersOf(slices.Concat(g.Seats.Voters, g.Seats.Learners)) {
 			if !slices.Contains(live, id) {
 				down = append(down, m.Peers.Peer(id).GetName())
 			}

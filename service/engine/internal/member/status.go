@@ -7,7 +7,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -27,7 +28,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 		return &pb.PeerRequest{Request: &pb.PeerRequest_Report{Report: new(pb.Report)}}
 	})
 	roster, _ := m.Peers.Roster()
-	meta := catalog.MetaRoster(roster)
+	meta := rosters.MetaRoster(roster)
 	groups, complete := m.groups.survey()
 	leads, furthest := map[uint64]uint32{}, map[uint64]uint64{}
 	for _, g := range groups {
@@ -42,7 +43,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 	}
 	view := m.Catalog.View()
 	status.Moves = countMoves(view)
-	status.MetaVoters = uint32(len(catalog.MetaVoters(roster)))
+	status.MetaVoters = uint32(len(rosters.MetaVoters(roster)))
 	status.Leaderless = leads[0]
 
 	status.Warnings = m.Peers.Shortages()
@@ -57,7 +58,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 		})
 		member := &pb.Member{
 			Id: p.Name, Number: p.Id, Address: p.ClientAddress, PeerAddress: p.PeerAddress, KafkaAddress: p.KafkaAddress, Rack: p.Rack,
-			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED, Draining: listed.Draining && !catalog.IsEmptying(listed),
+			Learner: listed.Role == pb.Peer_LEARNER, Leaving: listed.Role == pb.Peer_REMOVED, Draining: listed.Draining && !rosters.IsEmptying(listed),
 			Promoted: m.Options.Manual && roster.Promoted == p.Id,
 			Live:     report != nil, Behind: report.GetBehind(), Leads: leads[p.Id], Version: hello.GetVersion(),
 			Settled: complete && unsettled < 0,
@@ -71,7 +72,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 			status.Warnings = append(status.Warnings, p.Name+" runs with another value of --elect")
 		}
 		member.Replicas, member.LagEntries = lagOf(view, p.Id, report, furthest)
-		member.Settled = member.Settled && !catalog.IsEmptying(listed)
+		member.Settled = member.Settled && !rosters.IsEmptying(listed)
 		if !member.Settled {
 			member.WaitsFor = m.waitOf(listed, view, groups, unsettled)
 		}
@@ -84,7 +85,7 @@ func (m Admin) Describe(ctx context.Context, status *pb.Status) {
 	status.Warnings = append(status.Warnings, m.auditor.Warnings()...)
 	status.Warnings = append(status.Warnings, m.Peers.Keys().Warnings()...)
 	status.Warnings = append(status.Warnings, m.orphanWarnings(view, groups)...)
-	if voters := catalog.Rotation(roster); len(voters) == 1 && len(m.Peers.Members()) > 1 && roster.Incarnation > 0 && m.Peers.Placed.Load() {
+	if voters := rosters.Rotation(roster); len(voters) == 1 && len(m.Peers.Members()) > 1 && roster.Incarnation > 0 && m.Peers.Placed.Load() {
 		status.Warnings = append(status.Warnings, "since a forced promotion, only "+m.Peers.Peer(voters[0]).GetName()+
 			" votes in the meta log: run tidemark members promote for the others")
 	}
@@ -108,7 +109,7 @@ func (m Admin) describePlacements(ctx context.Context) *pb.Status {
 	return status
 }
 
-func countMoves(view catalog.View) (n uint32) {
+func countMoves(view logs.View) (n uint32) {
 	for s := range view.Slots {
 		if s.Moves() {
 			n++
@@ -119,10 +120,10 @@ func countMoves(view catalog.View) (n uint32) {
 
 // waitOf names a group in which a member does not have its role yet, and the cause. unsettled is the
 // index of such a group on all members, or -1.
-func (m Admin) waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing, unsettled int) string {
+func (m Admin) waitOf(member *pb.Peer, view logs.View, groups []raft.Standing, unsettled int) string {
 	if unsettled < 0 {
 		for s := range view.Slots {
-			if catalog.IsEmptying(member) && s.IsPlaced() && s.ReplicaOn(member.Id) != 0 {
+			if rosters.IsEmptying(member) && s.IsPlaced() && s.ReplicaOn(member.Id) != 0 {
 				return "the move of " + storage.PartitionName(s.Log, s.N)
 			} else if member.Role == pb.Peer_REMOVED && !s.IsPlaced() && m.Damages.Of(s.Group()) != nil {
 				return "the repair of " + storage.PartitionName(s.Log, s.N) + " on " + m.Dir.Name
@@ -146,7 +147,7 @@ func (m Admin) waitOf(member *pb.Peer, view catalog.View, groups []raft.Standing
 }
 
 // lagOf counts the partitions of a member, and the entries that it lacks in them and in the meta log. report may be nil.
-func lagOf(view catalog.View, member uint64, report *pb.Report, furthest map[uint64]uint64) (replicas uint32, lag uint64) {
+func lagOf(view logs.View, member uint64, report *pb.Report, furthest map[uint64]uint64) (replicas uint32, lag uint64) {
 	applied := map[uint64]uint64{}
 	for _, g := range report.GetGroups() {
 		applied[g.Group] = g.Applied

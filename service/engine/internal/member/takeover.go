@@ -10,7 +10,9 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -34,8 +36,8 @@ import (
 var errTakeover = reason.New(reason.Stopping, "the server opens its logs again, after a forced promotion")
 
 // uncovered returns the partitions that a takeover would leave out, by group. The caller holds changing.
-func (g *groups) uncovered() map[uint64]catalog.Slot {
-	all := map[uint64]catalog.Slot{}
+func (g *groups) uncovered() map[uint64]logs.Slot {
+	all := map[uint64]logs.Slot{}
 	for s := range g.Catalog.View().Slots {
 		p := g.logs.At(s)
 		if g.Damages.Of(s.Group()) != nil || p != nil && (p.Group.Joining() || g.Peers.Placed.Load() && p.Log.Leader().Peer != nil) ||
@@ -47,7 +49,7 @@ func (g *groups) uncovered() map[uint64]catalog.Slot {
 }
 
 // ends returns where the logs of this member end, and what a takeover there may lose. The caller holds changing.
-func (g *groups) ends(uncovered map[uint64]catalog.Slot) (forks []*pb.Fork, losses []*pb.Loss, err error) {
+func (g *groups) ends(uncovered map[uint64]logs.Slot) (forks []*pb.Fork, losses []*pb.Loss, err error) {
 	l := g.Meta.Load()
 	if l == nil || g.Life.Err() != nil {
 		return nil, nil, storage.ErrStopping
@@ -62,7 +64,7 @@ func (g *groups) ends(uncovered map[uint64]catalog.Slot) (forks []*pb.Fork, loss
 	}
 	for _, group := range slices.Sorted(maps.Keys(uncovered)) {
 		s := uncovered[group]
-		forks = append(forks, s.Absent(g.Dir.Identity().Takeover))
+		forks = append(forks, s.AbsentFork(g.Dir.Identity().Takeover))
 		losses = append(losses, &pb.Loss{Log: s.Log.Log, Partition: uint32(s.N), Uncovered: true})
 	}
 	slices.SortFunc(forks, func(a, b *pb.Fork) int { return cmp.Compare(a.GetGroup(), b.GetGroup()) })
@@ -87,7 +89,7 @@ func (m Admin) force(ctx context.Context) ([]*pb.Loss, error) {
 	m.groups.changing.Lock()
 	defer m.groups.changing.Unlock()
 	roster, _ := m.Peers.Roster()
-	listed, unopened := catalog.PeerByID(roster, m.Peers.Self().Id) != nil, m.groups.unopened()
+	listed, unopened := rosters.PeerByID(roster, m.Peers.Self().Id) != nil, m.groups.unopened()
 	if m.Life.Err() != nil {
 		return nil, storage.ErrStopping
 	} else if unopened != nil { // their records would count as lost
@@ -140,7 +142,7 @@ func (g *groups) takeOver() ([]*pb.Loss, error) {
 		return nil, err
 	}
 	for s := range g.Catalog.View().Slots { // the meta log may have had commands that were not applied yet
-		if catalog.ForkOf(id.Takeover, s.Group()) == nil {
+		if takeovers.ForkOf(id.Takeover, s.Group()) == nil {
 			losses = append(losses, &pb.Loss{Log: s.Log.Log, Partition: uint32(s.N)})
 		}
 	}
@@ -181,7 +183,7 @@ func (g *groups) acceptInvitation(h *pb.Hello) error {
 	case id.MemberID == 0:
 		logger.Info("joining a cluster", "cluster", h.ClusterId, "member", h.ToId)
 		id.ClusterID, id.MemberID = h.ClusterId, h.ToId
-	case h.ClusterId == id.ClusterID && catalog.CompareTakeovers(t, old) > 0:
+	case h.ClusterId == id.ClusterID && takeovers.Compare(t, old) > 0:
 		logger.Warn("another member was promoted by force; rejoining as a learner", "incarnation", t.Incarnation)
 		id.Rejoining = true
 		id.Unrelated = t.Incarnation != old.GetIncarnation()+1 || t.PreviousBy != old.GetBy()
@@ -232,7 +234,7 @@ func (g *groups) rewindClosed(id *storage.Identity) error {
 			}
 		}
 		for _, held := range copies {
-			s := catalog.Slot{Log: c, N: held.Partition}
+			s := logs.Slot{Log: c, N: held.Partition}
 			switch p := g.logs.At(s); {
 			case err != nil:
 				return err

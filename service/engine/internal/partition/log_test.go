@@ -52,10 +52,12 @@ func (m *manual) Wait(_ context.Context, f *Proposal) error {
 
 // openOn opens or creates a partition that leads in term 1.
 func openOn(t *testing.T, disk *waltest.Disk) *manual {
-	dir := storage.New(storage.Options{Path: "data", Logger: slog.New(slog.DiscardHandler), Disk: &storage.Disk{Files: disk, Logs: disk.FS()}})
+	files := &storage.Disk{Files: disk, Logs: disk.FS()}
+	dir := storage.New(storage.Options{Path: "data", Logger: slog.New(slog.DiscardHandler), Disk: files})
 	c := &pb.LogCommand{LogId: 1, Log: "a", Config: &pb.LogConfig{Compact: true}}
 	m := &manual{t: t, onWrite: func() {}}
-	m.Log = New(Env{Dir: dir, CheckEpoch: func(entry.Producer) error { return nil }, Admit: dir.Space.Take}, dir.Locate(c, 0), c.Config, m)
+	env := Env{Dir: dir, CheckEpoch: func(entry.Producer) error { return nil }, Admit: dir.Space.Take}
+	m.Log = New(env, dir.Locate(c, 0), c.Config, m)
 	m.Of = m.Files
 	saved, err := m.LoadCheckpoint()
 	require.NoError(t, err)

@@ -11,7 +11,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -96,7 +97,7 @@ func (t *Table) Ping(survey func() ([]raft.Standing, bool)) {
 			ids[p.Id] = true
 		}
 	}
-	leaving := slices.DeleteFunc(slices.Collect(maps.Keys(ids)), func(id uint64) bool { return !catalog.IsRemoved(t.mu.roster, id) })
+	leaving := slices.DeleteFunc(slices.Collect(maps.Keys(ids)), func(id uint64) bool { return !rosters.IsRemoved(t.mu.roster, id) })
 	t.mu.Unlock()
 	if !due {
 		return
@@ -147,7 +148,7 @@ func (t *Table) admit(h *pb.Hello) error {
 	switch from := h.GetFrom(); {
 	case from.GetId() == 0 || h.ToId == 0 || from.Id == h.ToId || h.ClusterId == "":
 		return errors.New("the hello lacks an id")
-	case h.ToName == id.Name && id.MemberID == catalog.FounderID && h.ClusterId != id.ClusterID && len(t.mu.roster.GetMembers()) <= 1:
+	case h.ToName == id.Name && id.MemberID == rosters.FounderID && h.ClusterId != id.ClusterID && len(t.mu.roster.GetMembers()) <= 1:
 		return errSecondCluster
 	case h.ToServerId != id.ServerID && h.ToName != id.Name:
 		return fmt.Errorf("the sender looks for %.60q at this address, and this server is %q: check --name and --peer-listen", h.ToName, id.Name)
@@ -156,11 +157,11 @@ func (t *Table) admit(h *pb.Hello) error {
 			"if that data is lost, run: tidemark members replace %[1]s", id.Name)
 	case id.MemberID != 0 && (h.ClusterId != id.ClusterID || h.ToId != id.MemberID):
 		return fmt.Errorf("it means member %d of cluster %s, and this is member %d of cluster %s", h.ToId, h.ClusterId, id.MemberID, id.ClusterID)
-	case id.MemberID == 0 || catalog.CompareTakeovers(h.Takeover, id.Takeover) > 0:
+	case id.MemberID == 0 || takeovers.Compare(h.Takeover, id.Takeover) > 0:
 		return ErrInvited
 	case t.mu.offline || t.life.Err() != nil:
 		return errBusy
-	case catalog.CompareTakeovers(h.Takeover, id.Takeover) < 0:
+	case takeovers.Compare(h.Takeover, id.Takeover) < 0:
 		return ErrFenced
 	}
 	if t.isDisplaced(h.From) {
@@ -247,7 +248,7 @@ func isHeartbeat(m raft.Message) bool {
 // noteAddress sends the packets for a silent member to the address of p from now on. It reports
 // whether the roster has that server. The caller holds mu.
 func (t *Table) noteAddress(p *pb.Peer) bool {
-	listed := catalog.PeerByID(t.mu.roster, p.GetId())
+	listed := rosters.PeerByID(t.mu.roster, p.GetId())
 	if listed == nil || listed.ServerId != p.ServerId || listed.Name != p.Name {
 		return false
 	}

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -32,10 +32,10 @@ type outlook struct {
 
 // measureRoom notes the room of this member, and adds the room of all to the policy of a tick. The caller holds mu.
 func (t *Table) measureRoom(p *raft.Policy, g storage.Gauge, known bool, trouble error) {
-	own := &pb.Room{NewPartitions: catalog.MaxPartitionLimit}
+	own := &pb.Room{NewPartitions: logs.MaxPartitionLimit}
 	if known {
 		p.Spare = cmp.Or(g.SpareToFinish(), -1)
-		own.Disk, own.NewPartitions = g.Level(), uint32(min(max(0, g.Free-g.Reserve)/storage.NewPartitionSize, catalog.MaxPartitionLimit))
+		own.Disk, own.NewPartitions = g.Level(), uint32(min(max(0, g.Free-g.Reserve)/storage.NewPartitionSize, logs.MaxPartitionLimit))
 	}
 	if trouble != nil {
 		own.Trouble = reason.Text(trouble.Error())
@@ -128,7 +128,7 @@ func (t *Table) judge(voters, live []uint64) *outlook {
 func (t *Table) AdmitBytes(where string, size int64, config *pb.LogConfig, voters func() []uint64) error {
 	v, err := t.outlook.Load(), t.dir.Space.Take(where, size, config)
 	if v != nil && (v.tight || err != nil) {
-		members := catalog.MembersOf(voters())
+		members := logs.MembersOf(voters())
 		t.mu.Lock()
 		v = t.judge(members, t.live())
 		t.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -72,8 +73,8 @@ type Table struct {
 		sync.Mutex
 		ticks     int
 		roster    *pb.Roster    // copied from the catalog
-		meta      *pb.Roster    // its catalog.MetaRoster
-		rotation  []uint64      // and its catalog.Rotation
+		meta      *pb.Roster    // its rosters.MetaRoster
+		rotation  []uint64      // and its rosters.Rotation
 		moved     []*pb.Peer    // as of the last tick
 		leads     *pb.Leads     // of this member
 		heardLead chan struct{} // is closed when those of another one change; may be nil
@@ -140,12 +141,12 @@ func (t *Table) peer(id uint64) *pb.Peer {
 			return p
 		}
 	}
-	return catalog.PeerByID(t.mu.roster, id)
+	return rosters.PeerByID(t.mu.roster, id)
 }
 
 // isDisplaced reports whether the roster has another server under the id of p. The caller holds mu.
 func (t *Table) isDisplaced(p *pb.Peer) bool {
-	listed := catalog.PeerByID(t.currentRoster(), p.Id)
+	listed := rosters.PeerByID(t.currentRoster(), p.Id)
 	return listed != nil && listed.ServerId != p.ServerId
 }
 
@@ -175,11 +176,11 @@ func (t *Table) SetRoster(r *pb.Roster) {
 		return
 	}
 	for _, was := range t.mu.roster.GetMembers() {
-		if is := catalog.PeerByID(r, was.Id); is != nil && is.PeerAddress != was.PeerAddress {
+		if is := rosters.PeerByID(r, was.Id); is != nil && is.PeerAddress != was.PeerAddress {
 			t.contact(was.Id).former = was.PeerAddress
 		}
 	}
-	t.mu.roster, t.mu.meta, t.mu.rotation = r, catalog.MetaRoster(r), catalog.Rotation(r)
+	t.mu.roster, t.mu.meta, t.mu.rotation = r, rosters.MetaRoster(r), rosters.Rotation(r)
 }
 
 // Roster returns the last roster. It reports whether that is of this incarnation, and in use.
@@ -294,7 +295,7 @@ func (t *Table) Tick(trouble error) (now int, p raft.Policy) {
 	t.measureRoom(&p, g, known, trouble)
 	if p.Roster != nil {
 		p.MetaRoster = t.mu.meta
-		p.CopyRoom = int64(cmp.Or(p.Roster.MoveRate, catalog.DefaultMoveRate) / uint64(time.Second/TickEvery))
+		p.CopyRoom = int64(cmp.Or(p.Roster.MoveRate, moves.DefaultRate) / uint64(time.Second/TickEvery))
 	}
 	if p.Roster != nil && !t.options.Manual {
 		p.Rotation = t.mu.rotation

@@ -3,7 +3,7 @@ package peers
 import (
 	"slices"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -24,7 +24,7 @@ func (t Versions) CheckAllFreeNames(roster *pb.Roster) error {
 // checkVersions refuses a number of partitions that might stop an older member. Once the cluster has
 // passed the old limit, all members have agreed, and a silent one is no obstacle. The caller holds t.mu.
 func checkVersions(t *Table, log string, before, after int) error {
-	const limit = catalog.OldPartitionLimit
+	const limit = logs.OldPartitionLimit
 	for _, p := range t.mu.roster.GetMembers() {
 		c := t.contact(p.Id)
 		able := p.Id == t.Self().Id || c.gone || c.heard.GetManyPartitions() || c.heard == nil && before > limit

@@ -10,7 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -146,7 +147,7 @@ const (
 func judge(self uint64, a raft.Account, answers []testimony) (fork uint64, others []string, v verdict) {
 	var against int
 	var agreeing []raft.History
-	voters := catalog.MembersOf(a.Voters)
+	voters := logs.MembersOf(a.Voters)
 	for _, peer := range answers {
 		g := peer.groups[a.Group]
 		theirs, votes := raft.HistoryOf(g.GetHistory()), slices.Contains(voters, peer.id)
@@ -244,7 +245,7 @@ func (a *Auditor) Answer(h *pb.Hello, digest uint64) (*pb.PeerResponse, error) {
 	for _, p := range a.Stopped() {
 		all.Stopped = append(all.Stopped, p.Group.ID)
 	}
-	if catalog.CompareTakeovers(h.Takeover, a.Dir.Identity().Takeover) != 0 { // the groups may be those of the next incarnation
+	if takeovers.Compare(h.Takeover, a.Dir.Identity().Takeover) != 0 { // the groups may be those of the next incarnation
 		return nil, peers.ErrFenced
 	}
 	return &pb.PeerResponse{Histories: all}, nil

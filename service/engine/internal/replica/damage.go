@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/reason"
@@ -21,11 +22,11 @@ import (
 
 // Damage describes a replica that has stopped.
 type Damage struct {
-	catalog.Slot // as it was at that time
-	Replica      uint64
-	At           storage.Location
-	Cause        error
-	Lacks        atomic.Int64 // the bytes that the disk lacks for a new copy
+	logs.Slot // as it was at that time
+	Replica   uint64
+	At        storage.Location
+	Cause     error
+	Lacks     atomic.Int64 // the bytes that the disk lacks for a new copy
 }
 
 // Damages are those of a member, at most one for each group.
@@ -62,7 +63,7 @@ func (h *Host) IsDamage(err error) bool {
 }
 
 // NoteDamage notes that a replica does not run.
-func (h *Host) NoteDamage(s catalog.Slot, replica uint64, cause error) *Damage {
+func (h *Host) NoteDamage(s logs.Slot, replica uint64, cause error) *Damage {
 	d := &Damage{Slot: s, Replica: replica, At: h.locate(s, replica), Cause: cause}
 	if reason.Of(cause) != reason.Corrupt {
 		d.Cause = reason.New(reason.Corrupt, "%w", cause)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -55,7 +56,7 @@ func (h *Host) OpenMeta() (*Meta, error) {
 	options := storage.GroupOptions{At: h.Dir.Meta(), MustExist: !h.Dir.Identity().Rejoining, Adopt: l.adopt}
 	config := raft.Config{Logger: h.Dir.Logger.With("partition", storage.MetaName), Forward: true, Guard: l}
 	err := h.Dir.Space.Ballast.Lend(storage.ForMetaLog, func() (err error) {
-		l.Group, err = h.openGroup(config, options, catalog.FoundingOf(nil, 0))
+		l.Group, err = h.openGroup(config, options, logs.FoundingOf(nil, 0))
 		return err
 	})
 	if err != nil {

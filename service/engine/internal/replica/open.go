@@ -7,7 +7,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
@@ -20,7 +22,7 @@ import (
 )
 
 // OpenReplica opens the replica with that id, and creates its files unless they must exist. It does not start the group.
-func (h *Host) OpenReplica(s catalog.Slot, id uint64, mustExist bool) (*Replica, error) {
+func (h *Host) OpenReplica(s logs.Slot, id uint64, mustExist bool) (*Replica, error) {
 	c, at, env := s.Log, h.locate(s, id), h.Env
 	p := &Replica{host: h, log: c}
 	env.Annex = func(lsn wal.LSN) []byte { return p.Group.HistoryUpTo(uint64(lsn)) }
@@ -54,7 +56,7 @@ func (h *Host) OpenReplica(s catalog.Slot, id uint64, mustExist bool) (*Replica,
 	return p, nil
 }
 
-func (h *Host) locate(s catalog.Slot, id uint64) storage.Location {
+func (h *Host) locate(s logs.Slot, id uint64) storage.Location {
 	return h.Dir.LocateCopy(s.Log, storage.Copy{Partition: s.N, Generation: raft.GenerationOf(id)})
 }
 
@@ -103,7 +105,7 @@ func (p *Replica) adopt(log *wal.Log, saved committed.State) (a etcdraft.Adoptio
 func adoptedState(log *wal.Log) []byte {
 	s := &pb.ReplicaState{Owner: string(log.Meta())}
 	if log.LastLSN() > 0 {
-		s.Seats = &pb.Seats{Voters: []uint64{catalog.FounderID}}
+		s.Seats = &pb.Seats{Voters: []uint64{rosters.FounderID}}
 	}
 	data, _ := proto.Marshal(s) // the caller has checked the owner
 	return data
@@ -111,7 +113,7 @@ func adoptedState(log *wal.Log) []byte {
 
 func adoptedSnapshot(lsn wal.LSN, data []byte) *raftpb.Snapshot {
 	return &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{
-		Index: new(uint64(lsn)), Term: new(uint64(partition.LocalTerm)), ConfState: &raftpb.ConfState{Voters: []uint64{catalog.FounderID}},
+		Index: new(uint64(lsn)), Term: new(uint64(partition.LocalTerm)), ConfState: &raftpb.ConfState{Voters: []uint64{rosters.FounderID}},
 	}}
 }
 
@@ -141,11 +143,11 @@ func (h *Host) seat(g *raft.Group, owner string, f *pb.Founding) error {
 		return err
 	}
 	t := id.Takeover
-	origin, incarnation := catalog.Origin(t, g.ID, f)
-	if seats != nil && (hard.GetTerm() >= catalog.FirstTerm(incarnation) || t.By != id.MemberID || catalog.ForkOf(t, g.ID).GetAbsent()) {
+	origin, incarnation := takeovers.FirstVoters(t, g.ID, f)
+	if seats != nil && (hard.GetTerm() >= takeovers.FirstTerm(incarnation) || t.By != id.MemberID || takeovers.ForkOf(t, g.ID).GetAbsent()) {
 		return nil
 	}
-	hard, seats = &raftpb.HardState{Term: new(catalog.FirstTerm(incarnation)), Commit: &last}, origin
+	hard, seats = &raftpb.HardState{Term: new(takeovers.FirstTerm(incarnation)), Commit: &last}, origin
 	return g.Save(hard, func(s *pb.ReplicaState) { s.Owner, s.Seats, s.Diverged = cmp.Or(s.Owner, owner), seats, false })
 }
 
@@ -153,29 +155,29 @@ func (h *Host) seat(g *raft.Group, owner string, f *pb.Founding) error {
 // snapshot or the runs may depend on them, it removes the replica instead, and the leader sends all of it.
 //
 // If the takeover does not cover the partition, the replica stays as it is, unless it has missed an earlier one that did.
-func (h *Host) Rewind(s catalog.Slot, generation uint64, id *storage.Identity) error {
+func (h *Host) Rewind(s logs.Slot, generation uint64, id *storage.Identity) error {
 	replica := raft.ReplicaID(id.MemberID, generation)
 	err := h.rewind(s, replica, id)
 	if reason.Of(err) != reason.Corrupt {
 		return err
 	}
 	at := h.locate(s, replica)
-	if err := at.Mark(h.Dir, err); err != nil || catalog.ForkOf(id.Takeover, s.Group()).GetAbsent() { // it must never run with its old seats
+	if err := at.Mark(h.Dir, err); err != nil || takeovers.ForkOf(id.Takeover, s.Group()).GetAbsent() { // it must never run with its old seats
 		return err
 	}
 	return at.Keep(h.Dir, id.Takeover.Incarnation) // its records cannot be saved, and the repair would delete them
 }
 
-func (h *Host) rewind(s catalog.Slot, replica uint64, id *storage.Identity) error {
+func (h *Host) rewind(s logs.Slot, replica uint64, id *storage.Identity) error {
 	t := id.Takeover
-	fork := catalog.ForkOf(t, s.Group())
+	fork := takeovers.ForkOf(t, s.Group())
 	p, err := h.OpenReplica(s, replica, fork.GetAbsent())
 	if err != nil {
 		return err
 	}
 	stored := p.Group.Storage()
 	if hard, _, err := stored.InitialState(); err != nil ||
-		fork.GetAbsent() && hard.GetTerm() >= catalog.FirstTerm(fork.Incarnation) && hard.GetTerm() < catalog.FirstTerm(fork.Incarnation+1) {
+		fork.GetAbsent() && hard.GetTerm() >= takeovers.FirstTerm(fork.Incarnation) && hard.GetTerm() < takeovers.FirstTerm(fork.Incarnation+1) {
 		return cmp.Or(err, p.Close(storage.ErrStopping))
 	}
 	common, err := p.commonPrefix(id)
@@ -188,12 +190,12 @@ func (h *Host) rewind(s catalog.Slot, replica uint64, id *storage.Identity) erro
 	}
 	if cut && err == nil {
 		state := proto.CloneOf(p.Group.State())
-		state.Seats, _ = catalog.Origin(t, p.Group.ID, s.Founding())
+		state.Seats, _ = takeovers.FirstVoters(t, p.Group.ID, s.Founding())
 		app, _ := proto.Marshal(state) // it was encoded before
 		commit := min(common, uint64(p.Committed().LSN))
-		err = stored.Rewind(common, &raftpb.HardState{Term: new(catalog.FirstTerm(t.Incarnation)), Commit: &commit}, app)
+		err = stored.Rewind(common, &raftpb.HardState{Term: new(takeovers.FirstTerm(t.Incarnation)), Commit: &commit}, app)
 	}
-	if err = cmp.Or(err, p.Close(catalog.WasDeleted(s.Log.Log))); err != nil || cut { // that cause writes no checkpoint
+	if err = cmp.Or(err, p.Close(logs.WasDeleted(s.Log.Log))); err != nil || cut { // that cause writes no checkpoint
 		return storage.Translate(p.Name, err)
 	}
 	return h.Dir.RemoveAtOnce(p.Dir)
@@ -202,7 +204,7 @@ func (h *Host) rewind(s catalog.Slot, replica uint64, id *storage.Identity) erro
 // commonPrefix returns the index up to which the new leader is known to have this member's entries.
 func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
 	stored := p.Group.Storage()
-	fork := catalog.ForkOf(id.Takeover, p.Group.ID)
+	fork := takeovers.ForkOf(id.Takeover, p.Group.ID)
 	if fork == nil || fork.Absent || id.Unrelated || p.isDiverged() {
 		return 0, nil
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -20,10 +20,10 @@ type Remote struct {
 	Report atomic.Pointer[pb.GroupReport] // the last one of a member that has the partition
 
 	host *Host
-	slot catalog.Slot
+	slot logs.Slot
 }
 
-func (h *Host) Remote(s catalog.Slot) *Remote { return &Remote{host: h, slot: s} }
+func (h *Host) Remote(s logs.Slot) *Remote { return &Remote{host: h, slot: s} }
 
 func (r *Remote) Leader() partition.Leader {
 	return r.host.Leader(peers.Leaders{Table: r.host.Peers}.Of(r.slot.Group(), r.slot.Placement()))
@@ -38,7 +38,7 @@ func (r *Remote) Holder() *pb.Peer {
 		return leader
 	}
 	live, p := table.Live(), r.slot.Placement()
-	for _, id := range catalog.MembersOf(slices.Concat(p.Origin, p.Replicas)) {
+	for _, id := range logs.MembersOf(slices.Concat(p.Origin, p.Replicas)) {
 		if slices.Contains(live, id) {
 			return table.Peer(id)
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -97,10 +97,10 @@ func (p *committer) SetOwner(owner string) error {
 func (p *committer) NoteDamage(err error) { p.Isolate(err) }
 
 // Slot returns the partition as the catalog had it at the last Follow.
-func (p *Replica) Slot() catalog.Slot { return p.remote.Load().slot }
+func (p *Replica) Slot() logs.Slot { return p.remote.Load().slot }
 
 // Follow takes over the present placement.
-func (p *Replica) Follow(s catalog.Slot) {
+func (p *Replica) Follow(s logs.Slot) {
 	if old := p.remote.Swap(p.host.Remote(s)); old == nil || old.slot.Placement() != s.Placement() {
 		p.Group.SetTarget(s.Target())
 	}

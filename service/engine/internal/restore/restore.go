@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -136,7 +137,7 @@ func (r *restoring) decode(piece backup.Piece) (*pb.BackupData, error) {
 	} else if err := proto.Unmarshal(plain, data); err != nil {
 		return nil, backup.Damaged(piece.Name, "%w", err)
 	}
-	return data, catalog.View{Logs: data.Catalog.GetLogs()}.Check()
+	return data, logs.View{Logs: data.Catalog.GetLogs()}.Check()
 }
 
 // write makes all files, and closes them.
@@ -333,7 +334,7 @@ func (r *restoring) settleCatalog() {
 		for n := range ends {
 			ends[n] = r.targets[backup.Partition{Log: c.LogId, N: uint32(n)}].next
 		}
-		catalog.NoteRestore(c, r.point.ClusterId, r.point.Incarnation, ends, time.Now())
+		logs.NoteRestore(c, r.point.ClusterId, r.point.Incarnation, ends, time.Now())
 		if c.Foundings, c.Placements = nil, nil; r.NoRetention {
 			c.Config.RetentionMs = 0
 		}

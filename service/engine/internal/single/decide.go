@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -85,7 +86,7 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 		s.newIDs[c.LogId] = true
 		defer delete(s.newIDs, c.LogId)
 	}
-	_, undo, err := s.logs.Open(s.logs.Closed(c), func(at catalog.Slot) (_ partition.Managed, err error) {
+	_, undo, err := s.logs.Open(s.logs.Closed(c), func(at logs.Slot) (_ partition.Managed, err error) {
 		p := s.newLocal(c, at.N)
 		p.WAL, err = s.dir.CreatePartition(p.Location, c.Config)
 		return p, err
@@ -100,7 +101,7 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 		err = s.commitOne(command) // the commit point
 	}
 	if err != nil {
-		undo(catalog.NoSuchLog(c.Log))
+		undo(logs.NoSuchLog(c.Log))
 		if isNew && storage.Failure(storage.MetaName, s.MetaLog) == nil { // otherwise the next Open may find the command
 			s.unlocked(func() { s.discard(c.LogId) })
 		}

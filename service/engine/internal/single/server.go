@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -65,7 +66,7 @@ func Open(set *logset.Set) (_ *Server, err error) {
 
 // sweep removes the directories of deleted logs. It refuses any that the meta log cannot know,
 // except for the empty ones of interrupted creations.
-func (s *Server) sweep(view catalog.View) error {
+func (s *Server) sweep(view logs.View) error {
 	ids, others, err := s.dir.LogIDs()
 	if err != nil {
 		return err
@@ -86,7 +87,7 @@ func (s *Server) sweep(view catalog.View) error {
 }
 
 // openOrBreak fails only for a missing key. With the wrong keys, no partition should take records.
-func (s *Server) openOrBreak(at catalog.Slot) (partition.Managed, error) {
+func (s *Server) openOrBreak(at logs.Slot) (partition.Managed, error) {
 	p := s.newLocal(at.Log, at.N)
 	if err := p.open(s.dir); errors.Is(err, wal.ErrKey) {
 		return nil, err

@@ -1,4 +1,4 @@
-package catalog
+package logs
 
 import (
 	"crypto/sha256"
@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
@@ -20,9 +21,11 @@ const (
 // epochsBegin is the time from which a restore counts seconds.
 var epochsBegin = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// UUID returns the id of a log of that cluster. A takeover may give the number of a lost log to another, so the incarnation counts too.
+// UUID returns the id of a log of that cluster.
+// A takeover may give the number of a lost log to another, so the incarnation counts too.
 func UUID(cluster string, c *pb.LogCommand) (id [16]byte) {
-	if copy(id[:], c.Uuid) == 0 {
+	copy(id[:], c.Uuid)
+	if len(c.Uuid) == 0 {
 		hash := sha256.Sum256(fmt.Append(nil, cluster, " ", c.LogId, " ", FoundingOf(c, 0).Incarnation, " ", c.Log))
 		copy(id[:], hash[:])
 		id[0] &= 0x7f // so its base64 never starts with "-", which Kafka's tools take for a flag
@@ -32,7 +35,9 @@ func UUID(cluster string, c *pb.LogCommand) (id [16]byte) {
 
 // LeaderEpoch returns the epoch for a term of the log's partitions. It never falls as the term rises.
 func LeaderEpoch(c *pb.LogCommand, term uint64) int32 {
-	epoch := term/termsPerIncarnation<<electionBits + min(max(term%termsPerIncarnation, 1), 1<<electionBits) - 1
+	incarnation := term / takeovers.TermsPerIncarnation
+	elections := min(max(term%takeovers.TermsPerIncarnation, 1), 1<<electionBits) - 1
+	epoch := incarnation<<electionBits + elections
 	if n := len(c.Restores); n > 0 {
 		epoch += uint64(c.Restores[n-1].FirstEpoch)
 	}
@@ -47,8 +52,10 @@ func LeaderEpoch(c *pb.LogCommand, term uint64) int32 {
 func NoteRestore(c *pb.LogCommand, cluster string, incarnation uint32, ends []uint64, now time.Time) {
 	id := UUID(cluster, c)
 	seconds := min(max(now.Unix()-epochsBegin.Unix(), 0), 1<<30)
-	first := max(LeaderEpoch(c, uint64(incarnation+1)*termsPerIncarnation), int32(seconds))
-	c.Uuid, c.Restores = id[:], append(c.Restores[max(len(c.Restores)+1-keptRestores, 0):], &pb.Restore{FirstEpoch: first, Ends: ends})
+	first := max(LeaderEpoch(c, takeovers.FirstTerm(incarnation+1)), int32(seconds))
+	dropped := max(len(c.Restores)+1-keptRestores, 0)
+	c.Uuid = id[:]
+	c.Restores = append(c.Restores[dropped:], &pb.Restore{FirstEpoch: first, Ends: ends})
 }
 
 // RestoredEnd returns the offset from which restores have replaced the records that partition n had
@@ -61,7 +68,8 @@ func RestoredEnd(c *pb.LogCommand, n uint32, epoch int32) (end uint64, restored 
 		} else if int(n) >= len(r.Ends) {
 			return 0, true
 		}
-		end, restored = min(end, r.Ends[n]), true
+		end = min(end, r.Ends[n])
+		restored = true
 	}
 	return end, restored
 }

@@ -1,0 +1,108 @@
+package catalog
+
+import (
+	"cmp"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
+	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// subjects has all durable state of the meta log.
+type subjects struct {
+	// The lock of the State guards the catalog.
+	catalog Catalog
+
+	// Changes of these need that lock too, but reads do not. So appends do not wait for a plan.
+	groups       *consumers.Table
+	epochs       *producers.Epochs // catalog.Producers keeps them up to date
+	allowsOwners atomic.Bool       // Roster.owners
+}
+
+func newSubjects() *subjects {
+	epochs := new(producers.Epochs)
+	return &subjects{
+		catalog: Catalog{Logs: logs.NewTable(), Producers: producers.NewTable(epochs)},
+		groups:  consumers.NewTable(),
+		epochs:  epochs,
+	}
+}
+
+// raisesVersion reports whether a command of a cluster makes the plans that are under way run again.
+func raisesVersion(command *pb.Command) bool {
+	switch command.Command.(type) {
+	case *pb.Command_CommitOffsets, *pb.Command_DeleteOffsets, *pb.Command_SetMembership, *pb.Command_DeleteGroup:
+		return false // no plan can see the groups
+	case *pb.Command_Snapshot:
+		return false // it has its own version
+	}
+	return true
+}
+
+// apply passes a committed command to its subject. A subject cannot refuse it, since all checks came before the commit.
+func (s *subjects) apply(command *pb.Command) error {
+	switch c := command.Command.(type) {
+	case *pb.Command_CreateLog:
+		s.catalog.Logs.Create(c.CreateLog)
+	case *pb.Command_UpdateLog:
+		s.catalog.Logs.Set(c.UpdateLog)
+	case *pb.Command_DeleteLog:
+		s.catalog.Logs.Delete(c.DeleteLog.Log)
+		s.groups.DropLog(c.DeleteLog.Log)
+	case *pb.Command_SetPlacements:
+		s.catalog.Logs.SetPlacements(c.SetPlacements.Changes)
+		s.catalog.Roster = cmp.Or(c.SetPlacements.Roster, s.catalog.Roster)
+
+	case *pb.Command_CommitOffsets:
+		s.groups.Apply(c.CommitOffsets.Group, command)
+	case *pb.Command_DeleteOffsets:
+		s.groups.Apply(c.DeleteOffsets.Group, command)
+	case *pb.Command_SetMembership:
+		s.groups.Apply(c.SetMembership.Group, command)
+	case *pb.Command_DeleteGroup:
+		s.groups.Apply(c.DeleteGroup.Group, command)
+
+	case *pb.Command_NamedProducer:
+		s.catalog.Producers.Set(c.NamedProducer)
+	case *pb.Command_FreeNames:
+		s.catalog.Producers.Free(c.FreeNames.Names)
+
+	case *pb.Command_SetRoster:
+		s.setRoster(c.SetRoster)
+		if c.SetRoster.Places {
+			s.catalog.Version = max(s.catalog.Version, takeovers.FirstVersion(c.SetRoster.Incarnation))
+		}
+
+	case *pb.Command_Snapshot:
+		s.restore(c.Snapshot)
+	default:
+		return fmt.Errorf("%w: an unknown command", entry.ErrVersion)
+	}
+	return nil
+}
+
+func (s *subjects) setRoster(r *pb.Roster) {
+	s.allowsOwners.Store(r.GetOwners())
+	s.catalog.Roster = r
+}
+
+func (s *subjects) save() *pb.MetaState {
+	snapshot := &pb.MetaState{Version: s.catalog.Version, Roster: s.catalog.Roster}
+	s.catalog.Logs.Save(snapshot)
+	s.catalog.Producers.Save(snapshot)
+	s.groups.Save(snapshot)
+	return snapshot
+}
+
+func (s *subjects) restore(snapshot *pb.MetaState) {
+	s.catalog.Version = snapshot.Version
+	s.setRoster(snapshot.Roster)
+	s.catalog.Logs.Restore(snapshot)
+	s.catalog.Producers.Restore(snapshot)
+	s.groups.Restore(snapshot)
+}
