@@ -37,12 +37,20 @@ var serviceDiagram = []row{
 	{"engine/internal/restore", ofEngine("partition dedup catalog storage") + "internal/backup " + messages},
 	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate " + messages},
 	{"engine/internal/replica", ofEngine("peers partition catalog storage") + "engine/raft compact internal/gate internal/plain " + messages},
-	{"engine/internal/inspect", ofEngine("partition catalog storage") + "engine/raft compact " + messages},
+	{"engine/internal/inspect", ofEngine(partsOf["partition"]+" catalog storage") + "engine/raft compact " + messages},
 	{"engine/internal/logset", ofEngine("partition catalog storage") + messages},
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
-	{"engine/internal/partition", ofEngine("dedup catalog storage") + "compact internal/expand internal/gate " + messages},
-	{"engine/internal/dedup", ofEngine("catalog") + "internal/share " + messages},
-	{"engine/internal/catalog", ofEngine("placement") + "engine/raft internal/share " + messages},
+	{"engine/internal/partition", ofEngine(partsOf["partition"]+" dedup storage") + "compact internal/expand " + messages},
+	{"engine/internal/partition/ondisk", ofEngine("partition/committed storage") + "compact internal/gate " + messages},
+	{"engine/internal/partition/committed", ofEngine("dedup storage") + messages},
+	{"engine/internal/dedup", ofEngine("catalog/producers") + "internal/share " + messages},
+	{"engine/internal/catalog", ofEngine(partsOf["catalog"]) + "internal/share " + messages},
+	{"engine/internal/catalog/moves", ofEngine("catalog/logs catalog/rosters placement") + "engine/raft " + messages},
+	{"engine/internal/catalog/consumers", ofEngine("catalog/logs") + "internal/share " + messages},
+	{"engine/internal/catalog/producers", "internal/share " + messages},
+	{"engine/internal/catalog/logs", ofEngine("catalog/rosters catalog/takeovers") + "engine/raft internal/share " + messages},
+	{"engine/internal/catalog/rosters", ofEngine("catalog/takeovers") + "engine/raft " + messages},
+	{"engine/internal/catalog/takeovers", messages},
 	{"engine/internal/placement", ""},
 	{"engine/internal/storage", "engine/raft compact internal/descriptors internal/gate " + messages},
 	{"engine/raft", "internal/gather " + messages},
@@ -78,9 +86,15 @@ var serviceDiagram = []row{
 // messages are the packages with the records, the errors and the protocol.
 const messages = "entry reason gen/commitlog/v1"
 
+// partsOf has the packages below some packages of the engine. A row that allows the whole also allows its parts.
+var partsOf = map[string]string{
+	"catalog":   "catalog/moves catalog/consumers catalog/producers catalog/logs catalog/rosters catalog/takeovers",
+	"partition": "partition/ondisk partition/committed",
+}
+
 func ofEngine(names string) (packages string) {
 	for name := range strings.FieldsSeq(names) {
-		packages += "engine/internal/" + name + " "
+		packages += "engine/internal/" + name + " " + ofEngine(partsOf[name])
 	}
 	return packages
 }
