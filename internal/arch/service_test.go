@@ -25,11 +25,31 @@ var serviceDiagram = []row{
 	{"examples/orders", "client " + messages},
 	{"internal/servertest", "cluster server engine auth internal/ports /internal/testheap " + messages},
 	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
-	{"server", "internal/kafka internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
-	{"internal/kafka", "internal/group engine internal/budget internal/expand auth internal/gate internal/plain " + messages},
+	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
 	{"internal/group", "engine internal/share " + messages},
 	{"cluster", "engine auth " + messages},
 	{"internal/seeds", "engine " + messages},
+
+	{"internal/kafka", ofKafka("metadata produce fetch offsets groups transactions topics replicas login security") +
+		ofKafka("settings recreated lookup caller wire") + "internal/group engine internal/budget auth reason"},
+	{"internal/kafka/metadata", ofKafka("topics transactions lookup caller wire") + "engine auth " + messages},
+	{"internal/kafka/produce", ofKafka("transactions settings replication lookup caller wire") +
+		"engine internal/budget auth " + messages},
+	{"internal/kafka/fetch", ofKafka("recreated lookup caller wire") + "engine internal/budget internal/expand " + messages},
+	{"internal/kafka/offsets", ofKafka("lookup caller wire") + "engine internal/expand auth " + messages},
+	{"internal/kafka/groups", ofKafka("recreated lookup caller wire") + "internal/group engine auth " + messages},
+	{"internal/kafka/transactions", ofKafka("lookup caller wire") + "engine internal/budget auth " + messages},
+	{"internal/kafka/topics", ofKafka("settings replication lookup caller wire") +
+		"engine internal/budget auth internal/gate internal/plain " + messages},
+	{"internal/kafka/replicas", ofKafka("replication lookup caller wire") + "engine auth " + messages},
+	{"internal/kafka/login", ofKafka("caller wire") + "auth reason"},
+	{"internal/kafka/security", ofKafka("caller wire") + "internal/budget auth reason"},
+	{"internal/kafka/settings", ofKafka("replication wire") + "internal/group engine " + messages},
+	{"internal/kafka/replication", ofKafka("wire") + "engine " + messages},
+	{"internal/kafka/recreated", ofKafka("wire") + "engine " + messages},
+	{"internal/kafka/lookup", ofKafka("caller wire") + "engine auth " + messages},
+	{"internal/kafka/caller", ofKafka("wire") + "internal/budget auth reason"},
+	{"internal/kafka/wire", "reason"},
 
 	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},
 	{"engine/internal/member", ofEngine("single replica export logset peers partition catalog storage") + "engine/raft internal/gate " + messages},
@@ -92,9 +112,12 @@ var partsOf = map[string]string{
 	"partition": "partition/ondisk partition/committed",
 }
 
-func ofEngine(names string) (packages string) {
+func ofEngine(names string) string { return below("engine/internal/", names) }
+func ofKafka(names string) string  { return below("internal/kafka/", names) }
+
+func below(dir, names string) (packages string) {
 	for name := range strings.FieldsSeq(names) {
-		packages += "engine/internal/" + name + " " + ofEngine(partsOf[name])
+		packages += dir + name + " " + ofEngine(partsOf[name])
 	}
 	return packages
 }

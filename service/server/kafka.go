@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tidemark/tidemark/service/internal/kafka"
+	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 )
 
 // CheckKafkaAdvertise returns the error with which Serve refuses c.KafkaAdvertise.
@@ -13,11 +14,11 @@ func (c Config) CheckKafkaAdvertise() error {
 	return err
 }
 
-func (c Config) advertised() (kafka.Address, error) {
+func (c Config) advertised() (wire.Address, error) {
 	if c.KafkaAdvertise == "" {
-		return kafka.Address{}, nil
+		return wire.Address{}, nil
 	}
-	return kafka.ParseAddress(c.KafkaAdvertise)
+	return wire.ParseAddress(c.KafkaAdvertise)
 }
 
 // serveKafka serves Config.Kafka until ctx ends. Without that listener, it only waits for ctx.

@@ -190,7 +190,7 @@ func TestAnAnswerThatCannotWaitNamesNoDeadLeader(t *testing.T) {
 	dead := c.gather()
 	id, other := idOf(dead), c.Others(dead)[0]
 	other.Isolate()
-	require.NotEqual(t, id, kafka.LeaderWithoutWaiting(other.Engine, "orders"))
+	require.NotEqual(t, id, kafka.LeaderWithoutWaiting(t, other.Engine, "orders"))
 }
 
 func TestABrokenLinkHidesNoLeader(t *testing.T) {

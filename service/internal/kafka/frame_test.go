@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"encoding/binary"
@@ -25,6 +24,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -73,17 +73,34 @@ func bareBroker(t testing.TB) *broker {
 	})
 }
 
+// greeted is a connection whose reader and writer do not run.
+type greeted struct {
+	*conn
+	subjects *subjects
+}
+
+// connect greets a client that sends data.
+func (b *broker) connect(ctx context.Context, data []byte) *greeted {
+	c := b.newConn(ctx, &script{in: bytes.NewReader(data)})
+	subjects, _ := c.greet() // only TLS can fail
+	return &greeted{c, subjects}
+}
+
+// ask gives a request straight to its subject.
+func (c *greeted) ask(request kmsg.Request) kmsg.Response {
+	return apis[kmsg.Key(request.Key())].serve(c.ctx, c.subjects, request).Response
+}
+
 // receiveOne reads one request from data. It returns the bytes that it has booked and allocated.
 func (b *broker) receiveOne(data []byte) (booked, allocated int64, err error) {
-	socket := &script{in: bytes.NewReader(data)}
-	c := &conn{broker: b, socket: socket, in: bufio.NewReader(socket), principal: auth.Anonymous}
-	c.ctx, c.hangUp = context.WithCancelCause(context.Background())
+	c := b.connect(context.Background(), data)
+	r := c.newReader(c.subjects)
 	t := new(turn)
 	t.memory.Budget = b.Requests
 	defer t.memory.Release()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	err = c.receive(t)
+	err = r.receive(c.ctx, t)
 	runtime.ReadMemStats(&after)
 	return t.memory.Size(), int64(after.TotalAlloc - before.TotalAlloc), err
 }
@@ -147,11 +164,11 @@ func TestEachShapeEndsWhereItsRequestEnds(t *testing.T) {
 
 func TestALengthAloneAllocatesLittle(t *testing.T) {
 	b := bareBroker(t)
-	_, allocated, err := b.receiveOne(append(binary.BigEndian.AppendUint32(nil, maxProduce), 0, 0, 0, 9))
+	_, allocated, err := b.receiveOne(append(binary.BigEndian.AppendUint32(nil, wire.MaxProduce), 0, 0, 0, 9))
 	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	require.Less(t, allocated, int64(4*progressBytes))
 
-	for key, limit := range map[kmsg.Key]uint32{kmsg.Produce: maxProduce, kmsg.Metadata: maxRequest} {
+	for key, limit := range map[kmsg.Key]uint32{kmsg.Produce: wire.MaxProduce, kmsg.Metadata: maxRequest} {
 		_, _, err = b.receiveOne(append(binary.BigEndian.AppendUint32(nil, limit+1), 0, byte(key), 0, 9))
 		require.Equal(t, reason.TooLarge, reason.Of(err))
 	}
@@ -177,7 +194,10 @@ func TestARequestCanNameAllPartitions(t *testing.T) {
 	config := bareBroker(t).Config
 	config.Engine = e
 	topics := slices.Repeat([]kmsg.OffsetFetchRequestGroupTopic{{Topic: "t", Partitions: []int32{0}}}, 12_000)
-	_, _, err = newBroker(config).receiveOne(framed(&kmsg.OffsetFetchRequest{Version: 8, Groups: []kmsg.OffsetFetchRequestGroup{{Topics: topics}}}))
+	_, _, err = newBroker(config).receiveOne(framed(&kmsg.OffsetFetchRequest{
+		Version: 8,
+		Groups:  []kmsg.OffsetFetchRequestGroup{{Topics: topics}},
+	}))
 	require.NoError(t, err)
 }
 
@@ -194,7 +214,7 @@ func FuzzFrame(f *testing.F) {
 	}}))
 	b := bareBroker(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
-		b.Metrics = failures{t}
+		b.callers.Metrics = failures{t}
 		booked, allocated, _ := b.receiveOne(data)
 		const slack = 4 * progressBytes
 		paid := int64(5*len(data) + min(len(data), maxElements(0))*elementCost + slack)
@@ -202,7 +222,7 @@ func FuzzFrame(f *testing.F) {
 		if len(data) >= 4 {
 			claimed = int64(binary.BigEndian.Uint32(data))
 		}
-		require.LessOrEqual(t, booked, max(paid, min(claimed, maxProduce)))
+		require.LessOrEqual(t, booked, max(paid, min(claimed, wire.MaxProduce)))
 		// The total includes garbage: outgrown frames, and the texts of errors.
 		require.LessOrEqual(t, allocated, 3*min(booked, paid)+2*int64(len(data))+slack)
 	})
@@ -212,7 +232,10 @@ func FuzzFrame(f *testing.F) {
 func FuzzConnection(f *testing.F) {
 	records, err := entry.Pack([]*pb.Record{{Key: []byte("k"), Value: []byte("v")}}, entry.None)
 	require.NoError(f, err)
-	batch, err := entry.AppendKafka(nil, entry.Entry{Header: entry.Header{Kind: entry.KindRecords, Codec: records.Codec, Count: 1}, Payload: records.Payload})
+	batch, err := entry.AppendKafka(nil, entry.Entry{
+		Header:  entry.Header{Kind: entry.KindRecords, Codec: records.Codec, Count: 1},
+		Payload: records.Payload,
+	})
 	require.NoError(f, err)
 	produce := framed(&kmsg.ProduceRequest{Version: 9, Acks: -1, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: "abc", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 1, Records: batch}}},

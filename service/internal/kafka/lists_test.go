@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -12,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the lists in testdata that docs/server/kafka.md links")
+var update = flag.Bool("update", false, "write the list of APIs that docs/server/kafka.md links")
 
 // checkList compares the generated end of a file with want. It keeps the introduction.
 func checkList(t *testing.T, path, want string) {
@@ -26,24 +25,6 @@ func checkList(t *testing.T, path, want string) {
 		return
 	}
 	require.Equal(t, want, got)
-}
-
-func TestTheManualHasEachConfig(t *testing.T) {
-	require.True(t, slices.IsSortedFunc(settings, func(a, b setting) int { return cmp.Compare(a.name, b.name) }))
-	const columns = "%-40s %-11s %s\n"
-	acting := fmt.Sprintf(columns, "WITH AN EFFECT", "DEFAULT", "NOTES")
-	idle := fmt.Sprintf(columns, "WITHOUT AN EFFECT", "DEFAULT", "WHY")
-	for _, s := range settings {
-		standard := strings.Replace(cmp.Or(s.standard, "none"), never, "no limit", 1)
-		note := strings.ReplaceAll(s.note, ". ", ".\n"+strings.Repeat(" ", 53)) // one sentence a line
-		row := fmt.Sprintf(columns, s.name, standard, note)
-		if s.effect.set != nil {
-			acting += row
-		} else {
-			idle += row
-		}
-	}
-	checkList(t, "testdata/topic-configs.txt", acting+"\n"+idle)
 }
 
 func TestTheManualHasEachAPIWithItsVersions(t *testing.T) {

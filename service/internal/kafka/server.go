@@ -7,17 +7,17 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strconv"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/budget"
-	"github.com/tidemark/tidemark/service/internal/gate"
 	"github.com/tidemark/tidemark/service/internal/group"
+	"github.com/tidemark/tidemark/service/internal/kafka/caller"
+	"github.com/tidemark/tidemark/service/internal/kafka/fetch"
+	"github.com/tidemark/tidemark/service/internal/kafka/produce"
+	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 )
 
 // Config configures a listener. Only Advertise, AutoCreate and the rates may be zero.
@@ -30,7 +30,7 @@ type Config struct {
 
 	// Advertise is the address that clients connect to after their first request. If it is zero, each
 	// client gets the address that it has connected to.
-	Advertise  Address
+	Advertise  wire.Address
 	AutoCreate bool // a Metadata request may create a topic
 
 	NumPartitions int // of a topic whose client names none
@@ -45,29 +45,11 @@ type Config struct {
 
 // Metrics counts what a listener does.
 type Metrics interface {
-	Appended(records uint32, size int, r engine.Result, began time.Time)
-	Read(records int)
-	Rejected(error)
+	produce.Metrics
+	fetch.Metrics
+	caller.Metrics
 	KafkaRequest(api string)
-	KafkaConnections(change int)
-}
-
-const maxHost = 255 // bytes
-
-// Address is the address of a broker.
-type Address struct {
-	Host string
-	Port int32
-}
-
-// ParseAddress parses host:port. It refuses an address to which no client can connect.
-func ParseAddress(s string) (Address, error) {
-	host, text, _ := net.SplitHostPort(s)
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil || port == 0 || host == "" || len(host) > maxHost || net.ParseIP(host).IsUnspecified() {
-		return Address{}, fmt.Errorf("got %q, want the host and the port that clients reach, such as logs.example.com:9092", s)
-	}
-	return Address{host, int32(port)}, nil
+	KafkaConnections(delta int)
 }
 
 // broker is what the connections of a listener share.
@@ -75,22 +57,17 @@ type broker struct {
 	Config
 	tls         *tls.Config // nil: plain text
 	maxElements int         // of a request
-
-	altering gate.Named     // held from reading the configuration of a log until its update
-	reached  marks          // how far any consumer has fetched
-	sessions *budget.Budget // the memory of all fetch sessions
-	refusals refusals
-	pacer    pacer
-
-	// Even for a tiny request, a search reads whole batches outside the budgets. So only a few run at a time.
-	searching *semaphore.Weighted
+	callers     *caller.Shared
+	shared      *sharedSubjects
 }
 
 func newBroker(config Config) *broker {
 	return &broker{
-		Config: config, tls: config.Guard.TLSConfig(), maxElements: maxElements(config.Engine.Usage().PartitionLimit),
-		sessions:  &budget.Budget{Name: "fetch sessions", Limit: config.Answers.Limit / 4},
-		searching: semaphore.NewWeighted(config.Answers.Searches()),
+		Config:      config,
+		tls:         config.Guard.TLSConfig(),
+		maxElements: maxElements(config.Engine.Usage().PartitionLimit),
+		callers:     &caller.Shared{Guard: config.Guard, Logger: config.Logger, Metrics: config.Metrics, Answers: config.Answers},
+		shared:      newSharedSubjects(config),
 	}
 }
 

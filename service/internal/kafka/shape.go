@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 )
 
 const (
@@ -23,6 +24,15 @@ func maxElements(partitionLimit int) int {
 // each element. So without this count, 4 MiB of input could take over 400 MiB.
 type shape func(*walker)
 
+// The shapes of the fields that have one size.
+var (
+	i8   = fixed(1)
+	i16  = fixed(2)
+	i32  = fixed(4)
+	i64  = fixed(8)
+	uuid = fixed(16)
+)
+
 // walker is a position in a request.
 type walker struct {
 	rest     []byte
@@ -37,7 +47,8 @@ type walker struct {
 
 func (w *walker) take(size int) []byte {
 	if size > len(w.rest) {
-		w.rest, w.cut = nil, true
+		w.rest = nil
+		w.cut = true
 		return nil
 	}
 	taken := w.rest[:size]
@@ -47,8 +58,9 @@ func (w *walker) take(size int) []byte {
 
 func (w *walker) uvarint() int {
 	v, size := binary.Uvarint(w.rest)
-	if size <= 0 || v > maxProduce {
-		w.rest, w.cut = nil, true
+	if size <= 0 || v > wire.MaxProduce {
+		w.rest = nil
+		w.cut = true
 		return 0
 	}
 	w.rest = w.rest[size:]
@@ -59,19 +71,23 @@ func (w *walker) uvarint() int {
 func (w *walker) length() int {
 	if w.flexible {
 		return max(w.uvarint()-1, 0)
-	} else if b := w.take(4); !w.cut {
-		return max(int(int32(binary.BigEndian.Uint32(b))), 0)
 	}
-	return 0
+	b := w.take(4)
+	if w.cut {
+		return 0
+	}
+	return max(int(int32(binary.BigEndian.Uint32(b))), 0)
 }
 
 func (w *walker) textLength() int {
 	if w.flexible {
 		return w.length()
-	} else if b := w.take(2); !w.cut {
-		return max(int(int16(binary.BigEndian.Uint16(b))), 0)
 	}
-	return 0
+	b := w.take(2)
+	if w.cut {
+		return 0
+	}
+	return max(int(int16(binary.BigEndian.Uint16(b))), 0)
 }
 
 // repeat counts n elements, and steps over them.
@@ -90,17 +106,26 @@ func (w *walker) tags() {
 
 // tag counts its bytes as elements, because the value may have tagged fields of its own.
 func tag(w *walker) {
-	w.uvarint()
-	w.elements += len(w.take(w.uvarint())) / 2
+	w.uvarint() // its number
+	value := w.take(w.uvarint())
+	w.elements += len(value) / 2
 }
 
-func text(w *walker) { w.textBytes += len(w.take(w.textLength())) }
+func text(w *walker) {
+	value := w.take(w.textLength())
+	w.textBytes += len(value)
+}
+
 func blob(w *walker) { w.take(w.length()) }
 
 // fixed is any number of integers and booleans that take size bytes together.
-func fixed(size int) shape { return func(w *walker) { w.take(size) } }
+func fixed(size int) shape {
+	return func(w *walker) { w.take(size) }
+}
 
-func array(element shape) shape { return func(w *walker) { w.repeat(w.length(), element) } }
+func array(element shape) shape {
+	return func(w *walker) { w.repeat(w.length(), element) }
+}
 
 // objects is an array of objects.
 func objects(fields ...shape) shape { return array(object(fields...)) }

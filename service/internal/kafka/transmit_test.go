@@ -16,18 +16,18 @@ import (
 func TestASlowClientGetsEachByteOnceUntilItStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		c := &conn{broker: new(broker), socket: near}
-		c.Stall = time.Minute
-		answer, failed := make([]byte, 4*progressBytes), make(chan error)
+		w := &writer{socket: near, stall: time.Minute}
+		answer := make([]byte, 4*progressBytes)
+		failed := make(chan error)
 		rand.NewChaCha8([32]byte{}).Read(answer)
-		go func() { failed <- c.transmit(answer) }()
+		go func() { failed <- w.transmit(answer) }()
 
 		got := make([]byte, progressBytes)
 		for i := range 3 {
 			_, err := io.ReadFull(far, got)
 			require.NoError(t, err)
 			require.Equal(t, answer[i*progressBytes:][:progressBytes], got)
-			time.Sleep(c.Stall / 2)
+			time.Sleep(w.stall / 2)
 		}
 		require.Equal(t, reason.Stalled, reason.Of(<-failed))
 	})

@@ -1,0 +1,61 @@
+package kafka
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"time"
+
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// input is the bytes from a client. Each read has a deadline.
+type input struct {
+	socket   net.Conn
+	buffered *bufio.Reader
+	stall    time.Duration
+}
+
+// await waits for the first byte of a request.
+func (in *input) await(ctx context.Context, patience time.Duration) error {
+	if err := in.allow(ctx, patience); err != nil {
+		return err
+	}
+	_, err := in.buffered.Peek(1)
+	return err
+}
+
+// peek returns the next bytes of a request, and leaves them unread.
+func (in *input) peek(ctx context.Context, size int) ([]byte, error) {
+	if err := in.allow(ctx, in.stall); err != nil {
+		return nil, err
+	}
+	head, err := in.buffered.Peek(size)
+	return head, in.explainTimeout(err)
+}
+
+// read fills p with the next bytes of a request.
+func (in *input) read(ctx context.Context, p []byte) error {
+	if err := in.allow(ctx, in.stall); err != nil {
+		return err
+	}
+	_, err := io.ReadFull(in.buffered, p)
+	return in.explainTimeout(err)
+}
+
+// allow sets the deadline before it looks at ctx. When ctx ends, the connection moves the deadline into the past.
+// So a read either sees that ctx has ended, or is interrupted.
+func (in *input) allow(ctx context.Context, patience time.Duration) error {
+	in.socket.SetReadDeadline(time.Now().Add(patience))
+	return ctx.Err()
+}
+
+func (in *input) explainTimeout(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		return reason.New(reason.Stalled, "the rest of the request has not come within %v", in.stall)
+	}
+	return err
+}

@@ -1,0 +1,71 @@
+package kafka
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/internal/kafka/caller"
+	"github.com/tidemark/tidemark/service/internal/kafka/wire"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// Consoles take the broker's version from this feature. The level stands for Kafka 4.0, so that all tools of 4.x know it.
+const (
+	metadataVersion = "metadata.version"
+	metadataLevel   = 25
+)
+
+func apiVersions(_ context.Context, _ *subjects, req kmsg.Request) wire.Answer {
+	return wire.Answer{Response: listAPIs(req.GetVersion())}
+}
+
+func listAPIs(version int16) *kmsg.ApiVersionsResponse {
+	resp := kmsg.NewPtrApiVersionsResponse()
+	resp.Version = version
+	resp.FinalizedFeaturesEpoch = 0
+	resp.SupportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{{
+		Name:       metadataVersion,
+		MinVersion: metadataLevel,
+		MaxVersion: metadataLevel,
+	}}
+	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{
+		Name:            metadataVersion,
+		MinVersionLevel: metadataLevel,
+		MaxVersionLevel: metadataLevel,
+	}}
+	for _, key := range slices.Sorted(maps.Keys(apis)) {
+		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{
+			ApiKey:     key.Int16(),
+			MinVersion: apis[key].oldest,
+			MaxVersion: apis[key].newest,
+		})
+	}
+	return resp
+}
+
+// refuseVersion handles a request outside the table, without decoding it. If its response has no
+// field for an error, the connection ends, as it does with Kafka.
+func refuseVersion(t *turn, c *caller.Caller, key kmsg.Key, version int16) error {
+	if key == kmsg.ApiVersions { // the client tries again with a version from this list
+		resp := listAPIs(0)
+		resp.ErrorCode = kerr.UnsupportedVersion.Code
+		t.refuse(resp)
+		return nil
+	}
+	err := reason.New(reason.Unsupported, "the server does not have the API %s (%d)", key.Name(), key)
+	if a, known := apis[key]; known {
+		err = reason.New(reason.Unsupported,
+			"the client has sent %s in version %d, want %d to %d", key.Name(), version, a.oldest, a.newest)
+	}
+	resp := wire.ErrorResponse(key, version, kerr.UnsupportedVersion, err)
+	if resp == nil || c.IsStranger() {
+		return err
+	}
+	c.Code(err) // for the metrics and the log
+	t.refuse(resp)
+	return nil
+}
