@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	gatherMost  = 25 * time.Millisecond // the longest wait
-	gatherBytes = 256 << 10             // proposals of this size are worth a sync of their own
-	aloneAfter  = 3                     // rounds of one group in a row
+	maxGatherWait  = 25 * time.Millisecond
+	maxGatherBytes = 256 << 10 // proposals of this size are worth a sync of their own
+	aloneRounds    = 3         // after so many rounds in a row, a group counts as the only busy one
 )
 
 // rounds holds a leader's proposals back for a moment, so that more of them share a round. A round
@@ -26,54 +26,55 @@ type rounds struct {
 
 // begin notes that a round with n proposals begins.
 func (r *rounds) begin(now time.Time, n int) {
-	r.writing, r.began = n, now
+	r.writing = n
+	r.began = now
 	r.next.End()
 }
 
-// written notes that no write is under way, and that n proposals wait.
-func (r *rounds) written(now time.Time, n int) {
+// noteWritten notes that no write is under way, and that n proposals wait.
+func (r *rounds) noteWritten(now time.Time, n int) {
 	if took := now.Sub(r.began); r.writing > 0 && took >= gather.MinRound {
-		r.next.Expect(r.writing, n, now.Add(min(took, gatherMost)))
+		r.next.Expect(r.writing, n, now.Add(min(took, maxGatherWait)))
 	}
 	r.writing = 0
 }
 
-// streak is the group that has begun the last rounds of a loop. Only a group that is alone gathers.
+// lastRounds says which group has begun the last rounds of a loop. Only a group that is alone gathers.
 // Among several, a writer may go on in another one, and the journal joins their syncs anyway.
-type streak struct {
+type lastRounds struct {
 	group  uint64
-	rounds int
+	inARow int // at most aloneRounds
 }
 
-func (s *streak) note(group uint64) {
-	if s.group != group {
-		*s = streak{group: group}
+func (r *lastRounds) note(group uint64) {
+	if r.group != group {
+		*r = lastRounds{group: group}
 	}
-	s.rounds = min(s.rounds+1, aloneAfter)
+	r.inARow = min(r.inARow+1, aloneRounds)
 }
 
-func (s streak) isAlone(group uint64) bool { return s == streak{group, aloneAfter} }
+func (r *lastRounds) isAlone(group uint64) bool { return r.group == group && r.inARow == aloneRounds }
 
-// gathers reports whether the queued proposals must wait. If so, the loop wakes when the wait ends.
-func (g *Group) gathers() bool {
-	if !g.Gather || !g.leadership.Here || !g.loop.streak.isAlone(g.ID) {
+// gatherProposals reports whether the queued proposals must wait. If so, the group gets a step when the wait ends.
+func (g *Group) gatherProposals() (gathering bool) {
+	if !g.Gather || !g.leadership.Here || !g.loop.lastRounds.isAlone(g.ID) {
 		return false
 	}
-	g.mu.Lock()
-	n, size := len(g.mu.proposals), g.mu.proposed
-	g.mu.Unlock()
-	if size >= gatherBytes {
+	n, size := g.queuedProposals()
+	if size >= maxGatherBytes {
 		return false
-	} else if len(g.writes) > 0 {
+	}
+	if len(g.writes) > 0 {
 		return true
 	}
 	now := time.Now()
-	if g.rounds.written(now, n); n == 0 {
+	g.rounds.noteWritten(now, n)
+	if n == 0 {
 		return true // a proposal that comes just now gets a step of its own
 	}
 	wait := g.rounds.next.Left(n, now)
 	if wait > 0 {
-		g.alarm.Reset(wait)
+		g.gatherTimer.Reset(wait)
 	}
 	return wait > 0
 }

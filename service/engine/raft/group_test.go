@@ -26,21 +26,22 @@ func (idle) Apply(uint64, entry.Entry) error { return nil }
 
 // startGroup starts member 1 of a group of three.
 func startGroup(t *testing.T, l *Loop, d *waltest.Disk, id uint64) *Group {
-	g, err := l.Open(Config{ID: id, Self: 1, Logger: slog.New(slog.DiscardHandler)}, fmt.Sprint(id), etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS()}})
+	options := etcdraft.Options{Files: d, Log: wal.Options{FS: d.FS()}}
+	g, err := l.Open(Config{ID: id, Self: 1, Logger: slog.New(slog.DiscardHandler)}, fmt.Sprint(id), options)
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Close() })
-	seats := &pb.Seats{Voters: []uint64{1, 2, 3}}
-	require.NoError(t, g.storage.Save(etcdraft.NewGroup(confState(seats), nil)))
-	require.NoError(t, g.Save(nil, func(s *pb.ReplicaState) { s.Seats = seats }))
+	conf := &pb.Seats{Voters: []uint64{1, 2, 3}}
+	require.NoError(t, g.storage.Save(etcdraft.NewGroup(confState(conf), nil)))
+	require.NoError(t, g.Save(nil, func(s *pb.ReplicaState) { s.Seats = conf }))
 	require.NoError(t, g.Load(idle{}, 1, entry.Header{}))
 	g.Start()
 	return g
 }
 
-func TestCrowdOfAwakeGroupsGetsFewerTicks(t *testing.T) {
+func TestManyAwakeGroupsGetFewerTicks(t *testing.T) {
 	for groups, want := range map[uint64]int{1: 30, 2: 15, 4: 10, 20: 6} {
 		l, d := NewLoop(func(uint64, []Message) {}, func(err error) { t.Error(err) }), waltest.New(512)
-		l.crowd = 2
+		l.clock.groupsPerSkip = 2
 		var g *Group
 		for id := range groups {
 			g = startGroup(t, l, d, id)
@@ -48,10 +49,10 @@ func TestCrowdOfAwakeGroupsGetsFewerTicks(t *testing.T) {
 		for range 30 {
 			l.Tick(Policy{})
 		}
-		require.Equal(t, want, g.ticks, "%d groups", groups)
+		require.Equal(t, want, g.clock.now, "%d groups", groups)
 		l.Tick(Policy{})
 		l.Tick(Policy{Resign: true})
-		require.Equal(t, want+2, g.ticks, "a new policy does not wait")
+		require.Equal(t, want+2, g.clock.now, "a new policy does not wait")
 	}
 }
 
@@ -68,7 +69,9 @@ func TestLeaderDoesNotRepeatAProbeForAForgottenEntry(t *testing.T) {
 		g := startGroup(t, l, waltest.New(512), 0)
 		g.Guard = struct{ Guard }{}
 		receive := func(kind raftpb.MessageType, term, index uint64, reject bool) {
-			l.Receive([]Message{{Message: &raftpb.Message{Type: &kind, From: new(uint64(2)), To: &g.Self, Term: &term, Index: &index, Reject: &reject}}})
+			l.Receive([]Message{{Message: &raftpb.Message{
+				Type: &kind, From: new(uint64(2)), To: &g.Self, Term: &term, Index: &index, Reject: &reject,
+			}}})
 			for l.Step() {
 				synctest.Wait() // for the writes
 			}
@@ -118,26 +121,30 @@ func TestRequestsForVotesNameOnlyDurableEntries(t *testing.T) {
 	}
 }
 
-// A late packet has an old hello, and so changes the bond until the next packet.
-func TestFollowerIsCurrentAgainWhenItsBondReturns(t *testing.T) {
+// A late packet has an old hello, and so changes the session until the next packet.
+func TestFollowerIsCurrentAgainWhenItsSessionReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := NewLoop(func(uint64, []Message) {}, func(err error) { t.Error(err) })
 		g := startGroup(t, l, waltest.New(512), 1)
 		g.Guard = struct{ Guard }{}
-		roster := &pb.Roster{Members: []*pb.Peer{{Id: 1, Role: pb.Peer_VOTER}, {Id: 2, Role: pb.Peer_VOTER}, {Id: 3, Role: pb.Peer_VOTER}}}
-		tick := func(bond uint64) {
-			for l.Tick(Policy{Roster: roster, Bonds: map[uint64]uint64{2: bond}}); l.Step(); {
+		roster := &pb.Roster{Members: []*pb.Peer{
+			{Id: 1, Role: pb.Peer_VOTER}, {Id: 2, Role: pb.Peer_VOTER}, {Id: 3, Role: pb.Peer_VOTER},
+		}}
+		tick := func(session uint64) {
+			l.Tick(Policy{Roster: roster, Bonds: map[uint64]uint64{2: session}})
+			for l.Step() {
 				synctest.Wait()
 			}
 		}
 		tick(7)
 		l.Receive([]Message{{Group: 1, Message: &raftpb.Message{
-			Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: &g.Self, Term: new(uint64(1)), Index: new(uint64(7)), LogTerm: new(g.last),
+			Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(2)), To: &g.Self, Term: new(uint64(1)),
+			Index: new(uint64(7)), LogTerm: new(g.log.last),
 		}}})
-		for _, bond := range []uint64{7, 7, 7, 6, 7} {
-			tick(bond)
-			require.Equal(t, bond == 7, g.Current())
+		for _, session := range []uint64{7, 7, 7, 6, 7} {
+			tick(session)
+			require.Equal(t, session == 7, g.Current())
 		}
-		require.False(t, g.awake)
+		require.False(t, g.clock.awake)
 	})
 }

@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"cmp"
 	"hash/crc32"
 	"slices"
 
@@ -28,14 +27,21 @@ type History struct {
 	fingerprints []uint64
 }
 
+type mark struct{ index, fingerprint uint64 }
+
+func (m mark) isRaftsOwn() bool { return m.fingerprint&1 == 1 }
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // fingerprint returns a number that is equal on all members that have the entry. It is never 0,
 // and it is odd for raft's own entries. It is stored, so it must never change.
 func fingerprint(e entry.Entry) uint64 {
 	var own uint64
-	if isOwnKind(e.Kind) { // each member gives these their offset and their time by itself
-		own, e.Base, e.Time = 1, 0, 0
+	if isRaftsOwnKind(e.Kind) {
+		own = 1
+		// Each member gives these their offset and their time by itself.
+		e.Base = 0
+		e.Time = 0
 	}
 	sum := uint64(crc32.Checksum(e.Payload, castagnoli))
 	for _, n := range [...]uint64{uint64(e.Kind), e.Term, e.Base, uint64(e.Time), e.Producer.ID} {
@@ -45,37 +51,39 @@ func fingerprint(e entry.Entry) uint64 {
 	return sum<<2 | 2 | own
 }
 
-func isOwnKind(k entry.Kind) bool { return k == entry.KindNoop || k == entry.KindConf }
-
 // note adds the next entry. After a gap, the history begins again.
 func (h *History) note(index uint64, e entry.Entry) {
-	own := isOwnKind(e.Kind)
+	own := isRaftsOwnKind(e.Kind)
 	if index != h.last+1 {
-		if *h = (History{after: index}); own {
+		*h = History{after: index}
+		if own { // for any other entry, only the one before it could tell whether it is a mark
 			h.after--
 		}
 	}
 	h.last = index
-	if before, print := h.newest(); own || before == index-1 && print&1 == 1 {
+	if newest := h.newest(); own || newest.index == index-1 && newest.isRaftsOwn() {
 		h.indexes = append(slices.Clip(h.indexes), index)
 		h.fingerprints = append(slices.Clip(h.fingerprints), fingerprint(e))
 	}
 	if len(h.indexes) > maxMarks {
-		h.after, h.indexes, h.fingerprints = h.indexes[0], h.indexes[1:], h.fingerprints[1:]
+		h.after = h.indexes[0]
+		h.indexes = h.indexes[1:]
+		h.fingerprints = h.fingerprints[1:]
 	}
 }
 
-// newest returns the last mark, or zeros.
-func (h History) newest() (index, fingerprint uint64) {
+// newest returns the last mark, or the zero value.
+func (h History) newest() mark {
 	if n := len(h.indexes); n > 0 {
-		return h.indexes[n-1], h.fingerprints[n-1]
+		return mark{h.indexes[n-1], h.fingerprints[n-1]}
 	}
-	return 0, 0
+	return mark{}
 }
 
 // within returns the part of h with after < index <= last.
 func (h History) within(after, last uint64) History {
-	after, last = max(after, h.after), min(last, h.last)
+	after = max(after, h.after)
+	last = min(last, h.last)
 	if after >= last {
 		return History{}
 	}
@@ -89,7 +97,8 @@ func (h History) Covers(index uint64) bool { return h.after < index && index <= 
 
 // Fork returns the index of the first entry that differs in two histories, or 0 if they show none.
 func (h History) Fork(other History) uint64 {
-	a, b := h.within(other.after, other.last), other.within(h.after, h.last)
+	a := h.within(other.after, other.last)
+	b := other.within(h.after, h.last)
 	for i := range max(len(a.indexes), len(b.indexes)) {
 		switch {
 		case i == len(a.indexes):
@@ -119,106 +128,17 @@ func HistoryOf(m *pb.History) History {
 // withHistory adds a history to the state of a snapshot. Protobuf merges messages that follow one
 // another, and a machine ignores the field.
 func withHistory(state []byte, h History) []byte {
-	state, _ = proto.MarshalOptions{}.MarshalAppend(slices.Clip(state), &pb.SnapshotHistory{History: h.Message()}) // it has only numbers
+	field := &pb.SnapshotHistory{History: h.Message()}
+	state, _ = proto.MarshalOptions{}.MarshalAppend(slices.Clip(state), field) // it has only numbers
 	return state
 }
 
 // historyIn returns the history in the state of a snapshot, which may have none.
 func historyIn(state []byte) History {
 	var found pb.SnapshotHistory
-	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(state, &found) != nil {
+	err := proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(state, &found)
+	if err != nil {
 		return History{} // the machine reports that
 	}
 	return HistoryOf(found.History)
-}
-
-// Recall is instead of Scan if the caller has stored the result of [Group.HistoryUpTo] for the index
-// that Load gets. It reports whether the group now has its history up to there.
-func (g *Group) Recall(stored []byte, applied uint64) bool {
-	if h := historyIn(stored); h.last == applied && h.last > g.history.last {
-		g.history = h
-	}
-	return g.history.last >= applied
-}
-
-// HistoryUpTo returns the history up to an applied entry, as a [pb.SnapshotHistory].
-func (g *Group) HistoryUpTo(index uint64) []byte {
-	g.loop.turn.Lock()
-	defer g.loop.turn.Unlock()
-	return withHistory(nil, g.history.within(0, index))
-}
-
-// Scan reads all entries, and returns an error if one is damaged. Call it before Load, with the
-// index that Load gets. Otherwise the group's history may lack the entries up to there.
-func (g *Group) Scan(applied uint64) error {
-	log := g.storage.Log()
-	for record, err := range log.Records(log.FirstLSN()) {
-		if err != nil {
-			return err
-		}
-		if index := uint64(record.LSN); g.history.last < index && index <= applied {
-			if e, malformed := entry.Decode(record.Data); malformed == nil {
-				g.history.note(index, e)
-			}
-		}
-	}
-	return nil
-}
-
-// Account is what a member knows about the committed entries of a group.
-type Account struct {
-	Group         uint64
-	History       History // of the applied entries
-	Term, Applied uint64
-	Leads         bool
-	Last          uint64   // the index of its last entry
-	Voters        []uint64 // do not change them
-	Placement     *pb.Placement
-
-	group *Group
-}
-
-// Fork is [History.Fork], and also compares the applied entries that the history does not cover.
-func (a Account) Fork(other History) uint64 {
-	var early uint64
-	if slices.ContainsFunc(other.indexes, func(index uint64) bool { return index <= a.Applied && !a.History.Covers(index) }) {
-		a.group.loop.turn.Lock()
-		defer a.group.loop.turn.Unlock()
-		catch(func() { early = a.group.spotCheck(other) }) // the scrub reports damage
-	}
-	return cmp.Or(early, a.History.Fork(other))
-}
-
-// fingerprints are those of applied entries, by index. They never change.
-type fingerprints map[uint64]uint64
-
-// spotCheck returns the first mark of other that differs from an applied entry outside the group's
-// history, or 0. So a member that has skipped Scan still notices a fork, at one read for each mark.
-func (g *Group) spotCheck(other History) uint64 {
-	for i, index := range other.indexes {
-		if index > g.applied.index || g.history.Covers(index) {
-			continue
-		}
-		if g.spotChecks == nil {
-			g.spotChecks = fingerprints{}
-		}
-		if g.spotChecks[index] == 0 {
-			g.spotChecks[index] = g.fingerprintAt(index)
-		}
-		if mine := g.spotChecks[index]; mine != 0 && mine != other.fingerprints[i] {
-			return index
-		}
-	}
-	return 0
-}
-
-// Accounts returns the accounts of all groups, by id.
-func (l *Loop) Accounts() []Account {
-	l.turn.Lock()
-	defer l.turn.Unlock()
-	all := make([]Account, len(l.groups))
-	for i, g := range l.groups {
-		all[i] = Account{g.ID, g.history, g.node.BasicStatus().GetTerm(), g.applied.index, g.leadership.Here, g.last, g.seats.Voters, g.target.Placement, g}
-	}
-	return all
 }

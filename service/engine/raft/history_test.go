@@ -31,7 +31,9 @@ func extend(r *rand.Rand, log []entry.Entry, elected bool, n int) []entry.Entry 
 			e.Term = log[len(log)-1].Term
 		}
 		if elected || r.IntN(5) == 0 {
-			e.Kind, e.Term, elected = entry.KindNoop, e.Term+1, false
+			e.Kind = entry.KindNoop
+			e.Term++
+			elected = false
 		} else if r.IntN(9) == 0 {
 			e.Kind, e.Payload = entry.KindConf, []byte{byte(r.IntN(2))}
 		}
@@ -47,7 +49,9 @@ func TestHistoriesShowTheFirstEntryThatDiffersAndNoOther(t *testing.T) {
 		a, b := extend(r, common, false, r.IntN(9)), extend(r, common, true, r.IntN(9))
 		var want uint64
 		for i := range min(len(a), len(b)) {
-			if x, y := a[i], b[i]; x.Kind != y.Kind || x.Term != y.Term || !slices.Equal(x.Payload, y.Payload) || x.Kind == entry.KindRecords && x.Time != y.Time {
+			x, y := a[i], b[i]
+			timesDiffer := x.Kind == entry.KindRecords && x.Time != y.Time
+			if x.Kind != y.Kind || x.Term != y.Term || !slices.Equal(x.Payload, y.Payload) || timesDiffer {
 				want = uint64(i + 1)
 				break
 			}
@@ -81,7 +85,10 @@ const storedSnapshot = "080410011802a2062110041a0301020422183749955ea3a47a906a6c
 func TestStoredHistoryMatchesItsEntries(t *testing.T) {
 	log := []entry.Entry{
 		{Header: entry.Header{Kind: entry.KindNoop, Term: 1}},
-		{Header: entry.Header{Kind: entry.KindRecords, Term: 1, Count: 1, Time: 1000, Producer: entry.Producer{ID: 7}}, Payload: []byte("first")},
+		{
+			Header:  entry.Header{Kind: entry.KindRecords, Term: 1, Count: 1, Time: 1000, Producer: entry.Producer{ID: 7}},
+			Payload: []byte("first"),
+		},
 		{Header: entry.Header{Kind: entry.KindRecords, Term: 1, Count: 1, Base: 1, Time: 1001}, Payload: []byte("second")},
 		{Header: entry.Header{Kind: entry.KindConf, Term: 1, Base: 2, Time: 1001}, Payload: []byte("change")},
 	}

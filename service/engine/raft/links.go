@@ -4,162 +4,159 @@ import (
 	"math"
 	"slices"
 
-	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 )
 
 const (
-	crowdedBytes = 8 << 20   // wait for a link that is crowded
-	quietBytes   = 256 << 10 // of proposals need no turn, if the group has committed all earlier ones
-	fewBytes     = 16 << 10  // a follower that lacks no more needs no turn either
+	congestedBytes     = 8 << 20   // a link with so many queued bytes is congested
+	smallProposalBytes = 256 << 10 // proposals up to this size need no turn, if the group has committed all earlier ones
+	smallLagBytes      = 16 << 10  // a follower that lacks no more needs no turn either
 )
 
 // link is the way to one member. Raft bounds the bytes in flight for each group, but the groups share the link.
 //
-// While a link is crowded, leaders read no old entries for its member. They also hold proposals back,
-// unless a majority is behind other links. Such groups line up, and each sends about one message in its turn.
-// The meta log never waits.
+//	free       Leaders send as raft allows. The groups that still wait get their turns, oldest first.
+//	congested  Leaders read no old entries for its member. They also hold proposals back, unless a majority can
+//	           be reached over other links. Such groups wait for a turn, in which each sends about one message.
+//
+// The meta log and small messages never wait, and may keep a link congested for good. So a congested link
+// still gives one turn for each congestedBytes that it carries, and no group starves.
 type link struct {
-	member    uint64
-	queued    int // bytes: as last measured, and all that were booked since
-	sinceTurn int // bytes that were sent after the last turn
-	line      []*Group
+	member         uint64
+	queuedBytes    int      // an estimate: the last measurement, plus all that was charged since
+	bytesSinceTurn int      // at most congestedBytes
+	waiting        []*Group // for a turn, oldest first
 }
 
-// WatchLinks gives the loop a function that returns the bytes that wait for the link to a member. It
-// must not block or call the loop. Without it, the loop assumes that none wait.
-func (l *Loop) WatchLinks(queued func(member uint64) int) {
-	l.turn.Lock()
-	defer l.turn.Unlock()
-	l.queuedFor = queued
+func (k *link) charge(entries []*raftpb.Entry) {
+	for _, e := range entries {
+		k.queuedBytes += len(e.GetData())
+		k.bytesSinceTurn = min(k.bytesSinceTurn+len(e.GetData()), congestedBytes)
+	}
 }
 
-func (l *Loop) linkTo(replica uint64) *link {
-	for _, k := range l.links {
+func (k *link) isCongested() bool { return k.queuedBytes >= congestedBytes }
+func (k *link) mayGiveTurn() bool { return !k.isCongested() || k.bytesSinceTurn == congestedBytes }
+
+// linkTurns is a group's side of the links. A link is in waitingAt if and only if the group is in its list waiting.
+type linkTurns struct {
+	waitingAt []*link
+	current   *link // the link at which it has its turn, or nil
+}
+
+func (t *linkTurns) isWaitingAt(k *link) bool { return slices.Contains(t.waitingAt, k) }
+
+func (k *link) enqueue(g *Group) {
+	if !g.turns.isWaitingAt(k) {
+		k.waiting = append(k.waiting, g)
+		g.turns.waitingAt = append(g.turns.waitingAt, k)
+	}
+}
+
+func (k *link) dequeue() *Group {
+	g := k.waiting[0]
+	k.waiting = slices.Delete(k.waiting, 0, 1)
+	g.turns.waitingAt = slices.DeleteFunc(g.turns.waitingAt, func(other *link) bool { return other == k })
+	return g
+}
+
+// links has the links of a loop. Each is added at its first use.
+type links struct {
+	all       []*link
+	queuedFor func(member uint64) int // see WatchLinks
+}
+
+func (ls *links) to(replica uint64) *link {
+	for _, k := range ls.all {
 		if k.member == MemberOf(replica) {
 			return k
 		}
 	}
 	k := &link{member: MemberOf(replica)}
-	l.links = append(l.links, k)
+	ls.all = append(ls.all, k)
 	return k
 }
 
-func (k *link) book(entries []*raftpb.Entry) {
-	for _, e := range entries {
-		k.queued += len(e.GetData())
-		k.sinceTurn = min(k.sinceTurn+len(e.GetData()), crowdedBytes)
-	}
-}
-
-func (k *link) isCrowded() bool { return k.queued >= crowdedBytes }
-func (k *link) hasLine() bool   { return len(k.line) > 0 }
-
-// measureLinks corrects the links that seem to have at least so many bytes. Each takes locks of the network.
-func (l *Loop) measureLinks(least int) {
-	for _, k := range l.links {
-		if k.queued >= least {
-			k.queued = l.queuedFor(k.member)
+// measure corrects the links that seem to have at least so many bytes. Each measurement takes locks of the network.
+func (ls *links) measure(minBytes int) {
+	for _, k := range ls.all {
+		if k.queuedBytes >= minBytes {
+			k.queuedBytes = ls.queuedFor(k.member)
 		}
 	}
 }
 
-// giveTurns serves the lines of the links that have room. Groups that need no turn may keep a link
-// crowded for good. So its line also moves once they have sent crowdedBytes.
+func (ls *links) areContended() bool {
+	return slices.ContainsFunc(ls.all, func(k *link) bool { return k.isCongested() || len(k.waiting) > 0 })
+}
+
+// WatchLinks gives the loop a function that returns the bytes that wait for the link to a member. It
+// must not block or call the loop. Without it, the loop assumes that none wait.
+func (l *Loop) WatchLinks(queued func(member uint64) int) {
+	l.stepMu.Lock()
+	defer l.stepMu.Unlock()
+	l.links.queuedFor = queued
+}
+
+// giveTurns serves the groups that wait for links. A group that queues again in its turn waits for the next call.
 func (l *Loop) giveTurns() {
-	for _, k := range l.links {
-		for left := len(k.line); left > 0 && (!k.isCrowded() || k.sinceTurn == crowdedBytes) && l.read < maxReadPerTick; left-- {
-			g := k.line[0]
-			k.line = slices.Delete(k.line, 0, 1)
-			g.lines = slices.DeleteFunc(g.lines, func(other *link) bool { return other == k })
+	for _, k := range l.links.all {
+		for range len(k.waiting) {
+			if !k.mayGiveTurn() || l.bytesRead >= maxReadPerTick {
+				break
+			}
+			g := k.dequeue()
 			if g.running {
 				l.touch(g)
-				g.try(func() { g.useLink(k) })
+				g.try(func() { g.takeTurn(k) })
 			}
-			k.sinceTurn = 0
+			k.bytesSinceTurn = 0
 		}
 	}
 }
 
-func (g *Group) useLink(k *link) {
-	before := g.read
-	g.turnAt = k
-	for _, id := range seated(g.seats) {
-		if MemberOf(id) == k.member && g.progress(id).Next <= g.applied.index {
-			g.node.Step(nudge(id))
+// takeTurn sends the old entries and the proposals that have waited for a link.
+func (g *Group) takeTurn(k *link) {
+	before := g.log.bytesRead
+	g.turns.current = k
+	for _, id := range replicasIn(g.members.conf) {
+		if MemberOf(id) == k.member && g.needsOldEntries(id) {
+			g.node.Step(heartbeatRespFrom(id))
 		}
 	}
 	g.advance()
-	g.turnAt = nil
-	g.loop.read += g.read - before
+	g.turns.current = nil
+	g.loop.bytesRead += g.log.bytesRead - before
 }
 
-// mustWaitFor reports whether the group needs a turn to send to a replica.
-func (g *Group) mustWaitFor(id uint64) bool {
-	k := g.loop.linkTo(id)
-	return k.isCrowded() && k != g.turnAt && g.ID != 0
+// needsTurnFor reports whether the group must wait before it sends entries to a replica.
+func (g *Group) needsTurnFor(id uint64) bool {
+	k := g.loop.links.to(id)
+	return k.isCongested() && k != g.turns.current && g.ID != metaGroup
 }
 
-func (g *Group) lineUpFor(id uint64) {
-	if k := g.loop.linkTo(id); !slices.Contains(g.lines, k) {
-		k.line = append(k.line, g)
-		g.lines = append(g.lines, k)
-	}
-}
-
-// proposeInTurn passes on the proposals that the links have room for.
-func (g *Group) proposeInTurn() {
-	if !g.leadership.Here || !slices.ContainsFunc(g.loop.links, func(k *link) bool { return k.isCrowded() || k.hasLine() }) {
+// proposeOrQueueForLinks passes on the proposals that the links have room for.
+func (g *Group) proposeOrQueueForLinks() {
+	switch {
+	case !g.leadership.Here || !g.loop.links.areContended():
 		g.propose(math.MaxInt)
-		return
-	}
-	g.mu.Lock()
-	size := g.mu.proposed
-	g.mu.Unlock()
-	quiet := size == 0 || size <= quietBytes && g.applied.index == g.last
-	isFree := func(id uint64) bool { return g.hears(id) && !g.mustWaitFor(id) }
-	if quiet || g.turnAt != nil || !slices.ContainsFunc(g.seats.Voters, g.mustWaitFor) || g.isMajority(isFree) {
+	case !g.proposalsNeedTurn():
 		g.propose(maxMessage)
-		return
-	}
-	for _, id := range g.seats.Voters {
-		if g.mustWaitFor(id) {
-			g.lineUpFor(id)
+	default:
+		for _, id := range g.members.conf.Voters {
+			if g.needsTurnFor(id) {
+				g.loop.links.to(id).enqueue(g)
+			}
 		}
 	}
 }
 
-// rationed is a storage that returns no entries for a follower that must wait. Raft then sends a
-// message without entries, or none.
-type rationed struct{ storage }
-
-func (s rationed) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
-	if lo > s.applied.index || s.node.BasicStatus().RaftState != etcd.StateLeader {
-		return s.storage.Entries(lo, hi, maxSize)
+func (g *Group) proposalsNeedTurn() bool {
+	_, size := g.queuedProposals()
+	small := size == 0 || size <= smallProposalBytes && g.log.applied.index == g.log.last
+	if small || g.turns.current != nil || !slices.ContainsFunc(g.members.conf.Voters, g.needsTurnFor) {
+		return false
 	}
-	// Raft reads applied entries only for a follower. It does not say for which, but lo is its next index.
-	var taker *link
-	s.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
-		switch {
-		case id == s.Self || p.Next != lo || p.IsPaused():
-		case p.State == tracker.StateProbe && s.probeAt(id, lo-1).isUnderWay():
-		case s.mustWaitFor(id) && (slices.Contains(s.lines, s.loop.linkTo(id)) || !s.areFew(lo, hi)):
-			s.lineUpFor(id)
-		default:
-			taker = s.loop.linkTo(id)
-		}
-	})
-	if taker == nil {
-		return nil, nil
-	}
-	entries, err := s.storage.Entries(lo, hi, maxSize)
-	taker.book(entries) // the step may read for many groups before it sends
-	return entries, err
-}
-
-// areFew reports whether some entries have at most fewBytes.
-func (s rationed) areFew(lo, hi uint64) bool {
-	entries, _ := s.storage.Entries(lo, hi, fewBytes)
-	return uint64(len(entries)) == hi-lo && bulkOf(entries) <= fewBytes
+	isReachable := func(id uint64) bool { return g.policy.hears(id) && !g.needsTurnFor(id) }
+	return !g.members.isMajority(isReachable)
 }

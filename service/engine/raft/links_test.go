@@ -69,14 +69,15 @@ func (l *leading) ack(group, from, index uint64) {
 }
 
 func (l *leading) write(group uint64, size int) {
-	l.groups[group-1].Propose(2, entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: 2}, Payload: make([]byte, size)}.Append(nil))
+	e := entry.Entry{Header: entry.Header{Kind: entry.KindCommand, Term: 2}, Payload: make([]byte, size)}
+	l.group(group).Propose(2, e.Append(nil))
 	l.settle()
 }
 
 // leaveRoom fills the link to a member, except for so many bytes.
 func (l *leading) leaveRoom(member uint64, bytes int) {
-	l.queued[member] = crowdedBytes - bytes
-	l.linkTo(member).queued = crowdedBytes
+	l.queued[member] = congestedBytes - bytes
+	l.links.to(member).queuedBytes = congestedBytes
 	l.settle()
 }
 
@@ -84,11 +85,13 @@ func TestProbeIsRepeatedOnlyOnceItIsLost(t *testing.T) {
 	withLeader(t, func(t *testing.T, l *leading) {
 		for range 3 {
 			l.tick()
-			l.hear(1, 3, nudge(3))
+			l.hear(1, 3, heartbeatRespFrom(3))
 		}
 		require.Empty(t, l.got[3])
 		for range 3 { // one refusal for each check
-			l.hear(1, 3, &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), Reject: new(true), Index: new(uint64(2)), RejectHint: new(uint64(1))})
+			l.hear(1, 3, &raftpb.Message{
+				Type: raftpb.MsgAppResp.Enum(), Reject: new(true), Index: new(uint64(2)), RejectHint: new(uint64(1)),
+			})
 		}
 		require.Equal(t, []uint64{1}, l.got[3])
 	})
@@ -104,12 +107,12 @@ func TestAFollowerGetsTheEntriesThatItHasCommittedBeyondAProbe(t *testing.T) {
 	})
 }
 
-func TestGroupsCatchUpInTurnOverACrowdedLink(t *testing.T) {
+func TestGroupsCatchUpInTurnOverACongestedLink(t *testing.T) {
 	withLeader(t, func(t *testing.T, l *leading) {
 		l.leaveRoom(3, 0)
 		order := []uint64{2, 3, 1}
 		for _, group := range order {
-			l.write(group, quietBytes)
+			l.write(group, smallProposalBytes)
 			l.ack(group, 2, 3)
 			l.ack(group, 3, 2)
 		}
@@ -132,18 +135,18 @@ func TestFollowerThatLacksLittleNeedsNoTurn(t *testing.T) {
 	})
 }
 
-func TestOnlyQuietGroupsProposeWhileTheMajorityIsCrowded(t *testing.T) {
+func TestOnlyQuietGroupsProposeWhileTheMajorityIsCongested(t *testing.T) {
 	withLeader(t, func(t *testing.T, l *leading) {
 		l.leaveRoom(2, 0)
 		l.leaveRoom(3, 0)
-		l.write(2, quietBytes)
-		l.write(1, quietBytes)
+		l.write(2, smallProposalBytes)
+		l.write(1, smallProposalBytes)
 		l.write(3, 1)
 		require.Equal(t, []uint64{3}, l.got[2])
 		l.leaveRoom(2, 1)
 		require.Equal(t, []uint64{3, 2}, l.got[2])
 
-		l.linkTo(2).sinceTurn = crowdedBytes
+		l.links.to(2).bytesSinceTurn = congestedBytes
 		l.settle()
 		require.Equal(t, []uint64{3, 2, 1}, l.got[2], "quiet groups do not starve the line")
 	})
@@ -156,13 +159,15 @@ func TestFollowerTakesAProbeThatBeginsBelowItsCommit(t *testing.T) {
 		one, two := new(uint64(1)), new(uint64(2))
 		entries := []*raftpb.Entry{{Index: two, Term: two}, {Index: new(uint64(3)), Term: two}}
 		for n := range entries {
-			l.hear(1, 2, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Index: one, LogTerm: one, Commit: two, Entries: entries[:n+1]})
+			l.hear(1, 2, &raftpb.Message{
+				Type: raftpb.MsgApp.Enum(), Index: one, LogTerm: one, Commit: two, Entries: entries[:n+1],
+			})
 		}
-		require.EqualValues(t, 3, g.last)
+		require.EqualValues(t, 3, g.log.last)
 	})
 }
 
-func TestHandOverArrivesWithTheCommitOfNewSeats(t *testing.T) {
+func TestHandOverArrivesWithTheCommitOfANewConfiguration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &leading{Loop: NewLoop(func(uint64, []Message) {}, func(err error) { t.Error(err) })}
 		g := startGroup(t, l.Loop, waltest.New(512), 1)
@@ -172,7 +177,9 @@ func TestHandOverArrivesWithTheCommitOfNewSeats(t *testing.T) {
 		l.hear(1, 2, &raftpb.Message{Type: raftpb.MsgApp.Enum(), Index: one, LogTerm: one, Entries: []*raftpb.Entry{
 			{Index: two, Term: two, Type: raftpb.EntryConfChangeV2.Enum(), Data: change},
 		}})
-		l.Receive([]Message{{1, &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: two, To: one, Term: two, Index: two, LogTerm: two, Commit: two}}})
+		l.Receive([]Message{{1, &raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: two, To: one, Term: two, Index: two, LogTerm: two, Commit: two,
+		}}})
 		l.hear(1, 2, &raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()})
 		require.EqualValues(t, 3, g.leadership.Term)
 	})

@@ -6,110 +6,111 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Each partition has a preferred leader. That member asks the leader to hand over, since only it knows
-// whether it is fit to lead. Its request has a context, which sets it apart from that of an operator.
-// A leader that the operator has chosen is pinned: it ignores such requests until the next election, or the next roster.
+// Each partition has a preferred leader. That member claims the group: it asks the leader to hand over, since only
+// it knows whether it is fit to lead. Its request has a context, which sets it apart from that of an operator.
 //
-// A member does not ask in the first 5 s after its start, or with manual elections. Nor does it ask while it is behind, is short of
-// space, or hears no majority.
+// A member claims nothing unless Policy.Willing is true. That is false just after its start, with manual elections, and
+// while it is short of space. Nor does it claim a group in which it lags, or hears no majority.
+//
+// A member also claims groups that sleep, so all times in this file are ticks of the loop.
 
 const (
-	sweptPerTick  = 256 // groups that a member looks at
-	claimsPerTick = 4   // and that it asks for. Each transfer holds up appends for a round trip
+	scannedPerTick = 256 // groups that a member looks at
+	claimsPerTick  = 4   // and that it claims. Each transfer holds up appends for a round trip
 )
 
 // Times, in ticks.
 const (
-	minClaimTicks, maxClaimTicks = 20, 1200 // between two requests for one group
-	shyTicks                     = 12_000   // without requests, after the member has handed over for its slow disk
-	pinTicks                     = 40       // after a call of Claim, in which a new leadership is the operator's choice
-	foundTicks                   = 20       // the preferred leader of a new group has this long to campaign first
+	minClaimTicks = 20 // between two claims of one group
+	maxClaimTicks = 1200
+	noClaimTicks  = 12_000 // after the member has handed over for its slow disk
+	pinTicks      = 40     // after a call of Claim, in which a new leadership is the operator's choice
 )
 
-// claims is the state of a replica's wish to lead.
-type claims struct {
-	next, pause int    // a tick of the loop before which it does not ask; the last pause
-	roster      uint64 // the version at the last request
-
-	wanted int       // until this tick of the loop: see pinTicks
-	pinned [2]uint64 // a term, and a version of the roster
-
-	fresh   bool   // see Found
-	founded uint64 // the first term,
-	yield   int    // in which it does not campaign before this tick
+// claimScan goes round the groups of a loop, a few in each tick.
+type claimScan struct {
+	cursor             int // the index in Loop.groups that it has looked at last
+	noClaimsBeforeTick int
 }
 
-// preferred returns the replica that should lead, or 0.
-func (g *Group) preferred() uint64 {
-	switch turns := g.loop.policy.Rotation; {
-	case len(turns) == 0 || g.ID == 0:
-		return 0
-	case g.isPlaced():
-		return g.target.Placement.Replicas[0]
-	default:
-		return ReplicaOn(g.target.Placement, turns[g.target.Turn%uint64(len(turns))])
-	}
-}
+func (s *claimScan) suspend(now int) { s.noClaimsBeforeTick = now + noClaimTicks }
 
-// Found says that the group is new. Its preferred leader then campaigns first, whoever has called Hurry.
-func (g *Group) Found() {
-	g.loop.turn.Lock()
-	defer g.loop.turn.Unlock()
-	g.claims.fresh = true
-}
-
-// beginFirstElection runs in the first tick of a new group, which has the latest policy.
-func (g *Group) beginFirstElection() {
-	g.claims.fresh = false
-	switch first := g.preferred(); {
-	case !slices.Contains(g.seats.Voters, first):
-	case first == g.Self:
-		g.asLeader.hurry = 2 * foundTicks
-	case g.hears(first):
-		g.asLeader.hurry, g.claims.founded, g.claims.yield = 0, g.node.BasicStatus().GetTerm(), g.ticks+foundTicks
-	}
-}
-
-// reclaim asks for some of the groups that prefer this member. It wakes no other group.
-func (l *Loop) reclaim() {
-	if !l.policy.Willing || l.ticks < l.shy {
+// tick calls claim with the indexes of the next groups. claim reports whether it has sent a request.
+func (s *claimScan) tick(now, groups int, claim func(i int) bool) {
+	if now < s.noClaimsBeforeTick {
 		return
 	}
-	for left, asked := min(len(l.groups), sweptPerTick), 0; left > 0 && asked < claimsPerTick; left-- {
-		if l.swept = (l.swept + 1) % len(l.groups); l.groups[l.swept].reclaim() {
-			asked++
+	claims := 0
+	for range min(groups, scannedPerTick) {
+		s.cursor = (s.cursor + 1) % groups
+		claimed := claim(s.cursor)
+		if claimed {
+			claims++
+		}
+		if claims == claimsPerTick {
+			return
 		}
 	}
 }
 
-// reclaim reports whether it has asked. The pauses double, so a leadership that does not last is no nuisance.
-func (g *Group) reclaim() bool {
-	c, now, roster := &g.claims, g.loop.ticks, g.loop.policy.Roster.GetVersion()
-	if c.roster != roster || now >= c.next+maxClaimTicks {
-		c.next, c.pause, c.roster = 0, 0, roster
-	}
-	if g.leader == 0 || g.leader == g.Self || now < c.next || g.preferred() != g.Self ||
-		!slices.Contains(g.seats.Voters, g.Self) || !g.Current() || !g.isMajority(g.hears) {
-		return false
-	}
-	c.pause = min(max(2*c.pause, minClaimTicks), maxClaimTicks)
-	c.next = now + c.pause
-	g.send(&raftpb.Message{Type: raftpb.MsgTransferLeader.Enum(), From: &g.Self, To: new(g.leader), Context: []byte{1}})
-	return true
+// claimBackoff spaces the claims of one group. The pauses double, so a leadership that does not last is
+// no nuisance. They begin again with a new roster or target, or if no claim was needed for a long time.
+type claimBackoff struct {
+	notBeforeTick int
+	pauseTicks    int    // the last pause
+	roster        uint64 // the version to which the pauses belong
 }
+
+func (b *claimBackoff) reset() {
+	b.notBeforeTick = 0
+	b.pauseTicks = 0
+}
+
+func (b *claimBackoff) resetIfStale(roster uint64, now int) {
+	if b.roster != roster || now >= b.notBeforeTick+maxClaimTicks {
+		*b = claimBackoff{roster: roster}
+	}
+}
+
+func (b *claimBackoff) noteClaim(now int) {
+	b.pauseTicks = min(max(2*b.pauseTicks, minClaimTicks), maxClaimTicks)
+	b.notBeforeTick = now + b.pauseTicks
+}
+
+// pin keeps the leadership where an operator has put it. Otherwise the preferred leader would claim it back at once.
+//
+//	none       The leader hands over to the preferred leader.
+//	requested  The operator has called Claim. The replica becomes pinned if it leads within pinTicks.
+//	pinned     The leader ignores the preferred leader, until the next election or the next roster.
+type pin struct {
+	requestedUntil int
+	term, roster   uint64 // it is pinned in this term, under this version of the roster
+}
+
+func (p *pin) request(now int) { p.requestedUntil = now + pinTicks }
+
+func (p *pin) noteLeading(term, roster uint64, now int) {
+	if now < p.requestedUntil {
+		*p = pin{term: term, roster: roster}
+	}
+}
+
+func (p *pin) holds(term, roster uint64) bool { return p.term == term && p.roster == roster }
 
 // Claim asks for the leadership of the groups in which this member votes, for an operator. nil means
 // all groups.
 func (l *Loop) Claim(groups []uint64) {
 	groups = slices.Sorted(slices.Values(groups))
 	l.run(func() {
-		for _, g := range slices.Clone(l.groups) {
-			if _, named := slices.BinarySearch(groups, g.ID); !named && len(groups) > 0 || !slices.Contains(g.seats.Voters, g.Self) {
+		for _, g := range slices.Clone(l.groups) { // try may remove a group
+			_, named := slices.BinarySearch(groups, g.ID)
+			wanted := named || len(groups) == 0
+			if !wanted || !g.members.isVoter(g.Self) {
 				continue
 			}
 			l.touch(g)
-			if g.preferred() != g.Self {
-				g.claims.wanted = l.ticks + pinTicks
+			if g.members.preferredLeader() != g.Self {
+				g.pin.request(l.clock.now)
 			}
 			if !g.leadership.Here {
 				g.try(func() { g.requestTransfer(g.Self) })
@@ -118,12 +119,32 @@ func (l *Loop) Claim(groups []uint64) {
 	})
 }
 
-func (g *Group) pinIfClaimed(term uint64) {
-	if g.loop.ticks < g.claims.wanted {
-		g.claims.pinned, g.claims.wanted = [2]uint64{term, g.loop.policy.Roster.GetVersion()}, 0
+// claimPreferredGroups claims some of the groups that prefer this member. The scan itself wakes no group.
+func (l *Loop) claimPreferredGroups() {
+	if !l.policy.Willing {
+		return
 	}
+	l.claimScan.tick(l.clock.now, len(l.groups), func(i int) bool {
+		return l.groups[i].claimIfPreferred(l.clock.now)
+	})
 }
 
-func (g *Group) isPinned() bool {
-	return g.claims.pinned == [2]uint64{g.leadership.Term, g.loop.policy.Roster.GetVersion()}
+func (g *Group) claimIfPreferred(now int) (claimed bool) {
+	g.claim.resetIfStale(g.policy.Roster.GetVersion(), now)
+	follows := g.leader != 0 && g.leader != g.Self
+	if !follows || now < g.claim.notBeforeTick || g.members.preferredLeader() != g.Self {
+		return false
+	}
+	fitToLead := g.members.isVoter(g.Self) && g.Current() && g.members.isMajority(g.policy.hears)
+	if !fitToLead {
+		return false
+	}
+	g.claim.noteClaim(now)
+	g.send(&raftpb.Message{Type: raftpb.MsgTransferLeader.Enum(), From: &g.Self, To: new(g.leader), Context: []byte{1}})
+	return true
+}
+
+// refusesClaim reports whether a MsgTransferLeader is the preferred leader's claim, and this leader is pinned.
+func (g *Group) refusesClaim(m *raftpb.Message) bool {
+	return len(m.GetContext()) > 0 && g.pin.holds(g.leadership.Term, g.policy.Roster.GetVersion())
 }

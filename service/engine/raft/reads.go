@@ -1,27 +1,80 @@
 package raft
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
-	"slices"
 
 	etcd "go.etcd.io/raft/v3"
 )
 
 const (
-	readRetryTicks = 4  // raft may drop a request silently
-	readTicks      = 60 // until a barrier fails
+	readRetryTicks   = 4  // raft may drop a request silently
+	readTimeoutTicks = 60 // until a barrier fails
 )
 
-// read is one ReadIndex request. The barriers that begin before the loop sends it share it.
+// read is one ReadIndex request.
+//
+//	next      It is Group.mu.nextRead. Each new barrier joins it.
+//	asked     The loop has taken it, and repeats the request until the leader answers.
+//	answered  It has the leader's commit index, and waits until the machine is there.
+//	done      The machine is there, the time is up, or the group has stopped.
+//
+// No barrier joins a read that the loop has taken. So the leader's answer is newer than the start of each of its barriers.
 type read struct {
-	id       [16]byte
-	began    int // a tick
+	id [16]byte
+
+	// Guarded by Loop.stepMu.
+	askedAt  int // a tick
 	answered bool
 	index    uint64
 
 	done chan struct{}
-	err  error // written before done
+	err  error // written before done is closed
+}
+
+func (r *read) finish(err error) {
+	r.err = err
+	close(r.done)
+}
+
+// readQueue has the reads that are asked or answered.
+type readQueue []*read
+
+func (q *readQueue) noteAnswers(states []etcd.ReadState) {
+	for _, s := range states {
+		for _, r := range *q {
+			if !r.answered && bytes.Equal(r.id[:], s.RequestCtx) {
+				r.answered = true
+				r.index = s.Index
+			}
+		}
+	}
+}
+
+// finish ends the reads that have succeeded or timed out.
+func (q *readQueue) finish(machineIndex uint64, now int) {
+	all := *q
+	open := all[:0]
+	for _, r := range all {
+		switch {
+		case r.answered && r.index <= machineIndex:
+			r.finish(nil)
+		case now-r.askedAt >= readTimeoutTicks:
+			r.finish(ErrNoMajority)
+		default:
+			open = append(open, r)
+		}
+	}
+	clear(all[len(open):])
+	*q = open
+}
+
+func (q *readQueue) fail(err error) {
+	for _, r := range *q {
+		r.finish(err)
+	}
+	*q = nil
 }
 
 // Barrier returns once the machine has applied all entries that were committed before the call. A
@@ -49,23 +102,36 @@ func (g *Group) Barrier(ctx context.Context) error {
 	}
 }
 
-func (g *Group) takeRead() *read {
+// takeNextRead moves the next read into g.reads, and returns it. It returns nil if there is none.
+func (g *Group) takeNextRead() *read {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	r := g.mu.nextRead
-	if g.mu.nextRead = nil; r != nil {
-		r.began, g.reads = g.ticks, append(g.reads, r)
+	if r == nil {
+		return nil
 	}
+	g.mu.nextRead = nil
+	r.askedAt = g.clock.now
+	g.reads = append(g.reads, r)
 	return r
 }
 
 func (g *Group) beginRead() {
-	if r := g.takeRead(); r != nil {
-		g.ask(r)
+	r := g.takeNextRead()
+	if r != nil {
+		g.requestReadIndex(r)
 	}
 }
 
-func (g *Group) ask(r *read) {
+func (g *Group) retryReads() {
+	for _, r := range g.reads {
+		if (g.clock.now-r.askedAt)%readRetryTicks == 0 {
+			g.requestReadIndex(r)
+		}
+	}
+}
+
+func (g *Group) requestReadIndex(r *read) {
 	if !r.answered && g.mayRead() {
 		g.node.ReadIndex(r.id[:])
 	}
@@ -75,46 +141,5 @@ func (g *Group) ask(r *read) {
 // answers at once, even if a crash has lowered the commit index.
 func (g *Group) mayRead() bool {
 	status := g.node.BasicStatus()
-	return status.RaftState != etcd.StateLeader || g.applied.term == status.GetTerm()
-}
-
-func (g *Group) noteReads(states []etcd.ReadState) {
-	for _, s := range states {
-		for _, r := range g.reads {
-			if !r.answered && string(r.id[:]) == string(s.RequestCtx) {
-				r.answered, r.index = true, s.Index
-			}
-		}
-	}
-}
-
-func (g *Group) retryReads() {
-	for _, r := range g.reads {
-		if (g.ticks-r.began)%readRetryTicks == 0 {
-			g.ask(r)
-		}
-	}
-}
-
-func (g *Group) finishReads() {
-	g.reads = slices.DeleteFunc(g.reads, func(r *read) bool {
-		switch {
-		case r.answered && r.index <= g.shown:
-		case g.ticks-r.began >= readTicks:
-			r.err = ErrNoMajority
-		default:
-			return false
-		}
-		close(r.done)
-		return true
-	})
-}
-
-func (g *Group) failReads() {
-	g.takeRead()
-	for _, r := range g.reads {
-		r.err = ErrStopped
-		close(r.done)
-	}
-	g.reads = nil
+	return status.RaftState != etcd.StateLeader || g.log.applied.term == status.GetTerm()
 }

@@ -17,8 +17,12 @@ func TestPlacedGroupAsksALeaderOutsideTheMetaLogToHandOver(t *testing.T) {
 	for _, draining := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			var sent []Message
-			l := &leading{Loop: NewLoop(func(_ uint64, messages []Message) { sent = append(sent, messages...) }, func(err error) { t.Error(err) })}
-			startGroup(t, l.Loop, waltest.New(512), 1).SetTarget(Target{Placement: &pb.Placement{Replicas: []uint64{3}, Epoch: 1, Moving: true}})
+			send := func(_ uint64, messages []Message) {
+				sent = append(sent, messages...)
+			}
+			l := &leading{Loop: NewLoop(send, func(err error) { t.Error(err) })}
+			g := startGroup(t, l.Loop, waltest.New(512), 1)
+			g.SetTarget(Target{Placement: &pb.Placement{Replicas: []uint64{3}, Epoch: 1, Moving: true}})
 			roster := &pb.Roster{Members: []*pb.Peer{
 				{Id: 1, Role: pb.Peer_VOTER}, {Id: 2, Role: pb.Peer_REMOVED, Draining: draining}, {Id: 3, Role: pb.Peer_VOTER},
 			}}

@@ -4,279 +4,152 @@ import (
 	"maps"
 	"slices"
 
-	etcd "go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// Two members that stay in touch have a bond: see Policy.Bonds. It stands for the heartbeats of all
-// their groups, busy or idle.
+// groupClock is the time of one group, which gets ticks only while it is awake. It is one of three clocks. The loop's
+// clock runs whether groups sleep or not. Raft's clock, for heartbeats and elections, moves only when tickRaft says so.
 //
-// A heartbeat names the bond, and its answer repeats it. From then on the follower trusts the leader,
-// and the leader counts it as a backer. Raft's clock stands still on a follower that trusts, and on a
-// leader whose backers are a majority. So no late message causes an election. If the bond ends, the
-// clocks run again. The leader sends a heartbeat only to a member that is no backer, or lacks entries.
+// A server has thousands of groups, and most are idle. Their ticks and heartbeats would keep it busy. Two things
+// avoid that. First, a lease between leader and follower replaces the heartbeats: see lease.go. Second, a replica that
+// has its leases and waits for nothing has no use for ticks, so it sleeps.
 //
-// A bond says nothing about one group. So a member that misses something sends a query, until it has
-// it. A leader answers with a heartbeat. A leader sends no query, so a query also tells the followers
-// of a former leader to give it up.
+//	        a tick finds canSleep true
+//	awake ------------------------------> asleep
+//	      <------------------------------
+//	              Loop.wakeGroup
 //
-// A group sleeps if its clock stands still and it waits for nothing. It then gets no ticks. A message,
-// a request, a finished write or another policy wakes it.
+// Each replica decides for itself, and tells no other. A follower may sleep while its leader is awake, and the
+// reverse. A group starts awake. These events wake it again:
 //
-// None of this bears on safety: raft allows any clock, and a barrier still asks a majority.
-
-// msgQuery is the type of a query. Raft itself sends no such message, and never gets this one.
-const msgQuery = raftpb.MsgForgetLeader
-
-// repairTicks is the time without progress after which a member suspects a lost message.
-const repairTicks = 6
-
-// trust is what a follower has from the last heartbeat that named the present bond.
-type trust struct {
-	term, leader, bond uint64
-	last               uint64 // the index of the leader's last entry
-	acked              uint64 // the index that it has confirmed since; 0: none
+//   - A message arrives for it (Loop.dispatch).
+//   - Another goroutine has work for it: a proposal, a barrier, a new target, or a write that has ended or
+//     stalled (Loop.schedule).
+//   - The loop has work for it, such as a transfer or a turn at a link (Loop.touch, Group.runStep).
+//   - The policy changes in a way that may give it work (Policy.wakesGroups). That wakes all groups. It is how a
+//     sleeping follower notices a dead leader: the session with that member ends, and so does the lease.
+//
+// What holds: a running group is in Loop.awake if and only if awake is true, and its raft gets input only then.
+// When a group wakes, now jumps by the ticks that it has missed. So a pause, such as that between two transfers, also
+// runs out during sleep. Raft's own clock does not jump, so no sleep causes an election.
+type groupClock struct {
+	now         int // ticks since the group's start; a tick in a group's state is on this clock, unless it says otherwise
+	awake       bool
+	asleepSince int // a tick of the loop
 }
 
-// orphan is the state of a follower that has given up its leader.
-type orphan struct {
-	term  uint64
-	until int // it campaigns in the ticks before this one; 0: it leaves that to another member
+func (c *groupClock) sleep(loopTick int) {
+	c.awake = false
+	c.asleepSince = loopTick
 }
 
-// wakes reports whether sleeping groups must look at policy p, which follows old.
-func (p *Policy) wakes(old *Policy) bool {
-	return p.Roster != old.Roster || p.Favorite != old.Favorite || p.Resign != old.Resign ||
-		!slices.Equal(p.Full, old.Full) || !slices.Equal(p.Short, old.Short) || !maps.Equal(p.Bonds, old.Bonds)
+// wake ends a sleep, and returns its length in ticks.
+func (c *groupClock) wake(loopTick int) (missed int) {
+	missed = loopTick - c.asleepSince
+	c.awake = true
+	c.now += missed
+	return missed
 }
 
-// rouse gives a group its ticks again, and counts those that it has missed.
-func (l *Loop) rouse(g *Group) {
-	if g.awake {
+const (
+	groupsPerSkip   = 2500
+	maxSkippedTicks = 4
+)
+
+// loopClock counts the ticks that the loop has given to its groups.
+//
+// A tick of thousands of groups takes much of the time until the next one, and makes candidates repeat requests
+// that are still in the queue. So after a tick, the loop skips one for each groupsPerSkip groups that are awake.
+type loopClock struct {
+	now           int
+	ticksToSkip   int
+	groupsPerSkip int // tests lower it
+}
+
+func (c *loopClock) advance(awakeGroups int) {
+	c.now++
+	c.ticksToSkip = min(awakeGroups/c.groupsPerSkip, maxSkippedTicks)
+}
+
+// putIdleGroupsToSleep leaves only the groups in l.awake that need the next tick.
+func (l *Loop) putIdleGroupsToSleep() {
+	for _, g := range l.awake {
+		if g.running && g.canSleep() {
+			g.fallAsleep()
+		}
+	}
+	l.awake = slices.DeleteFunc(l.awake, func(g *Group) bool { return !g.running || !g.clock.awake })
+}
+
+// canSleep reports whether further ticks would find nothing to do.
+func (g *Group) canSleep() bool {
+	if len(g.writes) > 0 || len(g.reads) > 0 || g.log.machineIndex < g.log.last || g.Stall() != nil {
+		return false
+	}
+	return g.isIdleLeader() || g.isIdleFollower()
+}
+
+// isIdleLeader reports whether this replica leads, may go on leading, and has nothing to send.
+func (g *Group) isIdleLeader() bool {
+	if !g.leadership.Here || !g.holdsMajorityOfLeases() || !g.members.isAtTarget() {
+		return false
+	}
+	mustHandOver := g.policy.hears(g.members.voterOn(g.policy.Favorite)) || g.policy.Resign || g.lacksRoomToLead()
+	if mustHandOver {
+		return false
+	}
+	idle := true
+	g.visitHeardFollowers(func(id uint64, p tracker.Progress) {
+		if !g.holdsLeaseOf(id) || p.State != tracker.StateReplicate || p.Match != g.log.last {
+			idle = false
+		}
+	})
+	return idle
+}
+
+// isIdleFollower reports whether this replica grants a lease, and lacks nothing. It needs ticks
+// to abandon its proposals as a former leader, or to ask a leader that loses its vote to hand over.
+func (g *Group) isIdleFollower() bool {
+	return g.hasLeadersEntries() && !g.timers.mayHaveProposals() && g.members.staysVoter(g.leader)
+}
+
+func (g *Group) fallAsleep() {
+	g.clock.sleep(g.loop.clock.now)
+	g.current.Store(true) // a session may have returned since the last step
+
+	// The group must wake in the state that idle ticks would have left.
+	g.timers.heardAt = g.clock.now
+	g.election.eagerTicks = 0
+	g.tenure.caughtUpIndex = g.log.last
+	g.tenure.ticksWithoutCommit = 0
+	g.tenure.reliesOnLeases = g.leadership.Here
+}
+
+// wakeGroup gives a group its ticks again. If it finds no work, the next tick puts it back to sleep.
+func (l *Loop) wakeGroup(g *Group) {
+	if g.clock.awake {
 		return
 	}
-	g.awake, l.awake = true, append(l.awake, g)
-	missed, s := l.ticks-g.sleptAt, &g.asLeader
-	g.ticks, s.led, s.late = g.ticks+missed, s.led+missed, s.late<<missed
-	if s.left != 0 {
-		s.left += missed
+	l.awake = append(l.awake, g)
+	missed := g.clock.wake(l.clock.now)
+	g.timers.skip(missed)
+	g.tenure.diskLag.skip(missed)
+}
+
+// wakeAll lets all groups see a new policy in this very tick.
+func (l *Loop) wakeAll() {
+	for _, g := range l.groups {
+		l.wakeGroup(g)
 	}
+	l.clock.ticksToSkip = 0
 }
 
-// fallAsleep reports whether the group needs no more ticks. The loop must then take it off its list.
-func (g *Group) fallAsleep() bool {
-	if len(g.writes)+len(g.reads) > 0 || g.shown < g.last || g.Stall() != nil || !g.leaderRests() && !g.followerRests() {
-		return false
-	}
-	g.awake, g.sleptAt = false, g.loop.ticks
-	g.current.Store(true) // a bond may have returned since the last step
-	l := &g.asLeader      // as the next ticks would leave it
-	l.led, l.mark, l.backed, l.stalled, l.hurry = g.ticks, g.last, g.leadership.Here, 0, 0
-	return true
-}
-
-func (g *Group) followerRests() bool {
-	return g.hasAll() && g.asLeader.left == 0 && g.staysVoter(g.leader)
-}
-
-func (g *Group) leaderRests() bool {
-	p := &g.loop.policy
-	if g.hears(g.voterOn(p.Favorite)) || p.Resign || g.lacksRoomToLead() || !g.leadership.Here || !g.isBacked() || !g.isSeated() {
-		return false
-	}
-	rests := true
-	g.followers(func(id uint64, p tracker.Progress) {
-		rests = rests && g.backs(id) && p.State == tracker.StateReplicate && p.Match == g.last
-	})
-	return rests
-}
-
-// Current reports whether this member leads, or is known to have applied all that its leader had a
-// moment ago. It costs no message. If it is false, only [Group.Barrier] can tell.
-func (g *Group) Current() bool { return g.current.Load() }
-
-// follows reports whether g.trust is about the present leader.
-func (g *Group) follows() bool {
-	return g.trust.bond != 0 && g.trust.term == g.leadership.Term && g.trust.leader == g.leader
-}
-
-func (g *Group) trusts() bool {
-	return g.follows() && g.trust.bond == g.bondWith(g.trust.leader)
-}
-func (g *Group) hasAll() bool { return g.trusts() && g.shown >= g.trust.last }
-
-func (g *Group) bondWith(id uint64) uint64 { return g.loop.policy.Bonds[MemberOf(id)] }
-
-func (g *Group) backs(id uint64) bool {
-	bond := g.bondWith(id)
-	return bond != 0 && g.asLeader.backers[id] == bond
-}
-
-func (g *Group) hears(id uint64) bool {
-	_, heard := g.loop.policy.Bonds[MemberOf(id)]
-	return heard
-}
-
-// isBacked reports whether a leader and its backers are a majority.
-func (g *Group) isBacked() bool {
-	return g.loop.policy.Bonds != nil && g.asLeader.term == g.leadership.Term && g.isMajority(g.backs)
-}
-
-// isMajority reports whether this member and those that count are a majority of the voters.
-func (g *Group) isMajority(counts func(id uint64) bool) bool {
-	return g.isMajorityOf(g.seats.Voters, counts) && (len(g.seats.Outgoing) == 0 || g.isMajorityOf(g.seats.Outgoing, counts))
-}
-
-func (g *Group) isMajorityOf(voters []uint64, counts func(id uint64) bool) bool {
-	n := 0
-	for _, id := range voters {
-		if id == g.Self || counts(id) {
-			n++
-		}
-	}
-	return 2*n > len(voters)
-}
-
-// followers visits the other seats of a leader, except for silent members. Those would keep all groups awake.
-func (g *Group) followers(visit func(id uint64, p tracker.Progress)) {
-	g.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
-		if g.hears(id) {
-			visit(id, p)
-		}
-	})
-}
-
-// tickRaft advances raft's clock, unless bonds make that needless.
-func (g *Group) tickRaft() {
-	status, l := g.node.BasicStatus(), &g.asLeader
-	leads, wasBacked := status.RaftState == etcd.StateLeader, l.backed
-	l.backed = leads && status.LeadTransferee == 0 && g.isBacked() // the clock ends a transfer that fails
-	switch {
-	case l.backed:
-		g.beatWhereNeeded(status.GetCommit())
-	case leads && wasBacked && !g.isMajority(g.hears):
-		for range 2 { // the first check forgets the answers from before the silence
-			g.node.Step(&raftpb.Message{Type: raftpb.MsgCheckQuorum.Enum(), From: new(etcd.LocalApplyThread)})
-		}
-	case g.trusts():
-		if g.shown >= max(g.last, g.trust.last) || len(g.writes) > 0 {
-			l.led = g.ticks
-		}
-	case g.follows() && !g.hears(g.trust.leader):
-		g.giveUpLeader()
-	case status.GetTerm() == g.claims.founded && g.ticks < g.claims.yield: // see Found
-	case status.Lead != 0 || len(g.writes) == 0: // a member that gave up before its vote is durable might end each election
-		g.node.Tick()
-	}
-}
-
-func (g *Group) beatWhereNeeded(commit uint64) {
-	l := &g.asLeader
-	if l.stalled++; commit != l.commit {
-		l.stalled = 0
-	}
-	due, overdue := g.ticks%heartbeatTicks == 0, l.stalled > 0 && l.stalled%repairTicks == 0
-	if !due && !overdue {
-		return
-	}
-	seated := g.isSeated()
-	g.followers(func(id uint64, p tracker.Progress) {
-		lags := p.State != tracker.StateReplicate || p.Next <= g.applied.index // only an answer makes raft send more
-		if due && (lags || !g.backs(id) || !seated && !slices.Contains(l.witnesses, id)) || overdue && p.Match < g.last {
-			g.beat(id, min(p.Match, commit))
-		}
-	})
-}
-
-// beat sends one heartbeat. Raft can only send them to all members.
-func (g *Group) beat(to, commit uint64) {
-	g.send(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: &g.Self, To: &to, Term: new(g.asLeader.term), Commit: &commit})
-}
-
-// nameBond adds the bond to a heartbeat or its answer, in fields that raft does not use there.
-func (g *Group) nameBond(m *raftpb.Message) {
-	switch m.GetType() {
-	case raftpb.MsgHeartbeat:
-		m.Index, m.LogTerm = new(g.bondWith(m.GetTo())), new(g.last)
-	case raftpb.MsgHeartbeatResp:
-		if g.trust.term == m.GetTerm() {
-			m.Index = new(g.trust.bond)
-		}
-	}
-}
-
-// noteBond is the other side of nameBond.
-func (g *Group) noteBond(m *raftpb.Message) {
-	from, bond, l := m.GetFrom(), m.GetIndex(), &g.asLeader
-	switch {
-	case bond == 0 || bond != g.bondWith(from):
-	case m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= g.trust.term:
-		g.trust = trust{term: m.GetTerm(), leader: from, bond: bond, last: m.GetLogTerm()}
-	case m.GetType() == raftpb.MsgHeartbeatResp && m.GetTerm() == l.term && l.backers != nil:
-		l.backers[from] = bond
-	}
-}
-
-// repeatsAck reports whether m only repeats the last acknowledgement. Raft answers the news of each
-// commit with one. If the first one was lost, a heartbeat comes, and the next one passes.
-func (g *Group) repeatsAck(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgAppResp || m.GetTerm() != g.trust.term || !g.trusts() {
-		return false
-	}
-	last := g.trust.acked
-	if g.trust.acked = m.GetIndex(); m.GetReject() {
-		g.trust.acked = 0
-	}
-	return last != 0 && last == g.trust.acked
-}
-
-// queryIfDue is called in each tick of a member that does not lead.
-func (g *Group) queryIfDue(status etcd.BasicStatus) {
-	query := func(to uint64) {
-		if g.bondWith(to) != 0 {
-			g.send(&raftpb.Message{Type: msgQuery.Enum(), From: &g.Self, To: &to, Term: new(status.GetTerm())})
-		}
-	}
-	switch l := &g.asLeader; {
-	case status.RaftState == etcd.StateCandidate: // it may lead in this term when the query arrives
-	case l.left != 0 && g.ticks == l.left+1, status.Lead == 0 && g.ticks%electionTicks == 2*heartbeatTicks: // a start takes two pings
-		for _, id := range seated(g.seats) {
-			query(id)
-		}
-	case g.ticks > l.led && (g.ticks-l.led)%repairTicks == 0:
-		query(status.Lead)
-	}
-}
-
-func (g *Group) answerQuery(m *raftpb.Message) {
-	switch status, from := g.node.BasicStatus(), m.GetFrom(); {
-	case status.Lead == from && m.GetTerm() >= status.GetTerm():
-		g.giveUpLeader()
-	case status.RaftState == etcd.StateLeader && status.GetTerm() == g.asLeader.term:
-		if p := g.progress(from); p.Next != 0 { // it has a seat
-			g.beat(from, min(p.Match, status.GetCommit()))
-		}
-	}
-}
-
-// giveUpLeader forgets a leader that is known to be gone. All followers do that at about the same
-// time, in many groups. So only one of them campaigns at once, and the id of the group says which.
-func (g *Group) giveUpLeader() {
-	status := g.node.BasicStatus()
-	g.node.ForgetLeader()
-	heirs := slices.DeleteFunc(slices.Sorted(slices.Values(g.seats.Voters)), func(id uint64) bool {
-		return id == status.Lead || id != g.Self && !g.hears(id)
-	})
-	g.trust.bond, g.orphan = 0, orphan{term: status.GetTerm()}
-	if len(heirs) > 0 && heirs[(g.ID+g.ID>>16)%uint64(len(heirs))] == g.Self {
-		g.orphan.until = g.ticks + electionTicks
-	}
-}
-
-// noteRefusal lets an orphan campaign once it has refused another one, whose log must be shorter.
-func (g *Group) noteRefusal(m *raftpb.Message) {
-	if m.GetType() == raftpb.MsgPreVoteResp && m.GetReject() && g.orphan == (orphan{term: m.GetTerm()}) {
-		g.orphan.until = g.ticks + electionTicks
-	}
+// wakesGroups reports whether sleeping groups must look at policy p, which follows old.
+func (p *Policy) wakesGroups(old *Policy) bool {
+	return !maps.Equal(p.Bonds, old.Bonds) ||
+		p.Roster != old.Roster ||
+		p.Favorite != old.Favorite ||
+		p.Resign != old.Resign ||
+		!slices.Equal(p.Full, old.Full) ||
+		!slices.Equal(p.Short, old.Short)
 }

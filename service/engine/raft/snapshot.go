@@ -1,15 +1,15 @@
 package raft
 
 import (
-	"math"
-
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
+
+// snapshotTicks is the time until a leader sends a snapshot again, for each MiB of it.
+const snapshotTicks = 20
 
 // Offer is a snapshot of the leader that raft has not seen yet.
 type Offer struct {
@@ -24,8 +24,8 @@ type Offer struct {
 // restored, or raft has ignored it. The loop must not call Install.
 func (o Offer) Install() error {
 	g := o.group
-	err := g.takeTurn(func() {
-		if g.admits(o.message) { // the log may have changed since the offer
+	err := g.runStep(func() {
+		if g.admit(o.message) { // the log may have changed since the offer
 			g.node.Step(o.message)
 		}
 	})
@@ -35,68 +35,64 @@ func (o Offer) Install() error {
 	if err := g.storage.Sync(); err != nil {
 		return err
 	}
-	return g.takeTurn(func() {})
+	return g.runStep(func() {}) // this step finds the write finished, and restores the machine
 }
 
-// takeTurn calls work as the loop would, and then advances the group.
-func (g *Group) takeTurn(work func()) error {
-	err := ErrStopped
-	g.loop.run(func() {
-		if g.running {
-			g.loop.rouse(g)
-			g.try(func() {
-				work()
-				g.advance()
-				err = nil
-			})
-		}
-	})
-	return err
+// snapshotToSend returns the stored snapshot together with the present configuration, and starts its timeout.
+func (g *Group) snapshotToSend() (*raftpb.Snapshot, error) {
+	snapshot, err := g.storage.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	g.snapshotDeadline = g.clock.now + snapshotTicks*(1+len(snapshot.GetData())>>20)
+	snapshot.Metadata.ConfState = confState(g.members.conf)
+	snapshot.Data, err = proto.Marshal(&pb.GroupSnapshot{Seats: g.members.conf, State: snapshot.Data})
+	return snapshot, err
 }
 
-// accept reports whether raft may step a MsgSnap now. If the snapshot has nothing new, raft only
-// answers it.
-func (g *Group) accept(m *raftpb.Message) bool {
-	index := m.GetSnapshot().GetMetadata().GetIndex()
-	return index <= g.applied.index || g.machine.Accept(Offer{m.GetFrom(), index, g.unpack(m.GetSnapshot()).State, g, m})
+func (g *Group) resendSnapshotsIfDue() {
+	if g.snapshotDeadline == 0 || g.clock.now < g.snapshotDeadline {
+		return
+	}
+	g.snapshotDeadline = 0
+	for _, id := range replicasIn(g.members.conf) {
+		g.node.ReportSnapshot(id, etcd.SnapshotFailure) // raft ignores it unless one is under way
+	}
 }
 
-// restart makes the log continue after a snapshot of the leader. It returns the snapshot in its
-// stored form. The machine gets the snapshot once that is durable. Until then, readers read the old
-// log.
-func (g *Group) restart(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
-	content, metadata := g.unpack(snapshot), snapshot.GetMetadata()
-	at, err := g.machine.Locate(content.State)
-	g.check(err)
-	g.seats, g.applied = content.Seats, position{metadata.GetIndex(), metadata.GetTerm(), at}
-	g.last, g.recent, g.history = metadata.GetIndex(), nil, historyIn(content.State)
-	g.Logger.Info("starting again from a snapshot of the leader", "index", g.last)
-	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}
-}
-
-func (g *Group) restore(snapshot *raftpb.Snapshot) {
-	g.shown = snapshot.GetMetadata().GetIndex()
-	g.check(g.machine.Restore(g.shown, snapshot.GetData()))
-}
-
+// unpack returns the content of a snapshot that a leader has sent.
 func (g *Group) unpack(snapshot *raftpb.Snapshot) *pb.GroupSnapshot {
 	content := new(pb.GroupSnapshot)
-	g.check(proto.Unmarshal(snapshot.GetData(), content))
+	err := proto.Unmarshal(snapshot.GetData(), content)
+	abortOn(err, g.Name)
 	return content
 }
 
-// Needed returns the lowest index that a live follower may lack. Only a leader knows that: on any
-// other member the result is math.MaxUint64.
-func (g *Group) Needed() uint64 {
-	g.loop.turn.Lock()
-	defer g.loop.turn.Unlock()
-	needed := uint64(math.MaxUint64)
-	if g.running && g.node.BasicStatus().RaftState == etcd.StateLeader {
-		g.node.WithProgress(func(id uint64, _ etcd.ProgressType, p tracker.Progress) {
-			if id != g.Self && g.isLive(id) {
-				needed = min(needed, p.Match+1)
-			}
-		})
+// offerSnapshot asks the machine whether raft may step a MsgSnap now.
+func (g *Group) offerSnapshot(m *raftpb.Message) (accepted bool) {
+	index := m.GetSnapshot().GetMetadata().GetIndex()
+	if index <= g.log.applied.index {
+		return true // it has nothing new, so raft only answers it
 	}
-	return needed
+	state := g.unpack(m.GetSnapshot()).State
+	return g.machine.Accept(Offer{From: m.GetFrom(), Index: index, State: state, group: g, message: m})
+}
+
+// beginRestore makes the log continue after a snapshot of the leader. It returns the snapshot in its
+// stored form. The machine gets the snapshot once that is durable. Until then, readers read the old log.
+func (g *Group) beginRestore(snapshot *raftpb.Snapshot) *raftpb.Snapshot {
+	content := g.unpack(snapshot)
+	metadata := snapshot.GetMetadata()
+	header, err := g.machine.Locate(content.State)
+	abortOn(err, g.Name)
+	g.members.conf = content.Seats
+	g.log.restartAt(position{metadata.GetIndex(), metadata.GetTerm(), header}, historyIn(content.State))
+	g.Logger.Info("starting again from a snapshot of the leader", "index", g.log.last)
+	return &raftpb.Snapshot{Metadata: metadata, Data: content.State}
+}
+
+func (g *Group) finishRestore(snapshot *raftpb.Snapshot) {
+	g.log.machineIndex = snapshot.GetMetadata().GetIndex()
+	err := g.machine.Restore(g.log.machineIndex, snapshot.GetData())
+	abortOn(err, g.Name)
 }

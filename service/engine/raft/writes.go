@@ -11,37 +11,75 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// write holds the messages that wait for one save to become durable.
+// write is one save of the storage, with all that waits until it is durable.
 type write struct {
 	etcdraft.Pending
-	began     int              // a tick
+	beganAt   int              // a tick
 	snapshot  *raftpb.Snapshot // to restore afterwards; may be nil
-	seats     *pb.Seats        // durable afterwards
+	conf      *pb.Seats        // durable afterwards
 	responses []*raftpb.Message
 }
 
-// save begins to store a MsgStorageAppend. Its responses wait in g.writes.
-func (g *Group) save(m *raftpb.Message) {
+// writeQueue has the writes of a group that the loop has not seen finished, oldest first.
+//
+// Writes leave it only in that order, and only then are their responses delivered. So no acknowledgement
+// or vote leaves this member before all that was submitted earlier is durable.
+type writeQueue []write
+
+// add notes a submitted update. The storage may have merged it into the newest write.
+func (q *writeQueue) add(w write) {
+	if len(*q) > 0 && q.newest().Pending == w.Pending {
+		q.newest().conf = w.conf
+		return
+	}
+	*q = append(*q, w)
+}
+
+func (q *writeQueue) newest() *write { return &(*q)[len(*q)-1] }
+
+// hold keeps messages until all present writes are durable. There must be one.
+func (q *writeQueue) hold(messages ...*raftpb.Message) {
+	w := q.newest()
+	w.responses = append(w.responses, messages...)
+}
+
+// age returns the age of the oldest write, in ticks. A paused process has no ticks, so a pause
+// does not look like a slow disk.
+func (q *writeQueue) age(now int) int {
+	if len(*q) == 0 {
+		return 0
+	}
+	return now - (*q)[0].beganAt
+}
+
+func (q *writeQueue) limitAge(ticks, now int) {
+	for i := range *q {
+		w := &(*q)[i]
+		w.beganAt = max(w.beganAt, now-ticks)
+	}
+}
+
+// beginAppend begins to store a MsgStorageAppend.
+func (g *Group) beginAppend(m *raftpb.Message) {
 	u := etcdraft.Update{HardState: &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}}
 	var change func(*pb.ReplicaState)
 	if !etcd.IsEmptySnap(m.GetSnapshot()) {
-		u.Snapshot, change = g.restart(m.GetSnapshot()), g.noteSeats
+		u.Snapshot = g.beginRestore(m.GetSnapshot())
+		change = g.putConf
 	}
-	u.Entries = g.stamp(m.GetEntries())
+	u.Entries = g.log.append(m.GetEntries())
 	g.beginWrite(u, change, m.GetResponses())
 }
 
 // beginWrite submits an update. The responses wait until it is durable.
 func (g *Group) beginWrite(u etcdraft.Update, change func(*pb.ReplicaState), responses []*raftpb.Message) {
 	pending, err := g.submit(u, change)
-	g.check(err)
-	if n := len(g.writes); n == 0 || g.writes[n-1].Pending != pending {
-		g.writes = append(g.writes, write{Pending: pending, began: g.ticks, snapshot: u.Snapshot})
-	}
-	w := &g.writes[len(g.writes)-1]
-	w.seats, w.responses = g.seats, append(w.responses, responses...)
+	abortOn(err, g.Name)
+	g.writes.add(write{Pending: pending, beganAt: g.clock.now, snapshot: u.Snapshot, conf: g.members.conf})
+	g.writes.hold(responses...)
 }
 
+// finishWrites acts on the writes that have ended. It waits for none.
 func (g *Group) finishWrites() {
 	for len(g.writes) > 0 {
 		w := g.writes[0]
@@ -50,10 +88,12 @@ func (g *Group) finishWrites() {
 		default:
 			return
 		}
-		g.check(w.Wait(context.Background()))
-		g.writes, g.durableSeats = slices.Delete(g.writes, 0, 1), w.seats
+		err := w.Wait(context.Background())
+		abortOn(err, g.Name)
+		g.writes = slices.Delete(g.writes, 0, 1)
+		g.members.durableConf = w.conf
 		if w.snapshot != nil {
-			g.restore(w.snapshot)
+			g.finishRestore(w.snapshot)
 		}
 		g.deliver(w.responses)
 	}
