@@ -25,7 +25,8 @@
 //  2. Give it a package with a Table, which checks and applies the commands, and has Save and Restore.
 //     Follow package producers if plans change it, and package consumers if a queue does.
 //  3. Connect the table in subjects.go. No other file applies commands or lists the parts of a snapshot.
-//  4. Add its plans to plans.go, and its limit to [Usage].
+//  4. Add its plans to plans.go, or stage its changes in queue.go, which knows only those of consumer groups.
+//  5. Add its limit to [Usage].
 //
 // An older member stops at a command that it does not know. So package member must refuse the command until
 // all members have announced that they know it.

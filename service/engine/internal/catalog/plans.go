@@ -1,20 +1,11 @@
 package catalog
 
 import (
-	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/moves"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
-
-// Catalog is the part of the state that a [Plan] sees. Its messages are replaced, never changed.
-type Catalog struct {
-	Logs      *logs.Table
-	Producers *producers.Table
-	Roster    *pb.Roster // nil on a single server
-	Version   uint64     // see State
-}
 
 // NeedsPlaces reports whether a version without Hello.places would misread the meta log.
 func (c *Catalog) NeedsPlaces() bool {

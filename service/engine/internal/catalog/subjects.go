@@ -24,6 +24,14 @@ type subjects struct {
 	allowsOwners atomic.Bool       // Roster.owners
 }
 
+// Catalog is the part of the state that a [Plan] sees. Its messages are replaced, never changed.
+type Catalog struct {
+	Logs      *logs.Table
+	Producers *producers.Table
+	Roster    *pb.Roster // nil on a single server
+	Version   uint64     // see State
+}
+
 func newSubjects() *subjects {
 	epochs := new(producers.Epochs)
 	return &subjects{
