@@ -298,7 +298,7 @@ func (t *tracker) Changed() <-chan struct{} {
 	return t.mu.waiters.channel()
 }
 
-// Watch calls w.Wake when the partition next changes or closes, and then forgets w. Package kafka
+// Watch calls w.Wake when the partition next changes or closes, and then forgets w. Package kafka/fetch
 // finds Watch and Unwatch by a type assertion.
 func (t *tracker) Watch(w Watcher) {
 	t.mu.Lock()
