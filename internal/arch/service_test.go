@@ -52,7 +52,20 @@ var serviceDiagram = []row{
 	{"internal/kafka/wire", "reason"},
 
 	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},
-	{"engine/internal/member", ofEngine("single replica export logset peers partition catalog storage") + "engine/raft internal/gate " + messages},
+	{"engine/internal/member",
+		ofEngine(partsOf["member"]+" single replica export logset peers partition catalog storage") +
+			"engine/raft internal/gate " + messages},
+	{"engine/internal/member/admin",
+		ofEngine("member/mover member/repair member/audit member/decide member/probe member/hosted replica peers catalog storage") +
+			"engine/raft " + messages},
+	{"engine/internal/member/mover",
+		ofEngine("member/decide member/probe member/hosted replica logset catalog storage") + messages},
+	{"engine/internal/member/repair", ofEngine("member/decide member/probe member/hosted replica catalog") + messages},
+	{"engine/internal/member/audit", ofEngine("member/hosted replica peers catalog") + "engine/raft " + messages},
+	{"engine/internal/member/decide", ofEngine("member/probe replica logset peers partition catalog storage") + messages},
+	{"engine/internal/member/probe", ofEngine("member/hosted replica logset catalog") + messages},
+	{"engine/internal/member/hosted",
+		ofEngine("replica logset partition catalog storage") + "engine/raft internal/gate " + messages},
 	{"engine/internal/export", ofEngine("logset partition storage") + "internal/backup " + messages},
 	{"engine/internal/restore", ofEngine("partition dedup catalog storage") + "internal/backup " + messages},
 	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate " + messages},
@@ -109,6 +122,7 @@ const messages = "entry reason gen/commitlog/v1"
 // partsOf has the packages below some packages of the engine. A row that allows the whole also allows its parts.
 var partsOf = map[string]string{
 	"catalog":   "catalog/moves catalog/consumers catalog/producers catalog/logs catalog/rosters catalog/takeovers",
+	"member":    "member/admin member/mover member/repair member/audit member/decide member/probe member/hosted",
 	"partition": "partition/ondisk partition/committed",
 }
 

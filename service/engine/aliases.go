@@ -11,7 +11,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/inspect"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
-	"github.com/tidemark/tidemark/service/engine/internal/member"
+	"github.com/tidemark/tidemark/service/engine/internal/member/mover"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
@@ -51,8 +51,8 @@ type (
 	Compaction = partition.Compaction // describes its compaction
 	Leader     = partition.Leader     // says who leads a partition or the meta log
 
-	Replicas   = logs.Replicas     // names the members of a partition
-	Assignment = member.Assignment // asks for the members of a partition
+	Replicas   = logs.Replicas    // names the members of a partition
+	Assignment = mover.Assignment // asks for the members of a partition
 
 	Identity     = storage.Identity // the content of server.json
 	ProducerName = producers.Name   // describes the name of a producer
@@ -81,7 +81,7 @@ const (
 var (
 	ErrMember    = storage.ErrMember   // a member's directory is opened without Options.Cluster
 	ErrRemoved   = peers.ErrRemoved    // the cluster has removed this member
-	ErrNoMove    = member.ErrNoMove    // a partition has no move that can be cancelled; the reason is Conflict
+	ErrNoMove    = mover.ErrNoMove     // a partition has no move that can be cancelled; the reason is Conflict
 	ErrTimestamp = logset.ErrTimestamp // a timestamp is too far from now; the reason is Invalid
 
 	// ErrDiverged is in the errors of a partition whose committed records differ from those of another

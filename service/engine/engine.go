@@ -185,7 +185,10 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 		if err != nil {
 			return nil, err
 		}
-		e.mode, e.roster, e.admin, e.member = m, m.Peers, member.Admin{Member: m}, m
+		e.mode = m
+		e.roster = m.Peers
+		e.admin = m.Admin
+		e.member = m
 	}
 	if err := keys.Remember(); err != nil {
 		options.Logger.Warn("the next start checks the keys again", "error", err)

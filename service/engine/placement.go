@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
-	"github.com/tidemark/tidemark/service/engine/internal/member"
 	"github.com/tidemark/tidemark/service/engine/internal/single"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -16,15 +15,13 @@ type Placement struct{ e *Engine }
 // PlacementOf returns the placement of an engine.
 func PlacementOf(e *Engine) Placement { return Placement{e} }
 
-func (p Placement) mover() member.Mover { return member.Mover{Member: p.e.member} }
-
 // Err returns nil if a partition may be on only some members. Otherwise all changes fail with it. Its reason
 // is Unsupported on a single server and until all members are upgraded, and Invalid with manual elections.
 func (p Placement) Err() error {
 	if p.e.member == nil {
 		return single.ErrAlone
 	}
-	return p.mover().MayPlace()
+	return p.e.member.Planner.MayPlace()
 }
 
 // DefaultFactor returns Cluster.ReplicationFactor, or 0 on a single server.
@@ -44,7 +41,7 @@ func (p Placement) Rebalance(ctx context.Context, req *pb.RebalanceRequest) (*pb
 	if p.e.member == nil {
 		return nil, single.ErrAlone
 	}
-	return p.mover().Rebalance(ctx, req)
+	return p.e.member.Planner.Rebalance(ctx, req)
 }
 
 // Moves returns the moves and the repairs that run or wait. It works without a majority.
@@ -52,7 +49,7 @@ func (p Placement) Moves(ctx context.Context) (*pb.MoveList, error) {
 	if p.e.member == nil {
 		return nil, single.ErrAlone
 	}
-	return p.mover().Moves(ctx)
+	return p.e.member.Planner.Moves(ctx)
 }
 
 // CancelMoves sends the moving partitions back, ends each drain, and returns the moves that are left.
@@ -60,7 +57,7 @@ func (p Placement) CancelMoves(ctx context.Context) (*pb.MoveList, error) {
 	if p.e.member == nil {
 		return nil, single.ErrAlone
 	}
-	return p.mover().CancelMoves(ctx)
+	return p.e.member.Planner.CancelMoves(ctx)
 }
 
 // Assign moves partitions to the given members, or cancels their moves. It returns a result for each
@@ -70,7 +67,7 @@ func (p Placement) Assign(ctx context.Context, all []Assignment) (results []erro
 	if p.e.member == nil {
 		return nil, single.ErrAlone
 	}
-	return p.mover().Assign(ctx, all)
+	return p.e.member.Planner.Assign(ctx, all)
 }
 
 // CreateLog is [Engine.CreateLog] with the ids of the members for each partition.
@@ -99,7 +96,7 @@ func (p Placement) ElectPreferred(ctx context.Context, partitions map[*Log][]uin
 	if p.e.member == nil {
 		return single.ErrAlone
 	}
-	return p.mover().ElectPreferred(ctx, partitions)
+	return p.e.member.Planner.ElectPreferred(ctx, partitions)
 }
 
 // Refresh gets the Stats of the remote partitions of some logs, with one call for each member. want
@@ -107,6 +104,6 @@ func (p Placement) ElectPreferred(ctx context.Context, partitions map[*Log][]uin
 // before the call. If no member answers for a partition before ctx ends, its Stats.Unknown is set.
 func (p Placement) Refresh(ctx context.Context, logs []*Log, want func(log *Log, partition uint32) bool, barrier bool) {
 	if p.e.member != nil {
-		p.e.member.Refresh(ctx, logs, want, barrier)
+		p.e.member.Prober.Refresh(ctx, logs, want, barrier)
 	}
 }

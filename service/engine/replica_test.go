@@ -249,7 +249,7 @@ func TestAnyMemberChangesLogsAndOnlyOneCreatesEach(t *testing.T) {
 			require.NoError(f.t, f.nodes[0].CommitOffsets("g", []*pb.GroupOffset{{Log: "b", Offset: uint64(i)}}))
 		}
 		require.NoError(f.t, f.nodes[0].Maintain(ctx))
-		require.Greater(f.t, f.nodes[0].member.Meta.Load().Group.Storage().Log().FirstLSN(), wal.LSN(commandsPerSnapshot))
+		require.Greater(f.t, f.nodes[0].member.Meta().Group.Storage().Log().FirstLSN(), wal.LSN(commandsPerSnapshot))
 		requireReason(f.t, reason.NotLeader, b.DeleteGroup("g"))
 
 		c.start()

@@ -10,18 +10,9 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// remoteOf returns nil if this member serves the partition.
-func remoteOf(p partition.Managed) *replica.Remote {
-	if own, ok := p.(*replica.Replica); ok {
-		return own.Remote()
-	}
-	r, _ := p.(*replica.Remote)
-	return r
-}
-
 // HolderOf implements export.Members.
 func (m *Member) HolderOf(p partition.Managed) uint64 {
-	if r := remoteOf(p); r != nil {
+	if r := replica.RemoteOf(p); r != nil {
 		return r.Holder().GetId()
 	}
 	return 0
@@ -36,10 +27,9 @@ func (m *Member) AskToCopy(ctx context.Context, holder uint64, share *pb.BackupS
 	return response.Backup, nil
 }
 
-func (m *Member) answerBackup(share *pb.BackupShare) (*pb.PeerResponse, error) {
+func (m *Member) answerBackup(share *pb.BackupShare) (*pb.BackupShare, error) {
 	if err := m.Barrier(m.Life); err != nil { // it must know the logs of the caller
 		return nil, err
 	}
-	share, err := export.Answer(m.Life, m.set, share)
-	return &pb.PeerResponse{Backup: share}, err
+	return export.Answer(m.Life, m.set, share)
 }

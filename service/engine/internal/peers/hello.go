@@ -285,7 +285,7 @@ func (t *Table) moved() (all []*pb.Peer) {
 }
 
 // SeekIfDue looks for the silent members at the addresses of the roster where no live one is. If
-// one member is down and none has moved, that takes no call. once is Host.Once.
+// one member is down and none has moved, that takes no call. once is replica.Lifetime.GoIfIdle.
 //
 // An address that has just left the roster counts too: a new member there may have no roster to search by.
 func (t *Table) SeekIfDue(once func(*atomic.Bool, func())) {

@@ -8,31 +8,58 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
-	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// Damage stops one replica, which then never votes or leads again by itself. Its files stay, with a mark.
-// Package member replaces it by a new replica, if the others are a sound majority.
-
-// Damage describes a replica that has stopped.
+// Damage describes a replica that has stopped because its files are wrong or gone. It never votes or leads
+// again by itself, and its files stay. Package member/repair explains how a new replica takes its place.
 type Damage struct {
-	logs.Slot // as it was at that time
-	Replica   uint64
+	logs.Slot        // as it was at that time
+	Replica   uint64 // its raft id
 	At        storage.Location
-	Cause     error
-	Lacks     atomic.Int64 // the bytes that the disk lacks for a new copy
+	Cause     error // has the reason Corrupt
+
+	LackingSpace atomic.Int64 // the bytes that the disk lacks for a new copy; only the repair writes it
 }
 
-// Damages are those of a member, at most one for each group.
+// Damages are those of a member, at most one for each group. Its methods are safe for concurrent use.
 type Damages struct {
+	dir *storage.Dir
+
 	mu      sync.Mutex
 	byGroup map[uint64]*Damage
+}
+
+func newDamages(dir *storage.Dir) *Damages {
+	return &Damages{dir: dir, byGroup: map[uint64]*Damage{}}
+}
+
+// Add notes in memory that the replica with that raft id does not run. Call Persist next, outside the raft loop.
+func (all *Damages) Add(s logs.Slot, id uint64, cause error) *Damage {
+	if reason.Of(cause) != reason.Corrupt {
+		cause = reason.New(reason.Corrupt, "%w", cause)
+	}
+	d := &Damage{Slot: s, Replica: id, At: locate(all.dir, s, id), Cause: cause}
+	all.dir.Logger.Error("a replica is damaged, and stops; the other partitions go on", "partition", d.At.Name, "error", d.Cause)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.byGroup[s.Group()] = d
+	return d
+}
+
+// Persist writes a mark beside the directory of the replica. OpenReplica fails as long as the mark is there.
+func (all *Damages) Persist(d *Damage) {
+	err := all.dir.Space.Ballast.Lend(storage.ForMaintenance, func() error {
+		return d.At.Mark(all.dir, d.Cause)
+	})
+	if err != nil {
+		all.dir.Logger.Error("the damage is not on record; after a restart, the replica runs until it is noticed again",
+			"partition", d.At.Name, "error", err)
+	}
 }
 
 // Of returns nil if this member has no damaged replica of the group.
@@ -42,129 +69,92 @@ func (all *Damages) Of(group uint64) *Damage {
 	return all.byGroup[group]
 }
 
-// All returns them by group.
+// All returns the damages, ordered by group.
 func (all *Damages) All() []*Damage {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return slices.SortedFunc(maps.Values(all.byGroup), func(a, b *Damage) int { return cmp.Compare(a.Group(), b.Group()) })
+	return slices.SortedFunc(maps.Values(all.byGroup), func(a, b *Damage) int {
+		return cmp.Compare(a.Group(), b.Group())
+	})
 }
 
-// Keep forgets the damages that do not match.
-func (all *Damages) Keep(match func(*Damage) bool) {
+// Forget drops the damages that match. Their marks stay on the disk.
+func (all *Damages) Forget(match func(*Damage) bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	maps.DeleteFunc(all.byGroup, func(_ uint64, d *Damage) bool { return !match(d) })
+	maps.DeleteFunc(all.byGroup, func(_ uint64, d *Damage) bool { return match(d) })
 }
 
 // IsDamage reports whether err says that the files of one replica are wrong or gone. A member that has
 // forgotten entries may be on an older copy of its whole directory, so that stops the member.
 func (h *Host) IsDamage(err error) bool {
-	return err != nil && !errors.Is(err, raft.ErrForgotten) && (reason.Of(storage.Translate("", err)) == reason.Corrupt || h.Dir.IsLoss(err))
-}
-
-// NoteDamage notes that a replica does not run.
-func (h *Host) NoteDamage(s logs.Slot, replica uint64, cause error) *Damage {
-	d := &Damage{Slot: s, Replica: replica, At: h.locate(s, replica), Cause: cause}
-	if reason.Of(cause) != reason.Corrupt {
-		d.Cause = reason.New(reason.Corrupt, "%w", cause)
-	}
-	h.Dir.Logger.Error("a replica is damaged, and stops; the other partitions go on", "partition", d.At.Name, "error", d.Cause)
-	h.Damages.mu.Lock()
-	defer h.Damages.mu.Unlock()
-	if h.Damages.byGroup == nil {
-		h.Damages.byGroup = map[uint64]*Damage{}
-	}
-	h.Damages.byGroup[s.Group()] = d
-	return d
-}
-
-// Mark keeps a damaged replica from running after the next start.
-func (h *Host) Mark(d *Damage) {
-	if err := h.Dir.Space.Ballast.Lend(storage.ForMaintenance, func() error { return d.At.Mark(h.Dir, d.Cause) }); err != nil {
-		h.Dir.Logger.Error("the damage is not on record; after a restart, the replica runs until it is noticed again", "partition", d.At.Name, "error", err)
-	}
-}
-
-// Isolate implements raft.Isolator. It also gets the errors of reads.
-func (p *Replica) Isolate(err error) bool {
-	if !p.host.IsDamage(err) {
+	if err == nil || errors.Is(err, raft.ErrForgotten) {
 		return false
 	}
-	p.own.Lock()
-	defer p.own.Unlock()
-	if !p.own.opened || p.own.damaged || p.own.closed {
+	return reason.Of(storage.Translate("", err)) == reason.Corrupt || h.Dir.IsLoss(err)
+}
+
+// Isolate reports whether err is damage, and stops the replica if so. It implements raft.Isolator, and also
+// gets the errors of reads and of the scrub. Damage during OpenReplica is left to the caller of that.
+func (p *Replica) Isolate(err error) bool {
+	h := p.host
+	if !h.IsDamage(err) {
+		return false
+	}
+	p.state.Lock()
+	defer p.state.Unlock()
+	if !p.state.opened || p.state.damaged || p.state.closed {
 		return true
 	}
-	h, d := p.host, p.host.NoteDamage(p.Slot(), p.Group.Self, err)
-	p.own.damaged = true
+	damage := h.Damages.Add(p.Slot(), p.Group.Self, err)
+	p.state.damaged = true
 	p.Refuse(p.remote.Load().Refusal())
-	h.Go(func() {
+	h.Go(func() { // the caller may be the raft loop
 		p.Group.Stop()
-		h.Peers.Bonds.End()
-		h.Mark(d)
-		h.OnDamage()
+		h.Peers.Bonds.End() // or the others would take this member's pings for heartbeats of the group
+		h.Damages.Persist(damage)
+		h.Backlog.RequestPass() // which closes the replica
 	})
 	return true
 }
 
-// The scrub reads all replicas again and again, so that it finds damage while the other copies are still whole.
-const (
-	DefaultScrubRate = 8 << 20  // bytes a second
-	scrubVisit       = 64 << 10 // bytes that a replica counts for, beside its records
-	scrubRest        = 10       // times the length of a pass
-	minScrubRest     = 10 * time.Second
-	maxScrubRest     = 5 * 24 * time.Hour
-)
+const scrubEntryCost = 64 // bytes that an entry counts for, beside its data
 
-// Scrub runs until the member stops. A pass begins at a random replica, so frequent restarts leave none out.
-func (h *Host) Scrub(rate int64, replicas func() []*Replica) {
-	var owed time.Duration
-	sleep := func(d time.Duration) {
-		select {
-		case <-time.After(d):
-		case <-h.Life.Done():
-		}
-	}
-	pace := func(size int) bool {
-		if owed += time.Duration(size) * time.Second / time.Duration(rate); owed >= 20*time.Millisecond {
-			sleep(owed)
-			owed = 0
-		}
-		return h.Life.Err() == nil
-	}
-	for h.Life.Err() == nil {
-		began, all, first := time.Now(), replicas(), int(catalog.RandomID()>>32)
-		for i := 0; i < len(all) && pace(scrubVisit); i++ {
-			p := all[(first+i)%len(all)]
-			if err := p.scrub(pace); errors.Is(err, syscall.EIO) { // a sector that cannot be read
-				p.Isolate(reason.New(reason.Corrupt, "%s: %w", p.Name, err))
-			} else {
-				p.Isolate(storage.Translate(p.Name, err))
-			}
-		}
-		h.Dir.Logger.Debug("the scrub has ended a pass", "replicas", len(all), "took", time.Since(began))
-		sleep(min(max(scrubRest*time.Since(began), minScrubRest), maxScrubRest))
+// Scrub reads the runs and the committed entries, and isolates the replica if they are damaged. It calls pace
+// with the bytes of each record, and ends early if that returns an error. A trim may end it early too.
+func (p *Replica) Scrub(pace func(size int) error) {
+	err := p.readAll(pace)
+	if errors.Is(err, syscall.EIO) { // a sector that cannot be read
+		p.Isolate(reason.New(reason.Corrupt, "%s: %w", p.Name, err))
+	} else {
+		p.Isolate(storage.Translate(p.Name, err))
 	}
 }
 
-// scrub reads the committed entries and the runs, as long as pace returns true. A trim may end it early.
-func (p *Replica) scrub(pace func(size int) bool) error {
-	if !p.isOpen() {
+func (p *Replica) readAll(pace func(size int) error) error {
+	if p.refusal() != nil {
 		return nil
-	} else if err := p.CheckSegments(p.host.Dir, p.WAL); err != nil {
+	}
+	if err := p.CheckSegments(p.host.Dir, p.WAL); err != nil {
 		return err
 	}
 	if runs := p.Runs(); runs != nil {
 		for r, err := range runs.Clean(0) {
-			if err != nil || !pace(len(r.Data)) {
+			if err != nil {
 				return err
+			}
+			if stop := pace(len(r.Data)); stop != nil {
+				return nil
 			}
 		}
 	}
 	last := p.Committed().LSN
 	for r, err := range p.WAL.Records(p.WAL.FirstLSN()) {
-		if err != nil || r.LSN >= last || !pace(len(r.Data)+64) {
+		if err != nil || r.LSN >= last {
 			return err
+		}
+		if stop := pace(len(r.Data) + scrubEntryCost); stop != nil {
+			return nil
 		}
 	}
 	return nil

@@ -15,7 +15,8 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// Remote is a partition of which this member has no whole replica. It sends its callers to the leader.
+// Remote is a partition of which this member has no whole replica. It implements partition.Managed, and
+// sends its callers to a member that has one.
 type Remote struct {
 	Report atomic.Pointer[pb.GroupReport] // the last one of a member that has the partition
 
@@ -23,22 +24,37 @@ type Remote struct {
 	slot logs.Slot
 }
 
+// Remote returns a Remote that has no report yet.
 func (h *Host) Remote(s logs.Slot) *Remote { return &Remote{host: h, slot: s} }
 
-func (r *Remote) Leader() partition.Leader {
-	return r.host.Leader(peers.Leaders{Table: r.host.Peers}.Of(r.slot.Group(), r.slot.Placement()))
+// RemoteOf returns the Remote that answers for a partition. It returns nil if this member answers itself.
+func RemoteOf(p partition.Managed) *Remote {
+	switch p := p.(type) {
+	case *Replica:
+		return p.standIn()
+	case *Remote:
+		return p
+	}
+	return nil
 }
+
+// Leader returns the member that says it leads the partition.
+func (r *Remote) Leader() partition.Leader { return r.host.Leader(r.host.AnnouncedLeader(r.slot)) }
 
 // Holder returns the member that should serve the partition, or nil. Without a leader, any live
 // replica still serves reads. A member whose own replica is not whole names none of those, or two
 // such members would name each other.
 func (r *Remote) Holder() *pb.Peer {
-	table := r.host.Peers
-	if leader := r.Leader().Peer; leader != nil || r.slot.ReplicaOn(table.Self().Id) != 0 {
+	if leader := r.Leader().Peer; leader != nil {
 		return leader
 	}
-	live, p := table.Live(), r.slot.Placement()
-	for _, id := range logs.MembersOf(slices.Concat(p.Origin, p.Replicas)) {
+	table := r.host.Peers
+	if r.slot.ReplicaOn(table.Self().Id) != 0 {
+		return nil
+	}
+	live := table.Live()
+	placement := r.slot.Placement()
+	for _, id := range logs.MembersOf(slices.Concat(placement.Origin, placement.Replicas)) {
 		if slices.Contains(live, id) {
 			return table.Peer(id)
 		}
@@ -48,25 +64,41 @@ func (r *Remote) Holder() *pb.Peer {
 
 // Refusal returns the error of all calls.
 func (r *Remote) Refusal() error {
-	self, state := r.host.Peers.Self(), "is not on"
+	self := r.host.Peers.Self()
+	state := "is not on"
 	if d := r.host.Damages.Of(r.slot.Group()); d != nil {
 		state = fmt.Sprintf("is damaged (%s) on", reason.InfoOf(d.Cause).Message)
 	} else if r.slot.ReplicaOn(self.Id) != 0 {
 		state = "is being copied to"
 	}
-	name, to := storage.PartitionName(r.slot.Log, r.slot.N), r.Holder()
-	if to == nil {
+	name := storage.PartitionName(r.slot.Log, r.slot.N)
+	holder := r.Holder()
+	if holder == nil {
 		return reason.New(reason.NotLeader, "%s %s %s, and has no leader now", name, state, self.Name)
 	}
-	err := reason.New(reason.NotLeader, "%s %s %s: ask %s at %s", name, state, self.Name, to.Name, to.ClientAddress)
-	err.Info.LeaderId, err.Info.LeaderAddress = to.Name, to.ClientAddress
+	err := reason.New(reason.NotLeader, "%s %s %s: ask %s at %s", name, state, self.Name, holder.Name, holder.ClientAddress)
+	err.Info.LeaderId = holder.Name
+	err.Info.LeaderAddress = holder.ClientAddress
 	return err
 }
 
+// Stats returns the numbers of the last report. Damage here is an error only while no other member leads.
 func (r *Remote) Stats() partition.Stats {
-	report, leader := r.Report.Load(), r.Leader()
-	s := partition.Stats{Remote: true, Unknown: report == nil, Leader: leader, Bytes: int64(report.GetBytes()), Segments: int(report.GetSegments())}
-	s.Bounds = partition.Bounds{Start: report.GetStart(), HighWatermark: report.GetHighWatermark(), Next: report.GetHighWatermark(), Epoch: leader.Epoch}
+	report := r.Report.Load()
+	leader := r.Leader()
+	s := partition.Stats{
+		Remote:   true,
+		Unknown:  report == nil,
+		Leader:   leader,
+		Bytes:    int64(report.GetBytes()),
+		Segments: int(report.GetSegments()),
+		Bounds: partition.Bounds{
+			Start:         report.GetStart(),
+			HighWatermark: report.GetHighWatermark(),
+			Next:          report.GetHighWatermark(),
+			Epoch:         leader.Epoch,
+		},
+	}
 	if d := r.host.Damages.Of(r.slot.Group()); d != nil && leader.Peer == nil {
 		s.Err = d.Cause
 	}

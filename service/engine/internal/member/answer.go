@@ -1,0 +1,70 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// Receive takes a packet from another member, and never waits.
+func (m *Member) Receive(p peers.Packet) {
+	err := m.Peers.Receive(p)
+	if err == peers.ErrInvited {
+		m.groups.Invite(p.Hello)
+	} else if err != nil {
+		m.Fail(err)
+	}
+}
+
+// Answer answers a call. Any server may ask who this one is. All other requests are only for members.
+func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
+	if req.GetIdentify() != nil {
+		return &pb.PeerResponse{Identify: m.identify()}, nil
+	}
+	err := m.Peers.Admit(req.GetHello())
+	if err == peers.ErrInvited {
+		m.groups.Invite(req.Hello)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	response := new(pb.PeerResponse)
+	switch {
+	case req.GetHistories() != nil:
+		response.Histories, err = m.auditor.Answer(req.Hello, req.GetHistories().Digest)
+	case req.GetBackup() != nil:
+		response.Backup, err = m.answerBackup(req.GetBackup())
+	case req.GetCopyRuns() != nil:
+		response.RunRecords, err = m.answerCopyRuns(req.GetCopyRuns())
+	case req.GetReport() != nil:
+		response.Report = m.Admin.OwnReport()
+	case req.GetProbe() != nil:
+		response.Report = m.Prober.AnswerProbe(req.GetProbe())
+	case req.GetClaim() != nil:
+		response.Report = m.Prober.AnswerClaim(req.GetClaim())
+	default:
+		err = errors.New("this version does not know the request")
+	}
+	return response, err
+}
+
+func (m *Member) identify() *pb.Identify {
+	return &pb.Identify{
+		Peer:      m.Peers.Self(),
+		ClusterId: m.Peers.ClusterID(),
+		Places:    true,
+		Owners:    true,
+		Keys:      m.Peers.Keys().Own(),
+	}
+}
+
+func (m *Member) answerCopyRuns(req *pb.CopyRuns) (*pb.RunRecords, error) {
+	p := m.groups.Replica(req.Group)
+	if p == nil || p.Runs() == nil {
+		return nil, fmt.Errorf("this member has no runs of group %d", req.Group)
+	}
+	return p.ReadChunk(req)
+}

@@ -1,0 +1,51 @@
+package decide
+
+import (
+	"google.golang.org/protobuf/proto"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// AmendIfDue begins to commit an amendment, if one is due and the meta log has a leader. It does not wait.
+func (d *Decider) AmendIfDue() {
+	roster, _ := d.host.Peers.Roster()
+	if d.host.Meta().Leadership().Leader == 0 || d.amendment(roster) == nil {
+		return
+	}
+	emptyPlan := func(*catalog.Catalog) (*pb.Command, error) { return nil, nil }
+	d.host.GoIfIdle(&d.amending, func() {
+		d.Commit(d.host.Life, emptyPlan) // it amends first; after an error, the next tick tries again
+	})
+}
+
+// amendment returns a change of the roster that is due without a caller, or nil. This member may have a new
+// address, for example, or all members may have been upgraded.
+func (d *Decider) amendment(roster *pb.Roster) *pb.Command {
+	command := rosters.Amendment(roster, d.host.Peers.Self(), d.host.Dir.Identity().Takeover)
+	if command != nil {
+		return command
+	}
+	if !roster.GetPlaces() && d.versions.AreUpgraded(roster) {
+		return rosters.Upgrade(roster)
+	}
+	return d.allowOwners(roster)
+}
+
+// allowOwners returns the command that lets entries have owners, or nil if it is not due. A removed
+// member counts until it has left, since it still gets entries.
+func (d *Decider) allowOwners(roster *pb.Roster) *pb.Command {
+	if roster == nil || roster.Owners || !d.set.HasTenants.Load() {
+		return nil
+	}
+	for _, p := range roster.Members {
+		hello, gone := d.host.Peers.Heard(p.Id)
+		if p.Id != d.host.Peers.Self().Id && !gone && !hello.GetOwners() {
+			return nil
+		}
+	}
+	next := proto.CloneOf(roster)
+	next.Owners = true
+	return rosters.NextVersion(next)
+}

@@ -1,0 +1,59 @@
+package member
+
+import (
+	"cmp"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
+	"github.com/tidemark/tidemark/service/engine/internal/single"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// prepareDirectory reads server.json. In the directory of a single server, it founds a cluster if o.Bootstrap is set.
+// Otherwise that server must be empty, and waits to be added. Only then dirLock is not nil: it is the
+// open meta log, which keeps other processes out of the directory.
+func prepareDirectory(dir *storage.Dir, o peers.Options) (dirLock *wal.Log, err error) {
+	id, err := dir.ReadIdentity()
+	if err == nil && id.MemberID != 0 {
+		return nil, resumeMember(dir)
+	}
+
+	server, err := single.Open(&logset.Set{Dir: dir, Catalog: catalog.New(0)})
+	if err != nil {
+		return nil, err
+	}
+	err = server.Release(o.Bootstrap && !o.SkipScan)
+	switch {
+	case err != nil:
+	case o.Bootstrap:
+		err = foundCluster(dir)
+	case server.MetaLog.LastLSN() > 0:
+		err = storage.NotEmpty(dir.Path)
+	default:
+		return server.MetaLog, nil
+	}
+	closeErr := server.Close()
+	return nil, cmp.Or(err, closeErr)
+}
+
+func resumeMember(dir *storage.Dir) error {
+	if err := dir.CheckNotDamaged(); err != nil {
+		return dir.AdviseMember(err)
+	}
+	nameErr := dir.CheckName()
+	syncErr := dir.SyncDir(dir.Path) // the last process may have replaced server.json, and died before that was durable
+	if err := cmp.Or(nameErr, syncErr); err != nil {
+		return err
+	}
+	return dir.AdviseMember(dir.OpenJournal())
+}
+
+func foundCluster(dir *storage.Dir) error {
+	id := *dir.Identity()
+	id.ClusterID = id.ServerID
+	id.MemberID = rosters.FounderID
+	return dir.SaveIdentity(id) // the commit point; each log is adopted when it is opened
+}

@@ -1,0 +1,45 @@
+package probe
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+)
+
+// GroupsByMember has the ids of some groups, for each member that is to be asked about them.
+type GroupsByMember map[uint64][]uint64
+
+// Add adds a group to the list of a member.
+func (g GroupsByMember) Add(member, group uint64) { g[member] = append(g[member], group) }
+
+// Members returns the ids of the members, in order.
+func (g GroupsByMember) Members() []uint64 { return slices.Sorted(maps.Keys(g)) }
+
+// Reports has a report for each member that has answered, by its id.
+type Reports map[uint64]*pb.Report
+
+// ReplicaKey names the replica of a group on a member.
+type ReplicaKey struct{ Member, Group uint64 }
+
+// ByReplica returns what the reports say about groups.
+func (r Reports) ByReplica() map[ReplicaKey]*pb.GroupReport {
+	all := map[ReplicaKey]*pb.GroupReport{}
+	for member, report := range r {
+		for _, g := range report.Groups {
+			all[ReplicaKey{member, g.Group}] = g
+		}
+	}
+	return all
+}
+
+const maxWarnings = 5 // of one kind
+
+// Abridge shortens the warnings of one kind for a report or a status. A last line has the number of the others, and then rest.
+func Abridge(warnings []string, rest string) []string {
+	if len(warnings) <= maxWarnings {
+		return warnings
+	}
+	return append(warnings[:maxWarnings], fmt.Sprint(len(warnings)-maxWarnings, " ", rest))
+}
