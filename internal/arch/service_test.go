@@ -26,7 +26,6 @@ var serviceDiagram = []row{
 	{"internal/servertest", "cluster server engine auth internal/ports /internal/testheap " + messages},
 	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
-	{"internal/group", "engine internal/share " + messages},
 	{"cluster", "engine auth " + messages},
 	{"internal/seeds", "engine " + messages},
 
@@ -50,6 +49,7 @@ var serviceDiagram = []row{
 	{"internal/kafka/lookup", ofKafka("caller wire") + "engine auth " + messages},
 	{"internal/kafka/caller", ofKafka("wire") + "internal/budget auth reason"},
 	{"internal/kafka/wire", "reason"},
+	{"internal/group", "engine internal/share " + messages},
 
 	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},
 	{"engine/internal/member",
