@@ -31,9 +31,32 @@ func beginsAnew(front segment.Front, id uint64, first segment.First) bool {
 
 // Link is what a log says about a segment outside of the segment's own file.
 type Link struct {
-	ID       uint64
-	End      *segment.Pin // from the next segment, or from the FRONT of a checkpoint; nil: neither names it
-	WasBegun bool         // FRONT or the next segment shows that; otherwise the file may never have been used
+	ID  uint64
+	End *segment.Pin // from the next segment, or from the FRONT of a checkpoint; nil: neither names it
+
+	wasBegun bool // FRONT or the next segment shows that
+}
+
+// Remains says what is left of a segment whose opening group does not verify.
+type Remains uint8
+
+// The kinds of remains.
+const (
+	RemainsUnused Remains = iota // the file was made in advance, or a crash has interrupted its first write
+	RemainsNone                  // the log shows that the segment had begun, but no later group has a valid header
+	RemainsGroups                // a later group has a valid header
+)
+
+// Remains looks at f, the file of the segment, which has a header and size bytes. The error is one of the file.
+func (l Link) Remains(f *segment.File, size int64) (Remains, error) {
+	later, err := new(segment.Scanner).Claims(f, segment.HeaderSize+segment.GroupHeaderSize, size)
+	switch {
+	case later.Headers > 0:
+		return RemainsGroups, err
+	case l.wasBegun:
+		return RemainsNone, err
+	}
+	return RemainsUnused, err
 }
 
 // Walk calls visit for the segments of a log that may be damaged, newest first. ids has the ids of the files,
@@ -50,7 +73,7 @@ func Walk(front segment.Front, ids iter.Seq[uint64], visit func(Link) *segment.P
 		at = linkTo(front.End)
 	}
 	for isKept(front, at.ID) {
-		at.WasBegun = at.End != nil || at.ID <= front.Newest
+		at.wasBegun = at.End != nil || at.ID <= front.Newest
 		if pin := visit(at); pin != nil {
 			at = linkTo(*pin)
 		} else {

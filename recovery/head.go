@@ -1,10 +1,14 @@
 package recovery
 
-import "github.com/tidemark/tidemark/segment"
+import (
+	"fmt"
+
+	"github.com/tidemark/tidemark/segment"
+)
 
 // Head is a file that may be a segment: its header, its opening group, and its place in the log.
 type Head struct {
-	// The caller of [Arrange] reads these. Extent and IsEnd also need an open file in ReaderAt.
+	// The caller of [Arrange] reads these. The methods that read also need an open file in ReaderAt.
 	segment.File
 	ID         uint64
 	Size       int64 // of the file, in bytes
@@ -77,4 +81,53 @@ func (h *Head) Extent() (Extent, error) {
 		e.Used = stop.Off
 	}
 	return e, nil
+}
+
+// Surplus returns how many bytes after End are in use: a seal, or records that a truncation has dropped. End must
+// not be nil. The error is one of the file.
+func (h *Head) Surplus() (int64, error) {
+	claims, err := new(segment.Scanner).Claims(&h.File, h.End.Length, h.Size)
+	return claims.Used - h.End.Length, err
+}
+
+// RestKind says what follows the last valid group of a file.
+type RestKind uint8
+
+// The kinds of rest.
+const (
+	RestEnded   RestKind = iota // End is there, and at most zeros follow
+	RestNone                    // the file ends there
+	RestZeros                   // space that was never written
+	RestInvalid                 // bytes that do not verify: they are torn, damaged or of a newer version
+)
+
+// Rest is a file from X on.
+type Rest struct {
+	Kind   RestKind
+	X      int64
+	Why    error // of RestInvalid
+	Claims segment.Claims
+}
+
+// Rest returns what follows the place where sc, a scan of the whole file, has stopped. The error is one of the file.
+func (h *Head) Rest(sc *segment.Scanner) (Rest, error) {
+	stop := sc.Stop()
+	if stop.Kind == segment.StopRead {
+		return Rest{}, fmt.Errorf("%s: at %d: %w", h.Path, stop.Off, stop.Err)
+	}
+	claims, err := new(segment.Scanner).Claims(&h.File, stop.Off, h.Size)
+	rest := Rest{X: stop.Off, Claims: claims}
+	_, inGroup := sc.GroupEnd()
+	switch {
+	case h.End != nil && stop.Off == h.End.Length && claims.Zero:
+		rest.Kind = RestEnded
+	case stop.Kind == segment.StopLimit:
+		rest.Kind = RestNone
+	case stop.Kind == segment.StopInvalid && sc.Off() == stop.Off && claims.Zero && !inGroup:
+		rest.Kind = RestZeros
+	default:
+		rest.Kind = RestInvalid
+		rest.Why = stop.Err
+	}
+	return rest, err
 }

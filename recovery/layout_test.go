@@ -33,6 +33,16 @@ func (d *dir) arranged() (heads []*Head, l Layout) {
 	return heads, Arrange(d.front, heads)
 }
 
+// scannedOldest returns the oldest segment, and a scan of its whole file that has ended.
+func (d *dir) scannedOldest() (*Head, *segment.Scanner) {
+	heads, _ := d.arranged()
+	sc := new(segment.Scanner)
+	sc.Start(&heads[0].File, heads[0].Size)
+	for sc.Next() != segment.StepEnd {
+	}
+	return heads[0], sc
+}
+
 // isArranged checks the place of each file. If Examine accepts the log, it must find the same segments.
 func (d *dir) isArranged(want string, lacking ...uint64) {
 	d.Helper()
@@ -98,12 +108,8 @@ func TestHeadAndExamineAgreeOnWhatIsTorn(t *testing.T) {
 	for group, isTorn := range map[int]bool{1: false, 2: true} {
 		d := newDir(t)
 		d.root(1, 1, 1).sync().group(1).sync().group(1).tear(group, 1)
-		heads, _ := d.arranged()
-		var sc segment.Scanner
-		sc.Start(&heads[0].File, heads[0].Size)
-		for sc.Next() != segment.StepEnd {
-		}
-		require.Equal(t, isTorn, heads[0].IsEnd(&sc))
+		h, sc := d.scannedOldest()
+		require.Equal(t, isTorn, h.IsEnd(sc))
 		require.Equal(t, isTorn, d.plan(Strict).Refusal() == nil)
 	}
 }
@@ -123,5 +129,37 @@ func TestExtentOfSealedActiveAndUnusedSegments(t *testing.T) {
 		got, err := heads[i].Extent()
 		require.NoError(t, err)
 		require.Equal(t, want, got)
+	}
+}
+
+func TestRestOfAFileIsZerosItsEndOrInvalid(t *testing.T) {
+	for want, change := range map[RestKind]func(*part){
+		RestZeros:   func(*part) {},
+		RestEnded:   func(p *part) { p.next(2, 1) },
+		RestNone:    func(p *part) { p.cut(p.ends[1]) },
+		RestInvalid: func(p *part) { p.tear(1, 1) },
+	} {
+		d := newDir(t)
+		change(d.root(1, 1, 1).sync().group(1))
+		h, sc := d.scannedOldest()
+		rest, err := h.Rest(sc)
+		require.NoError(t, err)
+		require.Equal(t, want, rest.Kind)
+	}
+}
+
+func TestEmptyFileIsUnusedUnlessFrontNamesIt(t *testing.T) {
+	for newest, want := range []Remains{RemainsUnused, RemainsNone} {
+		d := newDir(t)
+		d.ready(1)
+		heads, _ := d.setFront(1, 1, uint64(newest)).arranged()
+		var got []Remains
+		Walk(d.front, slices.Values([]uint64{1}), func(l Link) *segment.Pin {
+			remains, err := l.Remains(&heads[0].File, heads[0].Size)
+			require.NoError(t, err)
+			got = append(got, remains)
+			return nil
+		})
+		require.Equal(t, []Remains{want}, got)
 	}
 }
