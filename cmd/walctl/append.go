@@ -1,15 +1,16 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -39,21 +40,61 @@ compresses.`,
 	keys:   "encrypt with the last key in `FILE`",
 	prints: []any{appendedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		a := &appender{tool: t}
-		flags.IntVar(&a.batch, "batch", 1, "write `N` lines as one batch: a crash keeps all of them or none")
-		flags.Int64Var(&a.segmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
-		flags.BoolVar(&a.raw, "raw", false, "keep the exact bytes of each line, also a byte-order mark and a CR")
-		return func(args []string) (int, error) { return exitSound, a.run(args) }
+		var f appendFlags
+		flags.IntVar(&f.Batch, "batch", 1, "write `N` lines as one batch: a crash keeps all of them or none")
+		flags.Int64Var(&f.SegmentSize, "segment-size", wal.DefaultSegmentSize, "start a new segment after `BYTES`")
+		flags.BoolVar(&f.raw, "raw", false, "keep the exact bytes of each line, also a byte-order mark and a CR")
+		return func(args []string) (int, error) {
+			return exitSound, runAppend(t.ctx, t.out, t.log(args[0]), t.stdin, args[1:], f)
+		}
 	},
 }
 
-type appendedLine struct {
-	_       struct{}    `doc:"what was appended"`
-	Bytes   int64       `json:"bytes" doc:"bytes of their data"`
-	First   segment.LSN `json:"first" doc:"first LSN, or the next one if there was no line"`
-	Last    segment.LSN `json:"last" doc:"last LSN; first less one if there was no line"`
-	Seconds float64     `json:"seconds" doc:"how long it took until all were durable"`
+type appendFlags struct {
+	edit.AppendOptions
+	raw bool
 }
+
+// runAppend appends the lines of the first of files or, if there is none, those of stdin.
+func runAppend(ctx context.Context, out printer, log content.Log, stdin *input, files []string, f appendFlags) error {
+	if f.Batch < 1 {
+		return fmt.Errorf("append: -batch is %d, want at least 1", f.Batch)
+	}
+	if err := edit.NoAppend.Check(ctx, log.Dir); err != nil {
+		return err
+	}
+	in := &human.Lines{In: stdin, Max: wal.DefaultMaxRecordSize}
+	in.File, _ = stdin.in.(*os.File)
+	f.Name = "standard input"
+	if len(files) > 0 {
+		f.Name = files[0]
+		file, err := os.Open(f.Name)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		in.In = file
+		in.File = file
+	}
+	in.Note = func(text string) { out.warn("%s: %s (-raw keeps the exact bytes)", f.Name, text) }
+	if f.raw {
+		in.Form = human.Raw
+	}
+	done, err := edit.Append(log, in, f.AppendOptions)
+	if done == nil {
+		return err
+	}
+	soFar := fmt.Sprintf("durable so far: %s, %s", words.Count(done.Last+1-done.First, "line"), words.Span(done.First, done.Last))
+	if ctx.Err() != nil {
+		out.say("%s", soFar)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; %s", err, soFar)
+	}
+	return out.put(appendedLine(*done))
+}
+
+type appendedLine edit.Appended
 
 func (l appendedLine) String() string {
 	if l.Last < l.First {
@@ -61,106 +102,5 @@ func (l appendedLine) String() string {
 	}
 	took := time.Duration(l.Seconds * float64(time.Second))
 	return fmt.Sprintf("durable: %s; %s in %v, %.0f lines a second\n",
-		span(l.First, l.Last), bytesText(l.Bytes), took.Round(time.Microsecond), float64(l.Last-l.First+1)/max(l.Seconds, 1e-6))
-}
-
-// appender is one run of append.
-type appender struct {
-	*tool
-	batch       int
-	segmentSize int64
-	raw         bool
-
-	log   *wal.Log
-	lines int
-	bytes int64
-}
-
-func (a *appender) run(args []string) (err error) {
-	if a.batch < 1 {
-		return fmt.Errorf("append: -batch is %d, want at least 1", a.batch)
-	}
-	if err := a.refuseSet("append", args[0], "a line is no op, and the set would no longer open"); err != nil {
-		return err
-	}
-	if err := a.refuseMachine("append", args[0], "let its program make the change, with Machine.Do"); err != nil {
-		return err
-	}
-	if err := a.refuseQueue("append", args[0], "let its program add the items, with Queue.Put"); err != nil {
-		return err
-	}
-	in, name := &human.Lines{In: a.stdin, Max: wal.DefaultMaxRecordSize}, "standard input"
-	if stdin, ok := a.stdin.(*input); ok {
-		in.File, _ = stdin.in.(*os.File)
-	}
-	if len(args) == 2 {
-		file, err := os.Open(args[1])
-		if err != nil {
-			return err
-		}
-		defer file.Close()
-		in.In, in.File, name = file, file, args[1]
-	}
-	in.Note = func(text string) { fmt.Fprintf(a.stderr, "walctl: %s: %s (-raw keeps the exact bytes)\n", name, text) }
-	if a.raw {
-		in.Form = human.Raw
-	}
-	strict, err := a.newCodec(false) // or a mistaken -keys would lock the program of a plain log out
-	if err != nil {
-		return err
-	}
-	a.log, err = wal.Open(args[0], &wal.Options{FS: a.fsys, SegmentSize: a.segmentSize, Codec: (*wal.Codec)(strict)})
-	if err != nil {
-		return a.notOpen(args[0], err)
-	}
-	before, start := a.log.LastLSN(), time.Now()
-	err = a.appendLines(in, name)
-	if serr := a.log.Sync(); err == nil {
-		err = serr
-	}
-	took := time.Since(start)
-	durable := a.log.DurableLSN()
-	if cerr := a.log.Close(); err == nil {
-		err = cerr
-	}
-	if a.ctx.Err() != nil {
-		a.say("durable so far: %s, %s", count(durable-before, "line"), span(before+1, durable))
-	}
-	if err != nil {
-		return fmt.Errorf("%w; durable so far: %s, %s", err, count(durable-before, "line"), span(before+1, durable))
-	}
-	return a.put(appendedLine{Bytes: a.bytes, First: before + 1, Last: durable, Seconds: took.Seconds()})
-}
-
-// appendLines appends every line of in. It does not wait until they are durable.
-func (a *appender) appendLines(in *human.Lines, name string) error {
-	var b wal.Batch
-	line, err := in.Next()
-	for ; err == nil; line, err = in.Next() {
-		a.lines++
-		a.bytes += int64(len(line))
-		b.Add(line)
-		if b.Len() == a.batch {
-			if err := a.appendBatch(&b, name); err != nil {
-				return err
-			}
-		}
-	}
-	if errors.Is(err, human.ErrTooLong) {
-		return fmt.Errorf("append: %s, line %d: longer than %d bytes", name, a.lines+1, wal.DefaultMaxRecordSize)
-	} else if err != io.EOF {
-		return fmt.Errorf("append: %s, line %d: %w", name, a.lines+1, human.Advise(err, "-raw"))
-	}
-	if b.Len() > 0 {
-		return a.appendBatch(&b, name)
-	}
-	return nil
-}
-
-func (a *appender) appendBatch(b *wal.Batch, name string) error {
-	if _, err := a.log.AppendBatchAsync(b); err != nil {
-		return fmt.Errorf("append: %s, line %d: %w", name, a.lines, err)
-	}
-	b.Reset()
-	return nil
+		words.Span(l.First, l.Last), words.Bytes(l.Bytes), took.Round(time.Microsecond), float64(l.Last-l.First+1)/max(l.Seconds, 1e-6))
 }

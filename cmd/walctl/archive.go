@@ -2,21 +2,16 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"log/slog"
-	"math"
-	"path/filepath"
-	"strings"
 	"time"
 
-	s3 "github.com/tidemark/tidemark/cmd/walctl/internal/bucket"
-	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal"
-	"github.com/tidemark/tidemark/wal/archive"
 )
 
 var archiveCommand = command{
@@ -54,14 +49,34 @@ down. After Ctrl-C or SIGTERM it uploads once more, for at most 10 seconds.`,
 	},
 	prints: []any{archivedLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		a := &archiving{tool: t}
-		flags.BoolVar(&a.follow, "follow", false, "go on until Ctrl-C")
-		flags.DurationVar(&a.opts.Interval, "every", time.Second, "with -follow: the `TIME` between two uploads")
-		flags.DurationVar(&a.opts.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
-		flags.BoolVar(&a.opts.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
-		flags.IntVar(&a.opts.NewTimeline, "new-timeline", 0, "take over although the log lacks archived records, as timeline `N`")
-		return func(args []string) (int, error) { return a.run(args[0], args[1]) }
+		o := archiving.UploadOptions{Progress: t.out.progress, Warn: t.out.warn}
+		flags.BoolVar(&o.Follow, "follow", false, "go on until Ctrl-C")
+		flags.DurationVar(&o.Archive.Interval, "every", time.Second, "with -follow: the `TIME` between two uploads")
+		flags.DurationVar(&o.Archive.Keep, "keep", 0, "delete the points that are older than this `TIME`; 0: none")
+		flags.BoolVar(&o.Archive.MustExist, "must-exist", false, "begin no new archive, for example on a disk that is not mounted")
+		flags.IntVar(&o.Archive.NewTimeline, "new-timeline", 0, "take over although the log lacks archived records, as timeline `N`")
+		return func(args []string) (int, error) { return runArchive(t.ctx, t.out, t.log(args[0]), args[1], o) }
 	},
+}
+
+func runArchive(ctx context.Context, out printer, log content.Log, where string, o archiving.UploadOptions) (int, error) {
+	o.Archive.Logger = slog.New(notices{slog.DiscardHandler, out.stderr})
+	if o.Follow {
+		o.Archive.Logger = slog.New(slog.NewTextHandler(out.stderr, nil))
+	}
+	s, last, err := archiving.Upload(ctx, log, where, o)
+	if err != nil {
+		return exitError, err
+	}
+	if s.Lost > 0 {
+		out.warn("archive: some points cannot be restored: %s", words.Plain(s.Err))
+	}
+	exit := exitSound
+	if s.Gaps > 0 || s.Lost > 0 {
+		exit = exitCorrupt
+	}
+	return exit, out.put(archivedLine{Store: where, Last: s.Archived, Timeline: s.Timeline, Bytes: s.Uploaded,
+		Left: max(last, s.Archived) - s.Archived, Gaps: s.Gaps})
 }
 
 type archivedLine struct {
@@ -75,62 +90,14 @@ type archivedLine struct {
 }
 
 func (l archivedLine) String() string {
-	s := fmt.Sprintf("archived in %s: up to LSN %d, timeline %d; %s new\n", l.Store, l.Last, l.Timeline, bytesText(int64(l.Bytes)))
+	s := fmt.Sprintf("archived in %s: up to LSN %d, timeline %d; %s new\n", l.Store, l.Last, l.Timeline, words.Bytes(int64(l.Bytes)))
 	if l.Left > 0 {
-		s += fmt.Sprintf("left for the next run: %s, too new or not yet proved durable\n", count(int(l.Left), "record"))
+		s += fmt.Sprintf("left for the next run: %s, too new or not yet proved durable\n", words.Count(int(l.Left), "record"))
 	}
 	if l.Gaps > 0 {
-		s += fmt.Sprintf("the archive has %s now: see \"walctl history\"\n", count(int(l.Gaps), "new gap"))
+		s += fmt.Sprintf("the archive has %s now: see \"walctl history\"\n", words.Count(int(l.Gaps), "new gap"))
 	}
 	return s
-}
-
-// archiving is one run of archive.
-type archiving struct {
-	*tool
-	follow bool
-	opts   archive.Options
-}
-
-// lastUpload is how long archive -follow goes on after Ctrl-C.
-const lastUpload = 10 * time.Second
-
-func (a *archiving) run(dir, where string) (int, error) {
-	if !isURL(where) && a.isWithin(where, dir) {
-		return exitError, fmt.Errorf("archive: got the STORE %s, want one outside the log in %s", where, dir)
-	}
-	store, end, err := a.openStore(where)
-	if err != nil {
-		return exitError, err
-	}
-	defer end()
-	l, err := wal.Open(dir, &wal.Options{FS: a.fsys, ReadOnly: true, Codec: asStored})
-	if err != nil {
-		return exitError, a.notOpen(dir, err)
-	}
-	defer l.Close() // it has only read
-	a.warnOfRaft(dir)
-	l.Segments() // finds their sizes, for the progress
-	if a.opts.Logger = slog.New(notices{slog.DiscardHandler, a.stderr}); a.follow {
-		a.opts.Logger = slog.New(slog.NewTextHandler(a.stderr, nil))
-	}
-	archiver, err := archive.Start(l, store, &a.opts)
-	if err != nil {
-		return exitError, err
-	}
-	if err := a.upload(archiver); err != nil {
-		return exitError, fmt.Errorf("archive: %s: %w", where, err)
-	}
-	s := archiver.Status()
-	exit := exitSound
-	if s.Lost > 0 {
-		fmt.Fprintf(a.stderr, "walctl: archive: some points cannot be restored: %s\n", plain(s.Err))
-	}
-	if s.Gaps > 0 || s.Lost > 0 {
-		exit = exitCorrupt
-	}
-	return exit, a.put(archivedLine{Store: where, Last: s.Archived, Timeline: s.Timeline, Bytes: s.Uploaded,
-		Left: max(l.LastLSN(), s.Archived) - s.Archived, Gaps: s.Gaps})
 }
 
 // notices prints the messages of an archiver that are no errors. The command returns those.
@@ -140,80 +107,10 @@ type notices struct {
 }
 
 func (notices) Enabled(_ context.Context, level slog.Level) bool { return level < slog.LevelError }
-func (n notices) WithAttrs([]slog.Attr) slog.Handler             { return n }
+
+func (n notices) WithAttrs([]slog.Attr) slog.Handler { return n }
 
 func (n notices) Handle(_ context.Context, r slog.Record) error {
 	_, err := fmt.Fprintln(n.out, "walctl:", r.Message)
 	return err
 }
-
-// upload does the work, and closes the archiver.
-func (a *archiving) upload(archiver *archive.Archiver) error {
-	err := a.catchUp(archiver)
-	if a.follow && a.ctx.Err() != nil { // the last upload follows
-		err = nil
-	}
-	if err != nil && a.opts.Keep > 0 && archiver.Prune(a.ctx) == nil { // the store may have been full
-		err = a.catchUp(archiver)
-	}
-	if err == nil && !a.follow {
-		err = archiver.Prune(a.ctx)
-	}
-	if err != nil || !a.follow {
-		now, cancel := context.WithCancel(a.ctx)
-		cancel() // Close would upload once more
-		_ = archiver.Close(now)
-		return err
-	}
-	a.opts.Logger.Info("archive: following the log", "archived", archiver.Status().Archived)
-	_ = archiver.Wait(a.ctx, math.MaxUint64) // until the user or an error stops it; Close returns that error
-	ctx, cancel := context.WithTimeout(context.Background(), lastUpload)
-	defer cancel()
-	return archiver.Close(ctx)
-}
-
-// catchUp uploads what the log has now, and shows the progress.
-func (a *archiving) catchUp(archiver *archive.Archiver) error {
-	shown := a.progress("archive", 0)
-	defer shown.end()
-	done := make(chan error, 1)
-	go func() { done <- archiver.Sync(a.ctx) }()
-	for tick := time.Tick(progressStep); ; {
-		select {
-		case err := <-done:
-			return err
-		case <-tick:
-			s := archiver.Status()
-			shown.of(int64(s.Uploaded), int64(s.Uploaded)+s.Behind)
-		}
-	}
-}
-
-// isWithin reports whether path is dir, or below it.
-func (t *tool) isWithin(path, dir string) bool {
-	path, pathErr := t.fsys.Abs(path)
-	dir, dirErr := t.fsys.Abs(dir)
-	rel, err := filepath.Rel(dir, path)
-	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(rel)
-}
-
-// openStore returns the store at where. The caller calls end after its last use.
-func (t *tool) openStore(where string) (store archive.Store, end func(), err error) {
-	switch {
-	case where == "":
-		return nil, nil, errors.New("STORE is empty, want a directory or s3://BUCKET/PREFIX")
-	case !isURL(where) && t.has(where, segment.FrontName):
-		return nil, nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
-	case !isURL(where):
-		return archive.Dir(where), func() {}, nil
-	case strings.Contains(where, "@") && strings.HasPrefix(strings.ToLower(where), "s3:"): // no message may repeat a password
-		return nil, nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and write any other @ as %40")
-	case !strings.HasPrefix(strings.ToLower(where), "s3://"):
-		return nil, nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
-	}
-	b := s3.Open(where)
-	return b, b.Close, nil
-}
-
-// isURL reports whether text looks like a URL, also one with a mistake, or like a path on another host.
-func isURL(text string) bool { return human.Local(text) != nil }

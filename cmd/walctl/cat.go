@@ -1,15 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"math"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/queuefmt"
-	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -38,7 +39,7 @@ the time that its record begins with.`,
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "read the stream with this `NAME`")
-		return func(args []string) (int, error) { return t.cat(args[0], stream, args[1:]) }
+		return func(args []string) (int, error) { return runCat(t.ctx, t.out, t.log(args[0]), stream, args[1:]) }
 	},
 }
 
@@ -51,7 +52,7 @@ type catLine struct {
 
 func (l catLine) String() string { return string(l.Data) }
 
-func (t *tool) cat(dir, stream string, args []string) (int, error) {
+func runCat(ctx context.Context, out printer, log content.Log, stream string, args []string) (int, error) {
 	lsns := make([]segment.LSN, len(args))
 	for i, arg := range args {
 		n, err := human.Uint(arg, math.MaxUint64)
@@ -61,54 +62,40 @@ func (t *tool) cat(dir, stream string, args []string) (int, error) {
 		lsns[i] = segment.LSN(n)
 	}
 	if stream != "" {
-		set, st, err := t.openStream(dir, stream)
+		set, st, err := log.ReadStream(stream)
 		if err != nil {
 			return exitError, err
 		}
 		defer set.Close()
-		return t.catRecords(lsns, func(lsn segment.LSN) (catLine, error) {
+		return catRecords(out, lsns, func(lsn segment.LSN) (catLine, error) {
 			data, err := st.Read(lsn, []byte{})
 			return catLine{LSN: lsn, Data: data}, err
 		})
 	}
-	read := func(lsn segment.LSN) ([]byte, error) { return t.readDamaged(dir, lsn) }
-	l, err := wal.Open(dir, &wal.Options{FS: t.fsys, ReadOnly: true, Codec: (*wal.Codec)(t.codec)})
-	if err == nil {
-		defer l.Close()
-		if streamop.IsRoot(l.Meta()) {
-			fmt.Fprintf(t.stderr, "walctl: %s is a set of streams: without -stream, cat writes the ops in its log\n", dir)
-		}
-		read = func(lsn segment.LSN) ([]byte, error) {
-			data, err := l.Read(lsn, []byte{})
-			if errors.Is(err, segment.ErrCorrupt) { // the damage may be on the way to the record
-				if found, ferr := t.readDamaged(dir, lsn); ferr == nil {
-					return found, nil
-				}
-			}
-			return data, err
-		}
-	} else if !errors.Is(err, segment.ErrCorrupt) {
-		return exitError, t.notOpen(dir, err)
-	} else if _, err := t.readFiles(dir); err != nil {
+	records, err := log.Lookup(ctx)
+	if err != nil {
 		return exitError, err
 	}
-	isQueue := err == nil && queuefmt.IsLedger(l.Meta()) || err != nil && t.isQueue(dir, nil)
-	return t.catRecords(lsns, func(lsn segment.LSN) (catLine, error) {
-		data, err := read(lsn)
+	defer records.Close()
+	if records.IsSet {
+		out.warn("%s is a set of streams: without -stream, cat writes the ops in its log", log.Path)
+	}
+	return catRecords(out, lsns, func(lsn segment.LSN) (catLine, error) {
+		data, err := records.Read(ctx, lsn)
 		line := catLine{LSN: lsn, Data: data}
-		if err == nil && isQueue {
-			line.Time, line.Data, err = itemOf(data)
+		if err == nil && records.IsQueue {
+			line.Time, line.Data, err = content.ItemOf(data)
 		}
 		return line, err
 	})
 }
 
-func (t *tool) catRecords(lsns []segment.LSN, read func(segment.LSN) (catLine, error)) (int, error) {
+func catRecords(out printer, lsns []segment.LSN, read func(segment.LSN) (catLine, error)) (int, error) {
 	exit := exitSound
 	for _, lsn := range lsns {
 		line, err := read(lsn)
 		if err == nil {
-			err = t.put(line)
+			err = out.put(line)
 		}
 		switch {
 		case err == nil:
@@ -120,27 +107,8 @@ func (t *tool) catRecords(lsns []segment.LSN, read func(segment.LSN) (catLine, e
 			return exitError, err
 		}
 		if err != nil {
-			fmt.Fprintf(t.stderr, "walctl: record %d: %s\n", lsn, plain(err))
+			out.warn("record %d: %s", lsn, words.Plain(err))
 		}
 	}
 	return exit, nil
-}
-
-// readDamaged returns the data of a record of a damaged log.
-func (t *tool) readDamaged(dir string, lsn segment.LSN) ([]byte, error) {
-	r := &reader{tool: t, dir: dir, from: lsn, rescue: true}
-	for p, err := range r.pieces() {
-		switch {
-		case err != nil:
-			return nil, err
-		case p.kind == pieceRecord && p.lsn == lsn:
-			p, err = t.decoded(p)
-			return append([]byte{}, p.data...), err
-		case p.kind == pieceLost && p.lsn <= lsn && lsn <= p.last:
-			return nil, p.why
-		case p.kind == pieceRecord && p.lsn > lsn:
-			return nil, wal.ErrTruncated
-		}
-	}
-	return nil, wal.ErrNotFound
 }

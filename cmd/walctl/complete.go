@@ -18,24 +18,23 @@ then the names of files.`,
 	},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) {
-			script, ok := map[string]func() string{"bash": t.bash, "zsh": t.zsh, "fish": t.fish}[args[0]]
+			script, ok := map[string]func() string{"bash": bashScript, "zsh": zshScript, "fish": fishScript}[args[0]]
 			if !ok {
 				return exitError, fmt.Errorf("completion: no script for %q: want bash, zsh or fish", args[0])
 			}
-			_, err := t.stdout.WriteString(script())
+			_, err := t.out.stdout.WriteString(script())
 			return exitSound, err
 		}
 	},
 }
 
 // flagNames returns the flags of c, with a dash.
-func (t *tool) flagNames(c *command) (names []string) {
-	flags, _ := t.prepare(c)
-	flags.VisitAll(func(f *flag.Flag) { names = append(names, "-"+f.Name) })
+func flagNames(c *command) (names []string) {
+	c.flags().VisitAll(func(f *flag.Flag) { names = append(names, "-"+f.Name) })
 	return names
 }
 
-func (t *tool) bash() string {
+func bashScript() string {
 	var s strings.Builder
 	s.WriteString("_walctl() {\n\tlocal word=${COMP_WORDS[COMP_CWORD]} words=\n\tif [ \"$COMP_CWORD\" = 1 ]; then\n\t\twords='")
 	var names []string
@@ -44,7 +43,7 @@ func (t *tool) bash() string {
 	}
 	fmt.Fprintf(&s, "%s'\n\telse\n\t\tcase ${COMP_WORDS[1]} in\n\t\thelp) words='%[1]s input' ;;\n", strings.Join(names, " "))
 	for _, c := range all() {
-		if f := t.flagNames(c); len(f) > 0 {
+		if f := flagNames(c); len(f) > 0 {
 			fmt.Fprintf(&s, "\t\t%s) words='%s' ;;\n", c.name, strings.Join(f, " "))
 		}
 	}
@@ -52,18 +51,17 @@ func (t *tool) bash() string {
 	return s.String()
 }
 
-// zsh runs the completions of bash.
-func (t *tool) zsh() string { return "autoload -U +X bashcompinit && bashcompinit\n" + t.bash() }
+// zshScript runs the completions of bash.
+func zshScript() string { return "autoload -U +X bashcompinit && bashcompinit\n" + bashScript() }
 
-func (t *tool) fish() string {
+func fishScript() string {
 	var s strings.Builder
 	quote := func(text string) string {
 		return "'" + strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(text) + "'"
 	}
 	for _, c := range all() {
 		fmt.Fprintf(&s, "complete -c walctl -n __fish_use_subcommand -a %s -d %s\n", c.name, quote(c.short))
-		flags, _ := t.prepare(c)
-		flags.VisitAll(func(f *flag.Flag) {
+		c.flags().VisitAll(func(f *flag.Flag) {
 			_, usage := flag.UnquoteUsage(f)
 			fmt.Fprintf(&s, "complete -c walctl -n '__fish_seen_subcommand_from %s' -o %s -d %s\n", c.name, f.Name, quote(usage))
 		})

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"cmp"
-	"errors"
 	"flag"
 	"fmt"
-	"slices"
-	"text/tabwriter"
 	"time"
 
-	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/wal/queue"
 )
 
@@ -39,7 +36,7 @@ To delete a consumer that no longer runs, see "walctl help drop".`,
 	keys:   keysToRead,
 	prints: []any{queueLine{}, consumerLine{}},
 	setup: func(t *tool, _ *flag.FlagSet) action {
-		return func(args []string) (int, error) { return exitSound, t.consumers(args[0]) }
+		return func(args []string) (int, error) { return exitSound, runConsumers(t.out, t.log(args[0])) }
 	},
 }
 
@@ -53,11 +50,11 @@ type queueLine struct {
 }
 
 func (l queueLine) String() string {
-	backlog := fmt.Sprintf("items %d to %d, %s", l.First, l.Last, bytesText(l.Bytes))
+	backlog := fmt.Sprintf("items %d to %d, %s", l.First, l.Last, words.Bytes(l.Bytes))
 	if l.Last < l.First {
 		backlog = fmt.Sprintf("no items, the next one gets ID %d", l.First)
 	}
-	return fmt.Sprintf("%s; %d dropped by a limit; %s\n", backlog, l.Dropped, count(l.Consumers, "consumer"))
+	return fmt.Sprintf("%s; %d dropped by a limit; %s\n", backlog, l.Dropped, words.Count(l.Consumers, "consumer"))
 }
 
 type consumerLine struct {
@@ -89,82 +86,32 @@ func (l consumerLine) String() string {
 		age = (time.Duration(*l.Age) * time.Second).String()
 	}
 	return fmt.Sprintf("%q\t%d\t%d\t%d\t%s\t%s\t%d\t%d\n",
-		l.Consumer, l.Lag, l.Pending, l.Delayed, bytesText(l.Bytes), age, l.Dropped, l.Damaged)
+		l.Consumer, l.Lag, l.Pending, l.Delayed, words.Bytes(l.Bytes), age, l.Dropped, l.Damaged)
 }
 
-func (t *tool) consumers(dir string) error {
-	s, readErr := t.inspect(dir)
+func runConsumers(out printer, log content.Log) error {
+	s, readErr := log.InspectQueue()
 	if s.First == 0 {
 		return readErr
 	}
-	if err := t.putConsumers(s); err != nil || readErr == nil {
+	if err := printConsumers(out, s); err != nil || readErr == nil {
 		return err
 	}
-	if t.cannotDecode(readErr) {
-		fmt.Fprintf(t.stderr, "walctl: ages are missing: %s\n", plain(readErr))
+	if log.Keys.CannotDecode(readErr) {
+		out.warn("ages are missing: %s", words.Plain(readErr))
 		return nil
 	}
 	return fmt.Errorf("ages or bytes are missing: %w", readErr)
 }
 
-// inspect is [queue.Inspect], and needs keys only for the times. After an error, First is 0 if nothing is known.
-func (t *tool) inspect(dir string) (queue.Stats, error) {
-	s, err := queue.Inspect(dir, &wal.Options{FS: t.fsys, Codec: (*wal.Codec)(t.codec)})
-	if s.First == 0 && t.cannotDecode(err) {
-		s, err = queue.Inspect(dir, &wal.Options{FS: t.fsys, Codec: asStored})
+func printConsumers(out printer, s queue.Stats) error {
+	err := out.put(queueLine{First: s.First, Last: s.Last, Bytes: s.Bytes, Dropped: s.Dropped, Consumers: len(s.Consumers)})
+	if err != nil {
+		return err
 	}
-	if errors.Is(err, wal.ErrOwned) {
-		return s, fmt.Errorf("the log in %s is no queue", dir)
-	}
-	return s, t.notOpen(dir, err)
-}
-
-func (t *tool) putConsumers(s queue.Stats) error {
-	err := t.put(queueLine{First: s.First, Last: s.Last, Bytes: s.Bytes, Dropped: s.Dropped, Consumers: len(s.Consumers)})
-	table := tabwriter.NewWriter(t.stdout, 0, 8, 2, ' ', 0)
-	if !t.json && len(s.Consumers) > 0 {
-		fmt.Fprintln(table, "consumer\tlag\tpending\tdelayed\tbytes\tage\tdropped\tdamaged")
-	}
+	var rows []consumerLine
 	for _, c := range s.Consumers {
-		if t.json {
-			err = cmp.Or(err, t.put(newConsumerLine(c)))
-		} else {
-			fmt.Fprint(table, newConsumerLine(c))
-		}
+		rows = append(rows, newConsumerLine(c))
 	}
-	return cmp.Or(err, table.Flush())
-}
-
-type deletedLine struct {
-	_        struct{} `doc:"with -consumer: the deleted consumer"`
-	Consumer string   `json:"consumer" doc:"its name"`
-	Lag      uint64   `json:"lag" doc:"how many items it had not acknowledged"`
-}
-
-func (l deletedLine) String() string {
-	return fmt.Sprintf("deleted the consumer %q, which had not acknowledged %s\n", l.Consumer, count(l.Lag, "item"))
-}
-
-// dropConsumer looks before it opens the queue, since queue.Open would make one of an empty log.
-func (t *tool) dropConsumer(dir, name string) error {
-	s, err := t.inspect(dir)
-	if s.First == 0 {
-		return err
-	}
-	at := slices.IndexFunc(s.Consumers, func(c queue.ConsumerStats) bool { return c.Name == name })
-	if at < 0 {
-		return fmt.Errorf("drop: %s has no consumer %q: \"walctl consumers\" lists them", dir, name)
-	}
-	strict, err := t.newCodec(false) // -keys must not turn encryption on
-	if err != nil {
-		return err
-	}
-	q, err := queue.Open(dir, &queue.Options{Log: wal.Options{FS: t.fsys, MustExist: true, Codec: (*wal.Codec)(strict)}})
-	if err != nil {
-		return t.notOpen(dir, err)
-	}
-	if err := cmp.Or(q.DeleteConsumer(name), q.Close()); err != nil {
-		return fmt.Errorf("drop: %w", err)
-	}
-	return t.put(deletedLine{Consumer: name, Lag: s.Consumers[at].Lag})
+	return putTable(out, "consumer\tlag\tpending\tdelayed\tbytes\tage\tdropped\tdamaged", rows)
 }

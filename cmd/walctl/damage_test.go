@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/fuzz/damage"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
@@ -127,36 +128,36 @@ func objects(out, key string) (list []map[string]any) {
 
 // verdictOf returns the verdict of verify, and the records that it misses.
 func verdictOf(r result) string {
-	words := []string{fmt.Sprint(objects(r.out, "verdict")[0]["verdict"])}
+	parts := []string{fmt.Sprint(objects(r.out, "verdict")[0]["verdict"])}
 	for _, o := range objects(r.out, "damage") {
 		var d damageLine
 		must(0, json.Unmarshal(must(json.Marshal(o)), &d))
 		if last := d.Last; last == nil || *last >= d.First {
-			words = append(words, gapText(recovery.Piece{LSN: d.First, Last: *cmp.Or(last, &unknown)}))
+			parts = append(parts, words.Gap(recovery.Piece{LSN: d.First, Last: *cmp.Or(last, &unknown)}))
 		}
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(parts, "; ")
 }
 
 var unknown = recovery.Unknown
 
 // repairsOf returns what repair did, and what is left to do.
 func repairsOf(r result) string {
-	var words []string
+	var actions []string
 	for _, o := range objects(r.out, "action") {
-		if action := fmt.Sprint(o["action"]); !slices.Contains(words, action) {
-			words = append(words, action)
+		if action := fmt.Sprint(o["action"]); !slices.Contains(actions, action) {
+			actions = append(actions, action)
 		}
 	}
 	for _, o := range objects(r.out, "result") {
 		if o["loss"] != nil {
-			words = append(words, fmt.Sprintf("nothing, unless you accept the loss of %s", o["loss"]))
-		} else if len(words) == 0 {
-			words = append(words, "nothing")
+			actions = append(actions, fmt.Sprintf("nothing, unless you accept the loss of %s", o["loss"]))
+		} else if len(actions) == 0 {
+			actions = append(actions, "nothing")
 		}
 	}
-	if len(words) == 0 {
+	if len(actions) == 0 {
 		return "nothing, and says why"
 	}
-	return strings.Join(words, "; ")
+	return strings.Join(actions, "; ")
 }

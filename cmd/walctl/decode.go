@@ -16,7 +16,8 @@ import (
 // decoder runs the program of -decode, which gets the data of each record as a line in hexadecimal
 // and answers with a line. A goroutine reads the answers, so the program may collect its output.
 type decoder struct {
-	*tool
+	ctx  context.Context // ends when the user interrupts the program
+	out  printer
 	name string
 	cmd  *exec.Cmd
 	stop context.CancelFunc
@@ -34,21 +35,24 @@ type waiting struct {
 	v      fmt.Stringer
 }
 
+// errDecoderEnded says that the program takes no more records. [decoder.end] says why.
+var errDecoderEnded = errors.New("the decoder has ended")
+
 // mostWaiting limits how many answers may be late. A program that collects its output prints after
 // far fewer lines.
 const mostWaiting = 1 << 16
 
 // startDecoder starts the program.
-func (t *tool) startDecoder(command string) (*decoder, error) {
+func startDecoder(ctx context.Context, out printer, command string) (*decoder, error) {
 	shell := []string{"sh", "-c"}
 	if runtime.GOOS == "windows" {
 		shell = []string{"cmd", "/c"}
 	}
-	ctx, stop := context.WithCancel(t.ctx)
-	d := &decoder{tool: t, name: command, stop: stop, queue: make(chan waiting, mostWaiting), ended: make(chan struct{})}
-	d.cmd = exec.CommandContext(ctx, shell[0], shell[1], command)
-	d.cmd.Stderr = t.stderr
-	out, err := d.cmd.StdoutPipe()
+	running, stop := context.WithCancel(ctx)
+	d := &decoder{ctx: ctx, out: out, name: command, stop: stop, queue: make(chan waiting, mostWaiting), ended: make(chan struct{})}
+	d.cmd = exec.CommandContext(running, shell[0], shell[1], command)
+	d.cmd.Stderr = out.stderr
+	answers, err := d.cmd.StdoutPipe()
 	if err == nil {
 		d.in, err = d.cmd.StdinPipe()
 	}
@@ -61,7 +65,8 @@ func (t *tool) startDecoder(command string) (*decoder, error) {
 	}
 	go func() {
 		defer close(d.ended)
-		if d.err = d.print(out); d.err != nil {
+		d.err = d.print(answers)
+		if d.err != nil {
 			stop() // so that no write to the program waits
 		}
 	}()
@@ -75,7 +80,8 @@ func (d *decoder) put(v fmt.Stringer) error {
 	var data []byte
 	switch l := v.(type) {
 	case recordLine:
-		data, l.Data = l.payload(), nil
+		data = l.payload()
+		l.Data = nil
 		w.record = &l
 	case metaLine:
 		l.Meta = append([]byte{}, l.Meta...) // the reader uses its memory again
@@ -84,14 +90,14 @@ func (d *decoder) put(v fmt.Stringer) error {
 	select {
 	case d.queue <- w:
 	case <-d.ended:
-		return errDone
+		return errDecoderEnded
 	}
 	if w.record == nil {
 		return nil
 	}
 	d.line = append(hex.AppendEncode(d.line[:0], data), '\n')
 	if _, err := d.in.Write(d.line); err != nil {
-		return errDone // end says why
+		return errDecoderEnded
 	}
 	return nil
 }
@@ -112,9 +118,9 @@ func (d *decoder) print(out io.Reader) error {
 			w.record.Decoded = &text
 			w.v = *w.record
 		}
-		err := d.tool.put(w.v)
+		err := d.out.put(w.v)
 		if err == nil && len(d.queue) == 0 {
-			err = d.stdout.Flush()
+			err = d.out.stdout.Flush()
 		}
 		if err != nil {
 			return err
@@ -134,7 +140,7 @@ func (d *decoder) end(cause error) error {
 	_ = d.in.Close() // the program may have ended
 	<-d.ended
 	err := d.cmd.Wait()
-	if cause != nil && cause != errDone {
+	if cause != nil && cause != errDecoderEnded {
 		return cause
 	}
 	if interrupted := d.ctx.Err(); interrupted != nil {

@@ -1,11 +1,15 @@
 package main
 
 import (
-	"bytes"
+	"context"
 	"flag"
 	"fmt"
 	"iter"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/compare"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -34,55 +38,63 @@ program writes may have more records at its end.`,
 	keys:   keysToRead,
 	prints: []any{firstDifference{}, differentRange{}, comparison{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) {
-			s, err := t.look(args[0])
-			if err != nil {
-				return exitError, fmt.Errorf("log A: %w", err)
-			}
-			a, b := &reader{tool: t, dir: args[0], s: s, rescue: true}, &reader{tool: t, dir: args[1], rescue: true}
-			progress := t.progress("diff", s.size())
-			defer progress.end()
-			a.group = func(_ segment.Group, before int64) { progress.at(before) }
-			return t.diff(t.allDecoded(a), t.allDecoded(b))
-		}
+		return func(args []string) (int, error) { return runDiff(t.ctx, t.out, t.log(args[0]), t.log(args[1])) }
 	},
 }
 
-// The kinds of difference.
-const (
-	onlyA      = "only in A"
-	onlyB      = "only in B"
-	otherData  = "data"
-	otherMeta  = "meta"
-	otherBatch = "batches"
-)
-
-type firstDifference struct {
-	_    struct{}    `doc:"the first difference; this comes first, and only if there is one"`
-	LSN  segment.LSN `json:"first_difference" doc:"number of the record"`
-	Kind string      `json:"kind" doc:"see above"`
-	A    []byte      `json:"a,omitzero" doc:"data of the record in A, or the meta, in base64; left out: there is none, or it is the same"`
-	B    []byte      `json:"b,omitzero" doc:"the same in B"`
+func runDiff(ctx context.Context, out printer, a, b content.Log) (int, error) {
+	s, err := a.Examine()
+	if err != nil {
+		return exitError, fmt.Errorf("log A: %w", err)
+	}
+	bar := out.progress.Start("diff", s.LiveSize())
+	defer bar.End()
+	onGroup := func(_ segment.Group, before int64) { bar.At(before) }
+	inA := s.Pieces(ctx, logdir.ReadOptions{Rescue: true, OnGroup: onGroup})
+	inB := b.Pieces(ctx, logdir.ReadOptions{Rescue: true})
+	return printDiff(out, a.Keys.DecodeAll(inA), b.Keys.DecodeAll(inB))
 }
+
+func printDiff(out printer, a, b iter.Seq2[logdir.Piece, error]) (int, error) {
+	r, err := compare.Logs(a, b, compare.Report{
+		First: func(d compare.Difference) error { return out.put(firstDifference(d)) },
+		Range: func(r compare.Range) error { return out.put(differentRange(r)) },
+	})
+	if err != nil {
+		return exitError, err
+	}
+	exit := exitSound
+	line := comparison{Equal: r.Equal, Same: r.Same, Differ: r.Differ, A: r.A.Records, B: r.B.Records}
+	if r.A.Damage != nil {
+		line.DamageA = lostText(*r.A.Damage)
+		exit = exitCorrupt
+	}
+	if r.B.Damage != nil {
+		line.DamageB = lostText(*r.B.Damage)
+		exit = exitCorrupt
+	}
+	if !r.Equal {
+		exit = exitDiffers
+	}
+	return exit, out.put(line)
+}
+
+type firstDifference compare.Difference
 
 func (f firstDifference) String() string {
 	s := fmt.Sprintf("the logs differ, first at LSN %d: %s\n", f.LSN, f.Kind)
 	if f.A != nil {
-		s += "  A" + dataText(f.A, false)
+		s += "  A" + asExcerpt.text(f.A)
 	}
 	if f.B != nil {
-		s += "  B" + dataText(f.B, false)
+		s += "  B" + asExcerpt.text(f.B)
 	}
 	return s
 }
 
-type differentRange struct {
-	_    struct{}       `doc:"a range of records that differ in the same way"`
-	LSNs [2]segment.LSN `json:"differ" doc:"numbers of the first and the last one"`
-	Kind string         `json:"kind" doc:"see above"`
-}
+type differentRange compare.Range
 
-func (r differentRange) String() string { return fmt.Sprintf("%s: %s\n", r.Kind, lsnRange(r.LSNs)) }
+func (r differentRange) String() string { return fmt.Sprintf("%s: %s\n", r.Kind, words.Range(r.LSNs)) }
 
 type comparison struct {
 	_      struct{}       `doc:"the result; this comes last"`
@@ -114,189 +126,5 @@ func rangeOrNone(r [2]segment.LSN) string {
 	if r[1] == 0 {
 		return "no records"
 	}
-	return lsnRange(r)
-}
-
-// side is one of the two logs.
-type side struct {
-	next func() (piece, error, bool)
-	piece
-	ended   bool
-	meta    []byte // in force; nil: none was set
-	unsure  bool   // the log has lost something since meta, so another one may be in force
-	records [2]segment.LSN
-	damage  string // the first one
-}
-
-// step moves to the next record. The pieces between two records only change the meta.
-func (s *side) step() error {
-	for !s.ended {
-		p, err, ok := s.next()
-		if err != nil {
-			return err
-		}
-		s.piece, s.ended = p, !ok
-		switch {
-		case !ok:
-		case p.kind == pieceMeta:
-			s.meta, s.unsure = append([]byte{}, p.data...), false
-		case p.kind == pieceLost:
-			s.unsure = true
-			if s.damage == "" {
-				s.damage = p.lostText()
-			}
-		case p.kind == pieceRecord:
-			if s.records[0] == 0 {
-				s.records[0] = p.lsn
-			}
-			s.records[1] = p.lsn
-			return nil
-		}
-	}
-	return nil
-}
-
-// comparer is one run of diff.
-type comparer struct {
-	*tool
-	a, b   side
-	result comparison
-	open   differentRange // is not printed yet; its kind is "" if there is none
-}
-
-// diff compares two logs. Each has its pieces in the order of their LSNs.
-func (t *tool) diff(a, b iter.Seq2[piece, error]) (int, error) {
-	nextA, stopA := iter.Pull2(a)
-	defer stopA()
-	nextB, stopB := iter.Pull2(b)
-	defer stopB()
-	c := comparer{tool: t, a: side{next: nextA}, b: side{next: nextB}}
-	if err := c.run(); err != nil {
-		return exitError, err
-	}
-	if !c.result.Equal {
-		return exitDiffers, nil
-	}
-	if c.result.DamageA+c.result.DamageB != "" {
-		return exitCorrupt, nil
-	}
-	return exitSound, nil
-}
-
-func (c *comparer) run() error {
-	a, b := &c.a, &c.b
-	if err := a.step(); err != nil {
-		return fmt.Errorf("log A: %w", err)
-	}
-	if err := b.step(); err != nil {
-		return fmt.Errorf("log B: %w", err)
-	}
-	for !a.ended || !b.ended {
-		lsn, kind := a.lsn, ""
-		inA, inB := !a.ended && (b.ended || a.lsn <= b.lsn), !b.ended && (a.ended || b.lsn <= a.lsn)
-		switch {
-		case !inB:
-			kind = onlyA
-		case !inA:
-			lsn, kind = b.lsn, onlyB
-		default:
-			kind = c.both()
-		}
-		if err := c.note(lsn, kind); err != nil {
-			return err
-		}
-		if inA {
-			if err := a.step(); err != nil {
-				return fmt.Errorf("log A: %w", err)
-			}
-		}
-		if inB {
-			if err := b.step(); err != nil {
-				return fmt.Errorf("log B: %w", err)
-			}
-		}
-	}
-	return c.end()
-}
-
-// both compares the record that both logs have.
-func (c *comparer) both() string {
-	switch a, b := &c.a, &c.b; {
-	case !bytes.Equal(a.data, b.data):
-		return otherData
-	case c.metasDiffer():
-		return otherMeta
-	case a.more != b.more:
-		return otherBatch
-	}
-	return ""
-}
-
-func (c *comparer) metasDiffer() bool {
-	return !c.a.unsure && !c.b.unsure && !bytes.Equal(c.a.meta, c.b.meta)
-}
-
-// note counts the record lsn, and prints differences. kind is "" if it is equal.
-func (c *comparer) note(lsn segment.LSN, kind string) error {
-	if kind == "" {
-		c.result.Same++
-		return nil
-	}
-	if c.result.Differ == 0 {
-		if err := c.first(lsn, kind); err != nil {
-			return err
-		}
-	}
-	c.result.Differ++
-	if c.open.Kind == kind && c.open.LSNs[1]+1 == lsn {
-		c.open.LSNs[1] = lsn
-		return nil
-	}
-	err := c.close()
-	c.open = differentRange{LSNs: [2]segment.LSN{lsn, lsn}, Kind: kind}
-	return err
-}
-
-// first prints the first difference.
-func (c *comparer) first(lsn segment.LSN, kind string) error {
-	f := firstDifference{LSN: lsn, Kind: kind}
-	switch kind {
-	case otherMeta:
-		f.A, f.B = c.a.meta, c.b.meta
-	case otherBatch:
-	default:
-		if kind != onlyB {
-			f.A = nonNil(c.a.data)
-		}
-		if kind != onlyA {
-			f.B = nonNil(c.b.data)
-		}
-	}
-	return c.put(f)
-}
-
-// close prints the open range.
-func (c *comparer) close() error {
-	if c.open.Kind == "" {
-		return nil
-	}
-	return c.put(c.open)
-}
-
-// end compares the metas after the last record, and prints the result.
-func (c *comparer) end() error {
-	last := c.a.records[1]
-	after := last == c.b.records[1] && c.metasDiffer() && (c.open.Kind != otherMeta || c.open.LSNs[1] != last)
-	if after {
-		if err := c.note(last+1, otherMeta); err != nil {
-			return err
-		}
-		c.result.Differ-- // it is no record
-	}
-	if err := c.close(); err != nil {
-		return err
-	}
-	c.result.Equal, c.result.A, c.result.B = c.result.Differ == 0 && !after, c.a.records, c.b.records
-	c.result.DamageA, c.result.DamageB = c.a.damage, c.b.damage
-	return c.put(c.result)
+	return words.Range(r)
 }

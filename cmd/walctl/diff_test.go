@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"iter"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
@@ -17,17 +17,17 @@ import (
 
 // madeUp returns the pieces that text describes: "1a" is record 1 with the data "a", "1a+" is
 // followed by more of its batch, "m=x" is a meta, and "?" is damage.
-func madeUp(text string) iter.Seq2[piece, error] {
-	return func(yield func(piece, error) bool) {
+func madeUp(text string) iter.Seq2[logdir.Piece, error] {
+	return func(yield func(logdir.Piece, error) bool) {
 		for _, word := range strings.Fields(text) {
-			p := piece{}
+			p := logdir.Piece{}
 			if meta, ok := strings.CutPrefix(word, "m="); ok {
-				p = piece{kind: pieceMeta, data: []byte(meta)}
+				p = logdir.Piece{Kind: logdir.Meta, Data: []byte(meta)}
 			} else if word == "?" {
-				p = piece{kind: pieceLost, lsn: 1, last: 1, why: errors.New("a worm")}
+				p = logdir.Piece{Kind: logdir.Lost, LSN: 1, Last: 1, Why: errors.New("a worm")}
 			} else {
-				word, p.more = strings.CutSuffix(word, "+")
-				p.lsn, p.data = segment.LSN(word[0]-'0'), []byte(word[1:])
+				word, p.More = strings.CutSuffix(word, "+")
+				p.LSN, p.Data = segment.LSN(word[0]-'0'), []byte(word[1:])
 			}
 			if !yield(p, nil) {
 				return
@@ -58,10 +58,10 @@ func TestDiffNamesEachKindOfDifference(t *testing.T) {
 			"1 records are equal, 1 differ; A has records 1 to 2, B has records 1 to 2\nA: missing: record 1: a worm\n"},
 	} {
 		var out strings.Builder
-		tool := &tool{ctx: context.Background(), stdout: bufio.NewWriter(&out)}
-		exit, err := tool.diff(madeUp(c.a), madeUp(c.b))
+		p := printer{stdout: bufio.NewWriter(&out)}
+		exit, err := printDiff(p, madeUp(c.a), madeUp(c.b))
 		require.NoError(t, err)
-		require.NoError(t, tool.stdout.Flush())
+		require.NoError(t, p.stdout.Flush())
 		require.Equal(t, c.says, out.String(), "%s | %s", c.a, c.b)
 		require.Equal(t, c.exit, exit, "%s | %s", c.a, c.b)
 	}

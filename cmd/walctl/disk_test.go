@@ -20,12 +20,12 @@ import (
 )
 
 // printed returns what print writes as text, and then as JSON.
-func printed(t *testing.T, print func(t *tool) error) string {
+func printed(t *testing.T, print func(printer) error) string {
 	var out bytes.Buffer
 	for _, asJSON := range []bool{false, true} {
-		run := &tool{stdout: bufio.NewWriter(&out), json: asJSON}
-		require.NoError(t, print(run))
-		require.NoError(t, run.stdout.Flush())
+		p := printer{stdout: bufio.NewWriter(&out), json: asJSON}
+		require.NoError(t, print(p))
+		require.NoError(t, p.stdout.Flush())
 	}
 	return out.String()
 }
@@ -41,8 +41,8 @@ func TestDoctorPrintsVerdictFindingsAndOptions(t *testing.T) {
 		facts *probe.Facts
 		exit  int
 	}{{&good, exitSound}, {&warned, exitSound}, {&bad, exitError}} {
-		s.WriteString(printed(t, func(run *tool) error {
-			exit, err := run.diagnose("/srv/log", c.facts)
+		s.WriteString(printed(t, func(out printer) error {
+			exit, err := diagnose(out, "/srv/log", c.facts)
 			require.Equal(t, c.exit, exit)
 			return err
 		}))
@@ -61,9 +61,9 @@ func TestFsyncTestPrintsTables(t *testing.T) {
 		},
 		rates: []appendRate{{Writers: 1, PerSecond: 8412.3, Limit: 8525}, {Writers: 64, PerSecond: 307_812, Limit: 545_610}},
 	}
-	s := printed(t, func(run *tool) error { return run.printDisk(r) })
+	s := printed(t, func(out printer) error { return printDisk(out, r) })
 	r.verdict.Real, r.times, r.rates = false, nil, []appendRate{{Writers: 1, PerSecond: 2_000_000}}
-	s += printed(t, func(run *tool) error { return run.printDisk(r) })
+	s += printed(t, func(out printer) error { return printDisk(out, r) })
 	golden(t, "fsync-test", s)
 	requireDocumented(t, "$ walctl fsync-test \n"+s)
 }

@@ -44,7 +44,7 @@ The exit code is 1 if an assumption is broken, and 0 otherwise.`,
 			if err != nil {
 				return exitError, fmt.Errorf("doctor: %w", err)
 			}
-			return t.diagnose(args[0], facts)
+			return diagnose(t.out, args[0], facts)
 		}
 	},
 }
@@ -68,23 +68,25 @@ func (d diagnosis) String() string {
 	return fmt.Sprintf("ok: %s meets the assumptions of the log\n", d.Dir)
 }
 
-func (t *tool) diagnose(dir string, facts *probe.Facts) (int, error) {
+func diagnose(out printer, dir string, facts *probe.Facts) (int, error) {
 	all := facts.Findings()
 	d := diagnosis{Dir: dir}
-	if d.Verdict, d.Checks = probe.Worst(all); d.Verdict == probe.Note || d.Verdict == probe.OK {
-		d.Verdict, d.Checks = probe.OK, nil
+	d.Verdict, d.Checks = probe.Worst(all)
+	if d.Verdict == probe.Note || d.Verdict == probe.OK {
+		d.Verdict = probe.OK
+		d.Checks = nil
 	}
-	if err := t.put(d); err != nil {
+	if err := out.put(d); err != nil {
 		return exitError, err
 	}
 	for _, f := range all {
-		if err := t.put(f); err != nil {
+		if err := out.put(f); err != nil {
 			return exitError, err
 		}
 	}
-	t.say("\nwal.Options for this directory:")
+	out.say("\nwal.Options for this directory:")
 	for _, o := range facts.Options() {
-		if err := t.put(o); err != nil {
+		if err := out.put(o); err != nil {
 			return exitError, err
 		}
 	}

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/edit"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 )
 
 var dropCommand = command{
@@ -46,13 +49,17 @@ lags, also run "walctl archive" first, or the archive gets a gap.`,
 		})
 		return func(args []string) (int, error) {
 			if consumer != "" {
-				return exitSound, t.dropConsumer(args[0], consumer)
+				lag, err := edit.DropConsumer(t.log(args[0]), consumer)
+				if err != nil {
+					return exitError, err
+				}
+				return exitSound, t.out.put(deletedLine{Consumer: consumer, Lag: lag})
 			}
 			dropped, err := t.outside.Drop(args[0])
 			if err != nil {
 				return exitError, fmt.Errorf("drop: %w", err)
 			}
-			return exitSound, t.put(dropLine{Dir: args[0], Dropped: dropped})
+			return exitSound, t.out.put(dropLine{Dir: args[0], Dropped: dropped})
 		}
 	},
 }
@@ -65,7 +72,18 @@ type dropLine struct {
 
 func (l dropLine) String() string {
 	if l.Dropped {
-		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: they may need a repair.\n", l.Dir)
+		return fmt.Sprintf("gave up the records that only a journal had for %s\nIf it has logs, run walctl verify on each: "+
+			"they may need a repair.\n", l.Dir)
 	}
 	return fmt.Sprintf("nothing to give up: no journal waits for %s, and it waits for none\n", l.Dir)
+}
+
+type deletedLine struct {
+	_        struct{} `doc:"with -consumer: the deleted consumer"`
+	Consumer string   `json:"consumer" doc:"its name"`
+	Lag      uint64   `json:"lag" doc:"how many items it had not acknowledged"`
+}
+
+func (l deletedLine) String() string {
+	return fmt.Sprintf("deleted the consumer %q, which had not acknowledged %s\n", l.Consumer, words.Count(l.Lag, "item"))
 }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"iter"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/codec"
 	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
@@ -73,14 +76,16 @@ the error and a summary of the rest.`,
 		{"walctl dump -from 4711 -n 3 DIR", "prints records 4711 to 4713"},
 		{"walctl dump -follow DIR", "prints new records as they come"},
 		{"walctl dump -follow -from 1 -json DIR | jq .lsn", "reads all records, then new ones"},
-		{"walctl dump -decode 'while read x; do echo $x | xxd -r -p | protoc --decode_raw | tr \"\\n\" \" \"; echo; done' DIR", "decodes protocol buffers"},
+		{"walctl dump -decode 'while read x; do echo $x | xxd -r -p | protoc --decode_raw | tr \"\\n\" \" \"; echo; done' DIR",
+			"decodes protocol buffers"},
 		{"walctl dump -stream orders -follow DIR", "follows one stream of a set"},
 		{"walctl dump DIR/FRONT", "prints both slots of FRONT, also if one is damaged"},
 	},
-	keys:   keysToRead,
-	prints: []any{recordLine{}, opLine{}, metaLine{}, nextLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{}, segmentHead{}, groupLine{}, restLine{}, slotLine{}},
+	keys: keysToRead,
+	prints: []any{recordLine{}, opLine{}, metaLine{}, nextLine{}, lostLine{}, droppedLine{}, failedLine{}, logLine{},
+		segmentHead{}, groupLine{}, restLine{}, slotLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		d := &dumper{tool: t}
+		d := new(dumper)
 		flags.Uint64Var((*uint64)(&d.from), "from", 0, "start at the record with this `LSN`")
 		flags.Uint64Var((*uint64)(&d.to), "to", 0, "end after the record with this `LSN`")
 		flags.IntVar(&d.left, "n", -1, "print at most `N` records; -1 means all")
@@ -92,13 +97,20 @@ the error and a summary of the rest.`,
 		flags.StringVar(&d.decode, "decode", "", "let `CMD` turn the data of the records into text")
 		flags.BoolVar(&d.groups, "groups", false, "show how the records lie in the files")
 		streamFlag(flags, &d.stream, "print the stream with this `NAME`")
-		return func(args []string) (int, error) { return d.run(args[0]) }
+		return func(args []string) (int, error) {
+			d.out = t.out
+			d.log = t.log(args[0])
+			return d.run(t.ctx)
+		}
 	},
 }
 
 // dumper is one run of dump.
 type dumper struct {
-	*tool
+	out printer
+	log content.Log // its path may be that of a file
+
+	// The flags.
 	from, to segment.LSN // to 0: to the end
 	left     int         // records still to print; negative: all
 	last     uint64
@@ -110,15 +122,22 @@ type dumper struct {
 	groups   bool
 	stream   string
 
-	decoder  *decoder    // nil: no -decode
-	names    streamNames // nil: the records are no ops
-	first    segment.LSN // of the log; 0: not known
-	hasItems bool        // the records are those of a queue
+	decoder  *decoder            // nil: no -decode
+	names    content.StreamNames // nil: the records are no ops
+	first    segment.LSN         // of the log; 0: not known
+	hasItems bool                // the records are those of a queue
 	exit     int
 }
 
 // tailRecords is how many records -follow prints at first.
 const tailRecords = 10
+
+func (d *dumper) format() dataFormat {
+	if d.hex {
+		return inHex
+	}
+	return asExcerpt
+}
 
 // check refuses flags that exclude each other.
 func (d *dumper) check() error {
@@ -126,7 +145,7 @@ func (d *dumper) check() error {
 		both  bool
 		names string
 	}{
-		{d.raw && d.json, "-raw and -json"},
+		{d.raw && d.out.json, "-raw and -json"},
 		{d.raw && d.decode != "", "-raw and -decode"},
 		{d.groups && d.raw, "-groups and -raw"},
 		{d.groups && d.decode != "", "-groups and -decode"},
@@ -144,7 +163,7 @@ func (d *dumper) check() error {
 	return nil
 }
 
-func (d *dumper) run(path string) (int, error) {
+func (d *dumper) run(ctx context.Context) (int, error) {
 	if err := d.check(); err != nil {
 		return exitError, err
 	}
@@ -152,76 +171,102 @@ func (d *dumper) run(path string) (int, error) {
 		d.last = tailRecords
 	}
 	if d.stream != "" {
-		return d.dumpStream(path)
+		return d.dumpStream(ctx)
 	}
-	var s *survey
-	var err error
-	if _, listErr := d.fsys.List(path); listErr == nil {
-		s, err = d.look(path)
-	} else if front, err := d.isFront(path); err != nil {
-		return exitError, err
-	} else if d.follow {
-		return exitError, fmt.Errorf("dump: -follow needs the directory of a log, and %s is a file", path)
-	} else if front {
-		return d.slots(path)
-	} else if s, err = d.single(path); err != nil {
-		return exitError, err
+	if _, err := d.log.FS.List(d.log.Path); err != nil {
+		return d.dumpFile(ctx)
 	}
+	s, err := d.log.Examine()
 	if err != nil {
 		return exitError, err
 	}
-	if !d.groups && !s.single && d.isSet(path, s.plan) {
+	if !d.groups && d.log.IsSet(ctx, s.Plan) {
 		if d.raw || d.decode != "" {
 			return exitError, errors.New("dump: the records of a set of streams are its ops, so -raw and -decode need -stream")
 		}
-		d.names = d.namesIn(path)
+		d.names = d.log.StreamNames()
 	}
+	return d.dumpSegments(ctx, s)
+}
+
+// dumpFile prints a FRONT or a segment.
+func (d *dumper) dumpFile(ctx context.Context) (int, error) {
+	isFront, err := logdir.IsFront(d.log.FS, d.log.Path)
+	switch {
+	case err != nil:
+		return exitError, err
+	case d.follow:
+		return exitError, fmt.Errorf("dump: -follow needs the directory of a log, and %s is a file", d.log.Path)
+	case isFront:
+		return printSlots(d.out, d.log.FS, d.log.Path)
+	}
+	s, err := logdir.SurveyFile(d.log.FS, d.log.Path)
+	if err != nil {
+		return exitError, err
+	}
+	return d.dumpSegments(ctx, s)
+}
+
+// dumpSegments prints the records of s, or its groups.
+func (d *dumper) dumpSegments(ctx context.Context, s *logdir.Survey) (exit int, err error) {
 	if d.last != 0 {
-		if d.from, err = d.newest(path, s); err != nil {
+		d.from, err = s.StartOfLast(d.last)
+		if err != nil {
 			return exitError, err
 		}
 	}
 	if d.groups {
-		return exitSound, d.layout(s)
+		g := &groupPrinter{out: d.out, survey: s, from: d.from, to: d.to, left: d.left, format: d.format()}
+		return exitSound, g.printAll()
 	}
-	r := &reader{tool: d.tool, dir: path, s: s, from: d.from, follow: d.follow, rescue: !d.follow && !s.single}
-	if !s.single {
-		d.first = s.first()
-		d.hasItems = d.isQueue(path, s.plan)
+	if !s.Single {
+		d.first = s.First
+		d.hasItems = d.log.IsQueue(ctx, s.Plan)
 	}
-	return d.records(r.pieces())
+	o := logdir.ReadOptions{From: d.from, Follow: d.follow, Rescue: !d.follow && !s.Single, OnIdle: d.out.stdout.Flush}
+	return d.records(ctx, s.Pieces(ctx, o))
 }
 
-// newest returns the first of the last d.last records.
-func (d *dumper) newest(dir string, s *survey) (segment.LSN, error) {
-	for {
-		live := s.live()
-		if len(live) == 0 {
-			return s.first(), nil
-		}
-		last, err := d.lastOf(live[len(live)-1])
-		if !errors.Is(err, fs.ErrNotExist) || s.single {
-			return d.firstOfLast(last), err
-		}
-		if s, err = d.readFiles(dir); err != nil { // the writer has dropped that segment
-			return 0, err
-		}
+// dumpStream prints the meta and the records of one stream.
+func (d *dumper) dumpStream(ctx context.Context) (int, error) {
+	set, st, err := d.log.ReadStream(d.stream)
+	if err != nil {
+		return exitError, err
 	}
-}
-
-// firstOfLast returns the first of the d.last records that end with record last.
-func (d *dumper) firstOfLast(last segment.LSN) segment.LSN {
-	return max(last+1, segment.LSN(d.last)+1) - segment.LSN(d.last)
+	defer set.Close()
+	first, last := st.Bounds()
+	d.first = first
+	if d.last != 0 {
+		d.from = logdir.CountBack(last, d.last)
+	}
+	return d.records(ctx, func(yield func(logdir.Piece, error) bool) {
+		meta := st.Meta()
+		if meta != nil && !yield(logdir.Piece{Kind: logdir.Meta, LSN: first, Data: meta, Repeated: true}, nil) {
+			return
+		}
+		for p, err := range content.StreamPieces(ctx, st, logdir.ReadOptions{From: d.from, Follow: d.follow}) {
+			if !yield(p, err) {
+				return
+			}
+			if d.follow && d.decoder == nil { // the next record may be long in coming
+				if err := d.out.stdout.Flush(); err != nil {
+					return // the last flush reports the error
+				}
+			}
+		}
+	})
 }
 
 // records prints the records and metas.
-func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
+func (d *dumper) records(ctx context.Context, pieces iter.Seq2[logdir.Piece, error]) (exit int, err error) {
 	if d.decode != "" {
-		if d.decoder, err = d.startDecoder(d.decode); err != nil {
+		d.decoder, err = startDecoder(ctx, d.out, d.decode)
+		if err != nil {
 			return exitError, err
 		}
 		defer func() {
-			if err = d.decoder.end(err); err != nil {
+			err = d.decoder.end(err)
+			if err != nil {
 				exit = exitError
 			}
 		}()
@@ -231,22 +276,22 @@ func (d *dumper) records(pieces iter.Seq2[piece, error]) (exit int, err error) {
 	}
 	placed := false // a line tells import where the log goes on
 	for p, err := range pieces {
-		placed = placed || p.kind != pieceMeta || p.lsn == d.first
+		placed = placed || p.Kind != logdir.Meta || p.LSN == d.first
 		if err == nil && d.wants(p) {
-			p, err = d.decodedOrLost(p)
+			p, err = d.log.Keys.DecodeOrLose(p)
 		}
 		done := false
 		if err == nil {
-			done, err = d.piece(p)
+			done, err = d.printPiece(p)
 		}
-		if d.json && (errors.Is(err, codec.ErrKey) || errors.Is(err, codec.ErrCodec)) {
-			_ = d.put(failedLine{Failed: plain(err)}) // err is the one to report
+		if d.out.json && (errors.Is(err, codec.ErrKey) || errors.Is(err, codec.ErrCodec)) {
+			_ = d.put(failedLine{Failed: words.Plain(err)}) // err is the one to report
 		}
 		if done || err != nil {
 			return d.exit, err
 		}
 	}
-	if !placed && d.json && d.first != 0 && d.from == 0 && d.to == 0 {
+	if !placed && d.out.json && d.first != 0 && d.from == 0 && d.to == 0 {
 		return d.exit, d.put(nextLine{Next: d.first})
 	}
 	return d.exit, nil
@@ -257,61 +302,63 @@ type nextLine struct {
 	Next segment.LSN `json:"next" doc:"LSN of the next record"`
 }
 
-func (l nextLine) String() string { return span(l.Next, l.Next-1) + "\n" }
+func (l nextLine) String() string { return words.Span(l.Next, l.Next-1) + "\n" }
 
 // wants reports whether dump prints the data of p. Other data needs no key.
-func (d *dumper) wants(p piece) bool {
-	return p.lsn >= d.from && (p.kind == pieceMeta || d.to == 0 || p.lsn <= d.to)
+func (d *dumper) wants(p logdir.Piece) bool {
+	return p.LSN >= d.from && (p.Kind == logdir.Meta || d.to == 0 || p.LSN <= d.to)
 }
 
-// piece prints p. It returns true after the last record that it should print.
-func (d *dumper) piece(p piece) (done bool, err error) {
-	switch p.kind {
-	case pieceRecord:
-		if d.to != 0 && p.lsn > d.to {
+// printPiece prints p. It returns true after the last record that it should print.
+func (d *dumper) printPiece(p logdir.Piece) (done bool, err error) {
+	switch p.Kind {
+	case logdir.Record:
+		if d.to != 0 && p.LSN > d.to {
 			return true, nil
 		}
-		if p.lsn < d.from {
+		if p.LSN < d.from {
 			return false, nil
 		}
 		if d.left > 0 {
 			d.left--
 		}
-		return d.left == 0 || p.lsn == d.to, d.record(p)
-	case pieceMeta:
-		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(codec.Visible(p.codec, p.data)) { // a single file of a set
-			d.names = streamNames{}
+		return d.left == 0 || p.LSN == d.to, d.record(p)
+	case logdir.Meta:
+		meta := codec.Visible(p.Codec, p.Data)
+		if d.names == nil && d.stream == "" && d.decoder == nil && streamop.IsRoot(meta) { // a single file of a set
+			d.names = content.StreamNames{}
 		}
-		if d.stream == "" && queuefmt.IsLedger(codec.Visible(p.codec, p.data)) { // also in a single file
+		if d.stream == "" && queuefmt.IsLedger(meta) { // also in a single file
 			d.hasItems = true
 		}
-		if p.lsn < d.from || p.old && d.from != 0 || d.raw {
+		if p.LSN < d.from || p.Repeated && d.from != 0 || d.raw {
 			return false, nil
 		}
-		return false, d.put(metaLine{Meta: p.data, Next: p.lsn, More: p.more, hex: d.hex})
-	case pieceLost:
-		if p.last < d.from || d.to != 0 && p.lsn > d.to {
+		return false, d.put(metaLine{Meta: p.Data, Next: p.LSN, More: p.More, format: d.format()})
+	case logdir.Lost:
+		if p.Last < d.from || d.to != 0 && p.LSN > d.to {
 			return false, nil
 		}
 		d.exit = exitCorrupt
 		return false, d.note(newLostLine(p))
 	}
-	if p.last < d.from {
+	if p.Last < d.from {
 		return false, nil
 	}
-	return false, d.note(droppedLine{Dropped: [2]segment.LSN{p.lsn, p.last}, Again: p.kind == pieceRewound})
+	return false, d.note(droppedLine{Dropped: [2]segment.LSN{p.LSN, p.Last}, Again: p.Kind == logdir.Rewound})
 }
 
 // record prints a record in the form that the flags ask for.
-func (d *dumper) record(p piece) (err error) {
-	line := recordLine{LSN: p.lsn, Data: nonNil(p.data), More: p.more, hex: d.hex}
+func (d *dumper) record(p logdir.Piece) (err error) {
+	line := recordLine{LSN: p.LSN, Data: nonNil(p.Data), More: p.More, format: d.format()}
 	if d.hasItems {
-		line.Time, _, _ = itemOf(p.data) // a record that is no item is printed as it is
+		line.Time, _, _ = content.ItemOf(p.Data) // a record that is no item is printed as it is
 	}
 	if !d.raw {
 		if d.names != nil {
-			if line.Op, err = d.names.opOf(p.data, d.codec); err != nil {
-				return fmt.Errorf("record %d: %w", p.lsn, err)
+			line.Op, err = newOpLine(d.names, p.Data, (*codec.Codec)(d.log.Keys.Codec()))
+			if err != nil {
+				return fmt.Errorf("record %d: %w", p.LSN, err)
 			}
 		}
 		return d.put(line)
@@ -320,8 +367,9 @@ func (d *dumper) record(p piece) (err error) {
 	if d.zero {
 		end = 0
 	}
-	if _, err = d.stdout.Write(line.payload()); err == nil {
-		err = d.stdout.WriteByte(end)
+	_, err = d.out.stdout.Write(line.payload())
+	if err == nil {
+		err = d.out.stdout.WriteByte(end)
 	}
 	return err
 }
@@ -331,7 +379,7 @@ func (d *dumper) put(v fmt.Stringer) error {
 	if d.decoder != nil {
 		return d.decoder.put(v)
 	}
-	return d.tool.put(v)
+	return d.out.put(v)
 }
 
 // note prints a remark about the log, which -raw must keep out of the data.
@@ -339,6 +387,6 @@ func (d *dumper) note(v fmt.Stringer) error {
 	if !d.raw {
 		return d.put(v)
 	}
-	_, err := fmt.Fprint(d.stderr, v)
+	_, err := fmt.Fprint(d.out.stderr, v)
 	return err
 }

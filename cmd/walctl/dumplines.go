@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/queuefmt"
 	"github.com/tidemark/tidemark/internal/streamop"
 	"github.com/tidemark/tidemark/recovery"
@@ -27,22 +29,22 @@ type recordLine struct {
 	Op      *opLine       `json:"op,omitempty" doc:"in a set of streams: the data, decoded"`
 	Time    time.Time     `json:"time,omitzero" doc:"in a queue: of the Put. The item is data without its first 8 bytes"`
 
-	hex bool
-	why string // it is dead
+	format dataFormat
+	why    string // it is dead
 }
 
 func (l recordLine) String() string {
 	label := at(l.Offset) + fmt.Sprintf("record %d%s%s%s", l.LSN, moreText(l.More), codecText(l.Codec), l.why)
 	if !l.Time.IsZero() {
-		label += ", put " + stamp(l.Time.UnixNano())
+		label += ", put " + words.Time(l.Time.UnixNano())
 	}
 	if l.Decoded != nil {
 		return label + ": " + *l.Decoded + "\n"
 	}
 	if l.Op != nil {
-		return label + ": " + l.Op.line(l.hex)
+		return label + ": " + l.Op.line(l.format)
 	}
-	return label + dataText(l.payload(), l.hex)
+	return label + l.format.text(l.payload())
 }
 
 // payload returns the data, without the time of an item.
@@ -61,22 +63,22 @@ type metaLine struct {
 	Offset int64         `json:"offset,omitempty" doc:"with -groups: where it begins in the file, in bytes"`
 	Codec  segment.Codec `json:"codec,omitempty" doc:"with -groups: as in a record"`
 
-	hex bool
-	why string // it is dead
+	format dataFormat
+	why    string // it is dead
 }
 
 func (l metaLine) String() string {
 	label := at(l.Offset) + "meta" + moreText(l.More) + codecText(l.Codec) + l.why
-	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && !l.hex {
+	if root, err := streamop.DecodeRoot(l.Meta); err == nil && streamop.IsRoot(l.Meta) && l.format == asExcerpt {
 		return fmt.Sprintf("%s: the set starts at record %d; recaps repeat the records before %d\n", label, root.Start, root.Covered)
 	}
-	if machine, ok := describeMachine(l.Meta); ok && !l.hex {
+	if machine, ok := describeMachine(l.Meta); ok && l.format == asExcerpt {
 		return label + ": " + machine.String()
 	}
-	if ledger, err := queuefmt.ParseLedger(l.Meta); err == nil && !l.hex {
+	if ledger, err := queuefmt.ParseLedger(l.Meta); err == nil && l.format == asExcerpt {
 		return label + ": " + ledgerText(ledger)
 	}
-	return label + dataText(l.Meta, l.hex)
+	return label + l.format.text(l.Meta)
 }
 
 type lostLine struct {
@@ -87,32 +89,24 @@ type lostLine struct {
 	text string
 }
 
-func newLostLine(p piece) lostLine {
-	l := lostLine{Lost: [2]*segment.LSN{&p.lsn, &p.last}, Why: plain(p.why), text: p.lostText()}
-	if p.last == recovery.Unknown {
+func newLostLine(p logdir.Piece) lostLine {
+	l := lostLine{Lost: [2]*segment.LSN{&p.LSN, &p.Last}, Why: words.Plain(p.Why), text: lostText(p)}
+	if p.Last == recovery.Unknown {
 		l.Lost[1] = nil
 	}
 	return l
 }
 
 // lostText says what is missing, and why.
-func (p piece) lostText() string {
-	lost := recovery.Piece{LSN: p.lsn, Last: p.last, Why: p.why}
+func lostText(p logdir.Piece) string {
+	lost := recovery.Piece{LSN: p.LSN, Last: p.Last, Why: p.Why}
 	var c *segment.CorruptError
-	if !errors.As(p.why, &c) {
-		return gapText(lost) + ": " + plain(p.why)
+	if !errors.As(p.Why, &c) {
+		return words.Gap(lost) + ": " + words.Plain(p.Why)
 	}
-	lost.Path, lost.Offset = c.Path, c.Offset
+	lost.Path = c.Path
+	lost.Offset = c.Offset
 	return strings.TrimSuffix(damageOf(lost).String(), "\n")
-}
-
-// whyText says where and why records are lost, as verify does.
-func (p piece) whyText() string {
-	var c *segment.CorruptError
-	if !errors.As(p.why, &c) {
-		return plain(p.why)
-	}
-	return fmt.Sprintf("%s at %d: %s", c.Path, c.Offset, reason(c))
 }
 
 func (l lostLine) String() string { return l.text + "\n" }
@@ -125,9 +119,9 @@ type droppedLine struct {
 
 func (l droppedLine) String() string {
 	if l.Again {
-		return fmt.Sprintf("truncated: %s; the next record gets LSN %d again\n", lsnRange(l.Dropped), l.Dropped[0])
+		return fmt.Sprintf("truncated: %s; the next record gets LSN %d again\n", words.Range(l.Dropped), l.Dropped[0])
 	}
-	return fmt.Sprintf("truncated before they were read: %s\n", lsnRange(l.Dropped))
+	return fmt.Sprintf("truncated before they were read: %s\n", words.Range(l.Dropped))
 }
 
 type failedLine struct {
@@ -136,14 +130,6 @@ type failedLine struct {
 }
 
 func (l failedLine) String() string { return l.Failed + "\n" }
-
-// lsnRange returns a range as text.
-func lsnRange(r [2]segment.LSN) string {
-	if r[0] == r[1] {
-		return fmt.Sprintf("record %d", r[0])
-	}
-	return fmt.Sprintf("records %d to %d", r[0], r[1])
-}
 
 // at begins a line of -groups.
 func at(off int64) string {
@@ -175,15 +161,23 @@ func nonNil(data []byte) []byte {
 	return data
 }
 
+// dataFormat is a way to print data for people.
+type dataFormat uint8
+
+const (
+	asExcerpt dataFormat = iota
+	inHex                // all of it
+)
+
 const excerpt = 64 // bytes of a record that are printed without -x
 
-// dataText ends a line with data.
-func dataText(data []byte, inHex bool) string {
-	size := ", " + count(len(data), "byte")
+// text ends a line with data.
+func (f dataFormat) text(data []byte) string {
+	size := ", " + words.Count(len(data), "byte")
 	switch {
 	case len(data) == 0:
 		return size + "\n"
-	case inHex:
+	case f == inHex:
 		return size + "\n      " + strings.ReplaceAll(strings.TrimSpace(hex.Dump(data)), "\n", "\n      ") + "\n"
 	case len(data) > excerpt:
 		return fmt.Sprintf("%s: %q...\n", size, data[:excerpt])

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -195,7 +196,7 @@ func TestPointInTimeKeepsWhatVerifySays(t *testing.T) {
 			said, _, _ = strings.Cut(said, ",")
 			l, err := wal.Open(dir, &wal.Options{FS: fsys, SegmentSize: 8 << 10, Recovery: wal.PointInTime, ReuseLSNs: true})
 			require.NoError(t, err)
-			kept, _, _ := strings.Cut(span(l.FirstLSN(), l.LastLSN()), ",")
+			kept, _, _ := strings.Cut(words.Span(l.FirstLSN(), l.LastLSN()), ",")
 			require.Equal(t, said, kept)
 			appendAll(t, l, "it goes on")
 			require.NoError(t, l.Close())

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math"
@@ -10,6 +11,33 @@ import (
 
 	"github.com/tidemark/tidemark/internal/human"
 )
+
+// The usages of -keys.
+const (
+	keysToRead     = "decrypt with the keys in `FILE`"
+	keysForStreams = "look into the streams of an encrypted set, with the keys in `FILE`"
+)
+
+// streamFlag declares -stream.
+func streamFlag(flags *flag.FlagSet, name *string, usage string) {
+	flags.Func("stream", "in a set of streams: "+usage, func(text string) error {
+		*name = text
+		if text == "" {
+			return errors.New("want the name of a stream")
+		}
+		return nil
+	})
+}
+
+// isGiven reports whether the command line has the flag.
+func isGiven(flags *flag.FlagSet, name string) (given bool) {
+	flags.Visit(func(f *flag.Flag) {
+		if f.Name == name {
+			given = true
+		}
+	})
+	return given
+}
 
 // humanize makes a flag that holds a number or a duration accept the forms of package human. By
 // itself, package flag reads 010 as octal. A flag whose usage names its value `BYTES` takes a size.

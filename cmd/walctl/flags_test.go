@@ -16,7 +16,7 @@ import (
 func TestEveryNumberOfEveryCommandIsDecimal(t *testing.T) {
 	numbers := 0
 	for _, c := range all() {
-		flags, _ := new(tool).prepare(c)
+		flags := c.flags()
 		flags.VisitAll(func(f *flag.Flag) {
 			value, ok := f.Value.(flag.Getter)
 			if !ok {

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -60,7 +61,7 @@ func TestFollowShowsWhatTheLogDoes(t *testing.T) {
 		}
 		out, stop := following(fsys, "dump -follow log")
 		said := func() string {
-			time.Sleep(3 * followEvery) // in the bubble: takes no time
+			time.Sleep(3 * logdir.FollowEvery) // in the bubble: takes no time
 			defer out.text.Reset()
 			return out.String()
 		}
@@ -107,9 +108,9 @@ func TestFollowTakesNoTruncationForDamage(t *testing.T) {
 			}), "dump -follow -from 1 -json log")
 			defer stop()
 			defer l.Close()
-			time.Sleep(3 * followEvery)
+			time.Sleep(3 * logdir.FollowEvery)
 			appendAll(t, l, "instead")
-			time.Sleep(3 * followEvery)
+			time.Sleep(3 * logdir.FollowEvery)
 			f := follower{records: map[wal.LSN]string{}}
 			f.read(t, out.String())
 			require.Len(t, f.records, int(last+1))
@@ -184,13 +185,13 @@ func TestFollowerHasTheLog(t *testing.T) {
 					require.NoError(t, l.Close())
 					l = open(t, fsys)
 				case 5, 6:
-					time.Sleep(time.Duration(random.Int64N(int64(2 * followEvery))))
+					time.Sleep(time.Duration(random.Int64N(int64(2 * logdir.FollowEvery))))
 				default:
 					appendAll(t, l, fmt.Sprintf("%d %s", n, strings.Repeat("x", random.IntN(2000))))
 				}
 			}
 			appendAll(t, l, "the last one")
-			time.Sleep(5 * followEvery)
+			time.Sleep(5 * logdir.FollowEvery)
 			f := follower{records: map[wal.LSN]string{}}
 			f.read(t, out.String())
 			require.Equal(t, l.LastLSN()+1, f.next, "seed %d", seed)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/probe"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 )
 
 var fsyncTestCommand = command{
@@ -40,11 +43,11 @@ figures mean nothing either. See walctl doctor.`,
 			if *each <= 0 {
 				return exitError, fmt.Errorf("fsync-test: -for is %v, want more than 0", *each)
 			}
-			r, err := t.measureDisk(args[0], *each)
+			r, err := measureDisk(t.ctx, t.out.progress, args[0], *each)
 			if err != nil {
 				return exitError, fmt.Errorf("fsync-test: %w", err)
 			}
-			return exitSound, t.printDisk(r)
+			return exitSound, printDisk(t.out, r)
 		}
 	},
 }
@@ -64,7 +67,7 @@ func (v syncVerdict) String() string {
 	took := probe.Micro(time.Duration(v.Sync))
 	if !v.Real {
 		return fmt.Sprintf("A write with a sync takes %s, as without one. So the sync does nothing, and a power loss takes\n"+
-			"records that were acknowledged. See: walctl doctor %s\n", took, quoted(v.Dir))
+			"records that were acknowledged. See: walctl doctor %s\n", took, words.Quoted(v.Dir))
 	}
 	return fmt.Sprintf("A sync takes %s. A writer that waits for each append gets %s durable appends a second, and\n"+
 		"%d writers get %s together, since they share syncs.\n", took, grouped(v.one), v.writers, grouped(v.many))
@@ -90,7 +93,8 @@ func (s syncTimes) String() string {
 		return fmt.Sprintf("%-32s not possible here: %s\n", s.Way, s.Error)
 	}
 	text := func(ns int64) string { return probe.Micro(time.Duration(ns)) }
-	return fmt.Sprintf(timesFormat+"\n", s.Way, grouped(s.PerSecond), text(s.P50), text(s.P90), text(s.P99), text(s.P999), text(s.Max))
+	return fmt.Sprintf(timesFormat+"\n", s.Way, grouped(s.PerSecond), text(s.P50), text(s.P90), text(s.P99), text(s.P999),
+		text(s.Max))
 }
 
 // appendRate says how fast a log is on the disk.
@@ -119,40 +123,38 @@ type diskResult struct {
 }
 
 // measureDisk measures each way, and a log with each number of writers, for the time d.
-func (t *tool) measureDisk(dir string, d time.Duration) (r diskResult, err error) {
+func measureDisk(ctx context.Context, show progress.Display, dir string, d time.Duration) (r diskResult, err error) {
 	if free, ok := probe.FreeSpace(dir); ok && free < 2*probe.NeedsSpace {
-		return r, fmt.Errorf("%s has %s free, want %s", dir, bytesText(int64(free)), bytesText(2*probe.NeedsSpace))
+		return r, fmt.Errorf("%s has %s free, want %s", dir, words.Bytes(int64(free)), words.Bytes(2*probe.NeedsSpace))
 	}
-	p := t.progress("", 0)
-	defer p.end()
-	next := func(what string) {
-		if p != nil {
-			p.show("measuring: " + what)
-		}
-	}
-	all, err := probe.Measure(t.ctx, dir, d, next)
+	bar := show.Start("", 0)
+	defer bar.End()
+	next := func(what string) { bar.Show("measuring: " + what) }
+	all, err := probe.Measure(ctx, dir, d, next)
 	if err != nil {
 		return r, err
 	}
 	var cost probe.Cost
 	var syncs float64 // a second
 	for _, way := range all {
-		row := syncTimes{Way: way.Way, PerSecond: way.PerSecond, P50: int64(way.P50), P90: int64(way.P90), P99: int64(way.P99), P999: int64(way.P999), Max: int64(way.Max)}
+		row := syncTimes{Way: way.Way, PerSecond: way.PerSecond, P50: int64(way.P50), P90: int64(way.P90), P99: int64(way.P99),
+			P999: int64(way.P999), Max: int64(way.Max)}
 		switch {
 		case way.Err != nil && way.Way == probe.AsTheLog:
 			return r, way.Err // the log cannot work here either
 		case way.Err != nil:
 			row.Error = cause(way.Err)
 		case way.Way == probe.AsTheLog:
-			cost.Synced, syncs = way.P50, way.PerSecond
+			cost.Synced = way.P50
+			syncs = way.PerSecond
 		case way.Way == probe.Unsynced:
 			cost.Unsynced = way.P50
 		}
 		r.times = append(r.times, row)
 	}
 	for _, n := range []int{1, 8, 64} {
-		next(count(n, "writer"))
-		rate, err := probe.Appends(t.ctx, dir, n, d)
+		next(words.Count(n, "writer"))
+		rate, err := probe.Appends(ctx, dir, n, d)
 		if err != nil {
 			return r, err
 		}
@@ -163,21 +165,22 @@ func (t *tool) measureDisk(dir string, d time.Duration) (r diskResult, err error
 		r.rates = append(r.rates, row)
 	}
 	last := r.rates[len(r.rates)-1]
-	r.verdict = syncVerdict{Dir: dir, Real: !cost.Free(), Sync: int64(cost.Synced), one: r.rates[0].PerSecond, many: last.PerSecond, writers: last.Writers}
+	r.verdict = syncVerdict{Dir: dir, Real: !cost.Free(), Sync: int64(cost.Synced), one: r.rates[0].PerSecond,
+		many: last.PerSecond, writers: last.Writers}
 	return r, nil
 }
 
-func (t *tool) printDisk(r diskResult) error {
-	err := t.put(r.verdict)
-	t.say("")
-	t.say(timesFormat, "a write of 4 KiB", "a second", "p50", "p90", "p99", "p99.9", "max")
+func printDisk(out printer, r diskResult) error {
+	err := out.put(r.verdict)
+	out.say("")
+	out.say(timesFormat, "a write of 4 KiB", "a second", "p50", "p90", "p99", "p99.9", "max")
 	for _, row := range r.times {
-		err = errors.Join(err, t.put(row))
+		err = errors.Join(err, out.put(row))
 	}
-	t.say("")
-	t.say(ratesFormat, "writers", "appends a second", "sync time alone allows")
+	out.say("")
+	out.say(ratesFormat, "writers", "appends a second", "sync time alone allows")
 	for _, row := range r.rates {
-		err = errors.Join(err, t.put(row))
+		err = errors.Join(err, out.put(row))
 	}
 	return err
 }

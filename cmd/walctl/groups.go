@@ -5,107 +5,97 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
-// This file prints how the records lie in the files: dump -groups.
+// groupPrinter is dump -groups. It prints the bytes of each file as package segment decodes them, up to the first
+// that do not verify.
+type groupPrinter struct {
+	out      printer
+	survey   *logdir.Survey
+	from, to segment.LSN // to 0: to the end
+	left     int         // records still to print; negative: all
+	format   dataFormat
+}
 
-// layout prints all files of s.
-func (d *dumper) layout(s *survey) error {
-	if !s.single {
-		if err := d.put(logOf(s)); err != nil {
+// printAll prints all files.
+func (p *groupPrinter) printAll() error {
+	s := p.survey
+	if !s.Single {
+		if err := p.out.put(logOf(s)); err != nil {
 			return err
 		}
 	}
-	for at, p := range s.segments {
-		if d.left == 0 {
+	for at, h := range s.Segments {
+		if p.left == 0 {
 			break
 		}
-		if at+1 < len(s.segments) && p.end != nil && p.end.Last < d.from {
+		if at+1 < len(s.Segments) && h.End != nil && h.End.Last < p.from {
 			continue
 		}
-		if err := d.segment(p); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := p.segment(h); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err // a segment that a writer has removed is no error
 		}
 	}
 	return nil
 }
 
-func (d *dumper) segment(p *segmentFile) error {
-	if err := d.put(headOf(p)); err != nil || p.headerErr != nil {
+func (p *groupPrinter) segment(h *recovery.Head) error {
+	if err := p.out.put(headOf(h)); err != nil || h.HeaderErr != nil {
 		return err
 	}
-	file, err := d.fsys.Open(p.Path, vfs.ReadOnly)
+	file, err := p.survey.Open(h)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	p.ReaderAt = file
 	var sc segment.Scanner
-	sc.Start(&p.File, p.size)
-	if done, err := d.walk(&sc, p); done || err != nil {
+	sc.Start(&h.File, h.Size)
+	if done, err := p.walk(&sc, h); done || err != nil {
 		return err
 	}
-	stop := sc.Stop()
-	if stop.Kind == segment.StopRead {
-		return fmt.Errorf("%s: at %d: %w", p.Path, stop.Off, stop.Err)
-	}
-	c, err := new(segment.Scanner).Claims(&p.File, stop.Off, p.size)
+	rest, err := h.Rest(&sc)
 	if err != nil {
 		return err
 	}
-	_, inside := sc.GroupEnd()
-	rest := restLine{Stop: stop.Off}
-	switch {
-	case p.end != nil && stop.Off == p.end.Length && c.Zero:
-		rest.Is = "end, set by " + p.endedBy()
-	case stop.Kind == segment.StopLimit:
-		rest.Is = "end of the file"
-	case c.Zero && stop.Kind == segment.StopInvalid && sc.Off() == stop.Off && !inside:
-		rest.Is = "zeros to the end of the file"
-		if p.Header.Reused() {
-			rest.Is = "zeros; later pages of this recycled file may hold data of an older segment"
-		}
-	default:
-		rest.Is, rest.Invalid = reason(stop.Err), true
-		rest.Used, rest.Headers, rest.Watermark, rest.Last = c.Used, c.Headers, c.Durable, c.Last
-	}
-	return d.put(rest)
+	return p.out.put(restOf(rest, h))
 }
 
 // walk prints groups and frames. It returns true when it has printed the last record that the flags
 // ask for.
-func (d *dumper) walk(sc *segment.Scanner, p *segmentFile) (done bool, err error) {
+func (p *groupPrinter) walk(sc *segment.Scanner, h *recovery.Head) (done bool, err error) {
 	for {
 		switch sc.Next() {
 		case segment.StepEnd:
 			return false, nil
 		case segment.StepGroup:
 			g := sc.Group()
-			if d.left == 0 || d.to != 0 && g.Base > d.to {
-				d.left = 0
+			if p.left == 0 || p.to != 0 && g.Base > p.to {
+				p.left = 0
 				return true, nil
 			}
-			if d.from != 0 && g.End() <= d.from {
+			if p.from != 0 && g.End() <= p.from {
 				if g.Kind < 128 {
 					sc.SkipGroup()
 				}
 				continue
 			}
-			err = d.put(groupOf(sc.GroupOff(), g, p))
+			err = p.out.put(groupOf(sc.GroupOff(), g, h))
 		case segment.StepFrame:
 			f := *sc.Frame()
-			if f.LSN != 0 && f.LSN < d.from {
+			if f.LSN != 0 && f.LSN < p.from {
 				continue
 			}
-			if f.LSN != 0 && (d.left == 0 || d.to != 0 && f.LSN > d.to) {
-				d.left = 0
+			if f.LSN != 0 && (p.left == 0 || p.to != 0 && f.LSN > p.to) {
+				p.left = 0
 				return true, nil
 			}
-			err = d.frame(f, p, sc.NextLSN())
-			if f.LSN != 0 && d.left > 0 {
-				d.left--
+			err = p.frame(f, h, sc.NextLSN())
+			if f.LSN != 0 && p.left > 0 {
+				p.left--
 			}
 		}
 		if err != nil {
@@ -131,25 +121,30 @@ type segmentHead struct {
 	EndsLSN uint64   `json:"follows_last,omitempty" doc:"its last record"`
 }
 
-func headOf(p *segmentFile) segmentHead {
-	h := segmentHead{Segment: p.id, Path: p.Path, Size: p.size}
-	if p.headerErr != nil {
-		h.Error = plain(p.headerErr)
-		return h
+func headOf(h *recovery.Head) segmentHead {
+	l := segmentHead{Segment: h.ID, Path: h.Path, Size: h.Size}
+	if h.HeaderErr != nil {
+		l.Error = words.Plain(h.HeaderErr)
+		return l
 	}
-	h.Log, h.Salt, h.Unit = p.Header.Log.String(), fmt.Sprintf("%016x", p.Header.Salt), p.Header.Unit
-	h.Created, h.Made = stamp(p.Header.Created), p.Header.Size
-	pin := p.First.Prev
-	h.Follows, h.EndsAt, h.EndsLSN = pin.ID, pin.Length, uint64(pin.Last)
-	return h
+	l.Log = h.Header.Log.String()
+	l.Salt = fmt.Sprintf("%016x", h.Header.Salt)
+	l.Unit = h.Header.Unit
+	l.Created = words.Time(h.Header.Created)
+	l.Made = h.Header.Size
+	pin := h.First.Prev
+	l.Follows = pin.ID
+	l.EndsAt = pin.Length
+	l.EndsLSN = uint64(pin.Last)
+	return l
 }
 
-func (h segmentHead) String() string {
-	if h.Error != "" {
-		return fmt.Sprintf("segment %d, %s: %d bytes: %s\n", h.Segment, h.Path, h.Size, h.Error)
+func (l segmentHead) String() string {
+	if l.Error != "" {
+		return fmt.Sprintf("segment %d, %s: %d bytes: %s\n", l.Segment, l.Path, l.Size, l.Error)
 	}
 	return fmt.Sprintf("segment %d, %s: %d bytes, log %s, salt %s, unit %d, created %s with %d bytes\n",
-		h.Segment, h.Path, h.Size, h.Log, h.Salt, h.Unit, h.Created, h.Made)
+		l.Segment, l.Path, l.Size, l.Log, l.Salt, l.Unit, l.Created, l.Made)
 }
 
 type groupLine struct {
@@ -167,7 +162,7 @@ type groupLine struct {
 	why string // it is dead
 }
 
-func groupOf(off int64, g segment.Group, p *segmentFile) groupLine {
+func groupOf(off int64, g segment.Group, h *recovery.Head) groupLine {
 	kinds := map[segment.Kind]string{segment.KindGroup: "group", segment.KindOpening: "opening",
 		segment.KindMark: "mark", segment.KindSeal: "seal"}
 	name, ok := kinds[g.Kind]
@@ -177,7 +172,7 @@ func groupOf(off int64, g segment.Group, p *segmentFile) groupLine {
 	l := groupLine{Group: name, Offset: off, Base: g.Base, Frames: g.Frames, Records: g.Records, Length: g.Length,
 		Watermark: g.Durable, Clean: g.Flags&segment.FlagClean != 0}
 	if g.Records > 0 { // a group without records loses nothing, so it is never dead
-		l.why = p.deadAt(off)
+		l.why = deadAt(h, off)
 		l.Dead = l.why != ""
 	}
 	return l
@@ -189,7 +184,7 @@ func (l groupLine) String() string {
 		name += " of a clean close"
 	}
 	return fmt.Sprintf("  %d %s: LSN %d, %s, %s, %d bytes, watermark %d%s\n", l.Offset, name, l.Base,
-		count(l.Frames, "frame"), count(l.Records, "record"), l.Length, l.Watermark, l.why)
+		words.Count(l.Frames, "frame"), words.Count(l.Records, "record"), l.Length, l.Watermark, l.why)
 }
 
 // restLine says what follows the last group.
@@ -204,64 +199,83 @@ type restLine struct {
 	Last      segment.LSN `json:"last,omitempty" doc:"then: the highest LSN in these"`
 }
 
+func restOf(rest recovery.Rest, h *recovery.Head) restLine {
+	switch {
+	case rest.Kind == recovery.RestEnded:
+		return restLine{Stop: rest.X, Is: "end, set by " + endedBy(h)}
+	case rest.Kind == recovery.RestNone:
+		return restLine{Stop: rest.X, Is: "end of the file"}
+	case rest.Kind == recovery.RestZeros && h.Header.Reused():
+		return restLine{Stop: rest.X, Is: "zeros; later pages of this recycled file may hold data of an older segment"}
+	case rest.Kind == recovery.RestZeros:
+		return restLine{Stop: rest.X, Is: "zeros to the end of the file"}
+	}
+	c := rest.Claims
+	return restLine{Stop: rest.X, Is: words.Reason(rest.Why), Invalid: true,
+		Used: c.Used, Headers: c.Headers, Watermark: c.Durable, Last: c.Last}
+}
+
 func (l restLine) String() string {
 	if !l.Invalid {
 		return fmt.Sprintf("  %d %s\n", l.Stop, l.Is)
 	}
 	s := fmt.Sprintf("  %d stop: %s\n", l.Stop, l.Is) +
-		fmt.Sprintf("    after that: data up to %d, %s", l.Used, count(l.Headers, "valid group header"))
+		fmt.Sprintf("    after that: data up to %d, %s", l.Used, words.Count(l.Headers, "valid group header"))
 	if l.Headers > 0 {
 		s += fmt.Sprintf(", highest watermark %d, highest LSN %d", l.Watermark, l.Last)
 	}
 	return s + "\n"
 }
 
-// deadAt returns ", dead" and the reason if p is no part of the log from off on.
-func (p *segmentFile) deadAt(off int64) string {
+// deadAt returns ", dead" and the reason if h is no part of the log from off on.
+func deadAt(h *recovery.Head, off int64) string {
 	switch {
-	case p.foreign:
+	case h.Foreign:
 		return ", dead: the segment does not belong here"
-	case p.dead:
+	case h.Dead:
 		return ", dead: the segment is not part of the log any more"
-	case p.end == nil || off < p.end.Length:
+	case !h.EndsBefore(off):
 		return ""
 	}
-	return fmt.Sprintf(", dead: %s ends this one at %d", p.endedBy(), p.end.Length)
+	return fmt.Sprintf(", dead: %s ends this one at %d", endedBy(h), h.End.Length)
 }
 
-// Types of frames. See section 4 of package segment.
-const (
-	typeOpening segment.Type = 3
-	typeSeal    segment.Type = 4
-	typeIndex   segment.Type = 5
-)
+// endedBy returns the name of the segment or the file that ends h.
+func endedBy(h *recovery.Head) string {
+	if h.EndedBy == 0 {
+		return segment.FrontName
+	}
+	return fmt.Sprintf("segment %d", h.EndedBy)
+}
 
 // frame prints f. With -json it prints only records and metas: the other lines say the rest.
-func (d *dumper) frame(f segment.Frame, p *segmentFile, next segment.LSN) error {
-	why := p.deadAt(f.Off)
+func (p *groupPrinter) frame(f segment.Frame, h *recovery.Head, next segment.LSN) error {
+	why := deadAt(h, f.Off)
 	switch f.Type {
 	case segment.TypeRecord:
-		return d.put(recordLine{LSN: f.LSN, Data: nonNil(f.Data), More: f.More, Offset: f.Off, Codec: f.Codec, Dead: why != "", hex: d.hex, why: why})
+		return p.out.put(recordLine{LSN: f.LSN, Data: nonNil(f.Data), More: f.More, Offset: f.Off, Codec: f.Codec, Dead: why != "",
+			format: p.format, why: why})
 	case segment.TypeMeta:
-		return d.put(metaLine{Meta: nonNil(f.Data), Next: next, More: f.More, Offset: f.Off, Codec: f.Codec, hex: d.hex, why: why})
-	case typeOpening:
-		d.say("%sopening%s: %s", at(f.Off), moreText(f.More), p.follows())
-	case typeSeal:
-		d.say("%sseal: the segment ends before this group", at(f.Off))
-	case typeIndex:
-		d.say("%sindex, %s", at(f.Off), count(len(f.Data), "byte"))
+		return p.out.put(metaLine{Meta: nonNil(f.Data), Next: next, More: f.More, Offset: f.Off, Codec: f.Codec, format: p.format,
+			why: why})
+	case logdir.TypeOpening:
+		p.out.say("%sopening%s: %s", at(f.Off), moreText(f.More), openingText(h))
+	case logdir.TypeSeal:
+		p.out.say("%sseal: the segment ends before this group", at(f.Off))
+	case logdir.TypeIndex:
+		p.out.say("%sindex, %s", at(f.Off), words.Count(len(f.Data), "byte"))
 	default:
-		d.say("%sframe of type %d%s, %s", at(f.Off), f.Type, moreText(f.More), count(len(f.Data), "byte"))
+		p.out.say("%sframe of type %d%s, %s", at(f.Off), f.Type, moreText(f.More), words.Count(len(f.Data), "byte"))
 	}
 	return nil
 }
 
-// follows returns the contents of the opening frame as text.
-func (p *segmentFile) follows() string {
-	pin := p.First.Prev
+// openingText returns the contents of the opening frame as text.
+func openingText(h *recovery.Head) string {
+	pin := h.First.Prev
 	switch {
-	case p.openingErr != nil:
-		return plain(p.openingErr)
+	case h.OpeningErr != nil:
+		return words.Plain(h.OpeningErr)
 	case pin.ID == 0:
 		return "follows no segment"
 	}

@@ -22,19 +22,18 @@ Prints what a command does, its flags, examples, and the objects that it prints 
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func(args []string) (int, error) {
 			if len(args) == 0 {
-				t.printCommands(t.stdout)
+				printCommands(t.out.stdout)
 				return exitSound, nil
 			}
 			if args[0] == "input" {
-				fmt.Fprintln(t.stdout, human.Forms)
+				fmt.Fprintln(t.out.stdout, human.Forms)
 				return exitSound, nil
 			}
 			c, err := find(args[0])
 			if err != nil {
 				return exitError, err
 			}
-			flags, _ := t.prepare(c)
-			c.describe(t.stdout, flags)
+			c.describe(t.out.stdout, c.flags())
 			return exitSound, nil
 		}
 	},
@@ -54,7 +53,7 @@ Numbers are decimal: 010 is ten. BYTES may have a unit, as in 10MB or 1MiB. "wal
 lists all forms. For scripts, add -json after the command. No environment variable sets a flag.`
 
 // printCommands prints all commands and the exit codes.
-func (t *tool) printCommands(w io.Writer) {
+func printCommands(w io.Writer) {
 	fmt.Fprintln(w, about)
 	for _, s := range sections {
 		fmt.Fprintf(w, "\n%s:\n", s.title)
@@ -66,6 +65,12 @@ func (t *tool) printCommands(w io.Writer) {
 	for _, e := range exitCodes {
 		fmt.Fprintf(w, "  %3d  %s\n", e.code, strings.ReplaceAll(e.text, "; ", "\n       "))
 	}
+}
+
+// flags returns the flags of c, to describe them.
+func (c *command) flags() *flag.FlagSet {
+	flags, _ := new(tool).prepare(c)
+	return flags
 }
 
 // usage returns the command line with its flags.
@@ -146,9 +151,10 @@ var versionCommand = command{
 		return func([]string) (int, error) {
 			v := versionLine{Version: "(devel)", Format: 1}
 			if info, ok := debug.ReadBuildInfo(); ok {
-				v.Version, v.Go = cmp.Or(info.Main.Version, v.Version), info.GoVersion
+				v.Version = cmp.Or(info.Main.Version, v.Version)
+				v.Go = info.GoVersion
 			}
-			return exitSound, t.put(v)
+			return exitSound, t.out.put(v)
 		}
 	},
 }

@@ -4,12 +4,11 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"io/fs"
-	"path/filepath"
 	"time"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -27,7 +26,7 @@ file goes when no hold keeps anything back, and when the program closes the log.
 	examples: []example{{"walctl holds /var/lib/db/wal", "shows why old segments are still there"}},
 	prints:   []any{keptLine{}, holdLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) { return exitSound, t.holds(args[0]) }
+		return func(args []string) (int, error) { return exitSound, runHolds(t.out, t.dir(args[0])) }
 	},
 }
 
@@ -45,7 +44,7 @@ func (l keptLine) String() string {
 		return "no hold keeps records back, as far as the log has said\n"
 	}
 	return fmt.Sprintf("%s: %s kept, in segments with %s; as of %s\n",
-		count(l.Holds, "hold"), span(l.First, l.Last), bytesText(l.Bytes), l.At.UTC().Format(time.RFC3339))
+		words.Count(l.Holds, "hold"), words.Span(l.First, l.Last), words.Bytes(l.Bytes), l.At.UTC().Format(time.RFC3339))
 }
 
 type holdLine struct {
@@ -60,42 +59,21 @@ func (l holdLine) String() string {
 		l.Hold, l.First, time.Since(l.Since).Round(time.Second), l.Since.UTC().Format(time.RFC3339))
 }
 
-// holdsMost is how many bytes of the file HOLDS are read. The log writes fewer.
-const holdsMost = 1 << 20
-
-func (t *tool) holds(dir string) error {
-	s, err := t.look(dir)
+func runHolds(out printer, dir logdir.Dir) error {
+	h, kept, err := census.Holds(dir)
 	if err != nil {
 		return err
 	}
-	file, err := t.fsys.Open(filepath.Join(dir, segment.HoldsName), vfs.ReadOnly)
-	if errors.Is(err, fs.ErrNotExist) {
-		return t.put(keptLine{})
+	if h == nil {
+		return out.put(keptLine{})
 	}
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	b, err := io.ReadAll(io.NewSectionReader(file, 0, holdsMost))
-	if err != nil {
-		return err
-	}
-	h, err := segment.DecodeHolds(b)
-	if err != nil {
-		return fmt.Errorf("holds: %s: %w", dir, err)
-	}
-	line := keptLine{Holds: len(h.List), Last: h.Asked - 1, At: &h.At}
+	line := keptLine{Bytes: kept, Holds: len(h.List), Last: h.Asked - 1, At: &h.At}
 	if len(h.List) > 0 {
 		line.First = h.List[0].LSN
 	}
-	for i, p := range s.segments {
-		if i+1 < len(s.segments) && s.segments[i+1].openingErr == nil && s.segments[i+1].First.Base <= h.Asked {
-			line.Bytes += p.size
-		}
-	}
-	err = t.put(line)
+	err = out.put(line)
 	for _, hold := range h.List {
-		err = errors.Join(err, t.put(holdLine{Hold: hold.Name, First: hold.LSN, Since: hold.Since}))
+		err = errors.Join(err, out.put(holdLine{Hold: hold.Name, First: hold.LSN, Since: hold.Since}))
 	}
 	return err
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -24,12 +24,19 @@ func contents(t *testing.T, fsys vfs.FS, dir string) string {
 	require.NoError(t, err)
 	defer l.Close()
 	var s strings.Builder
-	s.WriteString(span(l.FirstLSN(), l.LastLSN()) + ":")
+	s.WriteString(words.Span(l.FirstLSN(), l.LastLSN()) + ":")
 	for r, err := range l.Records(l.FirstLSN()) {
 		require.NoError(t, err)
 		s.WriteString(" " + string(r.Data) + map[bool]string{true: "+"}[r.More])
 	}
 	return s.String() + " meta " + string(l.Meta())
+}
+
+func removeDir(t *testing.T, fsys vfs.FS, dir string) {
+	for _, name := range must(fsys.List(dir)) {
+		remove(t, fsys, dir+"/"+name)
+	}
+	remove(t, fsys, dir)
 }
 
 // batches returns a log that begins at LSN 3 and has two batches with metas.
@@ -66,7 +73,7 @@ func TestImportMakesTheLogThatWasSaved(t *testing.T) {
 			require.Equal(t, result{0, "copy: records 3 to 9\n", ""}, r)
 			require.Equal(t, want, contents(t, fsys, "copy"))
 			require.Equal(t, 0, walctl(fsys, "", "verify", "copy").exit)
-			(&tool{fsys: fsys}).removeAll("copy")
+			removeDir(t, fsys, "copy")
 		}
 	})
 }
@@ -81,7 +88,7 @@ func TestEmptyLogKeepsItsNextLSN(t *testing.T) {
 			saved := walctl(fsys, "", "export", json, dir, "-")
 			require.Equal(t, 0, saved.exit)
 			require.Equal(t, "copy: no records, the next one gets LSN 501\n", walctl(fsys, saved.out, "import", "-", "copy").out)
-			(&tool{fsys: fsys}).removeAll("copy")
+			removeDir(t, fsys, "copy")
 		}
 	})
 }
@@ -112,7 +119,7 @@ func TestImportAsksWhatToDoAtAGap(t *testing.T) {
 			}
 			require.Equal(t, 0, r.exit, "%s: %s", flags, r.errors)
 			require.Equal(t, want, contents(t, fsys, "copy"), flags)
-			(&tool{fsys: fsys}).removeAll("copy")
+			removeDir(t, fsys, "copy")
 		}
 	})
 }
@@ -230,16 +237,5 @@ func TestInterruptedCommandDoesNotWaitForItsInput(t *testing.T) {
 				require.Equal(t, "durable so far: 2 lines, records 1 to 2\n", out.String())
 			}
 		})
-	}
-}
-
-func TestGapsAreInPlainWords(t *testing.T) {
-	for want, p := range map[string]recovery.Piece{
-		"missing: record 5":         {LSN: 5, Last: 5},
-		"missing: records 5 to 7":   {LSN: 5, Last: 7},
-		"but no LSN is missing":     {LSN: 5, Last: 4},
-		"from LSN 5 on, if there w": {LSN: 5, Last: recovery.Unknown},
-	} {
-		require.Contains(t, gapText(p), want)
 	}
 }

@@ -3,6 +3,9 @@ package main
 import (
 	"context"
 	"io"
+	"os"
+
+	"github.com/tidemark/tidemark/internal/vfs"
 )
 
 // input is the standard input. A terminal or a pipe may have nothing to read for ever, so a read ends
@@ -30,4 +33,29 @@ func (i *input) Read(p []byte) (int, error) {
 	case <-i.ctx.Done():
 		return 0, i.ctx.Err()
 	}
+}
+
+// openInput opens the file at path, or the standard input for "-". size is 0 if it is not known.
+func openInput(fsys vfs.FS, stdin *input, path string) (in io.ReadCloser, size int64, err error) {
+	type readCloser struct {
+		io.Reader
+		io.Closer
+	}
+	if path == "-" {
+		return io.NopCloser(stdin), 0, nil
+	}
+	if info, err := os.Stat(path); err == nil && info.Mode()&(os.ModeNamedPipe|os.ModeCharDevice) != 0 {
+		pipe, err := os.Open(path) // as in: walctl import <(...) DIR
+		return readCloser{&input{ctx: stdin.ctx, in: pipe}, pipe}, 0, err
+	}
+	file, err := fsys.Open(path, vfs.ReadOnly)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		_ = file.Close() // nothing was read
+		return nil, 0, err
+	}
+	return readCloser{io.NewSectionReader(file, 0, info.Size), file}, info.Size, nil
 }

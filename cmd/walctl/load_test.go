@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/compare"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
@@ -116,10 +117,10 @@ func (l *load) backUp(out string) {
 		require.NoError(l.t, json.Unmarshal([]byte(line), &d))
 		switch {
 		case d.Differ[0] == 0: // no range
-		case d.Kind == onlyA:
+		case d.Kind == compare.OnlyA:
 			require.Less(l.t, d.Differ[1], l.log.FirstLSN(), "%s: truncated since, maybe while diff read it", line)
 		default:
-			require.Equal(l.t, onlyB, d.Kind, line)
+			require.Equal(l.t, compare.OnlyB, d.Kind, line)
 			require.Equal(l.t, report.Last+1, d.Differ[0], "%s: appended since", line)
 		}
 	}

@@ -1,13 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
-	"text/tabwriter"
 
-	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/census"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
 
@@ -48,63 +52,59 @@ writes nothing. The exit code is 0 unless DIR cannot be read or has no log.`,
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		var stream string
 		streamFlag(flags, &stream, "list only the stream with this `NAME`")
-		n := flags.Int("n", mostListed, "list at most `N` streams; -1 means all. The default is 20, and all with -json")
+		n := flags.Int("n", census.MostListed, "list at most `N` streams; -1 means all. The default is 20, and all with -json")
 		return func(args []string) (int, error) {
 			if stream != "" {
-				return exitSound, t.lsStream(args[0], stream)
+				return exitSound, runLsStream(t.out, t.log(args[0]), stream)
 			}
-			given := false
-			if flags.Visit(func(f *flag.Flag) { given = given || f.Name == "n" }); t.json && !given {
+			if t.out.json && !isGiven(flags, "n") {
 				*n = -1
 			}
-			return exitSound, t.ls(args[0], *n)
+			return exitSound, runLs(t.ctx, t.out, t.log(args[0]), *n)
 		}
 	},
 }
 
-func (t *tool) ls(dir string, streams int) error {
-	s, err := t.look(dir)
+func runLs(ctx context.Context, out printer, log content.Log, streams int) error {
+	s, err := log.Examine()
 	if err != nil {
 		return err
 	}
 	var lines []segmentLine
-	for _, p := range s.segments {
-		l, err := t.describe(p)
+	for _, h := range s.Segments {
+		status, err := s.Status(h)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // a writer removed it meanwhile
 		}
 		if err != nil {
-			l.State, l.Error = "unreadable", plain(err)
+			status.State = logdir.Unreadable
+			status.Why = err
 		}
-		lines = append(lines, l)
+		lines = append(lines, newSegmentLine(h, status))
 	}
-	if err := t.put(logOf(s)); err != nil {
+	if err := out.put(logOf(s)); err != nil {
 		return err
 	}
-	table := tabwriter.NewWriter(t.stdout, 0, 8, 2, ' ', 0)
-	if !t.json && len(lines) > 0 {
-		fmt.Fprintln(table, "segment\trecords\tused\tsize\tstate\tcreated")
-	}
-	for _, l := range lines {
-		if t.json {
-			err = t.put(l)
-		} else {
-			_, err = fmt.Fprint(table, l)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := table.Flush(); err != nil {
+	if err := putTable(out, "segment\trecords\tused\tsize\tstate\tcreated", lines); err != nil {
 		return err
 	}
-	if s.err == nil && t.isSet(dir, s.plan) {
-		return t.listSet(dir, holders(streams), "none holds more of the log")
+	if s.PlanErr == nil && log.IsSet(ctx, s.Plan) {
+		return printSet(out, log, census.Holders(streams), "none holds more of the log")
 	}
-	if s.err == nil && t.isQueue(dir, s.plan) {
-		return t.put(isQueueLine{Queue: true})
+	if s.PlanErr == nil && log.IsQueue(ctx, s.Plan) {
+		return out.put(isQueueLine{Queue: true})
 	}
-	return s.err
+	return s.PlanErr
+}
+
+// runLsStream is ls for one stream.
+func runLsStream(out printer, log content.Log, name string) error {
+	set, st, err := log.ReadStream(name)
+	if err != nil {
+		return err
+	}
+	defer set.Close()
+	return printStreams(out, census.DescribeStreams(set, census.Only(st)))
 }
 
 // logLine describes a log as a whole.
@@ -127,56 +127,52 @@ type logLine struct {
 }
 
 // logOf describes the log of s. Without a plan, it has only what the files say.
-func logOf(s *survey) logLine {
-	l := logLine{Log: s.logID(), Segments: len(s.live()), front: frontText(s)}
-	for _, p := range s.segments {
-		l.Size += p.size
+func logOf(s *logdir.Survey) logLine {
+	l := logLine{Log: s.LogID(), Segments: len(s.Live), front: frontText(s)}
+	for _, h := range s.Segments {
+		l.Size += h.Size
 	}
 	switch {
-	case s.frontErr != nil:
-		l.FrontError = plain(s.frontErr)
-	case !s.whole:
+	case s.FrontErr != nil:
+		l.FrontError = words.Plain(s.FrontErr)
+	case !s.FrontWhole:
 		l.FrontError = "one of its two slots is damaged"
 	}
-	if s.frontErr == nil {
-		l.Oldest, l.Newest, l.Checkpoint = s.front.Oldest, s.front.Newest, s.front.Ended
+	if s.FrontErr == nil {
+		l.Oldest = s.Front.Oldest
+		l.Newest = s.Front.Newest
+		l.Checkpoint = s.Front.Ended
 	}
-	if s.plan == nil {
+	if s.Plan == nil {
 		l.verdict = "not known: see the error"
 		return l
 	}
-	if refusal := s.plan.Refusal(); refusal != nil {
-		l.Damaged = plain(refusal)
+	if refusal := s.Plan.Refusal(); refusal != nil {
+		l.Damaged = words.Plain(refusal)
 		l.verdict = fmt.Sprintf("damaged: %s: see \"walctl verify\"", l.Damaged)
 		if l.FrontError == l.Damaged {
-			l.FrontError, l.front = "", ""
+			l.FrontError = ""
+			l.front = ""
 		}
 		return l
 	}
-	r := s.plan.Report
-	l.First, l.Last, l.Durable, l.Segments, l.Tail = r.First, &r.Last, r.Durable, r.Segments, r.Tail.String()
-	l.verdict = fmt.Sprintf("%s, tail %s; the files have %s", recordsIn(r.First, r.Last, r.Segments), r.Tail, bytesText(l.Size))
+	r := s.Plan.Report
+	l.First = r.First
+	l.Last = &r.Last
+	l.Durable = r.Durable
+	l.Segments = r.Segments
+	l.Tail = r.Tail.String()
+	l.verdict = fmt.Sprintf("%s, tail %s; the files have %s", recordsIn(r.First, r.Last, r.Segments), r.Tail, words.Bytes(l.Size))
 	return l
 }
 
 func (l logLine) String() string { return l.verdict + "\n" + l.front }
 
-// logID returns the id of the log, or "" if it is not known.
-func (s *survey) logID() string {
-	if s.frontErr == nil {
-		return s.front.Log.String()
+func frontText(s *logdir.Survey) string {
+	if s.FrontErr != nil {
+		return fmt.Sprintf("FRONT: %s\n", words.Plain(s.FrontErr))
 	}
-	if live := s.live(); len(live) > 0 {
-		return live[len(live)-1].Header.Log.String()
-	}
-	return ""
-}
-
-func frontText(s *survey) string {
-	if s.frontErr != nil {
-		return fmt.Sprintf("FRONT: %s\n", plain(s.frontErr))
-	}
-	f := s.front
+	f := s.Front
 	text := fmt.Sprintf("FRONT of log %s: first LSN %d, ", f.Log, f.First)
 	if f.Newest == 0 {
 		text += "no segment"
@@ -191,39 +187,21 @@ func frontText(s *survey) string {
 	} else if f.Ended {
 		text += fmt.Sprintf("; a checkpoint that ends at %d in segment %d", f.End.Length, f.End.ID)
 	}
-	if !s.whole {
+	if !s.FrontWhole {
 		text += "; one of its two slots is damaged"
 	}
 	return text + "\n"
-}
-
-func span(first, last segment.LSN) string {
-	if last == 0 && first == 0 { // nothing says which LSNs the log had
-		return "no records"
-	}
-	if last < first {
-		return fmt.Sprintf("no records, the next one gets LSN %d", last+1)
-	}
-	return lsnRange([2]segment.LSN{first, last})
 }
 
 // recordsIn says which records are in how many segments.
 func recordsIn(first, last segment.LSN, segments int) string {
 	switch {
 	case segments == 0:
-		return span(first, last)
+		return words.Span(first, last)
 	case last < first:
-		return fmt.Sprintf("no records in %s, the next one gets LSN %d", count(segments, "segment"), last+1)
+		return fmt.Sprintf("no records in %s, the next one gets LSN %d", words.Count(segments, "segment"), last+1)
 	}
-	return span(first, last) + " in " + count(segments, "segment")
-}
-
-// count returns n and the noun, which gets an s unless n is 1.
-func count[N int | uint32 | int64 | uint64 | segment.LSN](n N, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return words.Span(first, last) + " in " + words.Count(segments, "segment")
 }
 
 // segmentLine describes a segment.
@@ -240,11 +218,28 @@ type segmentLine struct {
 	Error   string       `json:"error,omitempty" doc:"why it is damaged or unreadable"`
 }
 
+func newSegmentLine(h *recovery.Head, status logdir.Status) segmentLine {
+	l := segmentLine{Segment: h.ID, Path: h.Path, Size: h.Size, State: status.State, First: status.First, Used: status.Used}
+	if h.HeaderErr == nil {
+		l.Created = words.Time(h.Header.Created)
+	}
+	if status.First != 0 {
+		l.Last = &status.Last
+	}
+	if status.Why != nil {
+		l.Error = words.Plain(status.Why)
+	}
+	return l
+}
+
 // String returns the cells of a table.
 func (l segmentLine) String() string {
-	records, used, created := "-", "-", "-"
+	records := "-"
+	used := "-"
+	created := "-"
 	if l.First != 0 && l.Last != nil {
-		if records = fmt.Sprintf("%d..%d", l.First, *l.Last); *l.Last < l.First {
+		records = fmt.Sprintf("%d..%d", l.First, *l.Last)
+		if *l.Last < l.First {
 			records = "none"
 		}
 	}
@@ -255,88 +250,4 @@ func (l segmentLine) String() string {
 		created = l.Created
 	}
 	return fmt.Sprintf("%016x\t%s\t%s\t%d\t%s\t%s\n", l.Segment, records, used, l.Size, l.State, created)
-}
-
-// describe opens the file of p again: a writer may have removed or changed it.
-func (t *tool) describe(p *segmentFile) (segmentLine, error) {
-	l := segmentLine{Segment: p.id, Path: p.Path, Size: p.size}
-	if p.headerErr != nil {
-		l.State, l.Error = notSound(p.headerErr), plain(p.headerErr)
-		return l, nil
-	}
-	l.Created = stamp(p.Header.Created)
-	file, err := t.fsys.Open(p.Path, vfs.ReadOnly)
-	if err != nil {
-		return l, err
-	}
-	defer file.Close()
-	p.ReaderAt = file
-	if p.openingErr != nil {
-		c, err := new(segment.Scanner).Claims(&p.File, segment.HeaderSize, p.size)
-		switch {
-		case err != nil:
-			return l, err
-		case c.Zero:
-			l.State, l.Used = "ready", segment.HeaderSize
-		default:
-			l.State, l.Error = notSound(p.openingErr), plain(p.openingErr)
-		}
-		return l, nil
-	}
-	sealed := false
-	l.First, l.State = p.First.Base, "active"
-	if p.end != nil {
-		l.Last, l.Used, l.State = &p.end.Last, p.end.Length, "ended"
-		_, _, sealed, err = p.ReadSeal(l.Used, p.size)
-	} else {
-		var last segment.LSN
-		last, l.Used, sealed, err = scan(p)
-		l.Last = &last
-	}
-	switch {
-	case p.foreign:
-		l.State = "foreign"
-	case p.dead:
-		l.State = "dead"
-	case sealed:
-		l.State = "sealed"
-	case p.parted:
-		l.State = "parted"
-	}
-	return l, err
-}
-
-// lastOf returns the last LSN of p.
-func (t *tool) lastOf(p *segmentFile) (segment.LSN, error) {
-	if p.end != nil {
-		return p.end.Last, nil
-	}
-	file, err := t.fsys.Open(p.Path, vfs.ReadOnly)
-	if err != nil {
-		return 0, err
-	}
-	defer file.Close()
-	p.ReaderAt = file
-	last, _, _, err := scan(p)
-	return last, err
-}
-
-// scan reads the newest segment up to the first group that does not verify. It returns the last
-// LSN, the offset of the end, and whether there is a seal.
-func scan(p *segmentFile) (last segment.LSN, used int64, sealed bool, err error) {
-	var sc segment.Scanner
-	sc.Start(&p.File, p.size)
-	last = p.First.Base - 1
-	for step := sc.Next(); step != segment.StepEnd; step = sc.Next() {
-		if step == segment.StepGroup && sc.Group().Kind == segment.KindSeal {
-			return last, sc.GroupOff(), true, nil
-		}
-		if step == segment.StepFrame && sc.Frame().LSN != 0 {
-			last = sc.Frame().LSN
-		}
-	}
-	if stop := sc.Stop(); stop.Kind == segment.StopRead {
-		return last, 0, false, stop.Err
-	}
-	return last, sc.Stop().Off, false, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
 	"github.com/tidemark/tidemark/internal/codectest"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -155,10 +156,10 @@ func TestDamagedSnapshotOfAMachineNeedsACopy(t *testing.T) {
 		write(t, fsys, "copy/"+name, read(t, fsys, dir+"/"+name))
 	}
 	spoil(t, fsys, "SECOND")
-	answers(t, fsys, "verify log", exitCorrupt, restoreAdvice)
-	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, restoreAdvice)
+	answers(t, fsys, "verify log", exitCorrupt, content.RestoreAdvice)
+	answers(t, fsys, "repair -accept-loss 3-8 -reuse-lsns log", exitError, content.RestoreAdvice)
 	answers(t, fsys, "recover log out", exitCorrupt, "")
-	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, restoreAdvice)
+	answers(t, fsys, "import -keep-to-gap out new", exitCorrupt, content.RestoreAdvice)
 	answers(t, fsys, "repair -from copy log", exitSound, "")
 	require.Equal(t, wholeMachine, shouted(t, dir, onLog(fsys)))
 }
@@ -238,7 +239,7 @@ func TestAcceptedLossOfASetGivesNoPartOfAMachine(t *testing.T) {
 		exit                   int
 	}{
 		{"fifth", "-accept-loss 6-8", beforeBatch, exitSound},
-		{"SECOND", restoreAdvice, "refused", exitError},
+		{"SECOND", content.RestoreAdvice, "refused", exitError},
 	} {
 		fsys := twoMachines(t)
 		spoil(t, fsys, c.damaged)
@@ -304,7 +305,7 @@ func TestKilledSetNamesTheRemedyForADamagedSnapshot(t *testing.T) {
 	_, err := streams.Open(dir, &streams.Options{Log: onLog(killed).Log})
 	require.ErrorIs(t, err, wal.ErrCorrupt)
 	require.ErrorContains(t, err, "walctl verify")
-	answers(t, killed, "verify log", exitCorrupt, fromAdvice)
+	answers(t, killed, "verify log", exitCorrupt, "To take what is damaged from a backup or another copy: walctl repair -from COPY ")
 }
 
 func TestDropLeavesAWholeStateOfAMachineOrNone(t *testing.T) {

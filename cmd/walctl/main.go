@@ -1,5 +1,7 @@
 // Walctl is the operator's tool for the directory of a Tidemark log. It says what is damaged,
 // saves what can be read, and repairs what can be repaired. "walctl help" lists the commands.
+//
+// This package has the flags, the help and the output. The packages in its directory internal do the work.
 package main
 
 import (
@@ -13,8 +15,11 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/tidemark/tidemark/cmd/walctl/internal/decompress"
-	"github.com/tidemark/tidemark/internal/codec"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/keyring"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/journal"
@@ -38,7 +43,8 @@ var exitCodes = []struct {
 	text string
 }{
 	{exitSound, "done; from verify: the log is sound"},
-	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format, a missing key; from doctor: the disk breaks an assumption"},
+	{exitError, "the command failed: bad usage, no log there, a file that cannot be read, a newer format, a missing key; " +
+		"from doctor: the disk breaks an assumption"},
 	{exitCorrupt, "durable records are damaged or missing"},
 	{exitTorn, "a crash interrupted a write; Open cuts it off, and no acknowledged record is lost"},
 	{exitAmbiguous, "Open will cut off the end of the log, which is an interrupted write or damaged records"},
@@ -59,8 +65,8 @@ func main() {
 func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	outside := journal.NewOutside(fsys)
 	defer outside.Close() // it has only read
-	t := &tool{ctx: ctx, fsys: outside.FS(), base: fsys, outside: outside, stdin: &input{ctx: ctx, in: stdin}, stdout: bufio.NewWriter(stdout), stderr: stderr}
-	defer t.decompressor.Close()
+	t := &tool{ctx: ctx, fsys: outside.FS(), base: fsys, outside: outside, stdin: &input{ctx: ctx, in: stdin}}
+	t.out = printer{stdout: bufio.NewWriter(stdout), stderr: stderr, progress: progress.On(stderr)}
 	exit := t.run(args)
 	err := outside.Err()
 	if err == nil {
@@ -73,22 +79,22 @@ func runOn(ctx context.Context, fsys vfs.FS, args []string, stdin io.Reader, std
 	return exitOf(err) // the other codes are verdicts on a log that may be incomplete
 }
 
-// tool is one run of the program.
+// tool is one run of the program. The setup of a command takes from it what the command needs.
 type tool struct {
 	ctx     context.Context // ends when the user interrupts the program
 	fsys    vfs.FS          // base, with the records of journals
 	base    vfs.FS
 	outside *journal.Outside
-	stdin   io.Reader
-	stdout  *bufio.Writer
-	stderr  io.Writer
-	json    bool // -json: see [tool.put]
+	stdin   *input
+	out     printer
 
-	keys         string                      // -keys: the path of a key file; "": none
-	keyFile      func() ([]codec.Key, error) // reads it
-	codec        *codec.Codec                // reads with these keys, and accepts plain data
-	decompressor decompress.Program
+	keyFile string        // -keys; "": none
+	keys    *keyring.Ring // set once the flags are parsed
 }
+
+func (t *tool) dir(path string) logdir.Dir { return logdir.Dir{FS: t.fsys, Path: path} }
+
+func (t *tool) log(path string) content.Log { return content.Log{Dir: t.dir(path), Keys: t.keys} }
 
 // command is a command of walctl. Its texts are those of the help and of the man page.
 type command struct {
@@ -159,7 +165,7 @@ var errUsage = errors.New("usage")
 
 func (t *tool) run(args []string) int {
 	exit, err := t.dispatch(args)
-	if ferr := t.stdout.Flush(); err == nil {
+	if ferr := t.out.stdout.Flush(); err == nil {
 		err = ferr
 	}
 	switch {
@@ -168,10 +174,10 @@ func (t *tool) run(args []string) int {
 	case errors.Is(err, errUsage):
 		return exitError
 	case errors.Is(err, context.Canceled) && t.ctx.Err() != nil:
-		fmt.Fprintln(t.stderr, "walctl: interrupted")
+		fmt.Fprintln(t.out.stderr, "walctl: interrupted")
 		return exitInterrupted
 	}
-	fmt.Fprintf(t.stderr, "walctl: %s\n", plain(err))
+	fmt.Fprintf(t.out.stderr, "walctl: %s\n", words.Plain(err))
 	return exitOf(err)
 }
 
@@ -184,7 +190,7 @@ func exitOf(err error) int {
 
 func (t *tool) dispatch(args []string) (int, error) {
 	if len(args) == 0 {
-		t.printCommands(t.stderr)
+		printCommands(t.out.stderr)
 		return exitError, nil
 	}
 	if isHelp(args[0]) {
@@ -195,15 +201,15 @@ func (t *tool) dispatch(args []string) (int, error) {
 		return exitError, err
 	}
 	flags, do := t.prepare(c)
-	flags.SetOutput(t.stderr)
+	flags.SetOutput(t.out.stderr)
 	flags.Usage = func() {} // the whole help would scroll an error away
 	rest, err := parse(flags, args[1:])
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		c.describe(t.stderr, flags)
+		c.describe(t.out.stderr, flags)
 		return exitSound, nil
 	case err != nil:
-		fmt.Fprintf(t.stderr, "want: %s\nsee: walctl help %s\n", c.usage(flags), c.name)
+		fmt.Fprintf(t.out.stderr, "want: %s\nsee: walctl help %s\n", c.usage(flags), c.name)
 		return exitError, errUsage
 	case len(rest) < c.min || len(rest) > c.max:
 		return exitError, fmt.Errorf("%s: got %d arguments, want: %s", c.name, len(rest), c.usage(flags))
@@ -211,9 +217,11 @@ func (t *tool) dispatch(args []string) (int, error) {
 	if err := c.checkPaths(flags, rest); err != nil {
 		return exitError, err
 	}
-	if t.codec, err = t.newCodec(true); err != nil {
+	t.keys, err = keyring.Open(t.keyFile)
+	if err != nil {
 		return exitError, err
 	}
+	defer t.keys.Close()
 	return do(rest)
 }
 
@@ -225,10 +233,10 @@ func (t *tool) prepare(c *command) (*flag.FlagSet, action) {
 	do := c.setup(t, flags)
 	flags.VisitAll(humanize)
 	if c.keys != "" {
-		flags.StringVar(&t.keys, "keys", "", c.keys)
+		flags.StringVar(&t.keyFile, "keys", "", c.keys)
 	}
 	if c.prints != nil {
-		flags.BoolVar(&t.json, "json", false, "print JSON, one object a line")
+		flags.BoolVar(&t.out.json, "json", false, "print JSON, one object a line")
 	}
 	return flags, do
 }
@@ -265,6 +273,7 @@ func parse(flags *flag.FlagSet, args []string) (rest []string, err error) {
 		if len(left) == 0 {
 			return rest, nil
 		}
-		rest, args = append(rest, left[0]), left[1:]
+		rest = append(rest, left[0])
+		args = left[1:]
 	}
 }

@@ -19,21 +19,22 @@ var manCommand = command{
 	},
 	setup: func(t *tool, flags *flag.FlagSet) action {
 		return func([]string) (int, error) {
-			t.printMan(t.stdout)
+			printMan(t.out.stdout)
 			return exitSound, nil
 		}
 	},
 }
 
 // printMan prints the man page in the macros of man(7).
-func (t *tool) printMan(w io.Writer) {
-	fmt.Fprintf(w, ".TH WALCTL 1 \"\" \"Tidemark\" \"User Commands\"\n.SH NAME\nwalctl \\- inspect, save and repair the directory of a Tidemark log\n")
+func printMan(w io.Writer) {
+	fmt.Fprintf(w, ".TH WALCTL 1 \"\" \"Tidemark\" \"User Commands\"\n.SH NAME\nwalctl \\- inspect, "+
+		"save and repair the directory of a Tidemark log\n")
 	fmt.Fprint(w, ".SH SYNOPSIS\n.B walctl\n.I COMMAND\n[\\fIflags\\fR] [\\fIarguments\\fR]\n.SH DESCRIPTION\n")
 	roff(w, about+"\n\n"+aboutEnd)
 	for _, s := range sections {
 		fmt.Fprintf(w, ".SH %s\n", strings.ToUpper(s.title))
 		for _, c := range s.commands {
-			c.printMan(t, w)
+			c.printMan(w)
 		}
 	}
 	fmt.Fprint(w, ".SH INPUT\n")
@@ -45,8 +46,8 @@ func (t *tool) printMan(w io.Writer) {
 	}
 }
 
-func (c *command) printMan(t *tool, w io.Writer) {
-	flags, _ := t.prepare(c)
+func (c *command) printMan(w io.Writer) {
+	flags := c.flags()
 	fmt.Fprintf(w, ".SS %s\n", roffLine(strings.TrimSpace(c.usage(flags))))
 	roff(w, strings.TrimSpace(c.long))
 	flags.VisitAll(func(f *flag.Flag) {

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"context"
 	"flag"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logmap"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/outfile"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
 )
 
@@ -27,30 +31,31 @@ map changes nothing in DIR. The exit code is 0 even if the log is damaged: see
 		{"walctl map -o map.html /var/lib/app/log", "draw the log into a new file"},
 		{"walctl map -json /var/lib/app/log | jq .findings", "list what is wrong"},
 	},
-	keys:   keysForStreams,
-	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{}, picture.Set{}, picture.Stream{}},
+	keys: keysForStreams,
+	prints: []any{picture.Log{}, picture.Segment{}, picture.Group{}, picture.Finding{}, picture.Hold{}, picture.Bar{},
+		picture.Set{}, picture.Stream{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		out := flags.String("o", "", "write the page to a new `FILE`")
-		return func(args []string) (int, error) { return exitSound, t.drawMap(args[0], *out) }
+		path := flags.String("o", "", "write the page to a new `FILE`")
+		return func(args []string) (int, error) { return exitSound, runMap(t.ctx, t.out, t.log(args[0]), *path) }
 	},
 }
 
-func (t *tool) drawMap(dir, out string) error {
-	log, err := t.mapOf(dir)
+func runMap(ctx context.Context, out printer, log content.Log, path string) error {
+	drawn, err := logmap.Read(ctx, log, out.progress)
 	if err != nil {
 		return err
 	}
-	if out == "" && !t.json {
-		return picture.Write(t.stdout, log)
+	if path == "" && !out.json {
+		return picture.Write(out.stdout, drawn)
 	}
-	if out != "" {
-		file, err := t.createOut(out)
+	if path != "" {
+		file, err := outfile.Create(log.FS, path)
 		if err != nil {
 			return err
 		}
-		if err := file.finish(picture.Write(file, log)); err != nil {
+		if err := file.Finish(picture.Write(file, drawn)); err != nil {
 			return err
 		}
 	}
-	return t.put(log)
+	return out.put(drawn)
 }

@@ -112,7 +112,7 @@ func TestCommandsAndFlagsOfTheManualExist(t *testing.T) {
 	for _, m := range mentions {
 		c, err := find(m.Words[0])
 		require.NoError(t, err, m)
-		flags, _ := new(tool).prepare(c)
+		flags := c.flags()
 		for _, name := range m.Flags() {
 			require.NotNil(t, flags.Lookup(name), "%v: -%s", m, name)
 		}

@@ -1,12 +1,17 @@
 package main
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/outfile"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
 	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
-	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/transfer"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 )
 
 var recoverCommand = command{
@@ -38,7 +43,11 @@ cuts off.`,
 		{"walctl recover -json /var/lib/db/wal - | jq -r 'select(.data) | .data | @base64d'", "prints the records as text"},
 	},
 	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedGap{}, savedSnapshot{}, savedEnd{}},
-	setup:  func(t *tool, _ *flag.FlagSet) action { return (&saving{tool: t}).save },
+	setup: func(t *tool, _ *flag.FlagSet) action {
+		return func(args []string) (int, error) {
+			return runSave(t.ctx, t.out, transfer.Recover, t.log(args[0]), args[1])
+		}
+	},
 }
 
 var exportCommand = command{
@@ -71,7 +80,11 @@ such a set with Groups.Checkpoint.`,
 		{"walctl export /var/lib/db/wal - | ssh backup 'walctl import - /srv/wal'", "copies the log to another machine"},
 	},
 	prints: []any{savedRecord{}, savedMeta{}, savedEncoded{}, savedSnapshot{}, savedEnd{}},
-	setup:  func(t *tool, _ *flag.FlagSet) action { return (&saving{tool: t, whole: true}).save },
+	setup: func(t *tool, _ *flag.FlagSet) action {
+		return func(args []string) (int, error) {
+			return runSave(t.ctx, t.out, transfer.Export, t.log(args[0]), args[1])
+		}
+	},
 }
 
 // These describe the JSON of package stream for the help.
@@ -112,60 +125,47 @@ type (
 	}
 )
 
-// save is the action of both commands.
-func (s *saving) save(args []string) (exit int, err error) {
-	dir, path := args[0], args[1]
-	var out io.Writer = s.stdout
-	var file *outFile
-	s.messages = s.stderr
-	if path != "-" {
-		if file, err = s.createOut(path); err != nil {
+// saveFunc is [transfer.Export] or [transfer.Recover].
+type saveFunc func(context.Context, content.Log, *stream.Writer, progress.Display) (transfer.Saved, error)
+
+// runSave writes the stream to the file at path, or to the standard output for "-".
+func runSave(ctx context.Context, out printer, save saveFunc, log content.Log, path string) (int, error) {
+	if path == "-" {
+		saved, err := save(ctx, log, stream.NewWriter(out.stdout, out.json), out.progress)
+		if err != nil {
 			return exitError, err
 		}
-		out, s.messages = file, s.stdout
+		return printSaved(ctx, out.stderr, log, saved), nil
 	}
-	s.stream = stream.NewWriter(out, s.json)
-	fsys, end := s.watch("read", dir)
-	s.cfg = recovery.Config{FS: fsys, Dir: dir, Live: true}
-	if err = s.run(); err == nil {
-		err = s.ctx.Err() // what it could not read after that is not lost
-	}
-	if err == nil {
-		err = s.stream.End(s.next)
-	}
-	end()
-	if file != nil {
-		err = file.finish(err)
-	}
+	file, err := outfile.Create(log.FS, path)
 	if err != nil {
 		return exitError, err
 	}
-	return s.summary(), nil
+	saved, err := save(ctx, log, stream.NewWriter(file, out.json), out.progress)
+	if err := file.Finish(err); err != nil {
+		return exitError, err
+	}
+	return printSaved(ctx, out.stdout, log, saved), nil
 }
 
-// gapText says what is missing in a gap.
-func gapText(p recovery.Piece) string {
-	switch {
-	case p.LSN == 0:
-		return "missing: all records, if there were any"
-	case p.Last == recovery.Unknown:
-		return fmt.Sprintf("missing: the records from LSN %d on, if there were any", p.LSN)
-	case p.Last < p.LSN:
-		return fmt.Sprintf("damaged before LSN %d, but no LSN is missing", p.LSN)
-	case p.Last == p.LSN:
-		return fmt.Sprintf("missing: record %d", p.LSN)
+// printSaved prints what was written and what is missing.
+func printSaved(ctx context.Context, w io.Writer, log content.Log, s transfer.Saved) (exit int) {
+	if s.Records == 0 {
+		fmt.Fprintf(w, "%s\n", words.Span(s.Next, s.Next-1))
+	} else {
+		fmt.Fprintf(w, "%s, %s, from LSN %d to %d\n", words.Count(s.Records, "record"), words.Count(s.Bytes, "byte"), s.First, s.Next-1)
 	}
-	return fmt.Sprintf("missing: records %d to %d", p.LSN, p.Last)
-}
-
-// sizeOf returns how many bytes the segments in dir have; 0: not known.
-func (t *tool) sizeOf(dir string) (size int64) {
-	s, err := t.look(dir)
-	if err != nil {
-		return 0
+	for _, g := range s.Gaps {
+		fmt.Fprint(w, damageOf(g))
+		exit = exitCorrupt
 	}
-	for _, p := range s.segments {
-		size += p.size
+	if s.IsSet && log.HasGroupSnapshots(ctx) {
+		fmt.Fprintf(w, "The snapshot files of the raft groups are not saved. "+
+			"After import, copy snapshot-* from %s to the new set.\n", log.Path)
 	}
-	return size
+	if s.SnapshotErr != nil {
+		fmt.Fprintf(w, "missing: %s\n", words.Plain(s.SnapshotErr))
+		exit = exitCorrupt
+	}
+	return exit
 }

@@ -167,18 +167,6 @@ func TestDamageThatCostsNoRecordIsNotCalledALoss(t *testing.T) {
 	})
 }
 
-func TestPathsAreQuotedForTheShell(t *testing.T) {
-	for path, want := range map[string]string{
-		"/var/lib/db-1/wal": "/var/lib/db-1/wal",
-		"":                  "''",
-		"a log":             "'a log'",
-		"it's $HOME":        `'it'\''s $HOME'`,
-		"größe":             "größe",
-	} {
-		require.Equal(t, want, quoted(path))
-	}
-}
-
 // Open would cut off the damaged record, so verify must name the repair before that.
 func TestRepairBringsBackTheEndOfAnAmbiguousLog(t *testing.T) {
 	fsys := crashed(t, "one", "two", "three")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -103,9 +104,9 @@ func TestCopyGivesTheSameBytesBack(t *testing.T) {
 		sound := must(crashedLog(t, 300, 100).Write(dir))
 		backUp(t, sound, copyOfLog)
 		ends := map[uint64]int{}
-		for _, p := range must((&tool{fsys: sound}).readFiles(copyOfLog)).segments {
-			ends[p.id] = int(p.end.Length)
-			cutFile(t, sound, p.Path, ends[p.id])
+		for _, p := range must(logdir.Dir{FS: sound, Path: copyOfLog}.Survey()).Segments {
+			ends[p.ID] = int(p.End.Length)
+			cutFile(t, sound, p.Path, ends[p.ID])
 		}
 		for seed := range uint64(scale.Pick(t, 20, 40, 2000, 20000)) {
 			fsys, random := sound.Clone(), rand.NewChaCha8([32]byte{byte(seed), byte(seed >> 8)})

@@ -1,20 +1,18 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
-	"slices"
 	"time"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/archiving"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/human"
-	"github.com/tidemark/tidemark/internal/machinefmt"
-	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
-	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/archive"
 )
 
@@ -55,24 +53,27 @@ A raft node must not be restored. It has to join its group again as a new node.`
 	prints: []any{restoredLine{}},
 	keys:   "decrypt the snapshot, and check the log, with the keys in `FILE`",
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		r := &restoring{tool: t}
-		flags.Func("time", "the newest point that is not later than `TIME`; without a zone, in UTC; 15m means so long ago", func(text string) error {
+		o := archiving.RestoreOptions{Progress: t.out.progress, Warn: t.out.warn}
+		const timeUsage = "the newest point that is not later than `TIME`; without a zone, in UTC; 15m means so long ago"
+		flags.Func("time", timeUsage, func(text string) error {
 			ago, err := human.Duration(text)
-			if r.opts.Time = time.Now().Add(-ago); err != nil || ago < 0 {
-				r.opts.Time, err = human.Time(text)
+			o.Archive.Time = time.Now().Add(-ago)
+			if err != nil || ago < 0 {
+				o.Archive.Time, err = human.Time(text)
 			}
 			if err != nil {
 				return fmt.Errorf("%w. A duration such as 15m means so long ago", err)
 			}
 			return nil
 		})
-		flags.Uint64Var(&r.opts.Piece, "piece", 0, "the point with the number `N`")
-		flags.Uint64Var((*uint64)(&r.opts.LSN), "lsn", 0, "end the log with this `LSN`")
-		flags.Uint64Var((*uint64)(&r.opts.First), "first", 0, "begin the log with this `LSN` at the latest, even if it had been dropped")
-		flags.StringVar(&r.snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
-		flags.BoolVar(&r.logOnly, "log-only", false, "leave out the program's snapshot")
-		flags.BoolVar(&r.opts.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
-		flags.BoolVar(&r.rehearse, "rehearse", false, "remove the log again")
+		flags.Uint64Var(&o.Archive.Piece, "piece", 0, "the point with the number `N`")
+		flags.Uint64Var((*uint64)(&o.Archive.LSN), "lsn", 0, "end the log with this `LSN`")
+		flags.Uint64Var((*uint64)(&o.Archive.First), "first",
+			0, "begin the log with this `LSN` at the latest, even if it had been dropped")
+		flags.StringVar(&o.Snapshot, "snapshot", "", "write the program's snapshot to the new `FILE`")
+		flags.BoolVar(&o.LogOnly, "log-only", false, "leave out the program's snapshot")
+		flags.BoolVar(&o.Archive.AcceptLoss, "accept-loss", false, "go on although keys or live records are missing")
+		flags.BoolVar(&o.Rehearse, "rehearse", false, "remove the log again")
 		return func(args []string) (_ int, err error) {
 			flags.Visit(func(f *flag.Flag) {
 				if f.Value.String() == "0" && f.Name != "snapshot" && f.Name != "keys" { // it would mean the newest point
@@ -82,9 +83,36 @@ A raft node must not be restored. It has to join its group again as a new node.`
 			if err != nil {
 				return exitError, err
 			}
-			return exitSound, r.run(args[0], args[1:])
+			dir := ""
+			o.InTemp = len(args) == 1
+			if !o.InTemp {
+				dir = args[1]
+			}
+			return exitSound, runRestore(t.ctx, t.out, args[0], t.log(dir), o)
 		}
 	},
+}
+
+func runRestore(ctx context.Context, out printer, where string, log content.Log, o archiving.RestoreOptions) error {
+	switch {
+	case o.Snapshot != "" && (o.Rehearse || o.LogOnly):
+		return errors.New("restore: -snapshot excludes -rehearse and -log-only")
+	case o.Snapshot == "-":
+		return errors.New("restore: -snapshot must be a path on this machine")
+	case o.Archive.Piece != 0 && !o.Archive.Time.IsZero():
+		return errors.New("restore: -time and -piece exclude each other")
+	case !o.Rehearse && o.InTemp:
+		return errors.New("restore: want a DIR, or -rehearse")
+	}
+	p, took, err := archiving.Restore(ctx, where, log, o)
+	if err != nil {
+		return err
+	}
+	line := restoredLine{pointLine: pointLine(p), Took: took.Seconds()}
+	if !o.Rehearse {
+		line.Dir = log.Path
+	}
+	return out.put(line)
 }
 
 // pointLine describes a point of an archive.
@@ -101,7 +129,7 @@ type pointLine struct {
 func (l pointLine) String() string {
 	// The time is rounded up, so that -time finds this point by it.
 	at := l.Time.Add(time.Millisecond - 1).UTC().Format("2006-01-02T15:04:05.000Z")
-	s := fmt.Sprintf("piece %d of %s: %s", l.Piece, at, span(l.First, l.Last))
+	s := fmt.Sprintf("piece %d of %s: %s", l.Piece, at, words.Span(l.First, l.Last))
 	if l.Machine {
 		s += ", a state machine"
 	} else if l.Snapshot != 0 {
@@ -125,141 +153,6 @@ func (l restoredLine) String() string {
 	return fmt.Sprintf("%s, in %.1f s: timeline %d, %s\n", what, l.Took, l.Timeline, l.pointLine)
 }
 
-// restoring is one run of restore.
-type restoring struct {
-	*tool
-	opts     archive.RestoreOptions
-	snapshot string
-	logOnly  bool
-	rehearse bool
-
-	onlyMachine bool // the other points of the archive need a flag for their snapshot
-}
-
-func (r *restoring) run(where string, dirs []string) error {
-	switch {
-	case r.snapshot != "" && (r.rehearse || r.logOnly):
-		return errors.New("restore: -snapshot excludes -rehearse and -log-only")
-	case r.snapshot == "-":
-		return errors.New("restore: -snapshot must be a path on this machine")
-	case r.opts.Piece != 0 && !r.opts.Time.IsZero():
-		return errors.New("restore: -time and -piece exclude each other")
-	case !r.rehearse && len(dirs) == 0:
-		return errors.New("restore: want a DIR, or -rehearse")
-	}
-	store, end, err := r.openStore(where)
-	if err != nil {
-		return err
-	}
-	defer end()
-	if warning := human.FutureWarning(r.opts.Time); warning != "" {
-		fmt.Fprintf(r.stderr, "walctl: restore: warning: %s\n", warning)
-	}
-	if !r.rehearse && r.snapshot == "" && !r.logOnly {
-		if err := r.needsNoSnapshot(store, where); err != nil {
-			return err
-		}
-	}
-	if len(dirs) == 0 {
-		dir, err := os.MkdirTemp("", "walctl-rehearsal-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir)
-		dirs = []string{dir}
-	}
-	began := time.Now()
-	p, err := r.restore(store, dirs[0])
-	if err != nil {
-		return fmt.Errorf("restore from %s: %w", where, err)
-	}
-	line := restoredLine{pointLine: pointLine(p), Took: time.Since(began).Seconds()}
-	if !r.rehearse {
-		line.Dir = dirs[0]
-		r.advise(dirs[0], p)
-	}
-	return r.put(line)
-}
-
-func (r *restoring) restore(store archive.Store, dir string) (p archive.Point, err error) {
-	shown := r.progress("restore", 0)
-	defer shown.end()
-	r.opts.FS, r.opts.Progress = r.fsys, shown.of
-	if r.keys != "" || !r.rehearse {
-		r.opts.Codec = (*wal.Codec)(r.codec)
-	}
-	if !r.logOnly {
-		r.opts.Verify = r.needsNoFiles
-	}
-	if r.onlyMachine {
-		r.opts.Verify = r.needsOnlyLog
-	}
-	if r.rehearse {
-		return archive.Rehearse(r.ctx, store, dir, &r.opts)
-	}
-	if r.snapshot == "" {
-		return archive.Restore(r.ctx, store, dir, &r.opts)
-	}
-	if r.has("", r.snapshot) {
-		return p, &fs.PathError{Op: "create", Path: r.snapshot, Err: fs.ErrExist}
-	}
-	wrote := false
-	r.opts.Snapshot = func(_ wal.LSN, in io.Reader) error {
-		out, err := r.createOut(r.snapshot)
-		if err != nil {
-			return err
-		}
-		_, err = io.Copy(out, in)
-		err = out.finish(err)
-		wrote = err == nil
-		return err
-	}
-	p, err = archive.Restore(r.ctx, store, dir, &r.opts)
-	if err != nil && wrote {
-		_ = r.fsys.Remove(r.snapshot) // or the next try refuses to replace it
-	}
-	return p, err
-}
-
-// advise says what the program may lack in the restored log.
-func (r *restoring) advise(dir string, p archive.Point) {
-	r.warnOfRaft(dir)
-	if r.snapshot != "" && p.Machine {
-		fmt.Fprintf(r.stderr, "walctl: restore: the state machine has its snapshot in the log, so there is no %s\n", r.snapshot)
-	} else if r.snapshot != "" && p.Snapshot == 0 {
-		fmt.Fprintf(r.stderr, "walctl: restore: the point has no snapshot, so there is no %s; the log has all records from LSN 1\n", r.snapshot)
-	}
-}
-
-var errNeedsSnapshot = errors.New("the archive has snapshots of the program, which needs one beside its log: " +
-	"pass -snapshot FILE, or -log-only")
-
-// needsNoSnapshot returns an error if a point of the archive has a snapshot, or may have one. If a machine has
-// adopted the log, it leaves the decision to needsOnlyLog.
-func (r *restoring) needsNoSnapshot(store archive.Store, where string) error {
-	spans, err := archive.History(r.ctx, store)
-	if err != nil && !errors.Is(err, wal.ErrCorrupt) { // after damage, spans has the points that are left
-		return fmt.Errorf("restore from %s: %w", where, err)
-	}
-	r.onlyMachine = slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Snapshot != 0 })
-	if r.onlyMachine && !slices.ContainsFunc(spans, func(s archive.Span) bool { return s.To.Machine }) {
-		return fmt.Errorf("restore: %w", errNeedsSnapshot)
-	}
-	return nil
-}
-
-// needsOnlyLog returns an error unless dir has a machine with its snapshots in the log.
-func (r *restoring) needsOnlyLog(dir string) error {
-	plan, err := recovery.Examine(recovery.Config{FS: r.fsys, Dir: dir, Live: true})
-	if err != nil {
-		return err
-	}
-	if _, ok := machinefmt.Needs(visibleMeta(plan)); !ok {
-		return errNeedsSnapshot
-	}
-	return nil
-}
-
 var historyCommand = command{
 	name: "history", args: "STORE", min: 1, max: 1,
 	short: "list the points that an archive can restore",
@@ -279,7 +172,7 @@ If one of the newest 100,000 pieces is missing, it says so, and exits with 2.
 	examples: []example{{"walctl history s3://backups/db", "shows how far back, and how recent, the archive is"}},
 	prints:   []any{spanLine{}},
 	setup: func(t *tool, flags *flag.FlagSet) action {
-		return func(args []string) (int, error) { return exitSound, t.history(args[0]) }
+		return func(args []string) (int, error) { return exitSound, runHistory(t.ctx, t.out, t.fsys, args[0]) }
 	},
 }
 
@@ -298,20 +191,20 @@ func (l spanLine) String() string {
 	return fmt.Sprintf("timeline %d %s\n  from %s\n  to   %s\n", l.To.Timeline, why, l.From, l.To)
 }
 
-func (t *tool) history(where string) error {
-	store, end, err := t.openStore(where)
+func runHistory(ctx context.Context, out printer, fsys vfs.FS, where string) error {
+	store, end, err := archiving.OpenStore(fsys, where)
 	if err != nil {
 		return err
 	}
 	defer end()
-	spans, err := archive.History(t.ctx, store)
+	spans, err := archive.History(ctx, store)
 	if err != nil {
 		err = fmt.Errorf("history: %s: %w", where, err)
 	} else if len(spans) == 0 {
-		t.say("nothing has been archived yet")
+		out.say("nothing has been archived yet")
 	}
 	for _, s := range spans {
-		err = errors.Join(err, t.put(spanLine{Cause: s.Cause, From: pointLine(s.From), To: pointLine(s.To)}))
+		err = errors.Join(err, out.put(spanLine{Cause: s.Cause, From: pointLine(s.From), To: pointLine(s.To)}))
 	}
 	return err
 }

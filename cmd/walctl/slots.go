@@ -3,38 +3,18 @@ package main
 import (
 	"errors"
 	"fmt"
-	"io"
-	"path/filepath"
 	"strings"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/segment"
 )
 
 // This file prints FRONT.
 
-// isFront reports whether the file is a FRONT, under whatever name.
-func (t *tool) isFront(path string) (bool, error) {
-	file, err := t.fsys.Open(path, vfs.ReadOnly)
-	if err != nil {
-		return false, err
-	}
-	defer file.Close()
-	for _, off := range []int64{0, segment.FrontSize / 2} {
-		var b [8]byte
-		if _, err := file.ReadAt(b[:], off); err != nil && err != io.EOF {
-			return false, err
-		}
-		if segment.IsFront(b[:]) {
-			return true, nil
-		}
-	}
-	return filepath.Base(path) == segment.FrontName, nil
-}
-
-// slots prints both slots of the FRONT at path.
-func (d *dumper) slots(path string) (int, error) {
-	file, err := d.fsys.Open(path, vfs.ReadOnly)
+// printSlots prints both slots of the FRONT at path.
+func printSlots(out printer, fsys vfs.FS, path string) (int, error) {
+	file, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {
 		return exitError, err
 	}
@@ -44,19 +24,19 @@ func (d *dumper) slots(path string) (int, error) {
 		return exitError, err
 	}
 	now, whole, err := segment.ReadFront(file, path)
-	if !d.json {
+	if !out.json {
 		switch {
 		case err != nil:
-			d.say("%s: neither slot is valid", path)
+			out.say("%s: neither slot is valid", path)
 		case whole:
-			d.say("%s: both slots are valid", path)
+			out.say("%s: both slots are valid", path)
 		default:
-			d.say("%s: one slot is damaged, and the other one counts", path)
+			out.say("%s: one slot is damaged, and the other one counts", path)
 		}
 	}
 	used, _ := now.Slot()
 	for _, s := range slots {
-		if err := d.put(slotOf(s, err == nil && s.Off == used)); err != nil {
+		if err := out.put(slotOf(s, err == nil && s.Off == used)); err != nil {
 			return exitError, err
 		}
 	}
@@ -105,11 +85,14 @@ func slotOf(s segment.FrontSlot, counts bool) slotLine {
 		l.Log = s.Log.String()
 	}
 	if s.Err != nil {
-		l.Error = reason(s.Err)
+		l.Error = words.Reason(s.Err)
 	}
 	if end := s.End; end.ID != 0 {
-		l.End, l.EndSalt, l.EndAt = end.ID, fmt.Sprintf("%016x", end.Salt), end.Length
-		l.EndChain, l.EndLast = fmt.Sprintf("%016x", end.Chain), end.Last
+		l.End = end.ID
+		l.EndSalt = fmt.Sprintf("%016x", end.Salt)
+		l.EndAt = end.Length
+		l.EndChain = fmt.Sprintf("%016x", end.Chain)
+		l.EndLast = end.Last
 	}
 	return l
 }

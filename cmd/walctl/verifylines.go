@@ -4,6 +4,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/tidemark/tidemark/cmd/walctl/internal/picture"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/verify"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 )
@@ -11,11 +14,11 @@ import (
 // This file has the lines that verify prints.
 
 type verdictLine struct {
-	_       struct{} `doc:"the verdict, first"`
-	Verdict string   `json:"verdict" doc:"sound, degraded, torn, ambiguous, corrupt or unknown"`
-	Why     string   `json:"why" doc:"the verdict in a sentence"`
-	Dir     string   `json:"dir" doc:"directory of the log"`
-	Log     string   `json:"log,omitempty" doc:"id of the log"`
+	_       struct{}       `doc:"the verdict, first"`
+	Verdict verify.Verdict `json:"verdict" doc:"sound, degraded, torn, ambiguous, corrupt or unknown"`
+	Why     string         `json:"why" doc:"the verdict in a sentence"`
+	Dir     string         `json:"dir" doc:"directory of the log"`
+	Log     string         `json:"log,omitempty" doc:"id of the log"`
 
 	*keptRecords // nil: the log is corrupt, or a file cannot be read
 }
@@ -25,6 +28,20 @@ type keptRecords struct {
 	First    segment.LSN `json:"first" doc:"first LSN, or the next one if there is no record"`
 	Last     segment.LSN `json:"last" doc:"last LSN that Open would keep; first less one if there is no record"`
 	Durable  segment.LSN `json:"durable" doc:"last LSN that the files prove durable"`
+}
+
+func newVerdictLine(dir string, v *verify.Result) verdictLine {
+	line := verdictLine{Dir: dir}
+	line.Verdict, line.Why = v.Verdict()
+	if v.Plan == nil {
+		return line
+	}
+	r := v.Plan.Report
+	line.Log = r.Log
+	if line.Verdict != verify.Corrupt {
+		line.keptRecords = &keptRecords{r.Segments, r.First, r.Last, r.Durable}
+	}
+	return line
 }
 
 func (l verdictLine) String() string {
@@ -54,14 +71,16 @@ type damageLine struct {
 }
 
 func damageOf(p recovery.Piece) damageLine {
-	d := damageLine{Damage: plain(p.Why), Path: p.Path, Offset: p.Offset, First: p.LSN}
+	d := damageLine{Damage: words.Plain(p.Why), Path: p.Path, Offset: p.Offset, First: p.LSN}
 	if p.Last != recovery.Unknown {
 		d.Last = &p.Last
 	}
 	var at *segment.CorruptError
 	if errors.As(p.Why, &at) {
-		if d.Damage = at.Reason; at.Stored != at.Computed {
-			d.Stored, d.Computed = fmt.Sprintf("%016x", at.Stored), fmt.Sprintf("%016x", at.Computed)
+		d.Damage = at.Reason
+		if at.Stored != at.Computed {
+			d.Stored = fmt.Sprintf("%016x", at.Stored)
+			d.Computed = fmt.Sprintf("%016x", at.Computed)
 		}
 	}
 	return d
@@ -72,7 +91,7 @@ func (d damageLine) String() string {
 	if d.Last != nil {
 		last = *d.Last
 	}
-	s := gapText(recovery.Piece{LSN: d.First, Last: last}) + ": "
+	s := words.Gap(recovery.Piece{LSN: d.First, Last: last}) + ": "
 	if d.Path != "" {
 		s += fmt.Sprintf("%s at %d: ", d.Path, d.Offset)
 	}
@@ -104,3 +123,14 @@ type noteLine struct {
 }
 
 func (n noteLine) String() string { return n.Note + "\n" }
+
+type costLine struct {
+	_ struct{} `doc:"records of a stream that cannot be read"`
+	picture.Name
+	Lost [2]segment.LSN `json:"lost" doc:"LSNs of the first and the last one, in the stream"`
+	Why  string         `json:"cause" doc:"the error of the first one"`
+}
+
+func (l costLine) String() string {
+	return fmt.Sprintf("lost in stream %q: %s\n", l.Text, words.Range(l.Lost))
+}

@@ -22,7 +22,44 @@ type row struct{ pkg, imports string }
 // its own row further down, so there is no cycle.
 var diagram = []row{
 	{".", "wal"},
-	{"cmd/walctl", "wal/queue internal/queuefmt internal/machinefmt internal/owner cmd/walctl/internal/bucket cmd/walctl/internal/decompress cmd/walctl/internal/picture cmd/walctl/internal/probe cmd/walctl/internal/raftfile cmd/walctl/internal/stream wal wal/archive wal/journal wal/streams recovery segment internal/archivefile internal/codec internal/streamop internal/human internal/vfs"},
+	{"cmd/walctl", "cmd/walctl/internal/archiving cmd/walctl/internal/census cmd/walctl/internal/compare " +
+		"cmd/walctl/internal/content cmd/walctl/internal/decompress cmd/walctl/internal/edit cmd/walctl/internal/keyring " +
+		"cmd/walctl/internal/logdir cmd/walctl/internal/logmap cmd/walctl/internal/outfile cmd/walctl/internal/picture " +
+		"cmd/walctl/internal/probe cmd/walctl/internal/progress cmd/walctl/internal/repair cmd/walctl/internal/stream " +
+		"cmd/walctl/internal/transfer cmd/walctl/internal/verify cmd/walctl/internal/words internal/codec internal/human " +
+		"internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery segment wal wal/archive wal/journal " +
+		"wal/queue"},
+	{"cmd/walctl/internal/archiving", "cmd/walctl/internal/bucket cmd/walctl/internal/content cmd/walctl/internal/keyring " +
+		"cmd/walctl/internal/logdir cmd/walctl/internal/outfile cmd/walctl/internal/progress internal/human internal/machinefmt " +
+		"internal/vfs recovery segment wal wal/archive"},
+	{"cmd/walctl/internal/edit", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+		"internal/human internal/owner segment wal wal/queue"},
+	{"cmd/walctl/internal/compare", "cmd/walctl/internal/logdir segment"},
+	{"cmd/walctl/internal/logmap", "cmd/walctl/internal/census cmd/walctl/internal/content cmd/walctl/internal/logdir " +
+		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/verify cmd/walctl/internal/words recovery " +
+		"segment"},
+	{"cmd/walctl/internal/census", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+		"cmd/walctl/internal/picture cmd/walctl/internal/progress cmd/walctl/internal/raftfile cmd/walctl/internal/words " +
+		"internal/codec internal/vfs recovery segment wal/streams"},
+	{"cmd/walctl/internal/transfer", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+		"cmd/walctl/internal/progress cmd/walctl/internal/raftfile cmd/walctl/internal/repair cmd/walctl/internal/stream " +
+		"cmd/walctl/internal/words internal/codec internal/streamop internal/vfs recovery segment wal wal/streams"},
+	{"cmd/walctl/internal/repair", "cmd/walctl/internal/content cmd/walctl/internal/keyring cmd/walctl/internal/logdir " +
+		"cmd/walctl/internal/verify cmd/walctl/internal/words internal/machinefmt internal/owner internal/vfs recovery segment " +
+		"wal wal/streams"},
+	{"cmd/walctl/internal/verify", "cmd/walctl/internal/content cmd/walctl/internal/logdir cmd/walctl/internal/progress " +
+		"cmd/walctl/internal/raftfile cmd/walctl/internal/words internal/archivefile internal/codec internal/human " +
+		"internal/machinefmt recovery segment wal wal/streams"},
+	{"cmd/walctl/internal/content", "cmd/walctl/internal/keyring cmd/walctl/internal/logdir cmd/walctl/internal/raftfile " +
+		"cmd/walctl/internal/words internal/codec internal/machinefmt internal/queuefmt internal/streamop internal/vfs recovery " +
+		"segment wal wal/queue wal/streams"},
+	{"cmd/walctl/internal/keyring", "cmd/walctl/internal/decompress cmd/walctl/internal/logdir internal/codec recovery segment " +
+		"wal"},
+	{"cmd/walctl/internal/progress", "cmd/walctl/internal/logdir cmd/walctl/internal/words internal/vfs"},
+	{"cmd/walctl/internal/logdir", "internal/archivefile internal/vfs recovery segment wal"},
+	{"cmd/walctl/internal/outfile", "internal/vfs"},
+	{"cmd/walctl/internal/words", "recovery segment"},
+	{"cmd/walctl/internal/logtest", "internal/vfs internal/vfs/memfs segment wal"}, // for tests
 	{"cmd/walctl/internal/bucket", "cmd/walctl/internal/program wal/archive"},
 	{"cmd/walctl/internal/decompress", "cmd/walctl/internal/program internal/codec segment"},
 	{"cmd/walctl/internal/program", ""},

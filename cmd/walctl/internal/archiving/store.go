@@ -1,0 +1,47 @@
+// Package archiving drives package archive for an operator: it finds the store, uploads a log that another process
+// writes, and restores a log only together with the snapshots that it needs.
+package archiving
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/bucket"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal/archive"
+)
+
+// OpenStore returns the store at where. The caller calls end after its last use.
+func OpenStore(fsys vfs.FS, where string) (store archive.Store, end func(), err error) {
+	switch {
+	case where == "":
+		return nil, nil, errors.New("STORE is empty, want a directory or s3://BUCKET/PREFIX")
+	case !isURL(where) && logdir.Dir{FS: fsys, Path: where}.Has(segment.FrontName):
+		return nil, nil, fmt.Errorf("%s has a log, want a STORE with an archive", where)
+	case !isURL(where):
+		return archive.Dir(where), func() {}, nil
+	case strings.Contains(where, "@") && strings.HasPrefix(strings.ToLower(where), "s3:"): // no message may repeat a password
+		return nil, nil, errors.New("STORE has an @: put the credentials into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+			"and write any other @ as %40")
+	case !strings.HasPrefix(strings.ToLower(where), "s3://"):
+		return nil, nil, fmt.Errorf("STORE must be a directory or s3://BUCKET/PREFIX: %w", human.Local(where))
+	}
+	b := bucket.Open(where)
+	return b, b.Close, nil
+}
+
+// isURL reports whether text looks like a URL, also one with a mistake, or like a path on another host.
+func isURL(text string) bool { return human.Local(text) != nil }
+
+// isWithin reports whether path is dir, or below it.
+func isWithin(fsys vfs.FS, path, dir string) bool {
+	path, pathErr := fsys.Abs(path)
+	dir, dirErr := fsys.Abs(dir)
+	rel, err := filepath.Rel(dir, path)
+	return errors.Join(pathErr, dirErr, err) == nil && filepath.IsLocal(rel)
+}

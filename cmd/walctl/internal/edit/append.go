@@ -1,0 +1,100 @@
+package edit
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/internal/human"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// NoAppend refuses the logs whose records are no lines. The caller of [Append] checks it before it opens the input.
+var NoAppend = content.Refusal{
+	Command: "append",
+	Set:     "a line is no op, and the set would no longer open",
+	Machine: "let its program make the change, with Machine.Do",
+	Queue:   "let its program add the items, with Queue.Put",
+}
+
+// AppendOptions are the options of [Append].
+type AppendOptions struct {
+	Name        string // of the input, for errors
+	Batch       int    // lines in a batch; at least 1
+	SegmentSize int64  // in bytes
+}
+
+// Appended is the result of [Append].
+type Appended struct {
+	_       struct{}    `doc:"what was appended"`
+	Bytes   int64       `json:"bytes" doc:"bytes of their data"`
+	First   segment.LSN `json:"first" doc:"first LSN, or the next one if there was no line"`
+	Last    segment.LSN `json:"last" doc:"last LSN; first less one if there was no line"`
+	Seconds float64     `json:"seconds" doc:"how long it took until all were durable"`
+}
+
+// Append appends each line of in as a record, and creates the log if there is none. The result has the durable
+// records, also after an error. It is nil if the log could not be opened.
+func Append(log content.Log, in *human.Lines, o AppendOptions) (*Appended, error) {
+	strict, err := log.Keys.StrictCodec()
+	if err != nil {
+		return nil, err
+	}
+	l, err := wal.Open(log.Path, &wal.Options{FS: log.FS, SegmentSize: o.SegmentSize, Codec: strict})
+	if err != nil {
+		return nil, log.Explain(err)
+	}
+	first := l.LastLSN() + 1
+	start := time.Now()
+	a := appender{log: l, opts: o}
+	appendErr := a.appendLines(in)
+	syncErr := l.Sync()
+	result := &Appended{Bytes: a.bytes, First: first, Last: l.DurableLSN(), Seconds: time.Since(start).Seconds()}
+	closeErr := l.Close()
+	return result, cmp.Or(appendErr, syncErr, closeErr)
+}
+
+type appender struct {
+	log  *wal.Log
+	opts AppendOptions
+
+	lines int // read so far
+	bytes int64
+}
+
+// appendLines appends every line of in. It does not wait until they are durable.
+func (a *appender) appendLines(in *human.Lines) error {
+	var b wal.Batch
+	line, err := in.Next()
+	for ; err == nil; line, err = in.Next() {
+		a.lines++
+		a.bytes += int64(len(line))
+		b.Add(line)
+		if b.Len() == a.opts.Batch {
+			if err := a.appendBatch(&b); err != nil {
+				return err
+			}
+		}
+	}
+	if errors.Is(err, human.ErrTooLong) {
+		return fmt.Errorf("append: %s, line %d: longer than %d bytes", a.opts.Name, a.lines+1, wal.DefaultMaxRecordSize)
+	} else if err != io.EOF {
+		return fmt.Errorf("append: %s, line %d: %w", a.opts.Name, a.lines+1, human.Advise(err, "-raw"))
+	}
+	if b.Len() > 0 {
+		return a.appendBatch(&b)
+	}
+	return nil
+}
+
+func (a *appender) appendBatch(b *wal.Batch) error {
+	if _, err := a.log.AppendBatchAsync(b); err != nil {
+		return fmt.Errorf("append: %s, line %d: %w", a.opts.Name, a.lines, err)
+	}
+	b.Reset()
+	return nil
+}

@@ -1,0 +1,77 @@
+// Package logdir reads the directory of a log: its files, its records, and the gaps between them. The log may
+// be damaged, and a writer may be at work. Nothing here takes a lock or changes a file.
+//
+// Package recovery says which segments are live, and whether an end is torn or damaged. This package only
+// asks it, and asks again if the writer may have been in the way.
+package logdir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/internal/vfs"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// Dir is a directory that may have a log.
+type Dir struct {
+	FS   vfs.FS
+	Path string
+}
+
+// Config returns the configuration with which package recovery reads d beside a writer.
+func (d Dir) Config() recovery.Config { return recovery.Config{FS: d.FS, Dir: d.Path, Live: true} }
+
+// Has reports whether d has a file with that name.
+func (d Dir) Has(name string) bool {
+	file, err := d.FS.Open(filepath.Join(d.Path, name), vfs.ReadOnly)
+	if err == nil {
+		_ = file.Close() // nothing was read
+	}
+	return err == nil
+}
+
+// NoLog returns the error for a directory without a log. It says what is there instead.
+func (d Dir) NoLog() error {
+	switch {
+	case d.Has(archivefile.Restoring):
+		return fmt.Errorf("a restore to %s runs, or has not finished: wait for it, or run it again", d.Path)
+	case d.Has(archivefile.Head) && d.Has(archivefile.Lock):
+		return fmt.Errorf("%s has an archive, not a log: \"walctl restore\" makes a log of it", d.Path)
+	}
+	return fmt.Errorf("no log in %s: the directory has no %s and no segments", d.Path, segment.FrontName)
+}
+
+// Explain returns err, with which the log could not be opened, and says what to do. err may be nil.
+func (d Dir) Explain(err error) error {
+	if errors.Is(err, wal.ErrLocked) {
+		return fmt.Errorf("a program has the log in %s open: end it first", d.Path)
+	}
+	isCorrupt := errors.Is(err, segment.ErrCorrupt)
+	if isCorrupt || errors.Is(err, fs.ErrNotExist) {
+		if _, lookErr := d.Survey(); lookErr != nil {
+			return lookErr
+		}
+	}
+	if isCorrupt {
+		return fmt.Errorf("%w; \"walctl verify\" says more", err)
+	}
+	return err
+}
+
+// Size returns how many bytes the segments have; 0: not known.
+func (d Dir) Size() (size int64) {
+	s, err := d.Survey()
+	if err != nil {
+		return 0
+	}
+	for _, h := range s.Segments {
+		size += h.Size
+	}
+	return size
+}

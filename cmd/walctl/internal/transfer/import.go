@@ -1,0 +1,163 @@
+package transfer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/stream"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+)
+
+// NoEnd in [ImportOptions.To] leaves out no record.
+const NoEnd = math.MaxUint64
+
+// ImportOptions are the flags of "walctl import".
+type ImportOptions struct {
+	From, To    segment.LSN // the records to keep
+	KeepToGap   bool        // the log ends before the first gap
+	Renumber    bool        // the records after a gap get lower LSNs
+	Partial     bool        // the input may be cut off
+	RecordsOnly bool        // write no snapshot, and do not check that the log's program can start
+	Snapshot    string      // take the snapshot of an etcdraft node from this file, not from the input
+	SegmentSize int64       // in bytes
+
+	// Open opens the input, and Snapshot. size is 0 if it is not known.
+	Open     func(path string) (in io.ReadCloser, size int64, err error)
+	Progress progress.Display
+}
+
+// Imported is the result of [Import].
+type Imported struct {
+	_       struct{}    `doc:"the new log"`
+	Dir     string      `json:"dir" doc:"its directory"`
+	First   segment.LSN `json:"first" doc:"LSN of the first record"`
+	Last    segment.LSN `json:"last" doc:"LSN of the last record; first less one if there is none"`
+	LeftOut int         `json:"left_out" doc:"records of IN that the log does not have"`
+	OldMeta bool        `json:"old_meta,omitempty" doc:"true: a newer meta may have been lost before the end of the log"`
+	Reuses  segment.LSN `json:"reuses,omitempty" doc:"the log ends early: the saved log or -to has LSNs up to this one, which new records get again"`
+	Lacks   segment.LSN `json:"lacks,omitempty" doc:"the log begins after -from: IN has no record from this LSN to the one before first"`
+	Cut     bool        `json:"cut,omitempty" doc:"true: IN was cut off, and -partial has accepted it"`
+	Empty   int         `json:"empty,omitempty" doc:"in a set of streams or a queue: empty records that stand for missing ones"`
+
+	IsMachine bool `json:"-"`
+	IsQueue   bool `json:"-"`
+}
+
+// Import makes a new log in dir from the stream at path. dir must be missing or empty. The log is durable when
+// Import returns nil. If it cannot complete the log, it leaves none.
+func Import(ctx context.Context, path string, dir logdir.Dir, o ImportOptions) (Imported, error) {
+	if err := o.check(); err != nil {
+		return Imported{}, err
+	}
+	in, size, err := o.Open(path)
+	if err != nil {
+		return Imported{}, err
+	}
+	defer in.Close()
+	bar := o.Progress.Start("import", size)
+	defer bar.End()
+	r, err := stream.NewReader(&counter{Reader: in, bar: bar})
+	if err != nil {
+		return Imported{}, fmt.Errorf("%s: %w", path, err)
+	}
+	stage, err := openStaging(ctx, dir.FS, dir.Path)
+	if err != nil {
+		return Imported{}, err
+	}
+	i := &importer{ctx: ctx, opts: o, out: builder{stage: stage, segmentSize: o.SegmentSize}}
+	err = i.makeLog(r, stage)
+	err = stage.finish(err)
+	if err != nil {
+		return Imported{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return i.result(dir.Path, r.Next()), nil
+}
+
+func (o ImportOptions) check() error {
+	switch {
+	case o.KeepToGap && o.Renumber:
+		return errors.New("import: -keep-to-gap and -renumber exclude each other")
+	case o.RecordsOnly && o.Snapshot != "":
+		return errors.New("import: -snapshot and -records-only exclude each other")
+	case o.From > wal.MaxFirstLSN:
+		return fmt.Errorf("import: -from is %d, want at most %d", o.From, segment.LSN(wal.MaxFirstLSN))
+	case max(o.From, 1)-1 > o.To:
+		return fmt.Errorf("import: -to %d is before -from %d", o.To, o.From)
+	}
+	return nil
+}
+
+// makeLog makes the log in stage, and checks that its program can start with it.
+func (i *importer) makeLog(r *stream.Reader, stage *staging) error {
+	if err := stage.fsys.Mkdir(stage.temp); err != nil {
+		return err
+	}
+	snapshot := &importedSnapshot{stage: stage, open: i.opts.Open}
+	defer snapshot.close()
+	if i.opts.Snapshot == "" && !i.opts.RecordsOnly {
+		r.Snapshot = snapshot
+	}
+	err := i.fill(r)
+	err = i.out.finish(err)
+	if err != nil || i.opts.RecordsOnly {
+		return err
+	}
+	log := i.out.log
+	if err := content.CheckMachine(log.Meta(), log.FirstLSN(), log.LastLSN()); i.isMachine && err != nil {
+		return fmt.Errorf("in the new log, %w. %s. %s", err, content.RestoreAdvice, recordsOnlyAdvice)
+	}
+	if err := content.CheckLedger(log.Meta(), log.LastLSN()); i.isQueue && err != nil {
+		return fmt.Errorf("the new queue would not open: %w. %s", err, recordsOnlyAdvice)
+	}
+	return snapshot.complete(log, i.opts.Snapshot)
+}
+
+const recordsOnlyAdvice = "To make a log that only tools can read, pass -records-only"
+
+// result describes the new log. next is the LSN after the input.
+func (i *importer) result(dir string, next segment.LSN) Imported {
+	log := i.out.log
+	result := Imported{
+		Dir:       dir,
+		First:     log.FirstLSN(),
+		Last:      log.LastLSN(),
+		LeftOut:   i.read - i.out.written,
+		OldMeta:   i.oldMeta && log.Meta() != nil,
+		Cut:       i.cut,
+		Empty:     i.empty,
+		IsMachine: i.isMachine,
+		IsQueue:   i.isQueue,
+	}
+	if i.opts.From < result.First {
+		result.Lacks = i.opts.From
+	}
+	wanted := i.opts.To
+	if wanted == NoEnd {
+		wanted = max(next, 1) - 1
+	}
+	if wanted > result.Last {
+		result.Reuses = wanted
+	}
+	return result
+}
+
+// counter shows the progress of a reader.
+type counter struct {
+	io.Reader
+	bar  *progress.Bar
+	read int64
+}
+
+func (c *counter) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.read += int64(n)
+	c.bar.At(c.read)
+	return n, err
+}

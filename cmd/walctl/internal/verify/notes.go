@@ -1,0 +1,161 @@
+package verify
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/raftfile"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/archivefile"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// Notes are sentences for the operator.
+type Notes []string
+
+func (n *Notes) addf(format string, args ...any) { *n = append(*n, fmt.Sprintf(format, args...)) }
+
+// Remarks returns what is worth knowing besides the verdict. After an error it returns the notes so far.
+func (v *Result) Remarks() (n Notes, err error) {
+	if v.halfCopy {
+		n.addf("A segment ends in zeros where it had synced records. " +
+			"A copy that was made file by file, while a program wrote to the log, looks like that: " +
+			"make it again with \"walctl backup\". If this is no copy, the disk has lost writes.")
+	}
+	if keys := v.log.Keys; keys.HasKeys() && v.Set == nil && v.unchecked == nil {
+		n.addf("verify has not used the keys. To check them: walctl keys -keys %s %s",
+			words.Quoted(keys.Path()), words.Quoted(v.cfg.Dir))
+	}
+	if v.unchecked != nil {
+		n = append(n, content.UncheckedNote(v.unchecked))
+	}
+	err = v.noteOthers(&n)
+	return n, err
+}
+
+// noteOthers mentions the files that are not part of the log.
+func (v *Result) noteOthers(n *Notes) error {
+	names, err := v.log.FS.List(v.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	var old []string
+	for _, name := range names {
+		if filepath.Ext(name) == segment.QuarantinedExt {
+			old = append(old, name)
+		}
+	}
+	if len(old) > 0 {
+		n.addf("A point-in-time recovery gave up these files, and the log does not read them: %s", strings.Join(old, " "))
+	}
+	if v.Plan == nil {
+		return nil
+	}
+	isKnown := func(name string) bool {
+		isSet := v.Set != nil || v.unchecked != nil
+		return name == archivefile.Restored || raftfile.IsName(name) || isSet && raftfile.IsGroupName(name)
+	}
+	if strays := slices.DeleteFunc(slices.Clone(v.Plan.Report.Strays), isKnown); len(strays) > 0 {
+		n.addf("Not part of the log: %s", strings.Join(strays, " "))
+	}
+	return nil
+}
+
+// Advice says what Open would do, and what the operator can do. After an error it returns the notes so far.
+func (v *Result) Advice() (n Notes, err error) {
+	dir := words.Quoted(v.cfg.Dir)
+	switch {
+	case v.Plan == nil:
+		n.addf("Open fails too. Make the file readable, or move it out of the directory if it does not belong to the log. " +
+			"Then run verify again.")
+		n.addf("To save every record that can be read: walctl recover %s OUT", dir)
+	case v.isDamagedSet():
+		if v.IsDamaged() {
+			n.addf("First, to repair what can be repaired without any loss: walctl repair %s", dir)
+		}
+		n = append(n, v.Set.Advice(v.cfg.Dir)...)
+	case v.Plan.Refusal() != nil:
+		err = v.noteRefusal(&n)
+	default:
+		v.noteContent(&n)
+		v.noteCut(&n)
+		for _, step := range v.Plan.Steps() {
+			n.addf("Open would: %s", step)
+		}
+		if v.Plan.Report.Tail == recovery.TailAmbiguous {
+			n.addf("Before Open does that, this may bring damaged records back: walctl repair %s", dir)
+		}
+	}
+	return n, err
+}
+
+// noteContent is about what a log holds whose own files are in order.
+func (v *Result) noteContent(n *Notes) {
+	if v.OwnerErr != nil {
+		n.addf("%s.", v.ownerRemedy)
+	}
+	if v.snapshot != nil {
+		n.addf("%s", v.snapshot.Advice())
+	}
+	if v.Set != nil {
+		n.addf("The set has %s with %s, and all can be read.",
+			words.Count(v.Set.stats.Streams, "stream"), words.Count(v.Set.stats.Records, "record"))
+	}
+}
+
+// noteCut says what Open would cut off.
+func (v *Result) noteCut(n *Notes) {
+	r := v.Plan.Report
+	if r.CutPath == "" {
+		return
+	}
+	loses := "the interrupted write"
+	if r.Tail != recovery.TailTorn {
+		loses = fmt.Sprintf("and with them the records from LSN %d on, if there were any", r.LostFrom)
+		if r.LostTo >= r.LostFrom {
+			loses = fmt.Sprintf("and with them %s", words.Span(r.LostFrom, r.LostTo))
+		}
+	}
+	n.addf("Open would: cut off %s of %s at %d, %s", words.Count(r.CutBytes, "byte"), filepath.Base(r.CutPath), r.CutAt, loses)
+}
+
+// noteRefusal says whether Open refuses a corrupt log, and what can be done.
+func (v *Result) noteRefusal(n *Notes) error {
+	if !v.found.any {
+		n.addf("Open refuses this directory and changes nothing. If a log was here, nothing is left of it.")
+		return nil
+	}
+	quick := v.cfg
+	quick.Full = false
+	plan, err := recovery.Examine(quick)
+	if err != nil {
+		return err
+	}
+	if v.cfg.ExpectLSN > v.Plan.Report.Last {
+		whole := v.cfg
+		whole.ExpectLSN = 0
+		if plan, err := recovery.Examine(whole); err != nil || plan.Refusal() == nil {
+			n.addf("Open refuses this log if Options.ExpectLSN is above %d, and succeeds otherwise. "+
+				"Only the newest records are lost: restore a backup that has them.", v.Plan.Report.Last)
+			return err
+		}
+	}
+	switch {
+	case v.found.isQueue: // its advice says whether it opens
+	case plan.Refusal() != nil:
+		n.addf("Open refuses this log and changes nothing: %s", words.Plain(plan.Refusal()))
+	case v.found.root != nil:
+		n.addf("The state machine does not open if it needs a damaged record.")
+	default:
+		n.addf("Open succeeds, because the damage is older than the part that it checks. Reading the damaged records fails.")
+	}
+	loss, err := lossOf(v.cfg, v.found)
+	if err == nil {
+		*n = append(*n, loss.adviceBeforeRepair(v.cfg.Dir)...)
+	}
+	return err
+}

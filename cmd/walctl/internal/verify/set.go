@@ -1,0 +1,198 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/words"
+	"github.com/tidemark/tidemark/internal/machinefmt"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/streams"
+)
+
+// SetCheck is what opening a set and reading all its records has found.
+type SetCheck struct {
+	Costs []Cost
+
+	stats   streams.Stats
+	refusal error       // why Open refuses the set; nil: it does not
+	accepts bool        // Open succeeds with AcceptLoss; the other fields then describe that result
+	lost    segment.LSN // records in Costs
+	hidden  bool        // something is lost, and recover reads records that the log cannot
+
+	snapshots []string // advice for each snapshot file of a raft group that is damaged or missing
+	machines  []string // advice for each machine that lacks records
+}
+
+// Cost is a range of records of a stream that cannot be read.
+type Cost struct {
+	Stream string
+	Lost   [2]segment.LSN // the first and the last one, in the stream
+	Why    error          // of the first one
+}
+
+// CheckSet opens the set on the file system of cfg, and reads every live record. Damage is in the result.
+func CheckSet(ctx context.Context, log content.Log, cfg recovery.Config) (*SetCheck, error) {
+	c := new(SetCheck)
+	o := streams.Options{Log: wal.Options{FS: cfg.FS, ReadOnly: true}}
+	set, err := log.OpenSet(o)
+	if errors.Is(err, segment.ErrCorrupt) {
+		c.refusal = err
+		o.AcceptLoss = true
+		set, err = log.OpenSet(o)
+		if errors.Is(err, segment.ErrCorrupt) {
+			return c, nil
+		}
+		c.accepts = true
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer set.Close()
+	c.stats = set.Stats()
+	for _, st := range set.Streams() {
+		if err := c.checkStream(ctx, cfg, st); err != nil {
+			return nil, err
+		}
+	}
+	if c.refusal != nil || c.lost > 0 {
+		c.hidden = hidesRecords(ctx, cfg, set.Log())
+	}
+	return c, ctx.Err()
+}
+
+// checkStream reads the records of st, and checks its machine or its snapshot file.
+func (c *SetCheck) checkStream(ctx context.Context, cfg recovery.Config, st *streams.Stream) error {
+	var lastLost segment.LSN
+	for p, err := range content.StreamPieces(ctx, st, logdir.ReadOptions{}) {
+		if err != nil && !errors.Is(err, streams.ErrDeleted) {
+			return err
+		}
+		if p.Kind == logdir.Lost {
+			c.Costs = append(c.Costs, Cost{Stream: st.Name(), Lost: [2]segment.LSN{p.LSN, p.Last}, Why: p.Why})
+			c.lost += p.Last - p.LSN + 1
+			lastLost = p.Last
+		}
+	}
+	c.checkMachine(cfg.Dir, st, lastLost)
+	var damage *content.SnapshotError
+	if err := content.CheckGroupSnapshot(cfg, st); !errors.As(err, &damage) {
+		return err
+	}
+	c.snapshots = append(c.snapshots, fmt.Sprintf("Group %q: %v. Restore the file from a backup, "+
+		"or let the node join that group again as a new node.", st.Name(), damage))
+	return nil
+}
+
+// checkMachine adds advice if st has a machine that does not open. lastLost is the last record of st that
+// cannot be read, or 0.
+func (c *SetCheck) checkMachine(dir string, st *streams.Stream, lastLost segment.LSN) {
+	root, err := machinefmt.ParseRoot(st.Meta())
+	if err != nil || lastLost <= root.Covered && content.StreamGap(st) == nil {
+		return
+	}
+	end, err := content.LastWhole(st)
+	advice := fmt.Sprintf("to keep the machine's state before the damage: "+
+		"walctl repair -stream %s -accept-loss %d-%d -reuse-lsns %s",
+		words.Quoted(st.Name()), end+1, st.LastLSN(), words.Quoted(dir))
+	if err != nil {
+		advice = fmt.Sprintf("%s. %s.", words.Plain(err), content.RestoreAdvice)
+	}
+	if root.Kind == machinefmt.InStore {
+		advice = fmt.Sprintf("if its store has saved LSN %d, the machine opens, and nothing is lost. Otherwise, %s",
+			lastLost, advice)
+	}
+	c.machines = append(c.machines, fmt.Sprintf("Stream %q: %s", st.Name(), advice))
+}
+
+// hidesRecords reports whether log cannot read a record that is whole, as after damage to the head of
+// its segment.
+func hidesRecords(ctx context.Context, cfg recovery.Config, log *wal.Log) bool {
+	var buf []byte
+	for p, err := range recovery.Rescue(cfg) {
+		if err != nil || ctx.Err() != nil {
+			break
+		}
+		if p.Kind != recovery.PieceRecord {
+			continue
+		}
+		buf, err = log.Read(p.LSN, buf[:0])
+		if errors.Is(err, segment.ErrCorrupt) {
+			return true
+		}
+	}
+	return false
+}
+
+// IsWhole reports whether the set opens and every record and snapshot can be read.
+func (c *SetCheck) IsWhole() bool {
+	return c.refusal == nil && c.lost == 0 && c.snapshots == nil && c.machines == nil
+}
+
+// HasLostChanges reports whether the set opens only without some changes, and no rescue would save more.
+func (c *SetCheck) HasLostChanges() bool { return c.accepts && !c.hidden }
+
+// Summary says in a sentence what damage has cost.
+func (c *SetCheck) Summary() string {
+	switch {
+	case c.HasLostChanges():
+		return "a change of the set of streams is lost, and Open refuses the set"
+	case c.refusal != nil:
+		return "the set of streams is damaged, and Open refuses it"
+	case c.lost > 0:
+		return fmt.Sprintf("%s of the streams cannot be read", words.Count(c.lost, "record"))
+	case c.machines != nil:
+		return fmt.Sprintf("%s cannot be opened", words.Count(len(c.machines), "state machine"))
+	case c.snapshots != nil:
+		return fmt.Sprintf("%s of raft groups cannot be read", words.Count(len(c.snapshots), "snapshot"))
+	}
+	return "the log is damaged, but no stream has lost anything"
+}
+
+// LostChangesNote says what it means to go on without the lost changes of a set.
+const LostChangesNote = "Any stream may lack records or its newest meta, or have truncated records again. " +
+	"A deleted stream may be back. A raft node must not go on under its old identity."
+
+// RescueSteps names the commands that keep all that can be read of the set in dir.
+func RescueSteps(dir string) string {
+	return "walctl recover " + words.Quoted(dir) + " OUT, then walctl import OUT NEW. " +
+		"Then walctl verify NEW says what the streams have lost"
+}
+
+// Advice says what Open does with the damaged set in dir, and what the operator can do.
+func (c *SetCheck) Advice(dir string) []string {
+	if c.refusal == nil && c.lost == 0 && !c.IsWhole() {
+		return slices.Concat(c.snapshots, c.machines)
+	}
+	return slices.Concat([]string{fromAdvice + words.Quoted(dir)}, c.adviceForRecords(dir), c.snapshots, c.machines)
+}
+
+func (c *SetCheck) adviceForRecords(dir string) []string {
+	switch {
+	case c.HasLostChanges():
+		return []string{
+			fmt.Sprintf("Open can read no copy of %s, and one may be a truncation. "+
+				"If you have a backup or a replica, restore the set from that.", words.Count(c.stats.LostChanges, "change")),
+			"To go on without: walctl repair -accept-lost-changes " + words.Quoted(dir), LostChangesNote}
+	case c.refusal != nil:
+		return []string{
+			"Open refuses this set and changes nothing: " + words.Plain(c.refusal),
+			"To keep all that can be read: " + RescueSteps(dir) + ".",
+		}
+	case c.hidden:
+		return []string{"Open succeeds, but the damage hides records that are whole. To get them back: " + RescueSteps(dir) + "."}
+	case c.lost > 0:
+		return []string{"Open succeeds, and all other records of the streams can be read. " +
+			"Restore the lost ones from a backup or a replica, or let the program truncate them. " +
+			"If their segment is gone, repair cannot help: walctl cat -stream reads them from a backup, " +
+			"and walctl restore takes them from an archive."}
+	}
+	return []string{"Open succeeds. The damage is in dead records, or in changes that a recap repeats. " +
+		"It goes away when the set drops these segments. Until then, walctl backup fails."}
+}

@@ -1,0 +1,133 @@
+// Package verify reads a whole log and what it holds. It sums up the findings of package recovery in a verdict,
+// and says what damage costs and what the operator can do. It changes nothing.
+package verify
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"slices"
+
+	"github.com/tidemark/tidemark/cmd/walctl/internal/content"
+	"github.com/tidemark/tidemark/cmd/walctl/internal/progress"
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// Options are the options of [Run].
+type Options struct {
+	Expect   segment.LSN // an LSN that was durable; 0: none is known
+	Progress progress.Display
+
+	// Visit gets all that can be read of a damaged log, and the gaps. It may be nil.
+	Visit func(recovery.Piece)
+}
+
+// Result is what [Run] has found.
+type Result struct {
+	Plan     *recovery.Plan // nil: a file cannot be read
+	ReadErr  error          // why
+	Repairs  []recovery.Repair
+	Gaps     []recovery.Piece
+	Set      *SetCheck // nil: the log is no set of streams, or that was not checked
+	OwnerErr error     // why the log's machine or queue does not open; nil: it does, or there is none
+
+	log content.Log
+	cfg recovery.Config
+
+	found       readable
+	halfCopy    bool                   // a segment ends in zeros where it had synced records
+	snapshot    *content.SnapshotError // nil: the meta names no snapshot file, or a sound one
+	ownerRemedy string                 // for OwnerErr
+	unchecked   error                  // why the streams of a set were not checked; nil: they were, or it is no set
+}
+
+// Run verifies the log. Damage, and a file that cannot be read, are in the result.
+func Run(ctx context.Context, log content.Log, o Options) (*Result, error) {
+	fsys, end := o.Progress.Watch(ctx, "verify", log.Dir)
+	defer end()
+	v := &Result{log: log, cfg: recovery.Config{FS: fsys, Dir: log.Path, Full: true, Live: true, ExpectLSN: o.Expect}}
+	if err := v.examine(ctx, o.Visit); err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+func (v *Result) examine(ctx context.Context, visit func(recovery.Piece)) error {
+	plan, err := recovery.Examine(v.cfg)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case errors.Is(err, segment.ErrVersion), errors.Is(err, fs.ErrInvalid):
+		return err
+	case err != nil:
+		if _, lerr := v.cfg.FS.List(v.cfg.Dir); lerr != nil {
+			return lerr
+		}
+		v.ReadErr = err
+	case !plan.Exists && len(plan.Report.Corruptions) == 0:
+		return v.log.NoLog()
+	default:
+		v.Plan = plan
+	}
+	v.Repairs, err = FindRepairsLive(v.cfg, 0)
+	if err != nil {
+		return err
+	}
+	if v.Plan != nil && v.log.IsSet(ctx, v.Plan) {
+		v.Set, err = CheckSet(ctx, v.log, v.cfg)
+		if v.log.Keys.CannotDecode(err) {
+			v.unchecked = err
+		} else if err != nil {
+			return err
+		}
+	}
+	if v.IsDamaged() {
+		return v.findGaps(ctx, visit)
+	}
+	v.ownerRemedy, v.OwnerErr = content.OwnerRefusal(v.Plan)
+	err = content.CheckSnapshot(v.cfg, v.Plan)
+	if err != nil && !errors.As(err, &v.snapshot) {
+		v.Plan = nil
+		v.ReadErr = err
+	}
+	return ctx.Err()
+}
+
+// IsDamaged reports whether the examination refuses the log, or a file cannot be read.
+func (v *Result) IsDamaged() bool { return v.Plan == nil || v.Plan.Refusal() != nil }
+
+// FindRepairsLive is [recovery.FindRepairs] beside a writer, which may change a file while it is read.
+// So damage counts if it is there twice.
+func FindRepairsLive(cfg recovery.Config, search int64) ([]recovery.Repair, error) {
+	first, err := recovery.FindRepairs(cfg, search)
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	again, err := recovery.FindRepairs(cfg, search)
+	return slices.DeleteFunc(first, func(r recovery.Repair) bool {
+		return !slices.ContainsFunc(again, func(a recovery.Repair) bool { return a.String() == r.String() })
+	}), err
+}
+
+// findGaps lists all damage to records.
+func (v *Result) findGaps(ctx context.Context, visit func(recovery.Piece)) error {
+	for p, err := range recovery.Rescue(v.cfg) {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err != nil {
+			return err
+		}
+		if visit != nil {
+			visit(p)
+		}
+		v.found.add(p)
+		if p.Kind != recovery.PieceGap {
+			continue
+		}
+		v.Gaps = append(v.Gaps, p)
+		v.halfCopy = v.halfCopy || errors.Is(p.Why, recovery.ErrUnwritten)
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,114 @@
+// Package words has the phrases that walctl's output, errors and advice share.
+package words
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/tidemark/tidemark/recovery"
+	"github.com/tidemark/tidemark/segment"
+)
+
+// packages are the names of packages with which errors begin.
+var packages = regexp.MustCompile(`(^|: )((wal|segment|recovery|archive|queue): )+`)
+
+// Plain returns the text of err without the names of packages. They say nothing to a person who runs
+// a log.
+func Plain(err error) string {
+	return inWords.Replace(packages.ReplaceAllString(err.Error(), "$1"))
+}
+
+// inWords turns advice for a program into advice for a person.
+var inWords = strings.NewReplacer(
+	"set Options.NewTimeline to", "run walctl archive -new-timeline",
+	"no keys were given", "no keys were given: pass -keys FILE",
+	": if it is older than the first key, set CodecOptions.AcceptPlain",
+	": only the log's program can turn encryption on, with CodecOptions.AcceptPlain",
+	". Run walctl verify, which names the repair, or restore a copy", "")
+
+// Reason returns the reason of a [segment.CorruptError] without the place.
+func Reason(err error) string {
+	var c *segment.CorruptError
+	if !errors.As(err, &c) {
+		return Plain(err)
+	}
+	if c.Stored != c.Computed {
+		return fmt.Sprintf("%s %016x, want %016x", c.Reason, c.Stored, c.Computed)
+	}
+	return c.Reason
+}
+
+// Count returns n and the noun, which gets an s unless n is 1.
+func Count[N int | uint32 | int64 | uint64 | segment.LSN](n N, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Bytes returns n with a unit, such as "1.5 MiB".
+func Bytes(n int64) string {
+	if n < 1<<10 {
+		return fmt.Sprintf("%d B", n)
+	}
+	value, units := float64(n)/1024, []string{"KiB", "MiB", "GiB", "TiB"}
+	for value >= 1024 && len(units) > 1 {
+		value /= 1024
+		units = units[1:]
+	}
+	return fmt.Sprintf("%.1f %s", value, units[0])
+}
+
+// Range returns a range as text.
+func Range(r [2]segment.LSN) string {
+	if r[0] == r[1] {
+		return fmt.Sprintf("record %d", r[0])
+	}
+	return fmt.Sprintf("records %d to %d", r[0], r[1])
+}
+
+// Span is [Range] for the records of a log, which may have none.
+func Span(first, last segment.LSN) string {
+	if last == 0 && first == 0 { // nothing says which LSNs the log had
+		return "no records"
+	}
+	if last < first {
+		return fmt.Sprintf("no records, the next one gets LSN %d", last+1)
+	}
+	return Range([2]segment.LSN{first, last})
+}
+
+// Gap says what is missing in a gap.
+func Gap(p recovery.Piece) string {
+	switch {
+	case p.LSN == 0:
+		return "missing: all records, if there were any"
+	case p.Last == recovery.Unknown:
+		return fmt.Sprintf("missing: the records from LSN %d on, if there were any", p.LSN)
+	case p.Last < p.LSN:
+		return fmt.Sprintf("damaged before LSN %d, but no LSN is missing", p.LSN)
+	case p.Last == p.LSN:
+		return fmt.Sprintf("missing: record %d", p.LSN)
+	}
+	return fmt.Sprintf("missing: records %d to %d", p.LSN, p.Last)
+}
+
+// Quoted returns the path as a shell takes it.
+func Quoted(path string) string {
+	isPlain := func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r > 0x7f ||
+			strings.ContainsRune("/\\:._-+,@%=", r)
+	}
+	if path != "" && strings.IndexFunc(path, func(r rune) bool { return !isPlain(r) }) < 0 {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
+
+// Time returns a time since 1970 in UTC, to the millisecond.
+func Time(nanoseconds int64) string {
+	return time.Unix(0, nanoseconds).UTC().Format("2006-01-02T15:04:05.000Z")
+}
