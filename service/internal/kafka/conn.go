@@ -27,8 +27,9 @@ var longAgo = time.Unix(1, 0)
 //
 //	greeting  It makes the TLS handshake, if the listener has TLS. A failure leads to closing.
 //	serving   A reader puts requests into a queue, and a writer answers them in that order.
-//	draining  ctx has ended. The reader takes no further request, and a request that waits gives up. Unless it has
-//	          failed, the writer sends the answers that are due. So a producer learns which batches were appended.
+//	draining  ctx has ended. The reader takes no further request, and a Fetch stops waiting. A Produce still waits
+//	          for its syncs. Unless it has failed, the writer sends the answers that are due. So a producer learns
+//	          which batches were appended.
 //	closing   Both have returned, and hold no memory. The connection reports why it ends, and closes its socket.
 //
 // ctx ends when the server stops, when the reader or the writer fails, and when an answer asks to hang up. The first
@@ -113,7 +114,7 @@ func (c *conn) handshake() (*tls.Conn, error) {
 
 // exchange serves and drains the connection. It reports whether it has answered a request other than ApiVersions.
 func (c *conn) exchange(subjects *subjects) (served bool) {
-	defer subjects.release()
+	defer subjects.fetch.EndSession()
 	q := &queue{turns: make(chan *turn, maxTurns)}
 	r := c.newReader(subjects)
 	w := c.newWriter()

@@ -16,7 +16,8 @@ const maxTurns = 64
 //
 // The reader begins a Produce itself, and goes on to the next request. So pipelined requests share syncs. Any other
 // request runs alone, in the writer: after the earlier answers, and before the reader takes the next request. This
-// guarantees that it sees the effects of all earlier requests, and needs no lock for the state of its connection.
+// guarantees that it needs no lock for the state of its connection, and sees the effects of all answered requests.
+// A Produce with acks=0 has no answer, so its batches may not be readable yet.
 type queue struct {
 	turns      chan *turn
 	unanswered atomic.Int32 // the turns in the channel, and the one that the writer has

@@ -91,6 +91,3 @@ func (b *broker) newSubjects(c *caller.Caller, self wire.Address, secure *tls.Co
 		security:     security.New(b.Guard, c, b.AppendRate, b.ReadRate),
 	}
 }
-
-// release frees what the subjects hold, after the last answer.
-func (s *subjects) release() { s.fetch.EndSession() }

@@ -57,15 +57,14 @@ func (r *request) readWithin(s *source, log *engine.Log, p engine.Partition, roo
 	}
 	sizeBefore := r.size
 	err = r.collect(log, cursor, r.left(s), room)
+	s.nextOffset = int64(cursor.Offset())
 	if r.size == 0 { // a fetch that waits must hold no memory
 		r.batches.Recycle()
 		r.batches = nil
-		s.nextOffset = int64(cursor.Offset())
 		return err
 	}
 	r.Rate.Charge(r.caller.Account(), r.size-sizeBefore)
 
-	s.nextOffset = int64(cursor.Offset())
 	if added := r.batches.Bytes[sizeBefore:]; len(s.result.RecordBatches) > 0 {
 		s.result.RecordBatches = append(s.result.RecordBatches, added...)
 	} else if len(added) > 0 {

@@ -31,7 +31,8 @@ const (
 //	beginSession     ends the session, and begins another that awaits epoch 1.
 //	noSession        ends the session if the request names it.
 //	the awaited one  changes the partitions of the session, which then awaits the next epoch.
-//	any other        is refused, and changes nothing. So is an incremental request that names another session.
+//	any other        is refused, and changes nothing. So is an incremental request that names another session,
+//	                 or switches between names and ids of topics.
 //
 // The epochs guarantee that both sides have applied the same changes. Only for that reason may an answer leave out
 // the partitions without news. A request without a session gets one with the id 0, which ends with its answer.

@@ -40,7 +40,6 @@ type API struct {
 	groupLogs recreated.Marks // the logs for which the client has learned or committed an offset
 }
 
-// New returns the API for c.
 func New(shared *Shared, c *caller.Caller, logs *lookup.Logs) *API {
 	return &API{Shared: shared, caller: c, logs: logs}
 }

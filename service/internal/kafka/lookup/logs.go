@@ -1,7 +1,10 @@
 // Package lookup finds the logs and partitions that a request names.
 //
-// It checks the caller's rights first, so a client without them does not learn what exists. In a cluster, this server may
-// lag, or a leader may be changing. A lookup then waits, and the lookups of one request share their deadlines.
+// A lookup by name reports a missing right before a missing log, so a client without the right does not learn what exists.
+// Find and NameOf leave the check of that right to their callers.
+//
+// In a cluster, this server may lag, or a leader may be changing. A lookup then waits, and the lookups of one request
+// share their deadlines.
 package lookup
 
 import (

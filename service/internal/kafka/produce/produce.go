@@ -57,7 +57,6 @@ type API struct {
 	inFlight inFlight
 }
 
-// New returns the API for c.
 func New(shared *Shared, c *caller.Caller, logs *lookup.Logs) *API {
 	return &API{Shared: shared, caller: c, logs: logs}
 }

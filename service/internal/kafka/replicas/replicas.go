@@ -15,7 +15,6 @@ type API struct {
 	logs   *lookup.Logs
 }
 
-// New returns the API for c.
 func New(e *engine.Engine, c *caller.Caller, logs *lookup.Logs) *API {
 	return &API{engine: e, caller: c, logs: logs}
 }

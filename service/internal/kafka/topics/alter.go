@@ -131,9 +131,9 @@ func (a *API) alter(ctx context.Context, asked alteration) error {
 	return a.update(ctx, asked.name, config, nil)
 }
 
-// firstMistake returns the error for an alteration whose topic was not found. Kafka checks the changes, the name,
+// firstMistake returns the error for an alteration whose lookup has failed. Kafka checks the changes, the name,
 // the values, and only then the topic.
-func firstMistake(asked alteration, notFound error) error {
+func firstMistake(asked alteration, lookupErr error) error {
 	set := map[string]*string{}
 	if err := asked.edit(set); err != nil {
 		return err
@@ -141,10 +141,10 @@ func firstMistake(asked alteration, notFound error) error {
 	if asked.name == "" {
 		return wire.Invalid(kerr.InvalidRequest, "the topic has no name")
 	}
-	if reason.Of(notFound) == reason.NoSuchLog {
+	if reason.Of(lookupErr) == reason.NoSuchLog {
 		if err := settings.Configure(&pb.LogConfig{Partitions: 1}, nil, set); err != nil {
 			return err
 		}
 	}
-	return notFound
+	return lookupErr
 }

@@ -23,7 +23,6 @@ type API struct {
 	logs   *lookup.Logs
 }
 
-// New returns the API for c.
 func New(c *caller.Caller, logs *lookup.Logs) *API {
 	return &API{caller: c, logs: logs}
 }
