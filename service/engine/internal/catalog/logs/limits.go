@@ -71,7 +71,7 @@ func sizeOf(c *pb.LogCommand) int {
 	if c == nil {
 		return 0
 	}
-	size := 64 + len(c.Log) + len(c.Principal) + proto.Size(c.Config) + 96*int(c.Config.GetPartitions())
+	size := 64 + len(c.Log) + len(c.Principal) + proto.Size(c.Config) + 96*partitionsOf(c)
 	for _, p := range c.Placements {
 		size += sizeOfPlacement(p)
 	}

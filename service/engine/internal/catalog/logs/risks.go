@@ -17,7 +17,7 @@ func (v View) Differences(r *pb.Roster) (warnings, notices []string) {
 	for _, c := range v.Logs {
 		var found []difference
 		counts := map[difference]int{}
-		for n := range int(c.Config.GetPartitions()) {
+		for n := range partitionsOf(c) {
 			d := Slot{Log: c, N: n}.difference(r, eligible)
 			if d.text != "" && counts[d] == 0 {
 				found = append(found, d)
@@ -91,7 +91,7 @@ func (v View) RackRisks(r *pb.Roster) (notices []string) {
 	ofAll := rosters.CriticalRacks(r, rosters.Voters(r))
 	for _, c := range v.Logs {
 		counts := map[string]int{}
-		for n := range int(c.Config.GetPartitions()) {
+		for n := range partitionsOf(c) {
 			racks := ofAll
 			if s := (Slot{Log: c, N: n}); s.IsPlaced() {
 				racks = rosters.CriticalRacks(r, s.Voters(r))

@@ -16,7 +16,8 @@ import (
 // A Table has all logs. It is not safe for concurrent use, but its views are.
 //
 // A log is replaced, never changed, and byID changes in place only beyond the end of all views. This guarantees that a
-// view stays as it was, and costs no copy. An id is never used again, so a new log cannot meet the files of a deleted one.
+// view stays as it was, and costs no copy. A deletion does not free its id, so a new log cannot meet the files of a
+// deleted one. A takeover may lose a log, and give its id to another: see [UUID].
 type Table struct {
 	byName     map[string]*pb.LogCommand
 	byID       []*pb.LogCommand // the same logs, sorted

@@ -26,7 +26,7 @@ func (v View) ByID(id uint64) *pb.LogCommand {
 // Slots yields all partitions, by the id of their group.
 func (v View) Slots(yield func(Slot) bool) {
 	for _, c := range v.Logs {
-		for n := range int(c.Config.GetPartitions()) {
+		for n := range partitionsOf(c) {
 			if !yield(Slot{Log: c, N: n}) {
 				return
 			}
@@ -38,7 +38,7 @@ func (v View) Slots(yield func(Slot) bool) {
 func (v View) Slot(group uint64) (Slot, bool) {
 	logID, n := splitGroupID(group)
 	s := Slot{Log: v.ByID(logID), N: n}
-	return s, s.N < int(s.Log.GetConfig().GetPartitions())
+	return s, s.N < partitionsOf(s.Log)
 }
 
 // Check returns an error unless this version can open all logs.
