@@ -117,7 +117,7 @@ func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err er
 // Otherwise it gets half, down to the share of the cleaner.
 func (c *Cleaner) runPass(ctx context.Context, p *Log, pass compact.Pass) error {
 	endBefore := p.Committed().Next
-	pass.Share = max(p.passes.nextShare(), c.share)
+	pass.Share = max(p.passes.nextShare, c.share)
 	cleanBefore := max(p.Manifest().End, pass.Start)
 
 	if err := p.Runs().Compact(ctx, pass); err != nil {
@@ -126,9 +126,9 @@ func (c *Cleaner) runPass(ctx context.Context, p *Log, pass compact.Pass) error 
 	covered := max(p.Manifest().End, cleanBefore) - cleanBefore
 	appended := p.Committed().Next - endBefore
 	if covered > 0 && appended > covered {
-		p.passes.setNextShare(min(1, 2*pass.Share))
+		p.passes.nextShare = min(1, 2*pass.Share)
 	} else {
-		p.passes.setNextShare(pass.Share / 2)
+		p.passes.nextShare = pass.Share / 2
 	}
 	return nil
 }
@@ -145,9 +145,11 @@ const retryFactor = 10
 
 // A passHistory has the effects of a partition's last pass on its next one.
 type passHistory struct {
+	// Only a pass uses this, and the Cleaner runs one at a time.
+	nextShare float64 // counts if it is above the share of the cleaner
+
 	mu struct {
 		sync.Mutex
-		share   float64   // for the next pass, if that is above the share of the cleaner
 		err     error     // of the last pass
 		retryAt time.Time // after an error, no pass is due before it
 	}
@@ -170,16 +172,4 @@ func (h *passHistory) isBackingOff() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.mu.err != nil && time.Now().Before(h.mu.retryAt)
-}
-
-func (h *passHistory) nextShare() float64 {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.mu.share
-}
-
-func (h *passHistory) setNextShare(share float64) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.mu.share = share
 }

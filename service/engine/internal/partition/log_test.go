@@ -178,7 +178,7 @@ func TestACompactionThatAppendsOutrunGetsMoreTime(t *testing.T) {
 	require.NoError(t, err)
 	pass.Room = func(int64) error { m.fill(3); return nil }
 	require.NoError(t, cleaner.runPass(ctx, m.Log, pass))
-	require.Equal(t, 0.25, m.passes.nextShare())
+	require.Equal(t, 0.25, m.passes.nextShare)
 	require.NoError(t, cleaner.Compact(ctx, m.Log, nil))
-	require.Equal(t, 0.125, m.passes.nextShare())
+	require.Equal(t, 0.125, m.passes.nextShare)
 }
