@@ -56,6 +56,11 @@ func TestCheckReports(t *testing.T) {
 		"several in a file, by line": {"index/index.go", "import \"sync/atomic\"\nvar f = atomic.AddInt64\ntype RowHelper int",
 			"4: atomic.AddInt64: use a type of sync/atomic\n5: RowHelper: Helper does not describe the type"},
 
+		"a second judge": {"cmd/walctl/ls.go", "import s \"tidemark/segment\"\nconst torn = s.StopInvalid",
+			"4: StopInvalid: ask package recovery what the end of a segment means"},
+		"a search for watermarks": {"wal/log.go", "var c = scanner.Claims()",
+			"3: Claims: ask package recovery what the end of a segment means"},
+
 		"a Manager": {"wal/log.go", "type SegmentManager struct{}", "3: SegmentManager: Manager does not describe the type"},
 		"a Helper":  {"wal/log.go", "type (\n\tHelperFunc func()\n)", "4: HelperFunc: Helper does not describe the type"},
 

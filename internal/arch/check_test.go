@@ -55,6 +55,7 @@ func check(tree fs.FS) ([]violation, error) {
 			c.checkImports(src)
 			c.checkTypeNames(src)
 			c.checkCalls(src)
+			c.checkVerdicts(src)
 		}
 	}
 	slices.SortFunc(c.found, func(a, b violation) int {

@@ -9,5 +9,7 @@
 // sleep. It reads all Go files of the module, whatever their build constraints, except for testdata
 // directories and nested modules.
 //
+// Only the packages segment and recovery may judge the end of a segment: see judge_test.go.
+//
 // The adapters and the service have rules of their own, in adapter_test.go and service_test.go.
 package arch
