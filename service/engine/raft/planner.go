@@ -51,8 +51,9 @@ func (p planner) towardsPlacement() *raftpb.ConfChangeV2 {
 	leaving := without(p.conf.Voters, wanted)
 	ready := filter(p.conf.Learners, p.isCaughtUp)
 	copying := without(p.conf.Learners, ready)
-	moveWaits := len(leaving) > 0 && len(copying) > 0 || slices.ContainsFunc(copying, p.policy.isLive)
-	if moveWaits {
+	lacksReplacement := len(leaving) > 0 && len(copying) > 0
+	liveLearnerCopies := slices.ContainsFunc(copying, p.policy.isLive)
+	if lacksReplacement || liveLearnerCopies {
 		// A repair replaces a voter by a new replica on the same member. It does not wait for the move.
 		ready = onMembersOf(ready, p.conf.Voters)
 		leaving = onMembersOf(leaving, ready)

@@ -6,7 +6,10 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
-// Policy tells the groups what the server wants. It holds from one tick to the next.
+// Policy tells the groups what the server wants, and what it knows of the other members. It holds from one tick to the next.
+//
+// Two things can choose a leader. With manual failover, Favorite is the member that the operator has promoted, and
+// leads all groups. Otherwise each group may have its own preferred leader: see prefer.go.
 type Policy struct {
 	Roster   *pb.Roster // the members that the operator wants; nil: the configurations stay as they are
 	Live     []uint64   // the members that answer, with this one
@@ -17,8 +20,8 @@ type Policy struct {
 	Full     []uint64   // the members with a full disk, if a majority has room without them
 	Short    []uint64   // the members that would refuse appends as leaders, for lack of space
 
-	// Bonds has the other members that were heard within an election timeout. The value is the id of the
-	// session with that member, or 0 if there is none. Both members know the id. It must change if one of them
+	// Bonds has the sessions. Its keys are the other members that were heard within an election timeout. The value is the
+	// id of the session with that member, or 0 if there is none. Both members know the id. It must change if one of them
 	// has missed the other, has restarted, or has stopped a group that the other still runs. With nil, no group sleeps.
 	Bonds map[uint64]uint64
 
@@ -40,6 +43,7 @@ func (p *Policy) isFull(id uint64) bool  { return slices.Contains(p.Full, Member
 func (p *Policy) isShort(id uint64) bool { return slices.Contains(p.Short, MemberOf(id)) }
 
 // hears reports whether another member was heard recently, with or without a session. It is false for this member.
+// It turns false after one election timeout of silence, which is sooner than isLive does.
 func (p *Policy) hears(id uint64) bool {
 	_, heard := p.Bonds[MemberOf(id)]
 	return heard

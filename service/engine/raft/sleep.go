@@ -89,7 +89,9 @@ func (g *Group) canSleep() bool {
 	return g.isIdleLeader() || g.isIdleFollower()
 }
 
-// isIdleLeader reports whether this replica leads, may go on leading, and has nothing to send.
+// isIdleLeader reports whether this replica leads, may go on leading, and has nothing to send. It needs the leases
+// of a majority, and of each follower that it hears. So a member that is down does not keep it awake. A transfer
+// of the leadership does, since Here is false meanwhile.
 func (g *Group) isIdleLeader() bool {
 	if !g.leadership.Here || !g.holdsMajorityOfLeases() || !g.members.isAtTarget() {
 		return false

@@ -25,9 +25,11 @@
 //  2. Give it a package with a Table, which checks and applies the commands, and has Save and Restore.
 //     Follow package producers if plans change it, and package consumers if a queue does.
 //  3. Connect the table in subjects.go. No other file applies commands or lists the parts of a snapshot.
+//     If a queue commits the commands, also list them in raisesVersion.
 //  4. Add its plans to plans.go, or stage its changes in queue.go, which knows only those of consumer groups.
 //  5. Add its limit to [Usage].
 //
-// An older member stops at a command that it does not know. So package member must refuse the command until
-// all members have announced that they know it.
+// An older member stops at a command that it does not know. So refuse the command until all members have announced
+// that they know it. For a plan, do that in planForCluster of package member/decide. The commands of a queue do not
+// pass there, and need a check of their own.
 package catalog

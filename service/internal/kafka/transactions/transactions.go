@@ -1,7 +1,7 @@
 // Package transactions serves the APIs about transactions, and about the producers that could have one.
 //
 // The server has no transactions. So its listings are empty, and no producer has an open one. Produce, InitProducerId
-// and FindCoordinator refuse a transactional id with Unsupported.
+// and FindCoordinator refuse a transactional id with Unsupported. Package entry refuses a batch of a transaction.
 package transactions
 
 import (

@@ -32,8 +32,8 @@
 //
 //  1. At version 8, D finds itself in [logs.Slot.ReplicaOn], and creates an empty replica.
 //  2. The leader of the partition gets the new [logs.Slot.Target]. Package raft adds D.8 as a learner, which copies the records.
-//  3. Once a majority of the target has caught up, one joint change makes D.8 a voter, and C.0 a learner.
-//     The leader then removes C.0.
+//  3. Once D.8 has caught up, and a majority of the target can commit, one joint change makes D.8 a voter, and C.0 a
+//     learner. The leader then removes C.0.
 //  4. The leader's member sees raft.Group.Arrived for epoch 8, calls Advance, and commits version 9.
 //  5. Only now [logs.Slot.IsObsolete] is true of C.0, and C deletes its files.
 //
@@ -43,7 +43,9 @@
 //   - A running move may get a Next too. Advance then redirects it, and does not wait for it to arrive.
 //   - [Editor.Cancel] drops Next. It turns a running move into one that runs to Origin.
 //   - A partition that leaves "all members" keeps some replicas and copies none. That move has no Origin to go back to.
-//   - [Editor.Renew] begins a repair: a move to a new replica on the same member. It does not wait.
+//   - [Editor.Renew] begins a repair: a move to a new replica on the same member. It skips the state waiting, since
+//     package repair limits the repairs itself. The damaged replica must not run again, so it is not in Leaving. If all
+//     members have the partition, Renewed has the new id.
 //
 // # What holds, and why
 //

@@ -7,9 +7,11 @@
 //  1. Found. A read of a client, of raft or of [Scrub] fails its checksum, or misses a file. Each passes the
 //     error to replica.Replica.Isolate. Package hosted finds damage too, when it opens a replica.
 //  2. Stopped. The replica leaves the raft loop, and sends clients to the leader. It gets an entry in
-//     replica.Damages, and a mark on the disk for the next start. The other partitions go on.
-//  3. Confirmed. The [Repairer] waits for its turn, and for room for a second copy. It then asks the
-//     partition's leader for a barrier. The damaged replica is silent, so success proves that the others are a majority.
+//     replica.Damages, and a mark on the disk for the next start. The member ends its sessions, so that sleeping
+//     replicas notice the loss. That wakes the other partitions too, but they go on.
+//  3. Confirmed. The [Repairer] waits until all members support repairs, and there is room for a second copy. A member
+//     runs at most moves.MaxCopies repairs, apart from its moves. The Repairer then asks the partition's leader for a
+//     barrier. The damaged replica is silent, so success proves that the others are a majority.
 //  4. Renewed. The Repairer commits a placement with a new raft id in place of the damaged one.
 //  5. Copied. The rest is as in package mover, from its step 3. The member creates an empty replica in a new
 //     directory, and forgets the damage. The leader fills that replica, gives it the vote, and removes the old id.
