@@ -52,7 +52,7 @@ type Machine interface {
 	Abandon()
 }
 
-// Config describes a group.
+// Config describes a group. ID, Self and Name must not change after [Loop.Open].
 type Config struct {
 	ID, Self uint64 // Self is the id of this replica: see [MemberOf]
 	Name     string // for errors and log lines

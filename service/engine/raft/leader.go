@@ -13,13 +13,13 @@ const caughtUpTicks = 10
 //
 // A tenure begins with the first tick after raft has won the election. Until that tick, term is not raft's term, and the
 // leader has no leases and begins no transfer. A tenure stays after the leader has stepped down, until the next one
-// replaces it. So nothing that followers have said in one term counts in another. The zero value means that this
-// process has never led the group.
+// replaces it. So nothing that followers have said in one term counts in another. Before the first tenure of this
+// process, term is 0 and leases is nil.
 type tenure struct {
 	term uint64
 
-	leases         heldLeases
-	reliesOnLeases bool // they have stopped raft's clock in the last tick
+	leases         map[uint64]uint64 // by follower: the session that it has confirmed last
+	reliesOnLeases bool              // they have stopped raft's clock in the last tick
 
 	commit             uint64 // the commit index at the last tick
 	ticksWithoutCommit int    // counted while it relies on leases
@@ -31,8 +31,6 @@ type tenure struct {
 	confChangePending bool // it has proposed one, which is not applied yet
 	answers           answersSinceTarget
 }
-
-func newTenure(term uint64) tenure { return tenure{term: term, leases: heldLeases{}} }
 
 // noteCommit is called once in each tick.
 func (t *tenure) noteCommit(commit uint64, now int) {
@@ -58,16 +56,16 @@ func (t *tenure) suspectsLoss() bool {
 
 func (t *tenure) noteHeartbeatResp(m *raftpb.Message, policy *Policy, now int) {
 	t.answers.note(m.GetFrom(), now)
-	if t.leases != nil && m.GetTerm() == t.term {
-		t.leases.noteHeartbeatResp(m, policy)
+	session := m.GetIndex() // see grantedLease.confirm
+	if t.leases != nil && m.GetTerm() == t.term && policy.isInSession(m.GetFrom(), session) {
+		t.leases[m.GetFrom()] = session
 	}
 }
 
-// tickLeader is the work of a leader in each tick.
 func (g *Group) tickLeader(status etcd.BasicStatus) {
 	g.timers.ledAt = g.clock.now
 	if g.tenure.term != status.GetTerm() {
-		g.tenure = newTenure(status.GetTerm())
+		g.tenure = tenure{term: status.GetTerm(), leases: map[uint64]uint64{}}
 		g.election.eagerTicks = 0
 		g.timers.heardAt = 0
 	}

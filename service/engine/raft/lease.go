@@ -80,20 +80,6 @@ func (l *grantedLease) noteAck(m *raftpb.Message) (repeated bool) {
 	return repeated
 }
 
-// heldLeases is the leader's side of the leases of one term. It has the session that each follower has confirmed last.
-type heldLeases map[uint64]uint64
-
-func (h heldLeases) noteHeartbeatResp(m *raftpb.Message, policy *Policy) {
-	session := m.GetIndex()
-	if policy.isInSession(m.GetFrom(), session) {
-		h[m.GetFrom()] = session
-	}
-}
-
-func (h heldLeases) isValid(follower uint64, policy *Policy) bool {
-	return policy.isInSession(follower, h[follower])
-}
-
 // Current reports whether this member leads, or is known to have applied all that its leader had a
 // moment ago. It costs no message. If it is false, only [Group.Barrier] can tell.
 func (g *Group) Current() bool { return g.current.Load() }
@@ -107,7 +93,7 @@ func (g *Group) hasLeadersEntries() bool {
 }
 
 func (g *Group) holdsLeaseOf(follower uint64) bool {
-	return g.tenure.leases.isValid(follower, g.policy)
+	return g.policy.isInSession(follower, g.tenure.leases[follower])
 }
 
 // holdsMajorityOfLeases reports whether a leader and the followers that grant it a lease are a majority.

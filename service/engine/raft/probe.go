@@ -46,15 +46,6 @@ type probes struct {
 
 func (ps *probes) beginTick() { ps.answeredThisTick = ps.answeredThisTick[:0] }
 
-// noteHeartbeatResp reports whether this is the first answer of a replica in this tick.
-func (ps *probes) noteHeartbeatResp(from uint64) (first bool) {
-	if slices.Contains(ps.answeredThisTick, from) {
-		return false
-	}
-	ps.answeredThisTick = append(ps.answeredThisTick, from)
-	return true
-}
-
 // underWay returns the probe with that term and index that a replica may still get, or nil.
 func (ps *probes) underWay(to, term, index uint64) *probe {
 	p := ps.latest[to]
@@ -152,10 +143,10 @@ func (g *Group) limitHeartbeatResps(m *raftpb.Message) *raftpb.Message {
 	if m.GetTerm() != g.leadership.Term || !g.isProbing(m.GetFrom()) {
 		return m
 	}
-	first := g.probes.noteHeartbeatResp(m.GetFrom())
-	if !first {
+	if slices.Contains(g.probes.answeredThisTick, m.GetFrom()) {
 		return nil
 	}
+	g.probes.answeredThisTick = append(g.probes.answeredThisTick, m.GetFrom())
 	return m
 }
 

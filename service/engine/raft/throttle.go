@@ -99,22 +99,18 @@ func (t *copyThrottle) tick(rate int64, release func(Message)) {
 	t.draining = slices.DeleteFunc(t.draining, func(b *backlog) bool { return len(b.messages) == 0 })
 }
 
-// take counts bytes that come without a message, if the rate allows them.
-func (t *copyThrottle) take(size, rate int64) (allowed bool) {
-	if !t.hasRoom(rate) {
-		return false
-	}
-	if rate != 0 {
-		t.usedBytes += size
-	}
-	return true
-}
-
 // MayCopy reports whether the rate allows a joining replica to take more bytes in another way, and counts them if so.
 func (l *Loop) MayCopy(size int) bool {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
-	return l.throttle.take(int64(size), l.policy.CopyRoom)
+	rate := l.policy.CopyRoom
+	if !l.throttle.hasRoom(rate) {
+		return false
+	}
+	if rate != 0 {
+		l.throttle.usedBytes += int64(size)
+	}
+	return true
 }
 
 func (l *Loop) releaseBacklogs() {
