@@ -64,7 +64,7 @@ func (c *lagChecker) check() error {
 	return c.checkPartitions()
 }
 
-// checkJoinedAll returns nil if all replicas are open, and the groups on all members have added this one.
+// checkJoinedAll waits until the logs are published. It returns nil if each group on all members has added this one.
 func (c *lagChecker) checkJoinedAll() error {
 	if err := c.host.Backlog.AwaitPublished(c.host.Life); err != nil {
 		return err

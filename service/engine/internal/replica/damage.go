@@ -78,7 +78,7 @@ func (all *Damages) All() []*Damage {
 	})
 }
 
-// Forget drops the damages that match. Their marks stay on the disk.
+// Forget drops the damages that match. Their marks stay on the disk. match runs under the lock, and must take no other.
 func (all *Damages) Forget(match func(*Damage) bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -25,6 +25,7 @@ import (
 //
 // The loop steps the groups, and never waits for a write. Callers propose, and wait. The order of locks
 // is: the loop, a replica or Meta, the partition or the catalog, Peers, the Lifetime.
+// No other lock is taken under those of the Backlog and of Damages.
 type Host struct {
 	Config
 	*Lifetime

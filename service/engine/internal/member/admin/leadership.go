@@ -34,7 +34,6 @@ type Leadership struct {
 	decider *decide.Decider
 }
 
-// NewLeadership returns the Leadership of a member.
 func NewLeadership(host *replica.Host, groups *hosted.Groups, prober *probe.Prober, decider *decide.Decider) *Leadership {
 	return &Leadership{host: host, groups: groups, prober: prober, decider: decider}
 }

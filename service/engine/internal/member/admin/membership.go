@@ -22,7 +22,6 @@ type Membership struct {
 	decider *decide.Decider
 }
 
-// NewMembership returns the Membership of a member.
 func NewMembership(host *replica.Host, prober *probe.Prober, decider *decide.Decider) *Membership {
 	return &Membership{host: host, prober: prober, decider: decider}
 }

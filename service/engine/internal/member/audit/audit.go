@@ -53,7 +53,6 @@ type Auditor struct {
 	}
 }
 
-// New returns the auditor of a member.
 func New(host *replica.Host, groups *hosted.Groups) *Auditor {
 	return &Auditor{host: host, groups: groups}
 }

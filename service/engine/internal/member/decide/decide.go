@@ -34,7 +34,6 @@ type Decider struct {
 	amending atomic.Bool // the goroutine of AmendIfDue runs
 }
 
-// New returns the decider of a member.
 func New(host *replica.Host, set *logset.Set, prober *probe.Prober) *Decider {
 	return &Decider{host: host, set: set, prober: prober, versions: peers.Versions{Table: host.Peers}}
 }

@@ -22,8 +22,8 @@ import (
 //	restarting   All groups close, and open under a new identity: see takeover.go. No message comes or goes.
 //	closed       After Close. Callers still find the logs, and their calls fail.
 //
-// A pass needs syncs, so it has its own goroutine. Passes, restarts and Close exclude each other by the lock
-// changing. All other methods read what the last pass has published, and never wait for a disk.
+// A pass needs syncs, so it has its own goroutine. Passes, Start, Close, a takeover and its preview exclude each
+// other by the lock changing. The other methods never wait for it, and see what the last pass has published.
 type Groups struct {
 	host *replica.Host
 

@@ -26,7 +26,7 @@ import (
 //
 //  1. Close the replicas that are damaged or have left.
 //  2. Open the replicas that must have files, and create the others.
-//  3. Raise Made above the version of the catalog. That also makes the catalog durable here.
+//  3. Make the catalog durable here. If replicas are new or logs are deleted, also raise Made above its version.
 //  4. Start the groups. Only from here on can a new replica vote.
 //  5. Publish the logs, and delete the files that the catalog no longer needs.
 //

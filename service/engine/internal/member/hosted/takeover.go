@@ -80,6 +80,7 @@ func (g *Groups) mayTakeOver(known *pb.Takeover) error {
 	return nil
 }
 
+// beginIncarnation takes the four steps of the member that takes over. The caller holds changing.
 func (g *Groups) beginIncarnation() ([]*pb.Loss, error) {
 	uncovered := g.uncovered() // while the groups still know their leaders
 	g.goOffline()
@@ -133,7 +134,7 @@ func (g *Groups) stopAndSync() error {
 	return nil
 }
 
-// uncovered returns the partitions that a takeover would leave out, by group.
+// uncovered returns the partitions that a takeover would leave out, by group. The caller holds changing.
 func (g *Groups) uncovered() map[uint64]logs.Slot {
 	all := map[uint64]logs.Slot{}
 	for s := range g.host.Catalog.View().Slots {
@@ -161,7 +162,7 @@ func (g *Groups) wouldCover(s logs.Slot) bool {
 	return true
 }
 
-// ends returns where the logs of this member end, and what a takeover there may lose.
+// ends returns where the logs of this member end, and what a takeover there may lose. The caller holds changing.
 func (g *Groups) ends(uncovered map[uint64]logs.Slot) (forks []*pb.Fork, losses []*pb.Loss, err error) {
 	meta := g.host.Meta()
 	if meta == nil || g.host.Life.Err() != nil {

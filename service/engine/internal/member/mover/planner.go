@@ -41,7 +41,6 @@ type Planner struct {
 	decider *decide.Decider
 }
 
-// NewPlanner returns the planner of a member.
 func NewPlanner(host *replica.Host, prober *probe.Prober, decider *decide.Decider) *Planner {
 	return &Planner{host: host, prober: prober, decider: decider}
 }

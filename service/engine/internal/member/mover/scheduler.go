@@ -42,7 +42,6 @@ type observation struct {
 	anyWaiting bool
 }
 
-// NewScheduler returns the scheduler of a member.
 func NewScheduler(host *replica.Host, groups *hosted.Groups, prober *probe.Prober, decider *decide.Decider) *Scheduler {
 	return &Scheduler{host: host, groups: groups, prober: prober, decider: decider}
 }

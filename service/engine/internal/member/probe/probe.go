@@ -26,7 +26,6 @@ type Prober struct {
 	set    *logset.Set
 }
 
-// New returns the prober of a member.
 func New(host *replica.Host, groups *hosted.Groups, set *logset.Set) *Prober {
 	return &Prober{host: host, groups: groups, set: set}
 }

@@ -11,7 +11,6 @@ import (
 // GroupsByMember has the ids of some groups, for each member that is to be asked about them.
 type GroupsByMember map[uint64][]uint64
 
-// Add adds a group to the list of a member.
 func (g GroupsByMember) Add(member, group uint64) { g[member] = append(g[member], group) }
 
 // Members returns the ids of the members, in order.

@@ -37,7 +37,6 @@ type candidate struct {
 	leader uint64 // the id of a member
 }
 
-// New returns the repairer of a member.
 func New(host *replica.Host, groups *hosted.Groups, prober *probe.Prober, decider *decide.Decider) *Repairer {
 	return &Repairer{host: host, groups: groups, prober: prober, decider: decider}
 }
