@@ -92,7 +92,7 @@ for target in OpenDir:13m Rescue:13m RecoverStructured:13m OpScript:13m StreamOp
 	FrameDecode:20000000x GroupDecode:20000000x SegmentHeader:24000000x Front:20000000x IndexDecode:8000000x Differential:1000000x; do
 	long_part "fuzz-${target%:*}" "that target of ./fuzz, for ${target#*:}" "fuzz/run-targets.sh ${target#*:} Fuzz${target%:*}" "$root"
 done
-long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' fuzz/soak "$log"
+long_part soak 'two hours of load, with kills and full disks' 'go run ./fuzz/soak -for 2h' 'fuzz/soak fuzz/kill' "$log"
 for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
 		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"

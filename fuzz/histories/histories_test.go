@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/kill"
 	"github.com/tidemark/tidemark/internal/need"
 )
 
@@ -28,15 +29,14 @@ func TestEveryReaderSeesOneHistory(t *testing.T) {
 
 // TestWrongHistoryIsSeen: a reader of two histories complains.
 func TestWrongHistoryIsSeen(t *testing.T) {
-	w := newWriter(filepath.Join(t.TempDir(), "log"), 1)
-	require.NoError(t, w.open())
-	defer w.log.Close()
-	for n := range uint64(3) {
-		_, err := w.log.Append(record{lsn: w.log.LastLSN() + 1, number: n + 1, before: 7}.encode(0))
-		require.NoError(t, err)
-	}
-	require.ErrorContains(t, w.reader.chain(w.log.Records(1), 10), "number 2, follows number 7")
-	_, err := w.log.Append(record{lsn: 9}.encode(0))
+	w, err := newWriter(filepath.Join(t.TempDir(), "log"), 1)
 	require.NoError(t, err)
-	require.ErrorContains(t, w.reader.chain(w.log.Records(4), 10), "record 4 says that it is record 9")
+	defer w.log.Close()
+	for range 3 {
+		require.NoError(t, w.do(kill.Op{Kind: kill.Batch, N: 1, At: w.log.LastLSN() + 1, After: 7}))
+	}
+	require.ErrorContains(t, w.reader.chain(1, w.log.Records(1), 10), "record 2.0/1 follows operation 7")
+	_, err = w.log.Append(kill.Op{ID: 8, N: 1, At: 9}.Record(0))
+	require.NoError(t, err)
+	require.ErrorContains(t, w.reader.chain(4, w.log.Records(4), 10), "LSN 4: record 8.0/1 was written for LSN 9")
 }

@@ -4,8 +4,9 @@
 //
 // After a truncation or a restored backup, an LSN can get a new record. A reader must never mix
 // records from before and after that, and must never report damage in a healthy log. Each record
-// has a number, and the number of the record before it. So a reader sees at once if two consecutive
-// records do not belong together.
+// names its LSN, and the operation that wrote the record before it. So a reader sees at once if two
+// consecutive records do not belong together. The operations, the records and the judge are those of
+// package kill.
 //
 // The writer appends batches from several goroutines, truncates at both ends and resets. It often
 // closes the log and opens it with another policy. At times it puts a backup in the place of the
@@ -22,7 +23,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -55,14 +55,8 @@ const readerOf = "TIDEMARK_HISTORIES_READER"
 
 // run starts the other processes and the writer. did is a summary for the user.
 func run(log string, d time.Duration, readers int, seed uint64) (did string, err error) {
-	w := newWriter(log, seed)
-	if err := os.Mkdir(w.copy(1), 0o700); err != nil {
-		return "", err
-	}
-	if runtime.GOOS != "windows" { // it cannot replace a link to a directory
-		_ = w.link() // without symbolic links, no backup is restored
-	}
-	if err := w.open(); err != nil {
+	w, err := newWriter(log, seed)
+	if err != nil {
 		return "", err
 	}
 	var wg sync.WaitGroup

@@ -2,57 +2,26 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"math/rand/v2"
 	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/kill"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// record is the contents of a record.
-type record struct {
-	lsn    wal.LSN
-	number uint64 // unique, and rising
-	before uint64 // the number of the record before it; 0: none
-}
-
-func (r record) encode(size int) []byte {
-	b := make([]byte, 24+size)
-	binary.LittleEndian.PutUint64(b[0:], uint64(r.lsn))
-	binary.LittleEndian.PutUint64(b[8:], r.number)
-	binary.LittleEndian.PutUint64(b[16:], r.before)
-	return b
-}
-
-func decode(lsn wal.LSN, b []byte) (r record, err error) {
-	if len(b) < 24 {
-		return r, fmt.Errorf("record %d has %d bytes, want 24 or more", lsn, len(b))
-	}
-	r = record{wal.LSN(binary.LittleEndian.Uint64(b)), binary.LittleEndian.Uint64(b[8:]), binary.LittleEndian.Uint64(b[16:])}
-	if r.lsn != lsn {
-		return r, fmt.Errorf("record %d says that it is record %d", lsn, r.lsn)
-	}
-	return r, nil
-}
 
 // reader reads a log until done returns true.
 type reader struct {
 	rng     *rand.Rand
 	done    func() bool
 	records atomic.Int64
-}
-
-// harmless reports whether a reader of a healthy log may get err while a writer changes the log.
-func harmless(err error) bool {
-	return errors.Is(err, wal.ErrTruncated) || errors.Is(err, wal.ErrRewound) || errors.Is(err, wal.ErrNotFound) || errors.Is(err, wal.ErrClosed) ||
-		errors.Is(err, context.DeadlineExceeded)
 }
 
 // read reads a record, iterates or follows. It returns an error if the log broke a promise.
@@ -66,44 +35,41 @@ func (r *reader) read(l *wal.Log) error {
 	case 0:
 		data, err := l.Read(from, nil)
 		if err == nil {
-			_, err = decode(from, data)
+			err = kill.CheckRecord(from, data)
 			r.records.Add(1)
 		}
 		return soften(err)
 	case 1:
-		return r.chain(l.Records(from), 500)
+		return r.chain(from, l.Records(from), 500)
 	default:
 		ctx, cancel := context.WithTimeout(context.Background(), time.Duration(r.rng.IntN(100))*time.Millisecond)
 		defer cancel()
-		return r.chain(l.Follow(ctx, max(first, last-min(last, 20))), 5000)
+		from = max(first, last-min(last, 20))
+		return r.chain(from, l.Follow(ctx, from), 5000)
 	}
 }
 
-// soften returns nil for harmless errors.
+// soften returns nil for the errors that a reader of a healthy log may get.
 func soften(err error) error {
-	if err == nil || harmless(err) {
+	if kill.Overtaken(err) || errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	}
 	return err
 }
 
-// chain verifies that each record of seq names the one before it. It stops after most records.
-func (r *reader) chain(seq func(func(wal.Record, error) bool), most int) error {
-	var before record
-	for rec, err := range seq {
+// chain verifies that the records begin at from, and belong to one history. It stops after most records.
+func (r *reader) chain(from wal.LSN, records iter.Seq2[wal.Record, error], most int) error {
+	sequence := kill.Sequence{Next: from}
+	for record, err := range records {
 		if err != nil {
 			return soften(err)
 		}
-		now, err := decode(rec.LSN, rec.Data)
-		if err != nil {
+		if err := sequence.Check(record); err != nil {
 			return err
 		}
-		if before.number != 0 && (now.before != before.number || now.lsn != before.lsn+1) {
-			return fmt.Errorf("record %d, number %d, follows number %d, but was read after record %d, number %d", now.lsn, now.number, now.before, before.lsn, before.number)
-		}
-		before = now
 		r.records.Add(1)
-		if most--; most == 0 || r.done() {
+		most--
+		if most == 0 || r.done() {
 			return nil
 		}
 	}
@@ -139,7 +105,8 @@ func (r *reader) look(log string) error {
 	if err := p.Refusal(); err != nil {
 		return fmt.Errorf("examine: a healthy log is refused: %w", err)
 	}
-	l, err := wal.Open(log, &wal.Options{ReadOnly: true, ReuseLSNs: true, Recovery: []wal.RecoveryMode{wal.Strict, wal.PointInTime}[r.rng.IntN(2)]})
+	mode := []wal.RecoveryMode{wal.Strict, wal.PointInTime}[r.rng.IntN(2)]
+	l, err := wal.Open(log, &wal.Options{ReadOnly: true, ReuseLSNs: true, Recovery: mode})
 	if err != nil {
 		return soften(fmt.Errorf("open: %w", err))
 	}

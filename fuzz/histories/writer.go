@@ -2,75 +2,61 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"math/rand/v2"
-	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/kill"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// writer writes the log.
+// writer writes the log in phases. Between two phases it closes the log, and opens it again.
 type writer struct {
-	dir  string
-	seed uint64
+	reader  reader
+	outcome atomic.Pointer[error] // of the first call of stop
 
-	mu     sync.Mutex // orders the operations, so that the next LSN is known before the append
-	rng    *rand.Rand
-	log    *wal.Log
-	number uint64
-	pause  time.Duration
-	err    error
-	over   bool
+	// These change only between phases.
+	dir             *directory
+	backup          *kill.State // nil: there is none yet
+	log             *wal.Log
+	pause           time.Duration // after each operation
+	opens, restores int
 
-	content
-	copied content // of the backup
-	copies int     // directories of the log so far: each restore makes a new one
-
-	appended, truncations, resets, opens, restores atomic.Int64
-	reader                                         reader
+	// During a phase, mu guards the rest. It orders the operations, so each append knows its LSN.
+	mu    sync.Mutex
+	rng   *rand.Rand
+	ids   kill.IDs
+	model *kill.Model
+	calls map[kill.Kind]int
 }
 
-// content is the expected contents of the log.
-type content struct {
-	next    wal.LSN
-	numbers map[wal.LSN]uint64 // the number of each record
-	first   wal.LSN
-}
-
-func newWriter(dir string, seed uint64) *writer {
-	w := &writer{dir: dir, seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), content: content{1, map[wal.LSN]uint64{}, 1}}
+// newWriter makes a log at path, and opens it.
+func newWriter(path string, seed uint64) (*writer, error) {
+	dir, err := newDirectory(path)
+	if err != nil {
+		return nil, err
+	}
+	w := &writer{dir: dir, rng: rand.New(rand.NewPCG(seed, 1)), model: kill.NewModel(1), calls: map[kill.Kind]int{}}
 	w.reader = reader{rng: rand.New(rand.NewPCG(seed, 3)), done: w.stopped}
-	return w
+	return w, w.open()
 }
 
-// did returns a summary for the user.
+// did returns a summary of the finished work.
 func (w *writer) did() string {
+	appends := w.calls[kill.AsyncBatch] + w.calls[kill.Overwrite]
+	truncations := w.calls[kill.Front] + w.calls[kill.Overwrite]
 	return fmt.Sprintf("%d appends, %d truncations, %d resets, %d opens, %d restores; the same process read %d records",
-		w.appended.Load(), w.truncations.Load(), w.resets.Load(), w.opens.Load(), w.restores.Load(), w.reader.records.Load())
+		appends, truncations, w.calls[kill.Reset], w.opens, w.restores, w.reader.records.Load())
 }
 
-func (w *writer) stopped() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.over
-}
+func (w *writer) stopped() bool { return w.outcome.Load() != nil }
 
 // stop ends the work. err is nil unless a promise is broken.
-func (w *writer) stop(err error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.over = true
-	if w.err == nil {
-		w.err = err
-	}
-}
+func (w *writer) stop(err error) { w.outcome.CompareAndSwap(nil, &err) }
 
-// open opens the log with random options.
+// open opens the log with random options, and lets the judge check it.
 func (w *writer) open() error {
 	o := wal.Options{
 		SegmentSize: []int64{wal.MinSegmentSize, 32 << 10, 256 << 10}[w.rng.IntN(3)],
@@ -82,164 +68,149 @@ func (w *writer) open() error {
 			Failed:  func(err error) { w.stop(fmt.Errorf("the log failed: %w", err)) },
 		},
 	}
-	l, err := wal.Open(w.dir, &o)
+	l, err := wal.Open(w.dir.path, &o)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
-	w.opens.Add(1)
+	w.log = l
+	w.opens++
 	w.pause = time.Duration(w.rng.IntN(3)) * 100 * time.Microsecond
-	if w.log = l; w.opens.Load() > 1 && l.LastLSN() != w.next-1 {
-		return fmt.Errorf("open: the log ends with LSN %d, want %d", l.LastLSN(), w.next-1)
+	if err := w.model.Check(l, kill.ProcessEnded); err != nil {
+		return fmt.Errorf("open: %w", err)
 	}
 	return nil
 }
 
-// work writes and reads for that time. It closes and opens the log at least once a second.
+// work writes and reads for that time, in phases of up to a second. Then it closes the log.
 func (w *writer) work(d time.Duration) error {
 	end := time.Now().Add(d)
 	for time.Now().Before(end) && !w.stopped() {
-		phase := time.Now().Add(min(time.Duration(1+w.rng.IntN(1000))*time.Millisecond, time.Until(end)))
-		var wg sync.WaitGroup
-		for range 1 + w.rng.IntN(4) {
-			wg.Go(func() {
-				for time.Now().Before(phase) && !w.stopped() {
-					if err := w.step(); err != nil {
-						w.stop(err)
-					}
-				}
-			})
-		}
-		wg.Go(func() {
-			for time.Now().Before(phase) && !w.stopped() {
-				if err := w.reader.read(w.log); err != nil {
-					w.stop(fmt.Errorf("a reader in the process of the writer: %w", err))
-				}
-			}
-		})
-		wg.Wait()
-		if err := w.log.Close(); err != nil {
-			w.stop(fmt.Errorf("close: %w", err))
-		}
-		if err := w.restore(); err != nil {
-			w.stop(fmt.Errorf("restore: %w", err))
-		}
-		if err := w.open(); err != nil {
+		w.phase(min(time.Duration(1+w.rng.IntN(1000))*time.Millisecond, time.Until(end)))
+		if err := w.reopen(); err != nil {
 			w.stop(err)
-			break
 		}
 	}
-	if err := w.log.Close(); err != nil {
-		w.stop(fmt.Errorf("close: %w", err))
-	}
-	return w.err
+	w.stop(w.do(kill.Op{Kind: kill.Close}))
+	return *w.outcome.Load()
 }
 
-// link makes dir a symbolic link to the next directory. So a restore replaces the log in one step.
-func (w *writer) link() error {
-	if err := os.Symlink(w.copy(w.copies+1), w.dir+".new"); err != nil {
+// phase writes with up to four goroutines, and reads with one.
+func (w *writer) phase(d time.Duration) {
+	end := time.Now().Add(d)
+	repeat := func(step func() error) {
+		for time.Now().Before(end) && !w.stopped() {
+			if err := step(); err != nil {
+				w.stop(err)
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	for range 1 + w.rng.IntN(4) {
+		wg.Go(func() { repeat(w.write) })
+	}
+	wg.Go(func() { repeat(w.read) })
+	wg.Wait()
+}
+
+func (w *writer) reopen() error {
+	if err := w.do(kill.Op{Kind: kill.Close}); err != nil {
 		return err
 	}
-	w.copies++
-	return os.Rename(w.dir+".new", w.dir)
+	if err := w.backUpOrRestore(); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	return w.open()
 }
 
-// copy returns the name of the nth directory of the log. Number 0 is the backup.
-func (w *writer) copy(n int) string { return fmt.Sprintf("%s.%d", w.dir, n) }
-
-// restore makes a backup of the closed log, or restores the last backup, or does nothing.
-func (w *writer) restore() error {
-	switch n := w.rng.IntN(4); {
-	case w.copies == 0: // there are no symbolic links
-	case n == 0:
-		w.copied = content{w.next, maps.Clone(w.numbers), w.first}
-		return errors.Join(os.RemoveAll(w.copy(0)), os.CopyFS(w.copy(0), os.DirFS(w.dir)))
-	case n == 1 && w.copied.numbers != nil:
-		w.restores.Add(1)
-		w.content = content{w.copied.next, maps.Clone(w.copied.numbers), w.copied.first}
-		return errors.Join(os.CopyFS(w.copy(w.copies+1), os.DirFS(w.copy(0))), w.link(), os.RemoveAll(w.copy(w.copies-1)))
+// backUpOrRestore makes a backup of the closed log, or restores the last backup, or does nothing.
+func (w *writer) backUpOrRestore() error {
+	choice := w.rng.IntN(4)
+	switch {
+	case choice == 0 && w.dir.canRestore():
+		state, err := w.model.Expected()
+		if err != nil {
+			return err
+		}
+		w.backup = &state
+		return w.dir.backUp()
+	case choice == 1 && w.backup != nil:
+		w.restores++
+		w.model.Begin(*w.backup)
+		return w.dir.restore()
 	}
 	return nil
 }
 
-// step appends, truncates or resets.
-func (w *writer) step() error {
-	w.mu.Lock()
-	var p wal.Pending
-	var err error
-	pause := w.pause
-	switch n := w.rng.IntN(1000); {
-	case n < 20:
-		err = w.truncateFront()
-	case n < 22:
-		err = w.reset()
-	default:
-		p, err = w.append(n < 60)
+func (w *writer) read() error {
+	if err := w.reader.read(w.log); err != nil {
+		return fmt.Errorf("a reader in the process of the writer: %w", err)
 	}
+	return nil
+}
+
+// write does one operation. It waits for three appends of four.
+func (w *writer) write() error {
+	w.mu.Lock()
+	p, err := w.step()
 	waits := w.rng.IntN(4) > 0
 	w.mu.Unlock()
 	if err == nil && waits && p.Last > 0 {
 		err = p.Wait(context.Background())
 	}
-	if pause > 0 {
-		time.Sleep(pause)
-	}
+	time.Sleep(w.pause)
 	return err
 }
 
-// append appends a batch. If back is set, the batch truncates the log at the back first. Requires
-// mu.
-func (w *writer) append(back bool) (wal.Pending, error) {
-	var b wal.Batch
-	if back && w.next > w.first {
-		keep := w.next - 1 - wal.LSN(w.rng.Uint64N(min(20, uint64(w.next-w.first))))
-		b.TruncateBack(keep)
-		for lsn := keep + 1; lsn < w.next; lsn++ {
-			delete(w.numbers, lsn)
-		}
-		w.next = keep + 1
-		w.truncations.Add(1)
-	}
-	b.SetFirst(w.next)
-	for range 1 + w.rng.IntN(5) {
-		w.number++
-		r := record{lsn: w.next, number: w.number, before: w.numbers[w.next-1]}
-		b.Add(r.encode(w.rng.IntN(200)))
-		w.numbers[w.next] = w.number
-		w.next++
-	}
-	p, err := w.log.AppendBatchAsync(&b)
-	w.appended.Add(1)
+// step truncates, resets, or starts an append. The caller holds mu.
+func (w *writer) step() (p wal.Pending, err error) {
+	state, err := w.model.Expected()
 	if err != nil {
-		return p, fmt.Errorf("append: %w", err)
+		return p, err
 	}
-	return p, nil
+	choice := w.rng.IntN(1000)
+	switch {
+	case choice < 20:
+		if state.Len() < 100 {
+			return p, nil
+		}
+		return p, w.do(kill.Op{Kind: kill.Front, Arg: state.First() + wal.LSN(w.rng.IntN(state.Len()-50))})
+	case choice < 22:
+		return p, w.do(kill.Op{Kind: kill.Reset, Arg: state.Last() + 1 + wal.LSN(w.rng.IntN(1000))})
+	}
+	op := kill.Op{Kind: kill.AsyncBatch, N: 1 + w.rng.IntN(5), At: state.Last() + 1}
+	if choice < 60 && state.Len() > 0 {
+		op.Kind = kill.Overwrite
+		op.Arg = state.Last() - wal.LSN(w.rng.IntN(min(20, state.Len())))
+		op.At = op.Arg + 1
+	}
+	op.After = state.WriterOf(op.At - 1)
+	return w.start(op)
 }
 
-// truncateFront drops some of the oldest records. Requires mu.
-func (w *writer) truncateFront() error {
-	if w.next-w.first < 100 {
-		return nil
-	}
-	first := w.first + wal.LSN(w.rng.Uint64N(uint64(w.next-w.first)-50))
-	for lsn := w.first; lsn+1 < first; lsn++ { // a new record may still name the last dropped one
-		delete(w.numbers, lsn)
-	}
-	w.first = first
-	w.truncations.Add(1)
-	if err := w.log.TruncateFront(first); err != nil {
-		return fmt.Errorf("truncate to %d: %w", first, err)
-	}
-	return nil
+// start starts an append. No append may fail here, and the judge looks at the log only after a Close.
+// So the judge may take the append for durable at once.
+func (w *writer) start(op kill.Op) (wal.Pending, error) {
+	op = w.called(op)
+	p, err := op.Start(w.log)
+	return p, w.returned(op, p.First, err)
 }
 
-// reset drops all records. Requires mu.
-func (w *writer) reset() error {
-	next := w.next + wal.LSN(w.rng.Uint64N(1000))
-	clear(w.numbers)
-	w.first, w.next = next, next
-	w.resets.Add(1)
-	if err := w.log.Reset(next); err != nil {
-		return fmt.Errorf("reset to %d: %w", next, err)
+func (w *writer) do(op kill.Op) error {
+	op = w.called(op)
+	first, err := op.Do(w.log)
+	return w.returned(op, first, err)
+}
+
+func (w *writer) called(op kill.Op) kill.Op {
+	op.ID = w.ids.Next(op.Kind)
+	w.model.Called(op)
+	w.calls[op.Kind]++
+	return op
+}
+
+func (w *writer) returned(op kill.Op, first wal.LSN, err error) error {
+	if err != nil {
+		return fmt.Errorf("%v: %w", op, err)
 	}
-	return nil
+	return w.model.Durable(op.ID, first)
 }

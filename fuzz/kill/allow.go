@@ -10,15 +10,15 @@ import (
 )
 
 // allow returns an error if a log that was s cannot be found after ops. It returns the operation
-// that set the meta that was found. No operation in ops is alone.
-func (s state) allow(found state, foundMeta []byte, ops []*entry, power bool) (ID, error) {
+// that set the meta that was found. Any barrier in ops was refused.
+func (s State) allow(found State, foundMeta []byte, ops []*entry, ending Ending) (ID, error) {
 	if err := s.allowFirst(found.first, ops); err != nil {
 		return 0, err
 	}
-	if found.last() < s.last() {
-		return 0, fmt.Errorf("it ends at LSN %d, but LSN %d was durable", found.last(), s.last())
+	if found.Last() < s.Last() {
+		return 0, fmt.Errorf("it ends at LSN %d, but LSN %d was durable", found.Last(), s.Last())
 	}
-	for lsn := max(s.first, found.first); lsn <= s.last(); lsn++ {
+	for lsn := max(s.first, found.first); lsn <= s.Last(); lsn++ {
 		if is, was := found.records[lsn-found.first], s.records[lsn-s.first]; is != was {
 			return 0, fmt.Errorf("LSN %d is record %v, want %v", lsn, is, was)
 		}
@@ -28,7 +28,7 @@ func (s state) allow(found state, foundMeta []byte, ops []*entry, power bool) (I
 		return 0, err
 	}
 	for _, e := range ops {
-		if e.promised(power) && e.N > 0 && at[e.ID] == 0 && e.first+wal.LSN(e.N) > found.first {
+		if ending.mustKeep(e) && e.N > 0 && at[e.ID] == 0 && e.first+wal.LSN(e.N) > found.first {
 			return 0, fmt.Errorf("%v was acknowledged at LSN %d, and is lost", e, e.first)
 		}
 	}
@@ -40,7 +40,7 @@ func (s state) allow(found state, foundMeta []byte, ops []*entry, power bool) (I
 
 // allowFirst returns an error unless first is from the last truncation that returned, or from a
 // later one that was running.
-func (s state) allowFirst(first wal.LSN, ops []*entry) error {
+func (s State) allowFirst(first wal.LSN, ops []*entry) error {
 	least := s.first
 	for _, e := range ops {
 		if e.Kind == Front && e.fate == durable {
@@ -61,14 +61,14 @@ func (s state) allowFirst(first wal.LSN, ops []*entry) error {
 // match returns the LSN at which each operation begins, for the records after s. Each record must
 // belong to one of ops. The operation must be there once, as a whole, and at the LSN that the log
 // returned.
-func (s state) match(found state, ops []*entry) (at map[ID]wal.LSN, err error) {
+func (s State) match(found State, ops []*entry) (at map[ID]wal.LSN, err error) {
 	byID := map[ID]*entry{}
 	for _, e := range ops {
 		byID[e.ID] = e
 	}
 	at = map[ID]wal.LSN{}
-	lsn := max(s.last()+1, found.first)
-	for lsn <= found.last() {
+	lsn := max(s.Last()+1, found.first)
+	for lsn <= found.Last() {
 		r := found.records[lsn-found.first]
 		e := byID[r.ID]
 		begins := lsn - wal.LSN(r.I)
@@ -79,14 +79,14 @@ func (s state) match(found state, ops []*entry) (at map[ID]wal.LSN, err error) {
 			return nil, fmt.Errorf("LSN %d belongs to %v, which was refused", lsn, e)
 		case at[r.ID] != 0:
 			return nil, fmt.Errorf("LSN %d belongs to %v, which is at LSN %d as well", lsn, e, at[r.ID])
-		case r.N != e.N, r.I != 0 && lsn != found.first, wal.LSN(r.I) >= lsn, begins <= s.last():
+		case r.N != e.N, r.I != 0 && lsn != found.first, wal.LSN(r.I) >= lsn, begins <= s.Last():
 			return nil, fmt.Errorf("LSN %d is record %v, and not the first of %v", lsn, r, e)
 		case e.first != 0 && e.first != begins:
 			return nil, fmt.Errorf("%v is at LSN %d, and was said to be at %d", e, begins, e.first)
 		}
 		at[r.ID] = begins
 		for i := r.I; i < r.N; i, lsn = i+1, lsn+1 {
-			if lsn > found.last() || found.records[lsn-found.first] != (Rec{r.ID, i, r.N}) {
+			if lsn > found.Last() || found.records[lsn-found.first] != (Rec{r.ID, i, r.N}) {
 				return nil, fmt.Errorf("LSN %d is not record %d of %v, of which others are there", lsn, i, e)
 			}
 		}
@@ -117,7 +117,8 @@ func ordered(ops []*entry, at map[ID]wal.LSN) error {
 	var newest *entry // the last one called, of those with lower LSNs
 	for _, e := range byPlace(ops, at) {
 		if newest != nil && e.placed != 0 && e.placed < newest.called {
-			return fmt.Errorf("%v is at LSN %d, before %v at %d, which had returned when it was called", newest, at[newest.ID], e, at[e.ID])
+			return fmt.Errorf("%v is at LSN %d, before %v at %d, which had returned when it was called",
+				newest, at[newest.ID], e, at[e.ID])
 		}
 		if newest == nil || e.called > newest.called {
 			newest = e
@@ -127,9 +128,9 @@ func ordered(ops []*entry, at map[ID]wal.LSN) error {
 }
 
 // allowMeta returns an error unless the meta is from the last operation in the log that set one.
-func (s state) allowMeta(found state, foundMeta []byte, ops []*entry, at map[ID]wal.LSN) (ID, error) {
+func (s State) allowMeta(found State, foundMeta []byte, ops []*entry, at map[ID]wal.LSN) (ID, error) {
 	id, first := s.meta, wal.LSN(0)
-	known := s.last() // the operations of all LSNs up to here are known
+	known := s.Last() // the operations of all LSNs up to here are known
 	for _, e := range byPlace(ops, at) {
 		if at[e.ID] == known+1 {
 			known += wal.LSN(e.N)

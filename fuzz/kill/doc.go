@@ -3,11 +3,19 @@
 //
 //	go test ./fuzz/kill -v
 //
+// The commands fuzz/soak and fuzz/histories have other workloads, with the same operations, records
+// and judge.
+//
+// # Operations
+//
+// An [Op] is one call of the log. To add a [Kind], make its call in op.go, give its effect in
+// state.go, and let a workload choose it.
+//
 // # Processes
 //
 // A process does [Work]: several goroutines append in every possible way, and others truncate,
 // rotate, close and open the log. The process reports each call into a pipe, before the call and
-// after it. Data in a pipe outlives its writer, so the report is complete up to the end of the
+// after it. Data in a pipe outlives its writer, so the [Report] is complete up to the end of the
 // process.
 //
 // # The judge
@@ -23,7 +31,8 @@
 //   - a truncation that was running has happened, or has not, and
 //   - FirstLSN and Meta belong to the same moment.
 //
-// Then the next process continues with the same log.
+// Then the next process continues with the same log. A [Sequence] judges a reader that runs beside
+// the writer.
 //
 // # How a process ends
 //

@@ -2,6 +2,7 @@ package kill
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -11,22 +12,33 @@ import (
 )
 
 // judged returns what the judge says of a log that is opened after a report. A report is
-// lines joined by commas, see [Model.Line]; a late one begins with "late". A log is
+// lines joined by commas, see [Report]; a late one begins with "late". A log is
 //
 //	FIRST: OPERATION.RECORD/RECORDS … [meta OPERATION]
-func judged(t *testing.T, report, log string, power bool) error {
+func judged(t *testing.T, report, log string, ending Ending) error {
 	t.Helper()
 	m := NewModel(1)
+	if err := tell(m, report); err != nil {
+		return err
+	}
+	return m.check(viewOf(t, log), ending)
+}
+
+func tell(m *Model, report string) error {
 	for line := range strings.SplitSeq(report, ", ") {
+		note := m.Line
 		text, late := strings.CutPrefix(line, "late ")
-		if err := m.Line(text, late); err != nil {
+		if late {
+			note = m.LateLine
+		}
+		if err := note(text); err != nil {
 			return err
 		}
 	}
-	return m.Check(viewOf(t, log), power)
+	return nil
 }
 
-func viewOf(t *testing.T, log string) (v View) {
+func viewOf(t *testing.T, log string) (v view) {
 	first, rest, _ := strings.Cut(log, ":")
 	_, err := fmt.Sscan(first, &v.First)
 	require.NoError(t, err)
@@ -42,7 +54,7 @@ func viewOf(t *testing.T, log string) (v View) {
 		}
 		_, err = fmt.Sscanf(fields[i], "%d.%d/%d", &id, &at, &n)
 		require.NoError(t, err)
-		v.Records = append(v.Records, Data(id, at, n))
+		v.Records = append(v.Records, Op{ID: id, N: n}.Record(at))
 	}
 	return v
 }
@@ -67,12 +79,12 @@ func TestJudgeAllowsWhatMayBeLeft(t *testing.T) {
 		{"i 1 a 1 0, a 1 1, i 2 R 0 9, a 2 0, i 3 a 1 0", "9: 3.0/1"},
 		{"i 1 m 1 0, i 2 a 1 0, a 2 2, i 3 f 0 3, a 3 0", "3: meta 1"},
 	} {
-		require.NoError(t, judged(t, c.report, c.log, false), "%s: %s", c.report, c.log)
+		require.NoError(t, judged(t, c.report, c.log, ProcessEnded), "%s: %s", c.report, c.log)
 	}
-	require.NoError(t, judged(t, "i 1 a 1 0, h 1 1", "1:", true), "what was not synced may go with the power")
-	require.NoError(t, judged(t, "i 1 a 1 0, late a 1 1", "1:", true), "and what a going disk synced")
-	require.NoError(t, judged(t, "i 1 a 1 0, a 1 1, i 2 k 0 0, late a 2 0, i 3 a 1 0, late a 3 1", "1: 3.0/1", true))
-	require.NoError(t, judged(t, "i 1 a 1 0, a 1 1, i 2 k 0 0, late a 2 0, i 3 a 1 0, late a 3 1", "1: 1.0/1", true))
+	require.NoError(t, judged(t, "i 1 a 1 0, h 1 1", "1:", PowerCut), "what was not synced may go with the power")
+	require.NoError(t, judged(t, "i 1 a 1 0, late a 1 1", "1:", PowerCut), "and what a going disk synced")
+	require.NoError(t, judged(t, "i 1 a 1 0, a 1 1, i 2 k 0 0, late a 2 0, i 3 a 1 0, late a 3 1", "1: 3.0/1", PowerCut))
+	require.NoError(t, judged(t, "i 1 a 1 0, a 1 1, i 2 k 0 0, late a 2 0, i 3 a 1 0, late a 3 1", "1: 1.0/1", PowerCut))
 }
 
 func TestJudgeRefusesWhatMustNotBeLeft(t *testing.T) {
@@ -107,29 +119,95 @@ func TestJudgeRefusesWhatMustNotBeLeft(t *testing.T) {
 		{"i 1 a 1 0, a 1 1, i 2 R 0 9, a 2 0", "1: 1.0/1", "first LSN"},
 		{"i 1 a 1 0, a 1 1, i 2 c 0 0, a 2 0", "1:", "was durable"},
 	} {
-		require.ErrorContains(t, judged(t, c.report, c.log, false), c.complaint, "%s: %s", c.report, c.log)
+		require.ErrorContains(t, judged(t, c.report, c.log, ProcessEnded), c.complaint, "%s: %s", c.report, c.log)
 	}
 	v := viewOf(t, "1: 1.0/1")
 	v.Records[0][headSize+1]++
 	m := NewModel(1)
-	m.Called(Op{1, Append, 1, 0})
-	require.ErrorContains(t, m.Check(v, false), "other bytes")
-	require.ErrorContains(t, judged(t, "i 1 a 1 0, a 1 1, late i 2 a 1 0", "1:", true), "lost", "it was acknowledged in time")
+	m.Called(Op{ID: 1, Kind: Append, N: 1})
+	require.ErrorContains(t, m.check(v, ProcessEnded), "other bytes")
+	require.ErrorContains(t, judged(t, "i 1 a 1 0, a 1 1, late i 2 a 1 0", "1:", PowerCut), "lost", "it was acknowledged in time")
 }
 
-func TestRecordsAreKnownByTheirBytes(t *testing.T) {
-	for id := range ID(1000) {
-		data := Data(id, 3, 7)
-		r, err := parse(data)
-		require.NoError(t, err)
-		require.Equal(t, Rec{id, 3, 7}, r)
-		data[int(id)%len(data)] ^= 1
-		_, err = parse(data)
-		require.Error(t, err)
-		_, err = parse(data[:len(data)-1])
-		require.Error(t, err)
+func TestJudgeTellsWhatIsLostOrBack(t *testing.T) {
+	const (
+		acked   = "i 1 b 2 0, a 1 1, i 2 a 1 0, a 2 3"
+		two     = "1: 1.0/2 1.1/2"
+		three   = two + " 2.0/1"
+		metas   = "i 1 m 1 0, a 1 1, i 2 m 1 0"
+		pending = "i 1 A 1 0, i 2 A 1 0, i 3 a 1 0, a 3 3, i 4 k 0 1" // two appends have not reported
+	)
+	for _, c := range []struct{ name, report, log, complaint string }{
+		{"all is there", acked, three, ""},
+		{"and one that was under way", acked + ", i 3 a 1 0", three + " 3.0/1", ""},
+		{"the last one is lost", acked, two, "acknowledged at LSN 3, and is lost"},
+		{"two are swapped", acked, "1: 1.1/2 1.0/2 2.0/1", "not the first"},
+		{"one is there twice", acked, three + " 2.0/1", "as well"},
+		{"a refused one is there", acked + ", i 3 a 1 0, r 3", three + " 3.0/1", "was refused"},
+		{"one was never called", acked, three + " 9.0/1", "nobody appended"},
+		{"truncated", acked + ", i 3 k 0 2, a 3 0", two, ""},
+		{"truncated, and appended again", acked + ", i 3 k 0 2, a 3 0, i 4 a 1 0, a 4 3", two + " 4.0/1", ""},
+		{"a truncated one is back", acked + ", i 3 k 0 2, a 3 0", three, "dropped"},
+		{"acknowledged during its truncation", acked + ", i 3 A 1 0, i 4 k 0 2, a 3 4, a 4 0", two, ""},
+		{"refused during a truncation", acked + ", i 3 A 1 0, i 4 k 0 2, r 3, a 4 0", two, ""},
+		{"not reported before a truncation returned", acked + ", i 3 A 1 0, i 4 k 0 2, a 4 0", two, "had no LSN"},
+		{"a refused truncation has happened", acked + ", i 3 k 0 2, r 3", two, "lost"},
+		{"a running truncation has happened", acked + ", i 3 k 0 2", two, ""},
+		{"or has not", acked + ", i 3 k 0 2", three, ""},
+		{"it keeps one pending append and drops another", pending, "1: 1.0/1", ""},
+		{"it drops too much", pending, "1:", "LSN 1 was durable"},
+		{"it drops too little", pending, "1: 1.0/1 2.0/1", "dropped"},
+		{"a gap between LSNs", acked + ", i 3 a 1 0, a 3 5, i 4 k 0 2, a 4 0", two, "is at LSN 5, want 4"},
+		{"an LSN is given out twice", acked + ", i 3 a 1 0, a 3 3, i 4 k 0 2, a 4 0", two, "is at LSN 3, want 4"},
+		{"the front", acked + ", i 3 f 0 2, a 3 0", "2: 1.1/2 2.0/1", ""},
+		{"the front is back", acked + ", i 3 f 0 2, a 3 0", three, "the first LSN is 1, want 2"},
+		{"the meta is lost", metas, "1: 1.0/1", "the meta is"},
+		{"a meta that may have been set", metas, "1: 1.0/1 2.0/1 meta 2", ""},
+		{"a meta that nobody set", metas, "1: 1.0/1 meta 3", "the meta is"},
+		{"an unknown line", "z 1 1", "1:", `report "z 1 1"`},
+	} {
+		err := judged(t, c.report, c.log, ProcessEnded)
+		if c.complaint == "" {
+			require.NoError(t, err, c.name)
+		} else {
+			require.ErrorContains(t, err, c.complaint, c.name)
+		}
 	}
-	_, err := parse(nil)
-	require.Error(t, err)
-	require.Equal(t, wal.LSN(1), NewModel(1).base.first)
+}
+
+func TestJudgeKeepsWhatWasFound(t *testing.T) {
+	m := NewModel(1)
+	require.NoError(t, tell(m, "i 1 a 1 0, a 1 1, i 2 a 1 0, i 3 a 1 0"))
+	require.NoError(t, m.check(viewOf(t, "1: 1.0/1 2.0/1"), ProcessEnded))
+	require.ErrorContains(t, m.check(viewOf(t, "1: 1.0/1"), ProcessEnded), "LSN 2 was durable")
+	require.ErrorContains(t, m.check(viewOf(t, "1: 1.0/1 2.0/1 3.0/1"), ProcessEnded), "nobody appended")
+}
+
+func TestJudgeDoesNotGrowWithTheRun(t *testing.T) {
+	m := NewModel(1)
+	var ids IDs
+	var last wal.LSN
+	report := func(op Op, first wal.LSN, f fate) {
+		op.ID = ids.Next(op.Kind)
+		m.Called(op)
+		if err := m.returned(op.ID, first, f); err != nil {
+			t.Fatal(err)
+		}
+	}
+	heapAfter := func(rounds int) uint64 {
+		for range rounds {
+			report(Op{Kind: Append, N: 1}, 0, refused)
+			report(Op{Kind: Batch, N: 5}, last+1, durable)
+			last += 4
+			report(Op{Kind: Front, Arg: last - 2}, 0, durable)
+			report(Op{Kind: Back, Arg: last}, 0, durable)
+		}
+		runtime.GC()
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return stats.HeapAlloc
+	}
+	before := heapAfter(10)
+	require.Less(t, heapAfter(10_000), before+100<<10)
+	runtime.KeepAlive(m)
 }

@@ -85,7 +85,7 @@ func (p *power) cutOff(j job) error {
 	}
 	p.disk.on()
 	if err == nil {
-		err = v.found(p.dir, wal.Options{SegmentSize: j.SegmentSize}, true, p.ids())
+		err = v.found(p.dir, wal.Options{SegmentSize: j.SegmentSize}, PowerCut, p.ids())
 	}
 	if err != nil {
 		err = fmt.Errorf("power cut with %d at %s %d: %w", how, what, n, err)

@@ -154,7 +154,11 @@ func (p *process) line(at int64, text string) {
 	if f := strings.Fields(text); text[0] == 'i' && len(f) > 2 {
 		p.counts["i"+f[2]]++
 	}
-	if err := p.model.Line(text, p.lateAt > 0 && at >= p.lateAt); err != nil && p.err == nil {
+	note := p.model.Line
+	if p.lateAt > 0 && at >= p.lateAt {
+		note = p.model.LateLine
+	}
+	if err := note(text); err != nil && p.err == nil {
 		p.err = err
 	}
 }
@@ -206,17 +210,13 @@ func (p *process) kill() error {
 
 // found opens the log, says what it is, and appends to it if it is not opened
 // read-only.
-func (p *process) found(dir string, opts wal.Options, power bool, next ID) error {
+func (p *process) found(dir string, opts wal.Options, ending Ending, next ID) error {
 	l, err := wal.Open(dir, &opts)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
 	defer l.Close()
-	v, err := Read(l)
-	if err != nil {
-		return fmt.Errorf("read: %w", err)
-	}
-	if err := p.model.Check(v, power); err != nil {
+	if err := p.model.Check(l, ending); err != nil {
 		return err
 	}
 	if opts.ReadOnly {
@@ -224,15 +224,12 @@ func (p *process) found(dir string, opts wal.Options, power bool, next ID) error
 	}
 	op := Op{ID: next, Kind: Append, N: 1}
 	p.model.Called(op)
-	first, err := l.Append(Data(op.ID, 0, 1))
+	first, err := op.Do(l)
 	if err == nil {
 		err = p.model.Durable(op.ID, first)
 	}
 	if err != nil {
 		return fmt.Errorf("append behind the recovery: %w", err)
 	}
-	if v, err = Read(l); err == nil {
-		err = p.model.Check(v, power)
-	}
-	return errors.Join(err, l.Close())
+	return errors.Join(p.model.Check(l, ending), l.Close())
 }

@@ -67,8 +67,10 @@ func (k *kills) killed(j job) (*process, error) {
 		time.Sleep(time.Duration(k.rnd.IntN(3_000)) * time.Microsecond) // real time: a moment that no call decides
 	}
 	err := p.kill()
-	if k.opened++; p.counts["h"]+p.counts["a"] == 0 {
-		k.opened, k.idle = k.opened-1, k.idle+1
+	if p.counts["h"]+p.counts["a"] == 0 {
+		k.idle++
+	} else {
+		k.opened++
 	}
 	return p, err
 }
@@ -81,13 +83,13 @@ func (k *kills) round(j job) error {
 		return err
 	}
 	if k.rnd.IntN(2) == 0 {
-		err = p.found(k.dir, wal.Options{ReadOnly: true}, false, 0)
-		if errors.Is(err, fs.ErrNotExist) && k.model.Records+k.model.Copied == 0 { // killed before it made the log
+		err = p.found(k.dir, wal.Options{ReadOnly: true}, ProcessEnded, 0)
+		if errors.Is(err, fs.ErrNotExist) && k.model.Acknowledged() == 0 { // killed before it made the log
 			return nil
 		}
 		return err
 	}
-	return p.found(k.dir, wal.Options{SegmentSize: j.SegmentSize}, false, k.ids())
+	return p.found(k.dir, wal.Options{SegmentSize: j.SegmentSize}, ProcessEnded, k.ids())
 }
 
 // require ends the test if err is one, and keeps the directory.
@@ -106,8 +108,8 @@ func (k *kills) require(err error, what string, args ...any) {
 func TestKilledProcessesLoseNothing(t *testing.T) {
 	began := time.Now()
 	want := scale.Pick(t, 4, 10, 200, 2_000)
-	const each = 25 // a new log after so many
-	var all Model   // its counts
+	const each = 25                   // a new log after so many
+	var acknowledged, found, lost int // records
 	killed := 0
 	for killed < want {
 		k := newKills(t, filepath.Join(t.TempDir(), "log"), uint64(killed))
@@ -117,13 +119,15 @@ func TestKilledProcessesLoseNothing(t *testing.T) {
 			require.Less(t, k.idle, 1000, "no process gets to open the log")
 		}
 		killed += k.opened
-		all.add(k.model)
+		acknowledged += k.model.Acknowledged()
+		found += k.model.Found
+		lost += k.model.Lost
 	}
 	t.Logf("%d processes killed while they wrote, %d records acknowledged, 0 of them lost; of those under way %d found, %d not; %.1fs",
-		killed, all.Records+all.Copied, all.Found, all.Lost, time.Since(began).Seconds())
+		killed, acknowledged, found, lost, time.Since(began).Seconds())
 	require.Equal(t, want, killed)
-	require.GreaterOrEqual(t, all.Records+all.Copied, 5*killed)
-	require.Positive(t, all.Found+all.Lost, "nothing was under way when processes were killed")
+	require.GreaterOrEqual(t, acknowledged, 5*killed)
+	require.Positive(t, found+lost, "nothing was under way when processes were killed")
 }
 
 // A process that says too early that its appends are durable must be found out.

@@ -64,7 +64,7 @@ type traced struct {
 	dir   string // beside others
 	work  Work
 	image string // the directory of the log as it is at the start; "": there is none
-	state state  // and what it holds
+	state State  // and what it holds
 
 	runs, records, hits int
 }
@@ -105,8 +105,8 @@ func (s *traced) tear() {
 	p, killed = s.process("fdatasync", "signal=SIGKILL", syncs, NewModel(1))
 	require.True(s.t, killed && p.counts["i"] == n-1 && len(p.model.ops) > 0, "the last append is not under way")
 	last := p.model.ops[len(p.model.ops)-1]
-	s.damage(Data(last.ID, 0, last.N))
-	require.NoError(s.t, p.found(s.work.Dir, wal.Options{ReadOnly: true}, true, 0), "what was torn was durable")
+	s.damage(last.Record(0))
+	require.NoError(s.t, p.found(s.work.Dir, wal.Options{ReadOnly: true}, PowerCut, 0), "what was torn was durable")
 	s.state = p.model.base
 	s.image = filepath.Join(s.dir, "image")
 	require.NoError(s.t, os.CopyFS(s.image, os.DirFS(s.work.Dir)))
@@ -166,7 +166,7 @@ func (s *traced) once(call, tamper string, n int) bool {
 	m := NewModel(1)
 	if s.image != "" {
 		require.NoError(s.t, os.CopyFS(s.work.Dir, os.DirFS(s.image)))
-		m.begin(s.state)
+		m.Begin(s.state)
 	}
 	p, killed := s.process(call, tamper, n, m)
 	hit := killed || p.counts["r"]+p.counts["u"] > 0
@@ -174,12 +174,13 @@ func (s *traced) once(call, tamper string, n int) bool {
 	if hit {
 		s.hits++
 	}
-	s.records += m.Records + m.Copied
-	err := p.found(s.work.Dir, wal.Options{ReadOnly: true}, false, 0)
-	if !errors.Is(err, fs.ErrNotExist) || m.Records+m.Copied > 0 {
+	s.records += m.Acknowledged()
+	err := p.found(s.work.Dir, wal.Options{ReadOnly: true}, ProcessEnded, 0)
+	if !errors.Is(err, fs.ErrNotExist) || m.Acknowledged() > 0 {
 		require.NoError(s.t, err, "read-only, %s %s %d", call, tamper, n)
 	}
-	require.NoError(s.t, p.found(s.work.Dir, wal.Options{SegmentSize: s.work.SegmentSize}, false, 1<<60), "%s %s %d", call, tamper, n)
+	err = p.found(s.work.Dir, wal.Options{SegmentSize: s.work.SegmentSize}, ProcessEnded, 1<<60)
+	require.NoError(s.t, err, "%s %s %d", call, tamper, n)
 	return hit
 }
 
@@ -194,7 +195,7 @@ func (s *traced) count(calls []string) map[string]int {
 	m := NewModel(1)
 	if s.image != "" {
 		require.NoError(s.t, os.CopyFS(s.work.Dir, os.DirFS(s.image)))
-		m.begin(s.state)
+		m.Begin(s.state)
 	}
 	p := start(s.t, m, job{Work: s.work, OneThread: true})
 	require.True(s.t, p.until("t", 1), "the process ended: %v", &p.stderr)

@@ -27,7 +27,7 @@ type Work struct {
 	Loop        bool   // do random Ops until the log fails; otherwise each once, in order
 	Writers     int    // goroutines, with Loop
 	Seed        uint64
-	First       ID // the ID of the first operation; later ones have higher IDs
+	First       ID // all operations have higher IDs
 	Sync        wal.SyncPolicy
 	SegmentSize int64
 	Grows       bool // segments begin small, and grow in place
@@ -43,11 +43,10 @@ const AnyCause syscall.Errno = 1 << 12
 type worker struct {
 	Work
 	fs     wal.FS
-	report io.Writer
-	ids    atomic.Uint64
+	report *Report
 	failed atomic.Bool
 	denied atomic.Int64 // operations refused since the last success
-	// Locked for writing during operations that are alone, and for reading during all others.
+	// Locked for writing during a barrier, and for reading during all other operations.
 	mu    sync.RWMutex
 	log   *wal.Log
 	front sync.Mutex // held during TruncateFront
@@ -67,8 +66,7 @@ type pending struct {
 // Run does the work on a log in fsys, and writes a report of it. It returns when the work is done,
 // or when the log has failed. An error means that the log broke a promise.
 func (w Work) Run(fsys wal.FS, report io.Writer) error {
-	k := &worker{Work: w, fs: fsys, report: report}
-	k.ids.Store(uint64(w.First))
+	k := &worker{Work: w, fs: fsys, report: NewReport(report, w.Sync, w.First)}
 	if err := k.open(); err != nil {
 		return err
 	}
@@ -138,7 +136,7 @@ func (k *worker) end() error {
 			}
 		}
 	}
-	op, err := k.called(Op{Kind: Close})
+	op, err := k.report.Called(Op{Kind: Close})
 	if err != nil {
 		return err
 	}
@@ -160,13 +158,13 @@ func (k *worker) closed(op Op, err error) error {
 		}
 	}
 	k.forget()
-	return k.returned(op, 0, true, err)
+	return k.returned(op, 0, err)
 }
 
 // open opens the log. If that fails, it tries once more.
 func (k *worker) open() error {
 	for try := 0; ; try++ {
-		op, err := k.called(Op{Kind: Open})
+		op, err := k.report.Called(Op{Kind: Open})
 		if err != nil {
 			return err
 		}
@@ -176,12 +174,12 @@ func (k *worker) open() error {
 		}
 		k.log, err = wal.Open(k.Dir, &o)
 		if err == nil {
-			return k.say("h %d 0", op.ID)
+			return k.report.Succeeded(op, 0)
 		}
 		if cerr := k.cause(err); cerr != nil {
 			return fmt.Errorf("open: %w", cerr)
 		}
-		if err := k.say("r %d", op.ID); err != nil {
+		if err := k.report.Refused(op); err != nil {
 			return err
 		}
 		if try > 0 {
@@ -195,30 +193,11 @@ func (k *worker) open() error {
 	}
 }
 
-// say writes a line of the report, in one write: a pipe takes all of it or nothing.
-func (k *worker) say(format string, args ...any) error {
-	_, err := k.report.Write(fmt.Appendf(nil, format+"\n", args...))
-	return err
-}
-
-// called gives an operation its ID, and reports that it is about to be called.
-func (k *worker) called(op Op) (Op, error) {
-	for op.ID == 0 || op.ID.isLarge() != (op.Kind == Large) {
-		op.ID = ID(k.ids.Add(1))
-	}
-	return op, k.say("i %d %c %d %d", op.ID, op.Kind, op.N, op.Arg)
-}
-
 // returned reports the outcome of an operation.
-func (k *worker) returned(op Op, first wal.LSN, durable bool, err error) error {
+func (k *worker) returned(op Op, first wal.LSN, err error) error {
 	if err == nil {
 		k.denied.Store(0)
-	}
-	switch {
-	case err == nil && (durable || k.Sync == wal.SyncAlways):
-		return k.say("a %d %d", op.ID, first)
-	case err == nil:
-		return k.say("h %d %d", op.ID, first)
+		return k.report.Succeeded(op, first)
 	}
 	if cerr := k.cause(err); cerr != nil {
 		return fmt.Errorf("%v: %w", op, cerr)
@@ -230,11 +209,11 @@ func (k *worker) returned(op Op, first wal.LSN, durable bool, err error) error {
 	switch {
 	case errors.Is(err, wal.ErrUnknownOutcome):
 		k.failed.Store(true)
-		return k.say("u %d", op.ID)
+		return k.report.Unknown(op)
 	case errors.Is(err, wal.ErrFailed):
 		k.failed.Store(true)
 	}
-	return k.say("r %d", op.ID)
+	return k.report.Refused(op)
 }
 
 // documented returns an error unless package wal documents err for its cause. A full disk ends the
@@ -278,7 +257,7 @@ func (k *worker) cause(err error) error {
 // resolve waits for all pending appends, and reports their outcomes.
 func (k *worker) resolve() error {
 	for _, u := range k.take() {
-		if err := k.returned(u.op, u.p.First, true, u.p.Wait(context.Background())); err != nil {
+		if err := k.returned(u.op, u.p.First, u.p.Wait(context.Background())); err != nil {
 			return err
 		}
 	}

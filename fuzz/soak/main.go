@@ -8,8 +8,8 @@
 // records, and truncate at both ends. Sometimes the disk seems to be full: calls that need space
 // fail within the process. So the command needs neither root nor its own disk.
 //
-// The processes report each call. After each kill, and at the end, the command compares the log
-// with these reports: see ledger.go. It also measures the memory, descriptors, goroutines and disk
+// The processes report each call. After each kill, and at the end, the judge of package kill compares
+// the log with these reports. The command also measures the memory, descriptors, goroutines and disk
 // space of the process that is not killed. They must not grow: see slopes.go.
 package main
 

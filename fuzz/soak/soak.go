@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/kill"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -27,15 +28,15 @@ type parent struct {
 
 	mu      sync.Mutex
 	out     io.Writer
-	killed  ledger // of the child that is killed
-	lasting ledger
+	killed  *account // of the child that is killed
+	lasting *account
 	kills   int
 	checks  int
 }
 
 // soak runs the two child processes for s.last.
 func soak(ctx context.Context, s settings, stdout, stderr io.Writer) error {
-	p := &parent{settings: s, out: stdout, stderr: stderr, killed: ledger{first: 1}, lasting: ledger{first: 1}}
+	p := &parent{settings: s, out: stdout, stderr: stderr, killed: newAccount("killed"), lasting: newAccount("lasting")}
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, s.last)
 	defer cancel()
@@ -49,7 +50,7 @@ func soak(ctx context.Context, s settings, stdout, stderr io.Writer) error {
 	})
 	all.Go(func() {
 		defer cancel()
-		lastErr = p.round(ctx, "lasting", &p.lasting, 1, wal.SyncAlways, nil)
+		lastErr = p.round(ctx, p.lasting, 1, wal.SyncAlways, nil)
 	})
 	all.Go(func() { p.tell(ctx, began) })
 	all.Wait()
@@ -71,9 +72,10 @@ func (p *parent) say(format string, args ...any) {
 func (p *parent) status(began time.Time) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k, l := &p.killed, &p.lasting
+	k, l := p.killed, p.lasting
 	return fmt.Sprintf("%v: %d acknowledged, 0 lost; %d reopen cycles (%d kills), %d checks; disk full %d times",
-		time.Since(began).Round(time.Second), k.acknowledged+l.acknowledged, p.kills+l.reopened, p.kills, p.checks, k.episodes+l.episodes)
+		time.Since(began).Round(time.Second), k.model.Acknowledged()+l.model.Acknowledged(),
+		p.kills+l.reopened, p.kills, p.checks, k.episodes+l.episodes)
 }
 
 // tell prints the status and the last sample every minute.
@@ -105,7 +107,7 @@ func (p *parent) killing(ctx context.Context) error {
 			after = rand.N(10 * time.Second)
 		}
 		policy := wal.SyncPolicy(round % 3)
-		if err := p.round(ctx, "killed", &p.killed, round, policy, &after); err != nil {
+		if err := p.round(ctx, p.killed, round, policy, &after); err != nil {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -114,73 +116,41 @@ func (p *parent) killing(ctx context.Context) error {
 	}
 }
 
-// round runs a child and compares its log with the ledger. The child runs until ctx ends. If after
-// is not nil, it is killed that long after its first report.
-func (p *parent) round(ctx context.Context, name string, l *ledger, round int, policy wal.SyncPolicy, after *time.Duration) error {
+// round runs a child and checks its log. The child runs until ctx ends. If after
+// is not nil, it is killed that long after it has reported its first outcome.
+func (p *parent) round(ctx context.Context, a *account, round int, policy wal.SyncPolicy, after *time.Duration) error {
 	p.mu.Lock()
-	l.begin(round)
+	a.round = round
+	a.closed = false
 	p.mu.Unlock()
-	killed, err := p.run(ctx, name, l, policy, after)
+	killed, err := p.run(ctx, a, policy, after)
 	if err != nil {
-		return fmt.Errorf("%s, round %d: %w", name, round, err)
+		return fmt.Errorf("%s, round %d: %w", a.name, round, err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if killed {
 		p.kills++
 	}
-	if !killed && !l.closed {
-		return fmt.Errorf("%s, round %d: violation: the process ended without closing the log", name, round)
+	if !killed && !a.closed {
+		return fmt.Errorf("%s, round %d: violation: the process ended without closing the log", a.name, round)
 	}
-	if err := check(p.logDir(name), l, round%2 == 0); err != nil {
-		return fmt.Errorf("%s, round %d, policy %d: violation: %w", name, round, policy, err)
+	if err := a.check(p.logDir(a.name)); err != nil {
+		return fmt.Errorf("%s, round %d, policy %d: violation: %w", a.name, round, policy, err)
 	}
 	p.checks++
 	return nil
 }
 
-// check compares the log in dir with l. With readOnly, the next child recovers the log.
-func check(dir string, l *ledger, readOnly bool) error {
-	log, err := wal.Open(dir, &wal.Options{SegmentSize: segmentSize, MustExist: true, ReadOnly: readOnly})
-	if errors.Is(err, os.ErrNotExist) && l.acknowledged == 0 && len(l.cuts) == 0 {
-		return nil // the child was killed before it made the log
-	}
-	if err != nil {
-		return err
-	}
-	var buf []byte
-	var got []id
-	first := log.FirstLSN()
-	for r, err := range log.Records(first) {
-		if err != nil {
-			return errors.Join(err, log.Close())
-		}
-		var n id
-		if n, buf, err = parseRecord(r.Data, buf); err != nil {
-			return errors.Join(fmt.Errorf("LSN %d: %w", r.LSN, err), log.Close())
-		}
-		got = append(got, n)
-	}
-	meta := 0
-	if m := log.Meta(); m != nil {
-		if meta, err = strconv.Atoi(string(m)); err != nil {
-			return errors.Join(err, log.Close())
-		}
-	}
-	if err := log.Close(); err != nil {
-		return err
-	}
-	return l.check(first, got, meta)
-}
-
 // run starts a child and reads its report until it ends: see round.
-func (p *parent) run(ctx context.Context, name string, l *ledger, policy wal.SyncPolicy, after *time.Duration) (killed bool, err error) {
+func (p *parent) run(ctx context.Context, a *account, policy wal.SyncPolicy, after *time.Duration) (killed bool, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return false, err
 	}
-	cmd := exec.Command(self, "-child", name, "-dir", p.dir, "-writers", strconv.Itoa(p.writers), "-rate", strconv.Itoa(p.rate),
-		"-round", strconv.Itoa(l.round), "-policy", strconv.Itoa(int(policy)))
+	cmd := exec.Command(self, "-child", a.name, "-dir", p.dir,
+		"-writers", strconv.Itoa(p.writers), "-rate", strconv.Itoa(p.rate),
+		"-round", strconv.Itoa(a.round), "-policy", strconv.Itoa(int(policy)))
 	var complaint strings.Builder
 	cmd.Stderr = io.MultiWriter(p.stderr, &complaint)
 	stdin, err := cmd.StdinPipe()
@@ -196,7 +166,13 @@ func (p *parent) run(ctx context.Context, name string, l *ledger, policy wal.Syn
 	}
 	reported := make(chan struct{}, 1)
 	ended := make(chan error, 1)
-	go func() { ended <- p.take(stdout, l, reported) }()
+	go func() {
+		err := p.take(stdout, a, reported)
+		// After a violation in the report the child still runs. It may know the cause, so let it end in order.
+		_ = stdin.Close()
+		_, _ = io.Copy(io.Discard, stdout)
+		ended <- err
+	}()
 	hung := time.NewTimer(stuck)
 	defer hung.Stop()
 	var due <-chan time.Time
@@ -205,8 +181,8 @@ func (p *parent) run(ctx context.Context, name string, l *ledger, policy wal.Syn
 		select {
 		case err := <-ended:
 			waitErr := cmd.Wait()
-			if err == nil && !killed && waitErr != nil {
-				err = fmt.Errorf("%s %w", complaint.String(), waitErr)
+			if !killed && waitErr != nil {
+				err = errors.Join(fmt.Errorf("%s %w", complaint.String(), waitErr), err)
 			}
 			return killed, err
 		case <-reported:
@@ -215,10 +191,12 @@ func (p *parent) run(ctx context.Context, name string, l *ledger, policy wal.Syn
 				due = time.After(*after)
 			}
 		case <-done:
-			done, due = nil, nil
+			done = nil
+			due = nil
 			_ = stdin.Close() // the child ends
 		case <-due:
-			due, killed = nil, true
+			due = nil
+			killed = true
 			_ = cmd.Process.Kill()
 		case <-hung.C:
 			_ = cmd.Process.Kill()
@@ -228,7 +206,7 @@ func (p *parent) run(ctx context.Context, name string, l *ledger, policy wal.Syn
 }
 
 // take reads the report up to its end, which may be after the end of the child.
-func (p *parent) take(r io.Reader, l *ledger, reported chan<- struct{}) error {
+func (p *parent) take(r io.Reader, a *account, reported chan<- struct{}) error {
 	lines := bufio.NewReaderSize(r, 64<<10)
 	for {
 		line, err := lines.ReadString('\n')
@@ -236,10 +214,13 @@ func (p *parent) take(r io.Reader, l *ledger, reported chan<- struct{}) error {
 			return nil
 		}
 		p.mu.Lock()
-		err = l.note(strings.TrimSuffix(line, "\n"))
+		err = a.note(strings.TrimSuffix(line, "\n"))
 		p.mu.Unlock()
 		if err != nil {
-			return err
+			return fmt.Errorf("violation: %w", err)
+		}
+		if kill.IsCall(line) { // only an outcome is progress
+			continue
 		}
 		select {
 		case reported <- struct{}{}:

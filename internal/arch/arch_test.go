@@ -74,8 +74,8 @@ var diagram = []row{
 	{"examples/kv/internal/progress", ""},
 	{"bench", "bench/load wal internal/vfs"},
 	{"bench/load", "wal wal/archive wal/streams internal/rounds"},
-	{"fuzz/soak", "wal segment internal/vfs"},
-	{"fuzz/histories", "wal recovery"},
+	{"fuzz/soak", "fuzz/kill wal segment internal/vfs"},
+	{"fuzz/histories", "fuzz/kill wal recovery"},
 	{"fuzz/world", "wal"},
 	{"fuzz", core + " fuzz/oracle"},
 	{"fuzz/combined", core + " fuzz/oracle wal/archive"}, // for tests
@@ -145,7 +145,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder fuzz/histories",
+	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",
