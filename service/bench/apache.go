@@ -7,22 +7,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
-
-const apacheVersion = "4.4.0"
-
-// apachePOM names Kafka, and a logger for its warnings.
-const apachePOM = `<project>
-  <modelVersion>4.0.0</modelVersion><groupId>bench</groupId><artifactId>rival</artifactId><version>1</version>
-  <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + apacheVersion + `</version></dependency>
-    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
-  </dependencies>
-</project>`
 
 // apacheSettings make one process both broker and controller. All other settings are the defaults.
 const apacheSettings = `process.roles=broker,controller
@@ -40,28 +30,25 @@ var jvmFlags = []string{
 	"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn",
 }
 
-// apacheJars returns a directory in the user's cache with the jars of Kafka. Maven fills it once.
+// apacheJars returns a directory with the jars of the Kafka that the tests use. It installs them once.
 func apacheJars(ctx context.Context) (string, error) {
-	cache, err := os.UserCacheDir()
+	dir, err := lineFrom(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/tidemark/tidemark/service/internal/apache")
 	if err != nil {
 		return "", err
 	}
-	jars := filepath.Join(cache, "tidemark-bench", "kafka-"+apacheVersion)
-	if _, err := os.Stat(jars); err == nil {
-		return jars, nil
+	return lineFrom(ctx, filepath.Join(dir, "install.sh"), "kafka")
+}
+
+// lineFrom runs a program that prints one line, and returns the line.
+func lineFrom(ctx context.Context, program string, args ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Stderr = &stderr
+	line, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", program, err, &stderr)
 	}
-	work := jars + ".part" // a download that breaks off must not count
-	if err := os.MkdirAll(work, 0o755); err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(work)
-	if err := os.WriteFile(filepath.Join(work, "pom.xml"), []byte(apachePOM), 0o644); err != nil {
-		return "", err
-	}
-	if err := execute(ctx, work, "mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=jars"); err != nil {
-		return "", err
-	}
-	return jars, os.Rename(filepath.Join(work, "jars"), jars)
+	return strings.TrimSpace(string(line)), nil
 }
 
 func execute(ctx context.Context, dir, program string, args ...string) error {

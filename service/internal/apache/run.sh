@@ -20,22 +20,11 @@ missing() {
 [ "${BASH_REMATCH[1]}" -ge 17 ] || missing "a JDK 17 or later, not ${BASH_REMATCH[0]}"
 command -v mvn >/dev/null || missing 'Maven, and there is no mvn'
 
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/tidemark-apache
-mkdir -p "$cache"
-work=$(mktemp -d "$cache/work.XXXXXX")
+kafka=$(./install.sh kafka)
+connectors=$(./install.sh connectors)
+work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# The directory appears by a rename, so it is complete even if two scripts run at once.
-jars=$cache/$(cksum <testdata/pom.xml | cut -d' ' -f1)
-if [ ! -d "$jars" ]; then
-	echo "installing Apache Kafka in $jars"
-	for profile in kafka connectors; do
-		MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -B -q -f testdata/pom.xml -P $profile dependency:copy-dependencies \
-			-DoutputDirectory="$work/${jars##*/}/$profile" -DmarkersDirectory="$work"
-	done
-	mv "$work/${jars##*/}" "$cache" || [ -d "$jars" ]
-fi
-
-javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$jars/kafka/*" -d "$work" testdata/*.java
+javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$kafka/*" -d "$work" testdata/*.java
 # The tests often wait for timers, so more of them run at once than there are processors.
-APACHE_CLASSPATH="$work:$jars/kafka/*" APACHE_CONNECTORS="$work:$jars/connectors/*" go test ./... -count=1 -parallel 8 "$@"
+APACHE_CLASSPATH="$work:$kafka/*" APACHE_CONNECTORS="$work:$connectors/*" go test ./... -count=1 -parallel 8 "$@"

@@ -1,4 +1,4 @@
-<!-- The jars that run.sh installs, each profile in a directory of its own. -->
+<!-- The jars that install.sh installs, each profile in a directory of its own. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>tidemark</groupId>
