@@ -1,7 +1,6 @@
 package service_test
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -19,9 +18,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/client"
-	"github.com/tidemark/tidemark/service/cluster"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/server"
+	"github.com/tidemark/tidemark/service/internal/servertest"
 )
 
 // rig runs the servers of one sample, each on the directory of its name.
@@ -43,13 +41,6 @@ type node struct {
 	stop           func()
 }
 
-func (r *rig) listen() net.Listener {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(r, err)
-	r.Cleanup(func() { listener.Close() })
-	return listener
-}
-
 func (r *rig) dialPeer(ctx context.Context, network, stored string) (net.Conn, error) {
 	address, ok := r.peers.Load(stored)
 	if !ok {
@@ -61,35 +52,25 @@ func (r *rig) dialPeer(ctx context.Context, network, stored string) (net.Conn, e
 func (r *rig) start(name string) *node {
 	options := engine.Options{Dir: filepath.Join(r.dir, name), Name: name, Reserve: -1, CompactionShare: 1}
 	host := name + ".invalid"
-	var transport *cluster.Transport
+	peer := host + ":7070"
 	if r.cluster != nil {
-		listener, member := r.listen(), *r.cluster
-		transport = cluster.New(cluster.Config{Listener: listener, Dial: r.dialPeer})
-		member.Network, options.Cluster = transport, &member
-		member.PeerAddress, member.ClientAddress, member.KafkaAddress = host+":7070", "http://"+host+":8080", host+":9092"
-		r.peers.Store(member.PeerAddress, listener.Addr().String())
+		member := *r.cluster
+		member.PeerAddress = peer
+		member.ClientAddress = "http://" + host + ":8080"
+		member.KafkaAddress = host + ":9092"
+		options.Cluster = &member
 	}
-	e, err := engine.Open(options)
-	require.NoError(r, err)
-	if transport != nil {
-		transport.Start(e)
-	}
+	s := servertest.Start(r.T, servertest.Options{Engine: options, DialPeer: r.dialPeer})
+	r.peers.Store(peer, s.PeerAddr)
 
-	listener, kafka := r.listen(), r.listen()
-	n := &node{address: listener.Addr().String(), kafka: kafka.Addr().String()}
-	n.Client, err = client.New(n.address, &client.Options{Pinned: true})
+	c, err := client.New(s.Addr, &client.Options{Pinned: true})
 	require.NoError(r, err)
-	ctx, cancel := context.WithCancel(context.Background())
-	served := make(chan error)
-	go func() { served <- server.New(server.Config{Engine: e, Kafka: kafka}).Serve(ctx, listener) }()
+	n := &node{Client: c, address: s.Addr, kafka: s.KafkaAddr}
 	n.stop = sync.OnceFunc(func() {
-		r.peers.Delete(host + ":7070")
+		r.peers.Delete(peer)
 		n.Close()
-		cancel()
-		assert.NoError(r, cmp.Or(<-served, e.Err(), e.Close()))
-		if transport != nil {
-			transport.Close()
-		}
+		s.Stop()
+		assert.NoError(r, s.EngineErr)
 	})
 	r.Cleanup(n.stop)
 	r.nodes = append(r.nodes, n)

@@ -20,10 +20,12 @@ import (
 var serviceDiagram = []row{
 	{".", ""},
 	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/backup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
-	{"faults", "client engine internal/check " + messages},
+	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
 	{"internal/servertest", "cluster server engine auth internal/ports /internal/testheap " + messages},
+	{"internal/apache", "internal/servertest/daemon internal/ports"}, // for tests
+	{"internal/servertest/daemon", ""},
 	{"client", "internal/gather gen/commitlog/v1/commitlogv1connect " + messages},
 	{"server", "internal/kafka internal/kafka/wire internal/group engine internal/backup internal/budget internal/expand auth internal/descriptors internal/plain internal/share gen/commitlog/v1/commitlogv1connect " + messages},
 	{"cluster", "engine auth " + messages},
@@ -102,14 +104,13 @@ var serviceDiagram = []row{
 	{"internal/rollout", ""},
 	{"internal/share", ""},
 	{"internal/gather", ""},
-	{"deploy", ""},                        // only tests
-	{"internal/access", ""},               // for tests
-	{"internal/apache", "internal/ports"}, // for tests
-	{"internal/apache/conformance", ""},   // only tests
-	{"internal/kill", ""},                 // for tests
-	{"internal/ports", ""},                // for tests
-	{"internal/sysmon", ""},               // for tests
-	{"internal/pressure", ""},             // for tests
+	{"deploy", ""},                      // only tests
+	{"internal/access", ""},             // for tests
+	{"internal/apache/conformance", ""}, // only tests
+	{"internal/kill", ""},               // for tests
+	{"internal/ports", ""},              // for tests
+	{"internal/sysmon", ""},             // for tests
+	{"internal/pressure", ""},           // for tests
 	{"gen/commitlog/v1/commitlogv1connect", "gen/commitlog/v1"},
 	{"entry", "reason gen/commitlog/v1"},
 	{"reason", "gen/commitlog/v1"},

@@ -264,7 +264,7 @@ func TestRecordsSurviveALostVolumeNewAddressesAndAFourthPod(t *testing.T) {
 	r.stop(os.Kill)
 	r.pods[0].newVolume()
 	r.start(0)
-	r.pods[0].awaitOutput("waiting for the cluster of --seeds")
+	r.pods[0].process.AwaitOutput(t, "waiting for the cluster of --seeds")
 	require.ErrorContains(t, r.ready(0), "503")
 	require.NoError(t, r.pods[0].stop(syscall.SIGTERM))
 	r.start(0, 1, 2)

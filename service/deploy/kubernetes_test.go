@@ -8,12 +8,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // kubernetes is a real API server with its controllers, on the loopback of the test's namespace. The
@@ -22,6 +25,7 @@ type kubernetes struct {
 	t       *testing.T
 	dir     string // has the charts "new" and "released"
 	members [4]atomic.Bool
+	updater *daemon.Process
 }
 
 // kubeScript begins each script. The function upgrade takes a chart, an image and flags.
@@ -72,17 +76,9 @@ func (k *kubernetes) command(script string) *exec.Cmd {
 	return cmd
 }
 
-// start runs a program until the test ends, with its output in NAME.log.
-func (k *kubernetes) start(name, command string) {
-	t, cmd := k.t, k.command("exec >"+name+".log 2>&1 "+command)
-	require.NoError(t, cmd.Start())
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-		if t.Failed() {
-			t.Log(shell(t, k.dir, `tail -v "$1.log"`, name))
-		}
-	})
+// start runs a program until the test ends.
+func (k *kubernetes) start(name, command string) *daemon.Process {
+	return daemon.StartFor(k.t, name, k.command("exec "+command))
 }
 
 // await repeats a script until its output matches.
@@ -114,7 +110,9 @@ func (k *kubernetes) startUpdater() {
 	k.await(updaterPods, "tidemark-updater-")
 	k.run(`cp ca.pem ca.crt; kubectl create token "$(` + updaterPods + `-o 'jsonpath={.items[0].spec.serviceAccountName}')" >token`)
 	args := k.run(updaterPods + `-o 'jsonpath={.items[0].spec.containers[0].args[*]}'`)
-	k.start("updater", "env KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=6443 '"+program+"' "+args+" --account . --listen 127.0.2.1:8081")
+	k.updater = k.start("updater",
+		"env KUBERNETES_SERVICE_HOST=127.0.0.1 KUBERNETES_SERVICE_PORT=6443 '"+program+"' "+
+			args+" --account . --listen 127.0.2.1:8081")
 }
 
 func (k *kubernetes) probeUpdater() error { return get("http://127.0.2.1:8081/readyz", nil, nil) }
@@ -145,7 +143,8 @@ func (k *kubernetes) has(images string) {
 // waits checks that the updater waits for that cause, with these images.
 func (k *kubernetes) waits(cause, images string) {
 	k.t.Helper()
-	k.await(`tail -n 1 updater.log`, `"waiting".*`+cause)
+	_, err := k.updater.AwaitMatch(regexp.MustCompile(`"waiting".*` + cause + `.*\n$`)) // in its last line
+	require.NoError(k.t, err)
 	k.has(images)
 	require.ErrorContains(k.t, k.probeUpdater(), "503")
 }

@@ -79,7 +79,7 @@ func composeUp(t *testing.T, dir, file string) []*container {
 		c.start()
 	}
 	for _, c := range all {
-		c.awaitOutput("Ctrl-C")
+		c.process.AwaitOutput(t, "Ctrl-C")
 	}
 	return all
 }
@@ -101,8 +101,8 @@ func TestCompose(t *testing.T) {
 		shell(t, dir, appendToEach)
 		shell(t, dir, `cd tidemark-certs; sed -i '' tokens; sed -i.old '' peer-ca.pem`)
 		for _, c := range all {
-			c.awaitOutput("/run/secrets/tokens has been replaced")
-			c.awaitOutput("/run/secrets/peer-ca has been replaced")
+			c.process.AwaitOutput(t, "/run/secrets/tokens has been replaced")
+			c.process.AwaitOutput(t, "/run/secrets/peer-ca has been replaced")
 		}
 		require.Contains(t, shell(t, dir, composeClient+`! tidemark status -s localhost:8080 2>&1`), "restart the container")
 		shell(t, dir, appendToEach)
@@ -118,10 +118,10 @@ func TestCompose(t *testing.T) {
 		renewed := &tls.Config{RootCAs: x509.NewCertPool()}
 		renewed.RootCAs.AppendCertsFromPEM([]byte(shell(t, dir, `cat tidemark-certs/ca.pem`)))
 		for i, c := range all {
-			c.awaitOutput("reloaded the tokens file")
+			c.process.AwaitOutput(t, "reloaded the tokens file")
 			eventually(t, func() error { return get(fmt.Sprint("https://localhost:", 8080+i, "/readyz"), renewed, nil) })
 			require.Contains(t, shell(t, dir, composeClient+"! "+asGone, fmt.Sprint(8080+i)), "token")
-			require.NotContains(t, c.output(), "has been replaced")
+			require.NotContains(t, c.process.Output(), "has been replaced")
 		}
 		shell(t, dir, appendToEach)
 		all[0].stop(os.Kill)
@@ -137,7 +137,7 @@ func TestTheUnitsCommandNeedsOnlyItsStateDirectory(t *testing.T) {
 	c.mount("systemd/config.json", "/etc/tidemark/config.json")
 	c.newVolume()
 	c.start()
-	c.awaitOutput("Ctrl-C")
+	c.process.AwaitOutput(t, "Ctrl-C")
 	out, err := c.inside(c.command[0], "append", "tea").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.NoError(t, c.stop(syscall.SIGTERM))

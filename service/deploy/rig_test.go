@@ -20,6 +20,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 var (
@@ -77,7 +79,7 @@ type container struct {
 	root, namespace, ip string
 	user, volume        string
 	env, command        []string
-	process             *exec.Cmd
+	process             *daemon.Process // the last one; nil before the first start
 }
 
 // newContainer follows the last stage of the Dockerfile.
@@ -90,11 +92,6 @@ func newContainer(t *testing.T, dir, host string, args []string) *container {
 	require.NotRegexp(t, "^(0|root)", c.user)
 	shell(t, dir, `mkdir -p $1/etc; cp -r "$2/usr" $1; chmod -R a+rX $1; ip netns add $1; ip -n $1 link set lo up
 		ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master hub up; ip -n $1 link set eth0 up`, namespace, image)
-	t.Cleanup(func() {
-		if c.stop(os.Kill); t.Failed() {
-			t.Logf("the output of %s:\n%s", host, c.output())
-		}
-	})
 	return c
 }
 
@@ -135,33 +132,14 @@ func (c *container) inside(command ...string) *exec.Cmd {
 	return cmd
 }
 
-func (c *container) start() {
-	out, err := os.Create(c.root + ".log")
-	require.NoError(c.t, err)
-	defer out.Close()
-	c.process = c.inside(c.command...)
-	c.process.Stdout, c.process.Stderr = out, out
-	require.NoError(c.t, c.process.Start())
-}
+func (c *container) start() { c.process = daemon.StartFor(c.t, c.host, c.inside(c.command...)) }
 
 // stop returns an error unless the process exits with 0.
 func (c *container) stop(signal os.Signal) error {
 	if c.process == nil {
 		return nil
 	}
-	c.process.Process.Signal(signal) // Wait reports an earlier end
-	return c.process.Wait()
-}
-
-// output returns what the last process has written.
-func (c *container) output() string {
-	data, _ := os.ReadFile(c.root + ".log") // there is none before the start
-	return string(data)
-}
-
-func (c *container) awaitOutput(text string) {
-	c.t.Helper()
-	require.Eventually(c.t, func() bool { return strings.Contains(c.output(), text) }, time.Minute, 50*time.Millisecond, "%s does not say %q", c.host, text)
+	return c.process.Stop(signal)
 }
 
 // get returns an error unless the answer has the status 200.

@@ -34,7 +34,7 @@ func (r *rig) inject(tamper string, members ...*member) (undo func() int) {
 		r.note("%s: inject %s", m.name, tamper)
 		output, err := os.Create(filepath.Join(r.dir, m.name+".strace"))
 		r.must(err)
-		cmd := exec.Command("strace", "-f", "-p", fmt.Sprint(m.process.Process.Pid),
+		cmd := exec.Command("strace", "-f", "-p", fmt.Sprint(m.process.PID()),
 			"-e", "signal=none", "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:"+tamper)
 		cmd.Stderr = output
 		r.must(errors.Join(cmd.Start(), output.Close()))

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 const (
@@ -111,9 +113,8 @@ func (p plan) outside() (passed bool, err error) {
 		return false, err
 	}
 	defer tidy(root)
-	build := exec.Command("go", "build", "-buildvcs=false", "-o", root, "github.com/tidemark/tidemark/service/cmd/tidemark")
-	if output, err := build.CombinedOutput(); err != nil {
-		return false, fmt.Errorf("go build, which must run in the directory service: %w\n%s", err, output)
+	if err := daemon.Build(context.Background(), ".", root, daemon.Tidemark); err != nil {
+		return false, err
 	}
 	var failed []string
 	for _, name := range names {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 const (
@@ -45,10 +46,8 @@ type host struct {
 
 // process is one run of a server.
 type process struct {
-	*exec.Cmd
-	printed int64 // bytes in the member's output before this run
-	doomed  bool  // the row expects it to end
-	done    chan struct{}
+	*daemon.Process
+	doomed bool // the row expects it to end
 }
 
 func (m *member) address() string     { return m.ip + ":" + clientPort }
@@ -62,7 +61,7 @@ func addresses(members []*member) string {
 	return strings.Join(list, ",")
 }
 
-func (m *member) running() bool { return m.process != nil && !isClosed(m.process.done) }
+func (m *member) running() bool { return m.process != nil && !isClosed(m.process.Done()) }
 
 // end returns the high watermark by a linearizable read.
 func (m *member) end() (uint64, error) {
@@ -154,10 +153,6 @@ func (r *rig) wipe(m *member) {
 
 func (r *rig) launch(m *member, flags ...string) {
 	r.note("start %s", m.name)
-	output := r.output(m.name + ".log")
-	defer output.Close()
-	info, err := output.Stat()
-	r.must(err)
 	enter := []string{"--net=/run/netns/" + m.namespace}
 	if m.descriptors > 0 {
 		enter = append(enter, "prlimit", fmt.Sprint("--nofile=", m.descriptors))
@@ -165,14 +160,9 @@ func (r *rig) launch(m *member, flags ...string) {
 	cmd := exec.Command("nsenter", slices.Concat(enter, []string{m.program, "serve",
 		"--name", m.name, "--data", m.data, "--listen", m.address(), "--kafka-listen", m.ip + ":" + kafkaPort,
 		"--insecure", "--reserve", "0"}, r.flags, flags)...)
-	cmd.Stdout, cmd.Stderr = output, output
-	r.must(cmd.Start())
-	p := &process{Cmd: cmd, printed: info.Size(), done: make(chan struct{})}
-	m.process = p
-	go func() {
-		p.Wait() // ProcessState has the result
-		close(p.done)
-	}()
+	p, err := daemon.Start(cmd, filepath.Join(r.dir, m.name+".log"))
+	r.must(err)
+	m.process = &process{Process: p}
 }
 
 // spawn starts servers, and does not wait.
@@ -196,7 +186,7 @@ func (r *rig) awaitAnswer(m *member) {
 
 func (r *rig) signal(m *member, signal syscall.Signal) {
 	r.note("%s: signal %d (%v)", m.name, signal, signal)
-	m.process.Process.Signal(signal) // fails only if it has ended
+	m.process.Signal(signal) // fails only if it has ended
 }
 
 // end sends a signal to all of the servers, and then waits until they have ended.
@@ -208,7 +198,7 @@ func (r *rig) end(signal syscall.Signal, members []*member) {
 	}
 	for _, m := range members {
 		select {
-		case <-m.process.done:
+		case <-m.process.Done():
 		case <-time.After(patience):
 			r.fatal("%s still runs %v after signal %d", m.name, patience, signal)
 		}
@@ -220,8 +210,8 @@ func (r *rig) kill(members ...*member) { r.end(syscall.SIGKILL, members) }
 func (r *rig) stop(members ...*member) {
 	r.end(syscall.SIGTERM, members)
 	for _, m := range members {
-		if !m.process.ProcessState.Success() {
-			r.fatal("%s stopped with %v: %s", m.name, m.process.ProcessState, r.lastWords(m))
+		if !m.process.Wait().Success() {
+			r.fatal("%s stopped with %v: %s", m.name, m.process.Wait(), r.lastWords(m))
 		}
 	}
 }
@@ -232,20 +222,18 @@ func (r *rig) awaitFailure(m *member, text string) {
 	m.process.doomed = true
 	r.await(m.name+" to end", func() bool { return !m.running() })
 	words := r.lastWords(m)
-	if m.process.ProcessState.ExitCode() <= 0 || !strings.Contains(words, text) || strings.Contains(words, "goroutine ") {
-		r.fatal("%s ended with %v, want an error with %q: %s", m.name, m.process.ProcessState, text, words)
+	if m.process.Wait().ExitCode() <= 0 || !strings.Contains(words, text) || strings.Contains(words, "goroutine ") {
+		r.fatal("%s ended with %v, want an error with %q: %s", m.name, m.process.Wait(), text, words)
 	}
 }
 
 func (r *rig) checkAlive(m *member) {
 	if m.process != nil && !m.process.doomed && !m.running() {
-		r.fatal("%s ended by itself with %v: %s", m.name, m.process.ProcessState, r.lastWords(m))
+		r.fatal("%s ended by itself with %v: %s", m.name, m.process.Wait(), r.lastWords(m))
 	}
 }
 
 // lastWords returns the end of what the last process of m has printed.
 func (r *rig) lastWords(m *member) string {
-	text, err := os.ReadFile(filepath.Join(r.dir, m.name+".log"))
-	r.must(err)
-	return strings.TrimSpace(string(text[max(int(m.process.printed), len(text)-2000):]))
+	return strings.TrimSpace(m.process.LastOutput(2000))
 }

@@ -73,7 +73,7 @@ func (r *rig) run(row func(*rig)) {
 	for _, m := range r.members {
 		if m.running() && r.failed {
 			r.signal(m, dumpStacks)
-			<-m.process.done
+			m.process.Wait()
 		}
 	}
 	if r.failed {

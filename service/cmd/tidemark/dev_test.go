@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
 	"net"
 	"os"
@@ -24,20 +23,6 @@ import (
 func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	require.Eventually(t, done, time.Minute, 100*time.Millisecond, what)
-}
-
-// spawnLine runs a command line in a process of its own, and returns when it has printed its
-// banner.
-func spawnLine(t *testing.T, line string) (process *exec.Cmd, banner string, stdout *bufio.Scanner) {
-	words := strings.Fields(line)
-	process = exec.CommandContext(t.Context(), words[0], words[1:]...)
-	process.Stderr = t.Output()
-	out, err := process.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, process.Start())
-	t.Cleanup(func() { process.Wait() })
-	stdout = bufio.NewScanner(out)
-	return process, until(t, stdout, "Ctrl-C"), stdout
 }
 
 // devRow matches the name, the Kafka address and the process of a server.
@@ -75,7 +60,7 @@ func TestDevSurvivesAKilledMemberAndItsOwnEnd(t *testing.T) {
 	t.Chdir(t.TempDir())
 	reserveForDev(t, "a", "b", "c")
 	t.Setenv("TIDEMARK_NAME", "not for the children")
-	dev, banner, stdout := spawnLine(t, "tidemark dev --servers 3 --free-ports")
+	dev, banner, stdout := spawn(t, "tidemark", "dev", "--servers", "3", "--free-ports")
 	t.Setenv("TIDEMARK_NAME", "a")
 	rows := devRow.FindAllStringSubmatch(banner, -1)
 	require.Len(t, rows, 3, banner)
@@ -94,20 +79,19 @@ func TestDevSurvivesAKilledMemberAndItsOwnEnd(t *testing.T) {
 	tidemark("append", "after").ok(t)
 	advice := until(t, stdout, "serve --config")
 	require.Contains(t, advice, "a has ended (signal: killed)")
-	byHand, _, _ := spawnLine(t, advice[strings.Index(advice, "  "):])
+	byHand, _, _ := spawn(t, strings.Fields(advice[strings.Index(advice, "  "):])...)
 	eventually(t, "good health", func() bool { return tidemark("status").code == exitDone })
 
-	require.NoError(t, dev.Process.Kill())
-	require.NoError(t, byHand.Process.Kill())
+	require.NoError(t, dev.Signal(os.Kill))
+	require.NoError(t, byHand.Signal(os.Kill))
 	for _, row := range rows {
 		eventually(t, row[1]+" ends", func() bool { return !listens(row[2]) })
 	}
 
-	dev, banner, _ = spawnLine(t, "tidemark dev")
+	dev, banner, _ = spawn(t, "tidemark", "dev")
 	require.Contains(t, banner, rows[2][2])
 	eventually(t, "the records", func() bool { return tidemark("read", "--values").stdout == "before\nafter\n" })
-	require.NoError(t, dev.Process.Signal(syscall.SIGINT))
-	require.NoError(t, dev.Wait())
+	require.NoError(t, dev.Stop(syscall.SIGINT))
 	require.False(t, listens(rows[2][2]))
 }
 

@@ -21,6 +21,7 @@ import (
 
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/service/client"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // install puts this test into PATH as the command tidemark.
@@ -34,27 +35,28 @@ func install(t *testing.T) {
 	t.Setenv("GORACE", "atexit_sleep_ms=0")
 }
 
-// spawn runs serve in a process of its own.
-func spawn(t *testing.T, args ...string) (process *exec.Cmd, url string, stderr *bufio.Scanner) {
+// spawn runs a command in a process of its own, and returns when it has printed its banner. The
+// output of the process is its standard error.
+func spawn(t *testing.T, words ...string) (process *daemon.Process, banner string, stdout *bufio.Scanner) {
+	cmd := exec.Command(words[0], words[1:]...)
+	out, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	process = daemon.StartFor(t, strings.Join(words, " "), cmd)
+	stdout = bufio.NewScanner(out)
+	return process, until(t, stdout, "Ctrl-C"), stdout
+}
+
+// spawnServer is spawn for serve on a free port.
+func spawnServer(t *testing.T, args ...string) (process *daemon.Process, url string) {
 	install(t)
-	process = exec.CommandContext(t.Context(), "tidemark", append([]string{"serve", "--listen=127.0.0.1:0"}, args...)...)
-	out, err := process.StdoutPipe()
-	require.NoError(t, err)
-	logs, err := process.StderrPipe()
-	require.NoError(t, err)
-	require.NoError(t, process.Start())
-	t.Cleanup(func() { process.Wait() })
-	return process, urlPattern.FindString(until(t, bufio.NewScanner(out), "Ctrl-C")), bufio.NewScanner(logs)
+	process, banner, _ := spawn(t, append([]string{"tidemark", "serve", "--listen=127.0.0.1:0"}, args...)...)
+	return process, urlPattern.FindString(banner)
 }
 
 func TestSIGTERMUnderLoadLosesNoAcknowledgedAppend(t *testing.T) {
 	const writers = 16
 	dir := t.TempDir()
-	process, url, stderr := spawn(t, "--data", dir)
-	go func() {
-		for stderr.Scan() {
-		}
-	}()
+	process, url := spawnServer(t, "--data", dir)
 	var acknowledged sync.Map
 	var busy, ended sync.WaitGroup
 	busy.Add(writers)
@@ -78,8 +80,7 @@ func TestSIGTERMUnderLoadLosesNoAcknowledgedAppend(t *testing.T) {
 		})
 	}
 	busy.Wait()
-	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, process.Wait())
+	require.NoError(t, process.Stop(syscall.SIGTERM))
 	ended.Wait()
 
 	tidemark("verify", dir).ok(t)
@@ -93,9 +94,9 @@ func TestSIGTERMUnderLoadLosesNoAcknowledgedAppend(t *testing.T) {
 }
 
 func TestSIGHUPReloadsAndASecondSIGTERMStopsAtOnce(t *testing.T) {
-	process, url, stderr := spawn(t, "--memory", "--shutdown-timeout=1h", "--stall-timeout=1h")
-	require.NoError(t, process.Process.Signal(syscall.SIGHUP))
-	until(t, stderr, "reloading")
+	process, url := spawnServer(t, "--memory", "--shutdown-timeout=1h", "--stall-timeout=1h")
+	require.NoError(t, process.Signal(syscall.SIGHUP))
+	process.AwaitOutput(t, "reloading")
 
 	// Half a request keeps the server from stopping in order.
 	address := strings.TrimPrefix(url, "http://")
@@ -105,10 +106,9 @@ func TestSIGHUPReloadsAndASecondSIGTERMStopsAtOnce(t *testing.T) {
 	fmt.Fprintf(conn, "POST /v1/logs/default/records HTTP/1.1\r\nHost: %s\r\nContent-Length: 9\r\nExpect: 100-continue\r\n\r\n", address)
 	until(t, bufio.NewScanner(conn), "100 Continue")
 
-	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
-	until(t, stderr, "stopping")
-	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
-	require.EqualError(t, process.Wait(), "signal: terminated")
+	require.NoError(t, process.Signal(syscall.SIGTERM))
+	process.AwaitOutput(t, "stopping")
+	require.EqualError(t, process.Stop(syscall.SIGTERM), "signal: terminated")
 }
 
 func TestTheSuggestedCommandsWorkAsPrinted(t *testing.T) {

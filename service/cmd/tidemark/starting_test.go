@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/tidemark/tidemark/service/internal/ports"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 func TestServeAnswersProbesAndSignalsWhileItsStartHangs(t *testing.T) {
@@ -21,8 +22,8 @@ func TestServeAnswersProbesAndSignalsWhileItsStartHangs(t *testing.T) {
 	require.NoError(t, unix.Mkfifo(filepath.Join(dir, "server.json"), 0o600)) // a read waits for ever
 	address := ports.Reserve(t)
 	install(t)
-	process := exec.CommandContext(t.Context(), "tidemark", "serve", "--data", dir, "--listen", address, "--kafka-listen", "off")
-	require.NoError(t, process.Start())
+	cmd := exec.Command("tidemark", "serve", "--data", dir, "--listen", address, "--kafka-listen", "off")
+	process := daemon.StartFor(t, "tidemark", cmd)
 
 	probe := func(path string) int {
 		response, err := (&http.Client{Timeout: time.Minute}).Get("http://" + address + path)
@@ -34,6 +35,5 @@ func TestServeAnswersProbesAndSignalsWhileItsStartHangs(t *testing.T) {
 	}
 	require.Eventually(t, func() bool { return probe("/livez") == http.StatusOK }, time.Minute, 5*time.Millisecond)
 	require.Equal(t, http.StatusServiceUnavailable, probe("/readyz"))
-	require.NoError(t, process.Process.Signal(syscall.SIGTERM))
-	require.NoError(t, process.Wait())
+	require.NoError(t, process.Stop(syscall.SIGTERM))
 }

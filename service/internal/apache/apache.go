@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/internal/ports"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // Need skips the test unless run.sh has started it.
@@ -44,67 +44,15 @@ func javaWith(t testing.TB, classpath, class string, args ...string) *exec.Cmd {
 	}, args...)...)
 }
 
-// Process is a program that runs beside the test.
-type Process struct {
-	cmd   *exec.Cmd
-	ended chan struct{}
-}
-
-// Start starts a command, and kills it at the end of the test. A failed test shows the end of its output.
-func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
+// LaunchBroker starts an empty Kafka with the id 1, and does not wait for it. It is its own controller.
+// The listeners are those for clients, and the properties are further lines of server.properties.
+func LaunchBroker(t testing.TB, listeners, properties string) *daemon.Process {
 	t.Helper()
-	output, err := os.Create(filepath.Join(t.TempDir(), "output"))
-	require.NoError(t, err)
-	cmd.Stderr = output
-	if cmd.Stdout == nil {
-		cmd.Stdout = output
-	}
-	require.NoError(t, cmd.Start())
-	p := &Process{cmd, make(chan struct{})}
-	go func() {
-		cmd.Wait()
-		close(p.ended)
-	}()
-	t.Cleanup(func() {
-		p.Kill()
-		output.Close()
-		if text, _ := os.ReadFile(output.Name()); t.Failed() {
-			t.Logf("the output of %s ends with:\n%s", name, text[max(0, len(text)-8000):])
-		}
-	})
-	return p
-}
-
-// Kill sends SIGKILL, and waits for the end of the process.
-func (p *Process) Kill() {
-	p.cmd.Process.Kill()
-	<-p.ended
-}
-
-// Await calls check until it returns nil. The test fails if the process ends first, or after three minutes.
-func (p *Process) Await(t testing.TB, check func() error) {
-	t.Helper()
-	deadline := time.After(3 * time.Minute)
-	for err := check(); err != nil; err = check() {
-		select {
-		case <-p.ended:
-			t.Fatalf("%v, and the process has ended: %v", err, p.cmd.ProcessState)
-		case <-deadline:
-			t.Fatal("after three minutes:", err)
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
-// StartBroker starts an empty Kafka, and returns its address once it serves. Its id is 1. Each
-// property is a line of server.properties, and overrides the lines here.
-func StartBroker(t testing.TB, properties ...string) (address string) {
-	t.Helper()
-	dir, address := t.TempDir(), ports.Reserve(t)
+	dir := t.TempDir()
 	file := filepath.Join(dir, "server.properties")
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `process.roles=broker,controller
 node.id=1
-listeners=PLAINTEXT://%s,CONTROLLER://%s
+listeners=%s,CONTROLLER://%s
 controller.quorum.voters=1@%[2]s
 controller.listener.names=CONTROLLER
 log.dirs=%s/data
@@ -115,8 +63,15 @@ transaction.state.log.replication.factor=1
 transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 %s
-`, address, ports.Reserve(t), dir, strings.Join(properties, "\n")), 0o600))
-	broker := Start(t, "Kafka", Java(t, "Broker", file))
+`, listeners, ports.Reserve(t), dir, properties), 0o600))
+	return daemon.StartFor(t, "Kafka", Java(t, "Broker", file))
+}
+
+// StartBroker is LaunchBroker with one plain listener. It returns the address once Kafka serves.
+func StartBroker(t testing.TB, properties ...string) (address string) {
+	t.Helper()
+	address = ports.Reserve(t)
+	broker := LaunchBroker(t, "PLAINTEXT://"+address, strings.Join(properties, "\n"))
 
 	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RequestRetries(0))
 	require.NoError(t, err)

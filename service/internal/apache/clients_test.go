@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // jvm calls a method of testdata/Clients.java, and returns its result. An exception fails the test.
@@ -18,7 +20,7 @@ func startJVM(t *testing.T) jvm {
 	require.NoError(t, err)
 	stdout, err := cmd.StdoutPipe()
 	require.NoError(t, err)
-	Start(t, "the Java clients", cmd)
+	daemon.StartFor(t, "the Java clients", cmd)
 	answers := bufio.NewReader(stdout)
 	return func(t *testing.T, method string, args ...string) string {
 		t.Helper()

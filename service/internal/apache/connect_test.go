@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/service/internal/ports"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // connectors is the class path of MirrorMaker and of the file connectors. It has the classes of Kafka 4.3.
@@ -33,7 +34,8 @@ value.converter=org.apache.kafka.connect.storage.StringConverter
 offset.flush.interval.ms=200
 plugin.discovery=service_load
 `, c.brokers(), rest), 0o600))
-	worker := Start(t, "Connect", javaWith(t, Need(t)+":"+connectors, "org.apache.kafka.connect.cli.ConnectDistributed", properties))
+	worker := daemon.StartFor(t, "Connect",
+		javaWith(t, Need(t)+":"+connectors, "org.apache.kafka.connect.cli.ConnectDistributed", properties))
 	// call repeats a request until it succeeds with the text in its answer.
 	call := func(method, path, body, text string) {
 		t.Helper()

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/internal/manual"
 	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // The sh blocks of the page, in their order. The test does the work of the first one itself.
@@ -145,7 +146,7 @@ func (m *move) mirror(c cluster, label string) {
 	t, rounds := m.t, scale.Pick(m.t, 12, 12, 12, 500)
 	m.run(writeSettings)
 	// Without these two settings, the JVM would search all jars for plugins for many seconds.
-	mirror := Start(t, "MirrorMaker on the way "+label, m.shell(
+	mirror := daemon.StartFor(t, "MirrorMaker on the way "+label, m.shell(
 		"printf '%s=service_load\n' plugin.discovery new.plugin.discovery >>mirror.properties; exec "+m.blocks[startMirror][1]))
 	mirror.Await(t, func() error {
 		ends, err := m.new.ListEndOffsets(t.Context(), "orders")
@@ -187,7 +188,7 @@ func leaderOf(t *testing.T, c cluster, topic string) *server {
 }
 
 // checkGroups wants billing, which has read all, at the end of the copy. The group audit lags, and must skip nothing.
-func (m *move) checkGroups(mirror *Process, old, new map[partition][]*kgo.Record) {
+func (m *move) checkGroups(mirror *daemon.Process, old, new map[partition][]*kgo.Record) {
 	t := m.t
 	mirror.Await(t, func() error {
 		billing, err := m.new.FetchOffsets(t.Context(), "billing")

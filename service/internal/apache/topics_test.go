@@ -14,6 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 // topics has the configs of the 50 topics that move. Each has two partitions.
@@ -131,7 +133,7 @@ func (s side) configs(t *testing.T) map[string]string {
 }
 
 // read returns the committed records of each partition, up to the one from write(label, 1).
-func (s side) read(t *testing.T, mirror *Process, label string) map[partition][]*kgo.Record {
+func (s side) read(t *testing.T, mirror *daemon.Process, label string) map[partition][]*kgo.Record {
 	client := connect(t, s.brokers, kgo.ConsumeTopics(names...), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(100*time.Millisecond)).client
 	defer client.Close()
 	records := map[partition][]*kgo.Record{}

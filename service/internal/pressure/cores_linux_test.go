@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 var codecs = []kgo.CompressionCodec{
@@ -40,7 +41,7 @@ func crowd(t *testing.T, calls ...func() string) {
 }
 
 func TestMemoryDoesNotGrowWithTheCores(t *testing.T) {
-	build() // with the real cores
+	daemon.Program(t) // builds it with the real cores
 	t.Setenv("GOMAXPROCS", "64")
 	value := make([]byte, 512<<10)
 	records := encode(slices.Repeat([]kmsg.Record{{Value: value}}, 60)...)

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -15,8 +14,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -24,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/internal/scale"
+	"github.com/tidemark/tidemark/service/internal/servertest/daemon"
 )
 
 const (
@@ -31,21 +29,7 @@ const (
 	forever   = 2 * time.Minute
 )
 
-var bin string // a directory
-
-func TestMain(m *testing.M) {
-	var err error
-	if bin, err = os.MkdirTemp("", "pressure"); err != nil {
-		panic(err)
-	}
-	defer os.RemoveAll(bin)
-	m.Run()
-}
-
-// build copies the server into bin. Unlike go build, go run keeps the linked program in the build cache.
-var build = sync.OnceValues(func() ([]byte, error) {
-	return exec.Command("go", "run", "-buildvcs=false", "-exec", "cp -t '"+bin+"'", "../../cmd/tidemark").CombinedOutput()
-})
+func TestMain(m *testing.M) { daemon.Main(m) }
 
 // site is a server in a process of its own.
 type site struct {
@@ -55,25 +39,20 @@ type site struct {
 
 // start starts a server. The test fails if the server dies, or if its memory exceeds memoryCap.
 func start(t *testing.T, flags ...string) *site {
-	output, err := build()
-	require.NoError(t, err, "%s", output)
 	procs := os.DevNull
 	if scale.Of(t) == scale.Long {
-		if procs, err = cgroup(t); err != nil {
+		file, err := cgroup(t)
+		if err != nil {
 			t.Logf("no cgroup, so only the peak of the resident memory is checked: %v", err)
-			procs = os.DevNull
+		} else {
+			procs = file
 		}
 	}
-	args := []string{"-c", `echo $$ >"$0" && exec "$@"`, procs, filepath.Join(bin, "tidemark"), "serve", "--json", "--log-level=error", "--listen=127.0.0.1:0", "--data", t.TempDir()}
-	server := exec.Command("sh", append(args, flags...)...)
-	server.Stderr, server.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	stdout, err := server.StdoutPipe()
-	require.NoError(t, err)
-	require.NoError(t, server.Start())
-	t.Cleanup(func() {
-		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", server.Process.Pid))
-		server.Process.Kill()
-		server.Wait()
+	args := []string{"-c", `echo $$ >"$0" && exec "$@"`, procs,
+		daemon.Program(t), "serve", "--json", "--log-level=error", "--listen=127.0.0.1:0", "--data", t.TempDir()}
+	server := daemon.StartFor(t, "tidemark", exec.Command("sh", append(args, flags...)...))
+	t.Cleanup(func() { // runs before the server is killed
+		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", server.PID()))
 		_, peak, alive := strings.Cut(string(status), "VmHWM:")
 		require.True(t, alive, "the server has died")
 		var kib int
@@ -81,12 +60,9 @@ func start(t *testing.T, flags ...string) *site {
 		t.Logf("peak of the resident memory: %d MiB", kib>>10)
 		require.Less(t, kib<<10, memoryCap)
 	})
-	var banner json.RawMessage
-	require.NoError(t, json.NewDecoder(stdout).Decode(&banner))
-	address := func(prefix string) string {
-		return string(regexp.MustCompile(prefix + `(127\.0\.0\.1:\d+)`).FindSubmatch(banner)[1])
-	}
-	return &site{t, address(`http://`), address(`"kafka":\s*"`)}
+	addresses, err := server.AwaitAddresses()
+	require.NoError(t, err)
+	return &site{t, addresses.Listen, addresses.Kafka}
 }
 
 // cgroup makes a child of this process's cgroup, and returns the file that takes its processes.

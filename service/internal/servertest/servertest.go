@@ -1,4 +1,7 @@
 // Package servertest runs a server or a cluster in the process of a test, on ports of loopback.
+//
+// For a server in a process of its own, use package daemon below this one. For an address that must be
+// known before its server starts, or must outlast a restart, use package ports.
 package servertest
 
 import (
@@ -23,9 +26,12 @@ import (
 // Options configure the server. With the zero value it has a temporary directory, no TLS, the log
 // "default", and creates no other by itself.
 type Options struct {
-	Engine engine.Options // in Engine.Cluster, Start sets the network and the addresses
+	Engine engine.Options // in Engine.Cluster, Start sets the network and the empty addresses
 	Auth   auth.Config
 	Server server.Config // Start sets Engine, Guard and Kafka
+
+	// DialPeer connects a member to the others. Members need it if they advertise other addresses than their PeerAddr.
+	DialPeer func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // Server is a running server. Restart replaces Engine and Guard.
@@ -37,6 +43,7 @@ type Server struct {
 	Engine    *engine.Engine
 	Guard     *auth.Guard
 	Options   Options // Restart uses them
+	EngineErr error   // after Stop: the failure of the engine, or else the error of its Close
 
 	t        testing.TB
 	ports    *ports.Set
@@ -88,9 +95,11 @@ func (s *Server) Restart() {
 	require.NoError(t, err)
 	config := s.Options.Server
 	listener := s.listen(&s.Addr)
-	config.Guard, config.Kafka = s.Guard, s.listen(&s.KafkaAddr)
+	config.Guard = s.Guard
+	config.Kafka = s.listen(&s.KafkaAddr)
 	if s.URL == "" {
-		if s.URL = "http://" + s.Addr; s.Guard.TLSConfig() != nil {
+		s.URL = "http://" + s.Addr
+		if s.Guard.TLSConfig() != nil {
 			s.URL = "https://" + s.Addr
 		}
 	}
@@ -105,10 +114,12 @@ func (s *Server) Restart() {
 		if err := <-served; err != nil {
 			t.Errorf("serve: %v", err)
 		}
-		// A test may have made the disk fail.
-		if failed, err := config.Engine.Err(), config.Engine.Close(); err != nil && failed == nil {
+		failed := config.Engine.Err() // a test may have made the disk fail
+		err := config.Engine.Close()
+		if err != nil && failed == nil {
 			t.Logf("close the engine: %v", err)
 		}
+		s.EngineErr = cmp.Or(failed, err)
 		disconnect()
 	}
 }
@@ -141,11 +152,15 @@ func (s *Server) open() (disconnect func()) {
 	options, disconnect := s.Options.Engine, func() {}
 	var peers *cluster.Transport
 	if options.Cluster != nil {
-		peers = cluster.New(cluster.Config{Listener: s.listen(&s.PeerAddr), Logger: options.Logger})
+		peers = cluster.New(cluster.Config{Listener: s.listen(&s.PeerAddr), Dial: s.Options.DialPeer, Logger: options.Logger})
 		c := *options.Cluster
-		c.Network, c.Version = link{s, peers}, s.Options.Server.Version
-		c.PeerAddress, c.ClientAddress, c.KafkaAddress = s.PeerAddr, cmp.Or(c.ClientAddress, s.URL), cmp.Or(c.KafkaAddress, s.KafkaAddr)
-		options.Cluster, disconnect = &c, peers.Close
+		c.Network = link{s, peers}
+		c.Version = s.Options.Server.Version
+		c.PeerAddress = cmp.Or(c.PeerAddress, s.PeerAddr)
+		c.ClientAddress = cmp.Or(c.ClientAddress, s.URL)
+		c.KafkaAddress = cmp.Or(c.KafkaAddress, s.KafkaAddr)
+		options.Cluster = &c
+		disconnect = peers.Close
 	}
 	var err error
 	s.Engine, err = engine.Open(options)

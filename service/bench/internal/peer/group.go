@@ -36,7 +36,7 @@ func (g Group) Written() (mean int64, err error) {
 // Explain adds the end of each member's output to an error. It returns nil for nil.
 func (g Group) Explain(err error) error {
 	for _, p := range g {
-		err = p.explain(err)
+		err = p.Explain(err)
 	}
 	return err
 }

@@ -3,15 +3,9 @@
 package peer
 
 import (
-	"errors"
 	"io/fs"
-	"os/exec"
 	"time"
 )
-
-var errNeedsLinux = errors.New("this measurement needs Linux")
-
-func startTied(*exec.Cmd) error { return errNeedsLinux }
 
 // CPU returns the user and system time of all threads of the server so far.
 func (p *Process) CPU() (time.Duration, error) { return 0, errNeedsLinux }

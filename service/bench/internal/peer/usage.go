@@ -30,7 +30,7 @@ func (p *Process) DiskBytes() (total int64, err error) {
 
 // Descriptors returns the files and sockets that the server has open, one name for each descriptor.
 func (p *Process) Descriptors() (names []string, err error) {
-	dir := fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid)
+	dir := fmt.Sprintf("/proc/%d/fd", p.PID())
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if name, err := os.Readlink(filepath.Join(dir, entry.Name())); err == nil { // or it is closed by now
@@ -54,7 +54,7 @@ func (p *Process) counter(file, name string) (n int64, err error) {
 		_, rest, _ := strings.Cut(string(text), "\n"+name+":")
 		_, err = fmt.Sscan(rest, &n)
 	}
-	return n, p.explain(err)
+	return n, p.Explain(err)
 }
 
 // MachineTime counts the time of all processors of the machine.

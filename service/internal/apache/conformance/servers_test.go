@@ -38,13 +38,7 @@ const (
 type endpoint struct{ plain, sasl string }
 
 // properties describe a broker that never lingers, and does no retention, compaction or expiry.
-const properties = `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://%s,SASL_PLAINTEXT://%s,CONTROLLER://%s
-controller.quorum.voters=1@%[3]s
-controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
-log.dirs=%s/data
+const properties = `listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
 listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%s";
 listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
@@ -52,25 +46,19 @@ listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.com
 connection.failed.authentication.delay.ms=0
 controller.quorum.append.linger.ms=0
 group.coordinator.append.linger.ms=0
-group.initial.rebalance.delay.ms=0
 broker.session.timeout.ms=600000
 log.cleaner.enable=false
 log.initial.task.delay.ms=86400000
 offsets.retention.check.interval.ms=86400000
 offsets.commit.timeout.ms=60000
-offsets.topic.num.partitions=1
-offsets.topic.replication.factor=1
 transaction.state.log.num.partitions=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
 max.incremental.fetch.session.cache.slots=1000000
 `
 
 func startKafka(t *testing.T) *endpoint {
-	dir, at := t.TempDir(), &endpoint{ports.Reserve(t), ports.Reserve(t)}
-	file := filepath.Join(dir, "server.properties")
-	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, properties, at.plain, at.sasl, ports.Reserve(t), dir, user, password), 0o600))
-	apache.Start(t, "Kafka", apache.Java(t, "Broker", file)).Await(t, func() error {
+	at := &endpoint{ports.Reserve(t), ports.Reserve(t)}
+	broker := apache.LaunchBroker(t, "PLAINTEXT://"+at.plain+",SASL_PLAINTEXT://"+at.sasl, fmt.Sprintf(properties, user, password))
+	broker.Await(t, func() error {
 		conn, err := net.Dial("tcp", at.plain)
 		if err == nil {
 			conn.Close()
