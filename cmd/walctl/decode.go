@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strings"
+	"sync"
 
 	"github.com/tidemark/tidemark/internal/human"
 )
@@ -23,6 +24,8 @@ type decoder struct {
 	stop context.CancelFunc
 	in   io.WriteCloser
 	line []byte
+
+	printing sync.Mutex // of out.stdout, until ended is closed
 
 	queue chan waiting  // in the order of the output
 	ended chan struct{} // closed when the goroutine has ended
@@ -118,11 +121,7 @@ func (d *decoder) print(out io.Reader) error {
 			w.record.Decoded = &text
 			w.v = *w.record
 		}
-		err := d.out.put(w.v)
-		if err == nil && len(d.queue) == 0 {
-			err = d.out.stdout.Flush()
-		}
-		if err != nil {
+		if err := d.printLine(w.v); err != nil {
 			return err
 		}
 	}
@@ -130,6 +129,24 @@ func (d *decoder) print(out io.Reader) error {
 		return fmt.Errorf("a line more than there are records: %q", strings.TrimSpace(extra))
 	}
 	return nil
+}
+
+func (d *decoder) printLine(v fmt.Stringer) error {
+	d.printing.Lock()
+	defer d.printing.Unlock()
+	if err := d.out.put(v); err != nil || len(d.queue) > 0 {
+		return err
+	}
+	return d.out.stdout.Flush()
+}
+
+// flush lets the output so far appear. If the goroutine is printing, it leaves that to the next call.
+func (d *decoder) flush() error {
+	if !d.printing.TryLock() {
+		return nil
+	}
+	defer d.printing.Unlock()
+	return d.out.stdout.Flush()
 }
 
 // end waits for the last answers. cause is the error that has ended dump, if there is one. It

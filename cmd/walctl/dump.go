@@ -223,7 +223,7 @@ func (d *dumper) dumpSegments(ctx context.Context, s *logdir.Survey) (exit int, 
 		d.first = s.First
 		d.hasItems = d.log.IsQueue(ctx, s.Plan)
 	}
-	o := logdir.ReadOptions{From: d.from, Follow: d.follow, Rescue: !d.follow && !s.Single, OnIdle: d.out.stdout.Flush}
+	o := logdir.ReadOptions{From: d.from, Follow: d.follow, Rescue: !d.follow && !s.Single, OnIdle: d.flush}
 	return d.records(ctx, s.Pieces(ctx, o))
 }
 
@@ -380,6 +380,14 @@ func (d *dumper) put(v fmt.Stringer) error {
 		return d.decoder.put(v)
 	}
 	return d.out.put(v)
+}
+
+// flush lets the output so far appear.
+func (d *dumper) flush() error {
+	if d.decoder != nil {
+		return d.decoder.flush()
+	}
+	return d.out.stdout.Flush()
 }
 
 // note prints a remark about the log, which -raw must keep out of the data.

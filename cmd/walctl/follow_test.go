@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/cmd/walctl/internal/logdir"
+	"github.com/tidemark/tidemark/internal/need"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -261,4 +265,42 @@ func TestReadersGoOnIfTheWriterDropsEverySegment(t *testing.T) {
 			})
 		}
 	}
+}
+
+// slowOutput is a terminal that takes its first write only once release is closed.
+type slowOutput struct {
+	output
+	writing atomic.Bool
+	release chan struct{}
+}
+
+func (o *slowOutput) Write(p []byte) (int, error) {
+	if wasWriting := o.writing.Swap(true); !wasWriting {
+		<-o.release
+	}
+	return o.output.Write(p)
+}
+
+// The follower looks at the log three times while the goroutine of -decode waits for the terminal.
+func TestFollowPrintsADecodedRecordOnce(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the program needs sh")
+	}
+	need.Programs(t, "sh", "cat")
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	out := &slowOutput{release: make(chan struct{})}
+	looks := 0
+	fsys := vfs.Wrap(threeSegments(t), func(c vfs.Call, do func(int) (int, error)) (int, error) {
+		if c.Op == vfs.List && out.writing.Load() {
+			looks++
+			if looks == 3 {
+				close(out.release)
+				interrupt()
+			}
+		}
+		return do(int(c.Size))
+	})
+	runOn(ctx, fsys, strings.Fields("dump -follow -last 1 -decode cat log"), nil, out, io.Discard)
+	require.Equal(t, "record 6: 736978\n", out.String())
 }
