@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/tidemark/tidemark/segment"
 )
@@ -13,6 +14,12 @@ func isDropped(front segment.Front, id uint64) bool { return id < front.Oldest }
 
 // isKept reports whether id names a segment that the log still needs. An opening that follows nothing has id 0.
 func isKept(front segment.Front, id uint64) bool { return id != 0 && !isDropped(front, id) }
+
+// kept returns those of the rising ids that no truncation at the front has dropped.
+func kept(front segment.Front, ids []uint64) []uint64 {
+	at, _ := slices.BinarySearch(ids, front.Oldest)
+	return ids[at:]
+}
 
 // isPinned reports whether pin names the segment with the header h. The id is not enough: a restored copy of
 // the log gives the same ids to other segments.
@@ -66,7 +73,7 @@ func (l Link) Remains(f *segment.File, size int64) (Remains, error) {
 // even if its file is missing. Files between the two are dead. If the opening is lost, visit returns nil, and
 // the walk goes on with the next older file. A zero pin ends the walk.
 //
-// [Examine] makes no such guess: it refuses a log that has lost a durable opening.
+// [Examine] does not use Walk. It judges each segment that it reads by the table.
 func Walk(front segment.Front, ids iter.Seq[uint64], visit func(Link) *segment.Pin) {
 	at := Link{ID: max(highestBelow(ids, segment.MaxID+1), front.Newest)}
 	if front.Ended {

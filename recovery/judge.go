@@ -50,10 +50,7 @@ func (p *Plan) judge() error {
 }
 
 // live returns the ids of the segments that no truncation of the front has dropped.
-func (p *Plan) live() []uint64 {
-	at, _ := slices.BinarySearch(p.dir.segments, p.Front.Oldest)
-	return p.dir.segments[at:]
-}
+func (p *Plan) live() []uint64 { return kept(p.Front, p.dir.segments) }
 
 // newest returns the newest segment of live whose opening group verifies, or nil, and the ids
 // before it. It judges the newer ones, and plans the removal of those that were never used.
@@ -317,7 +314,7 @@ func (p *Plan) openEarlier(pin segment.Pin, proved bool) (*candidate, error) {
 		return nil, err
 	}
 	onlyID := pin == segment.Pin{ID: pin.ID}
-	if c.headErr == nil && !onlyID && c.Header.Salt != pin.Salt {
+	if c.headErr == nil && !onlyID && !isPinned(c.Header, pin) {
 		c.headErr = &segment.CorruptError{Path: c.Path, Reason: "salt", Stored: c.Header.Salt, Computed: pin.Salt}
 	}
 	switch {

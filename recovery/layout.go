@@ -10,7 +10,7 @@ import (
 // Layout says which files of a directory are the log.
 type Layout struct {
 	Live    []*Head  // oldest first. The newest one has begun; an older one may be damaged
-	Lacking []uint64 // ids of the segments up to the newest live one that are missing or have not begun
+	Lacking []uint64 // ids of the live segments that have not begun, and of those that a live opening names in vain
 	First   LSN      // of the log or, if it has no record, the next LSN; 0: not known
 }
 

@@ -22,7 +22,7 @@ func (t *LiveTail) Overtaken(file io.ReaderAt, size int64, leftover LSN, goOn fu
 	if err != nil || found.Headers == 0 {
 		return nil
 	}
-	if leftover != 0 && found.Last <= leftover && found.Durable <= x {
+	if leftover != 0 && found.Last <= leftover && !wasDurable(x, found.Durable) {
 		return nil
 	}
 	// The writer wrote the bytes at x before the group that was found, but perhaps after the last scan.

@@ -276,7 +276,7 @@ func (m *mender) isClosed(f *damagedFile) (closed bool) {
 	m.scan(f, nil, func(s *segment.Scanner, step segment.Step) bool {
 		if step == segment.StepGroup {
 			end, _ := s.GroupEnd()
-			closed = s.Group().Flags&segment.FlagClean != 0 && end == f.size
+			closed = isMarkOfClose(s.Group()) && end == f.size
 		}
 		return true
 	})

@@ -35,8 +35,7 @@ func (p *Plan) salvage() error {
 	if err := s.readSeal(); err != nil {
 		return err
 	}
-	oldest, _ := slices.BinarySearch(s.ids, p.Front.Oldest)
-	top, _, err := p.newest(s.ids[oldest:])
+	top, _, err := p.newest(kept(p.Front, s.ids))
 	if err != nil {
 		return err
 	}

@@ -36,8 +36,9 @@ const NoKey = "none"
 
 // keyCounter is the state of [Keys].
 type keyCounter struct {
-	log   content.Log
-	given []segment.KeyID // the keys in the file
+	log    content.Log
+	given  []segment.KeyID // the keys in the file
+	onLost func(logdir.Piece) error
 
 	uses []*KeyUse // in the order of their first use
 	byID map[segment.KeyID]*KeyUse
@@ -54,20 +55,9 @@ func Keys(ctx context.Context, log content.Log, show progress.Display, onLost fu
 	if err != nil {
 		return nil, err
 	}
-	c := &keyCounter{log: log, given: given, byID: map[segment.KeyID]*KeyUse{}}
-	bar := show.Start("keys", s.LiveSize())
-	defer bar.End()
-	onGroup := func(_ segment.Group, before int64) { bar.At(before) }
-	for p, err := range s.Pieces(ctx, logdir.ReadOptions{Truncated: true, Rescue: true, OnGroup: onGroup}) {
-		if err == nil && (p.Kind == logdir.Record || p.Kind == logdir.Meta) {
-			p, err = c.countPiece(p)
-		}
-		if err == nil && p.Kind == logdir.Lost {
-			err = onLost(p)
-		}
-		if err != nil {
-			return nil, err
-		}
+	c := &keyCounter{log: log, given: given, onLost: onLost, byID: map[segment.KeyID]*KeyUse{}}
+	if err := c.countPieces(ctx, s, show); err != nil {
+		return nil, err
 	}
 	if err := c.countFiles(s); err != nil {
 		return nil, err
@@ -97,6 +87,24 @@ func (c *keyCounter) useOf(id segment.KeyID) *KeyUse {
 
 // checks reports whether the census decodes the data of that key.
 func (c *keyCounter) checks(use *KeyUse) bool { return c.log.Keys.HasKeys() && !use.IsMissing() }
+
+func (c *keyCounter) countPieces(ctx context.Context, s *logdir.Survey, show progress.Display) error {
+	bar := show.Start("keys", s.LiveSize())
+	defer bar.End()
+	onGroup := func(_ segment.Group, before int64) { bar.At(before) }
+	for p, err := range s.Pieces(ctx, logdir.ReadOptions{Truncated: true, Rescue: true, OnGroup: onGroup}) {
+		if err == nil && (p.Kind == logdir.Record || p.Kind == logdir.Meta) {
+			p, err = c.countPiece(p)
+		}
+		if err == nil && p.Kind == logdir.Lost {
+			err = c.onLost(p)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
 
 // countPiece counts a record or a meta. It returns a lost piece if it finds that p is not authentic.
 func (c *keyCounter) countPiece(p logdir.Piece) (logdir.Piece, error) {

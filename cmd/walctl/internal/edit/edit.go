@@ -1,5 +1,5 @@
 // Package edit makes the changes that an operator asks of a log whose program does not run. Each opens the log for
-// writing, and so recovers it after a crash. Each refuses a log whose content it would harm.
+// writing, except in a dry run, and so recovers it after a crash. Each refuses a log whose content it would harm.
 package edit
 
 import (

@@ -2,7 +2,8 @@
 // be damaged, and a writer may be at work. Nothing here takes a lock or changes a file.
 //
 // Package recovery says which segments are live, and whether an end is torn or damaged. This package only
-// asks it, and asks again if the writer may have been in the way.
+// asks it, and asks again if the writer may have been in the way. A reader that follows does not ask about
+// the end of the newest segment: it waits there.
 package logdir
 
 import (

@@ -54,7 +54,6 @@ func pieceOf(p recovery.Piece) Piece {
 }
 
 // Types of frames. See section 4 of package segment.
-// The kinds of piece.
 const (
 	TypeOpening segment.Type = 3
 	TypeSeal    segment.Type = 4

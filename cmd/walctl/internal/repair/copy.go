@@ -20,7 +20,7 @@ import (
 // it has, and where they end. The copy may be older than a truncation.
 type copier struct {
 	target *target
-	source logdir.Dir // it is only read
+	source logdir.Dir // it is only read; its file system is that of the target, without the lock
 
 	// Of the last pass.
 	left  []Left
@@ -51,7 +51,7 @@ func (c *copier) repair(ctx context.Context) error {
 	if err != nil || len(others) > 0 && isRename(others[0]) {
 		return err // a file with a wrong name looks damaged, so the renames come first
 	}
-	s, err := c.target.Survey()
+	s, err := logdir.Dir{FS: c.source.FS, Path: c.target.Path}.Survey()
 	if err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (c *copier) rulesOut(r recovery.Repair) bool {
 	if filepath.Ext(r.Path) != segment.Ext || isRename(r) {
 		return false
 	}
-	log := openPairFile(c.target.FS, r.Path)
+	log := openPairFile(c.source.FS, r.Path)
 	defer log.close()
 	twin := openPairFile(c.source.FS, filepath.Join(c.source.Path, filepath.Base(r.Path)))
 	defer twin.close()
