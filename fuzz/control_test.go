@@ -35,7 +35,7 @@ func complaints(t *testing.T, handler func(*memfs.Crash) vfs.Handler, change fun
 		if handler != nil {
 			s.Break = handler(disk)
 		}
-		r := NewRun(s, disk, oracle.NewHistory(View{First: 1}))
+		r := NewRun(s, disk, oracle.NewHistory(oracle.View{First: 1}))
 		execute(t, r.All)
 		e.add(s, r.Points)
 		e.check(t)
@@ -106,7 +106,8 @@ func withoutWatermark(disk *memfs.Crash) vfs.Handler {
 	last := map[string]uint64{} // the checksum of the last header of each file, as it is now
 	return func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		n, err := do(int(c.Size))
-		if err != nil || c.Op != vfs.WriteAt || filepath.Ext(c.Name) != segment.Ext || c.Off < segment.HeaderSize || c.Size < segment.GroupHeaderSize {
+		if err != nil || c.Op != vfs.WriteAt || filepath.Ext(c.Name) != segment.Ext ||
+			c.Off < segment.HeaderSize || c.Size < segment.GroupHeaderSize {
 			return n, err
 		}
 		f, err := disk.Open(c.Name, vfs.ReadWrite)
@@ -144,7 +145,7 @@ func damageDurable(t *testing.T, handler func(*memfs.Crash) vfs.Handler) (opened
 	if handler != nil {
 		s.Break = handler(disk)
 	}
-	r := NewRun(s, disk, oracle.NewHistory(View{First: 1}))
+	r := NewRun(s, disk, oracle.NewHistory(oracle.View{First: 1}))
 	execute(t, r.All)
 	require.Empty(t, r.pending)
 	path := segment.Path(dir, 1)
@@ -161,9 +162,9 @@ func damageDurable(t *testing.T, handler func(*memfs.Crash) vfs.Handler) (opened
 	require.Positive(t, at)
 	_, err = f.WriteAt([]byte("rotten"), int64(at))
 	require.NoError(t, err)
-	v, _, _, opened := openOn(m, s.Options, nil)
+	v, opened := oracle.ReadImage(m, s.logOptions())
 	if opened == nil {
-		silent = r.History.Bounds().Check(v, false)
+		silent = r.History.Bounds().AfterPowerLoss().Check(v)
 	}
 	return opened, silent
 }
@@ -213,7 +214,8 @@ func TestOracleSeesATailThatIsNotWrittenAgain(t *testing.T) {
 				e := newEnumeration(8)
 				e.add(s, points)
 				e.check(t)
-				if n += len(e.failed); len(e.failed) > 0 {
+				n += len(e.failed)
+				if len(e.failed) > 0 {
 					t.Logf("one of %d complaints: %.300s", len(e.failed), e.failed[0])
 				}
 			}

@@ -30,7 +30,7 @@ import (
 type ahead struct {
 	disk     *memfs.Crash
 	fs       vfs.FS
-	history  *History
+	history  *oracle.History
 	points   []Point
 	pending  *Point
 	segments []*segment.Writer
@@ -43,7 +43,7 @@ type ahead struct {
 }
 
 func newAhead(unit int) (*ahead, error) {
-	a := &ahead{disk: memfs.NewCrash(unit), history: oracle.NewHistory(View{First: 1})}
+	a := &ahead{disk: memfs.NewCrash(unit), history: oracle.NewHistory(oracle.View{First: 1})}
 	a.fs = vfs.Wrap(a.disk, func(c vfs.Call, do func(int) (int, error)) (int, error) {
 		if !c.Op.Mutates() {
 			return do(int(c.Size))
@@ -78,7 +78,7 @@ func (a *ahead) records() []byte {
 		a.count++
 		data := fmt.Sprintf("ahead %0*d", a.count%2*700+20, a.count)
 		drafts = segment.AppendDraft(drafts, segment.TypeRecord, false, []byte(data))
-		a.history.Begin(a.history.Now().Append(data))
+		a.history.Begin(oracle.Append.Of(data))
 	}
 	return drafts
 }
@@ -88,7 +88,7 @@ func (a *ahead) do(op byte) error {
 	switch op {
 	case 'g':
 		w, drafts := a.segments[len(a.segments)-1], a.records()
-		a.newest[len(a.newest)-1] = a.history.All()
+		a.newest[len(a.newest)-1] = a.history.Newest()
 		a.synced = min(a.synced, len(a.segments)-1)
 		return w.Write(drafts)
 	case 'n':
@@ -132,7 +132,7 @@ func (a *ahead) next() error {
 	}
 	drafts, base := a.records(), a.history.Now().Last()-1
 	a.segments = append(a.segments, w)
-	a.newest = append(a.newest, a.history.All())
+	a.newest = append(a.newest, a.history.Newest())
 	return w.Open(opening, nil, base, drafts, false)
 }
 

@@ -21,12 +21,14 @@ func TestChangesOfTheCodecSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
 	e := newEnumeration(scale.Pick(t, 3, 8, 48, 600))
 	for _, ops := range []string{"am", "amc", "mrfB", "wU"}[:scale.Pick(t, 1, 4, 4, 4)] {
-		disk, history := memfs.NewCrash(512), oracle.NewHistory(View{First: 1})
+		disk, history := memfs.NewCrash(512), oracle.NewHistory(oracle.View{First: 1})
 		for _, keys := range [][]byte{nil, {1}, {1, 2}} {
 			s := Script{Ops: ops, Unit: 512, Options: wal.Options{SegmentSize: 8 << 10}}
 			if keys != nil {
 				var err error
-				s.Options.Codec, err = wal.NewCodec(wal.CodecOptions{Keys: codectest.NewKeys(keys...).Get, Compressor: codectest.Runs{}, AcceptPlain: true})
+				s.Options.Codec, err = wal.NewCodec(wal.CodecOptions{
+					Keys: codectest.NewKeys(keys...).Get, Compressor: codectest.Runs{}, AcceptPlain: true,
+				})
 				require.NoError(t, err)
 			}
 			r := NewRun(s, disk, history)

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 )
@@ -19,10 +20,10 @@ import (
 // enumeration checks all points of scripts, in parallel.
 type enumeration struct {
 	name     string // what it is about, for who waits for it
-	checker  *Checker
-	perPoint int                            // how many images of a point, at most
-	enough   int                            // images; 0: all there are
-	also     func(Script, *memfs.Mem, View) // called with each new image and what it recovers to; may be nil
+	checker  *oracle.Checker
+	perPoint int                                   // how many images of a point, at most
+	enough   int                                   // images; 0: all there are
+	also     func(Script, *memfs.Mem, oracle.View) // called with each new image and what it recovers to; may be nil
 
 	scripts int
 	waiting []task // points that were not looked at yet
@@ -45,7 +46,7 @@ type task struct {
 }
 
 func newEnumeration(perPoint int) *enumeration {
-	return &enumeration{name: "crashes", checker: NewChecker(), perPoint: perPoint, began: time.Now(), said: time.Now(),
+	return &enumeration{name: "crashes", checker: oracle.NewChecker(), perPoint: perPoint, began: time.Now(), said: time.Now(),
 		byOp: map[byte]int{}, byCall: map[string]int{}}
 }
 
@@ -111,12 +112,10 @@ func (e *enumeration) check(t *testing.T) {
 
 func (e *enumeration) checkPoint(at task) {
 	s, p := at.script, at.point
-	newest := p.State.Newest()
 	found := 0
 	p.State.Each(at.images, uint64(p.Number)+s.Seed, func(picks []int) bool {
 		e.raw.Add(1)
-		image := func() *memfs.Mem { return p.State.Image(picks) }
-		img, v, err := e.checker.Check(p.State.Hash(picks), image, s.Options, p.Bounds, slices.Equal(picks, newest))
+		img, v, err := e.checker.Check(p.State, picks, s.logOptions(), p.Bounds.For(p.State, picks))
 		if err != nil {
 			e.fail(s, p, picks, err)
 			return false
@@ -138,7 +137,8 @@ func (e *enumeration) checkPoint(at task) {
 // opName names an operation of a script.
 func opName(op byte) string {
 	names := map[byte]string{0: "open", 'a': "append", 'v': "append many", 'm': "batch with meta", 't': "batch that truncates",
-		'p': "async then wait", 'r': "rotate", 'f': "truncate front", 'B': "truncate back", 'U': "reset", 'c': "reopen", 'q': "failed append"}
+		'p': "async then wait", 'r': "rotate", 'f': "truncate front", 'B': "truncate back",
+		'U': "reset", 'c': "reopen", 'q': "failed append"}
 	if name := names[op]; name != "" {
 		return name
 	}
@@ -155,7 +155,8 @@ func (e *enumeration) fail(s Script, p *Point, picks []int, err error) {
 // report fails t for what went wrong, and prints the counts.
 func (e *enumeration) report(t *testing.T) {
 	t.Helper()
-	t.Logf("%s: %d scripts, %d images, %d of them different, %v", e.name, e.scripts, e.raw.Load(), e.checker.Images(), time.Since(e.began).Round(time.Second))
+	t.Logf("%s: %d scripts, %d images, %d of them different, %v",
+		e.name, e.scripts, e.raw.Load(), e.checker.Images(), time.Since(e.began).Round(time.Second))
 	byOp := map[string]int{}
 	for op, n := range e.byOp {
 		byOp[opName(op)] = n

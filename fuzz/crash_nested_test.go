@@ -16,7 +16,7 @@ import (
 type crashed struct {
 	script Script
 	image  *memfs.Mem
-	view   View
+	view   oracle.View
 }
 
 // again recovers the image, appends and closes, and returns the points of that.
@@ -43,7 +43,7 @@ type pick struct {
 
 // from has e put images into p.
 func (p *pick) from(e *enumeration) {
-	e.also = func(s Script, img *memfs.Mem, v View) {
+	e.also = func(s Script, img *memfs.Mem, v oracle.View) {
 		hash := img.Hash()
 		if !p.one(hash, 2) {
 			return
@@ -78,7 +78,9 @@ type nest struct {
 // the recovery of one image of so many, by depth.
 func newNest(perPoint, of, again int) *nest {
 	x := &nest{log: newEnumeration(6), once: newEnumeration(perPoint), twice: newEnumeration(perPoint)}
-	x.log.name, x.once.name, x.twice.name = "to crash the recoveries of", "crashes of recoveries", "crashes of recoveries of those"
+	x.log.name = "to crash the recoveries of"
+	x.once.name = "crashes of recoveries"
+	x.twice.name = "crashes of recoveries of those"
 	x.twice.checker = x.once.checker
 	x.of.one = func(hash uint64, removed int) bool { // those that end two segments before the last one are rare
 		return hash>>32%uint64(of) == 0 || removed > 1 && hash>>32%uint64(max(1, of/8)) == 0
@@ -95,7 +97,8 @@ func (x *nest) run(t *testing.T, s Script) {
 	if x.done() {
 		return
 	}
-	if x.log.run(t, s); len(x.of.list) > 30 {
+	x.log.run(t, s)
+	if len(x.of.list) > 30 {
 		x.drain(t)
 	}
 }

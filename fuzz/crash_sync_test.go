@@ -86,7 +86,7 @@ func runFailed(s Script, at int, what fate, again func(*memfs.Crash) vfs.Handler
 	f := &failing{disk: disk, fate: what, at: at, rand: rand.New(rand.NewPCG(s.Seed, uint64(at)))}
 	s.Break = f.handle
 	s.From = math.MaxInt
-	r := NewRun(s, disk, oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
+	r := NewRun(s, disk, oracle.NewHistory(oracle.View{First: max(1, s.Options.FirstLSN)}))
 	if again == nil {
 		again = func(*memfs.Crash) vfs.Handler { return nil }
 	}
@@ -141,7 +141,8 @@ func TestWhatOpenHandsOutAfterAFailedSyncIsDurable(t *testing.T) {
 				e.add(s, points)
 			}
 		}
-		if e.check(t); e.done() {
+		e.check(t)
+		if e.done() {
 			break
 		}
 	}

@@ -38,7 +38,9 @@ func (l *lockedReader) Read(p []byte) (int, error) {
 // seedRandom makes the ids and salts of logs the same each time. It also lets garbage
 // lie for longer than usual, of which an enumeration makes much, up to 2 GiB.
 func seedRandom(t testing.TB, seed byte) {
-	old, percent, limit := rand.Reader, debug.SetGCPercent(1600), debug.SetMemoryLimit(2<<30)
+	old := rand.Reader
+	percent := debug.SetGCPercent(1600)
+	limit := debug.SetMemoryLimit(2 << 30)
 	t.Cleanup(func() {
 		rand.Reader = old
 		debug.SetGCPercent(percent)
@@ -137,6 +139,17 @@ func TestEveryCrashStateIsRecovered(t *testing.T) {
 	require.GreaterOrEqual(t, e.checker.Images(), scale.Pick(t, 400, 3_000, 350_000, *states))
 }
 
+func TestOperationsOfEachKindSurviveEveryCrash(t *testing.T) {
+	seedRandom(t, 1)
+	e := newEnumeration(scale.Pick(t, 2, 6, 24, 200))
+	for _, s := range KindScripts(scale.Pick(t, "d", "dak", Kinds+"dk", Operations)) {
+		e.run(t, s)
+	}
+	e.check(t)
+	e.report(t)
+	require.GreaterOrEqual(t, e.checker.Images(), 2*len(oracle.Kinds()))
+}
+
 // TestLargeRecordsSurviveEveryCrash is about records that are larger than a segment.
 func TestLargeRecordsSurviveEveryCrash(t *testing.T) {
 	seedRandom(t, 1)
@@ -161,7 +174,7 @@ func TestFilesThatAreUsedAgainSurviveEveryCrash(t *testing.T) {
 			continue
 		}
 		execute(t, func() error {
-			r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))
+			r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(oracle.View{First: 1}))
 			err := r.All()
 			if err == nil && reused(t, r.Disk) == 0 {
 				t.Errorf("%v uses no file again", s)

@@ -1,6 +1,7 @@
 package fuzz
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,8 +18,8 @@ import (
 
 // writing is an append of one of several goroutines.
 type writing struct {
-	records  []string
-	first    wal.LSN // once it returned
+	op       oracle.Op
+	placed   wal.Pending // once it returned
 	returned bool
 }
 
@@ -38,7 +39,7 @@ type pointInRun struct {
 
 // runWriters has n goroutines append, while another one rotates and syncs.
 func runWriters(s Script, n, each int) ([]Point, error) {
-	w := &writers{Run: NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: 1}))}
+	w := &writers{Run: NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(oracle.View{First: 1}))}
 	w.taken = func() {
 		p := pointInRun{called: len(w.all)}
 		for _, a := range w.all {
@@ -74,69 +75,59 @@ func runWriters(s Script, n, each int) ([]Point, error) {
 func (w *writers) write(g, each int) error {
 	for i := range each {
 		pass(time.Duration(g*131+i*17) * time.Microsecond)
-		a := &writing{records: []string{fmt.Sprintf("g%d.%d %0*d", g, i, 50+g*i*90, 7)}}
-		if (g+i)%3 == 1 {
-			a.records = append(a.records, fmt.Sprintf("g%d.%d, the second of a batch", g, i))
+		kind := []oracle.Kind{oracle.Append, oracle.AppendBatch, oracle.AppendBatchAsync}[(g+i)%3]
+		a := &writing{op: kind.Of(fmt.Sprintf("g%d.%d %0*d", g, i, 50+g*i*90, 7))}
+		if kind == oracle.AppendBatch {
+			a.op.Data = append(a.op.Data, fmt.Sprintf("g%d.%d, the second of a batch", g, i))
 		}
 		w.mu.Lock()
 		w.all = append(w.all, a)
 		w.mu.Unlock()
-		first, err := w.append(a.records, (g+i)%3 == 2)
+		placed, err := a.op.Call(w.Log)
+		if err == nil && kind == oracle.AppendBatchAsync {
+			err = placed.Wait(context.Background())
+		}
 		if err != nil {
 			return err
 		}
 		w.mu.Lock()
-		a.first, a.returned = first, true
+		a.placed = placed
+		a.returned = true
 		w.mu.Unlock()
 	}
 	return nil
 }
 
-// append appends in one call, or in two.
-func (w *writers) append(records []string, async bool) (wal.LSN, error) {
-	var b wal.Batch
-	for _, r := range records {
-		b.Add([]byte(r))
-	}
-	switch {
-	case len(records) > 1:
-		return w.Log.AppendBatch(&b)
-	case !async:
-		return w.Log.Append([]byte(records[0]))
-	}
-	p, err := w.Log.AppendBatchAsync(&b)
-	if err != nil {
-		return 0, err
-	}
-	return p.First, p.Wait(context.Background())
-}
-
 // resolve finds out what a crash could leave at each point.
 func (w *writers) resolve() error {
-	order := slices.Clone(w.all)
-	slices.SortFunc(order, func(a, b *writing) int { return int(a.first) - int(b.first) })
-	views := []View{{First: 1}}
-	for _, a := range order {
-		if next := views[len(views)-1].Last() + 1; a.first != next {
-			return fmt.Errorf("append got LSN %d, want %d", a.first, next)
-		}
-		views = append(views, views[len(views)-1].Append(a.records...))
+	var raced []oracle.Raced
+	for _, a := range w.all {
+		raced = append(raced, oracle.Raced{Op: a.op, Placed: a.placed})
 	}
-	for i := range w.Points {
-		at := w.marks[i]
-		durable, newest := 0, len(order)
+	if err := w.driver.JudgeRace(raced); err != nil {
+		return err
+	}
+	order := slices.Clone(w.all)
+	slices.SortFunc(order, func(a, b *writing) int { return cmp.Compare(a.placed.First, b.placed.First) })
+	for i, at := range w.marks {
+		history := oracle.NewHistory(oracle.View{First: 1})
 		for n, a := range order {
 			called := slices.Index(w.all, a)
 			if called >= at.called {
-				newest = min(newest, n)
-			} else if at.returned[called] {
-				durable = n + 1
+				continue
 			}
+			if history.Newest() == n { // all earlier appends were called too
+				history.Begin(a.op)
+			}
+			if !at.returned[called] {
+				continue
+			}
+			if history.Newest() <= n {
+				return fmt.Errorf("at point %d an append returned, and one before it was not called yet", i)
+			}
+			history.Durable(n + 1)
 		}
-		if durable > newest {
-			return fmt.Errorf("at point %d an append returned, and one before it was not called yet", i)
-		}
-		w.Points[i].Bounds = oracle.NewBounds(views[durable : newest+1])
+		w.Points[i].Bounds = history.Bounds()
 	}
 	return nil
 }

@@ -23,9 +23,10 @@
 //
 // # The oracle
 //
-// Package oracle has the judge.
+// Package oracle performs the operations, and judges the results. [KindScripts] has scripts for each
+// kind of operation that it knows.
 //
-// A [View] is the contents of a log: its first LSN, its records and its meta. A [History] has the
+// A view is the contents of a log: its first LSN, its records and its meta. A history has the
 // view after each operation, in order. It also knows the oldest view that a power loss may leave,
 // and the oldest one that the end of the process may leave. After a crash the log must equal that
 // view or a later one. This one comparison proves that
@@ -37,7 +38,7 @@
 //   - records that a truncation dropped do not come back once it has returned, and
 //   - FirstLSN, LastLSN and Meta belong to the same moment.
 //
-// [Checker] also verifies that Open succeeds on every image, and on some of them without free
+// The oracle's Checker also verifies that Open succeeds on every image, and on some without free
 // space, in the other recovery mode, and read-only. A second Open must find the same log, repair
 // nothing, and leave the files as they are. Three groups appended then must survive the next crash
 // or Close. Recovery itself is crashed at each of its calls, and so is the recovery of some of the

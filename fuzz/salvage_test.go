@@ -48,7 +48,7 @@ func randomLog(t testing.TB, r *rand.Rand) (log, older *damage.Log) {
 			}
 			return n, err
 		}
-		run := fuzz.NewRun(s, disk, oracle.NewHistory(fuzz.View{First: 1}))
+		run := fuzz.NewRun(s, disk, oracle.NewHistory(oracle.View{First: 1}))
 		defer run.End()
 		require.NoError(t, run.Go())
 		if log == nil && r.IntN(6) == 0 {
@@ -105,11 +105,11 @@ func TestSalvageFindsTheWholeLog(t *testing.T) {
 		require.NoError(t, err)
 		l, err := wal.Open("log", &wal.Options{FS: mem, SegmentSize: wal.MinSegmentSize, Codec: fuzz.Codec})
 		require.NoError(t, err, "seed %d", seed)
-		want, err := fuzz.Look(l)
+		want, err := oracle.Look(l)
 		require.NoError(t, err)
 		r := l.Recovery()
 		require.NoError(t, l.Close())
-		got := fuzz.View{First: want.First}
+		got := oracle.View{First: want.First}
 		for _, r := range inPlain(t, log.Salvage()) {
 			switch {
 			case r.Meta:

@@ -2,7 +2,6 @@ package fuzz
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,6 +20,12 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
+const dir = oracle.Dir
+
+// Codec is that of all scripts and fuzz targets that name none. It is nil, unless the tests run in
+// adapter/compress/with-codec.sh.
+var Codec *wal.Codec
+
 // Script is a sequence of operations on a log, one letter each. [Operations] lists them.
 //
 // Run it in a synctest bubble. Each call of the file system takes its own time on the clock of the
@@ -28,7 +33,8 @@ import (
 // place of the script.
 type Script struct {
 	Ops     string
-	From    int // first operation with points, counted from 1; 0: Open
+	Drawn   []oracle.Kind // for each letter [Draw] in Ops
+	From    int           // first operation with points, counted from 1; 0: Open
 	Options wal.Options
 	Unit    int  // bytes that the disk writes as a whole
 	Lazy    bool // the background work of the log is slow
@@ -47,14 +53,24 @@ func (s Script) String() string {
 	if len(name) > 40 {
 		name = name[:40] + "…"
 	}
+	if len(s.Drawn) > 0 {
+		name += fmt.Sprint(s.Drawn)
+	}
 	return fmt.Sprintf("%q policy %d segment %d unit %d lazy %v seed %d copies %v few %v",
 		name, s.Options.Sync, s.Options.SegmentSize, s.Unit, s.Lazy, s.Seed, s.Copies, s.Few)
+}
+
+// logOptions returns the options with which the script's log opens.
+func (s Script) logOptions() wal.Options {
+	o := s.Options
+	o.Codec = cmp.Or(o.Codec, Codec)
+	return o
 }
 
 // Point is a moment between two calls of the file system, at which a crash may happen.
 type Point struct {
 	State  *memfs.State
-	Bounds Bounds
+	Bounds oracle.Bounds
 	Op     byte   // the operation of the script that was running; 0: Open
 	After  vfs.Op // the last call before the crash
 	Number int    // of that call
@@ -68,15 +84,17 @@ type Run struct {
 	Script  Script
 	Disk    *memfs.Crash
 	Log     *wal.Log
-	History *History
+	History *oracle.History
 	Points  []Point
 
-	op       int       // index in Script.Ops, plus 1; 0: Open
-	pendings []pending // asynchronous appends that no call has waited for
-	payload  *rand.Rand
-	count    int // records so far
+	// Owned by the goroutine of the script.
+	driver  *oracle.Driver // of Log
+	payload *rand.Rand
+	count   int // records so far
+	drawn   int // operations of Script.Drawn so far
 
 	mu      sync.Mutex // held during each call that changes a file
+	op      int        // index in Script.Ops, plus 1; 0: Open
 	calls   int        // that changed a file
 	pending *Point     // the newest point, until the next call
 	process int        // number of the process; calls of earlier ones fail
@@ -90,7 +108,7 @@ type Run struct {
 }
 
 // NewRun prepares the execution of s on a disk that has a log with the history h.
-func NewRun(s Script, disk *memfs.Crash, h *History) *Run {
+func NewRun(s Script, disk *memfs.Crash, h *oracle.History) *Run {
 	if s.Copies {
 		disk.CopyOnWrite()
 	}
@@ -99,7 +117,7 @@ func NewRun(s Script, disk *memfs.Crash, h *History) *Run {
 
 // Execute runs s on a new disk and returns its points.
 func (s Script) Execute() ([]Point, error) {
-	r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(View{First: max(1, s.Options.FirstLSN)}))
+	r := NewRun(s, memfs.NewCrash(s.Unit), oracle.NewHistory(oracle.View{First: max(1, s.Options.FirstLSN)}))
 	err := r.All()
 	return r.Points, err
 }
@@ -117,7 +135,7 @@ func (r *Run) Go() error {
 	}
 	for i, op := range []byte(r.Script.Ops) {
 		r.at(i + 1)
-		if err := r.do(op); err != nil {
+		if err := r.runLetter(op); err != nil {
 			return fmt.Errorf("script %v: operation %d, %c: %w", r.Script, i, op, err)
 		}
 	}
@@ -138,9 +156,11 @@ func (r *Run) Again(inner vfs.Handler) error {
 	defer r.End()
 	r.Kill()
 	r.mu.Lock()
-	r.pending, r.Points = nil, nil
+	r.pending = nil
+	r.Points = nil
 	r.Script.Break = inner
-	r.Script.From, r.op = 0, 0
+	r.Script.From = 0
+	r.op = 0
 	r.mu.Unlock()
 	if r.died != nil {
 		if err := r.died(); err != nil {
@@ -155,8 +175,8 @@ func (r *Run) Again(inner vfs.Handler) error {
 			return err
 		}
 	}
-	if v, err := Look(r.Log); err != nil || v.Digest() != r.now().Digest() {
-		return fmt.Errorf("script %v: the log was %v after Open, and is %v when read again: %w", r.Script, r.now(), v, err)
+	if err := r.driver.CheckVisible(); err != nil {
+		return fmt.Errorf("script %v: read again after Open: %w", r.Script, err)
 	}
 	return r.append(700)
 }
@@ -183,8 +203,7 @@ func (r *Run) Kill() {
 
 // Open opens the log. The history must allow its contents. A new history begins with them.
 func (r *Run) Open() error {
-	o := r.Script.Options
-	o.Codec = cmp.Or(o.Codec, Codec)
+	o := r.Script.logOptions()
 	fsys := vfs.Wrap(r.Disk, r.handler(r.process, r.Script.Break))
 	if r.Script.Few {
 		r.Disk.SetOpen(fewDescriptors)
@@ -198,15 +217,26 @@ func (r *Run) Open() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.Log = l
-	v, err := Look(l)
+	v, err := oracle.CheckOpened(l, r.History.Bounds().AfterKill())
 	if err != nil {
 		return err
 	}
-	if err := r.History.Bounds().Check(v, true); err != nil {
-		return err
-	}
 	r.History.Found(v)
-	r.pendings = nil
+	if r.Script.strict {
+		o.Sync = wal.SyncAlways
+	}
+	r.driver = oracle.NewDriver(l, o, r.History, r.excuse)
+	return nil
+}
+
+// excuse accepts ErrNoSpace, which scripts cause on purpose.
+func (r *Run) excuse(o oracle.Op, err error) error {
+	switch {
+	case !errors.Is(err, wal.ErrNoSpace):
+		return err
+	case o.Kind == oracle.Sync && len(r.driver.Pending()) == 0:
+		return fmt.Errorf("sync reports a lost append, but none is pending: %w", err)
+	}
 	return nil
 }
 
@@ -234,7 +264,8 @@ func (r *Run) handler(process int, inner vfs.Handler) vfs.Handler {
 
 // call does the call, unless inner or a full disk changes its effect. Requires mu.
 func (r *Run) call(c vfs.Call, do func(int) (int, error), inner vfs.Handler) (int, error) {
-	if takes := r.takes; takes > 0 && c.Op == vfs.WriteAt && int(c.Size) > takes && c.Off >= segment.HeaderSize && strings.HasSuffix(c.Name, segment.Ext) {
+	writesGroup := c.Op == vfs.WriteAt && c.Off >= segment.HeaderSize && strings.HasSuffix(c.Name, segment.Ext)
+	if takes := r.takes; writesGroup && takes > 0 && int(c.Size) > takes {
 		r.takes = 0
 		n, err := do(takes)
 		return n, errors.Join(err, syscall.ENOSPC)
@@ -265,7 +296,8 @@ func (r *Run) duration(c vfs.Call) time.Duration {
 	case c.Op == vfs.Sync || c.Op == vfs.SyncDir:
 		d = 100 * time.Microsecond
 	case c.Op == vfs.Remove || c.Op == vfs.Truncate || strings.HasSuffix(c.Name, ".tmp"):
-		if d = 40 * time.Microsecond; r.Script.Lazy {
+		d = 40 * time.Microsecond
+		if r.Script.Lazy {
 			d = 700 * time.Microsecond
 		}
 	}
@@ -284,7 +316,7 @@ func (r *Run) letter() byte {
 func (r *Run) flush() {
 	if r.pending != nil && !r.off {
 		if r.Log != nil && r.Script.Options.Sync == wal.SyncAlways {
-			r.History.Seen(r.Log.FirstLSN(), r.Log.LastLSN(), r.Log.Meta())
+			_ = r.History.Seen(r.Log, wal.SyncAlways) // in the middle of an operation, no view may fit
 		}
 		r.pending.Bounds = r.History.Bounds()
 		r.Points = append(r.Points, *r.pending)
@@ -293,150 +325,4 @@ func (r *Run) flush() {
 		}
 	}
 	r.pending = nil
-}
-
-// begin notes that an operation begins, which makes the log v. It returns its number.
-func (r *Run) begin(v View) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.History.Begin(v)
-}
-
-// now returns the contents of the log after all operations so far.
-func (r *Run) now() View {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.History.Now()
-}
-
-// all returns the number of the last operation so far.
-func (r *Run) all() int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.History.All()
-}
-
-// end notes how operation n ended. It returns err unless that is ErrNoSpace, which scripts cause on
-// purpose.
-func (r *Run) end(n int, durable bool, err error) error {
-	if errors.Is(err, wal.ErrNoSpace) {
-		return r.failed(n)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	switch {
-	case err == nil && durable:
-		r.History.Durable(n)
-	case err == nil:
-		r.History.Handed(n)
-	}
-	return err
-}
-
-// failed notes that operation n got ErrNoSpace. It waits for all pending appends, to learn which of
-// them did too.
-func (r *Run) failed(n int) error {
-	kept := -1
-	for _, o := range r.pendings {
-		err := o.p.Wait(context.Background())
-		switch {
-		case err == nil:
-			kept = max(kept, o.n)
-		case errors.Is(err, wal.ErrNoSpace):
-			n = min(n, o.n)
-		default:
-			return err
-		}
-	}
-	r.pendings = nil
-	if kept >= n {
-		return fmt.Errorf("operation %d got ErrNoSpace, but the later operation %d succeeded", n, kept)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if n <= r.History.NewestDurable() {
-		return fmt.Errorf("operation %d got ErrNoSpace, but operation %d was durable", n, r.History.NewestDurable())
-	}
-	r.History.Failed(n)
-	if kept >= 0 {
-		r.History.Durable(kept)
-	}
-	return nil
-}
-
-// record returns a new record of size bytes. Large ones have a long run of zeros.
-func (r *Run) record(size int) string {
-	r.count++
-	end := size * 3 / 4 // of the zeros
-	if Codec != nil && size >= 600 {
-		size += size / 16 // so it fills its segment as without a codec, compressed or not
-		end = size * 5 / 16
-	}
-	b := make([]byte, size)
-	copy(b, fmt.Sprintf("r%d.", r.count))
-	for i := 6; i < size; i++ {
-		if size < 600 || i < size/4 || i > end {
-			b[i] = byte(r.payload.IntN(256))
-		}
-	}
-	return string(b)
-}
-
-// always reports whether appends return only when they are durable.
-func (r *Run) always() bool { return r.Script.strict || r.Script.Options.Sync == wal.SyncAlways }
-
-// append appends a record of size bytes.
-func (r *Run) append(size int) error {
-	data := r.record(size)
-	v := r.now().Append(data)
-	n := r.begin(v)
-	lsn, err := r.Log.Append([]byte(data))
-	if err == nil && lsn != v.Last() {
-		return fmt.Errorf("append got LSN %d, want %d", lsn, v.Last())
-	}
-	return r.end(n, r.always(), err)
-}
-
-// async appends count records of size bytes with AppendAsync, and does not wait for them.
-func (r *Run) async(count, size int) error {
-	for range count {
-		data := r.record(size)
-		n := r.begin(r.now().Append(data))
-		p, err := r.Log.AppendAsync([]byte(data))
-		if err = r.ordered(n, p, err); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// pending is an asynchronous append that no call has waited for yet.
-type pending struct {
-	n int // its number in the history
-	p wal.Pending
-}
-
-// ordered notes the result of an asynchronous append, the newest operation, which has number n.
-func (r *Run) ordered(n int, p wal.Pending, err error) error {
-	if err != nil {
-		return r.end(n, false, err)
-	}
-	if last := r.now().Last(); p.Last != last {
-		return fmt.Errorf("append got LSN %d, want %d", p.Last, last)
-	}
-	r.pendings = append(r.pendings, pending{n, p})
-	return nil
-}
-
-// sync calls Sync. ErrNoSpace from it is about earlier asynchronous appends.
-func (r *Run) sync() error {
-	all := r.all()
-	err := r.Log.Sync()
-	if errors.Is(err, wal.ErrNoSpace) {
-		if len(r.pendings) == 0 {
-			return fmt.Errorf("sync reports a lost append, but none is pending: %w", err)
-		}
-		return r.failed(all + 1)
-	}
-	return r.end(all, true, err)
 }

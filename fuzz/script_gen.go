@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"strings"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -123,6 +124,26 @@ func Scripts(n int) []Script {
 	return g.list
 }
 
+// KindScripts returns scripts for each kind of operation of the oracle. In them, an operation of that
+// kind comes after two records and before one of the letters in then.
+func KindScripts(then string) []Script {
+	var g generator
+	for _, letter := range then {
+		for _, kind := range oracle.Kinds() {
+			for _, policy := range []wal.SyncPolicy{wal.SyncAlways, wal.SyncNone} {
+				g.add(Script{
+					Ops:     beginning + string(Draw) + string(letter),
+					Drawn:   []oracle.Kind{kind},
+					From:    len(beginning) + 1,
+					Options: wal.Options{Sync: policy},
+					Seed:    uint64(len(g.list)),
+				})
+			}
+		}
+	}
+	return g.list
+}
+
 // LargeScripts returns scripts with records that are larger than a segment.
 func LargeScripts() (list []Script) {
 	for i, ops := range []string{"L", "aL", "LL", "aLLa", "wiL", "aLc", "aLk", "aLB", "aLt", "aLn", "arL", "arLa", "aBL", "akLa"} {
@@ -142,7 +163,8 @@ func ReuseScripts() (list []Script) {
 	again := fill + "fi" + strings.Repeat("A", 8)
 	for i, ops := range []string{
 		fill + "fiAAAAi", fill + "fivAvAAi", fill + "FiAAAAi", fill + "iBBiAr", fill + "UiAr", fill + "fnAAAi",
-		again, again + "a", again + "v", again + "ye", again + "pw", again + "m", again + "tT", again + "B", again + "rr", again + "fAAAAAAAAv",
+		again, again + "a", again + "v", again + "ye", again + "pw", again + "m", again + "tT", again + "B",
+		again + "rr", again + "fAAAAAAAAv",
 		again + "c", again + "kv", again + "z", again + "q", again + "ni", again + "hD", again + "ak", again + "vk",
 	} {
 		s := Script{Ops: ops, From: len(fill) + 1, Unit: []int{512, 4096}[i%2], Lazy: i%3 == 0, Seed: uint64(i)}

@@ -1,15 +1,20 @@
 package fuzz
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// Operations lists the operations of a [Script].
+// Draw is the letter for an operation of the next kind in Script.Drawn. The oracle draws its arguments.
+const Draw = '?'
+
+// Operations lists the other letters of a [Script]. Each stands for operations of the oracle with chosen
+// arguments, or for trouble. The stored inputs of FuzzCrashScript depend on their order and number.
 const Operations = "" +
 	"a" + // append a small record
 	"A" + // append a record of several sectors
@@ -44,77 +49,203 @@ const Operations = "" +
 	"o" + // end the process, and Open with a CoveredLSN above the last record
 	"O" // Close, and Open with a CoveredLSN above the last record
 
-// do runs one operation.
-func (r *Run) do(op byte) error {
-	v := r.now()
-	switch op {
+func (r *Run) runLetter(letter byte) error {
+	v := r.History.Now()
+	segmentSize := r.Script.Options.SegmentSize
+	switch letter {
+	case Draw:
+		kind := r.Script.Drawn[r.drawn]
+		r.drawn++
+		return r.do(oracle.Draw(r.payload, kind, v))
 	case 'a':
 		return r.append(40)
 	case 'A':
 		return r.append(1500)
 	case 'L':
-		return r.append(int(r.Script.Options.SegmentSize) + 5000)
+		return r.append(int(segmentSize) + 5000)
 	case 'e':
 		return r.append(0)
-	case 'w', 'y', 'p':
-		return r.doAsync(op)
+	case 'w':
+		return r.do(r.asyncs(90, 90, 90)...)
+	case 'y':
+		return r.appendAndSync(90, 90, 90)
+	case 'p':
+		return r.waitForSecond()
 	case 'v':
-		for _, size := range []int{20, 700, 0, 300} {
-			if err := r.async(1, size); err != nil {
-				return err
-			}
-		}
-		return r.sync()
-	case 'm', 'x', 't', 'T', 's', 'S':
-		return r.doBatch(op)
+		return r.appendAndSync(20, 700, 0, 300)
+	case 'm':
+		return r.do(r.batch(600, 30))
+	case 'x':
+		return r.do(r.batch())
+	case 't':
+		return r.do(r.batch(600, 30).WithTruncateBack(lastWithout(v, 1)))
+	case 'T':
+		return r.do(oracle.AppendBatch.Of().WithTruncateBack(lastWithout(v, 1)))
+	case 's':
+		o := r.batch()
+		o.ResetTo = v.Last() + 100
+		return r.do(o)
+	case 'S':
+		o := r.batch(600, 30)
+		o.Kind = oracle.AppendBatchAsync
+		o.ResetTo = 1
+		return r.do(o)
 	case 'g':
-		return r.doAppendAt(v.Last() + 1)
+		return r.appendAt(v.Last() + 1)
 	case 'd':
-		return r.doWaitDurable(v)
+		lsn := max(v.First, v.Last()-1)
+		err := r.Log.WaitDurable(context.Background(), lsn)
+		return r.settleLoss(r.driver.JudgeWaitDurable(lsn, err))
 	case 'r':
-		return r.change(v, r.Log.Rotate)
+		return r.do(oracle.Op{Kind: oracle.Rotate})
 	case 'f':
-		first := v.First + wal.LSN(len(v.Records)+1)/2
-		return r.change(v.TruncateFront(first), func() error { return r.Log.TruncateFront(first) })
+		return r.do(oracle.TruncateFront.To(v.First + wal.LSN(len(v.Records)+1)/2))
 	case 'F':
-		first := v.Last() + 1
-		return r.change(v.TruncateFront(first), func() error { return r.Log.TruncateFront(first) })
+		return r.do(oracle.TruncateFront.To(v.Last() + 1))
 	case 'h':
-		return r.doHold(v)
+		return r.truncateHeld(v)
 	case 'B':
-		last := v.Last() - min(2, wal.LSN(len(v.Records)))
-		return r.change(v.TruncateBack(last), func() error { return r.Log.TruncateBack(last) })
+		return r.do(oracle.TruncateBack.To(lastWithout(v, 2)))
 	case 'U':
-		next := v.Last() + 100
-		return r.change(v.Reset(next), func() error { return r.Log.Reset(next) })
+		return r.do(oracle.Reset.To(v.Last() + 100))
 	case 'D':
-		return r.change(v.Reset(1), func() error { return r.Log.Reset(1) })
+		return r.do(oracle.Reset.To(1))
 	case 'n':
 		return r.full(100, func() error { return r.append(5000) })
 	case 'N':
-		room := r.Script.Options.SegmentSize + 700
-		return r.full(room, func() error { return r.append(int(r.Script.Options.SegmentSize)) })
+		return r.full(segmentSize+700, func() error { return r.append(int(segmentSize)) })
 	case 'z':
-		return r.full(300, func() error {
-			if err := r.async(3, 2000); err != nil {
-				return err
-			}
-			return r.sync()
-		})
+		return r.full(300, func() error { return r.appendAndSync(2000, 2000, 2000) })
 	case 'q':
 		r.limit(64 + 2*(16+304) + 10)
 		defer r.limit(0)
-		if err := r.async(3, 300); err != nil {
-			return err
-		}
-		return r.sync()
-	case 'c', 'k', 'O', 'o':
-		return r.doReopen(op)
+		return r.appendAndSync(300, 300, 300)
+	case 'c':
+		return r.closeAnd(r.Open)
+	case 'O':
+		return r.closeAnd(r.openCovered)
+	case 'k':
+		r.Kill()
+		return r.Open()
+	case 'o':
+		r.Kill()
+		return r.openCovered()
 	case 'i':
 		pass(300 * time.Millisecond)
 		return nil
 	}
-	panic(fmt.Sprintf("fuzz: no operation %c", op))
+	panic(fmt.Sprintf("fuzz: no operation %c", letter))
+}
+
+// lastWithout returns the last LSN of v without its newest n records.
+func lastWithout(v oracle.View, n int) wal.LSN { return v.Last() - wal.LSN(min(n, len(v.Records))) }
+
+func (r *Run) do(ops ...oracle.Op) error {
+	for _, o := range ops {
+		if err := r.settleLoss(r.driver.Do(o)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// settleLoss takes the results of a call of the driver. After a loss it waits for all pending appends,
+// to learn which of them are lost too.
+func (r *Run) settleLoss(result oracle.Result, err error) error {
+	if err == nil && result.IsLost() {
+		return r.driver.WaitAll()
+	}
+	return err
+}
+
+func (r *Run) append(size int) error { return r.do(oracle.Append.Of(r.record(size))) }
+
+// asyncs returns an asynchronous append for each size.
+func (r *Run) asyncs(sizes ...int) (ops []oracle.Op) {
+	for _, size := range sizes {
+		ops = append(ops, oracle.AppendAsync.Of(r.record(size)))
+	}
+	return ops
+}
+
+// batch returns a batch with a meta, and a record for each size.
+func (r *Run) batch(sizes ...int) oracle.Op {
+	o := oracle.AppendBatch.Of().WithMeta(r.record(20))
+	for _, size := range sizes {
+		o.Data = append(o.Data, r.record(size))
+	}
+	return o
+}
+
+func (r *Run) appendAndSync(sizes ...int) error {
+	return r.do(append(r.asyncs(sizes...), oracle.Op{Kind: oracle.Sync})...)
+}
+
+func (r *Run) waitForSecond() error {
+	if err := r.do(r.asyncs(90, 90, 90)...); err != nil {
+		return err
+	}
+	pending := len(r.driver.Pending())
+	if pending < 3 { // the disk was full
+		return r.do(oracle.Op{Kind: oracle.Sync})
+	}
+	return r.settleLoss(r.driver.Wait(pending - 2))
+}
+
+// appendAt tries a wrong LSN, and then next. Not even a full disk excuses another answer than a conflict.
+func (r *Run) appendAt(next wal.LSN) error {
+	result, err := r.driver.Do(oracle.AppendAt.Of("wrong").At(next + 1))
+	if !result.Refused {
+		return cmp.Or(err, result.Err)
+	}
+	return r.do(oracle.AppendAt.Of(r.record(90)).At(next))
+}
+
+// truncateHeld truncates everything while a Hold keeps all records after the first.
+func (r *Run) truncateHeld(v oracle.View) error {
+	held := min(v.First+1, v.Last()+1)
+	if held < r.Log.FirstLSN() { // a pending batch goes back to a lower LSN
+		if err := r.do(oracle.Op{Kind: oracle.Sync}); err != nil {
+			return err
+		}
+	}
+	if err := r.driver.Hold(held); err != nil {
+		return err
+	}
+	if r.driver.Holds() == 0 {
+		return fmt.Errorf("the log refuses a hold on LSN %d of %v", held, v)
+	}
+	if err := r.do(oracle.TruncateFront.To(v.Last() + 1)); err != nil {
+		return err
+	}
+	return r.driver.ReleaseHold(0)
+}
+
+func (r *Run) closeAnd(open func() error) error {
+	if _, err := r.driver.Close(); err != nil {
+		return err
+	}
+	return open()
+}
+
+// openCovered opens the log with a CoveredLSN above all records. The log must go on after it, without
+// records and with the meta that it has.
+func (r *Run) openCovered() error {
+	views := r.History.Bounds().AfterPowerLoss()
+	var next wal.LSN
+	for _, v := range views {
+		next = max(next, v.Last()+100)
+	}
+	for _, v := range views {
+		r.History.BeginView(v.Reset(next))
+	}
+	r.Script.Options.CoveredLSN = next - 1
+	err := r.Open()
+	r.Script.Options.CoveredLSN = 0
+	if v := r.History.Now(); err == nil && (v.First != next || len(v.Records) > 0) {
+		return fmt.Errorf("the log is %v, and LSN %d is covered", v, next-1)
+	}
+	return err
 }
 
 // limit makes the next large write to a segment fail with ENOSPC after so many bytes. 0 removes the
@@ -125,137 +256,27 @@ func (r *Run) limit(bytes int) {
 	r.takes = bytes
 }
 
-func (r *Run) doAsync(op byte) error {
-	err := r.async(3, 90)
-	switch {
-	case err != nil || op == 'w':
-		return err
-	case op == 'y' || len(r.pendings) < 3:
-		return r.sync()
-	}
-	second := r.pendings[len(r.pendings)-2]
-	return r.end(second.n, true, second.p.Wait(context.Background()))
-}
-
-func (r *Run) doBatch(op byte) error {
-	return r.batch(op != 'S', func(b *wal.Batch, v View) View {
-		if op == 't' || op == 'T' {
-			last := v.Last() - min(1, wal.LSN(len(v.Records)))
-			b.TruncateBack(last)
-			v = v.TruncateBack(last)
-		}
-		if op == 's' || op == 'S' {
-			next := wal.LSN(1)
-			if op == 's' {
-				next = v.Last() + 100
-			}
-			b.TruncateAll(next)
-			v = v.Reset(next)
-		}
-		if op != 'T' {
-			meta := r.record(20)
-			b.SetMeta([]byte(meta))
-			v = v.WithMeta(meta)
-		}
-		if op == 'm' || op == 't' || op == 'S' {
-			for _, size := range []int{600, 30} {
-				data := r.record(size)
-				b.Add([]byte(data))
-				v = v.Append(data)
-			}
-		}
-		return v
-	})
-}
-
-// doAppendAt appends the record next with AppendAt.
-func (r *Run) doAppendAt(next wal.LSN) error {
-	var c *wal.ConflictError
-	if _, err := r.Log.AppendAt(next+1, []byte("wrong")); !errors.As(err, &c) || *c != (wal.ConflictError{Want: next + 1, Next: next}) {
-		return fmt.Errorf("append of LSN %d instead of %d: %w", next+1, next, err)
-	}
-	data := r.record(90)
-	n := r.begin(r.now().Append(data))
-	p, err := r.Log.AppendAt(next, []byte(data))
-	return r.ordered(n, p, err)
-}
-
-// doWaitDurable waits for the record before the last one, or for the only one.
-func (r *Run) doWaitDurable(v View) error {
-	lsn := max(v.First, v.Last()-1)
-	err := r.Log.WaitDurable(context.Background(), lsn)
-	if len(v.Records) == 0 && errors.Is(err, wal.ErrNotFound) {
-		return nil
-	}
-	r.mu.Lock()
-	n := r.History.Since(lsn)
-	r.mu.Unlock()
-	return r.end(n, true, err)
-}
-
-// doHold truncates everything while a Hold keeps the second record, or the only one.
-func (r *Run) doHold(v View) error {
-	at := min(v.First+1, v.Last()+1)
-	if at < r.Log.FirstLSN() { // a batch that has not returned goes back to a lower LSN
-		if err := r.sync(); err != nil {
-			return err
-		}
-	}
-	hold, err := r.Log.Hold("fuzz", at)
-	if err != nil {
-		return err
-	}
-	defer hold.Release()
-	return r.change(v.TruncateFront(at), func() error { return r.Log.TruncateFront(v.Last() + 1) })
-}
-
-// doReopen closes the log or ends the process, and opens the log again.
-func (r *Run) doReopen(op byte) error {
-	if op == 'c' || op == 'O' {
-		all := r.all()
-		if err := r.end(all, true, r.Log.Close()); err != nil {
-			return err
-		}
-	} else {
-		r.Kill()
-	}
-	if op == 'c' || op == 'k' {
-		return r.Open()
-	}
-	r.mu.Lock()
-	next := r.History.Cover()
-	r.mu.Unlock()
-	r.Script.Options.CoveredLSN = next - 1
-	defer func() { r.Script.Options.CoveredLSN = 0 }()
-	err := r.Open()
-	if v := r.now(); err == nil && (v.First != next || len(v.Records) > 0) {
-		return fmt.Errorf("the log is %v, and LSN %d is covered", v, next-1)
-	}
-	return err
-}
-
-// batch appends a batch.
-func (r *Run) batch(waits bool, fill func(*wal.Batch, View) View) error {
-	var b wal.Batch
-	v := fill(&b, r.now())
-	n := r.begin(v)
-	if !waits {
-		p, err := r.Log.AppendBatchAsync(&b)
-		return r.ordered(n, p, err)
-	}
-	_, err := r.Log.AppendBatch(&b)
-	return r.end(n, r.always(), err)
-}
-
-// change runs an operation that is durable when it returns.
-func (r *Run) change(v View, op func() error) error {
-	n := r.begin(v)
-	return r.end(n, true, op())
-}
-
 // full runs op while the disk has only room free bytes.
 func (r *Run) full(room int64, op func() error) error {
 	r.Disk.SetLimit(r.Disk.Used() + room)
 	defer r.Disk.SetLimit(0)
 	return op()
+}
+
+// record returns a new record of size bytes. Large ones have a long run of zeros.
+func (r *Run) record(size int) string {
+	r.count++
+	end := size * 3 / 4 // of the zeros
+	if Codec != nil && size >= 600 {
+		size += size / 16 // so it fills its segment as without a codec, compressed or not
+		end = size * 5 / 16
+	}
+	b := make([]byte, size)
+	copy(b, fmt.Sprintf("r%d.", r.count))
+	for i := 6; i < size; i++ {
+		if size < 600 || i < size/4 || i > end {
+			b[i] = byte(r.payload.IntN(256))
+		}
+	}
+	return string(b)
 }

@@ -55,7 +55,7 @@ type base struct {
 	mem   *memfs.Mem
 	files map[string][]byte
 	names []string // of the files, sorted
-	view  fuzz.View
+	view  oracle.View
 	ever  map[string]bool // "LSN data" of every record in the files, also of those that were dropped
 	ahead bool            // it ran ahead of its syncs: not every segment but the last is proved
 }
@@ -141,7 +141,7 @@ func bases(t *testing.T) []*base {
 				script.Options.FirstLSN = 1000
 			}
 			disk := memfs.NewCrash(512)
-			r := fuzz.NewRun(script, disk, oracle.NewHistory(fuzz.View{First: max(1, script.Options.FirstLSN)}))
+			r := fuzz.NewRun(script, disk, oracle.NewHistory(oracle.View{First: max(1, script.Options.FirstLSN)}))
 			require.NoError(t, r.Go())
 			b := &base{ops: s.ops, view: r.History.Now(), ahead: s.sync != wal.SyncAlways, files: map[string][]byte{}}
 			state := disk.State()
@@ -290,7 +290,7 @@ func (d *dirImage) pressed(name string, keep int) {
 
 // seen is what a log shows of itself.
 type seen struct {
-	view   fuzz.View // what could be read, from the first record on
+	view   oracle.View // what could be read, from the first record on
 	last   wal.LSN
 	err    error // why not all could be read
 	report wal.Report
@@ -314,7 +314,7 @@ func lookAt(t *testing.T, l *wal.Log) seen {
 // scanAll is lookAt without point reads.
 func scanAll(t *testing.T, l *wal.Log) seen {
 	t.Helper()
-	s := seen{view: fuzz.View{First: l.FirstLSN()}, last: l.LastLSN(), report: l.Recovery()}
+	s := seen{view: oracle.View{First: l.FirstLSN()}, last: l.LastLSN(), report: l.Recovery()}
 	if meta := l.Meta(); meta != nil {
 		s.view.Meta, s.view.HasMeta = string(meta), true
 	}

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"fmt"
 	"path/filepath"
 	"testing"
 
@@ -77,4 +78,25 @@ func TestCheckpointIsACopyThatOpensAsALog(t *testing.T) {
 			l.exact(want.First, want.Last()+3)
 		})
 	}
+}
+
+// viewOf returns the contents of a log, as its readers see them.
+func viewOf(l *Log) (view.View, error) {
+	v := view.View{First: l.FirstLSN()}
+	if m := l.Meta(); m != nil {
+		v = v.WithMeta(string(m))
+	}
+	for r, err := range l.Records(v.First) {
+		if err != nil {
+			return v, err
+		}
+		if want := v.Last() + 1; r.LSN != want {
+			return v, fmt.Errorf("record %d, want %d", r.LSN, want)
+		}
+		v.Records = append(v.Records, string(r.Data))
+	}
+	if v.Last() != l.LastLSN() {
+		return v, fmt.Errorf("records end at %d, LastLSN is %d", v.Last(), l.LastLSN())
+	}
+	return v, nil
 }

@@ -1,4 +1,4 @@
-package wal
+package wal_test
 
 import (
 	"errors"
@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // disk is a kind of disk, or of process, that a workload runs on.
@@ -27,8 +27,8 @@ var plain = disk{"plain", func(*run) {}}
 
 // fewDescriptors has a Pool between the log and the faults.
 var fewDescriptors = disk{"few descriptors", func(r *run) {
-	r.mostOpen = leastOpen
-	r.crash.SetOpen(leastOpen)
+	r.mostOpen = wal.LeastOpen
+	r.crash.SetOpen(wal.LeastOpen)
 	r.opts.FS = vfs.Wrap(vfs.NewPool(r.fs, 100), r.abovePool)
 }}
 
@@ -47,12 +47,12 @@ var otherDisks = []disk{
 
 // faultyDisk makes calls fail as its fault says, and writes down all calls.
 type faultyDisk struct {
-	fs     FS // the log's
-	crash  *memfs.Crash
-	faulty *memfs.Faulty
-	fault  injected
-	pages  pages        // what becomes of what a failed sync should have made durable
-	over   atomic.Int64 // operations of the log that are over
+	fs      wal.FS // the log's
+	crash   *memfs.Crash
+	faulty  *memfs.Faulty
+	fault   injected
+	pages   pages      // what becomes of what a failed sync should have made durable
+	settled func() int // returns how many operations of the log are over
 
 	// Under the lock of faulty.
 	counts []counted // the calls that have a number
@@ -103,8 +103,8 @@ type called struct {
 }
 
 // newFaultyDisk returns a disk with what is in base.
-func newFaultyDisk(base *memfs.Mem, f injected) *faultyDisk {
-	d := &faultyDisk{crash: memfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept,
+func newFaultyDisk(base *memfs.Mem, f injected, settled func() int) *faultyDisk {
+	d := &faultyDisk{crash: memfs.NewCrashFrom(base, 512), fault: f, phase: opening, pages: kept, settled: settled,
 		unsynced: map[string]bool{}, untold: map[string]bool{}}
 	d.faulty = memfs.NewFaulty(d.crash)
 	d.faulty.Decide(d.decide)
@@ -172,11 +172,18 @@ func (d *faultyDisk) activeAt(c vfs.Call) string {
 	return active
 }
 
-// pause lets all calls succeed, and not count, or ends that.
-func (d *faultyDisk) pause(on bool) {
+// pause lets all calls succeed, and not count, until resume.
+func (d *faultyDisk) pause() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.set(func() { d.paused = on })
+	d.set(func() { d.paused = true })
+	d.limitOpen()
+}
+
+func (d *faultyDisk) resume() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.set(func() { d.paused = false })
 	d.limitOpen()
 }
 
@@ -206,13 +213,14 @@ func (d *faultyDisk) watch(c vfs.Call, do func(int) (int, error)) (int, error) {
 	switch {
 	case c.Op == vfs.Close:
 		d.open--
-	case err != nil && on(vfs.Sync, vfs.SyncDir)(c):
-		if d.unsynced[c.Name] = true; d.mostOpen > 0 { // a Pool never closes such a file for another one
+	case err != nil && wal.On(vfs.Sync, vfs.SyncDir)(c):
+		d.unsynced[c.Name] = true
+		if d.mostOpen > 0 { // a Pool never closes such a file for another one
 			d.untold[c.Name] = c.Op == vfs.Sync
 			d.mostOpen++
 			d.limitOpen()
 		}
-	case err == nil && on(vfs.Create, vfs.Open, vfs.Lock)(c):
+	case err == nil && wal.On(vfs.Create, vfs.Open, vfs.Lock)(c):
 		d.open++
 	}
 	return n, err
@@ -249,7 +257,8 @@ func (d *faultyDisk) enter(p phase) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.set(func() {
-		if d.phase = p; d.untold[d.hit.Name] {
+		d.phase = p
+		if d.untold[d.hit.Name] {
 			d.hit.phase = p
 		}
 	})
@@ -259,7 +268,7 @@ func (d *faultyDisk) enter(p phase) {
 func (d *faultyDisk) began(c vfs.Call) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if on(vfs.Sync, vfs.SyncDir)(c) && d.unsynced[c.Name] {
+	if wal.On(vfs.Sync, vfs.SyncDir)(c) && d.unsynced[c.Name] {
 		d.problems = append(d.problems, "a second sync of "+c.Name+" after one that failed")
 	}
 	d.calls = append(d.calls, called{Call: c})
@@ -292,7 +301,8 @@ func (d *faultyDisk) onPages(c vfs.Call, do func(int) (int, error)) (int, error)
 func (d *faultyDisk) lie(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.lied, d.liedAt = name, int(d.over.Load())
+	d.lied = name
+	d.liedAt = d.settled()
 }
 
 // toldLate reports whether a sync of the file is the one that tells of the lie.
@@ -342,6 +352,3 @@ func (d *faultyDisk) trace() string {
 	}
 	return b.String()
 }
-
-// isTemp matches calls on a file that is being made.
-func isTemp(c vfs.Call) bool { return filepath.Ext(c.Name) == segment.TempExt }

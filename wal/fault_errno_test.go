@@ -1,4 +1,4 @@
-package wal
+package wal_test
 
 import (
 	"errors"
@@ -175,7 +175,8 @@ func pairsAt(at int, c counted, gaps int) (list []injected) {
 			}
 			for gap := 1; gap <= gaps; gap++ {
 				for _, then := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
-					list = append(list, injected{at: at, err: first, part: p, lasts: once, gap: gap, then: then, closes: gap%2 == 0 || c.phase == closing})
+					closes := gap%2 == 0 || c.phase == closing
+					list = append(list, injected{at: at, err: first, part: p, lasts: once, gap: gap, then: then, closes: closes})
 				}
 			}
 		}

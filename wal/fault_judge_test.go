@@ -1,56 +1,32 @@
-package wal
+package wal_test
 
 import (
 	"errors"
-	"fmt"
-	"testing"
+	"syscall"
 	"testing/synctest"
 
-	"github.com/stretchr/testify/require"
-
+	"github.com/tidemark/tidemark/fuzz/oracle"
+	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/wal"
 )
 
-// viewIn returns what the log in a copy of m is when it is opened.
-func viewIn(t *testing.T, m *memfs.Mem, mode RecoveryMode) (w view.View) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		var err error
-		w, err = openAndRead(m.Clone(), mode)
-		require.NoError(t, err)
-	})
-	return w
-}
-
-// openAndRead opens the log, reads all of it and closes it.
-func openAndRead(fsys FS, mode RecoveryMode) (view.View, error) {
-	o := faultOptions
-	o.FS, o.Recovery, o.ReuseLSNs = fsys, mode, true
-	l, err := Open("log", &o)
-	if err != nil {
-		return view.View{}, err
-	}
-	w, err := viewOf(l)
-	return w, errors.Join(err, l.Close())
-}
-
-// read is openAndRead as the run opened the log.
-func (r *run) read(fsys FS) (view.View, error) { return openAndRead(fsys, r.opts.Recovery) }
+// The oracle judges the contents of the log. This file says when it is asked, and what else must
+// follow from each fault.
 
 // judgeLive looks at a log that may have failed, before it is closed: what is
 // durable can be read, what is not cannot, and it has ended if, and only if, what
 // failed ends a log.
 func (r *run) judgeLive() {
-	r.pause(true)
-	r.ended = errors.Is(r.log.Err(), ErrFailed)
+	r.pause()
+	r.ended = errors.Is(r.log.Err(), wal.ErrFailed)
 	r.judgeVerdict(inUse)
 	r.judgeVisible()
 	untold := r.isUntold(r.hit.Name)
 	switch {
 	case r.fault.closes:
-		r.pause(false)
+		r.resume()
 	case r.ended:
 		r.judgeRefusals()
 	default:
@@ -60,7 +36,8 @@ func (r *run) judgeLive() {
 	if untold { // the log may have been told since
 		r.judgeVerdict(inUse)
 	}
-	ended, calls := r.ended, len(r.made())
+	ended := r.ended
+	calls := len(r.made())
 	r.close()
 	if ended {
 		r.judgeQuiet(r.made()[calls:])
@@ -74,9 +51,8 @@ func (r *run) judgeLive() {
 // judgeVisible requires that readers see what was acknowledged, and nothing that may
 // yet be taken back.
 func (r *run) judgeVisible() {
-	w, err := viewOf(r.log)
 	lost := r.ended || r.hit.Name == r.hit.active && r.isUntold(r.hit.Name)
-	if r.pages == reverted && lost && r.opts.Sync != SyncAlways { // what was visible and not durable is gone
+	if r.pages == reverted && lost && r.opts.Sync != wal.SyncAlways { // what was visible and not durable is gone
 		for lsn := r.log.FirstLSN(); lsn <= r.log.DurableLSN(); lsn++ {
 			if _, err := r.log.Read(lsn, nil); err != nil {
 				r.problem("reading what is durable: %v", err)
@@ -84,15 +60,7 @@ func (r *run) judgeVisible() {
 		}
 		return
 	}
-	if err != nil {
-		r.problem("reading a log after the fault: %v", err)
-	}
-	if all := r.model.worlds(false); !all[w.String()] {
-		r.problem("the log shows\n%v, want one of\n%v", w, all)
-	}
-	if least := r.model.least(); len(r.pending) == 0 && r.model.only("append") && w.String() != least.String() {
-		r.problem("the log shows\n%v, want what was acknowledged:\n%v", w, least)
-	}
+	r.check("reading the log after the fault", r.driver.CheckVisible())
 }
 
 // failedOnce reports whether a single call failed, and said so at once.
@@ -121,36 +89,19 @@ func (r *run) judgeVerdict(p phase) {
 		v = mustNot
 	}
 	if r.ended && v == mustNot || !r.ended && v == mustEnd {
-		r.problem("%v of %s in a log %s, active segment %s: it %s; ended: %v", r.hit.Op, r.hit.Name, r.hit.phase, r.hit.active, v, r.ended)
+		r.problem("%v of %s in a log %s, active segment %s: it %s; ended: %v",
+			r.hit.Op, r.hit.Name, r.hit.phase, r.hit.active, v, r.ended)
 	}
 }
 
 // judgeRefusals requires that a log that has failed refuses whatever changes it, and
 // says why.
 func (r *run) judgeRefusals() {
-	var b Batch
-	b.SetMeta([]byte("refused"))
-	first := r.log.FirstLSN()
-	for what, do := range map[string]func() error{
-		"Append":        func() error { return second(r.log.Append([]byte("refused"))) },
-		"AppendAsync":   func() error { return second(r.log.AppendAsync([]byte("refused"))) },
-		"AppendBatch":   func() error { return second(r.log.AppendBatch(&b)) },
-		"Sync":          r.log.Sync,
-		"Rotate":        r.log.Rotate,
-		"TruncateFront": func() error { return r.log.TruncateFront(r.log.LastLSN() + 1) },
-		"TruncateBack":  func() error { return r.log.TruncateBack(first - 1) },
-		"Reset":         func() error { return r.log.Reset(1000) },
-	} {
-		if what == "TruncateBack" && first > r.log.LastLSN() {
-			continue // there is nothing to drop
-		}
-		if err := do(); !errors.Is(err, ErrFailed) || errors.Is(err, ErrUnknownOutcome) || !r.caused(err) {
-			r.problem("%s in a log that has failed: %v", what, err)
-		}
+	var cause syscall.Errno
+	if err := r.log.Err(); !errors.As(err, &cause) || !r.caused(cause) {
+		r.problem("Err: %v: it does not wrap the cause", err)
 	}
-	if r.log.FirstLSN() != first {
-		r.problem("a refused truncation moved FirstLSN from %d to %d", first, r.log.FirstLSN())
-	}
+	r.check("in a log that has failed", oracle.CheckRefuses(r.log, wal.ErrFailed, cause))
 }
 
 // useOn uses a log that has not failed: all of it must succeed again.
@@ -170,7 +121,7 @@ func (r *run) useOn() {
 	r.wait()
 	r.sync()
 	// A sync that failed in the background ends the log once the file is needed that it was of.
-	latent := untold || r.failed(on(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && isTemp(c) })
+	latent := untold || r.failed(wal.On(vfs.SyncDir)) || r.failed(func(c vfs.Call) bool { return c.Op == vfs.Sync && wal.IsTemp(c) })
 	if r.told && !(r.ended && latent) {
 		r.problem("the log has not failed, and does not go on")
 	}
@@ -201,71 +152,60 @@ func (r *run) judgeLeaks() {
 // after a crash when something had just failed, after a crash now, and without a
 // crash.
 func (r *run) judge() {
-	r.pause(true)
+	r.pause()
 	r.judgeLeaks()
 	if r.atFailure != nil {
-		r.judgeImages("a crash after the failure", r.atFailure, r.modelThen)
+		r.judgeCrash("after the failure", r.atFailure, r.boundsThen)
 	}
-	r.judgeImages("a crash after Close", r.crash.State(), r.model)
-	r.judgeSurvivor(r.model.worlds(false))
+	r.judgeCrash("after Close", r.crash.State(), r.history.Bounds())
+	r.judgeSurvivor()
 }
 
-func (r *run) judgeImages(when string, s *memfs.State, m *model) {
-	newest := fmt.Sprint(s.Newest())
-	atPowerLoss, atKill := m.worlds(true), m.worlds(false)
-	s.Each(r.each, uint64(r.fault.at), func(picks []int) bool {
-		r.images++
-		want := atPowerLoss
-		if fmt.Sprint(picks) == newest {
-			want = atKill
-		}
-		w, err := r.read(s.Image(picks))
-		if err != nil {
-			r.problem("%s: Open: %v\n%s", when, err, s.Describe(picks))
-		} else if !want[w.String()] {
-			r.problem("%s: the log is\n%v, want one of\n%v\n%s", when, w, want, s.Describe(picks))
-		}
+// judgeCrash opens some images of a state.
+func (r *run) judgeCrash(when string, state *memfs.State, bounds oracle.Bounds) {
+	state.Each(scale.Pick(r.t, 2, 3, 3, 4), uint64(r.fault.at), func(picks []int) bool {
+		r.check(when, r.checkImage(state, picks, bounds.For(state, picks)))
 		return true
 	})
 }
 
-// judgeSurvivor opens what is there, where the system did not crash. What that
-// hands out is durable from then on, although a sync may have failed before.
-func (r *run) judgeSurvivor(want map[string]bool) {
+func (r *run) checkImage(state *memfs.State, picks []int, allowed oracle.Allowed) error {
 	r.images++
-	o := faultOptions
-	o.FS, o.Recovery, o.ReuseLSNs = r.crash, r.opts.Recovery, true
-	l, err := Open("log", &o)
+	return oracle.CheckImage(state, picks, imageOptions(r.opts.Recovery), allowed)
+}
+
+// judgeSurvivor opens the log without a crash of the system. The records that Open hands out are
+// durable from then on, although a sync may have failed before.
+func (r *run) judgeSurvivor() {
+	r.images++
+	o := imageOptions(r.opts.Recovery)
+	o.FS = r.crash
+	l, err := wal.Open("log", &o)
 	if err != nil {
 		r.problem("Open after the fault: %v", err)
 		return
 	}
-	w, err := viewOf(l)
-	if err != nil || !want[w.String()] {
-		r.problem("after the fault the log is\n%v, %v, want one of\n%v", w, err, want)
-	}
-	r.judgeDurable("Open handed out", r.crash.State(), w)
-	data := r.data(100)
-	if _, err := l.Append([]byte(data)); err != nil {
-		r.problem("Append after the fault: %v", err)
-	}
-	if err := l.Close(); err != nil {
-		r.problem("Close after the fault: %v", err)
-	}
+	v, err := oracle.CheckOpened(l, r.history.Bounds().AfterKill())
+	r.check("Open after the fault", err)
+	r.judgeDurable("after that Open", v)
+	v = r.appendAgain(l, v)
+	r.check("Close after the fault", l.Close())
 	state := r.crash.State()
-	w = appends(data)(w)
-	r.images++
-	if got, err := r.read(state.Image(state.Oldest())); err != nil || got.String() != w.String() {
-		r.problem("after another append the log is\n%v, %v, want\n%v", got, err, w)
-	}
+	r.check("after another append", r.checkImage(state, state.Oldest(), oracle.Only(v)))
 }
 
-// judgeDurable requires that the log is w after any crash now.
-func (r *run) judgeDurable(what string, state *memfs.State, w view.View) {
+// appendAgain appends to a log that was opened after the fault, and has the contents v. It returns the new contents.
+func (r *run) appendAgain(l *wal.Log, v oracle.View) oracle.View {
+	history := oracle.NewHistory(v)
+	_, err := oracle.NewDriver(l, faultOptions, history, oracle.NoExcuse).Do(oracle.Append.Of(r.data(100)))
+	r.check("Append after the fault", err)
+	return history.Now()
+}
+
+// judgeDurable requires that the log is v after a crash now, with none of the unsynced writes and with all of them.
+func (r *run) judgeDurable(when string, v oracle.View) {
+	state := r.crash.State()
 	for _, picks := range [][]int{state.Oldest(), state.Newest()} {
-		r.images++
-		if got, err := r.read(state.Image(picks)); err != nil || got.String() != w.String() {
-			r.problem("%s\n%v, after a crash it is\n%v, %v\n%s", what, w, got, err, state.Describe(picks))
-		}
+		r.check(when, r.checkImage(state, picks, oracle.Only(v)))
 	}
 }

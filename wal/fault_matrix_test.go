@@ -1,6 +1,7 @@
-package wal
+package wal_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime/pprof"
@@ -13,10 +14,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
-	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // tally counts runs, by the call that failed first and by how.
@@ -35,8 +37,8 @@ type tally struct {
 type tallyRow struct{ runs, unopened, ended, noSpace, told, images int }
 
 func newTally() *tally {
-	return &tally{byOp: map[vfs.Op]*tallyRow{}, byErr: map[syscall.Errno]*tallyRow{}, byPart: map[part]*tallyRow{}, byDisk: map[string]*tallyRow{},
-		cells: map[vfs.Op]map[syscall.Errno]int{}}
+	return &tally{byOp: map[vfs.Op]*tallyRow{}, byErr: map[syscall.Errno]*tallyRow{}, byPart: map[part]*tallyRow{},
+		byDisk: map[string]*tallyRow{}, cells: map[vfs.Op]map[syscall.Errno]int{}}
 }
 
 func (c *tally) add(r *run) {
@@ -50,7 +52,8 @@ func (c *tally) add(r *run) {
 		c.cells[r.hit.Op] = map[syscall.Errno]int{}
 	}
 	c.cells[r.hit.Op][r.fault.err]++
-	rows := []*tallyRow{&c.all, rowOf(c.byOp, r.hit.Op), rowOf(c.byErr, r.fault.err), rowOf(c.byPart, r.fault.part), rowOf(c.byDisk, r.disk)}
+	rows := []*tallyRow{&c.all, rowOf(c.byOp, r.hit.Op), rowOf(c.byErr, r.fault.err),
+		rowOf(c.byPart, r.fault.part), rowOf(c.byDisk, r.disk)}
 	if r.second {
 		rows = append(rows, &c.pairs)
 	}
@@ -155,7 +158,7 @@ func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 	quiet := func(d disk) (r *run) {
 		for _, closes := range []bool{false, true} {
 			r = wl.run(t, base, start, d, injected{closes: closes}, (*run).judge)
-			require.Empty(t, r.problems, "%s, without a fault:\n%v\n%s", d.name, r.model, r.trace())
+			require.Empty(t, r.problems, "%s, without a fault:\n%v\n%s", d.name, r.history, r.trace())
 		}
 		return r
 	}
@@ -164,7 +167,8 @@ func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 		r := wl.run(t, base, start, d, f, (*run).judge)
 		runs++
 		c.add(r)
-		require.Empty(t, r.problems, "%s, %s: %v of %s, %v:\n%v\n%s", wl.name, d.name, r.hit.Op, r.hit.Name, f, r.model, r.trace())
+		require.Empty(t, r.problems, "%s, %s: %v of %s, %v:\n%v\n%s",
+			wl.name, d.name, r.hit.Op, r.hit.Name, f, r.history, r.trace())
 		return r
 	}
 	rare, common := scale.Pick(t, 6007, 797, 31, 1), scale.Pick(t, 1601, 211, 11, 1) // the latter of EIO and ENOSPC
@@ -210,31 +214,43 @@ func (wl workload) failEveryCall(t *testing.T, c *tally, disks []disk) {
 }
 
 // begin returns what the workload begins on.
-func (wl workload) begin(t *testing.T) (base *memfs.Mem, start view.View) {
+func (wl workload) begin(t *testing.T) (base *memfs.Mem, start oracle.View) {
 	if wl.before == nil {
-		return memfs.NewMem(), view.View{First: 1}
+		return memfs.NewMem(), oracle.View{First: 1}
 	}
 	base = wl.before(t)
-	return base, viewIn(t, base, wl.opts.Recovery)
+	synctest.Test(t, func(t *testing.T) {
+		var err error
+		start, err = oracle.ReadImage(base.Clone(), imageOptions(wl.opts.Recovery))
+		require.NoError(t, err)
+	})
+	return base, start
+}
+
+// options returns those of the log that the workload runs on.
+func (wl workload) options() wal.Options {
+	o := wl.opts
+	o.SegmentSize = cmp.Or(o.SegmentSize, faultOptions.SegmentSize)
+	o.MaxRecordSize = faultOptions.MaxRecordSize
+	o.ReuseLSNs = true
+	return o
 }
 
 // hangs is how long a run may take in real time.
 const hangs = time.Minute
 
 // run runs the workload on the disk with the fault and judges what is left.
-func (wl workload) run(t *testing.T, base *memfs.Mem, start view.View, d disk, f injected, judge func(*run)) *run {
+func (wl workload) run(t *testing.T, base *memfs.Mem, start oracle.View, d disk, f injected, judge func(*run)) *run {
 	guard := time.AfterFunc(hangs, func() {
 		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2)
 		panic(fmt.Sprintf("%s, %s, with %v has not returned after %v", wl.name, d.name, f, hangs))
 	})
 	defer guard.Stop()
-	r := newRun(base, start, f)
-	r.opts.Sync, r.opts.Recovery, r.opts.ReuseLSNs = wl.opts.Sync, wl.opts.Recovery, true
-	if wl.opts.firstSegment != 0 {
-		r.opts.SegmentSize, r.opts.firstSegment = wl.opts.SegmentSize, wl.opts.firstSegment
+	r := newRun(base, start, wl.options(), f)
+	if wl.opts.SegmentSize != 0 {
 		r.crash.UseZeros()
 	}
-	r.t, r.each = t, scale.Pick(t, 2, 3, 3, 4)
+	r.t = t
 	r.disk = d.name
 	synctest.Test(t, func(*testing.T) {
 		d.use(r)

@@ -1,12 +1,9 @@
-package wal
+package wal_test
 
 import (
 	"errors"
-	"maps"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -14,9 +11,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/internal/view"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // pages is what the system does with pages that a sync could not write.
@@ -67,7 +65,8 @@ var lostSyncs = []lostSync{
 // power fails: what Open handed out is there.
 func TestWhatOpenHandsOutIsDurableWhateverASyncLost(t *testing.T) {
 	var mu sync.Mutex
-	runs, images, refused := map[string]int{}, 0, 0
+	var images, refused int
+	runs := map[string]int{}
 	t.Run("workload", func(t *testing.T) {
 		for _, wl := range workloads {
 			t.Run(wl.name, func(t *testing.T) {
@@ -108,7 +107,8 @@ func (wl workload) loseEverySync(t *testing.T, count func(lostSync, *run)) {
 			continue
 		}
 		for _, v := range lostSyncs {
-			if n++; n%every != 0 {
+			n++
+			if n%every != 0 {
 				continue
 			}
 			d := plain
@@ -119,9 +119,13 @@ func (wl workload) loseEverySync(t *testing.T, count func(lostSync, *run)) {
 			for call := 0; call < calls; call++ {
 				f := injected{at: at, err: syscall.EIO, part: before, lasts: v.lasts, syncs: true, closes: true}
 				var open int
-				r := wl.run(t, base, start, disk{d.name, func(r *run) { d.use(r); r.pages = v.pages }}, f, func(r *run) { open = r.judgeLost(v, call) })
+				losing := disk{d.name, func(r *run) {
+					d.use(r)
+					r.pages = v.pages
+				}}
+				r := wl.run(t, base, start, losing, f, func(r *run) { open = r.judgeLost(v, call) })
 				require.Empty(t, r.problems, "%s, %s: sync of %s, %v, %s, at call %d of Open:\n%v\n%s",
-					wl.name, d.name, r.hit.Name, f, v.name, call, r.model, r.trace())
+					wl.name, d.name, r.hit.Name, f, v.name, call, r.history, r.trace())
 				if r.hit.ok {
 					count(v, r)
 				}
@@ -139,10 +143,12 @@ func (wl workload) loseEverySync(t *testing.T, count func(lostSync, *run)) {
 // judgeLost opens the log in the same boot, lets the power fail, and returns how many
 // calls Open made. Pages are evicted at the call with the number moment, if they are during Open.
 func (r *run) judgeLost(v lostSync, moment int) (opened int) {
-	r.pause(true)
+	r.pause()
 	r.judgeLeaks()
 	if v.lasts == forGood { // the pages were written, and that failed, after the process had died
-		for _, name := range list(r.t, r.crash, "log") {
+		names, err := r.crash.List("log")
+		r.check("List", err)
+		for _, name := range names {
 			_ = r.crash.FailSync(filepath.Join("log", name))
 		}
 	}
@@ -151,15 +157,16 @@ func (r *run) judgeLost(v lostSync, moment int) (opened int) {
 		r.evict(dice)
 	}
 	o := r.opts
-	o.Sync = SyncAlways
+	o.Sync = wal.SyncAlways
 	var made atomic.Int64
-	o.FS = intercept(r.crash, func(vfs.Call) error {
-		if n := int(made.Add(1)) - 1; v.evict == meanwhile && n == moment {
+	o.FS = wal.Intercept(r.crash, func(vfs.Call) error {
+		n := int(made.Add(1)) - 1
+		if v.evict == meanwhile && n == moment {
 			r.evict(dice)
 		}
 		return nil
 	})
-	l, err := Open("log", &o)
+	l, err := wal.Open("log", &o)
 	opened = int(made.Load())
 	if v.evict == behind {
 		r.evict(dice)
@@ -170,8 +177,10 @@ func (r *run) judgeLost(v lostSync, moment int) (opened int) {
 		r.judgeLie(l, err, moment)
 	case err != nil:
 		r.problem("Open: %v", err)
+	case v.evict != never || v.pages == reverted:
+		r.judgeHandedOut(l, r.history.Bounds().AfterPowerLoss(), moment)
 	default:
-		r.judgeHandedOut(l, r.model.worlds(v.evict != never || v.pages == reverted), moment)
+		r.judgeHandedOut(l, r.history.Bounds().AfterKill(), moment)
 	}
 	return opened
 }
@@ -187,90 +196,44 @@ func (r *run) evict(dice *rand.Rand) {
 	})
 }
 
-// judgeHandedOut requires that the log that Open returned is one of want, that it is the same after
+// judgeHandedOut requires that the log that Open returned is allowed, that it is the same after
 // a power loss, and that it goes on.
-func (r *run) judgeHandedOut(l *Log, want map[string]bool, moment int) {
-	w, err := viewOf(l)
-	if err != nil || !want[w.String()] {
-		r.problem("Open handed out\n%v, %v, want one of\n%v", w, err, want)
+func (r *run) judgeHandedOut(l *wal.Log, allowed oracle.Allowed, moment int) {
+	v, err := oracle.CheckOpened(l, allowed)
+	r.check("Open after the fault", err)
+	for _, err := range r.checkCrashes(oracle.Only(v), moment) {
+		r.check("after that Open", err)
 	}
-	r.eachImage(moment, func(got view.View, err error) bool { return err == nil && got.String() == w.String() }, "Open handed out\n"+w.String())
-	r.judgeAppends(l, w)
-	if err := l.Close(); err != nil {
-		r.problem("Close after the fault: %v", err)
-	}
+	v = r.appendAgain(l, v)
+	r.judgeDurable("after another append", v)
+	r.check("Close after the fault", l.Close())
 }
 
 // judgeLie judges a log after a sync that succeeded and did nothing. It may find corruption, at any
 // time. Else it is one that a power loss at the time of that sync could have left.
-func (r *run) judgeLie(l *Log, err error, moment int) {
-	want := r.model.without(r.liedAt).worlds(true)
-	maps.Copy(want, r.model.without(r.liedAt).fronts(r.liedAt, true))
-	allowed := func(w view.View, err error) bool {
-		found := errors.Is(err, ErrCorrupt)
-		r.corrupt = r.corrupt || found
-		return found || err == nil && want[w.String()]
+func (r *run) judgeLie(l *wal.Log, openErr error, moment int) {
+	errs := []error{openErr}
+	if openErr == nil {
+		allowed := r.history.AfterLie(r.liedAt)
+		_, err := oracle.CheckOpened(l, allowed)
+		errs = append(r.checkCrashes(allowed, moment), err)
+		_ = l.Close()
 	}
-	if err != nil {
-		if !allowed(view.View{}, err) {
-			r.problem("Open: %v", err)
+	for _, err := range errs {
+		if errors.Is(err, wal.ErrCorrupt) {
+			r.corrupt = true
+		} else {
+			r.check("after a sync that lied", err)
 		}
-		return
 	}
-	w, err := viewOf(l)
-	if !allowed(w, err) {
-		r.problem("Open handed out\n%v, %v, want one of\n%v", w, err, want)
-	}
-	r.eachImage(moment, allowed, "Open handed out\n"+w.String())
-	_ = l.Close()
 }
 
-// eachImage requires that the log is as is says, after some of the crashes that may happen now.
-func (r *run) eachImage(seed int, is func(view.View, error) bool, what string) {
+// checkCrashes returns the oracle's answers for some of the crashes that may happen now.
+func (r *run) checkCrashes(allowed oracle.Allowed, seed int) (errs []error) {
 	state := r.crash.State()
 	state.Each(scale.Pick(r.t, 2, 3, 4, 8), uint64(seed), func(picks []int) bool {
-		r.images++
-		if got, err := r.read(state.Image(picks)); !is(got, err) {
-			r.problem("%s, after a crash it is\n%v, %v\n%s", what, got, err, state.Describe(picks))
-		}
+		errs = append(errs, r.checkImage(state, picks, allowed))
 		return true
 	})
-}
-
-// judgeAppends requires that a log that holds w goes on, and is so after a crash.
-func (r *run) judgeAppends(l *Log, w view.View) {
-	data := r.data(100)
-	if _, err := l.Append([]byte(data)); err != nil {
-		r.problem("Append after the fault: %v", err)
-		return
-	}
-	r.judgeDurable("another append gave", r.crash.State(), appends(data)(w))
-}
-
-// without returns m without certainty of what was over after the first n operations.
-func (m *model) without(n int) *model {
-	c := m.copy()
-	for i := range c.ops[min(n, len(c.ops)):] {
-		if op := &c.ops[n+i]; op.fate >= fateHanded {
-			op.fate = fateOpen
-		}
-	}
-	return c
-}
-
-// fronts returns what else a log may be if m is without certainty after the first n
-// operations: FRONT is another file, and so a truncation of the front may be there without
-// some of what was done before it.
-func (m *model) fronts(n int, powerLoss bool) map[string]bool {
-	all := map[string]bool{}
-	for i, op := range m.ops {
-		if i < n || op.fate == fateNone || !strings.HasPrefix(op.what, "truncate front") {
-			continue
-		}
-		for k := n; k < i; k++ {
-			some := &model{start: m.start, ops: append(slices.Clone(m.ops[:k]), op)}
-			maps.Copy(all, some.worlds(powerLoss))
-		}
-	}
-	return all
+	return errs
 }

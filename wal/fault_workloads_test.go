@@ -1,8 +1,9 @@
-package wal
+package wal_test
 
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -11,9 +12,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/internal/viewer"
 )
 
@@ -22,18 +25,18 @@ import (
 type workload struct {
 	name   string
 	before func(t *testing.T) *memfs.Mem
-	opts   Options // only Sync, Recovery and how segments grow count
+	opts   wal.Options
 	do     func(r *run)
 }
 
 // workloads are what the fault matrix goes through.
 var workloads = []workload{
-	{"create", nil, Options{}, func(r *run) {
+	{"create", nil, wal.Options{}, func(r *run) {
 		r.append(100)
 		r.append(5000)
 		r.append(0)
 	}},
-	{"rotate", logOf(2), Options{}, func(r *run) {
+	{"rotate", logOf(2), wal.Options{}, func(r *run) {
 		for range 7 {
 			r.append(2500)
 			r.rest()
@@ -42,7 +45,7 @@ var workloads = []workload{
 		r.append(9000) // grows its segment
 		r.append(10)
 	}},
-	{"truncate", logOf(12), Options{}, func(r *run) {
+	{"truncate", logOf(12), wal.Options{}, func(r *run) {
 		r.truncateFront(5)
 		r.batch(2, 600, 0, "one")
 		r.truncateBack(1)
@@ -54,7 +57,7 @@ var workloads = []workload{
 		r.append(50)
 		r.truncateFront(1)
 	}},
-	{"async", logOf(2), Options{}, func(r *run) {
+	{"async", logOf(2), wal.Options{}, func(r *run) {
 		r.async(1000)
 		r.async(1000)
 		r.sync()
@@ -67,7 +70,7 @@ var workloads = []workload{
 		r.wait()
 		r.async(100) // Close makes it durable
 	}},
-	{"interval", logOf(2), Options{Sync: SyncInterval}, func(r *run) {
+	{"interval", logOf(2), wal.Options{Sync: wal.SyncInterval}, func(r *run) {
 		for range 5 {
 			r.append(2500)
 			r.rest()
@@ -78,7 +81,7 @@ var workloads = []workload{
 		r.sync()
 		r.append(10)
 	}},
-	{"unsynced", logOf(2), Options{Sync: SyncNone}, func(r *run) {
+	{"unsynced", logOf(2), wal.Options{Sync: wal.SyncNone}, func(r *run) {
 		for range 4 {
 			r.append(2500)
 			r.rest()
@@ -88,12 +91,12 @@ var workloads = []workload{
 		r.idle(time.Second)
 		r.append(10)
 	}},
-	{"recover", tornLog, Options{}, func(r *run) {
+	{"recover", tornLog, wal.Options{}, func(r *run) {
 		r.append(100)
 		r.readAll()
 		r.append(100)
 	}},
-	{"read", logOf(20), Options{}, func(r *run) {
+	{"read", logOf(20), wal.Options{}, func(r *run) {
 		r.readAll()
 		r.append(100)
 		for lsn := r.log.FirstLSN(); lsn <= r.log.LastLSN(); lsn += 7 {
@@ -105,7 +108,7 @@ var workloads = []workload{
 		r.truncateBack(4)
 		r.readAll()
 	}},
-	{"full", logOf(2), Options{}, func(r *run) {
+	{"full", logOf(2), wal.Options{}, func(r *run) {
 		r.append(100)
 		r.limit(r.crash.Used() + 2000)
 		r.append(9000)
@@ -119,7 +122,7 @@ var workloads = []workload{
 		r.limit(0)
 		r.batch(1, 50, 1, "again")
 	}},
-	{"grow", logOf(2), Options{SegmentSize: 64 << 10, firstSegment: MinSegmentSize}, func(r *run) {
+	{"grow", logOf(2), wal.Growing(wal.MinSegmentSize, 64<<10), func(r *run) {
 		for range 6 {
 			r.append(3000)
 			r.rest()
@@ -135,7 +138,7 @@ var workloads = []workload{
 		r.rest()
 		r.append(100)
 	}},
-	{"again", nil, Options{SegmentSize: 20 << 10, firstSegment: 20 << 10}, func(r *run) {
+	{"again", nil, wal.Growing(20<<10, 20<<10), func(r *run) {
 		for range 5 {
 			r.append(5000) // three of them fill a segment
 			r.rest()
@@ -159,15 +162,16 @@ var workloads = []workload{
 		r.rest()
 		r.append(100)
 	}},
-	{"given up", damagedLog, Options{Recovery: PointInTime, ReuseLSNs: true}, func(r *run) {
+	{"given up", damagedLog, wal.Options{Recovery: wal.PointInTime, ReuseLSNs: true}, func(r *run) {
 		r.readAll()
 		r.append(3000)
 		r.append(3000)
 	}},
-	{"beside", logOf(12), Options{}, func(r *run) {
+	{"beside", logOf(12), wal.Options{}, func(r *run) {
 		o := faultOptions
-		o.FS, o.ReadOnly = r.opts.FS, true
-		v, err := Open("log", &o)
+		o.FS = r.opts.FS
+		o.ReadOnly = true
+		v, err := wal.Open("log", &o)
 		if err != nil {
 			if !r.asTheDisk(err) {
 				r.problem("Open to read: %v", err)
@@ -177,7 +181,7 @@ var workloads = []workload{
 		for n := range 3 {
 			r.append(2000 * n)
 			r.idle(2 * viewer.LookEvery)
-			if _, err := viewOf(v); !r.asTheDisk(err) {
+			if _, err := oracle.Read(v); !r.asTheDisk(err) {
 				r.problem("Records, to read: %v", err)
 			}
 		}
@@ -185,7 +189,21 @@ var workloads = []workload{
 			r.problem("Close, to read: %v", err)
 		}
 	}},
-	{"together", logOf(2), Options{}, together},
+	{"together", logOf(2), wal.Options{}, together},
+	{"each kind", logOf(2), wal.Options{}, eachKind},
+}
+
+// eachKind performs an operation of each kind that the oracle knows.
+func eachKind(r *run) {
+	random := rand.New(rand.NewPCG(1, 1))
+	for _, k := range oracle.Kinds() {
+		if len(r.history.Now().Records) == 0 {
+			r.append(10) // for a truncation to drop
+		}
+		r.do(oracle.Draw(random, k, r.history.Now()))
+		r.wait()
+		r.rest()
+	}
 }
 
 // makes returns what make leaves in an empty file system. It runs in a bubble: it is
@@ -200,9 +218,11 @@ func makes(fill func(t *testing.T, c *memfs.Crash) *memfs.Mem) func(*testing.T) 
 // logOf returns a log of n records that was closed, in segments of its own.
 func logOf(n int) func(*testing.T) *memfs.Mem {
 	return makes(func(t *testing.T, c *memfs.Crash) *memfs.Mem {
-		l := open(t, Options{FS: c, SegmentSize: small})
+		l, err := wal.Open("log", &wal.Options{FS: c, SegmentSize: wal.MinSegmentSize})
+		require.NoError(t, err)
 		for i := range n {
-			l.append(fmt.Sprintf("old%05d%s", i, strings.Repeat("-", 800)))
+			_, err := l.Append(fmt.Appendf(nil, "old%05d%s", i, strings.Repeat("-", 800)))
+			require.NoError(t, err)
 		}
 		require.NoError(t, l.Close())
 		return c.State().Image(c.State().Newest())
@@ -210,33 +230,15 @@ func logOf(n int) func(*testing.T) *memfs.Mem {
 }
 
 // tornLog is what a crash left of a log.
-var tornLog = makes(tear)
-
-// tear returns what a crash on c left of a log: a write that was not synced lacks a
-// part, and nothing proves the group before it.
-func tear(t *testing.T, c *memfs.Crash) (torn *memfs.Mem) {
-	armed := false
-	l := open(t, Options{SegmentSize: 64 << 10, FS: intercept(c, func(call vfs.Call) error { // a segment so large that nothing happens in the background
-		if armed && call.Op == vfs.Sync && torn == nil {
-			state := c.State()
-			picks := state.Newest()
-			picks[len(picks)/2] = 0
-			torn = state.Image(picks)
-		}
-		return nil
-	})}).append("old00000", "old00001", "old00002")
-	synctest.Wait()
-	armed = true
-	l.append("old00003" + strings.Repeat("-", 6000))
-	require.NoError(t, l.Close())
-	return torn
-}
+var tornLog = makes(wal.Tear)
 
 // damagedLog is a log with damage in a sealed segment, so that a point-in-time
 // recovery gives up all that is after it.
 var damagedLog = func(t *testing.T) *memfs.Mem {
 	m := logOf(30)(t)
-	require.Greater(t, len(list(t, m, "log")), 4)
+	names, err := m.List("log")
+	require.NoError(t, err)
+	require.Greater(t, len(names), 4)
 	f, err := m.Open("log/0000000000000002.seg", vfs.ReadWrite)
 	require.NoError(t, err)
 	_, err = f.WriteAt([]byte("damage"), segment.HeaderSize+3000)
@@ -245,16 +247,12 @@ var damagedLog = func(t *testing.T) *memfs.Mem {
 	return m
 }
 
-// together has several goroutines append, one follow and one close, so that
-// all that wait must be released.
+// together has several goroutines append, and one follow. After a fault, the log must
+// release all that wait.
 func together(r *run) {
-	type result struct {
-		data string
-		lsn  LSN
-		err  error
-	}
-	results := make(chan result, 64)
-	ctx, cancel := context.WithCancel(ctx)
+	const goroutines, each = 4, 3
+	results := make(chan oracle.Raced, goroutines*each)
+	ctx, cancel := context.WithCancel(context.Background())
 	followed := make(chan struct{})
 	go func() {
 		defer close(followed)
@@ -264,44 +262,24 @@ func together(r *run) {
 			}
 		}
 	}()
-	var datas [4][]string
-	for g := range datas {
-		for range 3 {
-			datas[g] = append(datas[g], r.data(900))
-		}
+	var ops []oracle.Op
+	for range goroutines * each {
+		ops = append(ops, oracle.Append.Of(r.data(900)))
 	}
-	l := r.log
-	for _, mine := range datas {
+	for mine := range slices.Chunk(ops, each) {
 		go func() {
-			for _, data := range mine {
-				lsn, err := l.Append([]byte(data))
-				results <- result{data, lsn, err}
+			for _, o := range mine {
+				placed, err := o.Call(r.log)
+				results <- oracle.Raced{Op: o, Placed: placed, Err: err}
 			}
 		}()
 	}
-	var all []result
-	for range 12 {
+	var all []oracle.Raced
+	for range ops {
 		all = append(all, <-results)
 	}
 	cancel()
 	<-followed
-	// The LSNs of those that succeeded are the order; the others follow in any.
-	slices.SortStableFunc(all, func(a, b result) int {
-		switch {
-		case a.err == nil && b.err == nil:
-			return int(a.lsn) - int(b.lsn)
-		case a.err == nil:
-			return -1
-		case b.err == nil:
-			return 1
-		}
-		return 0
-	})
-	r.model.anyOrder = true
-	for _, res := range all {
-		r.did("append", res.err, appends(res.data))
-	}
-	if r.atFailure != nil {
-		r.modelThen = r.model.copy()
-	}
+	r.check("concurrent appends", r.driver.JudgeRace(all))
+	r.boundsThen = r.history.Bounds() // atFailure has the writes of all these appends
 }

@@ -248,3 +248,24 @@ func TestCallsOfOpen(t *testing.T) {
 		})
 	}
 }
+
+// tear returns what a crash on c left of a log: a write that was not synced lacks a
+// part, and nothing proves the group before it.
+func tear(t *testing.T, c *memfs.Crash) (torn *memfs.Mem) {
+	armed := false
+	// The segment is so large that nothing happens in the background.
+	l := open(t, Options{SegmentSize: 64 << 10, FS: intercept(c, func(call vfs.Call) error {
+		if armed && call.Op == vfs.Sync && torn == nil {
+			state := c.State()
+			picks := state.Newest()
+			picks[len(picks)/2] = 0
+			torn = state.Image(picks)
+		}
+		return nil
+	})}).append("old00000", "old00001", "old00002")
+	synctest.Wait()
+	armed = true
+	l.append("old00003" + strings.Repeat("-", 6000))
+	require.NoError(t, l.Close())
+	return torn
+}

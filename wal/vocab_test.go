@@ -672,6 +672,9 @@ func onSegments(op vfs.Op) func(vfs.Call) bool {
 	return func(c vfs.Call) bool { return c.Op == op && filepath.Ext(c.Name) == segment.Ext }
 }
 
+// isTemp matches calls on a file that is being made.
+func isTemp(c vfs.Call) bool { return filepath.Ext(c.Name) == segment.TempExt }
+
 // theFirst matches only the first call that match does.
 func theFirst(match func(vfs.Call) bool) func(vfs.Call) bool {
 	var seen atomic.Bool

@@ -58,14 +58,14 @@ func (g twoGroups) Do(log int, o oracle.Op) error {
 		return err
 	}
 	switch o.Kind {
-	case oracle.Append:
+	case oracle.AppendBatch:
 		list := entries(must(s.LastIndex())+1, slices.Repeat([]uint64{1}, len(o.Data))...)
 		for i, e := range list {
 			e.Data = []byte(o.Data[i])
 		}
 		err = s.Save(update{Entries: list, HardState: hard(1, 1, list[len(list)-1].GetIndex())})
 	case oracle.SetMeta:
-		err = s.Save(update{AppState: []byte(o.Data[0])})
+		err = s.Save(update{AppState: []byte(o.Meta)})
 	default:
 		err = g.compact(s, uint64(o.LSN)-1)
 	}

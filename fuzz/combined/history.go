@@ -183,7 +183,7 @@ func (h *history) judge() {
 		v, err := h.program.Read(i)
 		h.must(err)
 		h.settleRace(i, v)
-		h.must(model.Bounds().Check(v, false))
+		h.must(model.Bounds().AfterPowerLoss().Check(v))
 		model.Found(v)
 		h.had[v.Digest()] = true
 	}
@@ -198,7 +198,7 @@ func (h *history) begin(log int, o oracle.Op) int {
 		after = applied(model.Now(), recordsOf(o)...)
 	}
 	h.had[after.Digest()] = true
-	return model.Begin(after)
+	return model.BeginView(after)
 }
 
 // try makes an operation. After an error the model allows both outcomes.
@@ -222,13 +222,13 @@ func (h *history) tryKind(kind oracle.Kind) error {
 	return h.try(log, oracle.Draw(h.random, kind, h.logs[log].Now()))
 }
 
-func (h *history) anyKind() oracle.Kind { return pick(h, oracle.Append, pick(h, h.shape.Kinds...)) }
+func (h *history) anyKind() oracle.Kind { return pick(h, oracle.AppendBatch, pick(h, h.shape.Kinds...)) }
 
 func (h *history) write() { h.must(h.tryKind(h.anyKind())) }
 
 func (h *history) writeMuch() {
 	for range 3 + h.random.IntN(25) {
-		h.must(h.tryKind(oracle.Append))
+		h.must(h.tryKind(oracle.AppendBatch))
 	}
 }
 
@@ -241,7 +241,7 @@ func (h *history) freeSpace() {
 
 func (h *history) appendToAll() {
 	for log, model := range h.logs {
-		h.must(h.try(log, oracle.Draw(h.random, oracle.Append, model.Now())))
+		h.must(h.try(log, oracle.Draw(h.random, oracle.AppendBatch, model.Now())))
 	}
 }
 

@@ -99,7 +99,7 @@ func (h *history) tryQueue(o oracle.Op) error {
 func (h *history) callQueue(o oracle.Op) error {
 	names := h.queue.Names()
 	switch {
-	case o.Kind == oracle.Append:
+	case o.Kind == oracle.AppendBatch:
 		return h.put(h.t.Context(), o.Data)
 	case o.Kind == syncAcks:
 		return h.saveBy(h.queued().queue.Sync)

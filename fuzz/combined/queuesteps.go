@@ -70,7 +70,7 @@ func (h *history) raceQueue(beside func()) (failures []error) {
 
 func (h *history) drawRacers() (calls []func(context.Context) error) {
 	for range 2 + h.random.IntN(6) {
-		batch := oracle.Draw(h.random, oracle.Append, emptyView).Data
+		batch := oracle.Draw(h.random, oracle.AppendBatch, emptyView).Data
 		calls = append(calls, func(ctx context.Context) error { return h.put(ctx, batch) })
 	}
 	for range h.random.IntN(4) {
@@ -182,7 +182,7 @@ func (h *history) fillQueue() {
 	h.isFull = true
 	var err error
 	for n := 0; n < 100 && err == nil; n++ { // the limits of the queue may keep it small
-		err = h.put(h.t.Context(), oracle.Draw(h.random, oracle.Append, emptyView).Data)
+		err = h.put(h.t.Context(), oracle.Draw(h.random, oracle.AppendBatch, emptyView).Data)
 	}
 	h.require(err == nil || h.isOfDisk(err) || errors.Is(err, queue.ErrFull), "a full disk: %v", err)
 	h.countIf(h.isOfDisk(err), "full disk")
@@ -204,7 +204,7 @@ func (h *history) fillQueue() {
 	if h.archive != nil {
 		h.synced()
 	}
-	h.must(h.tryKind(oracle.Append))
+	h.must(h.tryKind(oracle.AppendBatch))
 	h.disk.SetLimit(0)
 	h.isFull = false
 }

@@ -51,7 +51,7 @@ func (h *history) race(beside func()) {
 	h.disk.OnChange(func(waltest.Call) { runtime.Gosched() })
 	all := starter{random: h.random}
 	for range 2 + h.random.IntN(8) {
-		r := &racer{log: h.random.IntN(len(p.all)), op: oracle.Draw(h.random, oracle.Append, emptyView)}
+		r := &racer{log: h.random.IntN(len(p.all)), op: oracle.Draw(h.random, oracle.AppendBatch, emptyView)}
 		h.racers = append(h.racers, r)
 		ctx, cancel := context.WithCancel(h.t.Context())
 		defer cancel()

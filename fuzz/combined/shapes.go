@@ -15,7 +15,7 @@ import (
 type Shape struct {
 	Name  string
 	Logs  int
-	Kinds []oracle.Kind // that they support, beside Append
+	Kinds []oracle.Kind // that they support, beside AppendBatch
 	Open  func(Place) (Program, error)
 
 	Copy     *Shape // that a copy has, with the first logs; nil: this one
@@ -91,11 +91,8 @@ func (p *logs) open(o wal.Options, dirs ...string) (Program, error) {
 }
 
 func (p *logs) Do(log int, o oracle.Op) error {
-	var b wal.Batch
-	return o.Do(p.all[log], &b, func() error {
-		_, err := p.all[log].AppendBatch(&b)
-		return err
-	})
+	_, err := o.Call(p.all[log])
+	return err
 }
 
 func (p *logs) Read(log int) (oracle.View, error) { return oracle.Read(p.all[log]) }
@@ -136,9 +133,24 @@ func openSet(at Place) (Program, error) {
 }
 
 func (p set) Do(log int, o oracle.Op) error {
-	var b streams.Batch
 	st := p.set.Streams()[log]
-	return o.Do(st, b.Stream(st), func() error { return p.set.AppendBatch(&b) })
+	switch o.Kind {
+	case oracle.TruncateFront:
+		return st.TruncateFront(o.LSN)
+	case oracle.TruncateBack:
+		return st.TruncateBack(o.LSN)
+	case oracle.Reset:
+		return st.Reset(o.LSN)
+	}
+	var b streams.Batch
+	part := b.Stream(st)
+	if o.HasMeta {
+		part.SetMeta([]byte(o.Meta))
+	}
+	for _, record := range o.Data {
+		part.Add([]byte(record))
+	}
+	return p.set.AppendBatch(&b)
 }
 
 func (p set) Read(log int) (oracle.View, error) { return oracle.Read(p.set.Streams()[log]) }

@@ -57,7 +57,7 @@ func (h *history) isOwned() bool {
 func (h *history) appendPlainly() {
 	at := h.place(h.disk, logDir, h.codec)
 	if p, err := OneLog.Open(at); err == nil {
-		_ = errors.Join(p.Do(0, oracle.Op{Kind: oracle.Append, Data: []string{"no op"}}), p.Close()) // a refusal is right
+		_ = errors.Join(p.Do(0, oracle.Op{Kind: oracle.AppendBatch, Data: []string{"no op"}}), p.Close()) // a refusal is right
 	}
 	h.checks["wrong door"]++
 }
@@ -96,7 +96,7 @@ func (h *history) openWrongly() {
 	}
 	h.must(err)
 	for log, v := range got {
-		h.must(h.logs[log].Bounds().Check(v, false))
+		h.must(h.logs[log].Bounds().AfterPowerLoss().Check(v))
 	}
 }
 
@@ -132,7 +132,7 @@ func (h *history) fillDisk() {
 	defer h.disk.SetLimit(0)
 	var err error
 	for err == nil {
-		err = h.tryKind(oracle.Append)
+		err = h.tryKind(oracle.AppendBatch)
 	}
 	h.require(errors.Is(err, wal.ErrNoSpace) || errors.Is(err, errSave), "a full disk: %v", err)
 	h.judge()
@@ -156,7 +156,7 @@ func (h *history) fillDisk() {
 	time.Sleep(5 * time.Second)
 	synctest.Wait()
 	h.say("archive: %t, segments: %+v", h.archive != nil, h.program.Logs()[0].Segments())
-	h.despiteArchive(func() error { return h.tryKind(oracle.Append) })
+	h.despiteArchive(func() error { return h.tryKind(oracle.AppendBatch) })
 	h.checks["full disk"]++
 }
 

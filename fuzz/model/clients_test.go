@@ -16,6 +16,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/scale"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
@@ -377,7 +378,7 @@ func found(m *memfs.Mem) (View, error) {
 		return View{}, fmt.Errorf("open: %w", err)
 	}
 	defer l.Close()
-	return content(l)
+	return oracle.Look(l)
 }
 
 // checked is what is known of a round that was legal.

@@ -10,12 +10,8 @@
 // disk, and make all calls fail from some call on, even within an operation or a recovery. After a
 // power loss, the test opens several of the possible outcomes.
 //
-// The model has the contents of the log after each operation. It also knows which of them the log
-// has promised to keep after a power loss and after the end of the process, and which of them
-// readers have seen. The log that is found after a crash must equal these contents or later ones.
-// So all acknowledged records are there, no record is missing between two others, a batch is there
-// as a whole or not at all, and dropped records do not come back. An operation with an unknown
-// outcome may have happened or not.
+// Package oracle performs the operations, and is the model: it says what the log may answer, and what a
+// crash may leave. The scripts add the promises about time and about followers.
 //
 // Scripts run in a bubble of testing/synctest, where each call of the file system takes its own
 // time. So a script does the same each time it runs.
@@ -26,5 +22,6 @@
 // The test notes when each call began and ended. Then package porcupine searches for an order of
 // the calls that explains their results and the log after the crash. A call that had ended before
 // another one began must come first. This is durable linearizability: all calls that returned have
-// happened, and the others may have happened.
+// happened, and the others may have happened. This search has its own rules for each call, and so is a
+// second opinion beside the oracle.
 package model

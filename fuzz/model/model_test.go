@@ -81,6 +81,18 @@ func TestScriptsMatchTheModel(t *testing.T) {
 	}
 }
 
+func TestOperationsOfEachKindMatchTheModel(t *testing.T) {
+	for seed := range scale.Pick(t, 25, 150, 1000, 100_000) {
+		s := anyScript.Example(seed)
+		for i := 0; i < len(s.ops); i += 3 {
+			s.ops[i].kind = opAny
+		}
+		if _, err := inBubble(t, s); err != nil {
+			t.Fatalf("%v\n%v", s, err)
+		}
+	}
+}
+
 // tally counts what scripts reached.
 type tally struct {
 	mu     sync.Mutex

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing/synctest"
 	"time"
 
+	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/segment"
@@ -28,41 +28,33 @@ const (
 	late = 15 * time.Millisecond
 )
 
+// View is the contents of a log.
+type View = oracle.View
+
 var ctx = context.Background()
 
 // run is a script on its way. Its fields belong to the goroutine of the script.
 type run struct {
 	script
-	disk *memfs.Crash
-	log  *wal.Log
-	line line
+	disk    *memfs.Crash
+	history *oracle.History
+	hits    map[string]int // what was reached, how often
+	covered wal.LSN        // for the next Open; 0: none
+	limited bool           // there is a limit of space
+	count   int            // of records so far: none is like another
 
-	pending   []pending // nobody waited for it, in order
-	holds     []hold
-	readers   []*cursor
+	// Of the present process.
+	process   *process
+	log       *wal.Log // nil before the first Open
+	driver    *oracle.Driver
+	readers   []*oracle.Reader
 	followers []*follower
 	viewer    *wal.Log
 	engine    wal.LSN // where the engine believes that the log ends, plus 1
-	covered   wal.LSN // for the next Open; 0: none
-	limited   bool    // there is a limit of space
-	count     int     // of records so far: none is like another
-	floor     int     // line.handed before the operation under way
-	process   *process
-	hits      map[string]int // what was reached, how often
-}
 
-// pending is an operation that nobody has waited for.
-type pending struct {
-	wal.Pending
-	n    int     // its number in the line
-	back wal.LSN // the next LSN after its truncation; 0: it has none
-	all  bool    // that drops all records
-}
-
-type hold struct {
-	*wal.Hold
-	lsn   wal.LSN
-	since time.Time
+	// Of the operation under way.
+	floor     int  // History.NewestHanded before it
+	lostAsync bool // a Wait has reported a loss
 }
 
 // process is what the calls of one process of a run go through.
@@ -87,7 +79,8 @@ func (p *process) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 		return 0, fs.ErrClosed
 	}
 	if p.fuse > 0 {
-		if p.fuse--; p.fuse == 0 {
+		p.fuse--
+		if p.fuse == 0 {
 			p.dead = true
 			return p.fail(c, do)
 		}
@@ -95,7 +88,8 @@ func (p *process) handle(c vfs.Call, do func(int) (int, error)) (int, error) {
 	if p.dead {
 		return p.refuse(c)
 	}
-	if n := p.takes; n > 0 && c.Op == vfs.WriteAt && filepath.Ext(c.Name) == segment.Ext && c.Off >= segment.HeaderSize && int(c.Size) > n {
+	writesGroup := c.Op == vfs.WriteAt && filepath.Ext(c.Name) == segment.Ext && c.Off >= segment.HeaderSize
+	if n := p.takes; writesGroup && n > 0 && int(c.Size) > n {
 		p.takes = 0
 		n, err := do(n)
 		return n, errors.Join(err, syscall.ENOSPC)
@@ -150,7 +144,8 @@ func (p *process) take(bytes int) {
 func (p *process) light(calls, how int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fuse, p.how = calls, how
+	p.fuse = calls
+	p.how = how
 }
 
 // duration is how long a call takes. Two calls at the same time end in the same
@@ -171,13 +166,13 @@ func duration(c vfs.Call) time.Duration {
 
 // execute runs s, and counts in hits what it reached. It must be called in a bubble.
 func execute(s script, hits map[string]int) error {
-	r := &run{script: s, hits: hits, disk: memfs.NewCrash(s.unit), line: newLine(View{First: s.first})}
+	r := &run{script: s, hits: hits, disk: memfs.NewCrash(s.unit), history: oracle.NewHistory(View{First: s.first})}
 	defer r.end()
-	if err := r.open(false); err != nil {
+	if err := r.open(&process{disk: r.disk}); err != nil {
 		return err
 	}
 	for i, o := range s.ops {
-		err := r.do(o)
+		err := r.step(o)
 		if err == nil {
 			err = r.see()
 		}
@@ -194,67 +189,40 @@ func execute(s script, hits map[string]int) error {
 	return r.look()
 }
 
-// open opens the log, which must be as the line says after the end of the process.
-func (r *run) open(exists bool) error {
-	r.process = &process{disk: r.disk}
-	return r.openIn(r.process, exists)
-}
-
-func (r *run) openIn(p *process, exists bool) error {
+// open opens the log in a new process.
+func (r *run) open(p *process) error {
 	r.process = p
-	l, err := wal.Open(dir, r.options(vfs.Wrap(r.disk, p.handle), exists))
+	opts := r.options(vfs.Wrap(r.disk, p.handle))
+	l, err := wal.Open(dir, opts)
 	if err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
-	r.log, r.floor = l, 0
-	v, err := content(l)
+	r.log = l
+	v, err := oracle.CheckOpened(l, r.history.Bounds().AfterKill())
 	if err != nil {
 		return err
 	}
 	if v.Last() < r.covered {
 		return fmt.Errorf("the log is %v, and LSN %d is covered", v, r.covered)
 	}
-	if got := l.Recovery(); got.First != v.First || got.Last != v.Last() {
-		return fmt.Errorf("the report says %d to %d, the log holds %v", got.First, got.Last, v)
-	}
-	if r.line.find(r.line.handed, v.Equal) < 0 {
-		return r.line.explain(r.line.handed, v)
-	}
-	if d := l.DurableLSN(); d != v.Last() {
-		return fmt.Errorf("after Open DurableLSN is %d, and the log ends at %d", d, v.Last())
-	}
-	r.line, r.engine = newLine(v), v.Last()+1
+	r.history.Found(v)
+	r.driver = oracle.NewDriver(l, *opts, r.history, r.excuse)
+	r.engine = v.Last() + 1
+	r.floor = 0
 	return nil
 }
 
-func (r *run) options(fsys wal.FS, exists bool) *wal.Options {
+func (r *run) options(fsys wal.FS) *wal.Options {
+	exists := r.log != nil
 	o := &wal.Options{FS: fsys, SegmentSize: r.segment, MaxRecordSize: maxRecord, FirstLSN: r.first, Sync: r.policy,
 		SyncEvery: syncEvery, MustExist: exists, CoveredLSN: r.covered, KeepReady: r.seed%4 == 3}
 	if exists { // what certainly is durable
-		o.ExpectLSN = noRewind
-		for _, v := range r.line.views[r.line.durable:] {
+		o.ExpectLSN = ^wal.LSN(0)
+		for _, v := range r.history.Bounds().AfterPowerLoss() {
 			o.ExpectLSN = min(o.ExpectLSN, v.Last())
 		}
 	}
 	return o
-}
-
-// content reads all of l.
-func content(l *wal.Log) (View, error) {
-	v := View{First: l.FirstLSN(), Meta: string(l.Meta()), HasMeta: l.Meta() != nil}
-	for rec, err := range l.Records(v.First) {
-		if err != nil {
-			return v, fmt.Errorf("records: %w", err)
-		}
-		if rec.LSN != v.Last()+1 {
-			return v, fmt.Errorf("records: %d after %d", rec.LSN, v.Last())
-		}
-		v.Records = append(v.Records, string(rec.Data))
-	}
-	if first, last := l.Bounds(); first != v.First || last != v.Last() || last != l.LastLSN() {
-		return v, fmt.Errorf("Bounds are %d and %d, LastLSN is %d, records go from %d to %d", first, last, l.LastLSN(), v.First, v.Last())
-	}
-	return v, nil
 }
 
 // record returns a record that is like none before.
@@ -295,143 +263,94 @@ func settled() { synctest.Wait() }
 // see checks what readers see without reading, and what follows from it.
 func (r *run) see() error {
 	settled()
-	l := &r.line
-	got := View{First: r.log.FirstLSN(), Meta: string(r.log.Meta()), HasMeta: r.log.Meta() != nil}
-	last := r.log.LastLSN()
-	n := l.find(l.handed, func(v View) bool {
-		return v.First == got.First && v.Last() == last && v.Meta == got.Meta && v.HasMeta == got.HasMeta
-	})
-	if n < 0 {
-		return fmt.Errorf("readers see %d to %d, meta %q: %w", got.First, last, got.Meta, l.explain(l.handed, got))
-	}
-	l.setHanded(n)
-	if r.policy == wal.SyncAlways {
-		l.setDurable(n)
-	}
-	d := r.log.DurableLSN()
-	switch {
-	case d > last:
-		return fmt.Errorf("DurableLSN is %d, LastLSN %d", d, last)
-	case !l.truncates(l.durable) && d < l.views[l.durable].Last():
-		return fmt.Errorf("DurableLSN is %d, and LSN %d is durable", d, l.views[l.durable].Last())
-	case !l.truncates(l.durable):
-		for n := l.newest(); n > l.durable; n-- {
-			if l.views[n].Last() <= d && l.views[n].Last() > l.views[n-1].Last() {
-				l.setDurable(n)
-			}
-		}
+	if err := r.driver.Observe(); err != nil {
+		return err
 	}
 	return r.follow()
 }
 
-// outcome judges how operation n ended.
-func (r *run) outcome(n int, durable bool, err error) error {
+// excuse accepts the errors that a failing or a full disk explains.
+func (r *run) excuse(o oracle.Op, err error) error {
 	broken := r.process.broken()
+	isFront := o.Kind == oracle.TruncateFront
 	switch {
-	case err == nil && n > r.line.newest():
-		return fmt.Errorf("operation %d did not happen, and %d behind it did", r.line.newest()+1, n)
-	case err == nil && durable:
-		r.line.setDurable(n)
-	case err == nil:
-		r.line.setHanded(n)
 	case errors.Is(err, wal.ErrUnknownOutcome) && broken:
 		r.hits["outcomes unknown"]++
-	case (errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrNotReady)) && broken, errors.Is(err, wal.ErrNoSpace) && (r.limited || broken):
-		if errors.Is(err, wal.ErrNoSpace) {
+		return nil
+	case errors.Is(err, wal.ErrNoSpace) && (broken || r.limited && !isFront): // TruncateFront needs no space
+		if o.Kind != oracle.Wait {
 			r.hits["no space"]++
 		}
-		if err := r.line.drop(n); err != nil {
+	case (errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrNotReady)) && broken:
+	case errors.Is(err, wal.ErrNotFound) && isFront && broken: // a truncation that failed had been ordered
+	default:
+		return oracle.NoExcuse(o, err)
+	}
+	if o.Kind == oracle.Wait && !r.lostAsync {
+		r.lostAsync = true
+		r.hits["async cut"]++
+	}
+	return nil
+}
+
+// try performs o. After a loss it waits for all pending appends, to learn which of them are lost too.
+func (r *run) try(o oracle.Op) (oracle.Result, error) {
+	result, err := r.driver.Do(o)
+	if err == nil && result.IsLost() {
+		err = r.driver.WaitAll()
+	}
+	return result, err
+}
+
+// do is try without the result.
+func (r *run) do(o oracle.Op) error {
+	_, err := r.try(o)
+	return err
+}
+
+// wait waits for the pending appends. Unless one is lost, it leaves out the newest keep.
+func (r *run) wait(keep int) error {
+	for len(r.driver.Pending()) > keep {
+		result, err := r.driver.Wait(0)
+		if err != nil {
 			return err
 		}
-		return r.resolve(0)
-	default:
-		return err
-	}
-	return nil
-}
-
-// resolve waits for what nobody has waited for, except for the last keep.
-func (r *run) resolve(keep int) error {
-	cut := 0
-	wait := r.pending[:max(0, len(r.pending)-keep)]
-	r.pending = slices.Clone(r.pending[len(wait):])
-	for i, p := range wait {
-		err := p.Wait(ctx)
-		broken := r.process.broken()
-		switch {
-		case (err == nil || errors.Is(err, wal.ErrUnknownOutcome)) && cut > 0:
-			return fmt.Errorf("operation %d did not happen, and %d behind it: %v", cut, p.n, err)
-		case err == nil:
-			r.line.setDurable(p.n)
-			r.rewound(p.back, p.all)
-		case errors.Is(err, wal.ErrUnknownOutcome) && broken:
-			r.hits["outcomes unknown"]++
-		case (errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrNotReady)) && broken, errors.Is(err, wal.ErrNoSpace) && (r.limited || broken):
-			r.hits["async cut"]++
-			cut = p.n
-			wait, r.pending = append(slices.Clone(wait), r.pending...), nil // they failed with it
-			for _, q := range wait[i+1:] {
-				if err := q.Wait(ctx); err == nil || errors.Is(err, wal.ErrUnknownOutcome) {
-					return fmt.Errorf("operation %d did not happen, and %d behind it: %v", cut, q.n, err)
-				}
-			}
-			return r.line.drop(cut)
-		default:
-			return fmt.Errorf("wait for operation %d: %w", p.n, err)
+		if result.IsLost() {
+			return r.driver.WaitAll()
 		}
 	}
 	return nil
 }
 
-// rewound notes that the log was taken back to next, or that it was reset. 0: neither.
-func (r *run) rewound(next wal.LSN, reset bool) {
-	if next == 0 {
-		return
-	}
-	for _, c := range r.readers {
-		c.rewound(next, reset)
-	}
-	for _, f := range r.followers {
-		f.rewound(next, reset)
-	}
-}
-
-// truncating reports whether a truncation is under way that nobody has waited for.
-func (r *run) truncating() bool {
-	return slices.ContainsFunc(r.pending, func(p pending) bool { return p.back != 0 })
-}
-
-// settle waits for all that is under way where the rest of an operation can only
-// be judged when nothing is.
-func (r *run) settle() error {
+// doAlone performs an operation that may succeed although earlier appends are lost. If the disk may lose
+// any, doAlone first waits for them. choose returns the operation for the contents after that.
+func (r *run) doAlone(choose func(View) oracle.Op) error {
 	if r.limited || r.process.failing() {
-		return r.resolve(0)
+		if err := r.driver.WaitAll(); err != nil {
+			return err
+		}
 	}
-	return nil
+	return r.do(choose(r.history.Now()))
 }
 
 // look reads everything in all ways.
 func (r *run) look() error {
 	settled()
-	v, err := content(r.log)
+	v, err := oracle.Look(r.log)
 	if err != nil {
 		return err
 	}
-	n := r.line.find(r.line.handed, v.Equal)
-	if n < 0 {
-		return r.line.explain(r.line.handed, v)
+	n, ok := r.history.Find(r.history.NewestHanded(), v.Equal)
+	if !ok {
+		return fmt.Errorf("readers see %v:\n%v", v, r.history)
 	}
-	r.line.setHanded(n)
-	var buf []byte
+	r.history.Handed(n)
 	for lsn := v.First; lsn <= v.Last(); lsn++ {
-		if buf, err = r.log.Read(lsn, buf[:0]); err != nil {
-			return fmt.Errorf("read %d: %w", lsn, err)
-		}
-		if want, _ := v.At(lsn); string(buf) != want {
-			return fmt.Errorf("read %d: %.20q, want %.20q", lsn, buf, want)
+		if err := r.driver.CheckRead(lsn); err != nil {
+			return err
 		}
 	}
-	return r.segments(r.log)
+	return oracle.CheckSegments(r.log)
 }
 
 // end ends the process without a Close of the log, and what belongs to it.
@@ -456,5 +375,6 @@ func (r *run) closeAll() {
 	if r.viewer != nil {
 		_ = r.viewer.Close()
 	}
-	r.viewer, r.readers, r.holds, r.pending = nil, nil, nil, nil
+	r.viewer = nil
+	r.readers = nil
 }

@@ -41,16 +41,18 @@ const (
 	opFault                  // the disk fails after a calls, and b says how
 	opAppendAt               // appends where the engine believes that the log ends; a: how many; b: their size
 	opDurable                // WaitDurable; a: for which record
+	opAny                    // a: which of all kinds of the oracle; b: a seed for its arguments
 	kinds
 )
 
 var kindNames = [kinds]string{
 	"append", "async", "batch", "batchAsync", "wait", "sync", "rotate", "front", "back", "reset", "hold", "move",
 	"release", "read", "reader", "follow", "look", "viewer", "pass", "full", "space", "mistake", "reopen", "kill",
-	"power", "fault", "appendAt", "durable",
+	"power", "fault", "appendAt", "durable", "any",
 }
 
-// weights says how often an operation is drawn.
+// weights says how often an operation is drawn. opAny has a test of its own, so that a new kind in the
+// oracle changes none of these scripts.
 var weights = [kinds]int{
 	opAppend: 9, opAsync: 7, opBatch: 7, opBatchAsync: 4, opWait: 3, opSync: 2, opRotate: 2, opFront: 3, opBack: 3, opReset: 1,
 	opHold: 1, opMove: 1, opRelease: 1, opRead: 2, opReader: 8, opFollow: 2, opLook: 1, opViewer: 1, opPass: 3, opFull: 2,

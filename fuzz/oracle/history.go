@@ -4,151 +4,346 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
-	"github.com/tidemark/tidemark/internal/view"
 	"github.com/tidemark/tidemark/wal"
 )
 
-// View is the contents of a log.
-type View = view.View
-
-// History has the contents of a log after each operation, in order, and the promises of the log:
-// durable <= handed <= the newest.
+// History has the operations on a log since it was opened, in order, and the outcome of each.
+// Operations have numbers from 1 on. Number 0 stands for the durable contents that Open found.
+//
+// An operation begins as open, before the log is called. A promise of the log raises it to handed or
+// durable, and covers all earlier operations too. These three outcomes form the line: a crash
+// leaves the view after one operation of the line, and none before the newest promise. An error may
+// take an open operation off the line. The later ones then apply to the view before it.
+//
+// The methods may be called concurrently, so a rig can ask for the bounds in the middle of a call.
 type History struct {
-	views   []View
-	digests []uint64 // of views
-	durable int      // index of the oldest view that a power loss may leave
-	handed  int      // index of the oldest view that the end of the process may leave
+	mu       sync.Mutex
+	steps    []step
+	failures int // errors that the log has returned for operations
 }
 
-// NewHistory returns the history of a log that has just been opened. If a crash decides between
-// several contents, views has them all.
-func NewHistory(views ...View) *History {
-	return &History{views: slices.Clip(views), digests: digestsOf(views)}
+// outcome is what is known of an operation.
+type outcome uint8
+
+const (
+	// Off the line.
+	lost      outcome = iota // it did not happen, and never will
+	uncleared                // its failed write may be on the disk, until the log writes another group
+	doubtful                 // it may have happened, whatever the others did
+	unordered                // it may have happened at the end, in any order with other concurrent appends
+
+	// On the line.
+	open    // it may have happened, if all earlier ones did
+	handed  // the operating system has it, so it survives the end of the process
+	durable // it survives a power loss
+)
+
+func (o outcome) String() string {
+	return [...]string{"lost", "uncleared", "doubtful", "unordered", "open", "handed", "durable"}[o]
 }
 
-func digestsOf(views []View) []uint64 {
-	digests := make([]uint64, len(views))
-	for i, v := range views {
-		digests[i] = v.Digest()
+// step is an operation in a history.
+type step struct {
+	// Set when it begins.
+	op       Op // zero if only its view is known
+	began    time.Time
+	failures int  // History.failures then
+	raced    bool // it ran beside other appends
+
+	outcome outcome
+	err     error
+	view    View   // of the line, after this step
+	digest  uint64 // of view; 0: not computed yet
+}
+
+func (s *step) apply(v View) View {
+	if s.op.Kind == "" {
+		return s.view
 	}
-	return digests
+	return s.op.Apply(v)
 }
 
-// Now returns the newest view.
-func (h *History) Now() View { return h.views[len(h.views)-1] }
-
-// Begin adds an operation that makes the log v, and returns its number.
-func (h *History) Begin(v View) int {
-	h.views = append(h.views, v)
-	h.digests = append(h.digests, v.Digest())
-	return len(h.views) - 1
+// NewHistory returns the history of a log that durably has the contents v.
+func NewHistory(v View) *History {
+	h := new(History)
+	h.Found(v)
+	return h
 }
 
-// Durable notes that the log has promised that operation n and all earlier ones are durable.
-func (h *History) Durable(n int) {
-	h.durable = max(h.durable, n)
-	h.Handed(n)
+// Found begins the history anew: Open has returned the log v, all of it durable.
+func (h *History) Found(v View) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.steps = []step{{view: v, outcome: durable}}
 }
 
-// Seen notes that readers could see the log with these bounds and that meta. With SyncAlways
-// everything that readers see is durable.
-func (h *History) Seen(first, last wal.LSN, meta []byte) {
-	for n, v := range h.views[h.durable:] {
-		if v.First == first && v.Last() == last && v.HasMeta == (meta != nil) && v.Meta == string(meta) {
-			h.Durable(h.durable + n)
-			return
+// Begin adds an operation, and returns its number.
+func (h *History) Begin(o Op) int { return h.begin(step{op: o}) }
+
+// BeginView adds a change that no Op describes. It makes the log v.
+func (h *History) BeginView(v View) int { return h.begin(step{view: v}) }
+
+func (h *History) begin(s step) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s.began = time.Now()
+	s.failures = h.failures
+	s.outcome = open
+	s.view = s.apply(h.steps[len(h.steps)-1].view)
+	h.steps = append(h.steps, s)
+	return len(h.steps) - 1
+}
+
+// end notes the answer of the log about operation n. It returns an error if that contradicts an
+// earlier answer.
+func (h *History) end(n int, result outcome, err error) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	contradiction := h.contradiction(n, result)
+	s := &h.steps[n]
+	if err != nil {
+		s.err = err
+		h.failures++
+	}
+	if result == open && s.raced {
+		result = unordered
+	}
+	if result < open {
+		s.outcome = result
+		replay(h.steps, max(n, 1))
+	} else {
+		s.outcome = max(s.outcome, result)
+	}
+	return contradiction
+}
+
+// contradiction checks the rule that a loss takes all later operations with it, until the log has
+// returned an error. Requires mu.
+func (h *History) contradiction(n int, result outcome) error {
+	for i := range h.steps {
+		other := &h.steps[i]
+		switch {
+		case other.failures != h.steps[n].failures:
+		case i >= n && result == lost && other.outcome >= handed:
+			return fmt.Errorf("operation %d is lost, but operation %d is %v", n, i, other.outcome)
+		case i <= n && result >= open && other.outcome == lost:
+			return fmt.Errorf("operation %d is lost, but operation %d is %v", i, n, result)
 		}
 	}
+	return nil
 }
 
-// Handed notes that operation n and all earlier ones were written to the operating system, and so
-// survive the end of the process.
-func (h *History) Handed(n int) { h.handed = max(h.handed, n) }
+// replay computes the views of the steps again, from that number on.
+func replay(steps []step, from int) {
+	for n := from; n < len(steps); n++ {
+		v := steps[n-1].view
+		if steps[n].outcome >= open {
+			v = steps[n].apply(v)
+		}
+		steps[n].view = v
+		steps[n].digest = 0
+	}
+}
+
+// Durable notes the promise that operation n and all earlier ones survive a power loss, unless they have failed.
+func (h *History) Durable(n int) { h.promise(n, durable) }
+
+// Handed is like Durable, for the end of the process.
+func (h *History) Handed(n int) { h.promise(n, handed) }
+
+func (h *History) promise(n int, promise outcome) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s := &h.steps[newest(h.steps[:n+1], open)]
+	s.outcome = max(s.outcome, promise)
+}
+
+// Seen notes the bounds and the meta that readers of l see. The operating system has all that they see,
+// and under SyncAlways it is durable. Seen returns an error if no view since the newest promise fits.
+func (h *History) Seen(l *wal.Log, policy wal.SyncPolicy) error {
+	first := l.FirstLSN()
+	last := l.LastLSN()
+	meta := l.Meta()
+	n, ok := h.Find(h.NewestHanded(), func(v View) bool {
+		return v.First == first && v.Last() == last && v.HasMeta == (meta != nil) && v.Meta == string(meta)
+	})
+	if !ok {
+		return fmt.Errorf("readers see %d to %d, meta %q:%v", first, last, meta, h.Bounds().AfterKill())
+	}
+	h.promise(n, promiseOf(policy))
+	return nil
+}
+
+// promiseOf returns the outcome of an append that has returned under that policy.
+func promiseOf(policy wal.SyncPolicy) outcome {
+	if policy == wal.SyncAlways {
+		return durable
+	}
+	return handed
+}
+
+// seenDurable notes a result of DurableLSN. It returns an error if that is below a promise.
+func (h *History) seenDurable(lsn wal.LSN) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	promised := newest(h.steps, durable)
+	proved := promised
+	for n := promised + 1; n < len(h.steps); n++ {
+		s := &h.steps[n]
+		before := h.steps[n-1].view
+		switch {
+		case s.outcome < open:
+		case !s.op.truncate(before).Equal(before):
+			return nil // lsn may be from before or after this truncation
+		case len(s.op.Data) > 0 && s.view.Last() <= lsn:
+			proved = n
+		}
+	}
+	if last := h.steps[promised].view.Last(); lsn < last {
+		return fmt.Errorf("DurableLSN is %d, and LSN %d is durable", lsn, last)
+	}
+	h.steps[proved].outcome = durable
+	return nil
+}
 
 // Dropped notes that the operating system may have dropped everything that is not durable.
-func (h *History) Dropped() { h.handed = h.durable }
-
-// Failed notes that operation n and all later ones are certainly not in the log.
-func (h *History) Failed(n int) {
-	h.views, h.digests = slices.Clip(h.views[:n]), slices.Clip(h.digests[:n])
+func (h *History) Dropped() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for n := range h.steps {
+		if h.steps[n].outcome == handed {
+			h.steps[n].outcome = open
+		}
+	}
 }
 
-// NewestDurable returns the number of the newest operation that is known to be durable.
-func (h *History) NewestDurable() int { return h.durable }
+// Doubt notes that the newest operation, which has failed, may be on the disk although its error denies that.
+func (h *History) Doubt() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	n := len(h.steps) - 1
+	h.steps[n].outcome = doubtful
+	replay(h.steps, n)
+}
 
-// All returns the number of the newest operation.
-func (h *History) All() int { return len(h.views) - 1 }
+// Now returns the view after all operations that have not failed.
+func (h *History) Now() View { return h.view(h.Newest()) }
 
-// Since returns the number of the operation that has appended the record that now has that LSN.
-func (h *History) Since(lsn wal.LSN) int {
-	now, _ := h.Now().At(lsn)
-	n := h.All()
-	for ; n > h.durable; n-- {
-		if was, ok := h.views[n-1].At(lsn); !ok || was != now {
-			break
-		}
+// Promised returns the view of the newest promise. Readers see that view or a later one.
+func (h *History) Promised() View { return h.view(h.NewestHanded()) }
+
+func (h *History) view(n int) View {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.steps[n].view
+}
+
+// Newest returns the number of the newest operation.
+func (h *History) Newest() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.steps) - 1
+}
+
+// NewestHanded returns the number of the newest operation that must survive the end of the process.
+func (h *History) NewestHanded() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return newest(h.steps, handed)
+}
+
+// newest returns the number of the newest step with at least that outcome.
+func newest(steps []step, least outcome) int {
+	n := len(steps) - 1
+	for n > 0 && steps[n].outcome < least {
+		n--
 	}
 	return n
 }
 
-// Cover notes that Open is going to get a CoveredLSN above all records. The log may then go on after
-// it, at the LSN that Cover returns, without records and with the meta that it has.
-func (h *History) Cover() (next wal.LSN) {
-	views := h.views[h.durable:]
-	for _, v := range views {
-		next = max(next, v.Last()+100)
-	}
-	for _, v := range views {
-		h.Begin(v.Reset(next))
-	}
-	return next
+// BegunBy returns how many operations had begun at time t.
+func (h *History) BegunBy(t time.Time) int {
+	return h.countUntil(func(s step) bool { return s.began.After(t) })
 }
 
-// Found notes that Open returned the log v, all of it durable.
-func (h *History) Found(v View) { *h = *NewHistory(v) }
-
-// Bounds returns the views that a crash at this moment may leave.
-func (h *History) Bounds() Bounds {
-	end := len(h.views)
-	return Bounds{views: h.views[h.durable:end:end], digests: h.digests[h.durable:end:end], handed: h.handed - h.durable}
+// Settled returns how many operations there are before the first open one.
+func (h *History) Settled() int {
+	return h.countUntil(func(s step) bool { return s.outcome == open })
 }
 
-// Bounds are the views that a crash at one moment may leave.
-type Bounds struct {
-	views   []View
-	digests []uint64 // of views
-	handed  int      // index of the oldest view that the end of the process may leave
+// onlyAppendsAreUnsure reports whether all other operations have a certain outcome for readers.
+func (h *History) onlyAppendsAreUnsure() bool {
+	return h.Newest() == h.countUntil(func(s step) bool {
+		return (s.outcome == open || s.outcome == doubtful) && !s.op.isAppend()
+	})
 }
 
-// NewBounds returns bounds that allow each of the views.
-func NewBounds(views []View) Bounds { return Bounds{views: views, digests: digestsOf(views)} }
-
-// Views returns all that a power loss may leave. The caller must not change the result.
-func (b Bounds) Views() []View { return b.views }
-
-// Check returns an error if the crash cannot have left v. process means that only the process
-// ended, and the power did not fail.
-func (b Bounds) Check(v View, process bool) error {
-	if b.Allow(v.Digest(), process) {
-		return nil
+// countUntil returns how many operations there are before the first one that matches.
+func (h *History) countUntil(match func(step) bool) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if n := slices.IndexFunc(h.steps[1:], match); n >= 0 {
+		return n
 	}
-	var s strings.Builder
-	for _, may := range b.views[b.from(process):] {
-		fmt.Fprintf(&s, "\n  may be %v", may)
-	}
-	return fmt.Errorf("the log is not what a crash may leave:\n  it is  %v%s", v, &s)
+	return len(h.steps) - 1
 }
 
-// Allow reports whether the crash may have left the view with that digest.
-func (b Bounds) Allow(digest uint64, process bool) bool {
-	return slices.Contains(b.digests[b.from(process):], digest)
+// failedSince reports whether the log has returned an error since operation n began.
+func (h *History) failedSince(n int) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.steps[n].failures < h.failures
 }
 
-// from returns the index of the oldest view that the crash may have left.
-func (b Bounds) from(process bool) int {
-	if process {
-		return min(b.handed, len(b.views)-1)
+// Find returns the first operation, from that number on, whose view matches.
+func (h *History) Find(from int, match func(View) bool) (n int, ok bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for n := from; n < len(h.steps); n++ {
+		if match(h.steps[n].view) {
+			return n, true
+		}
 	}
-	return 0
+	return 0, false
+}
+
+// Had reports whether the log had that record after operation from, or after a later one.
+func (h *History) Had(from int, lsn wal.LSN, data string) bool {
+	_, ok := h.Find(from, func(v View) bool { return has(v, lsn, data) })
+	return ok
+}
+
+func has(v View, lsn wal.LSN, data string) bool {
+	record, ok := v.At(lsn)
+	return ok && record == data
+}
+
+// appender returns the number of the operation that has appended the record that now has that LSN.
+func (h *History) appender(lsn wal.LSN) int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	n := len(h.steps) - 1
+	data, _ := h.steps[n].view.At(lsn)
+	for n > 0 && has(h.steps[n-1].view, lsn, data) {
+		n--
+	}
+	return n
+}
+
+// String lists the operations and their outcomes.
+func (h *History) String() string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var b strings.Builder
+	fmt.Fprintf(&b, "from %v", h.steps[0].view)
+	for i, s := range h.steps[1:] {
+		fmt.Fprintf(&b, "\n%4d %v: %v", i+1, s.op, s.outcome)
+		if s.err != nil {
+			fmt.Fprintf(&b, ": %v", s.err)
+		}
+	}
+	return b.String()
 }

@@ -13,7 +13,7 @@ import (
 const module = "github.com/tidemark/tidemark"
 
 // core lists the packages that every test file may import, and package fuzz.
-const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/refdecoder"
+const core = "internal/codec internal/codectest internal/view wal/machine wal/queue internal/queuefmt internal/machinefmt wal/journal wal/streams internal/streamop wal wal/waltest wal/files recovery segment index internal/vfs internal/vfs/memfs internal/vfs/vfstest internal/child internal/scale internal/manual internal/need internal/rounds internal/sample internal/sampledisk internal/storetest internal/testheap wal/archive fuzz/damage fuzz/oracle fuzz/refdecoder"
 
 // A row is a package, with the packages that it may import.
 type row struct{ pkg, imports string }
@@ -77,9 +77,9 @@ var diagram = []row{
 	{"fuzz/soak", "fuzz/kill wal segment internal/vfs"},
 	{"fuzz/histories", "fuzz/kill wal recovery"},
 	{"fuzz/world", "wal"},
-	{"fuzz", core + " fuzz/oracle"},
-	{"fuzz/combined", core + " fuzz/oracle wal/archive"}, // for tests
-	{"fuzz/oracle", "wal internal/view"},
+	{"fuzz", core},
+	{"fuzz/combined", core}, // for tests
+	{"fuzz/oracle", "wal recovery segment internal/view internal/vfs internal/vfs/memfs"},
 	{"fuzz/kill", "wal segment internal/vfs"},
 	{"fuzz/mutants", ""},                                               // runs tests of this module, but uses none of its code
 	{"fuzz/damage", "fuzz/refdecoder internal/vfs/memfs internal/vfs"}, // for tests

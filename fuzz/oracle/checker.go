@@ -1,34 +1,18 @@
-package fuzz
+package oracle
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
 
-	"github.com/tidemark/tidemark/fuzz/oracle"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/internal/vfs/memfs"
 	"github.com/tidemark/tidemark/recovery"
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal"
 )
-
-// The judge of all crash states.
-type (
-	View    = oracle.View
-	History = oracle.History
-	Bounds  = oracle.Bounds
-)
-
-// dir is the directory of the logs of this package.
-const dir = "log"
-
-// Codec is that of all scripts and fuzz targets that name none. It is nil, unless the tests run in
-// adapter/compress/with-codec.sh.
-var Codec *wal.Codec
 
 // Checker opens logs on the images of disks that crashed. It opens each image once, even if several
 // scripts lead to it, and remembers 16 bytes of each. Its methods may be called concurrently.
@@ -57,39 +41,31 @@ func (k *Checker) Row(label string) int {
 	return k.rows[label]
 }
 
-// Check opens the log on the image with that hash, which make returns. It returns an error if b
-// does not allow the recovered log. process means that only the process ended, and the power did
-// not fail.
+// Check opens the log on one image of a crashed disk. It returns an error if the recovered log is not
+// allowed, or breaks a rule that holds for every log.
 //
-// If the image is new, Check returns it unchanged, and the recovered log. For an image that it has
-// seen before, img is nil unless there is an error.
-func (k *Checker) Check(hash uint64, make func() *memfs.Mem, opts wal.Options, b Bounds, process bool) (img *memfs.Mem, v View, err error) {
-	image := hash ^ uint64(opts.FirstLSN)*0x9e3779b97f4a7c15
+// If the image is new, Check returns it unchanged, and the recovered log. Otherwise img is nil.
+func (k *Checker) Check(state *memfs.State, picks []int, opts wal.Options, allowed Allowed) (img *memfs.Mem, v View, err error) {
+	image := state.Hash(picks) ^ uint64(opts.FirstLSN)*0x9e3779b97f4a7c15
 	k.mu.Lock()
 	digest, seen := k.images[image]
 	k.mu.Unlock()
-	if seen && b.Allow(digest, process) {
+	if seen && allowed.has(digest) {
 		return nil, v, nil
 	}
-	img = make()
-	if seen { // open it again, to describe the log in the error
-		if v, _, _, err = openOn(img, opts, nil); err == nil {
-			err = b.Check(v, process)
-		}
-		return img, v, err
-	}
+	img = state.Image(picks)
 	v, rows, err := recoverImage(img, opts, image)
 	if err != nil {
-		return img, v, fmt.Errorf("%w\n  the log must be one of %v", err, b.Views())
+		return nil, v, fmt.Errorf("%w%v", err, allowed)
 	}
-	if err = b.Check(v, process); !k.add(image, v.Digest(), rows) {
+	isNew := k.add(image, v.Digest(), rows)
+	if !isNew {
 		img = nil
 	}
-	return img, v, err
+	return img, v, allowed.Check(v)
 }
 
-// add remembers the recovered log. It returns false if another goroutine has added the image
-// meanwhile.
+// add remembers the recovered log. It returns false if the image is known already.
 func (k *Checker) add(image, digest uint64, rows []string) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -125,7 +101,8 @@ func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows [
 		err = sameOn(full, opts, v, "on a full disk")
 	case 1:
 		o := opts
-		o.Recovery, o.ReuseLSNs = wal.PointInTime, true
+		o.Recovery = wal.PointInTime
+		o.ReuseLSNs = true
 		err = sameOn(img.Clone(), o, v, "with Recovery: PointInTime, ReuseLSNs: true")
 	case 2:
 		err = sameReadOnly(img, opts, v)
@@ -148,9 +125,9 @@ func recoverImage(img *memfs.Mem, opts wal.Options, pick uint64) (v View, rows [
 // point-in-time recovery must plan the same steps as a strict one.
 func examineImage(img *memfs.Mem, reached map[string]bool) error {
 	before := img.Hash()
-	plan, err := recovery.Examine(recovery.Config{FS: img, Dir: dir, Full: true})
+	plan, err := recovery.Examine(recovery.Config{FS: img, Dir: Dir, Full: true})
 	if err != nil {
-		if names, lerr := img.List(dir); lerr != nil || len(names) == 0 {
+		if names, lerr := img.List(Dir); lerr != nil || len(names) == 0 {
 			return nil // the crash came before the log had any file
 		}
 		return fmt.Errorf("examine: %w", err)
@@ -164,11 +141,13 @@ func examineImage(img *memfs.Mem, reached map[string]bool) error {
 	if err := plan.Refusal(); err != nil {
 		return fmt.Errorf("examine refuses the log: %w", err)
 	}
-	pit, err := recovery.Examine(recovery.Config{FS: img, Dir: dir, Mode: recovery.PointInTime})
+	pit, err := recovery.Examine(recovery.Config{FS: img, Dir: Dir, Mode: recovery.PointInTime})
 	if err != nil {
 		return fmt.Errorf("examine with PointInTime: %w", err)
 	}
-	if got, want := fmt.Sprint(pit.Steps(), pit.Chain, pit.Next, pit.Pin, pit.Meta), fmt.Sprint(plan.Steps(), plan.Chain, plan.Next, plan.Pin, plan.Meta); got != want {
+	got := fmt.Sprint(pit.Steps(), pit.Chain, pit.Next, pit.Pin, pit.Meta)
+	want := fmt.Sprint(plan.Steps(), plan.Chain, plan.Next, plan.Pin, plan.Meta)
+	if got != want {
 		return fmt.Errorf("point in time, and nothing is damaged:\n  got the plan  %s\n  want Strict's %s", got, want)
 	}
 	return nil
@@ -177,12 +156,13 @@ func examineImage(img *memfs.Mem, reached map[string]bool) error {
 // goOn opens a recovered log again, which must change nothing. Then it appends three groups, closes
 // the log or ends the process, and opens the log once more.
 func goOn(m *memfs.Mem, opts wal.Options, v View, pick uint64) error {
-	found, before := v.Digest(), m.Clone()
+	history := NewHistory(v)
+	before := m.Clone()
 	v2, again, m, err := openOn(m, opts, func(l *wal.Log) error {
 		if err := sameFiles(l, before, m); err != nil {
 			return err
 		}
-		err := appendGroups(l, &v, pick>>16%2 == 0)
+		err := appendGroups(NewDriver(l, opts, history, NoExcuse), pick)
 		if err == nil && pick>>17%2 == 0 {
 			err = l.Close()
 		}
@@ -191,7 +171,7 @@ func goOn(m *memfs.Mem, opts wal.Options, v View, pick uint64) error {
 	if err != nil {
 		return fmt.Errorf("second open: %w", err)
 	}
-	if v2.Digest() != found {
+	if !v2.Equal(v) {
 		return fmt.Errorf("the second open found another log: %v", v2)
 	}
 	if again.Tail != recovery.TailClean || again.Rewritten > 0 || again.FrontDamaged {
@@ -201,38 +181,26 @@ func goOn(m *memfs.Mem, opts wal.Options, v View, pick uint64) error {
 	if err != nil {
 		return fmt.Errorf("third open: %w", err)
 	}
-	if v3.Digest() != v.Digest() {
-		return fmt.Errorf("the third open found %v, want %v", v3, v)
+	if !v3.Equal(history.Now()) {
+		return fmt.Errorf("the third open found %v, want %v", v3, history.Now())
 	}
 	return nil
 }
 
-// appendGroups appends three groups to l and to v, its contents: a batch, a record, and another
-// batch.
-func appendGroups(l *wal.Log, v *View, meta bool) error {
-	for _, records := range [][]string{{"one", "two, which is longer than the others", ""}, {"four"}, {"five", "six"}} {
-		want := v.Last() + 1
-		*v = v.Append(records...)
-		var lsn wal.LSN
-		var err error
-		if len(records) == 1 {
-			lsn, err = l.Append([]byte(records[0]))
-		} else {
-			var b wal.Batch
-			for _, r := range records {
-				b.Add([]byte(r))
-			}
-			if meta {
-				b.SetMeta([]byte(records[0]))
-				*v = v.WithMeta(records[0])
-			}
-			lsn, err = l.AppendBatch(&b)
+// appendGroups appends three groups: a batch, a record, and another batch. pick decides whether the
+// batches have a meta.
+func appendGroups(d *Driver, pick uint64) error {
+	groups := []Op{
+		AppendBatch.Of("one", "two, which is longer than the others", ""),
+		Append.Of("four"),
+		AppendBatch.Of("five", "six"),
+	}
+	for _, o := range groups {
+		if o.Kind == AppendBatch && pick>>16%2 == 0 {
+			o = o.WithMeta(o.Data[0])
 		}
-		if err != nil {
+		if _, err := d.Do(o); err != nil {
 			return err
-		}
-		if lsn != want {
-			return fmt.Errorf("the next append got LSN %d, want %d", lsn, want)
 		}
 	}
 	return nil
@@ -240,7 +208,7 @@ func appendGroups(l *wal.Log, v *View, meta bool) error {
 
 // sameFiles returns an error if Open has changed a file of l.
 func sameFiles(l *wal.Log, before, now vfs.FS) error {
-	paths := []string{filepath.Join(dir, segment.FrontName)}
+	paths := []string{filepath.Join(Dir, segment.FrontName)}
 	for _, s := range l.Segments() {
 		paths = append(paths, s.Path)
 	}
@@ -265,7 +233,8 @@ func sameFiles(l *wal.Log, before, now vfs.FS) error {
 func sameFront(a, b []byte) bool {
 	old, _, err := segment.DecodeFront(a, "")
 	now, _, err2 := segment.DecodeFront(b, "")
-	return err == nil && err2 == nil && now.Log == old.Log && now.First == old.First && now.Oldest == old.Oldest && now.Newest > old.Newest &&
+	return err == nil && err2 == nil &&
+		now.Log == old.Log && now.First == old.First && now.Oldest == old.Oldest && now.Newest > old.Newest &&
 		now.Trimmed == old.Trimmed && now.Length == old.Length && now.Ended == old.Ended && now.End == old.End
 }
 
@@ -287,12 +256,12 @@ func readFile(fsys vfs.FS, path string) ([]byte, error) {
 
 // sameTwice recovers the log on m twice. It returns an error if the second recovery changes a file.
 func sameTwice(m *memfs.Mem) error {
-	if names, err := m.List(dir); err != nil || len(names) == 0 {
+	if names, err := m.List(Dir); err != nil || len(names) == 0 {
 		return nil
 	}
 	var left uint64
 	for try := range 2 {
-		plan, err := recovery.Examine(recovery.Config{FS: m, Dir: dir})
+		plan, err := recovery.Examine(recovery.Config{FS: m, Dir: Dir})
 		if err == nil {
 			err = plan.Apply()
 		}
@@ -311,8 +280,8 @@ func sameTwice(m *memfs.Mem) error {
 // openOn opens the log on m, reads it, calls fn if that is not nil, and ends the process. left is
 // the disk after that.
 func openOn(m *memfs.Mem, opts wal.Options, fn func(*wal.Log) error) (v View, r wal.Report, left *memfs.Mem, err error) {
-	opts.FS, opts.Codec = m, cmp.Or(opts.Codec, Codec)
-	l, err := wal.Open(dir, &opts)
+	opts.FS = m
+	l, err := wal.Open(Dir, &opts)
 	if err != nil {
 		return v, r, nil, err
 	}
@@ -333,7 +302,7 @@ func sameOn(m *memfs.Mem, opts wal.Options, v View, how string) error {
 	if err != nil {
 		return fmt.Errorf("open %s: %w", how, err)
 	}
-	if got.Digest() != v.Digest() {
+	if !got.Equal(v) {
 		return fmt.Errorf("open %s finds %v, want %v", how, got, v)
 	}
 	return nil
@@ -342,7 +311,7 @@ func sameOn(m *memfs.Mem, opts wal.Options, v View, how string) error {
 // sameReadOnly opens the log on m read-only, if there is one. It returns an error if the log is not
 // v, or if a file changed.
 func sameReadOnly(m *memfs.Mem, opts wal.Options, v View) error {
-	plan, err := recovery.Examine(recovery.Config{FS: m, Dir: dir})
+	plan, err := recovery.Examine(recovery.Config{FS: m, Dir: Dir})
 	if err != nil || !plan.Exists {
 		return nil
 	}
@@ -355,36 +324,4 @@ func sameReadOnly(m *memfs.Mem, opts wal.Options, v View) error {
 		return errors.New("open read-only changed the disk")
 	}
 	return nil
-}
-
-// Look returns the contents of l. It returns an error if Records, Read, FirstLSN and LastLSN
-// disagree.
-func Look(l *wal.Log) (View, error) {
-	v := View{First: l.FirstLSN()}
-	if meta := l.Meta(); meta != nil {
-		v.Meta, v.HasMeta = string(meta), true
-	}
-	for r, err := range l.Records(v.First) {
-		if err != nil {
-			return v, fmt.Errorf("records: %w", err)
-		}
-		if r.LSN != v.Last()+1 {
-			return v, fmt.Errorf("record %d after %d", r.LSN, v.Last())
-		}
-		v.Records = append(v.Records, string(r.Data))
-	}
-	if last := l.LastLSN(); last != v.Last() {
-		return v, fmt.Errorf("records end at %d, and LastLSN is %d", v.Last(), last)
-	}
-	if n := len(v.Records); n > 0 {
-		at := n * 2 / 3
-		got, err := l.Read(v.First+wal.LSN(at), nil)
-		if err != nil {
-			return v, fmt.Errorf("read: %w", err)
-		}
-		if string(got) != v.Records[at] {
-			return v, fmt.Errorf("record %d: Read returns %.20q, Records %.20q", v.First+wal.LSN(at), got, v.Records[at])
-		}
-	}
-	return v, nil
 }
