@@ -7,6 +7,8 @@ type Simulated struct {
 	isFile      func(name string) bool
 }
 
+var _ private = Simulated{}
+
 // Simulate returns a Simulated that answers [SpaceOf] and [HasFile] with these functions.
 func Simulate(space func() (Space, error), hasFile func(name string) bool) Simulated {
 	return Simulated{spaceOfDisk: space, isFile: hasFile}

@@ -110,6 +110,11 @@ type FS interface {
 	// error is ErrLocked. Close and the end of the process release the lock. The file stays.
 	Lock(name string) (LockedDir, error)
 
+	private
+}
+
+// private has the methods of [FS] that only this package calls.
+type private interface {
 	// space implements [SpaceOf].
 	space(dir string) (Space, error)
 
