@@ -33,12 +33,12 @@ func (h *Head) MayGrow() bool { return h.End == nil && !h.Parted }
 func (h *Head) EndsBefore(off int64) bool { return h.End != nil && off >= h.End.Length }
 
 // IsEnd reports whether sc, a scan of h, has stopped at the end of the segment or at a torn tail. Otherwise it
-// has stopped at damage, at a newer version, or at bytes that cannot be read. In a parted segment, a failed read
-// may count as the end. Only [Examine] can tell whether the log should go on after its newest segment.
+// has stopped at damage, at a newer version, or at bytes that cannot be read. Only [Examine] can tell whether
+// the log should go on after its newest segment.
 func (h *Head) IsEnd(sc *segment.Scanner) bool {
 	stop := sc.Stop()
 	switch {
-	case sc.AtLimit(), h.EndsBefore(stop.Off), h.Parted && sc.Blank():
+	case sc.AtLimit(), h.EndsBefore(stop.Off), h.Parted && stop.Kind != segment.StopRead && sc.Blank():
 		return true
 	case !h.MayGrow(), stop.Kind != segment.StopInvalid:
 		return false

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -162,4 +163,17 @@ func TestEmptyFileIsUnusedUnlessFrontNamesIt(t *testing.T) {
 		})
 		require.Equal(t, []Remains{want}, got)
 	}
+}
+
+func TestFailedReadIsNoEndOfASegment(t *testing.T) {
+	d := newDir(t)
+	d.root(1, 1, 1).sync().group(1)
+	heads, _ := d.arranged()
+	h := heads[0]
+	h.Parted = true
+	require.NoError(t, h.ReaderAt.(io.Closer).Close())
+	var sc segment.Scanner
+	sc.Start(&h.File, h.Size)
+	require.Equal(t, segment.StepEnd, sc.Next())
+	require.False(t, h.IsEnd(&sc))
 }
