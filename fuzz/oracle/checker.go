@@ -315,12 +315,12 @@ func sameReadOnly(m *memfs.Mem, opts wal.Options, v View) error {
 	if err != nil || !plan.Exists {
 		return nil
 	}
-	before := m.Hash()
+	opened := m.Clone()
 	opts.ReadOnly = true
-	if err := sameOn(m.Clone(), opts, v, "read-only"); err != nil {
+	if err := sameOn(opened, opts, v, "read-only"); err != nil {
 		return err
 	}
-	if m.Hash() != before {
+	if opened.Hash() != m.Hash() {
 		return errors.New("open read-only changed the disk")
 	}
 	return nil
