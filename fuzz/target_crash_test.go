@@ -20,8 +20,9 @@ import (
 // both SyncAlways, bit 2 the unit of the disk, bit 3 whether deletions are late, bits 4 and 5
 // the size of segments, bit 6 the first LSN, bit 7 whether a recovery is interrupted too.
 func FuzzCrashScript(f *testing.F) {
+	reopen := byte(strings.IndexByte(fuzz.Operations, 'c'))
 	for kind := range byte(len(oracle.Kinds())) {
-		f.Add(byte(0), []byte{0, firstKind + kind, 0}, []byte{255, 4, 0xa5})
+		f.Add(byte(0), []byte{0, firstKind + kind, reopen}, []byte{255, 4, 0xa5})
 	}
 	f.Fuzz(func(t *testing.T, how byte, ops []byte, crash []byte) {
 		s := crashScript(how, ops)

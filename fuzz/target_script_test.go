@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -33,10 +34,10 @@ func anyOp(p *tape, v oracle.View) oracle.Op {
 	return oracle.Draw(rand.New(rand.NewPCG(uint64(p.next()), 0)), kind, v)
 }
 
-// eachKind returns a tape for anyKind. It has an operation of each kind, and an append after each.
-func eachKind() (b []byte) {
+// eachKind returns a tape for anyKind. It has an operation of each kind, and that step after each.
+func eachKind(step ...byte) (b []byte) {
 	for kind := range byte(len(oracle.Kinds())) {
-		b = append(b, kind, kind, 0, 3)
+		b = slices.Concat(b, []byte{kind, kind}, step)
 	}
 	return b
 }
@@ -44,7 +45,7 @@ func eachKind() (b []byte) {
 // FuzzOpScript runs operations on a log without any trouble, some of them with wrong arguments. how: bits 0
 // and 1 the policy, 0 and 3 both SyncAlways, bits 2 and 3 the size of segments, bit 4 the first LSN, and anyKind.
 func FuzzOpScript(f *testing.F) {
-	f.Add(byte(anyKind), eachKind())
+	f.Add(byte(anyKind), eachKind(23)) // reads the whole log
 	f.Fuzz(func(t *testing.T, how byte, data []byte) {
 		bubble(t, 'o', func(t *testing.T) {
 			s := newOpScript(t, how, &tape{data})

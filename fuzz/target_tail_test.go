@@ -23,7 +23,7 @@ import (
 // read-only log, a reader of it and one that follows look at the files. how: bits 0 and
 // 1 the policy, 0 and 3 both SyncAlways, bits 2 and 3 the size of segments, and anyKind.
 func FuzzReaderTail(f *testing.F) {
-	f.Add(byte(anyKind), eachKind(), bytes.Repeat([]byte{4, 0}, 20))
+	f.Add(byte(anyKind), eachKind(0, 3), bytes.Repeat([]byte{4, 0}, 20))
 	f.Fuzz(func(t *testing.T, how byte, ops, when []byte) {
 		bubble(t, 't', func(t *testing.T) {
 			newTail(t, how, when).run(&tape{ops})
