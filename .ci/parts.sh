@@ -32,9 +32,9 @@ readonly everything='*.go *go.mod *go.sum *go.work'
 
 part gate 'the gate itself, so that a release has passed both' 'bash .ci/run' ''
 part lint 'go vet for five platforms, and staticcheck for the tools and the other systems' lint_everything "$everything .ci/checks.sh"
-part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench"
+part log 'the log and walctl at scale ci, with Chromium' log_at_ci "$log cmd bench" fuzz/oracle
 part crashes 'crashes, damage and kills at scale ci' crashes_at_ci "$root"
-part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log"
+part model 'the log against its model, and linearizable histories' 'go test -C fuzz/model . -scale ci -timeout 30m' fuzz/model "$log fuzz/oracle"
 part engines "Pebble and goleveldb in waltest's crash test" 'go test -C bench/engines ./crashtest -scale ci -v -timeout 30m' 'bench/engines/crashtest bench/engines/go.mod' "$log"
 part machines '20,000 histories of state machines, with codecs, copies and troubles' 'combinations_of Machine' 'cmd fuzz/combined fuzz/oracle' "$log"
 part queues '20,000 histories of queues, with codecs, copies and troubles' 'combinations_of Queue' 'cmd fuzz/combined fuzz/oracle' "$log"
@@ -74,8 +74,8 @@ readonly long_test='-timeout 0 -v -scale long'
 for n in 1 2 3 4; do
 	long_part mutants-$n "a quarter of all mutants" "mutants -part $n/4" "$everything"
 done
-long_part faults 'each call of the log fails' "go test ./wal $long_test -run EveryFailingCall" "$log"
-long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $long_test -run WhatOpenHandsOut" "$log"
+long_part faults 'each call of the log fails' "go test ./wal $long_test -run EveryFailingCall" "$log" fuzz/oracle
+long_part lost-syncs 'what Open returns after a failed sync' "go test ./wal $long_test -run WhatOpenHandsOut" "$log" fuzz/oracle
 long_part nested '1 million crashes during recovery' "go test ./fuzz $long_test -run RecoveryMayCrash -nested 1000000" "$root"
 long_part kills '2,000 killed processes' "go test ./fuzz/kill $long_test -run KilledProcesses" "$root"
 long_part copies '10,000 histories each of backups and of archives' "go test ./wal/internal/backup ./wal/archive $long_test" "$log"
