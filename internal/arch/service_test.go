@@ -51,6 +51,7 @@ var serviceDiagram = []row{
 	{"internal/kafka/lookup", ofKafka("caller wire") + "engine auth " + messages},
 	{"internal/kafka/caller", ofKafka("wire") + "internal/budget auth reason"},
 	{"internal/kafka/wire", "reason"},
+	{"internal/kafka/listtest", ""}, // for tests
 	{"internal/group", "engine internal/share " + messages},
 
 	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},

@@ -2,31 +2,15 @@ package settings
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/service/internal/kafka/listtest"
 )
-
-var update = flag.Bool("update", false, "write the list of configs that docs/server/kafka.md links")
-
-// checkList compares the generated end of a file with want. It keeps the introduction.
-func checkList(t *testing.T, path, want string) {
-	const mark = "-update\" writes the rest.\n\n"
-	text, err := os.ReadFile(path)
-	require.NoError(t, err)
-	intro, got, found := strings.Cut(string(text), mark)
-	require.True(t, found, "%s lacks %q", path, mark)
-	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(intro+mark+want), 0o644))
-		return
-	}
-	require.Equal(t, want, got)
-}
 
 func TestTheManualHasEachConfig(t *testing.T) {
 	require.True(t, slices.IsSortedFunc(settings, func(a, b setting) int { return cmp.Compare(a.name, b.name) }))
@@ -43,5 +27,5 @@ func TestTheManualHasEachConfig(t *testing.T) {
 			idle += row
 		}
 	}
-	checkList(t, "../testdata/topic-configs.txt", acting+"\n"+idle)
+	listtest.Check(t, "../testdata/topic-configs.txt", acting+"\n"+idle)
 }
