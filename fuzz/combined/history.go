@@ -222,7 +222,9 @@ func (h *history) tryKind(kind oracle.Kind) error {
 	return h.try(log, oracle.Draw(h.random, kind, h.logs[log].Now()))
 }
 
-func (h *history) anyKind() oracle.Kind { return pick(h, oracle.AppendBatch, pick(h, h.shape.Kinds...)) }
+func (h *history) anyKind() oracle.Kind {
+	return pick(h, oracle.AppendBatch, pick(h, h.shape.Kinds...))
+}
 
 func (h *history) write() { h.must(h.tryKind(h.anyKind())) }
 
