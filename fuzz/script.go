@@ -229,10 +229,10 @@ func (r *Run) Open() error {
 	return nil
 }
 
-// excuse accepts ErrNoSpace, which scripts cause on purpose.
+// excuse accepts ErrNoSpace, which scripts cause on purpose. It must be a certain loss.
 func (r *Run) excuse(o oracle.Op, err error) error {
 	switch {
-	case !errors.Is(err, wal.ErrNoSpace):
+	case !errors.Is(err, wal.ErrNoSpace), errors.Is(err, wal.ErrUnknownOutcome):
 		return err
 	case o.Kind == oracle.Sync && len(r.driver.Pending()) == 0:
 		return fmt.Errorf("sync reports a lost append, but none is pending: %w", err)

@@ -54,7 +54,9 @@ func FuzzOpScript(f *testing.F) {
 					s.do(anyOp(s.tape, s.history.Now()))
 				}
 				s.step()
-				synctest.Wait()
+				if len(s.driver.Pending()) > 0 { // otherwise the log's background work overlaps the next step
+					synctest.Wait()
+				}
 				require.NoError(t, s.log.Err())
 				require.NoError(t, s.driver.Observe())
 			}
@@ -126,8 +128,12 @@ func (s *opScript) say(format string, args ...any) {
 
 func (s *opScript) do(o oracle.Op) {
 	s.say("%v", o)
-	_, err := s.driver.Do(o)
+	result, err := s.driver.Do(o)
 	require.NoError(s, err)
+	truncates := o.Kind == oracle.TruncateFront || o.Kind == oracle.TruncateBack || o.Kind == oracle.Reset
+	if truncates && !result.Refused {
+		require.NoError(s, s.history.Seen(s.log, s.opts.Sync), "when the truncation returns")
+	}
 }
 
 // sync makes all operations visible.

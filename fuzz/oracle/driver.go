@@ -24,7 +24,9 @@ type Driver struct {
 	pending []pending // in order
 	holds   []hold    // oldest first
 	places  []*Place
-	failed  bool // a call has returned ErrFailed
+	failed  bool    // a call has returned ErrFailed
+	highest wal.LSN // that an asynchronous append has got
+	readBuf []byte  // keeps the bytes of earlier reads, as a caller's buffer does
 }
 
 // Excuse gets each error of the log that the arguments of o do not explain, once the history has it.
@@ -95,11 +97,19 @@ func (d *Driver) judgeRefusal(o Op, err, want error) (Result, error) {
 	case isRefusal(err, want):
 		return Result{Refused: true}, nil
 	}
-	result, wrong := d.judgeError(o, err)
+	result, wrong := d.judgeUnwritten(o, err)
 	if wrong != nil {
 		return result, fmt.Errorf("%w, want %v", wrong, want)
 	}
 	return result, nil
+}
+
+// judgeUnwritten judges the error of a call that has no write to make or to wait for.
+func (d *Driver) judgeUnwritten(o Op, err error) (Result, error) {
+	if outcomeOf(err) == uncleared {
+		return Result{Err: err}, fmt.Errorf("%v has no write whose outcome could be unknown: %w", o, err)
+	}
+	return d.judgeError(o, err)
 }
 
 // judge judges the answer to o, which has the number n.
@@ -119,6 +129,7 @@ func (d *Driver) judge(n int, o Op, p wal.Pending, err error) (Result, error) {
 	switch o.Kind.definition().returns {
 	case whenAccepted:
 		d.pending = append(d.pending, pending{p, n, rewindOf(o, before)})
+		d.highest = max(d.highest, p.Last)
 		return result, nil
 	case byPolicy:
 		promise = promiseOf(d.opts.Sync)
@@ -191,12 +202,14 @@ func (d *Driver) JudgeWaitDurable(lsn wal.LSN, err error) (Result, error) {
 	o := Op{Kind: WaitDurable}
 	now := d.history.Now()
 	switch {
+	case lsn > now.Last() && lsn <= d.highest && outcomeOf(err) == uncleared: // the error of the append that had the LSN
+		return d.judgeError(o, err)
 	case lsn > now.Last():
 		return d.judgeRefusal(o, err, wal.ErrNotFound)
 	case lsn < now.First && err == nil:
 		return Result{}, nil
 	case lsn < now.First:
-		return d.judgeError(o, err)
+		return d.judgeUnwritten(o, err)
 	case err != nil:
 		return d.fail(d.history.appender(lsn), o, err)
 	}
@@ -232,6 +245,7 @@ func (d *Driver) JudgeRace(appends []Raced) error {
 // Close closes the log. Unless the log has failed, that makes all operations durable that are not lost.
 func (d *Driver) Close() (Result, error) {
 	o := Op{Kind: Close}
+	hadPending := len(d.pending) > 0
 	result := Result{Err: d.log.Close()}
 	if again := d.log.Close(); again != result.Err {
 		return result, fmt.Errorf("the first Close returns %v, and the second %v", result.Err, again)
@@ -243,6 +257,10 @@ func (d *Driver) Close() (Result, error) {
 		if d.failed {
 			return result, fmt.Errorf("the log has failed, and Close returns %v", result.Err)
 		}
+		reportsAppend := errors.Is(result.Err, wal.ErrNoSpace) || errors.Is(result.Err, wal.ErrUnknownOutcome)
+		if reportsAppend && !hadPending {
+			return result, fmt.Errorf("close reports a failed append, but none is pending: %w", result.Err)
+		}
 		d.history.Durable(d.history.Begin(o))
 	}
 	if result.Err != nil {
@@ -252,7 +270,7 @@ func (d *Driver) Close() (Result, error) {
 }
 
 // Observe checks the bounds, the meta and DurableLSN, and notes the promises that follow from them.
-// The goroutines of the log must be at rest.
+// If an append is pending, the goroutines of the log must be at rest.
 func (d *Driver) Observe() error {
 	if err := d.history.Seen(d.log, d.opts.Sync); err != nil {
 		return err

@@ -35,3 +35,12 @@ func TestDriverNoticesAnotherLog(t *testing.T) {
 		require.NoError(t, l.Close())
 	}
 }
+
+func TestNoTroubleExcusesAnUnknownOutcomeWithoutAWrite(t *testing.T) {
+	excuseAll := func(Op, error) error { return nil }
+	d := NewDriver(nil, wal.Options{}, NewHistory(View{First: 5}.Append("a")), excuseAll)
+	for _, lsn := range []wal.LSN{4, 6} {
+		_, err := d.JudgeWaitDurable(lsn, wal.ErrUnknownOutcome)
+		require.ErrorContains(t, err, "has no write", "LSN %d", lsn)
+	}
+}

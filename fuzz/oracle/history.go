@@ -127,9 +127,9 @@ func (h *History) contradiction(n int, result outcome) error {
 		other := &h.steps[i]
 		switch {
 		case other.failures != h.steps[n].failures:
-		case i >= n && result == lost && other.outcome >= handed:
-			return fmt.Errorf("operation %d is lost, but operation %d is %v", n, i, other.outcome)
-		case i <= n && result >= open && other.outcome == lost:
+		case i >= n && result <= uncleared && other.outcome >= handed:
+			return fmt.Errorf("operation %d is %v, but operation %d is %v", n, result, i, other.outcome)
+		case i <= n && result != lost && other.outcome == lost:
 			return fmt.Errorf("operation %d is lost, but operation %d is %v", i, n, result)
 		}
 	}

@@ -67,3 +67,11 @@ func TestNoAppendSurvivesAnEarlierLoss(t *testing.T) {
 
 	require.Error(t, historyOf(t, open, durable).end(1, lost, wal.ErrNoSpace))
 }
+
+func TestUnknownOutcomeUndoesNoCertainOne(t *testing.T) {
+	h := historyOf(t, open, open)
+	require.NoError(t, h.end(1, lost, wal.ErrNoSpace))
+	require.ErrorContains(t, h.end(2, uncleared, wal.ErrUnknownOutcome), "operation 1 is lost")
+
+	require.ErrorContains(t, historyOf(t, handed).end(1, uncleared, wal.ErrUnknownOutcome), "operation 1 is handed")
+}

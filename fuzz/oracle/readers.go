@@ -15,11 +15,12 @@ import (
 func (d *Driver) CheckRead(lsn wal.LSN) error {
 	const prefix = "before"
 	v := d.history.Promised()
-	got, err := d.log.Read(lsn, []byte(prefix))
+	got, err := d.log.Read(lsn, append(d.readBuf[:0], prefix...))
 	want, exists := v.At(lsn)
 	if !errors.Is(err, outside(lsn, v.First, v.Last())) || exists && string(got) != prefix+want {
 		return fmt.Errorf("read %d of %v: %.20q, %v", lsn, v, got, err)
 	}
+	d.readBuf = got
 	return nil
 }
 
