@@ -14,8 +14,9 @@ import (
 
 // writer writes the log in phases. Between two phases it closes the log, and opens it again.
 type writer struct {
-	reader  reader
-	outcome atomic.Pointer[error] // of the first call of stop
+	reader reader
+	isOver atomic.Bool
+	broken atomic.Pointer[error] // the first promise that was broken
 
 	// These change only between phases.
 	dir             *directory
@@ -51,12 +52,17 @@ func (w *writer) did() string {
 		appends, truncations, w.calls[kill.Reset], w.opens, w.restores, w.reader.records.Load())
 }
 
-func (w *writer) stopped() bool { return w.outcome.Load() != nil }
+func (w *writer) stopped() bool { return w.isOver.Load() }
 
 // stop ends the work. err is nil unless a promise is broken.
-func (w *writer) stop(err error) { w.outcome.CompareAndSwap(nil, &err) }
+func (w *writer) stop(err error) {
+	if err != nil {
+		w.broken.CompareAndSwap(nil, &err)
+	}
+	w.isOver.Store(true)
+}
 
-// open opens the log with random options, and lets the judge check it.
+// open opens the log with random options, and checks it.
 func (w *writer) open() error {
 	o := wal.Options{
 		SegmentSize: []int64{wal.MinSegmentSize, 32 << 10, 256 << 10}[w.rng.IntN(3)],
@@ -75,9 +81,26 @@ func (w *writer) open() error {
 	w.log = l
 	w.opens++
 	w.pause = time.Duration(w.rng.IntN(3)) * 100 * time.Microsecond
-	if err := w.model.Check(l, kill.ProcessEnded); err != nil {
+	if err := w.checkOpened(); err != nil {
 		return fmt.Errorf("open: %w", err)
 	}
+	return nil
+}
+
+// checkOpened lets the judge read the log after every other Open. After the others it checks only the end,
+// so that the first read of a segment can meet a truncation.
+func (w *writer) checkOpened() error {
+	if w.opens%2 == 0 {
+		return w.model.Check(w.log, kill.ProcessEnded)
+	}
+	want, err := w.model.Expected()
+	if err != nil {
+		return err
+	}
+	if last := w.log.LastLSN(); last != want.Last() {
+		return fmt.Errorf("the log ends with LSN %d, want %d", last, want.Last())
+	}
+	w.model.Begin(want)
 	return nil
 }
 
@@ -91,7 +114,10 @@ func (w *writer) work(d time.Duration) error {
 		}
 	}
 	w.stop(w.do(kill.Op{Kind: kill.Close}))
-	return *w.outcome.Load()
+	if err := w.broken.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // phase writes with up to four goroutines, and reads with one.
