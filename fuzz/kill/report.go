@@ -62,8 +62,15 @@ func (r *Report) Printf(format string, args ...any) error {
 	return err
 }
 
-// IsCall reports whether a line comes from [Report.Called].
-func IsCall(line string) bool { return strings.HasPrefix(line, "i ") }
+// IsOutcome reports whether a line has an answer of the log to a call.
+func IsOutcome(line string) bool {
+	word, _, _ := strings.Cut(line, " ")
+	if len(word) != 1 {
+		return false
+	}
+	_, known := fates[word[0]]
+	return known
+}
 
 // These give the fate for the first letter of a line, before a power cut and during it.
 var (
@@ -79,7 +86,7 @@ func (m *Model) Line(text string) error { return m.readLine(text, fates) }
 func (m *Model) LateLine(text string) error { return m.readLine(text, lateFates) }
 
 func (m *Model) readLine(text string, fates map[byte]fate) error {
-	if IsCall(text) {
+	if strings.HasPrefix(text, "i ") {
 		var op Op
 		if _, err := fmt.Sscanf(text, "i %d %c %d %d", &op.ID, &op.Kind, &op.N, &op.Arg); err != nil {
 			return fmt.Errorf("report %q: %w", text, err)

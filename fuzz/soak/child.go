@@ -35,6 +35,10 @@ type user struct {
 	gate    sync.RWMutex   // TruncateBack and reopen hold it for writing, and all other changes for reading
 	pending sync.WaitGroup // writers that have left the gate, and have outcomes to report
 	log     atomic.Pointer[wal.Log]
+
+	// descriptors were open when the log was last closed. An open log has one for each segment that was read.
+	// Their number says nothing of a leak: the slower the appends, the more segments hold the retained records.
+	descriptors atomic.Int64
 }
 
 // child uses a log until stdin ends, and writes its report to stdout.
@@ -61,10 +65,11 @@ func child(s settings, stdin io.Reader, stdout io.Writer) error {
 		all.Go(u.reopen)
 		all.Go(u.sample)
 	}
-	all.Wait()
+	<-ctx.Done()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
-		return fmt.Errorf("violation: %w", err)
+		return fmt.Errorf("violation: %w", err) // at once, before a kill can hide it
 	}
+	all.Wait()
 	u.disk.full.Store(false)
 	if err := u.log.Load().Close(); err != nil {
 		return fmt.Errorf("violation: close: %w", err)
@@ -73,6 +78,7 @@ func child(s settings, stdin io.Reader, stdout io.Writer) error {
 }
 
 func (u *user) open() error {
+	u.descriptors.Store(countDescriptors())
 	u.disk.opening.Store(true) // recovery writes only to space that its files already have
 	defer u.disk.opening.Store(false)
 	disk := vfs.Wrap(vfs.OS(), u.disk.handle)
@@ -105,7 +111,7 @@ func (u *user) wait(d time.Duration) bool {
 // sample reports the resources that this process uses.
 func (u *user) sample() {
 	for u.wait(sampleEvery) {
-		s := takeSample(u.dir)
+		s := takeSample(u.dir, u.descriptors.Load())
 		u.must(u.report.Printf("%s %v %v %v %v %v", sampleLine, s[0], s[1], s[2], s[3], s[4]))
 	}
 }

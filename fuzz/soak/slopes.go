@@ -32,26 +32,23 @@ type resource struct {
 var resources = [len(sample{})]resource{
 	{"heap", 3 << 20, 1 << 20, "MiB"}, // after a garbage collection
 	{"RSS", 24 << 20, 1 << 20, "MiB"},
-	{"descriptors", 6, 1, ""},
+	{"descriptors", 6, 1, ""}, // between Close and Open
 	{"goroutines", 6, 1, ""},
 	{"disk", 6 * segmentSize, 1 << 20, "MiB"},
 }
 
 // takeSample measures this process and the files of its log.
-func takeSample(dir string) sample {
+func takeSample(dir string, descriptors int64) sample {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
-	s := sample{float64(m.HeapAlloc), -1, -1, float64(runtime.NumGoroutine()), 0}
+	s := sample{float64(m.HeapAlloc), -1, float64(descriptors), float64(runtime.NumGoroutine()), 0}
 	if text, err := os.ReadFile("/proc/self/statm"); err == nil {
 		if words := strings.Fields(string(text)); len(words) > 1 {
 			if pages, err := strconv.Atoi(words[1]); err == nil {
 				s[1] = float64(pages * os.Getpagesize())
 			}
 		}
-	}
-	if list, err := os.ReadDir("/proc/self/fd"); err == nil {
-		s[2] = float64(len(list))
 	}
 	list, _ := filepath.Glob(filepath.Join(dir, "*"))
 	for _, name := range list {
@@ -60,6 +57,15 @@ func takeSample(dir string) sample {
 		}
 	}
 	return s
+}
+
+// countDescriptors returns how many descriptors this process has open, or -1.
+func countDescriptors() int64 {
+	list, err := os.ReadDir("/proc/self/fd")
+	if err != nil {
+		return -1
+	}
+	return int64(len(list))
 }
 
 func (s sample) String() string {

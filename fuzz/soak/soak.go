@@ -18,7 +18,7 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-// stuck is the longest time between two lines of a report.
+// stuck is the longest time between two outcomes in a report.
 const stuck = time.Minute
 
 // parent starts the child processes and checks their logs.
@@ -181,7 +181,7 @@ func (p *parent) run(ctx context.Context, a *account, policy wal.SyncPolicy, aft
 		select {
 		case err := <-ended:
 			waitErr := cmd.Wait()
-			if !killed && waitErr != nil {
+			if waitErr != nil && (!killed || complaint.Len() > 0) {
 				err = errors.Join(fmt.Errorf("%s %w", complaint.String(), waitErr), err)
 			}
 			return killed, err
@@ -200,7 +200,7 @@ func (p *parent) run(ctx context.Context, a *account, policy wal.SyncPolicy, aft
 			_ = cmd.Process.Kill()
 		case <-hung.C:
 			_ = cmd.Process.Kill()
-			return false, fmt.Errorf("violation: nothing was reported for %v", stuck)
+			return false, fmt.Errorf("violation: no call has returned for %v", stuck)
 		}
 	}
 }
@@ -219,7 +219,7 @@ func (p *parent) take(r io.Reader, a *account, reported chan<- struct{}) error {
 		if err != nil {
 			return fmt.Errorf("violation: %w", err)
 		}
-		if kill.IsCall(line) { // only an outcome is progress
+		if !kill.IsOutcome(line) { // the other lines go on while the log hangs
 			continue
 		}
 		select {

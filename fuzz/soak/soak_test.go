@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -62,6 +63,16 @@ func TestAccountTakesItsOwnLinesAndPassesOnTheCalls(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, empty.Close())
 	require.ErrorContains(t, a.check(dir), "is lost")
+}
+
+func TestOnlyOutcomesAreProgress(t *testing.T) {
+	var p parent
+	a := newAccount("lasting")
+	progress := make(chan struct{}, 1)
+	require.NoError(t, p.take(strings.NewReader("i 1 b 2 0\nfull\nsample 1 2 3 4 5\n"), a, progress))
+	require.Empty(t, progress)
+	require.NoError(t, p.take(strings.NewReader("a 1 1\n"), a, progress))
+	require.Len(t, progress, 1)
 }
 
 // steady returns n samples of which the heap grows by so many bytes each.

@@ -21,9 +21,12 @@ func (u *user) write(writer int) {
 	every := time.Second * time.Duration(burst*u.writers) / time.Duration(u.rate)
 	for {
 		start := time.Now()
+		var ended []asyncAppend
 		for records := 0; records < burst; {
 			if writer%4 == 2 {
-				records += u.appendWindow()
+				n := 1 + rand.IntN(window)
+				ended = append(ended, u.appendWindow(n)...)
+				records += n
 			} else {
 				records += u.appendOnce(writer)
 			}
@@ -31,6 +34,7 @@ func (u *user) write(writer int) {
 		if !u.wait(every - time.Since(start)) {
 			return
 		}
+		u.waitAgain(ended)
 	}
 }
 
@@ -66,18 +70,18 @@ func appendOf(writer int, next wal.LSN) kill.Op {
 	return op
 }
 
-// appendWindow tries to append several records asynchronously, and returns their number. It waits for
+// asyncAppend is an asynchronous append that the log has accepted.
+type asyncAppend struct {
+	wal.Pending
+	op      kill.Op
+	outcome error // of the first Wait
+}
+
+// appendWindow tries to append n records asynchronously, and returns the accepted appends. It waits for
 // them outside the gate, so TruncateBack and Close meet pending appends.
 //
 // It reports an LSN only with the outcome. Until then a full disk may give the LSN to another record.
-func (u *user) appendWindow() int {
-	type started struct {
-		op kill.Op
-		wal.Pending
-	}
-	var appends []started
-	n := 1 + rand.IntN(window)
-
+func (u *user) appendWindow(n int) (appends []asyncAppend) {
 	u.gate.RLock()
 	u.pending.Add(1)
 	defer u.pending.Done()
@@ -88,15 +92,27 @@ func (u *user) appendWindow() int {
 			u.returned(op, 0, err)
 			break
 		}
-		appends = append(appends, started{op, p})
+		appends = append(appends, asyncAppend{Pending: p, op: op})
 	}
 	u.gate.RUnlock()
 
-	for _, a := range appends {
-		err := a.Wait(context.Background())
-		u.returned(a.op, a.First, err)
+	for i := range appends {
+		a := &appends[i]
+		a.outcome = a.Wait(context.Background())
+		u.returned(a.op, a.First, a.outcome)
 	}
-	return n
+	return appends
+}
+
+// waitAgain checks that appends keep their outcomes. Other records may have their LSNs by now, or the log may be closed.
+func (u *user) waitAgain(ended []asyncAppend) {
+	for _, a := range ended {
+		err := a.Wait(context.Background())
+		isForgotten := errors.Is(err, wal.ErrUnknownOutcome) // after many later failures
+		if !isForgotten && (err == nil) != (a.outcome == nil) {
+			u.fail(fmt.Errorf("%v: the first Wait returns %v, and the second %v", a.op, a.outcome, err))
+		}
+	}
 }
 
 // truncate truncates the log at both ends until the process ends. Each truncation at the back is a
