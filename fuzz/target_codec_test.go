@@ -394,7 +394,8 @@ func said(f segment.Front) [9]any {
 // frontOf returns f as the second decoder returns it.
 func frontOf(f segment.Front, generation uint64) refdecoder.Front {
 	return refdecoder.Front{Log: f.Log, Generation: generation, First: uint64(f.First), Oldest: f.Oldest, Newest: f.Newest,
-		Grown: uint64(f.NewestSize), Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
+		Grown: uint64(f.NewestSize), Proved: uint64(f.Proved),
+		Trimmed: f.Trimmed, Length: uint64(f.Length), Ended: f.Ended, Codecs: uint8(f.Codecs), Key: uint32(f.Key),
 		End: f.End.ID, EndSalt: f.End.Salt, EndLength: uint64(f.End.Length), EndChain: f.End.Chain, EndLast: uint64(f.End.Last)}
 }
 

@@ -15,8 +15,8 @@ import (
 type stepKind uint8
 
 const (
-	stepRewrite stepKind = iota // write the bytes of [from, to) again, and sync the file
-	stepClear                   // write zeros to [from, to), and sync the file
+	stepRewrite stepKind = iota // write the bytes of [from, to) again, then the zeros, and sync the file
+	stepClear                   // write only the zeros, and sync the file
 	stepRemove                  // remove the file
 	stepAside                   // rename the file, so that it is no segment any more
 	stepSyncDir
@@ -27,6 +27,8 @@ type step struct {
 	kind     stepKind
 	name     string
 	from, to int64
+	zeros    int64           // bytes to clear from to on
+	header   *segment.Header // to write as the second copy, which [segment.Adopt] leaves unsynced; may be nil
 }
 
 // String says what the step does, for an operator.
@@ -35,7 +37,7 @@ func (s step) String() string {
 	case stepRewrite:
 		return fmt.Sprintf("rewrite and sync %s from %d to %d", s.name, s.from, s.to)
 	case stepClear:
-		return fmt.Sprintf("write zeros to %s from %d to %d", s.name, s.from, s.to)
+		return fmt.Sprintf("write zeros to %s from %d to %d", s.name, s.to, s.to+s.zeros)
 	case stepRemove:
 		return "remove " + s.name
 	case stepAside:
@@ -53,10 +55,10 @@ func (p *Plan) Steps() []string {
 	for _, s := range p.all() {
 		lines = append(lines, s.String())
 	}
-	if due, _ := p.FrontDue(); due || !p.Exists && len(p.Chain) > 0 {
+	if due, _ := p.FrontDue(); due || p.Proved != 0 || !p.Exists && len(p.Chain) > 0 {
 		lines = append(lines, "write both slots of "+segment.FrontName)
 	}
-	if p.Renew {
+	if p.Renew && p.Proved == 0 {
 		next := fmt.Sprintf("begin segment %d", p.NextID)
 		if p.Pin.ID != 0 {
 			next += fmt.Sprintf(", which notes that %s ends at %d", segment.Name(p.Pin.ID), p.Pin.Length)
@@ -104,7 +106,7 @@ func (p *Plan) Apply() error {
 }
 
 // end applies the last steps. Then it clears the place of the next group, unless the log was closed
-// in order or the caller opens another segment.
+// in order, the rewrite has cleared it, or the caller opens another segment.
 //
 // After a write failed on a full disk, the writer clears what the write has left. If the writer
 // died before it synced the zeros, they may be in the page cache alone, and a crash would bring the
@@ -113,12 +115,16 @@ func (p *Plan) Apply() error {
 // A file that has another name may be part of a log that is in use, and that log may append to it.
 // Then end writes nothing, and the next segment says where this one ends.
 func (p *Plan) end(steps []step) error {
+	if p.Proved != 0 && !slices.Contains(steps, step{kind: stepSyncDir}) {
+		steps = append(steps, step{kind: stepSyncDir}) // a segment that the writer has given up must stay away
+	}
 	switch l := p.Last; {
 	case l == nil, l.Closed, p.Renew:
 	case l.linked:
 		p.Renew = true
 	default:
-		steps = append(steps, step{kind: stepClear, name: segment.Name(l.ID), from: l.End, to: min(l.End+segment.GroupHeaderSize, l.Size)})
+		steps = append(steps, step{kind: stepClear, name: segment.Name(l.ID), from: l.End, to: l.End,
+			zeros: min(segment.GroupHeaderSize, l.Size-l.End)})
 	}
 	return p.applyAll(steps)
 }
@@ -151,8 +157,13 @@ func (p *Plan) apply(s step) error {
 	}
 	if s.kind == stepRewrite {
 		err = rewrite(file, s.from, s.to)
-	} else if s.from < s.to {
-		_, err = file.WriteAt(make([]byte, s.to-s.from), s.from)
+	}
+	if err == nil && s.header != nil {
+		const second = segment.HeaderSize / 2
+		_, err = file.WriteAt(s.header.Encode()[second:], second)
+	}
+	if err == nil && s.zeros > 0 {
+		_, err = file.WriteAt(make([]byte, s.zeros), s.to)
 	}
 	return errors.Join(syncWritten(file, s, err), file.Close())
 }
@@ -166,7 +177,7 @@ func syncWritten(file vfs.File, s step, err error) error {
 		err = file.Sync()
 	}
 	if full {
-		file.Forget(s.from, s.to)
+		file.Forget(s.from, s.to+s.zeros)
 	}
 	return err
 }

@@ -131,6 +131,9 @@ func (c *candidate) newScan(sc *segment.Scanner, pin *segment.Pin) *Scan {
 	if c.ID <= c.plan.Front.Newest { // else a reset may have begun it
 		s.frontLSN, s.passes = c.plan.Front.First, c.plan.cfg.Mode == PointInTime
 	}
+	if c.plan.Front.Newest == c.ID {
+		s.closedAt = c.plan.Front.Proved
+	}
 	if c.plan.Front.Trimmed == c.ID {
 		s.closedAt = c.plan.Front.Length - max(segment.GroupHeaderSize, c.Header.Unit)
 	}

@@ -284,7 +284,8 @@ func (d *damagedDir) endOf(last segment.Group) (isSealed, isCut bool) {
 	if d.front.Ended || isMarkOfClose(last) || f == nil {
 		return false, false
 	}
-	return last.Kind == segment.KindSeal, f.id == d.front.Trimmed || f.err != nil || f.size < d.front.FullSize(f.Header)
+	endsEarly := f.id == d.front.Trimmed || f.id == d.front.Newest && f.reached < d.front.Proved
+	return last.Kind == segment.KindSeal, endsEarly || f.err != nil || f.size < d.front.FullSize(f.Header)
 }
 
 // hasBegun reports whether a live writer has begun the segment in the file name. readDamagedDir has not

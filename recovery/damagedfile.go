@@ -26,6 +26,8 @@ type damagedFile struct {
 	below LSN // the lowest that a later segment names; 0: none does
 
 	traces []segment.Trace // of a file without a header; nil: nobody has looked for them
+
+	reached int64 // the end of the last group that a Rescue has found
 }
 
 // readHeader reads the header and the first group. Both may be damaged.

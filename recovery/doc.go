@@ -60,7 +60,7 @@
 // that would end before it.
 //
 // The next header comes soon: with the next append, or as a mark, which is a group without records.
-// The log writes a mark in Close, after a Sync, a truncation and a recovery, and, unless the policy
+// The log writes a mark in Close, after a Sync, a truncation and a cut, and, unless the policy
 // is SyncNone, after 100 ms without appends. It makes no sync for the marks after a Sync and after
 // 100 ms: the next sync covers them, or the operating system writes them to the disk. On Linux that
 // takes about 30 seconds.
@@ -115,7 +115,10 @@
 // left them in the page cache alone. A sync is not enough: after a failed write to the disk the
 // kernel calls such pages clean (Rebello et al., Can Applications Recover from fsync Failures?,
 // USENIX ATC 2020). The kernel may also drop such a page between two reads of it, so [Settle]
-// examines the log once more after the rewrite.
+// examines the log once more after the rewrite. If nothing is cut, the log then notes the watermark in
+// FRONT, and leaves the next segment to the first append, or to Close.
+//
+// "remove" spares the segment that Close has left for the next Open: see [Plan.Ready].
 //
 // After a failed write on a full disk, the log writes zeros over what that write left. If the
 // process dies before it has synced the zeros, they may be in the page cache alone, and the disk

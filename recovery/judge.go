@@ -75,6 +75,10 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 		if err != nil {
 			return nil, nil, err
 		}
+		if what == Remove && p.isReady(c) && p.cut.path != c.Path {
+			p.Ready = &c.Header
+			continue
+		}
 		if what == Remove && c.ID != p.Front.Newest && c.ID != p.sealed { // both name what was durable
 			p.remove(c.ID)
 		}
@@ -84,6 +88,13 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 		return nil, nil, err
 	}
 	return top, live, nil
+}
+
+// isReady reports whether Close has left c, and no Open has taken it since. Only FRONT
+// proves that its name is durable.
+func (p *Plan) isReady(c *candidate) bool {
+	isNamed := p.Front.Ready != 0 && c.Header.Salt == p.Front.Ready
+	return isNamed && c.ID == p.NextID-1 && c.ID > p.Front.Newest && !p.passing
 }
 
 // checkNewest reports damage if the log ends before the segment that FRONT calls the newest.
@@ -111,7 +122,11 @@ func (p *Plan) judgeBeyond(c *candidate) (Action, error) {
 	if c.isShort() {
 		return p.decide(Facts{Role: RoleBeyond, File: FileShort}, c.short(c.Size, 0)), nil
 	}
-	claims, err := p.scanner.Claims(&c.File, segment.HeaderSize, c.Size)
+	size := c.Size
+	if p.isReady(c) && !p.cfg.Full { // no group is ever written under its salt
+		size = min(size, 2*segment.HeaderSize)
+	}
+	claims, err := p.scanner.Claims(&c.File, segment.HeaderSize, size)
 	if err != nil {
 		return Refuse, err
 	}
@@ -169,7 +184,11 @@ func (p *Plan) rewrite(s *Scan) {
 		return
 	}
 	from := max(s.Proved, segment.HeaderSize)
-	p.repairs = append(p.repairs, step{kind: stepRewrite, name: segment.Name(s.ID), from: from, to: min(s.End, s.Size)})
+	repair := step{kind: stepRewrite, name: segment.Name(s.ID), from: from, to: min(s.End, s.Size)}
+	if p.Front.Ready != 0 && !provesOpening(s.Proved) && s.head == nil {
+		repair.header = &s.Header
+	}
+	p.repairs = append(p.repairs, repair)
 	p.Renew = true
 }
 

@@ -109,6 +109,7 @@ func (p *Plan) lookAgain() (*Plan, error) {
 	r.Tail, r.CutPath, r.CutAt, r.CutBytes, r.LostFrom, r.LostTo = TailClean, "", 0, 0, 0, 0
 	r.Rewritten, r.FrontDamaged = 0, false
 	p.Renew, p.front, p.repairs, p.removals = false, nil, nil, nil
+	p.Proved = 0
 	return p, nil
 }
 

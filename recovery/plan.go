@@ -92,6 +92,13 @@ type Plan struct {
 	// good. For a checkpoint, the caller must then write FRONT without an end.
 	Renew bool
 
+	// Proved is not 0 if the recovery only rewrites the tail. Then the caller may leave the next segment to
+	// the first append, and write FRONT with this as [segment.Front.Proved].
+	Proved int64
+
+	// Ready is the header of the unused segment that Close has left, or nil. The plan keeps that file.
+	Ready *segment.Header
+
 	// GivenUp says that the recovery gives up segments, and that their files must be kept. The
 	// opening of the next segment must say so: see [segment.CompatGivenUp].
 	GivenUp bool
@@ -261,6 +268,20 @@ func (p *Plan) conclude() {
 	}
 	if p.refusal == nil && p.cfg.Mode == PointInTime && p.cfg.KeepLSNs {
 		p.checkReuse()
+	}
+	p.planProof()
+}
+
+// planProof sets Proved if the log needs no new segment: nothing is cut, and nothing is damaged. As in
+// [Plan.end], zeros then keep a failed write from coming back. They share the sync of the rewrite.
+func (p *Plan) planProof() {
+	isWhole := p.cut.tail == TailClean && len(p.Report.Corruptions) == 0 && !p.passing && !p.GivenUp
+	if !isWhole || len(p.repairs) == 0 || len(p.Chain) == 0 || p.Last.linked {
+		return
+	}
+	if s := &p.repairs[0]; s.name == segment.Name(p.Last.ID) {
+		s.zeros = min(segment.GroupHeaderSize, p.Last.Size-s.to)
+		p.Proved = s.to
 	}
 }
 

@@ -159,7 +159,8 @@ func (m *mender) headers() {
 				}
 				return err
 			}
-			if f.known {
+			isAdopted := m.front.Ready != 0 && f.id > m.front.Newest // a crash may tear a copy, and Open deals with that
+			if f.known && !isAdopted {
 				m.add(Repair{Path: f.Path, Offset: bad.Offset, Damage: bad.Reason, Action: "write it again", write: f.Header.Encode()[:segment.HeaderSize/2]})
 			}
 			return nil
@@ -254,7 +255,7 @@ func (m *mender) decidedFront() *segment.Front {
 	first, last := used[0], used[len(used)-1]
 	front := &segment.Front{Log: first.Header.Log, First: first.First.Base, Oldest: first.id, Newest: last.id}
 	if last.size < last.Header.Size {
-		if len(used) < len(m.files) || !m.isClosed(last) { // Close leaves no file that was made in advance
+		if m.files[len(m.files)-1].id > last.id+1 || !m.isClosed(last) { // Close leaves at most the next file
 			return nil
 		}
 		front.Trimmed, front.Length = last.id, last.size

@@ -178,6 +178,7 @@ func (r *rescuer) enterGroup(f *damagedFile) bool {
 		return false
 	}
 	r.group = r.scan.Group()
+	f.reached, _ = r.scan.GroupEnd()
 	r.reach(r.group.Base)
 	return true
 }

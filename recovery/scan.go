@@ -58,7 +58,7 @@ type Scan struct {
 	pin      *segment.Pin     // the end that a later segment names; nil: the scan goes as far as it can
 	live     bool             // a writer may be changing the file
 	frontLSN LSN              // the log's first LSN, if FRONT knows the segment; the records before it were durable
-	closedAt int64            // where the mark of Close begins, as FRONT says: all before it was synced; 0: not known
+	closedAt int64            // where FRONT says that Close or a recovery has ended it: all before was synced; 0: not known
 	passes   bool             // damage to records before frontLSN does not end the scan: PointInTime
 
 	// The state of the scan.

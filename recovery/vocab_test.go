@@ -312,7 +312,10 @@ func (d *dir) recovers(rows string, last LSN, steps ...string) Report {
 	p := d.plan(Strict)
 	require.Nil(d, p.Refusal(), "%v", p.Report)
 	require.Equal(d, rows, fmt.Sprint(p.Report.Rows))
-	if p.Renew {
+	if p.Proved != 0 {
+		require.Equal(d, p.Pin.Length, p.Proved)
+		steps = append(steps, "write both slots of FRONT")
+	} else if p.Renew {
 		end := fmt.Sprintf("%s ends at %d", segment.Name(p.Pin.ID), p.Pin.Length)
 		if n := len(steps); n > 0 && strings.Contains(steps[n-1], " ends at ") {
 			end, steps = steps[n-1], steps[:n-1]

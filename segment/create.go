@@ -14,7 +14,7 @@ import (
 // name are durable then. It has size bytes reserved, which h.Size then says. The calls, in order:
 //
 //	create 0000000000000001.tmp
-//	allocate, write 0+4096, sync
+//	allocate, write 0+8192, sync
 //	rename 0000000000000001.tmp 0000000000000001.seg
 //	syncdir
 //
@@ -34,12 +34,20 @@ func Create(fsys vfs.FS, dir string, h Header, size int64, zeros func(written, o
 	h.Size = max(size, HeaderSize)
 	err = file.Allocate(h.Size)
 	if err == nil {
-		_, err = file.WriteAt(h.Encode(), 0)
+		_, err = file.WriteAt(firstBytes(file, h), 0)
 	}
 	if err == nil && zeros != nil {
 		err = zero(file, HeaderSize, h.Size, zeros)
 	}
 	return ready(fsys, temp, path, file, h, err)
+}
+
+// firstBytes returns the header of a new file. A page of zeros follows if that makes the first sync faster.
+func firstBytes(file vfs.File, h Header) []byte {
+	if !file.InPlace() {
+		return h.Encode()
+	}
+	return append(h.Encode(), zeros[:min(restPage, h.Size-HeaderSize)]...)
 }
 
 // Reserved returns the size of the file, in bytes.
@@ -66,7 +74,12 @@ func ready(fsys vfs.FS, temp, path string, file vfs.File, h Header, err error) (
 		_ = fsys.Remove(temp)
 		return nil, err
 	}
-	return &Writer{file: file, path: path, head: h, index: new(index.Index), off: HeaderSize, size: h.Size, synced: HeaderSize}, nil
+	return newWriter(file, path, h), nil
+}
+
+// newWriter returns the writer of a durable file that has only the header h.
+func newWriter(file vfs.File, path string, h Header) *Writer {
+	return &Writer{file: file, path: path, head: h, index: new(index.Index), off: HeaderSize, size: h.Size, synced: HeaderSize}
 }
 
 // SetAside renames the file of a segment that the log has dropped and nobody reads, so that [Reuse]
@@ -130,7 +143,7 @@ func Reuse(fsys vfs.FS, dir, spare string, h Header, size int64, zeros func(writ
 	return w, err
 }
 
-// ErrLinked is the error of [Reuse], [Writer.Seal] and [Writer.Trim] for a file that has another
+// ErrLinked is the error of [Reuse], [Adopt], [Writer.Seal] and [Writer.Trim] for a file that has another
 // name, as in a backup made of hard links.
 var ErrLinked = errors.New("segment: the file has another name")
 

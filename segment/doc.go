@@ -272,6 +272,7 @@
 //     even if their frames are damaged, and a seal's included;
 //   - the opening of the next segment;
 //   - FRONT, if it calls the segment trimmed. There W is its length, less the mark that ends there.
+//     Otherwise W is proved there, if FRONT calls the segment newest.
 //
 // If X < W, the segment is damaged: bytes that were durable do not verify. If X >= W, a crash may
 // have left it so.
@@ -286,8 +287,8 @@
 // these slots earlier, without a sync.
 //
 // A slot is valid if and only if its magic, version, checksum and incompat are right, and length, end
-// length and grown are in range. The valid slot with the higher generation counts, or the first one if
-// both have the same. If neither is valid, FRONT is of a newer version or damaged, as section 3 says
+// length, grown and proved are in range. The valid slot with the higher generation counts, or the first one
+// if both have the same. If neither is valid, FRONT is of a newer version or damaged, as section 3 says
 // of a header. FRONT is also damaged if, in the slot that counts, first or oldest is 0, oldest is
 // above both newest and 1, newest is not below 2^63 - 1, or end is neither 0 nor from oldest to
 // newest.
@@ -314,7 +315,10 @@
 //	132   -           4 bytes   zero
 //	136   grown       u64       bytes to which the file of newest has grown; at most 2^35;
 //	                            0: it is not known to have grown
-//	144   -           3944      zero
+//	144   proved      u64       bytes of newest that a recovery has made durable; at most 2^35
+//	152   ready       u64       the salt of a segment without groups that a writer has left for
+//	                            the next one; 0: none
+//	160   -           3928      zero
 //	4088  checksum    u64       H(bytes 0 to 4087 || offset of the slot as u64)
 //
 // A log exists if FRONT does. Its newest segment is the one with the highest id whose opening group
@@ -332,6 +336,12 @@
 // Without ENDED the fields of the end are zero, and mean nothing.
 //
 // The id of a new segment is above newest, trimmed and all ids that are there.
+//
+// A writer may instead take the file with the highest id, if that has one name, and both copies of its
+// header have the salt ready. The file and its name were durable before FRONT said so. No group is ever
+// written with that salt. The writer puts a new one into the first copy, syncs it, and then writes the
+// second copy. Until FRONT names a newer segment, ready stays as it is. Meanwhile a recovery that writes
+// an opening group again writes the second copy too.
 //
 // The records before first were durable when FRONT was written. So if the log would end before
 // record first - 1, in a segment whose id is not above newest, that segment is damaged at X.

@@ -22,6 +22,12 @@ type Front struct {
 	// The file of segment Newest has grown to this size, in bytes. 0: it is not known to have grown.
 	NewestSize int64
 
+	// A recovery has made segment Newest durable up to this offset. 0: none has.
+	Proved int64
+
+	// Ready is the salt of an unused segment that Close has left for [Adopt]. 0: it has left none.
+	Ready uint64
+
 	// The file of segment Trimmed has at least Length bytes. 0: no segment is trimmed.
 	Trimmed uint64
 	Length  int64
@@ -84,6 +90,8 @@ const (
 	frtTrimmed    = 72
 	frtLength     = 80
 	frtNewestSize = 136
+	frtProved     = 144
+	frtReady      = 152
 	frtSum        = slotSize - 8
 )
 
@@ -107,6 +115,8 @@ func (f Front) encode(off int64) []byte {
 	binary.LittleEndian.PutUint64(b[frtTrimmed:], f.Trimmed)
 	binary.LittleEndian.PutUint64(b[frtLength:], uint64(f.Length))
 	binary.LittleEndian.PutUint64(b[frtNewestSize:], uint64(f.NewestSize))
+	binary.LittleEndian.PutUint64(b[frtProved:], uint64(f.Proved))
+	binary.LittleEndian.PutUint64(b[frtReady:], f.Ready)
 	f.encodeEnd(b)
 	f.encodeCodecs(b)
 	binary.LittleEndian.PutUint64(b[frtSum:], slotSum(b, off))
@@ -159,6 +169,7 @@ func checkSlot(b []byte, off int64) string {
 		return fmt.Sprintf("feature word %#x", x)
 	}
 	largest := max(binary.LittleEndian.Uint64(b[frtLength:]), binary.LittleEndian.Uint64(b[frtNewestSize:]))
+	largest = max(largest, binary.LittleEndian.Uint64(b[frtProved:]))
 	if largest > uint64(maxSegmentBytes) || !validEnd(b) {
 		return damaged
 	}
@@ -172,6 +183,8 @@ func decodeSlot(b []byte) Front {
 		Oldest:     binary.LittleEndian.Uint64(b[frtOldest:]),
 		Newest:     binary.LittleEndian.Uint64(b[frtNewest:]),
 		NewestSize: int64(binary.LittleEndian.Uint64(b[frtNewestSize:])),
+		Proved:     int64(binary.LittleEndian.Uint64(b[frtProved:])),
+		Ready:      binary.LittleEndian.Uint64(b[frtReady:]),
 		Trimmed:    binary.LittleEndian.Uint64(b[frtTrimmed:]),
 		Length:     int64(binary.LittleEndian.Uint64(b[frtLength:])),
 		generation: binary.LittleEndian.Uint64(b[frtGeneration:]),

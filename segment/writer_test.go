@@ -28,7 +28,7 @@ func TestWriterCalls(t *testing.T) {
 	require.NoError(t, err)
 	calls(`create 0000000000000002.tmp
 allocate 0000000000000002.tmp 1048576
-write 0000000000000002.tmp 0+4096
+write 0000000000000002.tmp 0+8192
 sync 0000000000000002.tmp
 rename 0000000000000002.tmp 0000000000000002.seg
 syncdir log

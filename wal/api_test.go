@@ -398,6 +398,7 @@ func TestStatsCountWhatARecoveryHasWritten(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, l *testLog) {
 		l.fill(3)
 		l.dies(l.memory())
+		l.tearTail()
 		l.openAgain()
 		require.EqualValues(t, 1, l.Stats().Rotations)
 		require.NotZero(t, l.Stats().Syncs)

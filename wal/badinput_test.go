@@ -529,6 +529,7 @@ func TestLossOfTheSegmentThatARecoveryBeganIsNoticed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := open(t, Options{}).fill(3)
 		l.dies(l.memory())
+		l.tearTail()
 		l.openAgain()
 		pass(time.Second)
 		l.dies(l.memory())

@@ -234,6 +234,7 @@ func TestCallsOfOpen(t *testing.T) {
 	}{
 		{"open-new", func(*testing.T) *memfs.Mem { return memfs.NewMem() }},
 		{"open-closed", func(t *testing.T) *memfs.Mem { l := old(t); l.close(); return l.memory() }},
+		{"open-ready", func(t *testing.T) *memfs.Mem { return closedReady(t, memfs.NewMem()).memory() }},
 		{"open-torn", func(t *testing.T) *memfs.Mem { return tear(t, memfs.NewCrash(512)) }},
 		{"open-killed", func(t *testing.T) *memfs.Mem { return old(t).memory().Clone() }},
 	} {

@@ -258,7 +258,7 @@ func TestHookMayEndItsGoroutine(t *testing.T) {
 // TestFailingOpenWaitsForNoHook: its caller may hold a lock that a hook or the log handler takes.
 func TestFailingOpenWaitsForNoHook(t *testing.T) {
 	bubble(t, Options{}, func(t *testing.T, crashed *testLog) {
-		crashed.fill(5)
+		crashed.fill(5).tearTail()
 		f := memfs.NewFaulty(crashed.memory().Clone())
 		f.Set(memfs.Fault{Err: syscall.EIO, Match: func(c vfs.Call) bool { return c.Op == vfs.Sync && filepath.Base(c.Name) == "0000000000000002.seg" }})
 		gate, calls := make(chan struct{}), 0

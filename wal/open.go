@@ -90,15 +90,8 @@ func lockDir(fsys FS, dir string) (vfs.LockedDir, error) {
 
 // findDir returns nil if dir has a log or may get one. It creates dir if there is none.
 func findDir(dir string, o Options) error {
-	front, err := o.FS.Open(filepath.Join(dir, segment.FrontName), vfs.ReadOnly)
-	if err == nil { // there is a log, and no need to list the directory, which may be large
-		err = front.Close()
-	}
-	if err == nil {
+	if vfs.HasFile(o.FS, filepath.Join(dir, segment.FrontName)) { // no need to list the directory, which may be large
 		return nil
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("wal: %w", err)
 	}
 	names, err := o.FS.List(dir)
 	if errors.Is(err, fs.ErrNotExist) && !o.MustExist && o.ExpectLSN == 0 {
@@ -177,6 +170,9 @@ func openLocked(dir string, o Options, lock vfs.LockedDir) (*Log, error) {
 	relaxed := o.Sync != SyncAlways
 	next := supply.New(supply.Config{Dir: lock, Path: dir, Log: front.Log, NextID: plan.NextID, First: o.firstSegment, Most: o.SegmentSize,
 		Always: !relaxed, Early: o.KeepReady, Space: o.space(), Logger: l.logger, Go: o.background})
+	if plan.Ready != nil {
+		next.Adopt(*plan.Ready)
+	}
 	l.lock = lock
 	l.tail = tail.New(tail.Config{Dir: lock, Path: dir, Relaxed: relaxed, SlowSync: o.SlowSync, Logger: l.logger,
 		Early: o.KeepReady, Codec: l.codec,

@@ -146,9 +146,9 @@ type Options struct {
 	// raft. The first append after Open, and each batch that truncates, begins a segment. By
 	// default such an append may wait for three or four syncs. With KeepReady it waits for one.
 	//
-	// The ready segment takes disk space and one descriptor. Open takes six syncs to begin a
-	// segment and to make the next. So each Open adds a segment, even if no append follows. Open
-	// still succeeds on a full disk.
+	// The ready segment takes disk space and one descriptor. Close leaves a small one in the
+	// directory, and the next Open takes it with one sync. After a crash, Open makes a new one.
+	// Open and Close still succeed on a full disk.
 	KeepReady bool
 
 	// ReadOnly opens an existing log for reading. It takes no lock and changes nothing, so it

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -316,14 +317,14 @@ func TestReadOnlyLogMeetsAFileThatIsUsedAgainOnItsWay(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			bubble(t, reusing, func(t *testing.T, l *testLog) {
-				l.fillSegments(6)
+				l.fillSegments(7) // a read in the newest one opens no other
 				synctest.Wait()
 				list := l.Segments()
 				met := false
 				v := l.viewOn(intercept(l.opts.FS, func(c vfs.Call) error {
-					if c.Op == vfs.Stat && c.Name == list[3].Path && !met {
+					if c.Op == vfs.Stat && c.Name == list[4].Path && !met {
 						met = true
-						for _, s := range list[3:5] {
+						for _, s := range list[4:6] {
 							l.truncateFront(s.First)
 							for synctest.Wait(); len(l.spares()) > 0; synctest.Wait() {
 								l.fill(1)
@@ -447,11 +448,16 @@ func TestFullDiskIsNoHindranceToALogThatIsTruncated(t *testing.T) {
 
 // TestFileThatCannotBeUsedAgainIsReplaced by a new one: the log goes on.
 func TestFileThatCannotBeUsedAgainIsReplaced(t *testing.T) {
+	var setAside sync.Map
 	for what, fails := range map[string]func(c vfs.Call) bool{
 		"rename": func(c vfs.Call) bool { return c.Op == vfs.Rename && filepath.Ext(c.To) == segment.TempExt },
 		"open":   func(c vfs.Call) bool { return c.Op == vfs.Open && isTemp(c) },
 		"write": func(c vfs.Call) bool {
-			return c.Op == vfs.WriteAt && isTemp(c) && c.Off == 0 && c.Size > segment.HeaderSize && !strings.Contains(c.Name, segment.FrontName)
+			if c.Op == vfs.Rename {
+				setAside.Store(c.To, true)
+			}
+			_, isKept := setAside.Load(c.Name)
+			return c.Op == vfs.WriteAt && isTemp(c) && isKept
 		},
 	} {
 		t.Run(what, func(t *testing.T) {

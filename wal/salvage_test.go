@@ -345,6 +345,7 @@ func TestPointInTimeIsStrictWhereNothingIsDamaged(t *testing.T) {
 	for _, mode := range []RecoveryMode{Strict, PointInTime} {
 		for _, errno := range []syscall.Errno{syscall.ENOSPC, syscall.EMFILE, syscall.EACCES, syscall.EIO} {
 			l := open(t, Options{}).fill(5)
+			l.tearTail()
 			f := memfs.NewFaulty(l.memory().Clone())
 			f.Set(memfs.Fault{Sticky: true, Err: errno, Match: on(vfs.Create)})
 			l.opts.Recovery = mode

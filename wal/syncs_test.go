@@ -56,6 +56,9 @@ func TestSyncsOfEachOperation(t *testing.T) {
 			opts := c.opts
 			tr := newTraced(memfs.NewMem())
 			opts.FS = tr
+			if opts.KeepReady { // the next segment is made right after the append
+				opts.background = func(f func()) { time.AfterFunc(time.Millisecond, f) }
+			}
 			l := open(t, opts)
 			if !c.fresh {
 				l.append("one", "two", "three", "four")

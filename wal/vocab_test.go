@@ -607,6 +607,9 @@ func (l *testLog) dies(disk interface{ Kill() }) {
 	_ = l.Close() // it has failed
 }
 
+// tearTail leaves a part of a write in the first segment, after its few records. So Open begins a segment.
+func (l *testLog) tearTail() { change(l.t, l.memory(), segment1, 8000, "torn") }
+
 // crashed returns the log as the power loss that loses most leaves it.
 func (l *testLog) crashed() *testLog {
 	l.t.Helper()

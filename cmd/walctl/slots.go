@@ -62,6 +62,8 @@ type slotLine struct {
 	Oldest     uint64        `json:"oldest,omitempty" doc:"segments with a lower number are leftovers"`
 	Newest     uint64        `json:"newest,omitempty" doc:"the newest segment when this was written"`
 	NewestSize int64         `json:"newest_size,omitempty" doc:"bytes to which its file has grown"`
+	Proved     int64         `json:"newest_proved,omitempty" doc:"bytes of it that a recovery has made durable"`
+	Ready      string        `json:"ready_salt,omitempty" doc:"salt of the unused segment that Close has left, in hexadecimal"`
 	Trimmed    uint64        `json:"trimmed,omitempty" doc:"a segment whose file was made shorter"`
 	Length     int64         `json:"trimmed_size,omitempty" doc:"bytes that this file still has at least"`
 	Checkpoint bool          `json:"checkpoint,omitempty" doc:"true: the log is a checkpoint that no writer has opened"`
@@ -76,8 +78,11 @@ type slotLine struct {
 
 func slotOf(s segment.FrontSlot, counts bool) slotLine {
 	l := slotLine{Slot: s.Off, Counts: counts, Generation: s.Generation,
-		First: s.First, Oldest: s.Oldest, Newest: s.Newest, NewestSize: s.NewestSize,
+		First: s.First, Oldest: s.Oldest, Newest: s.Newest, NewestSize: s.NewestSize, Proved: s.Proved,
 		Trimmed: s.Trimmed, Length: s.Length, Checkpoint: s.Ended, Codecs: s.Codecs}
+	if s.Ready != 0 {
+		l.Ready = fmt.Sprintf("%016x", s.Ready)
+	}
 	if s.Key != 0 {
 		l.Key = s.Key.String()
 	}
@@ -125,6 +130,12 @@ func (l slotLine) String() string {
 	}
 	if l.NewestSize != 0 {
 		add("grown", fmt.Sprintf("to %d bytes", l.NewestSize))
+	}
+	if l.Proved != 0 {
+		add("proved", fmt.Sprintf("durable up to %d", l.Proved))
+	}
+	if l.Ready != "" {
+		add("ready", "the unused segment with salt "+l.Ready)
 	}
 	if l.Trimmed != 0 {
 		add("trimmed", fmt.Sprintf("segment %d, to %d bytes", l.Trimmed, l.Length))

@@ -174,6 +174,9 @@ func (r *reading) from(ids []uint64) (l Log, torn uint64) {
 		return Log{First: r.front.First, Last: r.front.First - 1}, 0
 	}
 	s := top.Scan
+	if r.front.Newest == id && r.front.Trimmed != id && !r.short(id) {
+		s.W = max(s.W, offset(r.front.Proved))
+	}
 	if r.front.Trimmed == id && !r.short(id) {
 		s.W = max(s.W, offset(r.front.Length)-max(64, top.Header.Unit)) // the log was closed: all before the mark was synced
 	}

@@ -93,7 +93,7 @@ func judge(b []byte, magic string, holds, known bool) Verdict {
 type Front struct {
 	Log                               [16]byte
 	Generation, First, Oldest, Newest uint64
-	Grown                             uint64
+	Grown, Proved                     uint64
 	Trimmed, Length                   uint64
 
 	Codecs uint8
@@ -129,7 +129,7 @@ func decodeSlot(file []byte, off int) (Front, Verdict) {
 		return Front{}, v
 	}
 	f := Front{Log: [16]byte(b[24:40]), Generation: u64(b[40:]), First: u64(b[48:]), Oldest: u64(b[56:]), Newest: u64(b[64:]),
-		Grown: u64(b[136:]), Trimmed: u64(b[72:]), Length: u64(b[80:]), Ended: b[16]&1 == 1}
+		Grown: u64(b[136:]), Proved: u64(b[144:]), Trimmed: u64(b[72:]), Length: u64(b[80:]), Ended: b[16]&1 == 1}
 	if f.Codecs = b[16] >> 1; f.Codecs&4 != 0 {
 		f.Key = uint32(u64(b[128:]))
 	}
@@ -139,7 +139,7 @@ func decodeSlot(file []byte, off int) (Front, Verdict) {
 			return Front{}, Damaged
 		}
 	}
-	if f.Length > 1<<35 || f.Grown > 1<<35 {
+	if f.Length > 1<<35 || f.Grown > 1<<35 || f.Proved > 1<<35 {
 		return Front{}, Damaged
 	}
 	return f, Valid

@@ -32,6 +32,9 @@ func (l List) At(lsn LSN) (int, error) {
 // search returns the index of the last segment whose head can be read and that begins at or below
 // lsn, or 0 if there is none.
 func (l List) search(lsn LSN) (at int) {
+	if last := len(l) - 1; last > 0 && l[last].loaded.Load() && l[last].Base() <= lsn { // opens no older file
+		return last
+	}
 	for from, to := 1, len(l); from < to; {
 		middle := (from + to) / 2
 		i := middle

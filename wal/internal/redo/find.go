@@ -53,7 +53,11 @@ func MayNeedJournal(fsys vfs.FS, dir string, plan *recovery.Plan) bool {
 
 // IsAtRest reports whether the log is a checkpoint, has no segment, or has begun none since a Close.
 func IsAtRest(plan *recovery.Plan) bool {
-	return plan.Front.Ended || plan.NextID == plan.Pin.ID+1 && (plan.Report.Closed || plan.Last == nil)
+	next := plan.NextID
+	if plan.Ready != nil {
+		next = plan.Ready.ID
+	}
+	return plan.Front.Ended || next == plan.Pin.ID+1 && (plan.Report.Closed || plan.Last == nil)
 }
 
 // CheckWhole returns ErrNeedsJournal if a journal in one of the roots has writes to the log in dir, or to one that

@@ -36,12 +36,12 @@ func (s *Supply) zerosPay(unsynced int64) bool {
 // MakeAhead begins to make the next segment in the background once w, the active one, is half full.
 // While segments are still growing, it begins at a quarter, because the larger next one takes
 // longer to make. If appends wait for no sync and w has its full size, it begins at once. So it
-// does with Config.Early. Only the leader may call it.
+// does with Config.Early, but not before the first sync, which it would slow down. Only the leader may call it.
 func (s *Supply) MakeAhead(w *segment.Writer) {
 	off, size := w.Off(), max(w.Header().Size, s.space.GrowTo)
 	s.filled.Store(off)
 	switch full := size >= s.most; {
-	case s.early, full && !s.always:
+	case s.early && (s.perSync > 0 || !s.always), full && !s.always:
 	case off < size/4, off < size/2 && (full || size == s.space.GrowTo):
 		return
 	}

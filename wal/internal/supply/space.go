@@ -112,18 +112,25 @@ func (s *Supply) Review() {
 // StartSmall deletes the unused files, and lets the segments grow from the first size again. It does
 // not wait for the removals, which may be thousands. Only the leader may call it.
 func (s *Supply) StartSmall() {
-	s.hurryUp()
+	ready := s.awaitReady()
 	s.mu.Lock()
-	for s.mu.preparing {
-		s.idle.Wait()
-	}
-	ready := s.mu.ready
 	s.mu.size = 0
 	s.mu.Unlock()
 	s.FreeSpares()
 	if ready != nil {
 		s.giveUp(ready)
 	}
+}
+
+// awaitReady waits until no segment is being made. It returns the one that is ready, or nil.
+func (s *Supply) awaitReady() *segment.Writer {
+	s.hurryUp()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for s.mu.preparing {
+		s.idle.Wait()
+	}
+	return s.mu.ready
 }
 
 // measure looks at the free space. If that is not known, only a full disk limits the log.

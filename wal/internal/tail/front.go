@@ -43,6 +43,8 @@ func (t *Tail) frontOf(first LSN, oldest uint64) segment.Front {
 		f.Oldest = list[list.From(oldest)].ID
 		if id := t.newest().ID; id > f.Newest {
 			f.Newest, f.NewestSize = id, 0
+			f.Proved = 0
+			f.Ready = 0
 		}
 	}
 	if t.grown.id == f.Newest {
@@ -150,6 +152,9 @@ func (t *Tail) planGrowth() bool {
 func (t *Tail) noteFront(j *job) {
 	if j.writes || j.announces {
 		t.front = j.front
+	}
+	if t.Early && (j.writes || j.announces) && t.active != nil { // this may have been the first sync
+		t.supply.MakeAhead(t.active)
 	}
 	err := j.frontErr
 	if missed := err != nil || !t.front.Settled(); j.grows && missed && t.frontDue.IsZero() {

@@ -15,7 +15,7 @@ import (
 // Resume completes a recovery. If the recovery changed the end of the log, Resume opens a segment
 // after it, with a mark, and syncs both. The mark proves that all recovered records are durable.
 // The segment keeps the bytes that recovery cut off from coming back. Resume also opens one if the
-// meta is plain and must be encrypted.
+// meta is plain and must be encrypted. If the recovery has cut nothing off, FRONT gets the proof instead.
 //
 // On a full disk Resume may leave that segment to the first append. It returns an error only if the
 // log cannot go on. A checkpoint always needs that segment: see [Tail.unend].
@@ -23,10 +23,27 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	if err := t.declareCodec(); err != nil {
 		return err
 	}
-	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.Early && !t.hasPlainMeta() {
+	if plan.Proved != 0 && !t.hasPlainMeta() {
+		return t.prove(plan.Proved)
+	}
+	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.hasPlainMeta() {
 		return err
 	}
 	return t.goOn(plan)
+}
+
+// prove notes in FRONT that the newest segment is durable up to end. So later damage there is no torn tail.
+func (t *Tail) prove(end int64) error {
+	to := t.frontOf(t.chain.First.Load(), 0)
+	to.Proved = end
+	err := t.writeFront(to)
+	if t.failed != nil {
+		return fmt.Errorf("wal: %w", t.failed)
+	}
+	if err != nil {
+		t.Logger.Warn("wal: FRONT could not note that the recovered records are durable; the first append notes it", "err", err)
+	}
+	return nil
 }
 
 // goOn is the part of Resume that opens a segment.
@@ -103,8 +120,14 @@ func (t *Tail) renew(plan *recovery.Plan) error {
 // log was closed. It names the last segment and its length in FRONT, and frees the space after it.
 // All ops must be written. [Tail.Failed] says whether it failed.
 func (t *Tail) Finish() {
+	if t.owesSegment && t.failed == nil && !t.newest().Written {
+		_ = t.beginNext() // it takes the mark, and lets the log free the space in the one before
+	}
 	if t.active == nil {
 		t.failed = t.syncUntil(t.frontDue) // FRONT may have to name the newest segment
+		if t.failed == nil && t.Early {
+			_ = t.writeFront(t.closingFront()) // or the next Open makes another segment
+		}
 		return
 	}
 	if t.Sync(); t.failed != nil {
@@ -122,7 +145,7 @@ func (t *Tail) Finish() {
 		return
 	}
 	// Open takes a file that is shorter than its full size for damaged, unless FRONT has its length.
-	to := t.frontOf(t.chain.First.Load(), 0)
+	to := t.closingFront()
 	to.Trimmed, to.Length = t.active.Header().ID, t.active.Off()
 	if err = t.writeFront(to); err == nil {
 		err = t.active.Trim()
@@ -130,6 +153,15 @@ func (t *Tail) Finish() {
 	if err != nil && t.failed == nil {
 		t.Logger.Warn("wal: the unused space of the last segment could not be freed", "path", t.active.Path(), "err", err)
 	}
+}
+
+// closingFront returns the last FRONT of this run. With Early, it first leaves a segment for the next run.
+func (t *Tail) closingFront() segment.Front {
+	to := t.frontOf(t.chain.First.Load(), 0)
+	if t.Early {
+		to.Ready = t.supply.Leave()
+	}
+	return to
 }
 
 // Close closes the files. It waits for the sync that runs, for background jobs, and for all reads
