@@ -147,7 +147,8 @@ type Options struct {
 	// default such an append may wait for three or four syncs. With KeepReady it waits for one.
 	//
 	// The ready segment takes disk space and one descriptor. Close leaves a small one in the
-	// directory, and the next Open takes it with one sync. After a crash, Open makes a new one.
+	// directory, and the next Open takes it with one sync. After a crash, and below a journal,
+	// Open takes six syncs to begin a segment and to make the next.
 	// Open and Close still succeed on a full disk.
 	KeepReady bool
 

@@ -113,7 +113,7 @@ func TestOpenTakesNoSegmentThatFrontDoesNotName(t *testing.T) {
 		l.opts.KeepReady = true
 		faulty := memfs.NewFaulty(disk)
 		faulty.Set(memfs.Fault{Err: syscall.EIO, Match: on(vfs.SyncDir)})
-		l.on(faulty).dies(disk)
+		require.ErrorIs(t, second(Open("log", &Options{FS: faulty, KeepReady: true})), syscall.EIO)
 		require.Contains(t, list(t, disk, "log"), segment.Name(2))
 
 		l = l.on(disk).append("two")
@@ -164,11 +164,13 @@ func opensWithSoundHeaders(t *testing.T, l *testLog, image *memfs.Mem) {
 	}
 }
 
-func TestOpenSyncsBothCopiesOfTheHeaderBelowAJournal(t *testing.T) {
+func TestMarkOfAJournalIsDurableDespiteAReadySegment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := memfs.NewCrash(512)
-		closedReady(t, disk).on(journaledDirs{disk})
-		saltOf(t, worst(disk.State()), segment2)
+		l := closedReady(t, disk)
+		put(t, disk, "log/.mark", "")
+		l.on(journaledDirs{disk})
+		require.Contains(t, list(t, worst(disk.State()), "log"), ".mark", "the mark is lost")
 	})
 }
 

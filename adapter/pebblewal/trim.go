@@ -67,7 +67,7 @@ func (db *DB) trim() (first wal.LSN, err error) {
 	first = m.applied + 1 - min(m.applied, wal.LSN(db.opts.Retain))
 	db.front.Lock()
 	defer db.front.Unlock()
-	// A recovery may add a segment, even if no batch follows.
+	// With Log.KeepReady an Open may add a segment, even if no batch follows.
 	if was := db.log.FirstLSN(); first < was || first == was && db.log.Stats().Segments <= manySegments {
 		return first, nil // TruncateFront would sync
 	}

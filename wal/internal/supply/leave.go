@@ -1,6 +1,7 @@
 package supply
 
 import (
+	"errors"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -9,9 +10,16 @@ import (
 
 // This file passes the segment that is ready from one run of the log to the next.
 
+// errJournaled says why a log below a journal takes no part in that. The journal relies on the syncs that make a
+// segment: they cover its mark in the directory, and the whole header.
+var errJournaled = errors.New("the log has a journal")
+
 // Leave makes a small segment ready, and leaves its file to the next Open. It returns the salt, for FRONT, or 0
 // if there is no such segment. The file and its name are durable then. Only the leader may call Leave.
 func (s *Supply) Leave() (salt uint64) {
+	if vfs.KnowsJournals(s.dir) {
+		return 0
+	}
 	if w := s.awaitReady(); !s.mayLeave(w) {
 		s.StartSmall()
 		if w != nil { // with a gap in the ids, each Open would read two more heads
@@ -61,17 +69,12 @@ func (s *Supply) Adopt(h segment.Header) {
 }
 
 func (s *Supply) adopt(h segment.Header) (*segment.Writer, error) {
+	if vfs.KnowsJournals(s.dir) {
+		return nil, errJournaled
+	}
 	salt, err := randomWord()
 	if err != nil {
 		return nil, err
 	}
-	w, err := segment.Adopt(s.dir, s.path, h, salt, time.Now().UnixNano())
-	if err != nil || !vfs.KnowsJournals(s.dir) {
-		return w, err
-	}
-	if err := w.Sync(); err != nil { // a journal makes only the later writes durable
-		_ = w.Close() // err is the cause
-		return nil, err
-	}
-	return w, nil
+	return segment.Adopt(s.dir, s.path, h, salt, time.Now().UnixNano())
 }

@@ -23,10 +23,12 @@ func (t *Tail) Resume(plan *recovery.Plan) error {
 	if err := t.declareCodec(); err != nil {
 		return err
 	}
-	if plan.Proved != 0 && !t.hasPlainMeta() {
+	begins := t.hasPlainMeta() || t.Early && !t.supply.IsReady()
+	if plan.Proved != 0 && !begins {
+		t.owesSegment = true
 		return t.prove(plan.Proved)
 	}
-	if err := t.repairFront(plan); err != nil || !plan.Renew && !t.hasPlainMeta() {
+	if err := t.repairFront(plan); err != nil || !plan.Renew && !begins {
 		return err
 	}
 	return t.goOn(plan)

@@ -20,7 +20,7 @@ type Config struct {
 	Dir      vfs.LockedDir
 	Path     string        // of Dir
 	Relaxed  bool          // appends return before they are synced; a goroutine syncs them
-	Early    bool          // Finish leaves a segment ready for the next Open
+	Early    bool          // Finish leaves a segment ready; if none was left, Resume begins one
 	SlowSync time.Duration // the Tail logs syncs that take longer
 	Codec    *codec.Codec  // may be nil
 	Logger   *slog.Logger
@@ -47,7 +47,7 @@ type Tail struct {
 	needs     uint64 // see recovery.Scan.Needs
 	undamaged bool   // the recovery found no damage: nothing needs the bytes after the log's end
 
-	owesSegment bool // Resume may leave the segment after a crash to the first append, or else to Finish
+	owesSegment bool // Resume has left the segment after a crash to the first append, or else to Finish
 
 	// The active segment, and the ended segments that are not durable yet.
 	active    *segment.Writer // nil: the next append begins one
@@ -110,7 +110,6 @@ func New(c Config, ch *chain.Chain, s *supply.Supply, plan *recovery.Plan, front
 		t.irregular = plan.Last.First.Irregular
 		t.needs = plan.Last.Needs
 		t.passed = len(plan.Report.Passed) > 0
-		t.owesSegment = plan.Proved != 0 || c.Early && !plan.Report.Closed
 	}
 	t.written = progress{last: plan.Next - 1, meta: ch.Meta.Load()}
 	t.synced = t.written
