@@ -34,8 +34,8 @@ const sector = 512
 func (s *Scanner) Claims(f *File, off, size int64) (Claims, error) {
 	c, start, h := Claims{Zero: true, Used: off}, off, f.Header
 	s.Start(f, HeaderSize)
-	s.buf = slices.Grow(s.buf, int(max(0, min(scanChunk, size-off))))
-	buf := s.buf[:max(0, min(scanChunk, size-off))]
+	s.own = slices.Grow(s.own[:0], int(max(0, min(scanChunk, size-off))))
+	buf := s.own[:max(0, min(scanChunk, size-off))]
 	rest, gap := h.restEnd(off, size), false
 	for off < size {
 		n, err := f.ReadAt(buf[:min(int64(len(buf)), size-off)], off)

@@ -82,9 +82,10 @@ func (s *Scanner) correct(f Flip) (ok bool, err error) {
 	s.Again()
 	ok = s.Next() != StepEnd || s.off > before.off && s.stop.Kind != StopRead
 	err = s.readError()
-	buf := s.buf // the frame may be large, so there is only one buffer
+	own := s.own // the frame may be large, so there is only one buffer
 	*s = before
-	s.buf, s.bufOff = buf[:0], s.off
+	s.own = own
+	s.buf, s.bufOff = nil, s.off
 	if ok {
 		s.file = &file
 		s.Again()

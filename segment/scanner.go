@@ -5,6 +5,8 @@ import (
 	"io"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/tidemark/tidemark/internal/readahead"
 )
 
 // Step says what [Scanner.Next] has found.
@@ -36,8 +38,7 @@ type Stop struct {
 }
 
 // A scan reads scanChunk bytes at first, then growth times as many each time, up to maxChunk.
-// Larger chunks make long scans of records of 4 KiB a tenth faster. Callers that may need little
-// begin with less: see [Scanner.SetFirstChunk].
+// Callers that may need little begin with less: see [Scanner.SetFirstChunk].
 const (
 	scanChunk = 256 << 10
 	maxChunk  = 1 << 20
@@ -59,6 +60,11 @@ type Scanner struct {
 	// The window: the bytes of the file from bufOff.
 	buf    []byte
 	bufOff int64
+
+	// The memory of the window.
+	own       []byte
+	ahead     *readahead.Ring // nil: no scan was long enough
+	aheadFrom int64           // the scan does not read ahead below this offset
 
 	// The position.
 	off   int64
@@ -89,7 +95,8 @@ type Scanner struct {
 // Start begins a scan at the opening group of f. It does not need f.First. The scan reads nothing
 // at or after limit. The scanner keeps its memory from earlier scans.
 func (s *Scanner) Start(f *File, limit int64) {
-	*s = Scanner{file: f, limit: limit, chunk: scanChunk, most: maxChunk, buf: s.buf[:0], off: HeaderSize}
+	s.ahead.Forget()
+	*s = Scanner{file: f, limit: limit, chunk: scanChunk, most: maxChunk, own: s.own, ahead: s.ahead, off: HeaderSize}
 }
 
 // StartAt begins a scan at off. There is the frame of record lsn, or the header of a group with the
@@ -145,6 +152,7 @@ func (s *Scanner) Again() bool {
 	if !s.ended || s.stop.Kind != StopInvalid {
 		return false
 	}
+	s.ahead.Forget()
 	s.buf, s.bufOff = s.buf[:0], s.off
 	s.stop, s.ended = Stop{}, false
 	return true
@@ -381,22 +389,7 @@ func (s *Scanner) window(off, n int64) []byte {
 	if have := int64(len(s.buf)); at >= 0 && at+n <= have {
 		return s.buf[at:][:n]
 	}
-	old := s.buf
-	if at < 0 || at > int64(len(old)) { // the scan has skipped bytes, and may do so again
-		s.chunk = min(s.chunk, scanChunk)
-	}
-	want := min(max(n, s.chunk), s.limit-off)
-	s.chunk = min(growth*s.chunk, s.most)
-	var kept int
-	if int64(cap(s.buf)) < want {
-		s.buf = make([]byte, 0, want)
-	}
-	if at >= 0 && at < int64(len(old)) {
-		kept = copy(s.buf[:want], old[at:])
-	}
-	s.buf, s.bufOff = s.buf[:want], off
-	got, err := s.file.ReadAt(s.buf[kept:], off+int64(kept))
-	s.buf = s.buf[:kept+got]
+	err := s.fill(off, n)
 	if int64(len(s.buf)) >= n {
 		return s.buf[:n]
 	}
@@ -406,6 +399,42 @@ func (s *Scanner) window(off, n int64) []byte {
 		s.end(Stop{Kind: StopRead, Off: off, Err: err})
 	}
 	return nil
+}
+
+// fill makes the window begin at off, and tries to give it at least n bytes.
+func (s *Scanner) fill(off, n int64) (err error) {
+	var kept []byte
+	if at := off - s.bufOff; at >= 0 && at <= int64(len(s.buf)) {
+		kept = s.buf[at:]
+	} else { // the scan has skipped bytes, and may do so again
+		s.chunk = min(s.chunk, scanChunk)
+	}
+	s.bufOff = off
+	from := off + int64(len(kept))
+	if n > readahead.Room { // more large frames may follow, and each would waste the pieces
+		s.aheadFrom = off + n + 4*readahead.Reach
+	}
+	if f, ok := s.file.ReaderAt.(readahead.File); ok && s.readsAhead(off) {
+		if s.ahead == nil {
+			s.ahead = readahead.New()
+		}
+		s.buf, err = s.ahead.Next(f, kept, from, s.limit)
+		return err
+	}
+	want := min(max(n, s.chunk), s.limit-off)
+	s.chunk = min(growth*s.chunk, s.most)
+	if int64(cap(s.own)) < want {
+		s.own = make([]byte, want)
+	}
+	copy(s.own[:want], kept)
+	got, err := s.file.ReadAt(s.own[len(kept):want], from)
+	s.buf = s.own[:len(kept)+got]
+	return err
+}
+
+// readsAhead reports whether the scan is long enough at off to read ahead.
+func (s *Scanner) readsAhead(off int64) bool {
+	return s.chunk == maxChunk && off >= s.aheadFrom && (s.ahead != nil || s.limit-off >= 2*readahead.Reach)
 }
 
 func (s *Scanner) invalid(off int64, reason string, stored, computed uint64) Step {

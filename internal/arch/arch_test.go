@@ -111,7 +111,8 @@ var diagram = []row{
 	{"internal/streamop", "segment"},
 	{"internal/owner", ""},
 	{"internal/view", "segment"}, // for tests
-	{"segment", "index internal/unhash internal/vfs"},
+	{"segment", "index internal/readahead internal/unhash internal/vfs"},
+	{"internal/readahead", "internal/spin"},
 	{"index", ""},
 	{"internal/archivefile", ""},
 	{"internal/rounds", ""},

@@ -130,6 +130,9 @@ func (s *Segment) ReadAt(p []byte, off int64) (int, error) {
 	return file.ReadAt(p, off)
 }
 
+// AllowsLateReads makes s a readahead.File. The log closes or reuses the file only after Unread.
+func (s *Segment) AllowsLateReads() {}
+
 // acquire counts a user of the file, and opens the file if it is not open. The caller must release
 // it.
 func (s *Segment) acquire() (vfs.File, error) {
