@@ -77,6 +77,7 @@ func (st *Stream) LastLSN() LSN {
 func (st *Stream) Meta() []byte {
 	st.set.look()
 	defer st.set.mu.Unlock()
+	st.metaLent = true
 	return st.meta
 }
 

@@ -288,3 +288,17 @@ func TestPlacesWorkLikeASlice(t *testing.T) {
 		}
 	}
 }
+
+func TestResultOfMetaNeverChanges(t *testing.T) {
+	w := newWorld(t, wal.Options{})
+	st := w.add("a")
+	w.ok(st.SetMeta([]byte("the first")))
+	first := st.Meta()
+	w.ok(st.SetMeta([]byte("the second")))
+	w.ok(st.SetMeta([]byte("the third")))
+	require.Equal(t, "the third", string(st.Meta()))
+	require.Equal(t, "the first", string(first), "an earlier result of Meta")
+	w.ok(st.SetMeta([]byte("the fourth")))
+	w.ok(st.SetMeta(nil))
+	require.Nil(t, st.Meta())
+}

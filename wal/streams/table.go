@@ -39,12 +39,13 @@ type table struct {
 
 // state is what the table knows of one stream.
 type state struct {
-	first   LSN
-	places  places
-	meta    []byte
-	rewinds uint64 // counts its backs and resets
-	deleted bool
-	proof   proof
+	first    LSN
+	places   places
+	meta     []byte
+	metaLent bool   // a caller may have meta
+	rewinds  uint64 // counts its backs and resets
+	deleted  bool
+	proof    proof
 }
 
 func (s *state) next() LSN { return s.first + LSN(s.places.len) }
@@ -134,7 +135,7 @@ func (t *table) change(st *Stream, pos LSN, o *op) error {
 		return t.fill(st, pos, o)
 	case streamop.Meta:
 		t.described += int64(o.Size - len(st.meta))
-		st.meta = cloneMeta(o.Body)
+		st.setMeta(o.Body)
 	case streamop.Front:
 		t.keep(st, at, st.places.len)
 	case streamop.Back:
@@ -146,6 +147,15 @@ func (t *table) change(st *Stream, pos LSN, o *op) error {
 	}
 	t.dropped += int64(o.Size) + t.perOp()
 	return nil
+}
+
+// setMeta copies meta. It reuses the memory of the old one, unless a caller may have that or it is too large.
+func (s *state) setMeta(meta []byte) {
+	if s.metaLent || cap(s.meta) > 2*len(meta) {
+		s.meta = nil
+	}
+	s.meta = append(s.meta[:0], meta...)
+	s.metaLent = false
 }
 
 func cloneMeta(meta []byte) []byte { return append([]byte(nil), meta...) }
