@@ -136,7 +136,7 @@ func (a *Appender) Responses() ([]*pb.Message, error) {
 	var responses []*pb.Message
 	n := 0
 	for ; n < len(a.held) && a.held[n].isDone(); n++ {
-		if err := a.held[n].write.err; err != nil {
+		if err := a.held[n].outcome.err; err != nil {
 			return nil, err
 		}
 		responses = append(responses, a.held[n].responses...)

@@ -1,9 +1,11 @@
 package etcdraft
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/wal"
@@ -28,9 +30,50 @@ type Format interface {
 // protobuf is the default Format.
 type protobuf struct{}
 
+// The tags of the fields of an entry.
+const (
+	typeTag  = 1<<3 | byte(protowire.VarintType)
+	termTag  = 2<<3 | byte(protowire.VarintType)
+	indexTag = 3<<3 | byte(protowire.VarintType)
+	dataTag  = 4<<3 | byte(protowire.BytesType)
+)
+
+// knowsAllFields is false if the program has a newer raft, with more fields in an entry.
+var knowsAllFields = new(pb.Entry).ProtoReflect().Descriptor().Fields().Len() == 4
+
+// Append appends the same bytes as proto.Marshal, in a fraction of its time.
 func (protobuf) Append(dst []byte, e *pb.Entry) []byte {
-	sized := proto.MarshalOptions{UseCachedSize: true, AllowPartial: true} // plan has called Size
-	dst, _ = sized.MarshalAppend(dst, e)                                   // e has only numbers and bytes
+	if !knowsAllFields {
+		dst, _ = proto.MarshalOptions{AllowPartial: true}.MarshalAppend(dst, e) // e has only numbers and bytes
+		return dst
+	}
+	dst = append(appendHead(dst, e), e.Data...)
+	return append(dst, e.ProtoReflect().GetUnknown()...)
+}
+
+// entrySize is a faster proto.Size.
+func entrySize(e *pb.Entry) int {
+	if !knowsAllFields {
+		return proto.Size(e)
+	}
+	var head [4 * (1 + binary.MaxVarintLen64)]byte
+	return len(appendHead(head[:0], e)) + len(e.Data) + len(e.ProtoReflect().GetUnknown())
+}
+
+// appendHead appends the bytes that precede the data of e.
+func appendHead(dst []byte, e *pb.Entry) []byte {
+	if e.Type != nil {
+		dst = binary.AppendUvarint(append(dst, typeTag), uint64(*e.Type))
+	}
+	if e.Term != nil {
+		dst = binary.AppendUvarint(append(dst, termTag), *e.Term)
+	}
+	if e.Index != nil {
+		dst = binary.AppendUvarint(append(dst, indexTag), *e.Index)
+	}
+	if e.Data != nil {
+		dst = binary.AppendUvarint(append(dst, dataTag), uint64(len(e.Data)))
+	}
 	return dst
 }
 

@@ -28,8 +28,9 @@ type Groups struct {
 	mu struct {
 		sync.Mutex
 		open    map[*streams.Stream]*Storage
+		opened  uint32          // counts the storages; it may wrap around
 		leaving *streams.Stream // Delete is at work on it
-		newest  *joint          // it has not begun; nil: there is none
+		newest  *joint          // it takes more writes; nil: there is none
 		copying bool            // a Checkpoint runs
 		kept    []string        // the paths of snapshot files that only this Checkpoint needs
 		closed  bool
@@ -144,6 +145,8 @@ func (g *Groups) storage(name string) (*Storage, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.serial = g.mu.opened
+	g.mu.opened++
 	s.begin(st)
 	g.mu.open[found] = s
 	return s, nil

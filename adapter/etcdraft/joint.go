@@ -3,6 +3,7 @@ package etcdraft
 import (
 	"cmp"
 	"fmt"
+	"sync"
 
 	"github.com/tidemark/tidemark/wal"
 )
@@ -23,15 +24,14 @@ import (
 // on. On a full disk, a batch without entries and snapshot data still succeeds, unless it has
 // joined another one: see [Groups.SaveAsync].
 func (g *Groups) Save(updates map[*Storage]Update) error {
-	w, ready, err := g.submit(updates)
+	p, ready, err := g.submit(updates)
 	if err != nil {
 		return err
 	}
 	if ready != nil {
 		ready.run()
 	}
-	<-w.done
-	return w.err
+	return p.wait()
 }
 
 // SaveAsync is [Groups.Save] without the wait, as [Storage.SaveAsync] is for one group. The batches
@@ -42,77 +42,80 @@ func (g *Groups) Save(updates map[*Storage]Update) error {
 // Pending is done. With AsyncStorageWrites, it must hold back the Responses of each
 // MsgStorageAppend until then, and each MsgVote of the same Ready.
 func (g *Groups) SaveAsync(updates map[*Storage]Update) (Pending, error) {
-	w, ready, err := g.submit(updates)
+	p, ready, err := g.submit(updates)
 	if err != nil {
-		w = ended(err)
+		p = ended(err)
 	}
 	if ready != nil {
 		go ready.run()
 	}
-	return Pending{w}, err
+	return p, err
 }
 
 // joint is the writes of several storages that share one batch. Each has its place in the queue of
 // its storage. The joint begins once all earlier writes of these storages are done, and is then the
 // writer of all of them. Joints enter all queues in one order, so no two wait for each other.
+//
+// With many groups, some always have a write of CreateSnapshot or Compact. A joint absorbs such a write
+// if it has not begun. Otherwise the joint encodes its batch while it waits.
 type joint struct {
-	groups *Groups
-	done   chan struct{} // of all its writes
+	groups  *Groups
+	pending Pending // of all its writes
 
 	// Under groups.mu until it begins.
-	writes  []*write
-	size    int64 // at least the bytes of its entries and metas
-	waiting int   // the writes that are still in a queue
-	err     error // of an earlier write of one of its storages
+	writes   []*write
+	rosters  []*roster     // the memory of the writes
+	absorbed []Pending     // of the single writes that have become part of it
+	size     int64         // at least the bytes of its entries and metas
+	waiting  int           // the writes that are still in a queue
+	delayed  bool          // one of them waits for more than upkeep
+	arrived  chan struct{} // not nil: the joint runs already, and waits until this is closed
+	err      error         // of an earlier write of one of its storages
 }
 
-// submit queues the updates, and returns a write that has their outcome. If ready is not nil, the
-// caller must run it.
-func (g *Groups) submit(updates map[*Storage]Update) (w *write, ready *joint, err error) {
+// jointEncoders are apart from the other encoders, or each of those would grow to the size of a joint.
+var jointEncoders = sync.Pool{New: func() any { return new(encoder) }}
+
+// submit queues the updates. If ready is not nil, the caller must run it.
+func (g *Groups) submit(updates map[*Storage]Update) (p Pending, ready *joint, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.mu.closed {
-		return nil, nil, errClosed
+		return p, nil, errClosed
 	}
-	writes, size := make([]*write, 0, len(updates)), int64(0)
-	defer func() {
-		for _, w := range writes {
-			w.storage.mu.Unlock()
-		}
-	}()
-	for s, u := range updates {
-		if !g.has(s) {
-			return nil, nil, invalid("Save of a storage that is nil, or not one of these groups")
-		}
-		w := &write{storage: s}
-		s.mu.Lock()
-		writes = append(writes, w)
-		if w.step, err = s.planWhole(u); err != nil {
-			return nil, nil, fmt.Errorf("group %q: %w", s.home.(*stream).Name(), err)
-		}
-		size += w.size + w.after.metaSize()
+	r, err := g.newRoster(updates)
+	if err != nil {
+		return p, nil, err
+	}
+	defer r.unlock()
+	size, err := r.lockAndPlan()
+	if err != nil {
+		return p, nil, err
 	}
 	most := limitsOf(&g.options.Log).step + maxMeta
 	if size > most {
-		return nil, nil, errLargeBatch(size, most)
+		return p, nil, errLargeBatch(size, most)
 	}
 
 	j := g.mu.newest
-	if j == nil || j.size+size > most || !j.takes(writes) {
-		j = &joint{groups: g, done: make(chan struct{}), writes: make([]*write, 0, len(writes))}
+	if j == nil || j.size+size > most || !j.takes(r.writes) {
+		j = &joint{groups: g, pending: newPending(), writes: make([]*write, 0, len(r.writes))}
 	}
 	j.size += size
-	for _, w := range writes {
-		j.add(w)
+	j.rosters = append(j.rosters, r)
+	for i := range r.writes {
+		j.add(&r.writes[i])
 	}
 	switch {
 	case len(j.writes) == 0:
 		return ended(nil), nil, nil
-	case j.waiting == 0:
-		return j.writes[0], j, nil
+	case j.delayed:
+		g.mu.newest = j
+		return j.pending, nil, nil
+	case j.waiting > 0:
+		j.arrived = make(chan struct{})
 	}
-	g.mu.newest = j
-	return j.writes[0], nil, nil
+	return j.pending, j, nil
 }
 
 func (g *Groups) has(s *Storage) bool {
@@ -149,11 +152,12 @@ func (s *Storage) planWhole(u Update) (step, error) {
 
 // takes reports whether j can take the writes too. It has at most one write of a storage. Requires
 // mu of the groups and of the storages.
-func (j *joint) takes(writes []*write) bool {
+func (j *joint) takes(writes []write) bool {
 	waits := false // a batch that could begin now must not share the delay and the fate of j
-	for _, w := range writes {
+	for i := range writes {
+		w := &writes[i]
 		s := w.storage
-		waits = waits || !(Pending{s.mu.newest}).isDone()
+		waits = waits || !s.mu.pending.isDone()
 		if s.mu.joint == j && (s.mu.newest.joint != j || !w.follows(&s.mu.newest.step)) {
 			return false
 		}
@@ -165,20 +169,36 @@ func (j *joint) takes(writes []*write) bool {
 // the groups and of the storage.
 func (j *joint) add(w *write) {
 	s := w.storage
-	needed := w.mustSync(&s.mu.accepted) || !(Pending{s.mu.newest}).isDone()
+	needed := w.mustSync(&s.mu.accepted) || !s.mu.pending.isDone()
 	s.mu.accepted = w.after
-	switch {
-	case !needed:
+	if !needed {
 		return
+	}
+	j.delayed = j.delayed || s.mu.joint != nil || s.mu.newest != nil && !s.mu.newest.upkeep
+	switch {
 	case s.mu.joint == j:
 		s.mu.newest.extend(&w.step)
 		return
+	case s.canAbsorb(w):
+		s.mu.newest.extend(&w.step)
+		w = s.mu.newest
+		j.absorbed = append(j.absorbed, w.pending)
+		j.waiting++
 	case s.mu.writing:
 		s.mu.queue = append(s.mu.queue, w)
 		j.waiting++
 	}
-	w.joint, w.done, j.writes = j, j.done, append(j.writes, w)
+	w.joint = j
+	j.writes = append(j.writes, w)
+	s.mu.pending = j.pending
 	s.mu.newest, s.mu.joint, s.mu.writing = w, j, true
+}
+
+// canAbsorb reports whether the joint of w can take over the last write of the queue. As in
+// [Storage.queue], that write then shares the fate of its group's entries. Requires mu.
+func (s *Storage) canAbsorb(w *write) bool {
+	last := s.mu.newest
+	return len(s.mu.queue) > 0 && last.upkeep && len(w.entries) > 0 && w.follows(&last.step)
 }
 
 // arrive notes that a write of j has left its queue. failed is the error of its storage.
@@ -193,29 +213,53 @@ func (j *joint) arrive(failed error) {
 	if g.mu.newest == j {
 		g.mu.newest = nil
 	}
+	if j.arrived != nil {
+		close(j.arrived)
+		return
+	}
 	go j.run()
 }
 
 // run completes the writes of j, and gives each storage with further writes its next writer.
 func (j *joint) run() {
-	err := j.err
-	if err == nil {
-		err = store(j.writes...)
-	}
+	err := j.store()
 	for _, w := range j.writes {
 		w.storage.conclude(w, err)
 	}
-	close(j.done)
+	for _, p := range j.absorbed {
+		p.end(err)
+	}
+	j.pending.end(err)
 	for _, w := range j.writes {
-		switch next := w.storage.release(); {
-		case next == nil:
-		case next.joint != nil:
+		more, inJoint := w.storage.release()
+		switch {
+		case inJoint:
 			w.storage.writeNext() // it only arrives, and needs no goroutine for that
-		default:
+		case more:
 			go w.storage.writeAll()
 		}
+	}
+	for _, r := range j.rosters {
+		r.free()
 	}
 	if notify := j.groups.options.Notify; notify != nil {
 		notify()
 	}
+}
+
+// store makes the writes of j durable, after all earlier writes of their storages.
+func (j *joint) store() error {
+	enc := jointEncoders.Get().(*encoder)
+	defer jointEncoders.Put(enc)
+	defer enc.reset()
+	for _, w := range j.writes {
+		enc.encode(w)
+	}
+	if j.arrived != nil {
+		<-j.arrived
+	}
+	if j.err != nil {
+		return j.err
+	}
+	return enc.commit(j.writes...)
 }

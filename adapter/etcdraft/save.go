@@ -40,9 +40,9 @@ func (s *Storage) Save(u Update) error {
 // The caller must not change u.Entries or u.Snapshot until the Pending is done. The queue has no
 // limit: it points to entries that raft keeps anyway until they are durable.
 func (s *Storage) SaveAsync(u Update) (Pending, error) {
-	w, writer, err := s.submit(func() error { return s.accept(u) })
+	p, writer, err := s.submit(func() error { return s.accept(u) })
 	if err != nil {
-		w = ended(err)
+		p = ended(err)
 	}
 	switch {
 	case writer && s.spawn != nil:
@@ -50,7 +50,7 @@ func (s *Storage) SaveAsync(u Update) (Pending, error) {
 	case writer:
 		go s.writeAll()
 	}
-	return Pending{w}, err
+	return p, err
 }
 
 // Sync returns once all earlier updates are durable, with their commit index. The errors are those
@@ -59,10 +59,25 @@ func (s *Storage) Sync() error { return s.submitAndWait(s.queueCommit) }
 
 // Pending is an update that may not be durable yet. It is done when Save would have returned, so
 // updates are done in order. The caller may copy it or ignore it. The zero value is not valid.
-type Pending struct{ write *write }
+type Pending struct{ outcome *outcome }
+
+// outcome is the result of one batch.
+type outcome struct {
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+func newPending() Pending { return Pending{&outcome{done: make(chan struct{})}} }
+
+// ended returns a Pending that is done.
+func ended(err error) Pending {
+	p := newPending()
+	p.end(err)
+	return p
+}
 
 // Done returns a channel that is closed once the update has succeeded or failed.
-func (p Pending) Done() <-chan struct{} { return p.write.done }
+func (p Pending) Done() <-chan struct{} { return p.outcome.done }
 
 // Wait returns the result that [Storage.Save] would have returned. If ctx ends first, Wait returns
 // its error, and the update goes on.
@@ -74,7 +89,17 @@ func (p Pending) Wait(ctx context.Context) error {
 	if !p.isDone() {
 		return ctx.Err()
 	}
-	return p.write.err
+	return p.outcome.err
+}
+
+func (p Pending) wait() error {
+	<-p.Done()
+	return p.outcome.err
+}
+
+func (p Pending) end(err error) {
+	p.outcome.err = err
+	close(p.outcome.done)
 }
 
 func (p Pending) isDone() bool {
@@ -90,33 +115,25 @@ func (p Pending) isDone() bool {
 type write struct {
 	step
 	storage *Storage
-	joint   *joint // nil: it has a batch of its own, or is done
-	done    chan struct{}
-	err     error // set before done is closed
+	joint   *joint  // nil: it has a batch of its own
+	pending Pending // zero: only its joint has one
 }
 
-// ended returns a write that is done.
-func ended(err error) *write {
-	w := &write{done: make(chan struct{}), err: err}
-	close(w.done)
-	return w
-}
-
-// submit calls change under mu, and returns the newest write. If writer is true, the caller has
+// submit calls change under mu, and returns the Pending of the newest write. If writer is true, the caller has
 // become the writer, and must call writeNext.
-func (s *Storage) submit(change func() error) (w *write, writer bool, err error) {
+func (s *Storage) submit(change func() error) (p Pending, writer bool, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.refusal(); err != nil {
-		return nil, false, err
+		return p, false, err
 	}
 	if err := change(); err != nil {
-		return nil, false, err
+		return p, false, err
 	}
 	if !s.mu.writing && len(s.mu.queue) > 0 {
 		s.mu.writing, writer = true, true
 	}
-	return s.mu.newest, writer, nil
+	return s.mu.pending, writer, nil
 }
 
 // refusal returns why s takes no update, or nil. Requires mu.
@@ -130,15 +147,14 @@ func (s *Storage) refusal() error {
 // submitAndWait returns once the writes of change, and all earlier ones, are done. If there is no
 // writer, the caller writes, which saves two switches between goroutines.
 func (s *Storage) submitAndWait(change func() error) error {
-	w, writer, err := s.submit(change)
+	p, writer, err := s.submit(change)
 	if err != nil {
 		return err
 	}
 	if writer && s.writeNext() {
 		go s.writeAll()
 	}
-	<-w.done
-	return w.err
+	return p.wait()
 }
 
 // accept queues u. After an error it has changed nothing. Requires mu.
@@ -155,7 +171,11 @@ func (s *Storage) accept(u Update) error {
 
 // queueCommit queues the commit index, if no write has it yet. It returns nil. Requires mu.
 func (s *Storage) queueCommit() error {
-	if s.mu.accepted.commit != s.mu.newest.after.commit {
+	written := s.mu.durable.commit
+	if s.mu.newest != nil {
+		written = s.mu.newest.after.commit
+	}
+	if s.mu.accepted.commit != written {
 		s.queue(step{after: s.mu.accepted})
 	}
 	return nil
@@ -168,7 +188,8 @@ func (s *Storage) queue(p step) {
 		w.extend(&p)
 		return
 	}
-	s.mu.newest = &write{step: p, storage: s, done: make(chan struct{})}
+	s.mu.pending = newPending()
+	s.mu.newest = &write{step: p, storage: s, pending: s.mu.pending}
 	s.mu.queue = append(s.mu.queue, s.mu.newest)
 }
 
@@ -203,15 +224,15 @@ func (s *Storage) writeNext() (more bool) {
 		err = store(w)
 	}
 	s.conclude(w, err)
-	close(w.done)
-	more = s.release() != nil
+	w.pending.end(err)
+	more, _ = s.release()
 	if s.notify != nil {
 		s.notify()
 	}
 	return more
 }
 
-// conclude takes the outcome of w. The caller then closes w.done, and calls release.
+// conclude takes the outcome of w. The caller then ends its Pending, and calls release.
 func (s *Storage) conclude(w *write, err error) {
 	s.mu.Lock()
 	old, installs, onlyMeta := s.mu.durable.file(), w.snapshot != nil, len(w.entries) == 0
@@ -224,7 +245,9 @@ func (s *Storage) conclude(w *write, err error) {
 	if s.mu.joint == w.joint {
 		s.mu.joint = nil
 	}
-	w.snapshot, w.entries, w.joint, w.err = nil, nil, nil, err // a Pending may keep w for long
+	if s.mu.newest == w {
+		s.mu.newest = nil
+	}
 	s.mu.Unlock()
 	switch {
 	case orphan:
@@ -237,25 +260,30 @@ func (s *Storage) conclude(w *write, err error) {
 	}
 }
 
-// release returns the next write of the queue. If there is none, the caller is the writer no more.
-func (s *Storage) release() (next *write) {
+// release reports whether the queue has another write, and whether that is part of a joint. If there is
+// none, the caller is the writer no more.
+func (s *Storage) release() (more, inJoint bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.writing = len(s.mu.queue) > 0; s.mu.writing {
-		return s.mu.queue[0]
-	}
-	return nil
+	more = len(s.mu.queue) > 0
+	s.mu.writing = more
+	return more, more && s.mu.queue[0].joint != nil
 }
 
-// store makes the writes durable, in one batch. Snapshot files come first, since the batch names
-// them. Several writes must be of different storages in one set.
-func store(writes ...*write) (err error) {
+// store makes w durable, in a batch of its own.
+func store(w *write) error {
 	enc := encoders.Get().(*encoder)
-	defer enc.free()
+	defer encoders.Put(enc)
+	defer enc.reset()
+	enc.encode(w)
+	return enc.commit(w)
+}
+
+// commit makes the encoded writes durable, in one batch. Snapshot files come first, since the batch
+// names them. Several writes must be of different storages in one set.
+func (enc *encoder) commit(writes ...*write) (err error) {
 	for _, w := range writes {
-		s := w.storage
-		enc.encode(s.home.part(enc, &w.step), &w.step, s.format)
-		if err == nil && w.snapshot != nil && w.after.file() != 0 {
+		if s := w.storage; err == nil && w.snapshot != nil && w.after.file() != 0 {
 			err = s.persist(func() error { return s.snapshots.write(w.snapshot) })
 		}
 	}
@@ -294,13 +322,14 @@ type encoder struct {
 
 var encoders = sync.Pool{New: func() any { return new(encoder) }}
 
-func (enc *encoder) free() {
+func (enc *encoder) reset() {
 	enc.ofLog.Reset()
 	enc.ofSet.Reset()
-	encoders.Put(enc)
 }
 
-func (enc *encoder) encode(b part, p *step, format Format) {
+func (enc *encoder) encode(w *write) {
+	p, format := &w.step, w.storage.format
+	b := w.storage.home.part(enc, p)
 	from := wal.LSN(p.from())
 	if p.snapshot != nil {
 		b.TruncateAll(from)

@@ -88,7 +88,7 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 		if members != nil && index >= st.confSaved {
 			st.conf = conf
 		}
-		s.queue(step{after: *st, frees: true})
+		s.queue(step{after: *st, frees: true, upkeep: true})
 		return nil
 	})
 	if s.snapshots.remove(unnamed); err == nil {
@@ -165,7 +165,7 @@ func (s *Storage) Compact(index uint64) error {
 			return raft.ErrCompacted
 		}
 		st.compacted, st.compactedTerm = index, term
-		s.queue(step{after: *st})
+		s.queue(step{after: *st, upkeep: true})
 		return nil
 	})
 	if err != nil {

@@ -117,6 +117,7 @@ type Storage struct {
 	// Set by Open, then read-only.
 	log       *wal.Log // its own, or that of its set
 	home      home
+	serial    uint32 // how many storages its Groups had opened before
 	snapshots snapshots
 	format    Format
 	limits    limits
@@ -137,7 +138,8 @@ type Storage struct {
 		accepted state    // after all updates so far: the next update must fit it
 		durable  state    // after the last write that has succeeded: readers see it
 		queue    []*write // the writes that have not begun, oldest first
-		newest   *write   // in the queue, under way or done; never nil
+		newest   *write   // in the queue or under way; nil: there is none
+		pending  Pending  // of the newest write, also once that is done
 		joint    *joint   // of the newest write that has one, until that is done
 		writing  bool     // a goroutine or a joint is the writer, and sees to it that the queue gets empty
 		failed   error    // of the first write that has failed
@@ -236,8 +238,8 @@ func newStorage(log *wal.Log, in home, dir string, o *Options) *Storage {
 
 func (s *Storage) begin(st state) {
 	s.close = sync.OnceValue(s.shutDown)
-	s.mu.accepted, s.mu.durable, s.mu.newest = st, st, ended(nil)
-	s.mu.newest.after = st
+	s.mu.accepted, s.mu.durable = st, st
+	s.mu.pending = ended(nil)
 }
 
 // refuseEtcd returns an error if dir has the files of etcd's packages wal and snap, or is the data

@@ -70,6 +70,7 @@ type step struct {
 	size     int64 // bytes of the entries
 	after    state
 	frees    bool // it has a new snapshot, which Compact needs to free a full disk
+	upkeep   bool // it has only a change of CreateSnapshot or Compact
 }
 
 // from returns the index of the first entry, or the index that it would have.
@@ -84,6 +85,7 @@ func (p *step) follows(earlier *step) bool {
 func (p *step) extend(next *step) {
 	p.entries, p.size, p.after = append(p.entries, next.entries...), p.size+next.size, next.after
 	p.frees = p.frees || next.frees
+	p.upkeep = p.upkeep && next.upkeep
 }
 
 // limits has the most bytes that one entry, and all entries of a step, may have.
@@ -128,7 +130,7 @@ func plan(steps []step, st state, u Update, most limits) ([]step, error) {
 	}
 
 	for i, e := range entries {
-		size := int64(proto.Size(e))
+		size := int64(entrySize(e))
 		if size > most.entry {
 			return nil, fmt.Errorf("etcdraft: %w: entry %d has %d bytes, want at most %d: "+
 				"raise Options.Log.MaxRecordSize", wal.ErrTooLarge, e.GetIndex(), size, most.entry)
