@@ -131,3 +131,6 @@ func remove(file *os.File) {
 	_ = file.Close() // the content does not matter
 	_ = os.Remove(file.Name())
 }
+
+// SyncData syncs a file with the call that the log uses.
+func SyncData(file *os.File) error { return syncData(file) }

@@ -73,6 +73,7 @@ var diagram = []row{
 	{"examples/kv/internal/engine", "wal wal/machine"},
 	{"examples/kv/internal/progress", ""},
 	{"bench", "bench/load wal internal/vfs"},
+	{"bench/ceiling", "bench/load segment wal internal/rounds"},
 	{"bench/load", "wal wal/archive wal/streams internal/rounds"},
 	{"fuzz/soak", "fuzz/kill wal segment internal/vfs"},
 	{"fuzz/histories", "fuzz/kill wal recovery"},
@@ -146,7 +147,7 @@ var restricted = map[string]string{
 	"reflect":         "wal/machine/options.go fuzz/... " + programs,
 	"unsafe":          "fuzz/... internal/vfs/*_windows.go internal/vfs/aligned.go internal/vfs/links_linux.go " + programs,
 	"C":               "",
-	"encoding/binary": "examples/... segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
+	"encoding/binary": "examples/... bench/ceiling segment index internal/queuefmt internal/machinefmt internal/codec cmd/walctl/internal/decompress wal/journal wal/internal/redo internal/streamop internal/human internal/unhash internal/vfs/... wal/internal/supply/supply.go cmd/walctl/internal/raftfile cmd/walctl/internal/stream fuzz/refdecoder",
 
 	"github.com/cespare/xxhash/v2": "segment fuzz/... internal/queuefmt internal/unhash internal/view",
 	"golang.org/x/sys":             "internal/vfs",
