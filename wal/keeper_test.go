@@ -60,7 +60,7 @@ func TestSegmentsGrow(t *testing.T) {
 	}{
 		"small syncs":    {Options{SegmentSize: 10 << 20}, 8 << 10, []made{{128, 0}, {1024, 4}, {2048, 8}, {4096, 16}, {8192, 32}, {10240, 40}, {10240, 40}}},
 		"large syncs":    {Options{SegmentSize: 40 << 20}, 1 << 20, []made{{2048, 0}, {4096, 0}, {4096, 0}, {8192, 0}}},
-		"medium syncs":   {Options{SegmentSize: 10 << 20}, 48 << 10, []made{{128, 0}, {1024, 0}, {2048, 0}}},
+		"medium syncs":   {Options{SegmentSize: 10 << 20}, 48 << 10, []made{{128, 0}, {1024, 4}, {2048, 8}}},
 		"no syncs":       {Options{SegmentSize: 10 << 20, Sync: SyncNone}, 8 << 10, []made{{128, 0}, {1024, 0}, {2048, 0}, {4096, 0}, {8192, 0}, {10240, 0}}},
 		"small segments": {Options{SegmentSize: 100 << 10}, 8 << 10, []made{{100, 0}, {100, 1}, {100, 1}}},
 	} {
@@ -80,6 +80,27 @@ func TestSegmentsGrow(t *testing.T) {
 				}
 				require.Equal(t, c.want, got[:len(c.want)])
 			})
+		})
+	}
+}
+
+// TestUrgentZerosBeginWithTheSegment, unless a truncation may bring a file to reuse.
+func TestUrgentZerosBeginWithTheSegment(t *testing.T) {
+	for _, c := range []struct {
+		size             int
+		truncated, ready bool
+	}{{size: 32 << 10, ready: true}, {size: 32 << 10, truncated: true}, {size: 1 << 10}} {
+		synctest.Test(t, func(t *testing.T) {
+			l, _ := openMaking(t, Options{SegmentSize: 2 << 20, FirstSegmentSize: 2 << 20}, 0)
+			l.append("one", "two")
+			if c.truncated {
+				l.truncateFront(2)
+			}
+			for range 16 {
+				require.NoError(t, second(l.Append(make([]byte, c.size))))
+			}
+			pass(time.Second)
+			require.Equal(t, c.ready, l.nextIsReady(), "%+v", c)
 		})
 	}
 }

@@ -216,7 +216,7 @@ type Options struct {
 	// small syncs faster, but the disk writes twice as much. They take no extra space.
 	//
 	// By default the log writes them under SyncAlways, on ext4 and XFS, while a sync makes less
-	// than 32 KiB durable on average. A file system without fallocate, such as NTFS or UFS, gets
+	// than 128 KiB durable on average. A file system without fallocate, such as NTFS or UFS, gets
 	// zeros even with NoZeros, since they reserve the space there.
 	NoZeros bool
 

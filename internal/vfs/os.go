@@ -303,7 +303,7 @@ func (f *osFile) control(op string, fn func(fd uintptr) error) error {
 }
 
 // zeros is never written to.
-var zeros [64 << 10]byte
+var zeros [256 << 10]byte
 
 func (f *osFile) writeZeros(off, end int64) error {
 	for off < end {

@@ -11,9 +11,11 @@ import (
 
 // zerosBelow is a size in bytes. If the average sync writes less, the Supply fills segments with
 // zeros before the log uses them. The disk then writes each byte twice. In return, a sync needs no
-// commit of the file system's journal: on ext4 on an NVMe disk it takes 113 µs instead of 145.
-// With 64 KiB a sync, the zeros take as much time as they save, and double the 99th percentile.
-const zerosBelow = 32 << 10
+// commit of the file system's journal. With larger syncs, the zeros take as much time as they save.
+const zerosBelow = 128 << 10
+
+// urgentFrom is a size in bytes. If the average sync writes as much, the zeros take a large share of the disk's time.
+const urgentFrom = 16 << 10
 
 // fillFunc reports whether segment.Create is to write one more piece of zeros. written is how many
 // of the file's size bytes it has written so far. A nil fillFunc means no zeros.
@@ -33,15 +35,22 @@ func (s *Supply) zerosPay(unsynced int64) bool {
 	return s.always && !s.space.NoZeros && cmp.Or(s.perSync, unsynced) < zerosBelow
 }
 
+// zerosAreUrgent reports whether the zeros need all the time in which the active segment fills. A log that has
+// been truncated waits instead: it may soon have a file to reuse, which needs no zeros. Only the leader may call it.
+func (s *Supply) zerosAreUrgent() bool {
+	return s.perSync >= urgentFrom && s.live.before == 0 && s.zerosPay(0)
+}
+
 // MakeAhead begins to make the next segment in the background once w, the active one, is half full.
 // While segments are still growing, it begins at a quarter, because the larger next one takes
-// longer to make. If appends wait for no sync and w has its full size, it begins at once. So it
-// does with Config.Early, but not before the first sync, which it would slow down. Only the leader may call it.
+// longer to make. Once w has its full size, it begins at once if appends wait for no sync, or the zeros
+// are urgent. With Config.Early it waits only for the first sync, which it would slow down. Only the leader may call it.
 func (s *Supply) MakeAhead(w *segment.Writer) {
 	off, size := w.Off(), max(w.Header().Size, s.space.GrowTo)
 	s.filled.Store(off)
 	switch full := size >= s.most; {
-	case s.early && (s.perSync > 0 || !s.always), full && !s.always:
+	case s.early && (s.perSync > 0 || !s.always):
+	case full && (!s.always || s.zerosAreUrgent()):
 	case off < size/4, off < size/2 && (full || size == s.space.GrowTo):
 		return
 	}
