@@ -1,6 +1,9 @@
 package commit
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 // gather leaves the lead free for a moment, so that more committers share the next fsync.
 //
@@ -33,14 +36,19 @@ type gather struct {
 	above    int // how many of the last rounds had left above expected
 
 	since time.Time     // when the current wait began; zero: there is none
-	half  time.Duration // how long it took until half of the expected committers waited
+	found int           // about how many committers waited before it began
+	half  time.Duration // how long it took until half of the missing committers came; 0: they have not
 	over  bool          // the wait has ended: a waiter or the flusher leads next
 
-	sync   time.Duration // the duration of an fsync, smoothed
-	credit time.Duration // how much time waits may still lose
-	pause  time.Duration // the length of the last pause; 0 once the credit was full again
-	resume time.Time     // when the last pause ends
-	crowd  int           // the most committers that have caused a pause
+	sync    time.Duration // the duration of an fsync, smoothed
+	credit  time.Duration // how much time waits may still lose
+	pause   time.Duration // the length of the last pause; 0 once the credit was full again
+	resume  time.Time     // when the last pause ends
+	granted bool          // see grant
+	crowd   int           // the most committers that have caused a pause
+
+	slow     int // complete waits in a row in which a crowd took longer than an fsync
+	overlaps int // rounds that are left without waits because of that
 
 	// One timer serves many waits. A timer for each wait would wake a thread each time.
 	ticking bool
@@ -67,13 +75,16 @@ const (
 	gatherGrows  = 8                      // and this many times the last pause,
 	gatherMost   = 10 * time.Second       // up to this length
 	gatherStop   = time.Second            // a longer wait counts as this: the process was stopped
+
+	gatherCrowd   = 128 // so many committers are a crowd
+	gatherOverlap = 64  // rounds after which a slow crowd gets another wait
 )
 
 // gathers reports whether the lead stays free, because n committers wait and more are
 // expected. Requires mu, and that nobody leads.
 func (l *Line) gathers(n int) bool {
 	g, q := &l.mu.gather, &l.mu.queue
-	if g.off || n == 0 || n >= g.expected || len(q.ops) == 0 {
+	if g.off || g.overlaps > 0 || n == 0 || n >= g.expected || len(q.ops) == 0 {
 		return false
 	}
 	if l.mu.waiters.others > 0 {
@@ -81,12 +92,13 @@ func (l *Line) gathers(n int) bool {
 	}
 	if g.since.IsZero() {
 		g.begin()
+		g.found = n - 1
 		if !g.ticking {
 			g.ticking = true
 			time.AfterFunc(gatherTick, l.tick)
 		}
 	}
-	if n == g.expected/2 {
+	if g.half == 0 && n >= (g.found+g.expected)/2 {
 		g.half = time.Since(g.since)
 	}
 	return g.waits()
@@ -140,24 +152,50 @@ func (g *gather) account(n int, took time.Duration) {
 		won += g.sync + min(2*g.half, running(n))
 		fallback = 1
 		g.came++
+		g.notePace()
 	case g.over:
 		if g.came < gatherProof {
 			g.expected = n
 		}
 		g.came = 0
+	default: // another caller needed the lead while the committers were on their way
+		won += min(took, running(max(n-g.found, 0)))
 	}
 	if won >= 0 {
-		if g.credit += min(won, gatherTime) / gatherEarns; g.credit >= gatherCredit {
+		if g.credit += min(won, max(gatherTime, running(n))) / gatherEarns; g.credit >= gatherCredit {
 			g.credit, g.pause = min(g.credit, g.mostCredit()), 0
 		}
 		return
 	}
 	if g.credit += won; g.credit < 0 {
-		g.credit, g.expected = 0, fallback
+		g.expected = fallback
 		g.pause = max(gatherPause*min(-won, gatherStop), min(gatherGrows*g.pause, gatherMost))
+		g.credit = min(g.pause/gatherPause, gatherCredit) / 4 // or the smallest loss would begin a longer pause
 		g.resume = time.Now().Add(g.pause)
 		g.crowd = max(g.crowd, g.left)
 	}
+}
+
+// notePace notes how fast the committers of a complete wait came. If a crowd needs longer than an fsync, two groups
+// are faster than one: the disk syncs one while the processors run the other.
+func (g *gather) notePace() {
+	if 4*g.found > 3*g.expected { // too few were missing to tell
+		return
+	}
+	if g.expected < gatherCrowd || g.timeForAll() <= g.sync {
+		g.slow = 0
+		return
+	}
+	g.slow++
+	if g.slow > gatherProof && runtime.GOMAXPROCS(0) > 1 {
+		g.overlaps = gatherOverlap
+	}
+}
+
+// timeForAll returns how long all expected committers would take to come, at the pace of the current wait.
+func (g *gather) timeForAll() time.Duration {
+	missing := g.expected - g.found
+	return 2 * g.half * time.Duration(g.expected) / time.Duration(missing)
 }
 
 // mostCredit lets only many committers save. Few would spend it on one that comes now and then.
@@ -172,16 +210,27 @@ func (g *gather) settle(released, n int, syncs []time.Duration) {
 		g.left++
 	}
 	g.proxy = false
+	g.overlaps = max(g.overlaps-1, 0)
 	if g.above++; g.left <= g.expected {
 		g.above = 0
 	} else if g.mayRise() {
 		g.expected, g.came, g.above = g.left, 0, 0
+		g.grant()
 	}
 	for _, took := range syncs {
 		if g.sync == 0 {
 			g.sync = took
 		}
 		g.sync += (took - g.sync) / 8
+	}
+}
+
+// grant gives the first crowd its savings in advance. Its first waits often fail, since its goroutines
+// are still starting.
+func (g *gather) grant() {
+	if g.expected >= gatherCrowd && !g.granted {
+		g.credit = gatherSaves
+		g.granted = true
 	}
 }
 

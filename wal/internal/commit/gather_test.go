@@ -1,11 +1,14 @@
 package commit
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal/internal/tail"
 )
 
 // TestGatheringLosesLittleTime has the other committer come late each time, as beside
@@ -128,5 +131,73 @@ func TestPauseOfGatheringEndsForALargerLoad(t *testing.T) {
 		require.Equal(t, 1, g.expected, "twice the committers")
 		g.settle(16, 0, nil)
 		require.Equal(t, 17, g.expected, "more than twice")
+	})
+}
+
+// crowdComes lets a crowd come at an even pace, and returns whether the first committer waited for the others.
+func crowdComes(l *Line, within time.Duration) bool {
+	g := &l.mu.gather
+	waits := l.gathers(1)
+	if waits {
+		pass(within / 2)
+		l.gathers(g.expected/2 + 1)
+		pass(within / 2)
+	}
+	g.end(g.expected - 1)
+	g.settle(g.expected-1, 0, nil)
+	return waits
+}
+
+func TestCrowdThatIsSlowerThanASyncTakesTurns(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(2))
+	synctest.Test(t, func(t *testing.T) {
+		var l Line
+		l.mu.queue.ops = make([]tail.Op, 1)
+		l.mu.gather = gather{expected: 1024, sync: time.Millisecond, ticking: true}
+		waits := func(within time.Duration) (n int) {
+			for range 1000 {
+				if crowdComes(&l, within) {
+					n++
+				}
+			}
+			return n
+		}
+		require.Equal(t, 1000, waits(time.Millisecond/2), "a quick crowd")
+		require.Less(t, waits(2*time.Millisecond), 30, "a slow crowd")
+		require.Greater(t, waits(time.Millisecond/2), 900, "it is quick again")
+		runtime.GOMAXPROCS(1)
+		require.Equal(t, 1000, waits(2*time.Millisecond), "with one processor nothing overlaps")
+	})
+}
+
+func TestFirstCrowdSurvivesTheStallsOfItsStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{credit: gatherCredit}
+		g.settle(255, 0, nil)
+		for range 4 {
+			slowWait(&g, 2*time.Millisecond)
+		}
+		require.Equal(t, 256, g.expected)
+	})
+}
+
+func TestWaitThatATruncationEndsIsNoLoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{expected: 1024, proxy: true}
+		g.begin()
+		pass(500 * time.Microsecond)
+		g.end(500)
+		require.Equal(t, 1024, g.expected)
+	})
+}
+
+func TestSmallLossAfterAPauseBeginsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{expected: 8, left: 8}
+		slowWait(&g, 5*time.Millisecond)
+		pass(time.Second)
+		g.settle(7, 0, nil)
+		slowWait(&g, 100*time.Microsecond)
+		require.Equal(t, 8, g.expected)
 	})
 }
