@@ -25,7 +25,14 @@ func (l *Log) Append(data []byte) (LSN, error) {
 	if err := l.mayAppend(len(data)); err != nil {
 		return 0, err
 	}
-	return firstOf(l.put(context.Background(), commit.Entry{Data: data}, waiting))
+	if l.codec != nil {
+		return firstOf(l.put(context.Background(), commit.Entry{Data: data}, waiting))
+	}
+	lsn, err := l.line.AppendRecord(data)
+	if err != nil {
+		return 0, publicly(err)
+	}
+	return lsn, nil
 }
 
 // manner says whether an append waits for its write.

@@ -14,7 +14,7 @@ type Begun struct {
 // then call Wait with that ctx, since other appends may depend on it.
 func (l *Line) Begin(ctx context.Context, e Entry) (b Begun, err error) {
 	b.line = l
-	b.want = want{durable: true, passive: ctx.Done() != nil}
+	b.want = want{durable: true, deferred: true, passive: ctx.Done() != nil}
 	b.Place, b.step, err = l.enqueue(ctx, e, &b.want)
 	return b, err
 }

@@ -17,5 +17,6 @@
 //
 // A committer locks the Line once, to queue its append and to start waiting. It is woken with the
 // outcome and needs no lock to return. So committers that are woken together do not queue up for
-// the lock.
+// the lock. Most of them are woken by one call (riders.go), and hash their records outside the
+// lock (record.go).
 package commit

@@ -27,6 +27,7 @@ func (l *Line) Find(lsn LSN, dst []byte) ([]byte, Found, error) {
 	if err := l.accepted(lsn); err != nil || l.mu.failed != nil {
 		return dst, Found{}, err
 	}
+	l.awaitRiders()
 	l.edge.Lock()
 	defer l.edge.Unlock()
 	for _, q := range []queue{l.mu.queue, {buf: l.mu.turnBuf, ops: l.mu.turn}} {

@@ -71,19 +71,24 @@ type Line struct {
 	// No goroutine calls the file system while it holds the lock.
 	mu struct {
 		spin.Mutex
-		lead    *lead // nil: a goroutine has it
+
+		// Each committer writes these. They lie together, so that few cache lines move between processors.
+		next    LSN    // of the next record
+		seq     uint64 // position of the newest append
+		riders  riders // of the queue
 		waiters waiters
-		notice  *waiter // the newest one that Done has made
-		gather  gather
+		queue   queue // appends that no leader has taken
+
+		lead       *lead   // nil: a goroutine has it
+		turnRiders riders  // of the turn
+		notice     *waiter // the newest one that Done has made
+		gather     gather
 
 		// The stream of appends. synced <= written <= taken <= seq.
-		queue   queue     // appends that no leader has taken
 		spare   queue     // memory for the next queue; empty while a leader uses it
 		turn    []tail.Op // appends that the leader writes now; nobody changes them
 		turnBuf []byte    // their drafts, which the leader changes: see tail.Edge
 		backlog backlog   // appends that wait for room in the queue
-		next    LSN       // of the next record
-		seq     uint64    // position of the newest append
 		taken   uint64    // leaders have taken all appends up to here
 		written uint64    // all appends up to here were written to the OS
 		synced  uint64    // all appends up to here are durable

@@ -48,6 +48,16 @@ func (q *queue) clear() {
 	*q = queue{buf: q.buf[:segment.GroupHeaderSize], ops: q.ops[:0]}
 }
 
+// isFull reports whether an append of size bytes must wait for the next queue.
+func (q *queue) isFull(size int) bool {
+	return len(q.ops) > 0 && (len(q.buf)+size > QueueSize || len(q.ops) >= QueueOps)
+}
+
+// hasCapacity reports whether an append of size bytes fits into the memory that the queue has.
+func (q *queue) hasCapacity(size int) bool {
+	return size <= cap(q.buf)-len(q.buf) && len(q.ops) < cap(q.ops)
+}
+
 // Entry is one append: one record, or a batch.
 type Entry struct {
 	Data  []byte   // of the record, if Batch and Parts are nil
@@ -277,8 +287,7 @@ func (l *Line) mayTakeKept(b *Batch) bool {
 func (l *Line) findRoom(size int, t *ticket) *obstacle {
 	q := &l.mu.queue
 	t.large = size > QueueSize-segment.GroupHeaderSize
-	full := len(q.ops) > 0 && (len(q.buf)+size > QueueSize || len(q.ops) >= QueueOps)
-	if !full && l.mu.backlog.isNext(*t) {
+	if !q.isFull(size) && l.mu.backlog.isNext(*t) {
 		l.leaveBacklog(t)
 		return nil
 	}
@@ -312,6 +321,9 @@ func (l *Line) firstOf(b *Batch) LSN {
 // says whether the caller waits for e. Requires mu.
 func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 	q := &l.mu.queue
+	if l.mu.riders.n > 0 && !q.hasCapacity(e.size()) {
+		l.awaitRiders() // their memory is about to move
+	}
 	l.mu.seq++
 	o := tail.Op{Seq: l.mu.seq, First: l.mu.next, Records: 1, Waits: waits}
 	switch off := len(q.buf); {

@@ -14,26 +14,20 @@ import (
 // callers whose outcome is now known, and passes the lead on.
 func (l *Line) settle(t *lead, w want) step {
 	l.mu.Lock()
-	woken, s := l.conclude(t, w)
+	wakes, s := l.conclude(t, w)
 	l.mu.Unlock() // first, since the woken callers soon need the lock to append again
-	for woken != nil {
-		next := woken.next // once it is woken, the waiter may be reused
-		if woken.from != 0 {
-			close(woken.wake)
-		} else {
-			woken.wake <- struct{}{}
-		}
-		woken = next
-	}
+	wakes.wake()
 	return s
 }
 
-// conclude is the part of settle that requires mu. It returns the waiters to wake, in that order.
-func (l *Line) conclude(t *lead, w want) (woken *waiter, s step) {
+// conclude is the part of settle that requires mu. It returns the callers to wake.
+func (l *Line) conclude(t *lead, w want) (wakeList, step) {
 	now, counts := t.State(), t.TakeCounts()
+	taken := l.mu.taken // a cut moves it
 	l.noteTurn(t, now, counts)
 	wakes := l.removeDecided()
-	l.mu.gather.settle(wakes.len, l.mu.waiters.durable, counts.Syncs)
+	l.releaseRiders(t, taken, &wakes)
+	l.mu.gather.settle(wakes.len+wakes.turn.n+wakes.queue.n, l.mu.waiters.durable, counts.Syncs)
 	l.room.Broadcast()
 	if l.Relaxed && l.mu.failed == nil && (t.durable || now.Behind || l.syncWanted()) {
 		l.mu.syncing = t.StartSync()
@@ -44,7 +38,7 @@ func (l *Line) conclude(t *lead, w want) (woken *waiter, s step) {
 			wakes.add(next) // at the end: Go runs the goroutine that was woken last first
 		}
 	}
-	return wakes.first, l.nextStep(w)
+	return wakes, l.nextStep(w)
 }
 
 // noteTurn notes how far the turn t has brought the stream, and what failed. Requires mu.
@@ -90,10 +84,11 @@ func (l *Line) removeDecided() (wakes wakeList) {
 // syncWanted reports whether a sync is due, or a waiter needs one. Requires mu.
 func (l *Line) syncWanted() bool { return l.mu.waiters.durable > 0 || l.syncDue() }
 
-// wakeList has the waiters that settle wakes.
+// wakeList has the callers that settle wakes.
 type wakeList struct {
 	first, last *waiter
-	len         int
+	len         int // of the waiters
+	turn, queue riders
 }
 
 func (l *wakeList) add(w *waiter) {
@@ -104,6 +99,21 @@ func (l *wakeList) add(w *waiter) {
 	}
 	l.last = w
 	l.len++
+}
+
+// wake wakes the riders, and then the waiters in their order.
+func (l *wakeList) wake() {
+	l.turn.wake()
+	l.queue.wake()
+	for w := l.first; w != nil; {
+		next := w.next // once it is woken, the waiter may be reused
+		if w.from != 0 {
+			close(w.wake)
+		} else {
+			w.wake <- struct{}{}
+		}
+		w = next
+	}
 }
 
 // longestWait returns how long the first caller has waited for the turn t. It returns -1 if no
@@ -117,6 +127,7 @@ func (l *Line) longestWait(t *lead, now tail.State) time.Duration {
 
 // fail notes that the log has failed. Requires mu.
 func (l *Line) fail(t *lead, now tail.State) {
+	l.awaitRiders()
 	l.mu.failed = fmt.Errorf("%w, open the log again: %w", ErrFailed, now.Failed)
 	l.mu.unknown = now.Handed
 	l.mu.queue.clear()
@@ -130,6 +141,7 @@ func (l *Line) fail(t *lead, now tail.State) {
 // follow theirs. New appends get these LSNs again. Requires mu.
 func (l *Line) dropCut(t *lead, now tail.State) {
 	l.allCuts.Add(1)
+	l.awaitRiders()
 	for _, ops := range [][]tail.Op{t.Round.Ops, l.mu.queue.ops} {
 		for _, o := range ops {
 			if o.Seq >= t.cut.From && !o.Waits {

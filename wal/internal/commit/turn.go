@@ -28,11 +28,12 @@ type turn struct {
 	noSpace  error // with searched: why it found none, or nil
 }
 
-// step is what a caller does next. It writes if it has the lead, waits if there is a waiter, and
-// otherwise returns err.
+// step is what a caller does next. It writes if it has the lead, waits if there is a waiter or a gate,
+// and otherwise returns err.
 type step struct {
 	lead   *lead
 	waiter *waiter
+	gate   *gate
 	err    error
 }
 
@@ -51,6 +52,12 @@ func (l *Line) await(ctx context.Context, w want, s step) error {
 			l.mu.Lock()
 			s = step{lead: l.begin(t, w)}
 			l.mu.Unlock()
+		case s.gate != nil:
+			s.gate.cond.Wait()
+			if err := s.gate.outcome(w.seq); err != errUndecided {
+				return err
+			}
+			return l.wait(ctx, w)
 		default:
 			return s.err
 		}
@@ -66,7 +73,7 @@ func (l *Line) nextStep(w want) step {
 	if free && !w.passive {
 		return step{lead: l.begin(l.take(), w)}
 	}
-	s := step{waiter: l.mu.waiters.push(w)}
+	s := l.join(w)
 	if free {
 		l.passLead()
 	}
@@ -186,11 +193,13 @@ func (l *Line) take() *lead {
 
 // begin begins a turn that writes the queue, for a caller that wants w, and returns t. Requires mu.
 func (l *Line) begin(t *lead, w want) *lead {
+	l.awaitRiders()
 	q := &l.mu.queue
 	t.turn = turn{waited: q.waited, durable: w.durable || l.syncWanted()}
 	t.Round = tail.Round{Buf: q.buf, Ops: q.ops, Sync: t.durable && !l.Relaxed}
 	l.mu.taken, l.mu.turn = l.mu.seq, q.ops
 	l.mu.turnBuf = q.buf
+	l.mu.turnRiders, l.mu.riders = l.mu.riders, l.mu.turnRiders
 	*q, l.mu.spare = l.mu.spare, queue{}
 	q.clear()
 	l.mu.gather.end(l.mu.waiters.durable)

@@ -111,6 +111,7 @@ func (l *Line) position(lsn LSN) (seq uint64, err error) {
 	case durable:
 		return nothing, nil
 	}
+	l.awaitRiders()
 	for _, ops := range [][]tail.Op{l.mu.queue.ops, l.mu.turn} {
 		if after := sort.Search(len(ops), func(i int) bool { return ops[i].First > lsn }); after > 0 {
 			return ops[after-1].Seq, nil

@@ -6,9 +6,10 @@ import (
 
 // want is what a caller waits for.
 type want struct {
-	seq     uint64 // position of the append whose outcome the caller needs, nothing or leadOnly
-	durable bool   // the append must be durable; otherwise the write to the OS is enough
-	passive bool   // the caller cannot lead, since its context may end at any moment
+	seq      uint64 // position of the append whose outcome the caller needs, nothing or leadOnly
+	durable  bool   // the append must be durable; otherwise the write to the OS is enough
+	passive  bool   // the caller cannot lead, since its context may end at any moment
+	deferred bool   // the caller does something else before it waits, so it cannot be a rider
 }
 
 // Positions that no append has.
@@ -36,12 +37,12 @@ type waiter struct {
 
 // waiters is a list of the parked callers, oldest first. It reuses the memory of former ones.
 type waiters struct {
+	durable int // number of riders, and of waiters in the list that wait for durability
+	others  int // number of all others in the list
 	head    *waiter
 	end     **waiter               // with head not nil: where to store the next waiter
 	free    *waiter                // released waiters, for reuse
 	gone    atomic.Pointer[waiter] // released waiters that are not in free yet; needs no lock
-	durable int                    // number of waiters in the list that wait for durability
-	others  int                    // number of all others in the list
 }
 
 func (ws *waiters) push(wants want) *waiter {

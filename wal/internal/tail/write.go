@@ -24,13 +24,13 @@ type Op struct {
 	Seq     uint64 // its position in the stream
 	First   LSN    // of its first record; if it has none, of the next op's
 	Records int
-	End     int         // where its drafts end in Round.Buf
-	Waits   bool        // a caller waits for it
-	Kept    bool        // its records may take the space that the log leaves free
-	Meta    *codec.Meta // nil: it sets none
+	End     int  // where its drafts end in Round.Buf
+	Waits   bool // a caller waits for it
+	Kept    bool // its records may take the space that the log leaves free
 
 	Truncate Truncation
 	Back     *segment.Pin // with TruncateBack: where the log ends after the truncation
+	Meta     *codec.Meta  // nil: it sets none
 }
 
 // Truncation says which records an op drops before it adds its own.

@@ -1,0 +1,104 @@
+package commit
+
+// riders are committers that wait together for the appends of one queue, and are woken by one call.
+//
+// A queue needs only one committer that can be woken with the lead. That one is a waiter, and the later ones
+// ride along. The waiter cannot leave, so a turn will take the queue and sync it, unless the log drops
+// the queue. In both cases settle wakes the riders. A rider needs no memory of its own, and settle does
+// not visit it under the lock.
+//
+//	rider                                    leader
+//	under mu: is counted, reserves room
+//	writes its draft and its op there        under mu: waits until all riders have arrived
+//	arrives at the gate, and parks           takes the queue, writes, syncs
+//	                                         settles: opens the gate
+//
+// A rider takes no lock between the first step and its arrival. This guarantees that the leader's wait is
+// short, that it writes whole drafts, and that no rider misses the opening.
+//
+// All of it is under Line.mu.
+type riders struct {
+	n     int    // they also count in waiters.durable
+	first uint64 // position of the first append of the queue; 0: no waiter would lead for riders
+	gate  *gate  // with n 0: nil, or that of an earlier queue
+}
+
+// join makes a caller that wants w a waiter or a rider. Requires mu.
+func (l *Line) join(w want) step {
+	switch r := &l.mu.riders; {
+	case l.Relaxed, !w.durable, w.passive, w.deferred, w.seq <= l.mu.taken:
+	case r.first != 0:
+		return step{gate: l.ride()}
+	default:
+		r.first = l.mu.taken + 1
+		l.noteWaited() // for the riders
+	}
+	return step{waiter: l.mu.waiters.push(w)}
+}
+
+// ride counts one more rider. The caller must wait at the result before it locks mu again. Requires mu.
+func (l *Line) ride() *gate {
+	r := &l.mu.riders
+	if r.n == 0 && !r.gate.isIdle() {
+		r.gate = newGate()
+	}
+	r.n++
+	l.mu.waiters.durable++
+	return r.gate
+}
+
+// awaitRiders returns once all riders of the queue have arrived. Until it releases mu, the caller may then read,
+// move or reuse the drafts and the ops of the queue. Requires mu.
+func (l *Line) awaitRiders() {
+	if r := &l.mu.riders; r.n > 0 {
+		r.gate.arrived.await(int64(r.n))
+	}
+}
+
+// releaseRiders adds the riders of a turn to wakes. taken is the position of its last append. After a cut or
+// a failure the log has dropped the queue, so its riders are released too. Requires mu.
+func (l *Line) releaseRiders(t *lead, taken uint64, wakes *wakeList) {
+	if t.cut == nil && l.mu.failed == nil && taken <= l.mu.synced {
+		wakes.turn = l.release(&l.mu.turnRiders, nil)
+		return
+	}
+	wakes.turn = l.release(&l.mu.turnRiders, l.outcomes(l.mu.turnRiders, taken))
+	if len(l.mu.queue.ops) == 0 {
+		wakes.queue = l.release(&l.mu.riders, l.outcomes(l.mu.riders, l.mu.seq))
+	}
+}
+
+// release empties r, and returns what it had. The riders must have arrived. trouble is nil if all their appends
+// are durable. Requires mu.
+func (l *Line) release(r *riders, trouble *outcomes) riders {
+	released := *r
+	*r = riders{gate: r.gate}
+	if released.n > 0 {
+		released.gate.trouble.Store(trouble) // also if nil: it orders the turn before the return of each rider
+		l.mu.waiters.durable -= released.n
+	}
+	return released
+}
+
+// wake wakes released riders. It needs no lock.
+func (r riders) wake() {
+	if r.n > 0 {
+		r.gate.open()
+	}
+}
+
+// outcomes returns the outcomes for the riders r of a queue that ends at position last. Requires mu.
+func (l *Line) outcomes(r riders, last uint64) *outcomes {
+	if r.n == 0 {
+		return nil
+	}
+	o := &outcomes{first: r.first}
+	for seq := r.first; seq <= last; seq++ {
+		known, err := l.outcome(want{seq: seq, durable: true})
+		if !known {
+			err = errUndecided
+		}
+		o.errs = append(o.errs, err)
+	}
+	return o
+}
