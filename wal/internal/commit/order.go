@@ -13,51 +13,6 @@ import (
 
 // This file puts appends into the queue, which gives them their positions and LSNs.
 
-const (
-	// QueueSize is how many bytes the queue may have. An append that would exceed it waits until a
-	// leader has taken the queue. One append may be larger.
-	QueueSize = 4 << 20
-
-	// QueueOps is how many appends the queue may have. It limits the memory for small appends: each
-	// takes 80 bytes in addition to its data.
-	QueueOps = 16 << 10
-
-	// HandSize is how many bytes of the queue make the flusher write at once, instead of after
-	// HandAfter. The OS then copies them while more appends are queued.
-	HandSize = 256 << 10
-)
-
-// queue has the appends that the next leader writes. It does not know segments and offsets: the
-// leader decides where the records go. So a failed write leaves nothing to undo in the queue.
-type queue struct {
-	buf    []byte // room for a group's header, then the drafts of all ops
-	ops    []tail.Op
-	since  time.Time // when the oldest op without a waiting caller was queued; zero: there is none
-	waited time.Time // when the first caller began to wait for an op; zero: none waits
-}
-
-// clear empties the queue. It keeps the memory, unless a large append made it grow.
-func (q *queue) clear() {
-	if cap(q.buf) > 2*QueueSize {
-		q.buf = nil
-	}
-	if q.buf == nil {
-		q.buf = make([]byte, segment.GroupHeaderSize, 512)
-	}
-	clear(q.ops)
-	*q = queue{buf: q.buf[:segment.GroupHeaderSize], ops: q.ops[:0]}
-}
-
-// isFull reports whether an append of size bytes must wait for the next queue.
-func (q *queue) isFull(size int) bool {
-	return len(q.ops) > 0 && (len(q.buf)+size > QueueSize || len(q.ops) >= QueueOps)
-}
-
-// hasCapacity reports whether an append of size bytes fits into the memory that the queue has.
-func (q *queue) hasCapacity(size int) bool {
-	return size <= cap(q.buf)-len(q.buf) && len(q.ops) < cap(q.ops)
-}
-
 // Entry is one append: one record, or a batch.
 type Entry struct {
 	Data  []byte   // of the record, if Batch and Parts are nil

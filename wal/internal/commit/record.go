@@ -63,12 +63,3 @@ func (l *Line) mayReserve(size int) bool {
 	}
 	return l.mu.lead == nil || l.gathers(l.mu.waiters.durable+1)
 }
-
-// reserve adds an op and size bytes to the queue, for the caller to fill in. It returns the op, and the
-// buffer up to those bytes. The queue must have the capacity.
-func (q *queue) reserve(size int) (*tail.Op, []byte) {
-	before := q.buf
-	q.buf = q.buf[:len(q.buf)+size]
-	q.ops = q.ops[:len(q.ops)+1]
-	return &q.ops[len(q.ops)-1], before
-}
