@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -202,6 +203,21 @@ func AppendDraft(dst []byte, t Type, more bool, data []byte) []byte {
 	dst = append(dst, data...)
 	HashDraft(dst[at:])
 	return appendPadding(dst, len(data))
+}
+
+// AppendParts is [AppendDraft] for a single record whose data is the concatenation of parts.
+func AppendParts(dst []byte, parts [][]byte) []byte {
+	at, n := len(dst), 0
+	for _, part := range parts {
+		n += len(part)
+	}
+	dst = slices.Grow(dst, FrameSize(n))
+	dst = appendDraftHeader(dst, TypeRecord, false, n, 0)
+	for _, part := range parts {
+		dst = append(dst, part...)
+	}
+	HashDraft(dst[at:])
+	return appendPadding(dst, n)
 }
 
 func appendDraftHeader(dst []byte, t Type, more bool, n int, hash uint64) []byte {

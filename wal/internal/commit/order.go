@@ -281,16 +281,11 @@ func (l *Line) push(e Entry, end *backEnd, waits bool) Place {
 	}
 	l.mu.seq++
 	o := tail.Op{Seq: l.mu.seq, First: l.mu.next, Records: 1, Waits: waits}
-	switch off := len(q.buf); {
+	switch {
 	case e.Batch != nil:
 		l.pushBatch(&o, e.Batch, end)
 	case e.Parts != nil:
-		q.buf = segment.AppendRoom(q.buf, segment.TypeRecord, false, e.Len())
-		data := segment.DraftData(q.buf[off:])
-		for _, p := range e.Parts {
-			data = data[copy(data, p):]
-		}
-		segment.HashDraft(q.buf[off:])
+		q.buf = segment.AppendParts(q.buf, e.Parts)
 	default:
 		q.buf = segment.AppendDraft(q.buf, segment.TypeRecord, false, e.Data)
 	}
