@@ -30,7 +30,7 @@ func newMinimal(path string, size int64) (*minimal, error) {
 	if err != nil {
 		return nil, err
 	}
-	zeros := make([]byte, segment.ZeroPiece) // as the log writes them, since that shapes the page cache
+	zeros := make([]byte, 64<<10) // as the log writes them, since that shapes the page cache
 	for off := int64(0); err == nil && off < size; off += int64(len(zeros)) {
 		_, err = file.Write(zeros)
 	}

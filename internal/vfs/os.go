@@ -302,8 +302,9 @@ func (f *osFile) control(op string, fn func(fd uintptr) error) error {
 	return nil
 }
 
-// zeros is never written to.
-var zeros [256 << 10]byte
+// zeros is never written to. On Linux its size is also that of the folios in the page cache. Larger ones slow down
+// small syncs, and smaller ones slow down large syncs.
+var zeros [64 << 10]byte
 
 func (f *osFile) writeZeros(off, end int64) error {
 	for off < end {
