@@ -58,6 +58,11 @@
 //	go test ./wal -run - -bench BesideComputing -benchtime 1x -timeout 1h
 //	go test ./wal -run - -bench WaysToWait -benchtime 200x
 //
+// Most committers only reserve room under the lock, and one call wakes them all. With about eight
+// of them, a second thread often takes the last one, and with it the sync. Such a sync is slower.
+//
+//	go run ./bench/ceiling
+//
 // An append tries the lock for a moment before it parks. A sync.Mutex would park at once while
 // other goroutines are ready to run.
 //
@@ -79,10 +84,12 @@
 //
 //   - RWF_DSYNC takes as long as a write and a sync: see BenchmarkDurableWrite in internal/vfs.
 //   - O_DIRECT is slower on recycled files.
-//   - One channel that wakes a whole group is hardly faster, and allocates in each round.
+//   - One channel that wakes a whole group allocates in each round.
+//   - Hashing a record in a borrowed buffer is slower than hashing it in its place in the queue.
+//   - Writing a part of a group while the rest gathers gains little, and nothing on ext4 with a journal.
+//   - Two halves that always take turns are faster only if the committers need longer than a sync.
 //   - If committers woke one another, their work after the append would stay on one core.
 //   - Writing large records without a copy is no faster.
-//   - A goroutine that reads ahead helps only while a core is idle, and takes more CPU time.
 //   - Memory maps would save a copy. But an I/O error would end the process, and a recycled file
 //     would change under its readers.
 //   - Separate logs do not share a flush of the device: see BenchmarkFlush in load.
