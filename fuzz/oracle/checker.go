@@ -156,6 +156,7 @@ func examineImage(img *memfs.Mem, reached map[string]bool) error {
 // goOn opens a recovered log again, which must change nothing. Then it appends three groups, closes
 // the log or ends the process, and opens the log once more.
 func goOn(m *memfs.Mem, opts wal.Options, v View, pick uint64) error {
+	opts.KeepReady = false // with it, Open may begin a segment
 	history := NewHistory(v)
 	before := m.Clone()
 	v2, again, m, err := openOn(m, opts, func(l *wal.Log) error {
