@@ -17,6 +17,7 @@ import (
 // A log that begins at 45 was truncated at both ends, and has reused files. One TruncateBack has cut
 // a batch after record 62, and another was part of a batch. A killed writer got SIGKILL right after
 // its last append. No writer has opened the checkpoint.
+// In "ready", Close has left a segment. In "proved", the writer has died again right after its recovery.
 var releasedLogs = []struct {
 	name        string
 	first, last wal.LSN
@@ -30,6 +31,8 @@ var releasedLogs = []struct {
 	{"2797597-closed", 45, 125, "16d1ab1bf5c54a8d0dbff706c55ffa0886a7eb3593de718ae63131848bf77af7"},
 	{"2797597-killed", 45, 125, "2f142f35179c5f3772b8e56ce8c01745c60a008f28210d55ebf3157fc66c3ae3"},
 	{"2797597-checkpoint", 45, 125, "3f9dacd5e6fb4d411a40abd1b61636f0f44caa1eb43df6a5fc55dc1dbafb2bc5"},
+	{"60e7cdce-proved", 1, 125, "47e8e2fe6ffd23b981b598f17049f18abfd823fc7bf7351f5e254d60f45cb239"},
+	{"60e7cdce-ready", 1, 125, "5f817da79bfaaf07c972b0d2d75881465617bc53aa82e3c50bcc7966af5a737a"},
 }
 
 func releasedRecord(lsn wal.LSN) string {

@@ -15,7 +15,8 @@ import (
 // Resume completes a recovery. If the recovery changed the end of the log, Resume opens a segment
 // after it, with a mark, and syncs both. The mark proves that all recovered records are durable.
 // The segment keeps the bytes that recovery cut off from coming back. Resume also opens one if the
-// meta is plain and must be encrypted. If the recovery has cut nothing off, FRONT gets the proof instead.
+// meta is plain and must be encrypted, or with Early if none is ready. Otherwise a recovery that has
+// cut nothing off needs no segment: FRONT gets the proof.
 //
 // On a full disk Resume may leave that segment to the first append. It returns an error only if the
 // log cannot go on. A checkpoint always needs that segment: see [Tail.unend].
