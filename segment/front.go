@@ -347,6 +347,7 @@ func (f *Front) Update(file vfs.File, to Front) error {
 	case err != nil:
 		return syncError(err)
 	}
+	file.WaiveSync()
 	to.bare = f.bare
 	*f = to
 	return nil
@@ -361,6 +362,7 @@ func (f *Front) Announce(file vfs.File, to Front) error {
 	}
 	to.generation = f.generation + 1
 	wrote, err := file.WriteAt(to.encode(f.off), f.off)
+	file.WaiveSync()
 	if wrote > 0 {
 		return syncError(err)
 	}

@@ -132,7 +132,7 @@ func (o osFS) Lock(name string) (LockedDir, error) {
 		return nil, err
 	}
 	d, what, spare := &osDir{osFS: o, path: path, real: path, dir: dir, locked: dir}, path, file
-	if real, err := filepath.EvalSymlinks(path); err == nil {
+	if real, err := evalSymlinks(path); err == nil {
 		d.real = real
 	}
 	d.root, _ = os.Stat(rootOf(path))
@@ -272,6 +272,9 @@ func (f *osFile) Acquire() error { return nil }
 
 // Release implements [File].
 func (f *osFile) Release() {}
+
+// WaiveSync implements [File].
+func (f *osFile) WaiveSync() {}
 
 // SyncsFollow implements [File].
 func (f *osFile) SyncsFollow() { f.syncsFollow = true }

@@ -76,3 +76,5 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
 	return n, f.named(err)
 }
+
+func hasNoLinks(string) bool { return false }

@@ -24,7 +24,7 @@ func RealPath(fsys FS, path string) string { return fsys.realPath(path) }
 func (Sealed) realPath(path string) string { return path }
 
 func (o osFS) realPath(path string) string {
-	if resolved, err := filepath.EvalSymlinks(path); err == nil {
+	if resolved, err := evalSymlinks(path); err == nil {
 		return resolved
 	}
 	parent := filepath.Dir(path)
@@ -32,6 +32,14 @@ func (o osFS) realPath(path string) string {
 		return path
 	}
 	return filepath.Join(o.realPath(parent), filepath.Base(path))
+}
+
+// evalSymlinks is filepath.EvalSymlinks, which makes a system call for each element of the path.
+func evalSymlinks(path string) (string, error) {
+	if hasNoLinks(path) {
+		return filepath.Clean(path), nil
+	}
+	return filepath.EvalSymlinks(path)
 }
 
 func (w *wrapFS) realPath(path string) string { return w.base.realPath(path) }

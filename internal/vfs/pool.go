@@ -70,12 +70,6 @@ func (p *Pool) file(name string, mode Mode, open func() (File, error)) (File, er
 	if err != nil {
 		return nil, err
 	}
-	info, err := f.base.Stat()
-	if err != nil {
-		_ = f.base.Close() // err is the cause
-		return nil, err
-	}
-	f.id = info.ID
 	f.users.Store(fileOpen)
 	p.add(f)
 	return f, nil

@@ -300,3 +300,20 @@ func TestStrictPoolSyncsWrittenFilesToStayWithinItsLimit(t *testing.T) {
 	require.NoError(t, files[1].Sync())
 	require.Equal(t, "bytes", contentOf(t, files[1]))
 }
+
+func TestWaivedWritesAloneNeedNoSyncBeforeTheDescriptorIsTaken(t *testing.T) {
+	m := memfs.NewMem()
+	m.SetOpen(1)
+	below, tr := pooled(m, 100)
+	p := vfs.NewStrictPool(below, 1)
+	a := newFile(t, p, "a", "A")
+	a.WaiveSync()
+	b := newFile(t, p, "b", "B")
+	require.NotContains(t, tr.Take(), "sync a")
+
+	b.WaiveSync()
+	_, err := b.WriteAt([]byte("later"), 0)
+	require.NoError(t, err)
+	require.NoError(t, a.Sync())
+	require.Regexp(t, "(?s)sync b.*sync a", tr.Take(), "a waiver has cancelled a later sync")
+}

@@ -12,7 +12,6 @@ import (
 type pooledFile struct {
 	pool *Pool
 	mode Mode
-	id   FileID
 
 	// users is the number of calls that use base, plus fileOpen while base is open for new calls.
 	// Then a call adds itself without mu, and base stays open until the call subtracts itself.
@@ -25,6 +24,7 @@ type pooledFile struct {
 	mu     mutex
 	name   string
 	closed bool
+	id     *FileID // nil: not known yet. Most files are closed before the Pool needs it
 
 	// A sync reports an error only once, so syncs take turns. suspend syncs while the file has no user.
 	syncing mutex
@@ -36,8 +36,9 @@ type pooledFile struct {
 	written, durable atomic.Uint64
 	failed           atomic.Bool // a sync has failed: a new descriptor may not report that
 
-	// resized counts the calls of Truncate, and sizeDurable those before the last sync.
-	resized, sizeDurable atomic.Uint64
+	// owed counts the calls of Truncate and WaiveSync, and paid those before the last sync.
+	// After these calls the Pool may close the file, but Sync must open it again.
+	owed, paid atomic.Uint64
 
 	follows atomic.Bool // see SyncsFollow
 }
@@ -101,8 +102,8 @@ func (f *pooledFile) open() error {
 	if err != nil {
 		return err
 	}
-	info, err := base.Stat()
-	if err == nil && info.ID != f.id {
+	id, err := idOf(base)
+	if err == nil && *id != *f.id {
 		err = PathError("open", f.name, fmt.Errorf("%w: %w: another file has its name", ErrRemoved, fs.ErrNotExist))
 	}
 	if err != nil {
@@ -116,6 +117,30 @@ func (f *pooledFile) open() error {
 	f.users.Store(fileOpen)
 	f.pool.add(f)
 	return nil
+}
+
+// identify sets id, by which open tells the file from a later one of its name. Requires mu.
+func (f *pooledFile) identify() (err error) {
+	if f.id == nil {
+		f.id, err = idOf(f.base)
+	}
+	return err
+}
+
+// idOf returns the id of a file. It does not make a Pool below open the file again.
+func idOf(file File) (*FileID, error) {
+	if f, ok := file.(*pooledFile); ok {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		err := f.identify()
+		return f.id, err
+	}
+	info, err := file.Stat()
+	if err != nil {
+		return nil, err
+	}
+	id := info.ID
+	return &id, nil
 }
 
 func (f *pooledFile) release() {
@@ -155,6 +180,10 @@ func (f *pooledFile) suspend(written bool) bool {
 			return false
 		}
 		f.durable.Store(f.written.Load())
+	}
+	if err := f.identify(); err != nil {
+		f.users.Store(fileOpen)
+		return false
 	}
 	_ = f.base.Close() // all is durable
 	f.base = nil
@@ -268,7 +297,7 @@ func (f *pooledFile) Zero(off, end int64) (use bool, err error) {
 
 // Truncate implements [File].
 func (f *pooledFile) Truncate(size int64) error {
-	defer f.resized.Add(1)
+	defer f.owed.Add(1)
 	return f.with("truncate", func(base File) error { return base.Truncate(size) })
 }
 
@@ -279,7 +308,7 @@ func (f *pooledFile) Clear(off int64) error {
 
 // Sync implements [File]. If the Pool has closed the file, its bytes are durable already.
 func (f *pooledFile) Sync() error {
-	if f.users.Load() < fileOpen && f.suspended() && f.resized.Load() == f.sizeDurable.Load() {
+	if f.users.Load() < fileOpen && f.suspended() && f.owed.Load() == f.paid.Load() {
 		return nil
 	}
 	base, err := f.acquire("sync")
@@ -297,13 +326,13 @@ func (f *pooledFile) Sync() error {
 
 // sync syncs base, which the caller has acquired. Requires syncing.
 func (f *pooledFile) sync(base File) error {
-	written, resized := f.written.Load(), f.resized.Load()
+	written, owed := f.written.Load(), f.owed.Load()
 	if err := base.Sync(); err != nil {
 		f.failed.Store(true)
 		return err
 	}
 	f.durable.Store(written)
-	f.sizeDurable.Store(resized)
+	f.paid.Store(owed)
 	return nil
 }
 
@@ -331,6 +360,23 @@ func (f *pooledFile) SyncsFollow() {
 	if f.follows.Store(true); f.users.Load() >= fileOpen {
 		f.base.SyncsFollow()
 	}
+}
+
+// WaiveSync implements [File]. A Pool that is not strict rarely has to sync a file, so it still does.
+func (f *pooledFile) WaiveSync() {
+	if f.pool.strict {
+		f.waive()
+	}
+}
+
+func (f *pooledFile) waive() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if below, ok := f.base.(*pooledFile); ok {
+		below.waive()
+	}
+	f.owed.Add(1)
+	f.durable.Store(f.written.Load())
 }
 
 // Spare implements [File].

@@ -180,6 +180,10 @@ type File interface {
 	// others use the file.
 	SyncsFollow()
 
+	// WaiveSync says that a loss of the bytes written since the last Sync does no harm. So a strict [Pool]
+	// may close the file without a sync, and an error of the disk about them may go unreported.
+	WaiveSync()
+
 	// InPlace reports whether the file system writes over old bytes in place. Then such a write
 	// takes no space, and its Sync need not wait for the file system's journal. InPlace returns
 	// false if that is not known.

@@ -286,6 +286,8 @@ func (f *wrapFile) Zero(off, end int64) (use bool, err error) {
 
 func (f *wrapFile) SyncsFollow() { f.base.SyncsFollow() }
 
+func (f *wrapFile) WaiveSync() { f.base.WaiveSync() }
+
 func (f *wrapFile) Acquire() error { return f.base.Acquire() }
 
 func (f *wrapFile) Release() { f.base.Release() }

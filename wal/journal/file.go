@@ -65,6 +65,13 @@ func (f *file) SyncsFollow() {
 	f.dir.track(f.name, f)
 }
 
+func (f *file) WaiveSync() {
+	f.io.Lock()
+	defer f.io.Unlock()
+	f.File.WaiveSync()
+	f.unsynced = false
+}
+
 // Zero writes zeros only for the log that makes most of the syncs. They do not speed up the journal.
 func (f *file) Zero(off, end int64) (bool, error) {
 	if !f.dir.journal.isBusiest(f.dir) {

@@ -143,6 +143,8 @@ func (f *memFile) Renamed(name string) { f.name = name }
 // SyncsFollow implements [vfs.File].
 func (f *memFile) SyncsFollow() {}
 
+func (f *memFile) WaiveSync() {}
+
 // Clear implements [vfs.File].
 func (f *memFile) Clear(off int64) error {
 	f.ino.mu.Lock()
