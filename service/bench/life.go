@@ -70,7 +70,7 @@ func (l *life) run(ctx context.Context, dir string, servers, partitions int, idl
 		group.Kill()
 	}()
 	fmt.Fprintf(l.w, "\n| %d partitions, 1,024 descriptors | servers: %d |\n|---|---|\n", partitions, servers)
-	err = l.timed("create", 15, func() (err error) {
+	err = l.timed("create", map[int]float64{1: 15, 3: 30}[servers], func() (err error) {
 		l.topic, err = createWide(ctx, group, "wide", partitions, nil)
 		return err
 	})
@@ -159,7 +159,8 @@ func (l *life) restart(ctx context.Context, title string) error {
 	}
 	old.group.Kill()
 	old.close() // While it looks for the server, the client takes half a core.
-	return l.timed(title, 5, func() error {
+	began := time.Now()
+	err := l.timed(title, 5, func() error {
 		p, err := peer.ServeBy(filepath.Dir(old.group[0].Data), l.serve)
 		if err != nil {
 			return err
@@ -172,6 +173,26 @@ func (l *life) restart(ctx context.Context, title string) error {
 		l.topic = w
 		return await(ctx, func(ctx context.Context) error { return get(ctx, p, "/readyz") })
 	})
+	if err != nil {
+		return err
+	}
+	return l.serveAfter(ctx, began)
+}
+
+// serveAfter prints when a server that has started at that time serves one partition, and when all.
+// A ready server may still be opening partitions, the last one last.
+func (l *life) serveAfter(ctx context.Context, began time.Time) error {
+	record := &kgo.Record{Partition: int32(l.topic.partitions - 1), Value: make([]byte, recordSize)}
+	l.records++
+	if err := l.topic.client.ProduceSync(ctx, record).FirstErr(); err != nil {
+		return err
+	}
+	l.print("from that start to an append to the last partition", time.Since(began).Seconds(), "s", 5)
+	if err := l.topic.check(ctx, l.records); err != nil {
+		return err
+	}
+	l.print("from that start to the offsets of all partitions", time.Since(began).Seconds(), "s", 0)
+	return nil
 }
 
 // get reads a page of a server, and drops it.
