@@ -10,6 +10,7 @@
 //	server.json                       the version of this layout, the server's id and name, and its cluster
 //	journal/                          the newest bytes of the other write-ahead logs: see package wal/journal
 //	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
+//	logs/<id>/fileless                the partitions of a single server that have never had an entry, and have no files
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
@@ -26,8 +27,8 @@
 // its owner (server, log and partition) in [wal.Log.Meta]. So Open notices a misplaced directory.
 // Until the first append on a single server, the name of an empty file there has the owner instead.
 //
-// [Options.Codec] encrypts all of these except server.json, checked-key-ids, the checkpoints, the manifests of the runs
-// and the marks of damage. Those have ids, offsets and times, and no record.
+// [Options.Codec] encrypts all of these except server.json, checked-key-ids, the checkpoints, the manifests of the runs,
+// the lists of fileless partitions and the marks of damage. Those have ids, offsets and times, and no record.
 //
 // # What a crash can leave
 //
@@ -41,10 +42,13 @@
 //     have their records. Before the first compaction, the engine notes in the meta of that log
 //     that there are runs.
 //   - CreateLog makes the files, and then writes its command. The next CreateLog uses leftover files.
+//   - Of more than 16 new partitions, a single server only writes a list. A first append makes the files, takes its
+//     partition off the list, and only then writes the entry. So lost files never look like an empty partition.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
 //
 // If a single server cannot open a partition, every call of it returns the cause. The other partitions work.
+// Its Open waits for the first 256 partitions. The others open in the background, or when a call needs them.
 //
 // # In a cluster
 //

@@ -134,6 +134,8 @@ type mode interface {
 // It refuses a directory that another engine has open, that has other files, that belongs to
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
 // stop a server: see [Stats]. A member of a cluster copies it again from the others.
+//
+// A single server with more than 256 partitions opens the rest after Open has returned. Their calls wait for that.
 func Open(options Options) (*Engine, error) { return open(options, tuning{}) }
 
 // tuning has the limits that tests lower. 0 means the default.

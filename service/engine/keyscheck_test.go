@@ -46,7 +46,7 @@ func (r *rig) rotateTwice() keyFile {
 		require.NoError(r.t, f.reload(numbers...))
 		r.fill(3, 1)
 	}
-	require.NoError(r.t, r.log().WAL.Rotate())
+	require.NoError(r.t, r.log().WAL().Rotate())
 	return f
 }
 

@@ -115,6 +115,9 @@ type partitionCheck struct {
 
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
+	if c.isFileless() {
+		return nil
+	}
 	// The checkpoint comes first: a running server keeps the log ahead of it.
 	if c.saved, err = ondisk.ReadCheckpoint(c.store, c.Location); err != nil {
 		c.badCheckpoint(err.Error())
@@ -167,6 +170,11 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 		}
 	}
 	return nil
+}
+
+func (c *partitionCheck) isFileless() bool {
+	listed, _ := c.store.Fileless(c.slot.Log.LogId).Has(c.slot.N, c.Location) // after an error, its files count as missing
+	return listed && c.store.Identity().MemberID == 0
 }
 
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {

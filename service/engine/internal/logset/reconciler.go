@@ -182,9 +182,8 @@ func (r *Reconciler[P]) newLog(c *pb.LogCommand, absent func(logs.Slot) partitio
 		if p == none {
 			log.partitions = append(log.partitions, absent(logs.Slot{Log: c, N: n}))
 			continue
-		} else if p, err := p.Opened(); err == nil {
-			p.Configure(c.Config)
 		}
+		p.Configure(c.Config)
 		log.partitions = append(log.partitions, p)
 	}
 	return log

@@ -25,7 +25,12 @@ func prepareDirectory(dir *storage.Dir, o peers.Options) (dirLock *wal.Log, err 
 	if err != nil {
 		return nil, err
 	}
-	err = server.Release(o.Bootstrap && !o.SkipScan)
+	if o.Bootstrap {
+		err = server.MakeAllFiles()
+	}
+	if err == nil {
+		err = server.Release(o.Bootstrap && !o.SkipScan)
+	}
 	switch {
 	case err != nil:
 	case o.Bootstrap:

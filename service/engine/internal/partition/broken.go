@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -24,6 +25,7 @@ func (b Broken) Trim(context.Context, uint64) (uint64, error)    { return 0, b.C
 func (b Broken) Stats() Stats                                    { return Stats{Err: b.Cause, Leader: b.Lead} }
 func (b Broken) Opened() (*Log, error)                           { return nil, b.Cause }
 func (b Broken) Maintain(context.Context) error                  { return nil }
+func (b Broken) Configure(*pb.LogConfig)                         {}
 func (b Broken) Close(error) error                               { return nil }
 
 // Err returns nil for a cause that another Open would meet again.

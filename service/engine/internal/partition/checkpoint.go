@@ -35,7 +35,7 @@ func (p *Log) checkpoint() error {
 		return err
 	}
 	if s.Producers.HasOwners() {
-		if err := p.env.Dir.NoteOwners(); err != nil {
+		if err := p.env.Dir.RaiseFormat(); err != nil {
 			return err
 		}
 	}

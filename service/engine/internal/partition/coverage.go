@@ -82,8 +82,8 @@ func coverAll(p *Log) (before wal.LSN, err error) {
 	if err != nil || !dirty {
 		return 1, err
 	}
-	if segments := p.WAL.Segments(); len(segments) > 0 && segments[len(segments)-1].First < before {
-		if err := p.WAL.Rotate(); err != nil {
+	if segments := p.WAL().Segments(); len(segments) > 0 && segments[len(segments)-1].First < before {
+		if err := p.WAL().Rotate(); err != nil {
 			return 0, err
 		}
 		p.committer.Settle() // the segment may have taken more entries
@@ -113,7 +113,7 @@ func olderThan(p *Log, age time.Duration) (end wal.LSN, dirty bool, err error) {
 
 // sealedBelow returns the end and the size of the dirty segments that lie wholly below LSN end.
 func sealedBelow(p *Log, end wal.LSN) (before wal.LSN, size int64) {
-	segments := p.WAL.Segments()
+	segments := p.WAL().Segments()
 	tail := p.Manifest().Tail
 	for i := 1; i < len(segments) && segments[i].First < end; i++ {
 		if segments[i].First > tail {

@@ -34,7 +34,7 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 		// If compaction has dropped the entry, that scan reads the runs.
 		// On a replica, a reader may have seen entries that raft has replaced since.
 		for errors.Is(err, wal.ErrTruncated) || errors.Is(err, wal.ErrRewound) {
-			c.lsn = max(c.lsn, c.reader.files.WAL.FirstLSN())
+			c.lsn = max(c.lsn, c.reader.files.WAL().FirstLSN())
 			err = c.scan(yield)
 		}
 		if err != nil {
@@ -74,7 +74,7 @@ func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 // scanTail is scan for the entries of the write-ahead log, up to last.
 func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) error {
 	files := c.reader.files
-	r, err := c.reader.dir.Readers.Take(files.WAL, c.lsn)
+	r, err := c.reader.dir.Readers.Take(files.WAL(), c.lsn)
 	if err != nil {
 		return storage.Translate(files.Name, err)
 	}
@@ -107,7 +107,7 @@ func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) err
 func (c *cursor) gapError(lsn wal.LSN, base uint64) error {
 	files := c.reader.files
 	bounds, _, _ := c.reader.tracker.view()
-	if lsn <= files.WAL.FirstLSN() { // on a full disk, a trim drops entries before it moves the start
+	if lsn <= files.WAL().FirstLSN() { // on a full disk, a trim drops entries before it moves the start
 		bounds.Start = max(bounds.Start, base)
 	}
 	if err := outOfRange(files.Name, c.offset, bounds); err != nil {

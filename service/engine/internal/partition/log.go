@@ -40,7 +40,7 @@ type Log struct {
 	passes passHistory // the Cleaner writes it
 }
 
-// New returns an empty partition that has no leader. The caller opens its write-ahead log, and sets WAL.
+// New returns an empty partition that has no leader. The caller opens its write-ahead log, and calls SetWAL.
 func New(env Env, at storage.Location, config *pb.LogConfig, c Committer) *Log {
 	p := &Log{Files: ondisk.New(env.Dir, at, c), tracker: newTracker(), env: env, committer: c}
 	p.reader = &reader{files: p.Files, tracker: p.tracker, dir: env.Dir, noteDamage: c.NoteDamage}
@@ -87,11 +87,11 @@ func (p *Log) Stats() Stats {
 		Bounds:  bounds,
 		Reads:   p.Reads(),
 		Err:     cmp.Or(closed, p.committer.Err()),
-		WAL:     p.WAL,
+		WAL:     p.WAL(),
 		Journal: p.env.Dir.Journal(),
 		Leader:  p.Leader(),
 	}
-	for _, segment := range p.WAL.Segments() {
+	for _, segment := range p.WAL().Segments() {
 		s.Bytes += segment.Size
 		s.Segments++
 	}
@@ -133,7 +133,7 @@ func (p *Log) Shut(cause error, closeWAL func() error) error {
 			p.Logger.Warn("no checkpoint written; the next start reads more entries", "error", err)
 		}
 	}
-	defer p.env.Dir.Readers.Forget(p.WAL)
+	defer p.env.Dir.Readers.Forget(p.WAL())
 	return storage.Translate(p.Name, closeWAL())
 }
 

@@ -33,7 +33,7 @@ type manual struct {
 
 func (m *manual) Ready() error                 { return nil }
 func (m *manual) Queue(*Proposal)              { m.queued++ }
-func (m *manual) Settle()                      { m.CommitUpTo(m.WAL.LastLSN()) }
+func (m *manual) Settle()                      { m.CommitUpTo(m.WAL().LastLSN()) }
 func (m *manual) Describe(l Leadership) Leader { return Leader{Epoch: l.Term, Here: l.Here} }
 func (m *manual) Err() error                   { return nil }
 func (m *manual) Advise(err error) error       { return err }
@@ -41,7 +41,7 @@ func (m *manual) KeepsLastEntry() bool         { return true }
 
 func (m *manual) Write(f *Proposal, e entry.Entry, _ wal.LSN) (err error) {
 	m.onWrite()
-	f.Pending.Last, err = m.WAL.Append(e.Append(nil))
+	f.Pending.Last, err = m.WAL().Append(e.Append(nil))
 	return err
 }
 
@@ -61,16 +61,17 @@ func openOn(t *testing.T, disk *waltest.Disk) *manual {
 	m.Of = m.Files
 	saved, err := m.LoadCheckpoint()
 	require.NoError(t, err)
-	m.WAL, err = dir.OpenPartition(m.Location, c.Config, saved.LSN)
+	log, err := dir.OpenPartition(m.Location, c.Config, saved.LSN)
 	if err != nil {
-		m.WAL, err = dir.CreatePartition(m.Location, c.Config)
+		log, err = dir.CreatePartition(m.Location, c.Config)
 		require.NoError(t, err)
-		err = m.SetOwner(m.Owner)
+		err = storage.SetOwner(log, m.Owner)
 	}
 	require.NoError(t, err)
+	m.SetWAL(log)
 	require.NoError(t, m.Recover(saved))
 	m.SetLeader(Leadership{Term: 1, Here: true})
-	t.Cleanup(func() { m.WAL.Close() })
+	t.Cleanup(func() { m.WAL().Close() })
 	return m
 }
 
@@ -162,7 +163,7 @@ func TestCheckpointOfAnotherLogOrCopyIsIgnored(t *testing.T) {
 			disk := waltest.New(512)
 			m := openOn(t, disk)
 			m.fill(6)
-			require.NoError(t, m.WAL.Close())
+			require.NoError(t, m.WAL().Close())
 			other := m.Committed()
 			other.Start = 4
 			require.NoError(t, m.env.Dir.Replace(m.CheckpointFile(), forge(other, m.Owner)))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/compact"
 	"github.com/tidemark/tidemark/service/entry"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -150,6 +151,7 @@ type Compaction struct {
 // Managed is what the engine itself needs of a Partition.
 type Managed interface {
 	Partition
+	Configure(*pb.LogConfig)
 	Opened() (*Log, error)          // or why it could not be opened
 	Maintain(context.Context) error // retention, checkpoints, and the removal of trimmed files
 	Err() error                     // why it takes no appends, if another Open may help

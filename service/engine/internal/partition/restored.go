@@ -65,7 +65,7 @@ type prefix func(entry.Header) bool
 func (p *Restored) size() int64 {
 	m := p.files.Manifest()
 	size := m.Bytes()
-	for _, s := range p.files.WAL.Segments() {
+	for _, s := range p.files.WAL().Segments() {
 		if s.First >= m.Tail {
 			size += s.Size
 		}
@@ -75,7 +75,7 @@ func (p *Restored) size() int64 {
 
 // compact moves entries into the runs, and keeps their tombstones.
 func (p *Restored) compact(ctx context.Context, covers prefix) (err error) {
-	first, last := p.files.WAL.Bounds()
+	first, last := p.files.WAL().Bounds()
 	n := sort.Search(int(last-first), func(i int) bool {
 		h, unread := p.files.Header(first+wal.LSN(i), new([]byte))
 		err = cmp.Or(err, unread)

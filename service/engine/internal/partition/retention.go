@@ -81,7 +81,7 @@ func (p *Log) expiredBelow() (before uint64, err error) {
 // endOldSegment ends the active segment once its first entry is older than segment_ms.
 func (p *Log) endOldSegment() error {
 	age := millis(p.Config().GetSegmentMs())
-	segments := p.WAL.Segments()
+	segments := p.WAL().Segments()
 	bounds, last, err := p.view()
 	if err != nil || age == 0 || len(segments) == 0 || segments[len(segments)-1].First > last {
 		return err
@@ -101,7 +101,7 @@ func (p *Log) endOldSegment() error {
 // drop it. Otherwise an idle log would keep them, and its space, for ever.
 func (p *Log) endTrimmedSegment(ctx context.Context) error {
 	bounds, last, err := p.view()
-	first := p.WAL.FirstLSN()
+	first := p.WAL().FirstLSN()
 	if err != nil || bounds.Start < bounds.Next || first >= last {
 		return err
 	}

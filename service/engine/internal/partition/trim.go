@@ -64,7 +64,7 @@ func (p *Log) reclaim() error {
 		}
 		return p.DropBelow(bounds.Start)
 	}
-	segments := p.WAL.Segments()
+	segments := p.WAL().Segments()
 	if len(segments) < 2 || segments[1].First > last {
 		return nil
 	}
@@ -123,4 +123,4 @@ func (p *Log) prepareDrop(start uint64) (hit, error) {
 	return first, p.endSegment()
 }
 
-func (p *Log) endSegment() error { return storage.Translate(p.Name, p.WAL.Rotate()) }
+func (p *Log) endSegment() error { return storage.Translate(p.Name, p.WAL().Rotate()) }

@@ -135,7 +135,7 @@ func (p *Replica) readAll(pace func(size int) error) error {
 	if p.refusal() != nil {
 		return nil
 	}
-	if err := p.CheckSegments(p.host.Dir, p.WAL); err != nil {
+	if err := p.CheckSegments(p.host.Dir, p.WAL()); err != nil {
 		return err
 	}
 	if runs := p.Runs(); runs != nil {
@@ -149,7 +149,7 @@ func (p *Replica) readAll(pace func(size int) error) error {
 		}
 	}
 	last := p.Committed().LSN
-	for r, err := range p.WAL.Records(p.WAL.FirstLSN()) {
+	for r, err := range p.WAL().Records(p.WAL().FirstLSN()) {
 		if err != nil || r.LSN >= last {
 			return err
 		}

@@ -62,7 +62,7 @@ func (h *Host) OpenReplica(s logs.Slot, id uint64, presence Presence) (*Replica,
 	}
 	p.copier = &runCopier{host: h, log: p.Log, group: p.Group}
 	p.Follow(s)
-	p.WAL = p.Group.Storage().Log()
+	p.SetWAL(p.Group.Storage().Log())
 
 	if err := p.load(checkpoint); err != nil {
 		p.CloseRuns()

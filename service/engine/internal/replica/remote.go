@@ -118,3 +118,6 @@ func (r *Remote) Changed() <-chan struct{}                        { return peers
 func (r *Remote) Maintain(context.Context) error                  { return nil }
 func (r *Remote) Err() error                                      { return nil }
 func (r *Remote) Close(error) error                               { return nil }
+
+// Configure implements [partition.Managed].
+func (*Remote) Configure(*pb.LogConfig) {}

@@ -129,7 +129,7 @@ func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
 // mayCutAfter reports whether neither the runs nor the snapshot depend on an entry after index.
 func (p *Replica) mayCutAfter(index uint64) bool {
 	snapshot, err := p.Group.Storage().Snapshot()
-	trimmed := p.Manifest().Start > 0 && uint64(p.WAL.LastLSN()) > index // a lost entry may have set the start of the runs
+	trimmed := p.Manifest().Start > 0 && uint64(p.WAL().LastLSN()) > index // a lost entry may have set the start of the runs
 	if err != nil || index == 0 || p.lastSeenByRuns() > index || trimmed {
 		return false
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
-	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -86,11 +85,7 @@ func (s *Server) commitLog(command *pb.Command, plan catalog.Plan) (*logset.Log,
 		s.newIDs[c.LogId] = true
 		defer delete(s.newIDs, c.LogId)
 	}
-	_, undo, err := s.logs.Open(s.logs.Closed(c), func(at logs.Slot) (_ partition.Managed, err error) {
-		p := s.newLocal(c, at.N)
-		p.WAL, err = s.dir.CreatePartition(p.Location, c.Config)
-		return p, err
-	})
+	undo, err := s.addPartitions(c)
 	if err == nil {
 		_, _, err = s.set.Catalog.Plan(plan) // another log may have taken the room
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
@@ -22,6 +23,12 @@ const keptBuffer = 256 << 10 // bytes; an idle partition keeps no larger buffer
 type local struct {
 	*partition.Log
 	ondisk.Direct
+
+	server   *Server
+	number   int
+	fileless *storage.Fileless           // of its log
+	first    atomic.Pointer[firstAppend] // nil unless one is under way
+
 	leader  partition.Leader
 	backlog *backlog
 	watched bool // under backlog.mu: settle will look at it
@@ -32,30 +39,45 @@ type local struct {
 }
 
 func (s *Server) newLocal(c *pb.LogCommand, n int) *local {
-	p := &local{leader: s.Coordinator(), backlog: &s.backlog}
+	p := &local{server: s, number: n, fileless: s.dir.Fileless(c.LogId), leader: s.Coordinator(), backlog: &s.backlog}
 	p.Log = partition.New(s.set.Env(s.dir.Space.Take), s.dir.Locate(c, n), c.Config, p)
 	p.Of = p.Files
 	p.SetLeader(partition.Leadership{Term: partition.LocalTerm, Here: true})
 	return p
 }
 
-// open opens a partition that the meta log has.
-func (p *local) open(dir *storage.Dir) error {
+// open opens the files of a partition that the meta log has.
+func (p *local) open() error {
 	saved, err := p.LoadCheckpoint()
-	if err == nil {
-		p.WAL, err = dir.OpenPartition(p.Location, p.Config(), saved.LSN)
-	}
 	if err != nil {
 		return err
 	}
-	if err = p.Recover(saved); err != nil {
+	log, err := p.server.dir.OpenPartition(p.Location, p.Config(), saved.LSN)
+	if err != nil {
+		return err
+	}
+	p.SetWAL(log)
+	err = p.Recover(saved)
+	if err == nil { // a copy of a running server may still list it
+		err = storage.Translate(p.Name, p.fileless.Remove(p.number))
+	}
+	if err != nil {
 		p.CloseRuns()
-		p.WAL.Close()
+		log.Close()
 	}
 	return err
 }
 
-func (p *local) Err() error                                     { return storage.Failure(p.Name, p.WAL) }
+// orBroken returns p, unless err has kept it from opening.
+func (p *local) orBroken(err error) partition.Managed {
+	if err == nil {
+		return p
+	}
+	p.server.dir.Logger.Error("a partition cannot be opened; the others are served", "error", err)
+	return partition.Broken{Cause: err, Lead: p.leader}
+}
+
+func (p *local) Err() error                                     { return storage.Failure(p.Name, p.WAL()) }
 func (p *local) Describe(partition.Leadership) partition.Leader { return p.leader }
 func (p *local) KeepsLastEntry() bool                           { return true }
 
@@ -74,6 +96,7 @@ func (p *local) ReadBarrier(context.Context) error {
 
 // Ready refuses appends to a failed log. The next Open may find its lost proposals, so no condition can be judged.
 func (p *local) Ready() error {
+	p.awaitFirst(context.Background())
 	if p.hasLost {
 		return p.Err()
 	}
@@ -82,32 +105,53 @@ func (p *local) Ready() error {
 
 // Write appends e to the write-ahead log, and does not wait for the sync.
 func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err error) {
-	b := &p.batch
-	e.Append(b.Extend(e.Size())[:0])
-	if b.SetFirst(lsn); lsn == 1 && p.WAL.Meta() == nil {
-		b.SetMeta([]byte(p.Owner))
+	if !p.HasWAL() {
+		p.first.Store(newFirstAppend(e))
+		return nil
 	}
-	f.Pending, err = p.WAL.AppendBatchAsync(b)
-	if b.Reset(); e.Size() > keptBuffer {
-		*b = wal.Batch{}
-	}
+	f.Pending, err = p.appendAt(lsn, e)
 	if err != nil && p.drain() > 0 { // the cause may be an earlier proposal that has failed unnoticed
 		return partition.ErrMoved
 	}
 	return storage.Translate(p.Name, err)
 }
 
+func (p *local) appendAt(lsn wal.LSN, e entry.Entry) (wal.Pending, error) {
+	b := &p.batch
+	e.Append(b.Extend(e.Size())[:0])
+	if b.SetFirst(lsn); lsn == 1 && p.WAL().Meta() == nil {
+		b.SetMeta([]byte(p.Owner))
+	}
+	pending, err := p.WAL().AppendBatchAsync(b)
+	if b.Reset(); e.Size() > keptBuffer {
+		*b = wal.Batch{}
+	}
+	return pending, err
+}
+
 // SetOwner takes the lock, so that the first append cannot undo it.
 func (p *local) SetOwner(owner string) error {
 	p.Lock()
 	defer p.Unlock()
+	p.awaitFirst(context.Background())
 	return p.Direct.SetOwner(owner)
 }
 
-func (p *local) Queue(f *partition.Proposal) { p.backlog.add(p, f.Pending) }
+func (p *local) Queue(f *partition.Proposal) {
+	if first := p.first.Load(); first != nil {
+		go p.appendFirst(f, first)
+		return
+	}
+	p.backlog.add(p, f.Pending)
+}
 
 // Wait returns the outcome of f.
 func (p *local) Wait(ctx context.Context, f *partition.Proposal) error {
+	if !f.Done() {
+		if err := p.awaitFirst(ctx); err != nil {
+			return err
+		}
+	}
 	if !f.Done() {
 		p.backlog.ask(p)
 		switch err := f.Pending.Wait(ctx); {
@@ -127,11 +171,12 @@ func (p *local) Wait(ctx context.Context, f *partition.Proposal) error {
 
 // Settle commits the proposals that are durable. The LSN of a proposal cannot belong to another
 // entry: after a failure, SetFirst refuses every append until drain has removed the lost ones.
-func (p *local) Settle() { p.CommitUpTo(p.WAL.LastLSN()) }
+func (p *local) Settle() { p.CommitUpTo(p.WAL().LastLSN()) }
 
 // drain waits for all proposals, commits those that succeed, and returns the number of the others.
 // The caller holds the lock.
 func (p *local) drain() (lost int) {
+	p.awaitFirst(context.Background())
 	errs := make(map[*partition.Proposal]error)
 	for _, f := range p.Proposals() {
 		errs[f] = f.Pending.Wait(context.Background())
@@ -156,5 +201,5 @@ func (p *local) Close(cause error) error {
 		return nil
 	}
 	p.drain()
-	return p.Shut(cause, p.WAL.Close)
+	return p.Shut(cause, p.CloseWAL)
 }

@@ -35,6 +35,9 @@ type Server struct {
 	closed  error
 	newIDs  map[uint64]bool // of the logs whose files are being made
 
+	turns    chan struct{}  // a semaphore for the partitions that open or make their files, which takes descriptors
+	starting sync.WaitGroup // of openRest
+
 	byPrincipal, byLog gate.Named // see decide; they come before Mutex
 	deciding           sync.WaitGroup
 	closing            gate.Mutex
@@ -43,6 +46,7 @@ type Server struct {
 // Open locks the directory of set, replays the meta log into its catalog, and opens the logs.
 func Open(set *logset.Set) (_ *Server, err error) {
 	s := &Server{Mutex: gate.New(), closing: gate.New(), newIDs: map[uint64]bool{}, set: set, dir: set.Dir, logs: logset.NewReconciler[partition.Managed](set)}
+	s.turns = make(chan struct{}, s.dir.Workers(math.MaxInt))
 	if s.MetaLog, err = s.dir.Claim(); err != nil {
 		return nil, err
 	}
@@ -55,7 +59,7 @@ func Open(set *logset.Set) (_ *Server, err error) {
 		s.MetaLog.Close()
 		return nil, err
 	}
-	if _, _, err := s.logs.Open(s.logs.Closed(view.Logs...), s.openOrBreak); err != nil {
+	if err := s.openAll(s.logs.Closed(view.Logs...)); err != nil {
 		s.Close() // err is the cause
 		return nil, err
 	}
@@ -89,13 +93,18 @@ func (s *Server) sweep(view logs.View) error {
 // openOrBreak fails only for a missing key. With the wrong keys, no partition should take records.
 func (s *Server) openOrBreak(at logs.Slot) (partition.Managed, error) {
 	p := s.newLocal(at.Log, at.N)
-	if err := p.open(s.dir); errors.Is(err, wal.ErrKey) {
+	err := p.begin(p.open)
+	if errors.Is(err, wal.ErrKey) {
 		return nil, err
-	} else if err != nil {
-		s.dir.Logger.Error("a partition cannot be opened; the others are served", "error", err)
-		return partition.Broken{Cause: err, Lead: p.leader}, nil
 	}
-	return p, nil
+	return p.orBroken(err), nil
+}
+
+// inTurn runs work once it has one of the turns.
+func (s *Server) inTurn(work func()) {
+	s.turns <- struct{}{}
+	defer func() { <-s.turns }()
+	work()
 }
 
 func (s *Server) Coordinator() partition.Leader {
@@ -186,6 +195,7 @@ func (s *Server) Close() error {
 	}
 	s.closed = storage.ErrStopping
 	s.unlocked(s.deciding.Wait)
+	defer s.starting.Wait()
 	return errors.Join(s.logs.Close(s.closed), storage.Translate(storage.MetaName, s.MetaLog.Close()))
 }
 

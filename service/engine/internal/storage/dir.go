@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/service/compact"
@@ -42,6 +43,10 @@ type Dir struct {
 	Space   *Space
 	Readers Readers
 
+	// EmptyLog returns the log that stands for that of each fileless partition. It is in memory, and needs no Close.
+	EmptyLog func() (*wal.Log, error)
+	fileless filelessLists
+
 	disk     *Disk            // has no fields set in memory
 	journal  *journal.Journal // nil in memory, and before OpenJournal
 	identity atomic.Pointer[Identity]
@@ -57,6 +62,8 @@ func New(o Options) *Dir {
 		d.disk = cmp.Or(o.Disk, osDisk())
 		d.store = d.disk
 	}
+	d.EmptyLog = sync.OnceValues(openEmptyLog)
+	d.fileless.byID = map[uint64]*Fileless{}
 	d.Space = newSpace(o, d.disk)
 	d.identity.Store(new(Identity))
 	return d
@@ -79,6 +86,7 @@ func (d *Dir) LogIDs() (ids []uint64, others []string, err error) {
 
 // RemoveLog removes the files of a deleted log.
 func (d *Dir) RemoveLog(id uint64) {
+	defer d.fileless.forget(id)
 	err := d.dropJournaled(d.LogDir(id)) // first, since the next start finds the log only by its files
 	if err == nil {
 		err = d.Remove(d.LogDir(id))

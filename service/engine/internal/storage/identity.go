@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// The formats of the data directory. A journal adds withJournal to each, and NoteOwners then adds withOwners.
+	// The formats of the data directory. A journal adds withJournal to each, and RaiseFormat then adds withOwners.
 	singleFormat = 1
 	memberFormat = 2
 	withJournal  = 2
@@ -80,9 +80,9 @@ func (d *Dir) SaveIdentity(id Identity) error {
 	return d.writeIdentity(id)
 }
 
-// NoteOwners raises the format before a checkpoint gets producers with owners. An older version refuses
-// their entries, but it would mix up the producers of a checkpoint.
-func (d *Dir) NoteOwners() error {
+// RaiseFormat comes before a checkpoint gets producers with owners, and before a partition is fileless. An older
+// version would mix up those producers, and take that partition for lost.
+func (d *Dir) RaiseFormat() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	id := *d.Identity()

@@ -46,8 +46,8 @@ func (d *Dir) partitionOptions(at Location, config *pb.LogConfig) wal.Options {
 	}
 }
 
-// CreatePartition makes the write-ahead log of a partition that the meta log of a single server
-// does not have yet. It uses an empty one that a crash has left. The first append must set the owner.
+// CreatePartition makes the write-ahead log of a single server's partition that is new or
+// fileless. It uses an empty one that a crash has left. The first append must set the owner.
 func (d *Dir) CreatePartition(at Location, config *pb.LogConfig) (*wal.Log, error) {
 	if err := d.Space.Take(at.Name, NewPartitionSize, config); err != nil {
 		return nil, err
@@ -82,6 +82,17 @@ func (d *Dir) OpenPartition(at Location, config *pb.LogConfig, expect wal.LSN) (
 		err = fmt.Errorf("%w; run tidemark verify", err)
 	}
 	return log, Translate(at.Name, err)
+}
+
+func openEmptyLog() (*wal.Log, error) {
+	options := wal.Options{FS: wal.NewMemFS()}
+	log, err := wal.Open("empty", &options)
+	if err != nil {
+		return nil, err
+	}
+	log.Close()
+	options.ReadOnly = true
+	return wal.Open("empty", &options)
 }
 
 // ReadLog opens a write-ahead log for reading. It takes no lock.

@@ -44,7 +44,7 @@ func (a *API) producersOf(p engine.Partition) (active []activeProducer, err erro
 	const producerCost = 128 // bytes
 	stats := p.Stats()
 	opened, ok := p.(interface{ CommittedState() *pb.Checkpoint })
-	if _, absent := p.Bounds(); !ok || reason.Of(absent) == reason.NotLeader {
+	if _, absent := p.Bounds(); !ok || absent != nil {
 		return nil, absent
 	} else if err := a.caller.Answer.Grow(int64(stats.Producers)*producerCost, budget.TwoThirds); err != nil {
 		return nil, err

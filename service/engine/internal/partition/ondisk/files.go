@@ -23,13 +23,14 @@ import (
 type Files struct {
 	// These are set before the partition is shared, and then only read.
 	storage.Location
-	WAL    *wal.Log
-	Logger *slog.Logger
-	dir    *storage.Dir
-	writer Writer
+	standIn *wal.Log // see BeginWithoutWAL
+	Logger  *slog.Logger
+	dir     *storage.Dir
+	writer  Writer
 
 	Maintenance gate.Mutex // is held during a checkpoint and a truncation
 
+	log   atomic.Pointer[wal.Log]     // nil before SetWAL
 	runs  atomic.Pointer[compact.Log] // nil before the first compaction; set under Maintenance
 	reads atomic.Uint64               // entries read
 }
@@ -46,11 +47,11 @@ type Writer interface {
 type Direct struct{ Of *Files }
 
 func (d Direct) Sync() error                       { return nil }
-func (d Direct) TruncateFront(first wal.LSN) error { return d.Of.WAL.TruncateFront(first) }
-func (d Direct) SetOwner(owner string) error       { return storage.SetOwner(d.Of.WAL, owner) }
+func (d Direct) TruncateFront(first wal.LSN) error { return d.Of.WAL().TruncateFront(first) }
+func (d Direct) SetOwner(owner string) error       { return storage.SetOwner(d.Of.WAL(), owner) }
 func (d Direct) NoteDamage(error)                  {} // the other records stay readable
 
-// New opens nothing. The caller opens the write-ahead log, and sets WAL.
+// New opens nothing. The caller opens the write-ahead log, and calls SetWAL.
 func New(dir *storage.Dir, at storage.Location, w Writer) *Files {
 	return &Files{Location: at, Logger: dir.Logger.With("partition", at.Name), dir: dir, writer: w, Maintenance: gate.New()}
 }
@@ -58,9 +59,29 @@ func New(dir *storage.Dir, at storage.Location, w Writer) *Files {
 // NewDirect is New for an open write-ahead log that takes no appends meanwhile.
 func NewDirect(dir *storage.Dir, at storage.Location, log *wal.Log) *Files {
 	f := New(dir, at, nil)
-	f.WAL = log
+	f.SetWAL(log)
 	f.writer = Direct{Of: f}
 	return f
+}
+
+// WAL returns the write-ahead log.
+func (f *Files) WAL() *wal.Log { return cmp.Or(f.log.Load(), f.standIn) }
+
+func (f *Files) SetWAL(log *wal.Log) { f.log.Store(log) }
+func (f *Files) HasWAL() bool        { return f.log.Load() != nil }
+
+// BeginWithoutWAL is for a partition without files. Until SetWAL, readers find an empty read-only log.
+func (f *Files) BeginWithoutWAL() (err error) {
+	f.standIn, err = f.dir.EmptyLog()
+	return err
+}
+
+// CloseWAL closes the write-ahead log, if the partition has one.
+func (f *Files) CloseWAL() error {
+	if !f.HasWAL() {
+		return nil
+	}
+	return f.WAL().Close()
 }
 
 // CountRead counts an entry that the caller has read from the write-ahead log or the runs.
@@ -73,7 +94,7 @@ func (f *Files) Reads() uint64 { return f.reads.Load() }
 func (f *Files) Header(lsn wal.LSN, buffer *[]byte) (entry.Header, error) {
 	f.CountRead()
 	var err error
-	*buffer, err = f.WAL.Read(lsn, (*buffer)[:0])
+	*buffer, err = f.WAL().Read(lsn, (*buffer)[:0])
 	if err != nil {
 		f.writer.NoteDamage(err)
 		return entry.Header{}, storage.Translate(f.Name, err)
@@ -84,7 +105,7 @@ func (f *Files) Header(lsn wal.LSN, buffer *[]byte) (entry.Header, error) {
 
 // Scan reads all entries, and returns the first error.
 func (f *Files) Scan() error {
-	for _, err := range f.WAL.Records(f.WAL.FirstLSN()) {
+	for _, err := range f.WAL().Records(f.WAL().FirstLSN()) {
 		if err != nil {
 			return storage.Translate(f.Name, err)
 		}
@@ -95,7 +116,7 @@ func (f *Files) Scan() error {
 // RecordsAfter yields the batches after the entry with that index. The last ones may never have been acknowledged.
 func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 	return func(yield func(entry.Entry, error) bool) {
-		from := max(wal.LSN(index+1), f.Manifest().Tail, f.WAL.FirstLSN())
+		from := max(wal.LSN(index+1), f.Manifest().Tail, f.WAL().FirstLSN())
 		if runs := f.runs.Load(); runs != nil && from > wal.LSN(index+1) {
 			// The offsets of the compacted entries are unknown, so save all records of the runs.
 			for r, err := range runs.Clean(0) {
@@ -105,7 +126,7 @@ func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 				}
 			}
 		}
-		for record, err := range f.WAL.Records(from) {
+		for record, err := range f.WAL().Records(from) {
 			e, malformed := f.Decode(record.LSN, record.Data)
 			err = cmp.Or(err, malformed)
 			if err == nil && e.Count == 0 {
@@ -122,7 +143,7 @@ func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 // size bytes. It returns the first offset in them. It reads no entry after last.
 func (f *Files) StartForSize(size int64, last wal.LSN) (uint64, error) {
 	m := f.Manifest()
-	segments := f.WAL.Segments()
+	segments := f.WAL().Segments()
 	for i := len(segments) - 1; i >= 0 && segments[i].First >= m.Tail; i-- {
 		size -= segments[i].Size
 		if size <= 0 && i > 0 && segments[i].First <= last {

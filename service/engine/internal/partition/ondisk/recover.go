@@ -48,10 +48,10 @@ func ReplayCost(size int) int64 { return int64(size) + 256 }
 // Replay opens the runs of a single server's partition. It builds the committed state from the saved
 // state s and the entries after it. cost is the sum of their [ReplayCost].
 func (f *Files) Replay(s committed.State) (_ committed.State, cost int64, err error) {
-	if err := f.OpenRuns(f.dir.OwnerOf(f.Location, f.WAL.Meta(), f.WAL.LastLSN())); err != nil {
+	if err := f.OpenRuns(f.dir.OwnerOf(f.Location, f.WAL().Meta(), f.WAL().LastLSN())); err != nil {
 		return s, 0, err
 	}
-	first, last := f.WAL.Bounds()
+	first, last := f.WAL().Bounds()
 	if first > last && last > 0 {
 		return s, 0, f.NoEntries()
 	}
@@ -65,7 +65,7 @@ func (f *Files) Replay(s committed.State) (_ committed.State, cost int64, err er
 	}
 	m := f.Manifest()
 	start := max(s.Start, m.Start) // as far as trims have recorded it
-	for record, err := range f.WAL.Records(max(s.LSN+1, first)) {
+	for record, err := range f.WAL().Records(max(s.LSN+1, first)) {
 		if err != nil {
 			return s, 0, storage.Translate(f.Name, err)
 		}

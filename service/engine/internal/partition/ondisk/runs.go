@@ -29,7 +29,7 @@ func (f *Files) OpenRuns(owner string) error {
 		return f.CheckNoRuns(f.dir.Manifest(f.RunsDir()))
 	}
 	options := compact.Options{Owner: f.Owner, Truncate: f.writer.TruncateFront}
-	runs, err := f.dir.OpenRuns(f.RunsDir(), f.WAL, entryFormat{}, options)
+	runs, err := f.dir.OpenRuns(f.RunsDir(), f.WAL(), entryFormat{}, options)
 	if errors.Is(err, wal.ErrCorrupt) {
 		err = fmt.Errorf("%w; run tidemark verify", err)
 	}
@@ -50,7 +50,7 @@ func (f *Files) BeginRuns() error {
 		return err
 	}
 	options := compact.Options{Owner: f.Owner, Adopt: true, Truncate: f.writer.TruncateFront}
-	runs, err := f.dir.OpenRuns(f.RunsDir(), f.WAL, entryFormat{}, options)
+	runs, err := f.dir.OpenRuns(f.RunsDir(), f.WAL(), entryFormat{}, options)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,172 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"math/big"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/tidemark/tidemark/segment"
+	"github.com/tidemark/tidemark/service/internal/gate"
+)
+
+const filelessFile = "fileless"
+
+// Fileless lists the partitions of a single server's log that have never had an entry, and need no files.
+//
+// A partition leaves the list after its files are durable, and before its first append. So a missing directory
+// means an empty partition only if the list says so. The loss of the list, or of the whole log, is a loss too.
+//
+// The file has the same line twice, so that it survives a flipped bit. The line has a bit for each partition as one
+// hexadecimal number, the owner, and the CRC-32 of the text before it.
+type Fileless struct {
+	dir *Dir
+	id  uint64
+
+	saving gate.Mutex
+	saved  *big.Int // under saving: the file has no other partitions; nil: it is not read yet
+
+	mu      sync.Mutex
+	leaving big.Int // the partitions that the next save drops
+}
+
+// filelessLists has the lists by the ids of their logs.
+type filelessLists struct {
+	sync.Mutex
+	byID map[uint64]*Fileless
+}
+
+// Fileless returns the list of a log. It reads no file.
+func (d *Dir) Fileless(logID uint64) *Fileless {
+	d.fileless.Lock()
+	defer d.fileless.Unlock()
+	if d.fileless.byID[logID] == nil {
+		d.fileless.byID[logID] = &Fileless{dir: d, id: logID, saving: gate.New()}
+	}
+	return d.fileless.byID[logID]
+}
+
+func (l *filelessLists) forget(logID uint64) {
+	l.Lock()
+	defer l.Unlock()
+	delete(l.byID, logID)
+}
+
+// Has reports whether partition n is in the list, and has no data at its location. A copy of a running server may
+// have an older list than its partitions.
+func (f *Fileless) Has(n int, at Location) (bool, error) {
+	f.saving.Lock()
+	err := f.load()
+	listed := err == nil && f.saved.Bit(n) == 1
+	f.saving.Unlock()
+	return listed && f.dir.isBlank(at), Translate(at.Name, err)
+}
+
+// isBlank reports whether a partition certainly has no segment, no checkpoint and no runs.
+func (d *Dir) isBlank(at Location) bool {
+	names, err := d.List(at.Dir)
+	if !slices.Equal(names, []string{walDir}) {
+		return err == nil && len(names) == 0
+	}
+	names, err = d.List(at.WALDir)
+	return err == nil && !slices.ContainsFunc(names, func(name string) bool { return filepath.Ext(name) == segment.Ext })
+}
+
+// Add durably lists partitions that the meta log does not have yet.
+func (f *Fileless) Add(partitions []int) error {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	if err := f.load(); err != nil {
+		return err
+	}
+	if err := f.makeDir(); err != nil {
+		return err
+	}
+	f.mu.Lock()
+	for _, n := range partitions {
+		f.saved.SetBit(f.saved, n, 1) // a save that fails may take effect
+		f.leaving.SetBit(&f.leaving, n, 0)
+	}
+	f.mu.Unlock()
+	return f.save()
+}
+
+// makeDir makes the directory of the log, durably.
+func (f *Fileless) makeDir() error {
+	d := f.dir
+	if err := d.RaiseFormat(); err != nil {
+		return err
+	}
+	if err := d.disk.Files.MkdirAll(d.LogDir(f.id), dirPerm); err != nil {
+		return err
+	}
+	if err := d.SyncDir(filepath.Join(d.Path, LogsDir)); err != nil {
+		return err
+	}
+	return d.SyncDir(d.Path)
+}
+
+// Remove returns once the list durably lacks partition n, which has durable files. Concurrent calls share their syncs.
+func (f *Fileless) Remove(n int) error {
+	f.mu.Lock()
+	f.leaving.SetBit(&f.leaving, n, 1)
+	f.mu.Unlock()
+
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	if err := f.load(); err != nil || f.saved.Bit(n) == 0 {
+		return err
+	}
+	return f.save()
+}
+
+// save replaces the file. Requires saving.
+func (f *Fileless) save() error {
+	f.mu.Lock()
+	rest := new(big.Int).AndNot(f.saved, &f.leaving)
+	f.mu.Unlock()
+	if err := f.dir.Replace(f.path(), bytes.Repeat(f.line(rest), 2)); err != nil {
+		return err
+	}
+	f.saved = rest
+	return nil
+}
+
+// load reads the file once. A missing or damaged one lists nothing. Requires saving.
+func (f *Fileless) load() error {
+	if f.saved != nil {
+		return nil
+	}
+	data, err := f.dir.Read(f.path())
+	if err == nil && f.dir.journal != nil { // the last process may have died before it synced the name
+		err = f.dir.SyncDir(f.dir.LogDir(f.id))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f.saved = f.decode(data)
+	return nil
+}
+
+func (f *Fileless) decode(data []byte) *big.Int {
+	for _, line := range [][]byte{data[:len(data)/2], data[len(data)/2:]} {
+		number, _, _ := bytes.Cut(line, []byte(" "))
+		bits, ok := new(big.Int).SetString(string(number), 16)
+		if ok && bytes.Equal(line, f.line(bits)) {
+			return bits
+		}
+	}
+	return new(big.Int)
+}
+
+func (f *Fileless) line(bits *big.Int) []byte {
+	text := fmt.Appendf(nil, "%x %s%s log %d ", bits, ownerPrefix, f.dir.Identity().ServerID, f.id)
+	return fmt.Appendf(text, "%08x\n", crc32.ChecksumIEEE(text))
+}
+
+func (f *Fileless) path() string { return filepath.Join(f.dir.LogDir(f.id), filelessFile) }
