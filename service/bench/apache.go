@@ -9,17 +9,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
-// apacheSettings make one process both broker and controller. All other settings are the defaults.
+// apacheSettings make each process both broker and controller, with a replica of each partition. As in Tidemark, an
+// append needs a majority. All other settings are the defaults.
 const apacheSettings = `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://%[1]s,CONTROLLER://%[2]s
+node.id=%d
+listeners=PLAINTEXT://%s,CONTROLLER://%s
 controller.listener.names=CONTROLLER
-controller.quorum.voters=1@%[2]s
+controller.quorum.voters=%s
+default.replication.factor=%d
+min.insync.replicas=%d
 log.dirs=data
 `
 
@@ -60,38 +64,66 @@ func execute(ctx context.Context, dir, program string, args ...string) error {
 	return nil
 }
 
-// startApache starts Apache Kafka with its files below dir, and waits until it answers.
-func startApache(ctx context.Context, dir string) (peer.Group, error) {
+// startApache starts n brokers of Apache Kafka with their files below dir, and waits until all have joined.
+func startApache(ctx context.Context, dir string, n int) (peer.Group, error) {
 	jars, err := apacheJars(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("get Apache Kafka, or pass -apache=false: %w", err)
 	}
-	addresses, err := freeAddresses(2)
+	addresses, err := freeAddresses(2 * n)
 	if err != nil {
 		return nil, err
 	}
-	const settings, clusterID = "server.properties", "tidemark-bench-kafka-A"
-	if err := os.WriteFile(filepath.Join(dir, settings), fmt.Appendf(nil, apacheSettings, addresses[0], addresses[1]), 0o600); err != nil {
-		return nil, err
+	brokers, controllers := addresses[:n], addresses[n:]
+	var voters []string
+	for i, address := range controllers {
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, address))
 	}
-	java := func(args ...string) []string { return slices.Concat(jvmFlags, []string{"-cp", jars + "/*"}, args) }
-	if err := execute(ctx, dir, "java", java("kafka.tools.StorageTool", "format", "-t", clusterID, "-c", settings)...); err != nil {
-		return nil, err
+	var group peer.Group
+	for i := range n {
+		settings := fmt.Sprintf(apacheSettings, i+1, brokers[i], controllers[i], strings.Join(voters, ","), n, n/2+1)
+		p, err := launchBroker(ctx, dir, jars, settings)
+		if err != nil {
+			group.Kill()
+			return nil, err
+		}
+		p.Kafka = brokers[i]
+		group = append(group, p)
 	}
-	c, err := kgo.NewClient(kgo.SeedBrokers(addresses[0]))
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	p, err := peer.Launch(dir, "java", java("kafka.Kafka", settings)...)
-	if err != nil {
-		return nil, err
-	}
-	p.Kafka = addresses[0]
-	group := peer.Group{p}
-	if err := awaitFor(ctx, widePatience, c.Ping); err != nil {
-		p.Kill()
+	if err := awaitBrokers(ctx, brokers); err != nil {
+		group.Kill()
 		return nil, group.Explain(err)
 	}
 	return group, nil
+}
+
+func launchBroker(ctx context.Context, root, jars, settings string) (*peer.Process, error) {
+	dir, err := os.MkdirTemp(root, "broker-")
+	if err != nil {
+		return nil, err
+	}
+	const file, clusterID = "server.properties", "tidemark-bench-kafka-A"
+	if err := os.WriteFile(filepath.Join(dir, file), []byte(settings), 0o600); err != nil {
+		return nil, err
+	}
+	java := func(args ...string) []string { return slices.Concat(jvmFlags, []string{"-cp", jars + "/*"}, args) }
+	if err := execute(ctx, dir, "java", java("kafka.tools.StorageTool", "format", "-t", clusterID, "-c", file)...); err != nil {
+		return nil, err
+	}
+	return peer.Launch(dir, "java", java("kafka.Kafka", file)...)
+}
+
+func awaitBrokers(ctx context.Context, addresses []string) error {
+	c, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(retryAfter))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return awaitFor(ctx, widePatience, func(ctx context.Context) error {
+		joined, err := kadm.NewClient(c).ListBrokers(ctx)
+		if err == nil && len(joined) < len(addresses) {
+			return fmt.Errorf("%d of %d brokers have joined", len(joined), len(addresses))
+		}
+		return err
+	})
 }

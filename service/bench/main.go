@@ -118,10 +118,18 @@
 // The journal puts writes off only on ext4 and XFS. With 1,000 partitions, a tmpfs loses more by that
 // than it saves in syncs. So the figure of -ceiling is no upper bound there.
 //
-// Apache Kafka is one process in KRaft mode with its default settings: see apache.go. Maven gets it
-// once, into tidemark-apache in the user's cache directory. The process has all topics of a row, so
-// all profit from its warm-up. Each number of partitions has one topic without a sync, and one with
-// flush.messages=1.
+// The flag -minimal adds another ceiling. That broker appends each request to one file, and answers
+// after a shared sync. It checks nothing, and serves no reads.
+//
+// Apache Kafka runs in KRaft mode with its default settings: see apache.go. Maven gets it once, into
+// tidemark-apache in the user's cache directory. Each number of partitions has one topic without a
+// sync. A single broker has another with flush.messages=1. Beside three members run three brokers,
+// with three replicas and min.insync.replicas=2.
+//
+// The same brokers have all topics of a row, so all profit from their warm-up. It takes at least
+// -warm-up, and goes on until the rate is level: its last third must be less than 5 % faster than the
+// third before, and the JVMs must spend less than a tenth of a core on compiling. It also ends at 20
+// times -warm-up, or at a third of the free space. The table then has a warning.
 //
 // # Life
 //
@@ -196,7 +204,9 @@ type plan struct {
 	rateMiB    int           // a second, of the moves
 	partitions []int         // empty: the default of that table
 	apache     bool          // measure Apache Kafka too
-	warmUp     time.Duration // of Apache Kafka, in each row
+	flush      bool          // and a single broker also with syncs
+	warmUp     time.Duration // the least of Apache Kafka, in each row
+	minimal    bool          // measure the minimal broker too
 	ceiling    string        // a directory on a tmpfs; "": none
 	baseline   string        // another tidemark program; "": none
 	svg        string        // the file for the chart; "": none
@@ -220,8 +230,10 @@ func main() {
 	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
 	flag.IntVar(&p.rateMiB, "rate", 4, "with -scale moves, the `MiB` a second that all members together take for new replicas")
 	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, measure Apache Kafka too")
-	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, how long Apache Kafka gets the load of a row before the rounds")
-	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare one partition with")
+	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, the least time for which Apache Kafka warms up in each row")
+	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
+	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
+	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")
 	flag.StringVar(&p.ceiling, "ceiling", "", "with -scale rates, also measure Tidemark in this `directory` on a tmpfs, where a sync costs nothing")
 	flag.StringVar(&p.svg, "svg", "", "with -scale rates, draw a chart into this `file`")
 	flag.StringVar(&p.profile, "profile", "", "with -scale rates, let perf record Tidemark in one more turn, into this `directory`")
@@ -307,7 +319,7 @@ func (p plan) compare(ctx context.Context, w io.Writer, bin, root string, select
 
 func (p plan) build(ctx context.Context, bin string) error {
 	if p.scale != "" {
-		return peer.Build(ctx, bin, peer.Tidemark)
+		return peer.Build(ctx, bin, peer.Tidemark, peer.Minimal)
 	} else if !p.cluster {
 		return peer.Build(ctx, bin, peer.Tidemark, peer.NATS)
 	}

@@ -19,7 +19,13 @@ import (
 )
 
 // The servers of the table "rates", beside ours.
-const baseline, ceiling, apache, syncedApache = "baseline", "Tidemark in memory", "Kafka, no sync", "Kafka, flush.messages=1"
+const (
+	baseline     = "baseline"
+	ceiling      = "Tidemark in memory"
+	minimal      = "the minimal broker"
+	apache       = "Kafka, no sync"
+	syncedApache = "Kafka, flush.messages=1"
+)
 
 // contest is a row of the table "rates": one load on each number of partitions.
 type contest struct {
@@ -32,17 +38,18 @@ type contest struct {
 	toOne, toApache map[int]float64
 
 	entrants []*entrant
+	warmth   warmth
 }
 
 func contests() []*contest {
 	return []*contest{
 		{name: "closed", title: "one server, 64 closed loops", servers: 1, traffic: closedLoops, rivals: true,
-			toOne: map[int]float64{12: 0.85, 100: 0.7, 1000: 0.5}, toApache: map[int]float64{1: 1, 12: 1, 100: 1, 1000: 0.8}},
+			toOne: map[int]float64{12: 0.85, 100: 0.7, 1000: 0.5}, toApache: map[int]float64{1: 1, 12: 1, 100: 1, 1000: 1}},
 		{name: "pipelined", title: "one server, pipelined", servers: 1, traffic: pipelines, rivals: true,
-			toApache: map[int]float64{1: 1, 12: 0.9, 100: 0.9, 1000: 0.8}},
-		{name: "members-closed", title: "three members, 64 closed loops", servers: 3, traffic: closedLoops,
+			toApache: map[int]float64{1: 0.9, 12: 0.85, 100: 0.8, 1000: 0.8}},
+		{name: "members-closed", title: "three members, 64 closed loops", servers: 3, traffic: closedLoops, rivals: true,
 			toOne: map[int]float64{12: 0.7, 100: 0.5, 1000: 0.4}},
-		{name: "members-pipelined", title: "three members, pipelined", servers: 3, traffic: pipelines},
+		{name: "members-pipelined", title: "three members, pipelined", servers: 3, traffic: pipelines, rivals: true},
 		{name: largeRow, title: "one server, batches of 256 KiB", servers: 1, traffic: traffic{clients: 4, size: 256 << 10}},
 		{name: "latency", title: "one server, one closed loop", servers: 1, traffic: traffic{clients: 1, size: recordSize}},
 	}
@@ -92,7 +99,7 @@ func (p plan) ratesTable() (table, error) {
 	return func(ctx context.Context, w io.Writer, bin, root string) error {
 		fmt.Fprintf(w, "Medians of %d rounds of %v. In brackets: the lowest and the highest round.\n", p.rounds, p.period)
 		for _, c := range selected {
-			if err := p.hold(ctx, c, filepath.Join(bin, "tidemark"), filepath.Join(root, c.name)); err != nil {
+			if err := p.hold(ctx, c, bin, filepath.Join(root, c.name)); err != nil {
 				return fmt.Errorf("%s: %w", c.name, err)
 			}
 			c.print(w, p.partitions)
@@ -105,7 +112,7 @@ func (p plan) ratesTable() (table, error) {
 }
 
 // hold starts all servers of a contest in dir, measures them, and removes them.
-func (p plan) hold(ctx context.Context, c *contest, program, dir string) error {
+func (p plan) hold(ctx context.Context, c *contest, bin, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
@@ -120,18 +127,31 @@ func (p plan) hold(ctx context.Context, c *contest, program, dir string) error {
 		os.RemoveAll(dir)
 		os.RemoveAll(memory)
 	}()
-	start := func(name, program, dir string, partitions int) error {
-		group, err := startEmpty(ctx, dir, c.servers, program, "serve")
-		if err != nil {
-			return err
+	// Each number of partitions gets its own Tidemark, since the topics of a server share its journal.
+	start := func(name, program, dir string) error {
+		for _, n := range p.partitions {
+			group, err := startEmpty(ctx, dir, c.servers, program, "serve")
+			if err != nil {
+				return err
+			}
+			running = append(running, group...)
+			if err := c.enter(ctx, name, group, n, nil); err != nil {
+				return err
+			}
 		}
-		running = append(running, group...)
-		return c.enter(ctx, name, group, partitions, nil)
+		return nil
 	}
-	for _, n := range p.partitions {
-		if err := start(ours, program, dir, n); err != nil {
-			return err
+	enterAll := func(name string, group peer.Group, settings map[string]*string) error {
+		for _, n := range p.partitions {
+			if err := c.enter(ctx, name, group, n, settings); err != nil {
+				return err
+			}
 		}
+		return nil
+	}
+	program := filepath.Join(bin, "tidemark")
+	if err := start(ours, program, dir); err != nil {
+		return err
 	}
 	if p.ceiling != "" && len(c.toOne)+len(c.toApache) > 0 {
 		var err error
@@ -139,29 +159,42 @@ func (p plan) hold(ctx context.Context, c *contest, program, dir string) error {
 		if err != nil {
 			return err
 		}
-		for _, n := range p.partitions {
-			if err := start(ceiling, program, memory, n); err != nil {
-				return err
-			}
+		if err := start(ceiling, program, memory); err != nil {
+			return err
 		}
 	}
-	if p.baseline != "" && p.partitions[0] == 1 {
-		if err := start(baseline, p.baseline, dir, 1); err != nil {
+	if p.baseline != "" {
+		if err := start(baseline, p.baseline, dir); err != nil {
+			return err
+		}
+	}
+	if p.minimal && c.servers == 1 {
+		broker, err := peer.Start(dir, filepath.Join(bin, "minimal"))
+		if err != nil {
+			return err
+		}
+		broker.Kafka = broker.Address
+		running = append(running, broker)
+		if err := enterAll(minimal, peer.Group{broker}, nil); err != nil {
 			return err
 		}
 	}
 	if p.apache && c.rivals {
-		group, err := startApache(ctx, dir)
+		group, err := startApache(ctx, dir, c.servers)
 		if err != nil {
 			return err
 		}
 		running = append(running, group...)
-		for _, n := range p.partitions {
-			err := errors.Join(c.enter(ctx, apache, group, n, nil),
-				c.enter(ctx, syncedApache, group, n, map[string]*string{"flush.messages": new("1")}))
-			if err != nil {
+		if err := enterAll(apache, group, nil); err != nil {
+			return err
+		}
+		if p.flush && c.servers == 1 {
+			if err := enterAll(syncedApache, group, map[string]*string{"flush.messages": new("1")}); err != nil {
 				return err
 			}
+		}
+		if err := p.warmApache(ctx, c, dir); err != nil {
+			return err
 		}
 	}
 	return p.takeTurns(ctx, c)
@@ -197,11 +230,7 @@ func (p plan) takeTurns(ctx context.Context, c *contest) error {
 		if err != nil {
 			return err
 		}
-		d := p.period
-		if e.name == apache {
-			d = p.warmUp / time.Duration(len(p.partitions))
-		}
-		_, err = e.play(ctx, c.traffic, d)
+		_, err = e.play(ctx, c.traffic, p.period)
 		return err
 	}
 	play := func(e *entrant) error {

@@ -72,7 +72,7 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	fmt.Fprintln(w)
 	line(c.title+"; partitions:", ours, func(_ *entrant, n int) string { return fmt.Sprint(n) })
 	fmt.Fprintf(w, "|%s\n", strings.Repeat("---|", 1+len(partitions)))
-	for _, server := range []string{ours, ceiling, apache, syncedApache} {
+	for _, server := range []string{ours, baseline, ceiling, minimal, apache, syncedApache} {
 		medians(server+", records/s", server, turn.rate)
 	}
 	line("to one partition", ours, func(e *entrant, n int) string { return e.ratio(c.find(ours, 1), turn.rate, bar{">=", c.toOne[n]}) })
@@ -80,13 +80,17 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	versus("to "+syncedApache, syncedApache, turn.rate, func(int) bar { return bar{} })
 	line("ceiling: in memory, to one partition on the disk", ceiling, func(e *entrant, _ int) string { return e.ratio(c.find(ours, 1), turn.rate, bar{}) })
 	line("ceiling: in memory, to "+apache, ceiling, func(e *entrant, n int) string { return e.ratio(c.find(apache, n), turn.rate, bar{}) })
+	line("ceiling: "+minimal+", to "+apache, minimal, func(e *entrant, n int) string {
+		return e.ratio(c.find(apache, n), turn.rate, bar{})
+	})
+	versus("to "+minimal, minimal, turn.rate, func(int) bar { return bar{} })
 	versus("to the baseline", baseline, turn.rate, func(int) bar { return bar{">=", 0.95} })
 	if !c.pipelined {
 		versus("p50 to the baseline", baseline, turn.median, func(int) bar { return bar{"<=", 1.05} })
 		medians("p50, ms", ours, turn.median)
 		medians("p99, ms", ours, turn.tail)
 	}
-	for _, server := range []string{ours, ceiling, apache} {
+	for _, server := range []string{ours, baseline, ceiling, minimal, apache} {
 		medians(server+", CPU a record, µs", server, turn.cost)
 		medians(server+", processors busy, %", server, func(t turn) float64 { return t.busy * 100 })
 	}
@@ -99,6 +103,9 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	if c.servers > 1 {
 		line("elections", ours, func(e *entrant, _ int) string { return fmt.Sprint(e.elections) })
 	}
+	if c.warmth.took > 0 {
+		fmt.Fprintf(w, "\n%v\n", c.warmth)
+	}
 }
 
 // The layout of a panel of the chart, in pixels.
@@ -110,12 +117,12 @@ const (
 
 var colours = map[string]string{ours: "#0b5cad", apache: "#d95f02", syncedApache: "#666666"}
 
-// chart returns an SVG picture of the rates. It has a panel for each contest with rivals.
+// chart returns an SVG picture of the rates. It has a panel for each contest of one server with rivals.
 func chart(all []*contest, partitions []int) []byte {
 	var panels bytes.Buffer
 	var width int
 	for _, c := range all {
-		if c.rivals {
+		if c.rivals && c.servers == 1 {
 			fmt.Fprintf(&panels, "<g transform=\"translate(%d)\">\n", width)
 			c.draw(&panels, partitions)
 			panels.WriteString("</g>\n")

@@ -15,7 +15,7 @@ import (
 
 func TestTablesOfManyPartitionsRun(t *testing.T) {
 	bin := t.TempDir()
-	require.NoError(t, peer.Build(t.Context(), bin, peer.Tidemark))
+	require.NoError(t, peer.Build(t.Context(), bin, peer.Tidemark, peer.Minimal))
 	run := func(t *testing.T, p plan, want ...string) {
 		p.rounds, p.period, p.idle = 1, 10*time.Millisecond, 10*time.Millisecond
 		table, err := p.scaleTable()
@@ -29,9 +29,10 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 	}
 	t.Run("rates", func(t *testing.T) {
 		t.Parallel()
-		p := plan{scale: "rates", only: "^(closed|pipelined|large)", partitions: []int{1, 3},
+		p := plan{scale: "rates", only: "^(closed|pipelined|large)", partitions: []int{1, 3}, minimal: true,
 			ceiling: t.TempDir(), baseline: filepath.Join(bin, "tidemark"), svg: filepath.Join(t.TempDir(), "chart.svg")}
-		run(t, p, `to one partition \|  \| \d`, `on the disk \| \d`, `p50 to the baseline \| \d`, `bytes written a byte \| \d`, `processors busy, % \| \d`)
+		run(t, p, `to one partition \|  \| \d`, `on the disk \| \d`, `p50 to the baseline \| \d`, `bytes written a byte \| \d`,
+			`to the minimal broker \| \d`, `processors busy, % \| \d`)
 		picture, err := os.ReadFile(p.svg)
 		require.NoError(t, err)
 		var svg struct {
@@ -48,6 +49,27 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "elections", partitions: []int{3}}, `\| 10ms( \| \d+){4} \|`)
 	})
+}
+
+func TestWarmUpGoesOnUntilTheRateIsLevel(t *testing.T) {
+	minuteOf := func(compiling float64, rates ...float64) warmth {
+		w := warmth{took: time.Minute}
+		for _, rate := range rates {
+			w.passes = append(w.passes, pass{rate, compiling})
+		}
+		return w
+	}
+	level, rising := minuteOf(0, 1, 2, 3, 6, 5, 6, 6, 5, 9), minuteOf(0, 1, 2, 3, 4, 5, 6, 7, 8, 5)
+	require.True(t, level.isOver(time.Minute, 0))
+	require.NotContains(t, level.String(), "not level")
+	require.False(t, level.isOver(time.Hour, 0))
+	require.False(t, minuteOf(0, 1, 1, 1).isOver(time.Minute, 0), "too few passes")
+	require.False(t, minuteOf(0.5, 1, 1, 1, 1, 1, 1).isOver(time.Minute, 0), "it still compiles")
+
+	require.False(t, rising.isOver(time.Minute, 0))
+	require.True(t, rising.isOver(time.Second, 0))
+	require.True(t, rising.isOver(time.Minute, 0.5))
+	require.Contains(t, rising.String(), "not level")
 }
 
 func TestContestJudgesTheMedianOfTheRatiosWithinRounds(t *testing.T) {

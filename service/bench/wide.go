@@ -184,9 +184,9 @@ func (w *wide) leaders(ctx context.Context, since time.Time) ([]string, error) {
 }
 
 // epochs adds up the epochs of a cluster's partitions and of its coordinator. Each election raises
-// the sum. It returns 0 for a single server.
+// the sum. It returns 0 for a single server, and for Apache Kafka.
 func (w *wide) epochs(ctx context.Context) (sum uint64, err error) {
-	if len(w.group) == 1 {
+	if len(w.group) == 1 || w.group[0].Address == "" {
 		return 0, nil
 	}
 	c, err := client.New(w.group[0].Address, nil)

@@ -20,6 +20,7 @@ const (
 	Tidemark = daemon.Tidemark
 	NATS     = "github.com/nats-io/nats-server/v2"
 	Bare     = "github.com/tidemark/tidemark/service/bench/internal/bare"
+	Minimal  = "github.com/tidemark/tidemark/service/bench/internal/minimal"
 )
 
 var errNeedsLinux = errors.New("this measurement needs Linux")

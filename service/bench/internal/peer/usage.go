@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // DiskBytes returns the space of all files and directories in p.Data. Each counts with its length
@@ -45,6 +47,24 @@ func (p *Process) Descriptors() (names []string, err error) {
 func (p *Process) Memory() (int64, error) {
 	kib, err := p.counter("status", "VmRSS")
 	return kib << 10, err
+}
+
+// CompilerTime returns the CPU time of the compiler threads that the JVMs have now.
+func (g Group) CompilerTime() (sum time.Duration) {
+	const tick = 10 * time.Millisecond
+	for _, p := range g {
+		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
+		for _, name := range threads {
+			stat, _ := os.ReadFile(name) // The thread may have ended.
+			if _, rest, compiles := strings.Cut(string(stat), " CompilerThre) "); compiles {
+				fields := strings.Fields(rest)
+				user, _ := strconv.Atoi(fields[11])
+				system, _ := strconv.Atoi(fields[12])
+				sum += time.Duration(user+system) * tick
+			}
+		}
+	}
+	return sum
 }
 
 // counter returns the number after a name in a file of the server in /proc.
