@@ -90,7 +90,7 @@ var diagram = []row{
 	{"wal/archive", "internal/queuefmt internal/machinefmt wal wal/streams internal/codec internal/streamop wal/internal/source wal/internal/chain recovery segment internal/archivefile internal/vfs"},
 	{"wal/queue", "wal wal/internal/chain wal/internal/commit wal/internal/reserve wal/internal/source internal/queuefmt internal/owner internal/spin segment internal/vfs"},
 	{"wal/machine", "wal/internal/reserve wal wal/streams wal/internal/commit wal/internal/source internal/machinefmt internal/owner internal/spin segment internal/vfs"},
-	{"wal/journal", "wal wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
+	{"wal/journal", "wal wal/internal/commit wal/internal/redo wal/internal/source internal/owner recovery segment internal/vfs"},
 	{"wal/streams", "internal/machinefmt wal wal/internal/source internal/owner segment internal/codec internal/streamop internal/spin"},
 	{"wal/waltest", "wal wal/files internal/vfs/memfs internal/vfs"},
 	{"wal/files", "internal/vfs"},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"path/filepath"
-	"slices"
 	"sync"
 
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -46,7 +45,7 @@ type file struct {
 
 	// Changes need both locks, so that reads never wait for the disk.
 	mu       sync.Mutex
-	buffer   extent // the newest bytes
+	buffer   buffer // the newest bytes
 	buffered bool   // File may lack them
 }
 
@@ -174,10 +173,7 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 		}
 	}
 	f.mu.Lock()
-	if f.buffer.Data == nil {
-		f.buffer.Off = off
-	}
-	f.buffer.Write(p, off)
+	f.buffer.write(p, off)
 	first := f.inPlace && !f.buffered
 	f.buffered, f.begun = f.inPlace, true
 	f.mu.Unlock()
@@ -227,7 +223,7 @@ func (f *file) trim() {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buffer = extent{Off: rest.Off, Data: slices.Clone(rest.Data)}
+	f.buffer.move(rest, len(rest.Data))
 }
 
 // fail notes that bytes may be lost, unless only a descriptor was missing. Requires io.

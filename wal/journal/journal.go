@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,7 +14,9 @@ import (
 	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/internal/commit"
 	"github.com/tidemark/tidemark/wal/internal/redo"
+	"github.com/tidemark/tidemark/wal/internal/source"
 )
 
 // Dir is the name of the journal's directory in the root.
@@ -79,6 +82,7 @@ type Journal struct {
 	root    string
 	place   redo.Root // root, with the id of the journal
 	log     *wal.Log
+	line    *commit.Line  // of log
 	lent    *wal.Log      // log, for callers
 	files   vfs.FS        // options.FS, with a bound on the descriptors
 	calls   chan struct{} // a semaphore: see maxCalls
@@ -157,6 +161,7 @@ func open(root string, o Options) (j *Journal, err error) {
 	if err != nil {
 		return nil, err
 	}
+	j.line = source.Of(j.log).Line
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
 	j.place, err = redo.ReadRoot(o.FS, j.root)
 	if err == nil && (j.log.Meta() != nil || j.log.LastLSN() > 0) { // otherwise the first record comes with the meta
@@ -252,23 +257,10 @@ func (j *Journal) isBusiest(d *directory) bool {
 	return j.mu.busiest == d && j.mu.lead >= sharedSyncs
 }
 
-var batches = sync.Pool{New: func() any { return new(wal.Batch) }}
-
-// append makes a record durable, and returns its LSN. A cancellation may take the space of KeepFree.
+// append makes a record durable, and returns its LSN.
 func (j *Journal) append(head, data []byte) (wal.LSN, error) {
-	b := batches.Get().(*wal.Batch)
-	defer batches.Put(b)
-	b.Reset()
-	record := b.Extend(len(head) + len(data))
-	copy(record[copy(record, head):], data)
-	if head[0] == redo.KindCancel {
-		b.UseKeptSpace()
-	}
-	if j.log.Meta() == nil {
-		b.SetMeta([]byte(redo.Meta))
-	}
-	lsn, err := j.log.AppendBatch(b)
-	if size := int64(len(record)); err == nil {
+	lsn, err := j.write(head, data)
+	if size := int64(len(head) + len(data)); err == nil {
 		if now := j.bytes.Add(size); now >= checkpointBytes && now-size < checkpointBytes {
 			j.hurry()
 		}
@@ -276,6 +268,24 @@ func (j *Journal) append(head, data []byte) (wal.LSN, error) {
 		j.refusing.Store(true)
 	}
 	return lsn, err
+}
+
+// write appends a record to the log. Only two kinds need a batch, which costs a copy. The first record comes with the
+// meta, and a cancellation may take the space of KeepFree.
+func (j *Journal) write(head, data []byte) (wal.LSN, error) {
+	if head[0] != redo.KindCancel && j.log.LastLSN() > 0 {
+		place, err := j.line.Append(commit.Entry{Parts: [][]byte{head, data}})
+		return place.First, err
+	}
+	var b wal.Batch
+	b.Add(slices.Concat(head, data))
+	if head[0] == redo.KindCancel {
+		b.UseKeptSpace()
+	}
+	if j.log.Meta() == nil {
+		b.SetMeta([]byte(redo.Meta))
+	}
+	return j.log.AppendBatch(&b)
 }
 
 // call runs fn, which may wait for the disk.
