@@ -15,8 +15,6 @@ import (
 	"github.com/tidemark/tidemark/wal"
 )
 
-const keptBuffer = 256 << 10 // bytes; an idle partition keeps no larger buffer
-
 // local is a partition of a single server, and its committer. An entry is committed once it is
 // durable. The goroutine that waits for an append also writes and settles it, so a lone append runs
 // on a single goroutine.
@@ -34,7 +32,7 @@ type local struct {
 	watched bool // under backlog.mu: settle will look at it
 
 	sync.Mutex // is held while an append takes its place, which may wait for the disk
-	batch      wal.Batch
+	header     []byte
 	hasLost    bool
 }
 
@@ -116,17 +114,17 @@ func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err er
 	return storage.Translate(p.Name, err)
 }
 
+// appendAt leaves it to the log to copy the payload. Only the first entry needs a batch, which also sets the owner.
 func (p *local) appendAt(lsn wal.LSN, e entry.Entry) (wal.Pending, error) {
-	b := &p.batch
+	if lsn > 1 || p.WAL().Meta() != nil {
+		p.header = entry.Entry{Header: e.Header}.Append(p.header[:0])
+		return p.WAL().AppendParts(lsn, p.header, e.Payload)
+	}
+	var b wal.Batch
 	e.Append(b.Extend(e.Size())[:0])
-	if b.SetFirst(lsn); lsn == 1 && p.WAL().Meta() == nil {
-		b.SetMeta([]byte(p.Owner))
-	}
-	pending, err := p.WAL().AppendBatchAsync(b)
-	if b.Reset(); e.Size() > keptBuffer {
-		*b = wal.Batch{}
-	}
-	return pending, err
+	b.SetFirst(lsn)
+	b.SetMeta([]byte(p.Owner))
+	return p.WAL().AppendBatchAsync(&b)
 }
 
 // SetOwner takes the lock, so that the first append cannot undo it.
