@@ -91,7 +91,7 @@ type Disk struct {
 	Space func(dir string) (free, total int64, err error)
 
 	// Descriptors is the number of files and sockets that the process may have open. The logs keep at
-	// most a quarter of them, and at most 512. 0 means the limit of the operating system.
+	// most a quarter of them, and at most 2,048. 0 means the limit of the operating system.
 	Descriptors int
 }
 

@@ -96,8 +96,9 @@ func (d *Dir) openJournal(mustExist bool) (err error) {
 
 func (d *Dir) JournalDir() string { return filepath.Join(d.Path, journal.Dir) }
 
-// descriptors returns how many idle files the logs may keep open; 0: the default.
-func (d *Dir) descriptors() int { return min(d.disk.Descriptors/4, 512) }
+// descriptors returns how many idle files the logs may keep open; 0: the default. With more busy partitions than
+// that, each write of a segment must first sync and close another one.
+func (d *Dir) descriptors() int { return min(d.disk.Descriptors/4, 2048) }
 
 // Workers returns how many of n partitions to open or close at a time, so that their syncs overlap.
 func (d *Dir) Workers(n int) int {
