@@ -34,6 +34,15 @@ func (f *kafkaFields) varlong() int64 {
 
 // varint refuses more than 32 bits or 5 bytes, as consumers do.
 func (f *kafkaFields) varint() int {
+	rest := f.data[f.at:]
+	if len(rest) > 0 && rest[0] < 0x80 { // nearly all have one byte or two
+		f.at++
+		return int(protowire.DecodeZigZag(uint64(rest[0])))
+	}
+	if len(rest) > 1 && rest[1] < 0x80 {
+		f.at += 2
+		return int(protowire.DecodeZigZag(uint64(rest[0]&0x7f) | uint64(rest[1])<<7))
+	}
 	start := f.at
 	v := f.varlong()
 	if f.at-start > binary.MaxVarintLen32 || v < math.MinInt32 || v > math.MaxInt32 {
