@@ -70,6 +70,17 @@ func TestAStalledClientLosesItsConnectionAndItsMemory(t *testing.T) {
 	r.awaitMetric("tidemark_answer_memory_bytes", 0)
 }
 
+func TestARequestThatLacksOneByteStalls(t *testing.T) {
+	r := simulate(t, func(o *servertest.Options) { o.Server.Limits.Stall = 200 * time.Millisecond })
+	frame := kmsg.NewRequestFormatter().AppendRequest(nil, producing("default", batchOf("x")), 0)
+	for _, size := range []int{5, len(frame) - 1} { // within the length and the key, and within the rest
+		w := r.dial()
+		w.Write(frame[:size])
+		w.requireClosed()
+	}
+	r.awaitMetric(`tidemark_rejected_total{reason="STALLED"}`, 2)
+}
+
 func TestALargeRequestWaitsWhileMemoryIsShort(t *testing.T) {
 	r := simulate(t, func(o *servertest.Options) { o.Server.Limits.RequestBytes = 1 << 20 })
 	big := producing("default", batchOf(strings.Repeat("x", 300<<10)))

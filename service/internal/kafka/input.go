@@ -30,7 +30,7 @@ func (in *input) await(ctx context.Context, patience time.Duration) error {
 
 // peek returns the next bytes of a request, and leaves them unread.
 func (in *input) peek(ctx context.Context, size int) ([]byte, error) {
-	if err := in.allow(ctx, in.stall); err != nil {
+	if err := in.expect(ctx, size); err != nil {
 		return nil, err
 	}
 	head, err := in.buffered.Peek(size)
@@ -39,11 +39,19 @@ func (in *input) peek(ctx context.Context, size int) ([]byte, error) {
 
 // read fills p with the next bytes of a request.
 func (in *input) read(ctx context.Context, p []byte) error {
-	if err := in.allow(ctx, in.stall); err != nil {
+	if err := in.expect(ctx, len(p)); err != nil {
 		return err
 	}
 	_, err := io.ReadFull(in.buffered, p)
 	return in.explainTimeout(err)
+}
+
+// expect prepares a read of size bytes of a request. Bytes that have already arrived need no deadline.
+func (in *input) expect(ctx context.Context, size int) error {
+	if size <= in.buffered.Buffered() {
+		return ctx.Err()
+	}
+	return in.allow(ctx, in.stall)
 }
 
 // allow sets the deadline before it looks at ctx. When ctx ends, the connection moves the deadline into the past.
