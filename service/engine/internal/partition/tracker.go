@@ -163,6 +163,13 @@ func (t *tracker) propose(proposal *Proposal, lead Leadership, queue func(*Propo
 	return t.mu.lead
 }
 
+// SetPending is for a committer that appends the entry only after Write has returned.
+func (t *tracker) SetPending(proposal *Proposal, pending wal.Pending) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	proposal.Pending = pending
+}
+
 // CommitUpTo commits the proposals whose Pending is at or below an LSN.
 func (t *tracker) CommitUpTo(durable wal.LSN) {
 	t.mu.Lock()

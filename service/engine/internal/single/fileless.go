@@ -94,7 +94,7 @@ func (p *local) useFiles(log *wal.Log) error {
 }
 
 // firstAppend is an append that waits for the files. It runs on its own goroutine, so the partitions of one
-// request share their syncs. Until it is done, its proposal has no Pending, and all that write or settle wait.
+// request share their syncs. Until it is done, its proposal has only an LSN, and other writes wait.
 type firstAppend struct {
 	entry entry.Entry
 	done  chan struct{}
@@ -108,16 +108,18 @@ func newFirstAppend(e entry.Entry) *firstAppend {
 func (p *local) appendFirst(f *partition.Proposal, first *firstAppend) {
 	defer close(first.done)
 	defer p.first.Store(nil)
+	var pending wal.Pending
 	err := p.makeFilesInTurn()
 	if err == nil {
-		f.Pending, err = p.appendAt(1, first.entry)
+		pending, err = p.appendAt(1, first.entry)
 	}
 	if err != nil {
 		p.Logger.Warn("the first append has failed; the next one tries again", "error", err)
 		p.Abort(func(*partition.Proposal) error { return storage.Translate(p.Name, err) })
 		return
 	}
-	p.backlog.add(p, f.Pending)
+	p.SetPending(f, pending)
+	p.backlog.add(p, pending)
 }
 
 // awaitFirst waits for a first append that is under way. It fails only if ctx ends.

@@ -104,6 +104,7 @@ func (p *local) Ready() error {
 // Write appends e to the write-ahead log, and does not wait for the sync.
 func (p *local) Write(f *partition.Proposal, e entry.Entry, lsn wal.LSN) (err error) {
 	if !p.HasWAL() {
+		f.Pending.Last = lsn
 		p.first.Store(newFirstAppend(e))
 		return nil
 	}
