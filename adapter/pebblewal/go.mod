@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/cockroachdb/pebble/v2 v2.1.7
-	github.com/tidemark/tidemark v0.0.0-20270102131123-a4ecb18c3098
+	github.com/tidemark/tidemark v0.0.0-20270102194556-51ecda20049a
 	github.com/stretchr/testify v1.12.1
 )
 

@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270102131123-a4ecb18c3098
+	github.com/tidemark/tidemark v0.0.0-20270102194556-51ecda20049a
 	github.com/stretchr/testify v1.12.1
 )
 
