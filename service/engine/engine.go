@@ -135,7 +135,7 @@ type mode interface {
 // another server or a newer version, or whose meta log is damaged. A damaged partition does not
 // stop a server: see [Stats]. A member of a cluster copies it again from the others.
 //
-// A single server with more than 256 partitions opens the rest after Open has returned. Their calls wait for that.
+// A single server without a Codec opens 256 partitions, and the rest after Open has returned. Their calls wait for that.
 func Open(options Options) (*Engine, error) { return open(options, tuning{}) }
 
 // tuning has the limits that tests lower. 0 means the default.

@@ -14,7 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -329,4 +331,85 @@ func TestStartGoesOnWithoutACall(t *testing.T) {
 		synctest.Wait()
 		require.Empty(t, r.names("data/logs"))
 	})
+}
+
+func TestMissingKeyOfAnyPartitionStopsTheStart(t *testing.T) {
+	withWide(t, openedLater+1, func(t *testing.T, r *rig) {
+		f := r.useKeys(1)
+		r.restart()
+		for _, numbers := range [][]byte{{1}, {1, 2}, {1, 2, 3}} { // only the replay after the crash needs the key 2
+			require.NoError(t, f.reload(numbers...))
+			_, err := try(r.nth(openedLater), batchAt(0, 1), Conditions{})
+			require.NoError(t, err)
+		}
+		r.options.Disk = diskOf(r.disk.Kill())
+		r.Close()
+
+		r.options.Codec = nil
+		e, err := Open(r.options)
+		if err == nil {
+			e.Close()
+		}
+		require.ErrorIs(t, err, wal.ErrKey, "a start without keys")
+		r.options.LostKeys = &[]segment.KeyID{wal.Key{2}.ID()}
+		requireMissingKey(t, 2, r.openWithKeys(1, 3))
+	})
+}
+
+// leaveRoom sets the bytes that the next start finds beside the reserve.
+func (r *rig) leaveRoom(room int64) {
+	const reserve = 100 << 20
+	r.options.Reserve = reserve
+	r.options.Disk.Space = func(string) (int64, int64, error) { return reserve + room, 1 << 30, nil }
+}
+
+func TestFirstAppendBooksItsFilesBeforeItIsAccepted(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		r.leaveRoom(storage.NewPartitionSize * 3 / 2)
+		r.restart()
+		r.takesFirst(0)
+		_, err := r.nth(1).Append(batchAt(0, 1), Conditions{})
+		requireReason(t, reason.NoSpace, err)
+		r.fill(1, 1)
+	})
+}
+
+func TestFilelessPartitionsFoundAClusterInsideTheReserve(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		r.leaveRoom(-1)
+		r.options.Name = "a"
+		r.options.Cluster = &Cluster{Network: link{newFleet(t), "a"}, PeerAddress: "a", ClientAddress: "http://a", Bootstrap: true}
+		r.restart()
+		require.Len(t, r.names(dirOfA), filelessFrom+1)
+	})
+}
+
+func TestStartRewritesADamagedCopyOfTheList(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		for half := range 2 {
+			list, err := r.disk.ReadFile(listOfA)
+			require.NoError(t, err)
+			list[half*len(list)/2] ^= 1
+			replaceFile(t, r.disk, listOfA, list)
+			r.losePower()
+		}
+		r.takesFirst(0)
+	})
+}
+
+func TestErrorsNameADamagedList(t *testing.T) {
+	r := onFiles(t, withPartitions(filelessFrom))
+	r.takesFirst(0)
+	list := r.path("..", "fileless")
+	require.NoError(t, os.WriteFile(list, []byte("damage"), 0o600))
+	r.restart()
+	r.holds(0, 1)
+	_, err := r.nth(1).Bounds()
+	require.Contains(t, requireReason(t, reason.Corrupt, err).Message, list)
+
+	require.NoError(t, r.Close())
+	reports, err := VerifyEncrypted(ctx, r.options.Dir, nil, func(int64, int64) {})
+	require.NoError(t, err)
+	require.Equal(t, Sound, reports[1].Verdict)
+	require.Contains(t, reports[2].Findings[0].Problem, list)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -115,7 +116,12 @@ type partitionCheck struct {
 
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
-	if c.isFileless() {
+	isFileless, err := c.isFileless()
+	if reason.Of(err) == reason.Corrupt { // after any other error, the files decide
+		c.report.add(findingOf(err, nil))
+		return nil
+	}
+	if isFileless {
 		return nil
 	}
 	// The checkpoint comes first: a running server keeps the log ahead of it.
@@ -172,9 +178,11 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	return nil
 }
 
-func (c *partitionCheck) isFileless() bool {
-	listed, _ := c.store.Fileless(c.slot.Log.LogId).Has(c.slot.N, c.Location) // after an error, its files count as missing
-	return listed && c.store.Identity().MemberID == 0
+func (c *partitionCheck) isFileless() (bool, error) {
+	if c.store.Identity().MemberID != 0 {
+		return false, nil
+	}
+	return c.store.Fileless(c.slot.Log.LogId).Has(c.slot.N, c.Location)
 }
 
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {

@@ -74,10 +74,18 @@ func (p *local) makeFiles() error {
 	return p.useFiles(log)
 }
 
-// makeFilesInTurn is makeFiles for any number of concurrent callers.
+// admit books the space of an append. The first one also books the files, since its caller may not wait for them.
+func (p *local) admit(where string, size int64, config *pb.LogConfig) error {
+	if !p.HasWAL() {
+		size += storage.NewPartitionSize
+	}
+	return p.server.dir.Space.Take(where, size, config)
+}
+
+// makeFilesInTurn is makeFiles for any number of concurrent callers. It books no space.
 func (p *local) makeFilesInTurn() (err error) {
 	var log *wal.Log
-	p.server.inTurn(func() { log, err = p.server.dir.CreatePartition(p.Location, p.Config()) })
+	p.server.inTurn(func() { log, err = p.server.dir.CreateAdmittedPartition(p.Location, p.Config()) })
 	if err != nil {
 		return err
 	}
@@ -137,7 +145,7 @@ func (p *local) awaitFirst(ctx context.Context) error {
 }
 
 // MakeAllFiles prepares the directory for a member, which keeps its votes in the files of each partition.
-// No append may run.
+// It may use the reserve. No append may run.
 func (s *Server) MakeAllFiles() error {
 	var workers errgroup.Group
 	workers.SetLimit(cap(s.turns))
@@ -146,7 +154,7 @@ func (s *Server) MakeAllFiles() error {
 			managed = p.await()
 		}
 		if p, ok := managed.(*local); ok && !p.HasWAL() {
-			workers.Go(p.makeFiles)
+			workers.Go(p.makeFilesInTurn)
 		}
 	}
 	return workers.Wait()

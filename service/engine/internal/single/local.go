@@ -38,7 +38,7 @@ type local struct {
 
 func (s *Server) newLocal(c *pb.LogCommand, n int) *local {
 	p := &local{server: s, number: n, fileless: s.dir.Fileless(c.LogId), leader: s.Coordinator(), backlog: &s.backlog}
-	p.Log = partition.New(s.set.Env(s.dir.Space.Take), s.dir.Locate(c, n), c.Config, p)
+	p.Log = partition.New(s.set.Env(p.admit), s.dir.Locate(c, n), c.Config, p)
 	p.Of = p.Files
 	p.SetLeader(partition.Leadership{Term: partition.LocalTerm, Here: true})
 	return p

@@ -19,6 +19,9 @@ const mostOpenedFirst = 256
 // openAll opens the first partitions, and begins to open the others.
 func (s *Server) openAll(slots []logs.Slot) error {
 	first := min(len(slots), mostOpenedFirst)
+	if s.dir.Codec != nil { // a missing key must stop the start, and the check of the keys does not find each one
+		first = len(slots)
+	}
 	if _, _, err := s.logs.Open(slots[:first], s.openOrBreak); err != nil {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/service/internal/gate"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 const filelessFile = "fileless"
@@ -30,6 +31,7 @@ type Fileless struct {
 
 	saving gate.Mutex
 	saved  *big.Int // under saving: the file has no other partitions; nil: it is not read yet
+	isLost bool     // under saving: load has found no sound line
 
 	mu      sync.Mutex
 	leaving big.Int // the partitions that the next save drops
@@ -58,11 +60,15 @@ func (l *filelessLists) forget(logID uint64) {
 }
 
 // Has reports whether partition n is in the list, and has no data at its location. A copy of a running server may
-// have an older list than its partitions.
+// have an older list than its partitions. If only a damaged list could tell, the error has the reason Corrupt.
 func (f *Fileless) Has(n int, at Location) (bool, error) {
 	f.saving.Lock()
 	err := f.load()
 	listed := err == nil && f.saved.Bit(n) == 1
+	if f.isLost && !listed && f.dir.isBlank(at) {
+		err = reason.New(reason.Corrupt, "%s has no files, and the list of empty partitions %s is damaged; "+
+			"restore the log, or delete it", at.Name, f.path())
+	}
 	f.saving.Unlock()
 	return listed && f.dir.isBlank(at), Translate(at.Name, err)
 }
@@ -150,7 +156,24 @@ func (f *Fileless) load() error {
 		return err
 	}
 	f.saved = f.decode(data)
+	if err == nil {
+		f.heal(data)
+	}
 	return nil
+}
+
+// heal rewrites a file that has only one sound line, and notes if it has none. Requires saving.
+func (f *Fileless) heal(data []byte) {
+	sound := bytes.Count(data, f.line(f.saved))
+	f.isLost = sound == 0
+	if sound != 1 || f.dir.journal == nil { // only the process with the journal may write
+		return
+	}
+	if err := f.save(); err != nil {
+		f.dir.Logger.Warn("a copy in the list of empty partitions stays damaged", "path", f.path(), "error", err)
+		return
+	}
+	f.dir.Logger.Warn("repaired a damaged copy in the list of empty partitions", "path", f.path())
 }
 
 func (f *Fileless) decode(data []byte) *big.Int {

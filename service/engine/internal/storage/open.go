@@ -52,6 +52,11 @@ func (d *Dir) CreatePartition(at Location, config *pb.LogConfig) (*wal.Log, erro
 	if err := d.Space.Take(at.Name, NewPartitionSize, config); err != nil {
 		return nil, err
 	}
+	return d.CreateAdmittedPartition(at, config)
+}
+
+// CreateAdmittedPartition is CreatePartition where the reserve must not refuse it. It books no space.
+func (d *Dir) CreateAdmittedPartition(at Location, config *pb.LogConfig) (*wal.Log, error) {
 	if err := d.Touch(at.marker()); err != nil { // Open syncs its directory
 		return nil, Translate(at.Name, err)
 	}
