@@ -56,21 +56,20 @@ func (g *Groups) SaveAsync(updates map[*Storage]Update) (Pending, error) {
 // its storage. The joint begins once all earlier writes of these storages are done, and is then the
 // writer of all of them. Joints enter all queues in one order, so no two wait for each other.
 //
-// With many groups, some always have a write of CreateSnapshot or Compact. A joint absorbs such a write
-// if it has not begun. Otherwise the joint encodes its batch while it waits.
+// With many groups, some always have a write of CreateSnapshot or Compact. A joint encodes its batch while
+// it waits for them. It must not take them over: they succeed on a full disk, and its entries may not.
 type joint struct {
 	groups  *Groups
 	pending Pending // of all its writes
 
 	// Under groups.mu until it begins.
-	writes   []*write
-	rosters  []*roster     // the memory of the writes
-	absorbed []Pending     // of the single writes that have become part of it
-	size     int64         // at least the bytes of its entries and metas
-	waiting  int           // the writes that are still in a queue
-	delayed  bool          // one of them waits for more than upkeep
-	arrived  chan struct{} // not nil: the joint runs already, and waits until this is closed
-	err      error         // of an earlier write of one of its storages
+	writes  []*write
+	rosters []*roster     // the memory of the writes
+	size    int64         // at least the bytes of its entries and metas
+	waiting int           // the writes that are still in a queue
+	delayed bool          // one of them waits for more than upkeep
+	arrived chan struct{} // not nil: the joint runs already, and waits until this is closed
+	err     error         // of an earlier write of one of its storages
 }
 
 // jointEncoders are apart from the other encoders, or each of those would grow to the size of a joint.
@@ -179,11 +178,6 @@ func (j *joint) add(w *write) {
 	case s.mu.joint == j:
 		s.mu.newest.extend(&w.step)
 		return
-	case s.canAbsorb(w):
-		s.mu.newest.extend(&w.step)
-		w = s.mu.newest
-		j.absorbed = append(j.absorbed, w.pending)
-		j.waiting++
 	case s.mu.writing:
 		s.mu.queue = append(s.mu.queue, w)
 		j.waiting++
@@ -192,13 +186,6 @@ func (j *joint) add(w *write) {
 	j.writes = append(j.writes, w)
 	s.mu.pending = j.pending
 	s.mu.newest, s.mu.joint, s.mu.writing = w, j, true
-}
-
-// canAbsorb reports whether the joint of w can take over the last write of the queue. As in
-// [Storage.queue], that write then shares the fate of its group's entries. Requires mu.
-func (s *Storage) canAbsorb(w *write) bool {
-	last := s.mu.newest
-	return len(s.mu.queue) > 0 && last.upkeep && len(w.entries) > 0 && w.follows(&last.step)
 }
 
 // arrive notes that a write of j has left its queue. failed is the error of its storage.
@@ -225,9 +212,6 @@ func (j *joint) run() {
 	err := j.store()
 	for _, w := range j.writes {
 		w.storage.conclude(w, err)
-	}
-	for _, p := range j.absorbed {
-		p.end(err)
 	}
 	j.pending.end(err)
 	for _, w := range j.writes {

@@ -188,6 +188,9 @@ func (s *Storage) queue(p step) {
 		w.extend(&p)
 		return
 	}
+	if w != nil && w.joint == nil && !w.upkeep {
+		p.upkeep = false // a joint that waits for p also waits for w
+	}
 	s.mu.pending = newPending()
 	s.mu.newest = &write{step: p, storage: s, pending: s.mu.pending}
 	s.mu.queue = append(s.mu.queue, s.mu.newest)

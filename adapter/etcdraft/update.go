@@ -70,7 +70,7 @@ type step struct {
 	size     int64 // bytes of the entries
 	after    state
 	frees    bool // it has a new snapshot, which Compact needs to free a full disk
-	upkeep   bool // it has only a change of CreateSnapshot or Compact
+	upkeep   bool // it has only a change of CreateSnapshot or Compact, and was queued after no single save
 }
 
 // from returns the index of the first entry, or the index that it would have.

@@ -20,16 +20,16 @@ func snapshotting(s *etcdraft.Storage, data []byte) <-chan error {
 	return result
 }
 
-func TestBatchAbsorbsAQueuedSnapshot(t *testing.T) {
+// A snapshot frees space. It must not share the fate of later entries, which may find none.
+func TestQueuedSnapshotKeepsABatchOfItsOwn(t *testing.T) {
 	for name, c := range map[string]struct {
-		next    update
-		batches int
-		err     error // of the first batch
+		next update
+		err  error // of the first batch
 	}{
-		"new entries":      {sized(3, 1), 2, nil},
-		"replaced entries": {update{HardState: hard(2, 0, 1), Entries: entries(2, 2)}, 3, nil},
-		"a vote":           {update{HardState: hard(2, 1, 1)}, 3, nil},
-		"a lost batch":     {sized(3, 1), 2, syscall.EIO},
+		"new entries":      {sized(3, 1), nil},
+		"replaced entries": {update{HardState: hard(2, 0, 1), Entries: entries(2, 2)}, nil},
+		"a vote":           {update{HardState: hard(2, 1, 1)}, nil},
+		"a lost batch":     {sized(3, 1), syscall.EIO},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := waltest.New(512)
@@ -55,7 +55,7 @@ func TestBatchAbsorbsAQueuedSnapshot(t *testing.T) {
 			require.ErrorIs(t, <-result, c.err, "%s: the outcome of the snapshot", name)
 			require.ErrorIs(t, p.Wait(t.Context()), c.err, name)
 			synctest.Wait()
-			require.Len(t, batches, c.batches, name)
+			require.Len(t, batches, 3, name)
 			if c.err == nil {
 				after := openMany(t, dir, on(d.State().Oldest().Disk())).of("a")
 				require.Equal(t, "state", string(must(after.Snapshot()).GetData()), name)
