@@ -25,6 +25,7 @@ import (
 // A reader first reads little more than one record from the file. If it goes on, it soon reads up
 // to 1 MiB ahead, with the help of an idle processor. That takes up to 2.2 MiB of memory, or more for
 // larger records. It keeps the memory, also after a Seek. A reader that is not closed leaks nothing.
+// Up to three reads may still follow its last call.
 type Reader struct {
 	log   *Log
 	scan  segment.Scanner

@@ -85,10 +85,10 @@ func (r *Ring) Next(f File, kept []byte, off, limit int64) ([]byte, error) {
 	s := r.find(off)
 	for s != nil && s.reading && r.readOne() { // the caller is faster than the helper, so they share the reads
 	}
-	ready := s != nil && s.done
+	ready := s != nil && s.done && s.err == nil // the cause of an old error may be gone
 	if ready {
 		r.current, s.buf = s.buf, r.current
-		size, err = s.size, s.err
+		size = s.size
 	}
 	copy(r.current[start:], kept) // before the helper can get the buffer of kept
 	needsHelper := r.wantAfter(f, off, end) && !r.mu.helping

@@ -109,6 +109,19 @@ func TestShortFileEndsAtItsPiece(t *testing.T) {
 	})
 }
 
+func TestErrorOfTheHelperIsNotKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, f := New(), newFile(1)
+		whole := f.data
+		f.data = whole[:Piece]
+		_, err := r.Next(f, nil, 0, 4*Piece)
+		require.NoError(t, err)
+		synctest.Wait()
+		f.data = whole
+		scan(t, r, f, Piece, 4*Piece, synctest.Wait)
+	})
+}
+
 func TestScansAllocateNothing(t *testing.T) {
 	r, f := New(), newFile(1)
 	require.Zero(t, testing.AllocsPerRun(20, func() {
