@@ -93,6 +93,9 @@ func (p *Plan) newest(live []uint64) (top *candidate, older []uint64, err error)
 // isReady reports whether Close has left c, and no Open has taken it since. Only FRONT
 // proves that its name is durable.
 func (p *Plan) isReady(c *candidate) bool {
+	if p.cfg.Mode == PointInTime { // a salvage sets aside every file that it neither keeps nor removes
+		return false
+	}
 	isNamed := p.Front.Ready != 0 && c.Header.Salt == p.Front.Ready
 	return isNamed && c.ID == p.NextID-1 && c.ID > p.Front.Newest && !p.passing
 }

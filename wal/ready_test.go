@@ -180,3 +180,27 @@ func (j journaledDirs) Lock(name string) (vfs.LockedDir, error) {
 	dir, err := j.FS.Lock(name)
 	return vfs.JournaledDir{LockedDir: dir}, err
 }
+
+// A salvage sets aside all files after the damage. The log must not go on in one of them.
+func TestAppendAfterASalvageBesideAReadySegmentIsKept(t *testing.T) {
+	closed := closedReady(t, memfs.NewMem()).openAgain().append("two", "three")
+	closed.close()
+	salvaged := 0
+	for _, path := range []string{segment1, segment2, segment.Path("log", 3)} {
+		size := min(len(content(t, closed.memory(), path)), segment.HeaderSize+512)
+		for off := segment.HeaderSize; off < size; off += 24 {
+			mem := closed.memory().Clone()
+			change(t, mem, path, int64(off), "damage")
+			l := open(t, Options{FS: mem, KeepReady: true, Recovery: PointInTime, ReuseLSNs: true}).append("after")
+			salvaged += len(l.Recovery().Corruptions)
+			last := l.LastLSN()
+			l.close()
+
+			again, err := Open("log", &Options{FS: mem})
+			require.NoError(t, err, "the append is lost after damage to %s at %d", path, off)
+			require.Equal(t, "after", string(first(again.Read(last, nil))))
+			require.NoError(t, again.Close())
+		}
+	}
+	require.Positive(t, salvaged)
+}
