@@ -126,7 +126,7 @@ func (h *history) must(err error) {
 // place returns dir on disk. That refuses hard links, so that damage to the log spares its backup.
 func (h *history) place(disk *waltest.Disk, dir string, codec *wal.Codec) Place {
 	disk.Fail(waltest.Fault{Sticky: true, Match: func(c waltest.Call) bool { return c.Op == waltest.Link }})
-	o := wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree}
+	o := wal.Options{FS: disk.FS(), Codec: codec, SegmentSize: segmentSize, KeepFree: keepFree, KeepReady: h.seed%5 == 4}
 	return Place{Disk: disk, Dir: dir, Options: o, seed: h.seed, versions: &h.versions}
 }
 

@@ -246,6 +246,9 @@ func (h *history) oldRecords() []frame {
 func (h *history) recordsIn(dir string, segments []wal.SegmentInfo) (list []frame) {
 	log := h.program.Logs()[0]
 	for _, s := range segments {
+		if s.First > log.LastLSN() { // it is empty, and a journal may not have written its opening yet
+			continue
+		}
 		data, err := h.disk.ReadFile(filepath.Join(dir, filepath.Base(s.Path)))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
