@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/klauspost/compress v1.20.5
-	github.com/tidemark/tidemark v0.0.0-20270102194556-51ecda20049a
+	github.com/tidemark/tidemark v0.0.0-20270102195724-e31beef2767d
 	github.com/stretchr/testify v1.12.1
 )
 

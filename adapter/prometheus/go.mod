@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270102194556-51ecda20049a
+	github.com/tidemark/tidemark v0.0.0-20270102195724-e31beef2767d
 	github.com/stretchr/testify v1.12.1
 )
 
