@@ -76,8 +76,9 @@ const (
 	gatherMost   = 10 * time.Second       // up to this length
 	gatherStop   = time.Second            // a longer wait counts as this: the process was stopped
 
-	gatherCrowd   = 128 // so many committers are a crowd
-	gatherOverlap = 64  // rounds after which a slow crowd gets another wait
+	gatherCrowd   = 128                    // so many committers are a crowd
+	gatherOverlap = 64                     // rounds after which a slow crowd gets another wait
+	gatherBrisk   = 1500 * time.Nanosecond // committers that come at longer intervals have work of their own
 )
 
 // gathers reports whether the lead stays free, because n committers wait and more are
@@ -177,12 +178,14 @@ func (g *gather) account(n int, took time.Duration) {
 }
 
 // notePace notes how fast the committers of a complete wait came. If a crowd needs longer than an fsync, two groups
-// are faster than one: the disk syncs one while the processors run the other.
+// are faster than one: the disk syncs one while the processors run the other. That does not hold for committers
+// with work of their own: they keep the processors busy, and each further fsync takes time from them.
 func (g *gather) notePace() {
 	if 4*g.found > 3*g.expected { // too few were missing to tell
 		return
 	}
-	if g.expected < gatherCrowd || g.timeForAll() <= g.sync {
+	all := g.timeForAll()
+	if g.expected < gatherCrowd || all <= g.sync || all > time.Duration(g.expected)*gatherBrisk {
 		g.slow = 0
 		return
 	}

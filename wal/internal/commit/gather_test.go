@@ -163,10 +163,11 @@ func TestCrowdThatIsSlowerThanASyncTakesTurns(t *testing.T) {
 			return n
 		}
 		require.Equal(t, 1000, waits(time.Millisecond/2), "a quick crowd")
-		require.Less(t, waits(2*time.Millisecond), 30, "a slow crowd")
+		require.Less(t, waits(1300*time.Microsecond), 30, "a slow crowd")
 		require.Greater(t, waits(time.Millisecond/2), 900, "it is quick again")
+		require.Equal(t, 1000, waits(3*time.Millisecond), "committers with work of their own")
 		runtime.GOMAXPROCS(1)
-		require.Equal(t, 1000, waits(2*time.Millisecond), "with one processor nothing overlaps")
+		require.Equal(t, 1000, waits(1300*time.Microsecond), "with one processor nothing overlaps")
 	})
 }
 
