@@ -87,7 +87,7 @@
 //   - One channel that wakes a whole group allocates in each round.
 //   - Hashing a record in a borrowed buffer is slower than hashing it in its place in the queue.
 //   - Writing a part of a group while the rest gathers gains little, and nothing on ext4 with a journal.
-//   - Two halves that always take turns are faster only if the committers need longer than a sync.
+//   - Two halves that always take turns are faster only for very many committers without work of their own.
 //   - If committers woke one another, their work after the append would stay on one core.
 //   - Writing large records without a copy is no faster.
 //   - Memory maps would save a copy. But an I/O error would end the process, and a recycled file
