@@ -413,3 +413,48 @@ func TestErrorsNameADamagedList(t *testing.T) {
 	require.Equal(t, Sound, reports[1].Verdict)
 	require.Contains(t, reports[2].Findings[0].Problem, list)
 }
+
+func (r *rig) verifyPartition(n int) Report {
+	reports, err := VerifyEncrypted(ctx, r.options.Dir, nil, func(int64, int64) {})
+	require.NoError(r.t, err)
+	return reports[1+n]
+}
+
+func TestVerifyNamesTheRepairsOfAList(t *testing.T) {
+	r := onFiles(t, withPartitions(filelessFrom))
+	path := r.path("..", "fileless")
+	require.NoError(t, r.Close())
+	list, err := os.ReadFile(path)
+	require.NoError(t, err)
+	list[0] ^= 1
+	require.NoError(t, os.WriteFile(path, list, 0o600))
+	require.Equal(t, Doubtful, r.verifyPartition(0).Verdict)
+
+	require.NoError(t, os.Remove(path))
+	require.Contains(t, r.verifyPartition(1).Findings[0].Advice, fmt.Sprintf("echo rebuild > %q", path))
+	require.NoError(t, os.WriteFile(path, []byte("rebuild\n"), 0o600))
+	require.Equal(t, Sound, r.verifyPartition(1).Verdict)
+}
+
+func TestRebuiltListExcusesNoLaterLoss(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		r.takesFirst(0)
+		replaceFile(t, r.disk, listOfA, []byte("rebuild\n"))
+		r.losePower()
+		r.holds(0, 1)
+		r.lose(dirOfA + "/0")
+		r.hasLost(0)
+		r.takesFirst(1)
+		r.lose(dirOfA + "/1")
+		r.hasLost(1)
+		r.takesFirst(filelessFrom - 1)
+	})
+}
+
+func TestDamagedListSparesAnEmptyPartitionWithFiles(t *testing.T) {
+	withWide(t, 1, func(t *testing.T, r *rig) {
+		replaceFile(t, r.disk, listOfA, []byte("damage"))
+		r.losePower()
+		r.takesFirst(0)
+	})
+}

@@ -18,7 +18,6 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
-	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -116,12 +115,8 @@ type partitionCheck struct {
 
 // run fills in the report. It returns only errors of ctx and of visit.
 func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entry) error) (err error) {
-	isFileless, err := c.isFileless()
-	if reason.Of(err) == reason.Corrupt { // after any other error, the files decide
-		c.report.add(findingOf(err, nil))
-		return nil
-	}
-	if isFileless {
+	needsFiles := c.checkFileless()
+	if !needsFiles {
 		return nil
 	}
 	// The checkpoint comes first: a running server keeps the log ahead of it.
@@ -178,11 +173,22 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	return nil
 }
 
-func (c *partitionCheck) isFileless() (bool, error) {
+// checkFileless reports damage to a single server's list of empty partitions.
+func (c *partitionCheck) checkFileless() (needsFiles bool) {
 	if c.store.Identity().MemberID != 0 {
-		return false, nil
+		return true
 	}
-	return c.store.Fileless(c.slot.Log.LogId).Has(c.slot.N, c.Location)
+	list := c.store.Fileless(c.slot.Log.LogId)
+	switch flaw := list.Flaw(c.slot.N, int(c.slot.Log.Config.GetPartitions()), c.Location); {
+	case flaw == nil:
+	case flaw.StopsPartition:
+		c.report.add(Finding{Verdict: Damaged, Problem: flaw.Problem, Advice: flaw.Advice})
+		return false
+	default:
+		c.report.add(Finding{Verdict: Doubtful, Problem: flaw.Problem, Advice: flaw.Advice})
+	}
+	isFileless, _ := list.Has(c.slot.N, c.Location) // after an error, the files decide
+	return !isFileless
 }
 
 func (c *partitionCheck) walk(ctx context.Context, plan *recovery.Plan, visit func(wal.LSN, entry.Entry) error) error {

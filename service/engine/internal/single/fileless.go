@@ -16,14 +16,10 @@ import (
 
 // This file gives a partition its files: when it is created, or with its first append. See [storage.Fileless].
 
-// mostMadeAtOnce is the number of new partitions up to which they get their files at once. That takes little
-// time, and makes their first appends faster.
-const mostMadeAtOnce = 16
-
 // addPartitions opens the partitions that a log lacks. undo closes them, also after an error.
 func (s *Server) addPartitions(c *pb.LogCommand) (undo func(cause error), err error) {
 	slots := s.logs.Closed(c)
-	atOnce := len(slots) <= mostMadeAtOnce || s.dir.Journal() == nil // the list needs a disk, and the newest format
+	atOnce := len(slots) <= storage.MostMadeAtOnce || s.dir.Journal() == nil // the list needs a disk, and the newest format
 	if !atOnce {
 		if err := s.listFileless(c, slots); err != nil {
 			return func(error) {}, err

@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/tidemark/tidemark/segment"
@@ -16,7 +17,16 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-const filelessFile = "fileless"
+const (
+	filelessFile = "fileless"
+
+	// rebuildWord is the content by which an operator says that all partitions without files are empty.
+	rebuildWord = "rebuild"
+
+	// MostMadeAtOnce is the number of new partitions up to which they get their files at once. That takes little
+	// time, and makes their first appends faster.
+	MostMadeAtOnce = 16
+)
 
 // Fileless lists the partitions of a single server's log that have never had an entry, and need no files.
 //
@@ -24,7 +34,8 @@ const filelessFile = "fileless"
 // means an empty partition only if the list says so. The loss of the list, or of the whole log, is a loss too.
 //
 // The file has the same line twice, so that it survives a flipped bit. The line has a bit for each partition as one
-// hexadecimal number, the owner, and the CRC-32 of the text before it.
+// hexadecimal number, the owner, and the CRC-32 of the text before it. After a rebuild the number is negative: in two's
+// complement it has all higher bits.
 type Fileless struct {
 	dir *Dir
 	id  uint64
@@ -32,6 +43,7 @@ type Fileless struct {
 	saving gate.Mutex
 	saved  *big.Int // under saving: the file has no other partitions; nil: it is not read yet
 	isLost bool     // under saving: load has found no sound line
+	sound  int      // under saving: the sound lines that load has found, of two
 
 	mu      sync.Mutex
 	leaving big.Int // the partitions that the next save drops
@@ -65,12 +77,49 @@ func (f *Fileless) Has(n int, at Location) (bool, error) {
 	f.saving.Lock()
 	err := f.load()
 	listed := err == nil && f.saved.Bit(n) == 1
-	if f.isLost && !listed && f.dir.isBlank(at) {
-		err = reason.New(reason.Corrupt, "%s has no files, and the list of empty partitions %s is damaged; "+
-			"restore the log, or delete it", at.Name, f.path())
+	if f.isLost && !listed && f.dir.lacksFiles(at) {
+		err = reason.New(reason.Corrupt, "%s has no files, and the list of empty partitions %s is damaged; run tidemark verify",
+			at.Name, f.path())
 	}
 	f.saving.Unlock()
 	return listed && f.dir.isBlank(at), Translate(at.Name, err)
+}
+
+// FilelessFlaw is damage to a list, as verify reports it.
+type FilelessFlaw struct {
+	Problem, Advice string
+	StopsPartition  bool
+}
+
+// Flaw returns the damage that concerns partition n of so many, or nil. The first partition stands for the whole log.
+func (f *Fileless) Flaw(n, partitions int, at Location) *FilelessFlaw {
+	f.saving.Lock()
+	defer f.saving.Unlock()
+	if err := f.load(); err != nil {
+		return nil
+	}
+	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce
+	switch {
+	case f.sound == 1 && n == 0:
+		return &FilelessFlaw{
+			Problem: "one of the two copies in " + f.path() + " is damaged",
+			Advice:  "No record is lost. The next start repairs it.",
+		}
+	case (f.isLost || mayBeMissing) && f.dir.lacksFiles(at):
+		return &FilelessFlaw{
+			StopsPartition: true,
+			Problem:        fmt.Sprintf("%s has no files, and the list of empty partitions %s is missing or damaged", at.Name, f.path()),
+			Advice: fmt.Sprintf("Stop the server. If a partition without files has ever had records, restore a backup.\n"+
+				"Otherwise run: echo %s > %q", rebuildWord, f.path()),
+		}
+	}
+	return nil
+}
+
+// lacksFiles reports whether a partition certainly has neither data nor a write-ahead log.
+func (d *Dir) lacksFiles(at Location) bool {
+	names, _ := d.List(at.WALDir) // isBlank meets the same error
+	return !slices.Contains(names, segment.FrontName) && d.isBlank(at)
 }
 
 // isBlank reports whether a partition certainly has no segment, no checkpoint and no runs.
@@ -136,11 +185,15 @@ func (f *Fileless) save() error {
 	f.mu.Lock()
 	rest := new(big.Int).AndNot(f.saved, &f.leaving)
 	f.mu.Unlock()
-	if err := f.dir.Replace(f.path(), bytes.Repeat(f.line(rest), 2)); err != nil {
+	if err := f.write(rest); err != nil {
 		return err
 	}
 	f.saved = rest
 	return nil
+}
+
+func (f *Fileless) write(bits *big.Int) error {
+	return f.dir.Replace(f.path(), bytes.Repeat(f.line(bits), 2))
 }
 
 // load reads the file once. A missing or damaged one lists nothing. Requires saving.
@@ -155,6 +208,9 @@ func (f *Fileless) load() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if string(bytes.TrimSpace(data)) == rebuildWord {
+		return f.rebuild()
+	}
 	f.saved = f.decode(data)
 	if err == nil {
 		f.heal(data)
@@ -162,11 +218,36 @@ func (f *Fileless) load() error {
 	return nil
 }
 
+// rebuild lists all partitions that have no data. It replaces the word, which must not excuse a later loss. Requires saving.
+func (f *Fileless) rebuild() error {
+	names, err := f.dir.List(f.dir.LogDir(f.id))
+	if err != nil {
+		return err
+	}
+	bits := big.NewInt(-1)
+	for _, name := range names {
+		dir := filepath.Join(f.dir.LogDir(f.id), name)
+		n, err := strconv.ParseUint(name, 10, 16) // the number of a partition has 16 bits
+		if err == nil && !f.dir.isBlank(Location{Dir: dir, WALDir: filepath.Join(dir, walDir)}) {
+			bits.SetBit(bits, int(n), 0)
+		}
+	}
+	if f.dir.journal != nil {
+		if err := f.write(bits); err != nil {
+			return err
+		}
+		f.dir.Logger.Warn("rebuilt the list of empty partitions", "path", f.path())
+	}
+	f.saved = bits
+	f.sound = 2
+	return nil
+}
+
 // heal rewrites a file that has only one sound line, and notes if it has none. Requires saving.
 func (f *Fileless) heal(data []byte) {
-	sound := bytes.Count(data, f.line(f.saved))
-	f.isLost = sound == 0
-	if sound != 1 || f.dir.journal == nil { // only the process with the journal may write
+	f.sound = bytes.Count(data, f.line(f.saved))
+	f.isLost = f.sound == 0
+	if f.sound != 1 || f.dir.journal == nil { // only the process with the journal may write
 		return
 	}
 	if err := f.save(); err != nil {
