@@ -99,7 +99,8 @@ func inPlain(t testing.TB, records []refdecoder.Record) []refdecoder.Record {
 // finds, unless an interrupted write left more of it.
 func TestSalvageFindsTheWholeLog(t *testing.T) {
 	torn := 0
-	for seed := range scale.Pick(t, uint64(15), 100, 3000, 100_000) {
+	seeds := scale.Pick(t, uint64(15), 100, 3000, 100_000)
+	for seed := uint64(0); seed < seeds || torn == 0 && seed < 300; seed++ { // few seeds tear a write
 		log, _ := randomLog(t, rand.New(rand.NewPCG(seed, 1)))
 		mem, err := log.Write("log")
 		require.NoError(t, err)

@@ -110,13 +110,16 @@ func (p *Plan) Apply() error {
 //
 // After a write failed on a full disk, the writer clears what the write has left. If the writer
 // died before it synced the zeros, they may be in the page cache alone, and a crash would bring the
-// group back.
+// group back. If the write began a segment, the writer removes that file instead, which leaves no
+// trace. So end syncs the directory, unless the ready segment shows that no writer has run since Close.
 //
 // A file that has another name may be part of a log that is in use, and that log may append to it.
 // Then end writes nothing, and the next segment says where this one ends.
 func (p *Plan) end(steps []step) error {
-	if p.Proved != 0 && !slices.Contains(steps, step{kind: stepSyncDir}) {
-		steps = append(steps, step{kind: stepSyncDir}) // a segment that the writer has given up must stay away
+	mustMakeSegment := p.Renew && len(p.Report.Corruptions) > 0 // that syncs the directory
+	mayHideSegment := len(p.Chain) > 0 && p.Ready == nil && !mustMakeSegment
+	if mayHideSegment && !slices.Contains(steps, step{kind: stepSyncDir}) {
+		steps = append(steps, step{kind: stepSyncDir})
 	}
 	switch l := p.Last; {
 	case l == nil, l.Closed, p.Renew:

@@ -123,7 +123,8 @@
 // After a failed write on a full disk, the log writes zeros over what that write left. If the
 // process dies before it has synced the zeros, they may be in the page cache alone, and the disk
 // still has the failed write. So the recovery writes zeros after the last valid group too, and
-// syncs them, unless the log was closed. The report does not mention these zeros.
+// syncs them, unless the log was closed. The report does not mention these zeros. If the failed write
+// began a segment, the log has removed that file. So the recovery also syncs the directory.
 //
 // A checkpoint is a copy that the log made of itself. FRONT says where it ends, and all of it was
 // durable. So any damage to it is corruption, also at its end. The first recovery that may write

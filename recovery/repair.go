@@ -160,12 +160,18 @@ func (m *mender) headers() {
 				return err
 			}
 			isAdopted := m.front.Ready != 0 && f.id > m.front.Newest // a crash may tear a copy, and Open deals with that
-			if f.known && !isAdopted {
+			if f.known && !isAdopted && !f.mayNeedCopyAt(bad.Offset) {
 				m.add(Repair{Path: f.Path, Offset: bad.Offset, Damage: bad.Reason, Action: "write it again", write: f.Header.Encode()[:segment.HeaderSize/2]})
 			}
 			return nil
 		})
 	}
+}
+
+// mayNeedCopyAt reports whether the copy of the header at off is valid, and no group proves the other one right.
+func (f *damagedFile) mayNeedCopyAt(off int64) bool {
+	_, err := segment.ReadHeader(io.NewSectionReader(f, off, segment.HeaderSize/2), f.Path, f.id)
+	return err == nil && !f.opens
 }
 
 // seals finds the seals that are damaged.

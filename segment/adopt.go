@@ -38,7 +38,7 @@ func Adopt(fsys vfs.FS, dir string, h Header, salt uint64, now int64) (*Writer, 
 	return newWriter(file, path, h), nil
 }
 
-// checkAdoptable returns nil if file has one name, and two sound copies of h.
+// checkAdoptable returns nil if file has one name, its reserved space, and two sound copies of h.
 func checkAdoptable(file vfs.File, path string, h Header) error {
 	info, err := file.Stat()
 	if err != nil {
@@ -46,6 +46,9 @@ func checkAdoptable(file vfs.File, path string, h Header) error {
 	}
 	if info.Links != 1 {
 		return ErrLinked
+	}
+	if info.Sparse && file.InPlace() { // other file systems may never reserve space
+		return fmt.Errorf("segment: %s: the file has holes, as in a sparse copy", path)
 	}
 	found := make([]byte, HeaderSize)
 	if _, err := file.ReadAt(found, 0); err != nil {

@@ -85,8 +85,8 @@ func newWriter(file vfs.File, path string, h Header) *Writer {
 // SetAside renames the file of a segment that the log has dropped and nobody reads, so that [Reuse]
 // can make a new segment of it. It returns the new path. It leaves the file alone and returns "" in
 // these cases: the file has another name, as in a backup made of hard links; it has fewer than
-// least bytes or more than most; or its file system does not write in place. After an error the
-// file may be gone.
+// least bytes or more than most; it has holes; or its file system does not write in place. After
+// an error the file may be gone.
 func SetAside(fsys vfs.FS, path string, least, most int64) (spare string, err error) {
 	file, err := fsys.Open(path, vfs.ReadOnly)
 	if err != nil {
@@ -97,7 +97,7 @@ func SetAside(fsys vfs.FS, path string, least, most int64) (spare string, err er
 	if cerr := file.Close(); err == nil {
 		err = cerr
 	}
-	if err != nil || info.Links != 1 || info.Size < least || info.Size > most || !inPlace {
+	if err != nil || info.Links != 1 || info.Size < least || info.Size > most || info.Sparse || !inPlace {
 		return "", err
 	}
 	spare = TempPath(path)

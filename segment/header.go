@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -134,10 +135,20 @@ func DecodeHeader(buf []byte, path string) (Header, error) {
 	return Header{}, &CorruptError{Path: path, Reason: "neither copy of the header verifies"}
 }
 
-// VerifyHeader reads both copies of a header. If one is damaged, it returns a [CorruptError],
+// VerifyHeader reads both copies of a header. If one is damaged, or they differ, it returns a [CorruptError],
 // although [ReadHeader] needs only one copy. Any other error is that of r.
 func VerifyHeader(r io.ReaderAt, path string) error {
-	return verifyCopies(r, path, HeaderSize, headerCopy, func(b []byte, _ int64) string { return checkHeader(b) }, "a copy of the header")
+	var first []byte
+	check := func(b []byte, off int64) string {
+		if off == 0 {
+			first = b
+		}
+		if !bytes.Equal(b, first) {
+			return damaged
+		}
+		return checkHeader(b)
+	}
+	return verifyCopies(r, path, HeaderSize, headerCopy, check, "a copy of the header")
 }
 
 // verifyCopies verifies the copies in the first size bytes of a file. Each copy has each bytes.

@@ -102,3 +102,32 @@ func TestWriteThatWasTakenBackStaysAwayAfterAProof(t *testing.T) {
 		})
 	}
 }
+
+// A writer gives up a segment that begins with a truncation, and dies before it has synced the directory.
+func TestAbandonedSegmentStaysAway(t *testing.T) {
+	for name, prove := range map[string]func(*testLog) *testLog{
+		"after a mark": func(l *testLog) *testLog {
+			require.NoError(l.t, l.Sync())
+			synctest.Wait()
+			return l
+		},
+		"after Close": (*testLog).reopen,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				disk := memfs.NewCrash(512)
+				l := prove(open(t, Options{FS: disk}).append("one", "two"))
+				before := l.files()
+				l.batch(1, func(b *Batch) { b.TruncateBack(1) })
+				l.dies(disk)
+				for name, was := range before {
+					change(t, disk, "log/"+name, 0, was)
+				}
+				require.NoError(t, disk.Remove(segment2))
+				l = l.openAgain()
+				require.Zero(t, l.Recovery().Rewritten)
+				l.crashed().has("one", "two")
+			})
+		})
+	}
+}

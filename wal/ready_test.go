@@ -112,7 +112,7 @@ func TestOpenTakesNoSegmentThatFrontDoesNotName(t *testing.T) {
 		l.close()
 		l.opts.KeepReady = true
 		faulty := memfs.NewFaulty(disk)
-		faulty.Set(memfs.Fault{Err: syscall.EIO, Match: on(vfs.SyncDir)})
+		faulty.Set(memfs.Fault{Err: syscall.EIO, Match: on(vfs.SyncDir), At: 1}) // the first is that of the recovery
 		require.ErrorIs(t, second(Open("log", &Options{FS: faulty, KeepReady: true})), syscall.EIO)
 		require.Contains(t, list(t, disk, "log"), segment.Name(2))
 
@@ -203,4 +203,42 @@ func TestAppendAfterASalvageBesideAReadySegmentIsKept(t *testing.T) {
 		}
 	}
 	require.Positive(t, salvaged)
+}
+
+// An older release leaves such a header, if it recovers a crash during the first sync of the segment.
+func TestCopyOfAHeaderWithTheOldSaltIsRepaired(t *testing.T) {
+	mem := memfs.NewMem()
+	l := closedReady(t, mem)
+	old := string(content(t, mem, segment2)[:2048])
+	l.openAgain().append("two").close()
+	salt := saltOf(t, mem, segment2)
+
+	staleFirst := mem.Clone()
+	change(t, staleFirst, segment2, 0, old)
+	repairs, err := recovery.FindRepairs(recovery.Config{FS: staleFirst, Dir: "log"}, 0)
+	require.NoError(t, err)
+	require.Zero(t, len(repairs), "a repair would destroy the only right salt")
+
+	change(t, mem, segment2, 2048, old)
+	cfg := recovery.Config{FS: mem, Dir: "log"}
+	repairs, err = recovery.FindRepairs(cfg, 0)
+	require.NoError(t, err)
+	require.Len(t, repairs, 1, "the old salt goes unnoticed")
+	require.NoError(t, repairs[0].Apply(cfg, func(string, int64, []byte) error { return nil }))
+	require.Equal(t, salt, saltOf(t, mem, segment2))
+}
+
+// Open replaces a linked segment, and Close a large one. The new file has the id of the old one.
+func TestFollowerGoesOnInAReplacedReadySegment(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := memfs.NewMem()
+		l := closedReady(t, mem)
+		view := l.view().has("one")
+		later()
+		require.NoError(t, mem.Link(segment2, "copy"))
+		l.openAgain().append("two")
+		later()
+		require.Contains(t, string(content(t, mem, segment2)), "two")
+		view.has("one", "two")
+	})
 }

@@ -264,7 +264,7 @@ func (f *osFile) Stat() (Info, error) {
 		return Info{}, f.named(err)
 	}
 	links, id, err := f.identity(fi)
-	return Info{Size: fi.Size(), Links: links, ID: id, Written: fi.ModTime()}, err
+	return Info{Size: fi.Size(), Links: links, ID: id, Written: fi.ModTime(), Sparse: isSparse(fi)}, err
 }
 
 // Acquire implements [File].

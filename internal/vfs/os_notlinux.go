@@ -78,3 +78,5 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func hasNoLinks(string) bool { return false }
+
+func isSparse(fs.FileInfo) bool { return false }

@@ -231,6 +231,7 @@ type Info struct {
 	Links   int       // number of names; 0 after the last one was removed
 	ID      FileID    // stays when the name changes
 	Written time.Time // the last write, by the clock of the file system; zero: not known
+	Sparse  bool      // it takes less space than its size; false if that is not known
 }
 
 // FileID is different for each file of a file system, also for those that were removed. It is zero

@@ -308,8 +308,9 @@ func (s *Supply) create(size int64, fill fillFunc) (*segment.Writer, error) {
 	return w, err
 }
 
-// newHeader returns the header of the next segment. It uses each id once, also if the segment is
-// not made: a failed call may have left a file with that id.
+// newHeader returns the header of the next segment. It uses up the id even if the segment is not made,
+// since a failed call may have left a file. Only Leave and Adopt give an id back: that of a deleted file
+// which never had a group. Nothing refers to that id, and a crash leaves either file unused.
 func (s *Supply) newHeader() (segment.Header, error) {
 	s.mu.Lock()
 	id := s.mu.nextID
