@@ -116,6 +116,9 @@
 // passes the updates of one step to [Groups.Save] or [Groups.SaveAsync]. The example of Groups does
 // that. An [Appender] for each group works too. Replacing the entries of a group takes one sync.
 //
+// Call CreateSnapshot and Compact on other goroutines than that loop. They then wait up to 2 ms for its next
+// batch, and share that sync. If the batch finds the disk full, they still succeed.
+//
 // # A log of your own
 //
 // With [Options.Format], the records of the log have the application's format, and its readers can

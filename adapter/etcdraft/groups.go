@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 
 	"github.com/tidemark/tidemark/wal/streams"
 )
@@ -24,16 +25,21 @@ type Groups struct {
 	// maintenance lets one Delete, Checkpoint or Close run at a time.
 	maintenance turn
 
+	// expectsJoint is set when a batch comes during upkeep, and cleared when upkeep has lingered in vain. So a
+	// loop that compacts between its own batches never waits for the next one.
+	expectsJoint atomic.Bool
+
 	// Take mu before that of a storage. Only its holder may lock several storages.
 	mu struct {
 		sync.Mutex
-		open    map[*streams.Stream]*Storage
-		opened  uint32          // counts the storages; it may wrap around
-		leaving *streams.Stream // Delete is at work on it
-		newest  *joint          // it takes more writes; nil: there is none
-		copying bool            // a Checkpoint runs
-		kept    []string        // the paths of snapshot files that only this Checkpoint needs
-		closed  bool
+		open     map[*streams.Stream]*Storage
+		opened   uint32                // counts the storages; it may wrap around
+		leaving  *streams.Stream       // Delete is at work on it
+		newest   *joint                // it takes more writes; nil: there is none
+		inUpkeep map[*Storage]struct{} // their upkeep may linger
+		copying  bool                  // a Checkpoint runs
+		kept     []string              // the paths of snapshot files that only this Checkpoint needs
+		closed   bool
 	}
 }
 
@@ -145,6 +151,7 @@ func (g *Groups) storage(name string) (*Storage, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.groups = g
 	s.serial = g.mu.opened
 	g.mu.opened++
 	s.begin(st)

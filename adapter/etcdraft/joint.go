@@ -55,21 +55,18 @@ func (g *Groups) SaveAsync(updates map[*Storage]Update) (Pending, error) {
 // joint is the writes of several storages that share one batch. Each has its place in the queue of
 // its storage. The joint begins once all earlier writes of these storages are done, and is then the
 // writer of all of them. Joints enter all queues in one order, so no two wait for each other.
-//
-// With many groups, some always have a write of CreateSnapshot or Compact. A joint encodes its batch while
-// it waits for them. It must not take them over: they succeed on a full disk, and its entries may not.
 type joint struct {
 	groups  *Groups
 	pending Pending // of all its writes
 
 	// Under groups.mu until it begins.
 	writes  []*write
-	rosters []*roster     // the memory of the writes
-	size    int64         // at least the bytes of its entries and metas
-	waiting int           // the writes that are still in a queue
-	delayed bool          // one of them waits for more than upkeep
-	arrived chan struct{} // not nil: the joint runs already, and waits until this is closed
-	err     error         // of an earlier write of one of its storages
+	rosters []*roster // the memory of the writes
+	size    int64     // at least the bytes of its entries and metas
+	waiting int       // the writes that are still in a queue
+	riders  []rider
+	unknown error // of its batch with riders, if a crash may still show that batch
+	err     error // of an earlier write of one of its storages
 }
 
 // jointEncoders are apart from the other encoders, or each of those would grow to the size of a joint.
@@ -86,43 +83,46 @@ func (g *Groups) submit(updates map[*Storage]Update) (p Pending, ready *joint, e
 	if err != nil {
 		return p, nil, err
 	}
+	j, err := g.enqueue(r)
+	switch {
+	case err != nil:
+		return p, nil, err
+	case len(j.writes) == 0:
+		return ended(nil), nil, nil
+	case j.waiting > 0:
+		g.mu.newest = j
+		return j.pending, nil, nil
+	case r.takesRiders():
+		j.takeOtherRiders()
+	}
+	return j.pending, j, nil
+}
+
+// enqueue adds the updates of r to a joint. After an error it has changed nothing. Requires mu.
+func (g *Groups) enqueue(r *roster) (*joint, error) {
 	defer r.unlock()
 	size, err := r.lockAndPlan()
 	if err != nil {
-		return p, nil, err
+		return nil, err
 	}
 	most := limitsOf(&g.options.Log).step + maxMeta
 	if size > most {
-		return p, nil, errLargeBatch(size, most)
+		return nil, errLargeBatch(size, most)
+	}
+	if r.appends && len(g.mu.inUpkeep) > 0 {
+		g.expectsJoint.Store(true)
 	}
 
 	j := g.mu.newest
-	if j == nil || j.size+size > most || !j.takes(r.writes) {
+	if j == nil || r.takesRiders() || j.size+size > most || !j.takes(r.writes) {
 		j = &joint{groups: g, pending: newPending(), writes: make([]*write, 0, len(r.writes))}
 	}
 	j.size += size
 	j.rosters = append(j.rosters, r)
 	for i := range r.writes {
-		j.add(&r.writes[i])
+		j.add(&r.writes[i], r)
 	}
-	switch {
-	case len(j.writes) == 0:
-		return ended(nil), nil, nil
-	case j.delayed:
-		g.mu.newest = j
-		return j.pending, nil, nil
-	case j.waiting > 0:
-		j.arrived = make(chan struct{})
-	}
-	return j.pending, j, nil
-}
-
-func (g *Groups) has(s *Storage) bool {
-	if s == nil {
-		return false
-	}
-	st, ok := s.home.(*stream)
-	return ok && st.groups == g
+	return j, nil
 }
 
 func errLargeBatch(size, most int64) error {
@@ -130,23 +130,20 @@ func errLargeBatch(size, most int64) error {
 		"save fewer groups at a time, or call Storage.Save", wal.ErrTooLarge, size, most)
 }
 
-// planWhole returns the one step that stores u. Requires mu.
-func (s *Storage) planWhole(u Update) (step, error) {
+// planWhole makes the empty p the one step that stores u. Requires mu.
+func (s *Storage) planWhole(p *step, u *Update) error {
 	if err := s.refusal(); err != nil {
-		return step{}, err
+		return err
 	}
-	steps, err := plan(make([]step, 0, 1), s.mu.accepted, u, s.limits)
-	if err != nil {
-		return step{}, err
+	earlier, err := p.plan(&s.mu.accepted, u, s.limits)
+	if len(earlier) == 0 {
+		return err
 	}
-	if len(steps) > 1 {
-		var size int64
-		for _, p := range steps {
-			size += p.size
-		}
-		return step{}, errLargeBatch(size, s.limits.step)
+	size := p.size
+	for i := range earlier {
+		size += earlier[i].size
 	}
-	return steps[0], nil
+	return errLargeBatch(size, s.limits.step)
 }
 
 // takes reports whether j can take the writes too. It has at most one write of a storage. Requires
@@ -166,18 +163,23 @@ func (j *joint) takes(writes []write) bool {
 
 // add makes w a part of j. It leaves out a commit index that has nothing to wait for. Requires mu of
 // the groups and of the storage.
-func (j *joint) add(w *write) {
+func (j *joint) add(w *write, from *roster) {
 	s := w.storage
 	needed := w.mustSync(&s.mu.accepted) || !s.mu.pending.isDone()
 	s.mu.accepted = w.after
 	if !needed {
 		return
 	}
-	j.delayed = j.delayed || s.mu.joint != nil || s.mu.newest != nil && !s.mu.newest.upkeep
+	s.mu.lingers = false
 	switch {
 	case s.mu.joint == j:
 		s.mu.newest.extend(&w.step)
 		return
+	case s.hasRider() && from.takesRiders():
+		j.takeRider(s, w)
+	case s.hasRider():
+		go s.writeAll()
+		fallthrough
 	case s.mu.writing:
 		s.mu.queue = append(s.mu.queue, w)
 		j.waiting++
@@ -200,28 +202,29 @@ func (j *joint) arrive(failed error) {
 	if g.mu.newest == j {
 		g.mu.newest = nil
 	}
-	if j.arrived != nil {
-		close(j.arrived)
-		return
-	}
 	go j.run()
 }
 
 // run completes the writes of j, and gives each storage with further writes its next writer.
 func (j *joint) run() {
-	err := j.store()
+	err := afterAttempt(j.unknown, j.store())
+	if err != nil && len(j.riders) > 0 {
+		j.dropRiders(err)
+		return
+	}
+	for _, r := range j.riders {
+		r.storage.conclude(r.write, nil)
+		r.pending.end(nil)
+		if r.next == nil {
+			r.storage.passOn()
+		}
+	}
 	for _, w := range j.writes {
 		w.storage.conclude(w, err)
 	}
 	j.pending.end(err)
 	for _, w := range j.writes {
-		more, inJoint := w.storage.release()
-		switch {
-		case inJoint:
-			w.storage.writeNext() // it only arrives, and needs no goroutine for that
-		case more:
-			go w.storage.writeAll()
-		}
+		w.storage.passOn()
 	}
 	for _, r := range j.rosters {
 		r.free()
@@ -231,19 +234,35 @@ func (j *joint) run() {
 	}
 }
 
-// store makes the writes of j durable, after all earlier writes of their storages.
+// passOn ends the turn of a joint as the writer of s.
+func (s *Storage) passOn() {
+	more, inJoint := s.release()
+	switch {
+	case inJoint:
+		s.writeNext() // it only arrives, and needs no goroutine for that
+	case more:
+		go s.writeAll()
+	}
+}
+
+// store makes the writes and the riders of j durable.
 func (j *joint) store() error {
+	if j.err != nil {
+		return j.err
+	}
 	enc := jointEncoders.Get().(*encoder)
 	defer jointEncoders.Put(enc)
 	defer enc.reset()
 	for _, w := range j.writes {
 		enc.encode(w)
 	}
-	if j.arrived != nil {
-		<-j.arrived
+	if len(j.riders) == 0 {
+		return enc.commit(j.writes...)
 	}
-	if j.err != nil {
-		return j.err
+	for _, r := range j.riders {
+		if r.next == nil { // or the meta of that write has its change
+			enc.encode(r.write)
+		}
 	}
-	return enc.commit(j.writes...)
+	return j.groups.set.AppendBatch(&enc.ofSet) // the commit point. Options.Retry must not hold up a rider
 }

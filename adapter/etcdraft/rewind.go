@@ -36,13 +36,14 @@ func (s *Storage) Rewind(index uint64, hard *pb.HardState, appState []byte) erro
 		hard = &pb.HardState{Term: new(st.term), Vote: new(st.vote), Commit: &commit}
 	}
 	st.commit, st.confSaved = st.snapshot, min(st.confSaved, index)
-	steps, err := plan(nil, st, Update{HardState: hard, AppState: appState}, s.limits)
+	var p step
+	_, err = p.plan(&st, &Update{HardState: hard, AppState: appState}, s.limits)
 	if err != nil {
 		return err
 	}
 	return s.submitAndWait(func() error {
-		s.mu.accepted = steps[0].after
-		s.queue(steps[0])
+		s.mu.accepted = p.after
+		s.queue(&p)
 		return nil
 	})
 }

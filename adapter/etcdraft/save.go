@@ -117,6 +117,13 @@ type write struct {
 	storage *Storage
 	joint   *joint  // nil: it has a batch of its own
 	pending Pending // zero: only its joint has one
+	unknown error   // of a batch that had it as a rider, if a crash may still show that batch
+}
+
+// takes reports whether the queued write w can take p too. On a full disk, upkeep would fail with later entries.
+func (w *write) takes(p *step) bool {
+	endangers := w.frees && len(p.entries) > 0
+	return w.joint == nil && !endangers && p.follows(&w.step) && w.size+p.size <= w.storage.limits.step
 }
 
 // submit calls change under mu, and returns the Pending of the newest write. If writer is true, the caller has
@@ -127,13 +134,25 @@ func (s *Storage) submit(change func() error) (p Pending, writer bool, err error
 	if err := s.refusal(); err != nil {
 		return p, false, err
 	}
+	s.mu.lingers = false
 	if err := change(); err != nil {
 		return p, false, err
 	}
-	if !s.mu.writing && len(s.mu.queue) > 0 {
-		s.mu.writing, writer = true, true
+	return s.mu.pending, s.becomeWriter(), nil
+}
+
+// becomeWriter reports whether the queue lacked a writer. The caller is then the writer. Requires mu.
+func (s *Storage) becomeWriter() bool {
+	if s.mu.writing || !s.needsWriter() {
+		return false
 	}
-	return s.mu.pending, writer, nil
+	s.mu.writing = true
+	return true
+}
+
+// needsWriter reports whether the queue has a write that does not linger. Requires mu.
+func (s *Storage) needsWriter() bool {
+	return len(s.mu.queue) > 1 || len(s.mu.queue) == 1 && !s.mu.lingers
 }
 
 // refusal returns why s takes no update, or nil. Requires mu.
@@ -159,14 +178,23 @@ func (s *Storage) submitAndWait(change func() error) error {
 
 // accept queues u. After an error it has changed nothing. Requires mu.
 func (s *Storage) accept(u Update) error {
-	steps, err := plan(make([]step, 0, 1), s.mu.accepted, u, s.limits)
-	for _, p := range steps {
-		if p.mustSync(&s.mu.accepted) {
-			s.queue(p)
-		}
-		s.mu.accepted = p.after
+	var last step
+	earlier, err := last.plan(&s.mu.accepted, &u, s.limits)
+	if err != nil {
+		return err
 	}
-	return err
+	for i := range earlier {
+		s.acceptStep(&earlier[i])
+	}
+	s.acceptStep(&last)
+	return nil
+}
+
+func (s *Storage) acceptStep(p *step) {
+	if p.mustSync(&s.mu.accepted) {
+		s.queue(p)
+	}
+	s.mu.accepted = p.after
 }
 
 // queueCommit queues the commit index, if no write has it yet. It returns nil. Requires mu.
@@ -176,23 +204,19 @@ func (s *Storage) queueCommit() error {
 		written = s.mu.newest.after.commit
 	}
 	if s.mu.accepted.commit != written {
-		s.queue(step{after: s.mu.accepted})
+		s.queue(&step{after: s.mu.accepted})
 	}
 	return nil
 }
 
 // queue joins p to the last write of the queue if it can, and else adds a write. Requires mu.
-func (s *Storage) queue(p step) {
-	w := s.mu.newest
-	if len(s.mu.queue) > 0 && w.joint == nil && p.follows(&w.step) && w.size+p.size <= s.limits.step {
-		w.extend(&p)
+func (s *Storage) queue(p *step) {
+	if w := s.mu.newest; len(s.mu.queue) > 0 && w.takes(p) {
+		w.extend(p)
 		return
 	}
-	if w != nil && w.joint == nil && !w.upkeep {
-		p.upkeep = false // a joint that waits for p also waits for w
-	}
 	s.mu.pending = newPending()
-	s.mu.newest = &write{step: p, storage: s, pending: s.mu.pending}
+	s.mu.newest = &write{step: *p, storage: s, pending: s.mu.pending}
 	s.mu.queue = append(s.mu.queue, s.mu.newest)
 }
 
@@ -216,8 +240,7 @@ func growStack(i int) byte {
 // calls it. It reports whether the caller is still the writer, and must call it again.
 func (s *Storage) writeNext() (more bool) {
 	s.mu.Lock()
-	w, err := s.mu.queue[0], s.mu.failed
-	s.mu.queue = slices.Delete(s.mu.queue, 0, 1)
+	w, err := s.pop(), s.mu.failed
 	s.mu.Unlock()
 	if w.joint != nil {
 		w.joint.arrive(err)
@@ -233,6 +256,13 @@ func (s *Storage) writeNext() (more bool) {
 		s.notify()
 	}
 	return more
+}
+
+// pop removes the oldest write from the queue. Requires mu.
+func (s *Storage) pop() *write {
+	w := s.mu.queue[0]
+	s.mu.queue = slices.Delete(s.mu.queue, 0, 1)
+	return w
 }
 
 // conclude takes the outcome of w. The caller then ends its Pending, and calls release.
@@ -268,7 +298,7 @@ func (s *Storage) conclude(w *write, err error) {
 func (s *Storage) release() (more, inJoint bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	more = len(s.mu.queue) > 0
+	more = s.needsWriter()
 	s.mu.writing = more
 	return more, more && s.mu.queue[0].joint != nil
 }
@@ -279,7 +309,16 @@ func store(w *write) error {
 	defer encoders.Put(enc)
 	defer enc.reset()
 	enc.encode(w)
-	return enc.commit(w)
+	return afterAttempt(w.unknown, enc.commit(w))
+}
+
+// afterAttempt returns the outcome err of a write. If that has failed, it adds the unknown outcome of an
+// earlier attempt, which may be nil.
+func afterAttempt(unknown, err error) error {
+	if err == nil || unknown == nil {
+		return err
+	}
+	return fmt.Errorf("%w; an earlier attempt: %w", err, unknown)
 }
 
 // commit makes the encoded writes durable, in one batch. Snapshot files come first, since the batch

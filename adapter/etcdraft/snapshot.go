@@ -78,8 +78,7 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 		unnamed = index
 	}
 	var old uint64
-	err = s.submitAndWait(func() error {
-		st := &s.mu.accepted
+	err = s.upkeep(func(st *state) error {
 		if index <= st.snapshot {
 			return raft.ErrSnapOutOfDate
 		}
@@ -88,7 +87,6 @@ func (s *Storage) CreateSnapshot(index uint64, members *pb.ConfState, data []byt
 		if members != nil && index >= st.confSaved {
 			st.conf = conf
 		}
-		s.queue(step{after: *st, frees: true, upkeep: true})
 		return nil
 	})
 	if s.snapshots.remove(unnamed); err == nil {
@@ -159,13 +157,11 @@ func (s *Storage) Compact(index uint64) error {
 	if err := s.home.dropBelow(wal.LSN(index)); err != nil {
 		return fmt.Errorf("etcdraft: compact to %d: %w", index, err)
 	}
-	err = s.submitAndWait(func() error {
-		st := &s.mu.accepted
+	err = s.upkeep(func(st *state) error {
 		if index <= st.compacted {
 			return raft.ErrCompacted
 		}
 		st.compacted, st.compactedTerm = index, term
-		s.queue(step{after: *st, upkeep: true})
 		return nil
 	})
 	if err != nil {

@@ -117,7 +117,8 @@ type Storage struct {
 	// Set by Open, then read-only.
 	log       *wal.Log // its own, or that of its set
 	home      home
-	serial    uint32 // how many storages its Groups had opened before
+	groups    *Groups // nil: it has its own log
+	serial    uint32  // how many storages its Groups had opened before
 	snapshots snapshots
 	format    Format
 	limits    limits
@@ -142,6 +143,7 @@ type Storage struct {
 		pending  Pending  // of the newest write, also once that is done
 		joint    *joint   // of the newest write that has one, until that is done
 		writing  bool     // a goroutine or a joint is the writer, and sees to it that the queue gets empty
+		lingers  bool     // the last write of the queue is upkeep that needs no writer yet
 		failed   error    // of the first write that has failed
 		closed   bool
 	}

@@ -69,8 +69,7 @@ type step struct {
 	entries  []*pb.Entry
 	size     int64 // bytes of the entries
 	after    state
-	frees    bool // it has a new snapshot, which Compact needs to free a full disk
-	upkeep   bool // it has only a change of CreateSnapshot or Compact, and was queued after no single save
+	frees    bool // it has upkeep, which must succeed on a full disk
 }
 
 // from returns the index of the first entry, or the index that it would have.
@@ -85,7 +84,6 @@ func (p *step) follows(earlier *step) bool {
 func (p *step) extend(next *step) {
 	p.entries, p.size, p.after = append(p.entries, next.entries...), p.size+next.size, next.after
 	p.frees = p.frees || next.frees
-	p.upkeep = p.upkeep && next.upkeep
 }
 
 // limits has the most bytes that one entry, and all entries of a step, may have.
@@ -97,13 +95,15 @@ func limitsOf(o *wal.Options) limits {
 	return limits{entry: min(record, step), step: step}
 }
 
-// plan checks u against the state st, and appends the steps that store it: at least one.
-func plan(steps []step, st state, u Update, most limits) ([]step, error) {
-	conf, app, err := u.values(&st)
+// plan checks u against the state before, and makes the empty p the last step that stores it. If u is
+// too large for one step, plan returns the earlier ones.
+func (p *step) plan(before *state, u *Update, most limits) (earlier []step, err error) {
+	st := &p.after
+	*st = *before
+	conf, app, err := u.values(st)
 	if err != nil {
 		return nil, err
 	}
-	var p step
 	if m := u.Snapshot.GetMetadata(); m.GetIndex() != 0 {
 		if m.GetIndex() <= st.commit {
 			return nil, raft.ErrSnapOutOfDate
@@ -117,13 +117,13 @@ func plan(steps []step, st state, u Update, most limits) ([]step, error) {
 		st.install(m.GetIndex(), m.GetTerm())
 		p.snapshot, st.bare, st.conf, st.app = u.Snapshot, bare(st.group, u.Snapshot), conf, app
 	}
-	entries, err := newEntries(&st, u.Entries)
+	entries, err := newEntries(st, u.Entries)
 	if err != nil {
 		return nil, err
 	}
 	commit := st.commit
 	if hard := u.HardState; !raft.IsEmptyHardState(hard) {
-		if err := checkHardState(&st, hard); err != nil {
+		if err := checkHardState(st, hard); err != nil {
 			return nil, err
 		}
 		st.term, st.vote, commit = hard.GetTerm(), hard.GetVote(), hard.GetCommit()
@@ -137,8 +137,8 @@ func plan(steps []step, st state, u Update, most limits) ([]step, error) {
 		}
 		if p.size+size > most.step {
 			st.commit = min(commit, st.last)
-			p.after = st
-			steps, p = append(steps, p), step{}
+			earlier = append(earlier, *p)
+			*p = step{after: *st}
 		}
 		p.entries = entries[i-len(p.entries) : i+1 : i+1] // an append must not change u.Entries
 		p.size += size
@@ -154,8 +154,7 @@ func plan(steps []step, st state, u Update, most limits) ([]step, error) {
 	if u.ConfState != nil {
 		st.confSaved = commit
 	}
-	p.after = st
-	return append(steps, p), nil
+	return earlier, nil
 }
 
 // values returns the fields conf and app of st as they are after u.

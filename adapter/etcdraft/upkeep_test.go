@@ -65,7 +65,7 @@ func TestQueuedSnapshotKeepsABatchOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestEncodedBatchWaitsForASnapshotUnderWay(t *testing.T) {
+func TestBatchWaitsForASnapshotUnderWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, d := created(t, "a", "b")
 		a := g.of("a")
@@ -83,5 +83,31 @@ func TestEncodedBatchWaitsForASnapshotUnderWay(t *testing.T) {
 		require.NoError(t, <-result)
 		require.NoError(t, p.Wait(t.Context()))
 		require.Equal(t, g.states(), durableStates(t, dir, d))
+	})
+}
+
+func TestLaterEntriesDoNotJoinQueuedUpkeep(t *testing.T) {
+	onBoth(t, func(t *testing.T, k kind) {
+		synctest.Test(t, func(t *testing.T) {
+			d := waltest.New(512)
+			o, files, begin := on(d), make(chan error), make(chan struct{})
+			o.Files = gated{d, files}
+			o.Go = func(write func()) {
+				go func() {
+					<-begin
+					write()
+				}()
+			}
+			s := k.open(t, o)
+			require.NoError(t, s.Save(update{HardState: hard(1, 0, 1), Entries: entries(1, 1, 1)}))
+			result := snapshotting(s.Storage, []byte("state"))
+			must(s.SaveAsync(update{HardState: hard(2, 1, 1)}))
+			files <- nil // the snapshot is queued after that vote
+			synctest.Wait()
+			p := must(s.SaveAsync(fillUp(d)))
+			close(begin)
+			require.NoError(t, <-result, "the snapshot has failed with later entries")
+			require.ErrorIs(t, p.Wait(t.Context()), wal.ErrNoSpace)
+		})
 	})
 }
