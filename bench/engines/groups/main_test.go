@@ -8,11 +8,13 @@ import (
 )
 
 func TestEachTargetMeasuresSomething(t *testing.T) {
-	for _, row := range table(64).Rows {
-		for _, target := range []string{onTidemark, onPebble, onBolt, onLog} {
-			rate, err := row.Measure(target, t.TempDir(), time.Millisecond)
-			require.NoError(t, err)
-			require.Positive(t, rate, "%s, %s", row.Name, target)
+	for _, table := range tables(64) {
+		for _, row := range table.Rows {
+			for _, target := range table.Targets {
+				rate, err := row.Measure(target, t.TempDir(), time.Millisecond)
+				require.NoError(t, err)
+				require.Positive(t, rate, "%s, %s", row.Name, target)
+			}
 		}
 	}
 }
