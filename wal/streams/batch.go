@@ -20,9 +20,13 @@ import (
 // The zero value is an empty batch. A Batch is for one goroutine at a time. The set copies it, so
 // the caller may change and append it again.
 type Batch struct {
-	parts    []*Part // those beyond its length are for reuse
+	parts  []*Part          // those beyond its length are for reuse
+	byName map[string]*Part // the parts that create
+
+	// Most callers ask for each stream once. So only a stream that may be in the batch needs the map.
+	seen     idFilter
 	byStream map[*Stream]*Part
-	byName   map[string]*Part // the parts that create
+	mapped   int // so many of the first parts are in byStream
 
 	ownerPass // for package machine; Reset keeps it
 }
@@ -32,15 +36,39 @@ type ownerPass = owner.Pass
 // Stream returns the part of the batch for st, and adds one if there is none. The part is valid
 // until [Batch.Reset].
 func (b *Batch) Stream(st *Stream) *Part {
-	p := b.byStream[st]
-	if p == nil {
-		if b.byStream == nil {
-			b.byStream = map[*Stream]*Part{}
-		}
-		p = b.add()
-		p.stream, b.byStream[st] = st, p
+	if st != nil && b.seen.add(st.id) {
+		return b.addFor(st)
 	}
+	if b.byStream == nil {
+		b.byStream = map[*Stream]*Part{}
+	}
+	for _, p := range b.parts[b.mapped:] {
+		if !p.creates {
+			b.byStream[p.stream] = p
+		}
+	}
+	b.mapped = len(b.parts)
+	if p := b.byStream[st]; p != nil {
+		return p
+	}
+	return b.addFor(st)
+}
+
+func (b *Batch) addFor(st *Stream) *Part {
+	p := b.add()
+	p.stream = st
 	return p
+}
+
+// idFilter has a bit for the low 12 bits of each id.
+type idFilter [64]uint64
+
+// add reports whether id is certainly new.
+func (f *idFilter) add(id uint64) bool {
+	word, bit := &f[id/64%uint64(len(f))], uint64(1)<<(id%64)
+	isNew := *word&bit == 0
+	*word |= bit
+	return isNew
 }
 
 // Create makes the batch create a stream, as [Set.Create] does, and returns the part for it. A
@@ -82,6 +110,8 @@ func (b *Batch) Reset() {
 		*p = Part{data: p.data[:0], ends: p.ends[:0], meta: p.meta[:0], bodies: p.bodies[:0]}
 	}
 	b.parts = b.parts[:0]
+	b.seen = idFilter{}
+	b.mapped = 0
 	clear(b.byStream)
 	clear(b.byName)
 }

@@ -13,8 +13,14 @@ import (
 // Appends go on meanwhile. Replay ignores the ops of a stream until its describe, which has their
 // result, and applies the later ones as usual.
 
-// indexStep is about how many bytes of the index one append to the log has.
-const indexStep = 32 << 10
+// indexStep returns about how many bytes of the index one append to the log has. Under a heavy load
+// the steps are larger, since each waits for the sync of a caller.
+func (s *Set) indexStep() int {
+	if s.keeper.pace.patience() > 0 {
+		return 128 << 10
+	}
+	return 32 << 10
+}
 
 // saveIndex writes an index, and makes its beginning the start of the set. After an error the old
 // start stays. The caller has the keeper's turn.
@@ -27,7 +33,7 @@ func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	}
 	var ops opList
 	for r := range s.runs(all) { // after the describes are visible, so no place is older than they are
-		if ops.addPlaces(r); ops.size() >= indexStep {
+		if ops.addPlaces(r); ops.size() >= s.indexStep() {
 			if err := s.flush(ctx, &ops, kept); err != nil {
 				return err
 			}
@@ -56,7 +62,7 @@ func (s *Set) describeAll(ctx context.Context, all []*Stream, kept bool) error {
 			s.lock()
 			defer s.mu.Unlock()
 			metas, ops := s.journal.queuedMetas(), opList{}
-			for n = 0; n < len(all) && ops.size() < indexStep; n++ {
+			for n = 0; n < len(all) && ops.size() < s.indexStep(); n++ {
 				st := all[n]
 				meta, queued := metas[st.id]
 				if !queued {

@@ -26,6 +26,8 @@ type keeper struct {
 
 	moved, movedBytes, damaged atomic.Uint64 // for Stats
 
+	pace pace
+
 	refusals atomic.Pointer[refusals] // for Stats; nil before the first
 
 	// The goroutine that has put a value into turn may do this work, and owns the fields below.
@@ -177,6 +179,7 @@ func (s *Set) work(ctx context.Context) error {
 	if p := s.newest(); s.relaxed { // a truncation that nobody waits for may be on its way
 		_, _ = s.log.AppendBatch(&s.barrier)
 	} else {
+		s.leaveSync(p)
 		s.settle(p)
 	}
 	if err := s.reclaimIfDue(ctx); err != nil {
@@ -228,6 +231,7 @@ func (s *Set) step(kept bool, stage func(*draft)) error {
 	if err != nil {
 		return err
 	}
+	s.leaveSync(p)
 	return p.waitVisible()
 }
 

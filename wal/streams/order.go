@@ -146,6 +146,9 @@ func (s *Set) try(ctx context.Context, by sender, d *draft, stage func(*draft) e
 	if s.order.unseen >= applyEvery {
 		s.order.unseen = 0
 		ring(s.keeper.news)
+		if by == waiting && !s.relaxed {
+			s.keeper.pace.note()
+		}
 	}
 	return Pending{set: s, log: written, losses: s.losses.Load(), drops: d.drops}, false, nil
 }

@@ -56,7 +56,7 @@ func (j *journal) apply(t *table, last LSN) error {
 
 // discard removes n applied ops with size bytes. Requires Set.order and Set.mu.
 func (j *journal) discard(size int, n LSN) {
-	if rest := j.ops[size:]; cap(j.ops) > 2*recapSize && len(rest) < cap(j.ops)/4 {
+	if rest := j.ops[size:]; cap(j.ops) > 4*recapSize && len(rest) < cap(j.ops)/4 {
 		j.ops = slices.Concat(rest)
 	} else {
 		j.ops = j.ops[:copy(j.ops, rest)]
@@ -66,7 +66,7 @@ func (j *journal) discard(size int, n LSN) {
 
 const (
 	recapEvery = 1 << 20   // bytes of the log between two recaps
-	recapSize  = 128 << 10 // bytes after which a recap takes no more ops, under a light load
+	recapSize  = 256 << 10 // bytes after which a recap takes no more ops, under a light load
 )
 
 // pad has the size of a page.
@@ -76,14 +76,14 @@ var pad [4 << 10]byte
 // has the keeper's turn.
 func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 	s.lock()
-	left, written := s.journal.applied, s.mu.written
+	left, end, written := s.journal.applied, s.mu.applied+1, s.mu.written
 	s.mu.Unlock()
 	most := min(max(recapSize, left/4), mostStep) // the recaps must keep up with the callers
 	for first := true; first || left > 0; first = false {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		size, err := s.recapSome(left, most, start, kept)
+		size, err := s.recapSome(left, most, end, start, kept)
 		if err != nil {
 			return err
 		}
@@ -96,16 +96,14 @@ func (s *Set) recap(ctx context.Context, start LSN, kept bool) error {
 }
 
 // recapSome writes one recap, of at most left bytes, and returns its size. The recap takes no more
-// ops once it has most bytes.
-func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err error) {
+// ops once it has most bytes. end is the position after the left bytes.
+func (s *Set) recapSome(left, most int, end, start LSN, kept bool) (size int, err error) {
 	s.mu.Lock()
 	ops, from := s.journal.all()[:left], s.journal.from
 	s.mu.Unlock()
-	var o op
-	var n LSN
-	for rest := ops; len(rest) > 0 && size < most; n++ {
-		rest, _ = o.DecodeBrief(rest) // the table has applied it
-		size = left - len(rest)
+	size, n := left, end-from
+	if left > most {
+		size, n = firstOps(ops, most)
 	}
 	root := s.keeper.root
 	root.Lost = s.oldestGivenUp()
@@ -128,6 +126,16 @@ func (s *Set) recapSome(left, most int, start LSN, kept bool) (size int, err err
 	defer s.mu.Unlock()
 	s.journal.discard(size, n)
 	return size, nil
+}
+
+// firstOps returns the size and the number of the fewest first ops that have at least least bytes.
+func firstOps(ops []byte, least int) (size int, n LSN) {
+	var o op
+	for rest := ops; size < least; n++ {
+		rest, _ = o.DecodeBrief(rest) // the table has applied it
+		size = len(ops) - len(rest)
+	}
+	return size, n
 }
 
 // recapIfDue writes a recap if the log has grown enough or has begun a segment. With now, it writes

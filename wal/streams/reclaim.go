@@ -61,6 +61,7 @@ func (s *Set) onDemand(ctx context.Context, work func(context.Context) error) er
 	if s.readOnly {
 		return wal.ErrReadOnly
 	}
+	s.keeper.pace.forget() // this caller may be the only one
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.keeper.ctx, cancel)()

@@ -1,0 +1,62 @@
+package streams
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tidemark/tidemark/wal"
+)
+
+// loaded returns a set that has had appends at that gap, and a function for one more.
+func loaded(t *testing.T, gap time.Duration) (w *world, again func()) {
+	w = newWorld(t, wal.Options{SegmentSize: 4 << 20, FirstSegmentSize: 4 << 20})
+	st := w.add("a")
+	again = func() {
+		time.Sleep(gap)
+		w.ok(second(st.Append(make([]byte, applyEvery))))
+	}
+	again()
+	again()
+	return w, again
+}
+
+func TestRecapSharesTheSyncOfABusyCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, again := loaded(t, 3*time.Millisecond)
+		w.byHand()
+		syncs, result := w.log.Stats().Syncs, make(chan error, 1)
+		go func() { result <- w.recapIfDue(never, true) }()
+		again()
+		synctest.Wait()
+		require.Len(t, result, 1)
+		w.ok(<-result)
+		require.Equal(t, syncs+1, w.log.Stats().Syncs)
+	})
+}
+
+func TestKeeperWaitsOnceForCallersThatHaveStopped(t *testing.T) {
+	for gap, wait := range map[time.Duration]time.Duration{heavyGap: 2 * heavyGap, heavyGap + 1: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := loaded(t, gap)
+			w.byHand()
+			start := time.Now()
+			w.ok(w.saveIndex(never, false))
+			require.Equal(t, w.order.next-1, w.log.DurableLSN(), "a step has ended before it was durable")
+			require.Equal(t, wait, time.Since(start).Truncate(heavyGap))
+		})
+	}
+}
+
+func TestReclaimAndCloseWaitForNoCaller(t *testing.T) {
+	for _, call := range []func(*Set) error{(*Set).Close, func(s *Set) error { return s.Rewrite(never) }} {
+		synctest.Test(t, func(t *testing.T) {
+			w, _ := loaded(t, heavyGap)
+			start := time.Now()
+			w.ok(call(w.Set))
+			require.Less(t, time.Since(start), heavyGap)
+		})
+	}
+}
