@@ -298,7 +298,12 @@ func (f *file) syncByJournal() error {
 func (f *file) syncFile() error {
 	if err := f.flush(); err != nil {
 		return err
-	} else if err := f.dir.journal.call(f.File.Sync); err != nil {
+	}
+	call := f.dir.journal.callInBurst
+	if f.follows {
+		call = f.dir.journal.call
+	}
+	if err := call(f.File.Sync); err != nil {
 		return f.fail(err)
 	}
 	f.unsynced = false
