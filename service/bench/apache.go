@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,7 +18,7 @@ import (
 )
 
 // apacheSettings make each process both broker and controller, with a replica of each partition. As in Tidemark, an
-// append needs a majority. All other settings are the defaults.
+// append needs a majority. A deleted topic frees its space at once. All other settings are the defaults.
 const apacheSettings = `process.roles=broker,controller
 node.id=%d
 listeners=PLAINTEXT://%s,CONTROLLER://%s
@@ -25,6 +27,7 @@ controller.quorum.voters=%s
 default.replication.factor=%d
 min.insync.replicas=%d
 log.dirs=data
+log.segment.delete.delay.ms=100
 `
 
 // jvmFlags are those of kafka-server-start.sh and kafka-run-class.sh, without JMX and the log files.
@@ -62,6 +65,59 @@ func execute(ctx context.Context, dir, program string, args ...string) error {
 		return fmt.Errorf("%s: %w\n%s", program, err, output)
 	}
 	return nil
+}
+
+// brokers keeps Apache Kafka running from one heat to the next, so that its JVMs stay warm.
+type brokers struct {
+	dir   string
+	group peer.Group // nil: none run
+}
+
+// start starts n brokers, unless they run already.
+func (b *brokers) start(ctx context.Context, n int) (_ peer.Group, err error) {
+	if b.group != nil {
+		return b.group, nil
+	}
+	if err := os.Mkdir(b.dir, 0o700); err != nil {
+		return nil, err
+	}
+	b.group, err = startApache(ctx, b.dir, n)
+	return b.group, err
+}
+
+func (b *brokers) remove() {
+	b.group.Kill()
+	b.group = nil
+	os.RemoveAll(b.dir)
+}
+
+// clear ends a heat. It deletes the topics of a cluster, and waits until their files are gone. It removes a single broker:
+// a new one warms up quickly, and compiles its code for the next load alone.
+func (b *brokers) clear(ctx context.Context) error {
+	if len(b.group) <= 1 {
+		b.remove()
+		return nil
+	}
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(b.group[0].Kafka))
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	topics, err := admin.ListTopics(ctx)
+	if err != nil {
+		return err
+	}
+	deleted, err := admin.DeleteTopics(ctx, topics.Names()...)
+	if err := errors.Join(err, deleted.Error()); err != nil {
+		return err
+	}
+	return awaitFor(ctx, widePatience, func(context.Context) error {
+		left, err := fs.Glob(os.DirFS(b.dir), "*/data/"+topicPrefix+"*")
+		if len(left) > 0 {
+			return fmt.Errorf("the brokers still have %d replicas of deleted topics", len(left))
+		}
+		return err
+	})
 }
 
 // startApache starts n brokers of Apache Kafka with their files below dir, and waits until all have joined.

@@ -105,8 +105,9 @@
 // The rows "closed" and "pipelined" have one server, and those with "members-" have three. The row
 // "latency" has one closed loop, and "large" has four with records of 256 KiB.
 //
-// Each number of partitions has its own Tidemark server or cluster. All servers of a row run at once,
-// and get the load in turns, after one turn to warm up. After a turn, the bench waits until the server
+// Each number of partitions has its own Tidemark server or cluster. All single servers of a row run at
+// once, as one heat. Clusters have a heat for each number of partitions. The servers of a heat get the load
+// in turns. Each first warms up until its rate stops rising. After a turn, the bench waits until the server
 // is quiet, for at most the length of a turn. It then writes all dirty pages. So no server pays for
 // work that another has put off. The wait counts for no rate and no CPU time, which favours a server
 // that puts work off.
@@ -126,7 +127,8 @@
 // sync. A single broker has another with flush.messages=1. Beside three members run three brokers,
 // with three replicas and min.insync.replicas=2.
 //
-// The same brokers have all topics of a row, so all profit from their warm-up. It takes at least
+// One broker has all topics of its row. Three brokers stay for all heats of both their rows, so only their
+// first warm-up is long. As root, the bench raises the priority of their compilers. A warm-up takes at least
 // -warm-up, and goes on until the rate is level: its last third must be less than 5 % faster than the
 // third before, and the JVMs must spend less than a tenth of a core on compiling. It also ends at 20
 // times -warm-up, or at a third of the free space. The table then has a warning.
@@ -230,7 +232,7 @@ func main() {
 	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
 	flag.IntVar(&p.rateMiB, "rate", 4, "with -scale moves, the `MiB` a second that all members together take for new replicas")
 	flag.BoolVar(&p.apache, "apache", true, "with -scale rates, measure Apache Kafka too")
-	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, the least time for which Apache Kafka warms up in each row")
+	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, the least time for which Apache Kafka warms up in each heat")
 	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
 	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")

@@ -21,6 +21,7 @@ import (
 // The servers of the table "rates", beside ours.
 const (
 	baseline     = "baseline"
+	narrow       = "Tidemark with one partition" // beside a column that has its own heat
 	ceiling      = "Tidemark in memory"
 	minimal      = "the minimal broker"
 	apache       = "Kafka, no sync"
@@ -38,7 +39,7 @@ type contest struct {
 	toOne, toApache map[int]float64
 
 	entrants []*entrant
-	warmth   warmth
+	warmths  []warmth // of Apache Kafka, for each heat
 }
 
 func contests() []*contest {
@@ -55,11 +56,15 @@ func contests() []*contest {
 	}
 }
 
-const largeRow = "large"
+const (
+	largeRow    = "large"
+	topicPrefix = "wide"
+)
 
 // entrant is a topic with its clients. It takes turns with the others of its contest.
 type entrant struct {
 	name      string
+	column    int // the number of partitions, except for narrow
 	topic     *wide
 	clients   *trial
 	before    counters // the warm-up
@@ -98,9 +103,18 @@ func (p plan) ratesTable() (table, error) {
 	p.partitions = p.partitionsOr(1, 12, 100, 1000)
 	return func(ctx context.Context, w io.Writer, bin, root string) error {
 		fmt.Fprintf(w, "Medians of %d rounds of %v. In brackets: the lowest and the highest round.\n", p.rounds, p.period)
+		kafka := &brokers{dir: filepath.Join(root, "kafka")}
+		defer kafka.remove()
 		for _, c := range selected {
-			if err := p.hold(ctx, c, bin, filepath.Join(root, c.name)); err != nil {
-				return fmt.Errorf("%s: %w", c.name, err)
+			if c.servers != len(kafka.group) {
+				kafka.remove()
+			}
+			for _, columns := range c.heats(p.partitions) {
+				heat := p
+				heat.partitions = columns
+				if err := heat.hold(ctx, c, kafka, bin, filepath.Join(root, c.name)); err != nil {
+					return fmt.Errorf("%s: %w", c.name, err)
+				}
 			}
 			c.print(w, p.partitions)
 		}
@@ -111,15 +125,29 @@ func (p plan) ratesTable() (table, error) {
 	}, err
 }
 
-// hold starts all servers of a contest in dir, measures them, and removes them.
-func (p plan) hold(ctx context.Context, c *contest, bin, dir string) error {
+// heats divides the numbers of partitions into those that are measured together. A cluster has one at a time, since
+// idle partitions slow down each fetch of Kafka's followers. It begins with one that lets each broker lead, and so warm up.
+func (c *contest) heats(partitions []int) [][]int {
+	if c.servers == 1 {
+		return [][]int{partitions}
+	}
+	heats := slices.Collect(slices.Chunk(partitions, 1))
+	if len(heats) > 1 && partitions[0] < c.servers {
+		heats[0], heats[1] = heats[1], heats[0]
+	}
+	return heats
+}
+
+// hold starts the servers of a heat in dir, measures them, and removes them.
+func (p plan) hold(ctx context.Context, c *contest, kafka *brokers, bin, dir string) error {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return err
 	}
 	var running peer.Group
 	var memory string
+	earlier := len(c.entrants)
 	defer func() {
-		for _, e := range c.entrants {
+		for _, e := range c.entrants[earlier:] {
 			e.clients.disconnect()
 			e.topic.close()
 		}
@@ -153,6 +181,11 @@ func (p plan) hold(ctx context.Context, c *contest, bin, dir string) error {
 	if err := start(ours, program, dir); err != nil {
 		return err
 	}
+	if c.servers > 1 && c.toOne[p.partitions[0]] > 0 {
+		if err := start(narrow, program, dir); err != nil {
+			return err
+		}
+	}
 	if p.ceiling != "" && len(c.toOne)+len(c.toApache) > 0 {
 		var err error
 		memory, err = os.MkdirTemp(p.ceiling, "bench")
@@ -180,11 +213,10 @@ func (p plan) hold(ctx context.Context, c *contest, bin, dir string) error {
 		}
 	}
 	if p.apache && c.rivals {
-		group, err := startApache(ctx, dir, c.servers)
+		group, err := kafka.start(ctx, c.servers)
 		if err != nil {
 			return err
 		}
-		running = append(running, group...)
 		if err := enterAll(apache, group, nil); err != nil {
 			return err
 		}
@@ -197,13 +229,20 @@ func (p plan) hold(ctx context.Context, c *contest, bin, dir string) error {
 			return err
 		}
 	}
-	return p.takeTurns(ctx, c)
+	if err := p.takeTurns(ctx, c, c.entrants[earlier:]); err != nil {
+		return err
+	}
+	return kafka.clear(ctx)
 }
 
-func (c *contest) enter(ctx context.Context, name string, group peer.Group, partitions int, settings map[string]*string) error {
-	w, err := createWide(ctx, group, fmt.Sprint("wide", len(c.entrants)), partitions, settings)
+func (c *contest) enter(ctx context.Context, name string, group peer.Group, column int, settings map[string]*string) error {
+	partitions := column
+	if name == narrow {
+		partitions = 1
+	}
+	w, err := createWide(ctx, group, fmt.Sprint(topicPrefix, len(c.entrants)), partitions, settings)
 	if err == nil {
-		e := &entrant{name: name, topic: w}
+		e := &entrant{name: name, column: column, topic: w}
 		e.clients, err = c.connect(ctx, w)
 		c.entrants = append(c.entrants, e)
 	}
@@ -214,9 +253,9 @@ func (c *contest) enter(ctx context.Context, name string, group peer.Group, part
 }
 
 // turnOf makes f a turn for package rounds. Its error names the entrant.
-func (c *contest) turnOf(f func(*entrant) error) func(int) error {
+func turnOf(entrants []*entrant, f func(*entrant) error) func(int) error {
 	return func(i int) error {
-		e := c.entrants[i]
+		e := entrants[i]
 		if err := f(e); err != nil {
 			return fmt.Errorf("%s, %d partitions: %w", e.name, e.topic.partitions, e.topic.group.Explain(err))
 		}
@@ -224,14 +263,13 @@ func (c *contest) turnOf(f func(*entrant) error) func(int) error {
 	}
 }
 
-func (p plan) takeTurns(ctx context.Context, c *contest) error {
+func (p plan) takeTurns(ctx context.Context, c *contest, entrants []*entrant) error {
 	warmUp := func(e *entrant) (err error) {
 		e.before, err = e.count(ctx)
 		if err != nil {
 			return err
 		}
-		_, err = e.play(ctx, c.traffic, p.period)
-		return err
+		return p.warm(ctx, c, e)
 	}
 	play := func(e *entrant) error {
 		t, err := e.play(ctx, c.traffic, p.period)
@@ -247,11 +285,11 @@ func (p plan) takeTurns(ctx context.Context, c *contest) error {
 		}
 		return errors.Join(err, e.topic.check(ctx, e.clients.records.Load()))
 	}
-	schedule := rounds.Plan{Contestants: len(c.entrants), Rounds: p.rounds, WarmUp: c.turnOf(warmUp)}
-	if err := schedule.Run(c.turnOf(play)); err != nil {
+	schedule := rounds.Plan{Contestants: len(entrants), Rounds: p.rounds, WarmUp: turnOf(entrants, warmUp)}
+	if err := schedule.Run(turnOf(entrants, play)); err != nil {
 		return err
 	}
-	return schedule.Each(c.turnOf(finish))
+	return schedule.Each(turnOf(entrants, finish))
 }
 
 // play runs the load for d. It then keeps the next turn from paying for the work that this one has

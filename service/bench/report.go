@@ -14,11 +14,19 @@ import (
 // find returns nil if the contest has no such entrant.
 func (c *contest) find(name string, partitions int) *entrant {
 	for _, e := range c.entrants {
-		if e.name == name && e.topic.partitions == partitions {
+		if e.name == name && e.column == partitions {
 			return e
 		}
 	}
 	return nil
+}
+
+// narrowBeside returns the Tidemark with one partition that has shared the rounds of column n, or nil.
+func (c *contest) narrowBeside(n int) *entrant {
+	if c.servers > 1 && n > 1 {
+		return c.find(narrow, n)
+	}
+	return c.find(ours, 1)
 }
 
 // figure reads one number from a turn.
@@ -75,10 +83,14 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	for _, server := range []string{ours, baseline, ceiling, minimal, apache, syncedApache} {
 		medians(server+", records/s", server, turn.rate)
 	}
-	line("to one partition", ours, func(e *entrant, n int) string { return e.ratio(c.find(ours, 1), turn.rate, bar{">=", c.toOne[n]}) })
+	line("to one partition", ours, func(e *entrant, n int) string {
+		return e.ratio(c.narrowBeside(n), turn.rate, bar{">=", c.toOne[n]})
+	})
 	versus("to "+apache, apache, turn.rate, func(n int) bar { return bar{">=", c.toApache[n]} })
 	versus("to "+syncedApache, syncedApache, turn.rate, func(int) bar { return bar{} })
-	line("ceiling: in memory, to one partition on the disk", ceiling, func(e *entrant, _ int) string { return e.ratio(c.find(ours, 1), turn.rate, bar{}) })
+	line("ceiling: in memory, to one partition on the disk", ceiling, func(e *entrant, n int) string {
+		return e.ratio(c.narrowBeside(n), turn.rate, bar{})
+	})
 	line("ceiling: in memory, to "+apache, ceiling, func(e *entrant, n int) string { return e.ratio(c.find(apache, n), turn.rate, bar{}) })
 	line("ceiling: "+minimal+", to "+apache, minimal, func(e *entrant, n int) string {
 		return e.ratio(c.find(apache, n), turn.rate, bar{})
@@ -103,8 +115,8 @@ func (c *contest) print(w io.Writer, partitions []int) {
 	if c.servers > 1 {
 		line("elections", ours, func(e *entrant, _ int) string { return fmt.Sprint(e.elections) })
 	}
-	if c.warmth.took > 0 {
-		fmt.Fprintf(w, "\n%v\n", c.warmth)
+	for _, warmth := range c.warmths {
+		fmt.Fprintf(w, "\n%v\n", warmth)
 	}
 }
 

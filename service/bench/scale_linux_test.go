@@ -74,7 +74,7 @@ func TestWarmUpGoesOnUntilTheRateIsLevel(t *testing.T) {
 
 func TestContestJudgesTheMedianOfTheRatiosWithinRounds(t *testing.T) {
 	entered := func(name string, partitions int, rates ...int64) *entrant {
-		e := &entrant{name: name, topic: &wide{partitions: partitions}}
+		e := &entrant{name: name, column: partitions, topic: &wide{partitions: partitions}}
 		for _, rate := range rates {
 			e.turns = append(e.turns, turn{span: span{records: rate, took: time.Second}})
 		}

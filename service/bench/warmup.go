@@ -17,8 +17,9 @@ const (
 	levelRise      = 1.05
 	levelCompiling = 0.1 // of a core
 
-	leastPasses = 6
-	mostWarmUps = 20 // the warm-up takes at most so many times -warm-up
+	leastPasses  = 6
+	leastRecords = 10 // for each partition
+	mostWarmUps  = 20 // a warm-up takes at most so many turns, and that of Kafka so many times -warm-up
 )
 
 // pass is one turn for each topic of Apache Kafka without a sync.
@@ -29,8 +30,9 @@ type pass struct {
 
 // warmth is the course of Apache Kafka's warm-up.
 type warmth struct {
-	passes []pass
-	took   time.Duration
+	partitions []int
+	passes     []pass
+	took       time.Duration
 }
 
 // lastThird returns the medians of that part of the passes, since single ones are noisy. rise is the rate, relative to
@@ -58,34 +60,53 @@ func (w warmth) isOver(least time.Duration, filled float64) bool {
 
 func (w warmth) String() string {
 	rise, compiling := w.lastThird()
-	text := fmt.Sprintf("Kafka has warmed up for %v. In the last third, its rate changed by %+.0f %%, "+
-		"and its compilers took %.2f cores.", w.took.Round(time.Second), 100*(rise-1), compiling)
+	text := fmt.Sprintf("Kafka has warmed up for %v on %v partitions. In the last third, its rate changed by %+.0f %%, "+
+		"and its compilers took %.2f cores.", w.took.Round(time.Second), w.partitions, 100*(rise-1), compiling)
 	if !w.isLevel() {
 		text += " **It is not level: raise -warm-up, or free more space in -dir.**"
 	}
 	return text
 }
 
+// warm gives an entrant turns until its rate stops rising. The first appends to a partition make its files, so each must
+// also have had a few. Apache Kafka has had its own warm-up.
+func (p plan) warm(ctx context.Context, c *contest, e *entrant) error {
+	var before float64
+	for range mostWarmUps {
+		t, err := e.play(ctx, c.traffic, p.period)
+		used := e.clients.records.Load() >= leastRecords*int64(e.topic.partitions)
+		if err != nil || e.name == apache || used && t.rate() < levelRise*before {
+			return err
+		}
+		before = t.rate()
+	}
+	return nil
+}
+
 // warmApache gives Apache Kafka the load of the contest until its rate is level. Its files are in dir.
 func (p plan) warmApache(ctx context.Context, c *contest, dir string) error {
 	began := time.Now()
+	course := warmth{partitions: p.partitions}
 	var freeAtFirst int64
 	for {
 		space, err := vfs.SpaceOf(vfs.OS(), dir)
 		freeAtFirst = cmp.Or(freeAtFirst, space.Free)
-		if err != nil || c.warmth.isOver(p.warmUp, 1-float64(space.Free)/float64(freeAtFirst)) {
+		if err != nil || course.isOver(p.warmUp, 1-float64(space.Free)/float64(freeAtFirst)) {
+			c.warmths = append(c.warmths, course)
 			return err
 		}
 		next, err := p.makePass(ctx, c)
 		if err != nil {
 			return err
 		}
-		c.warmth = warmth{append(c.warmth.passes, next), time.Since(began)}
+		course.passes = append(course.passes, next)
+		course.took = time.Since(began)
 	}
 }
 
 func (p plan) makePass(ctx context.Context, c *contest) (pass, error) {
 	brokers := c.find(apache, p.partitions[0]).topic.group
+	brokers.FavourCompilers()
 	began, compiled := time.Now(), brokers.CompilerTime()
 	product := 1.0
 	for _, n := range p.partitions {

@@ -21,5 +21,8 @@ func (p *Process) CPU() (time.Duration, error) {
 
 func allocated(info fs.FileInfo) int64 { return info.Sys().(*syscall.Stat_t).Blocks * 512 }
 
+// favour gives a thread six times the usual share of a processor. That fails without CAP_SYS_NICE.
+func favour(thread int) { _ = unix.Setpriority(unix.PRIO_PROCESS, thread, -8) }
+
 // SyncDisks writes all dirty pages of the machine.
 func SyncDisks() { unix.Sync() }

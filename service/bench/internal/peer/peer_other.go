@@ -12,5 +12,7 @@ func (p *Process) CPU() (time.Duration, error) { return 0, errNeedsLinux }
 
 func allocated(fs.FileInfo) int64 { return 0 }
 
+func favour(int) {}
+
 // SyncDisks writes all dirty pages of the machine.
 func SyncDisks() {}

@@ -51,20 +51,38 @@ func (p *Process) Memory() (int64, error) {
 
 // CompilerTime returns the CPU time of the compiler threads that the JVMs have now.
 func (g Group) CompilerTime() (sum time.Duration) {
+	for _, used := range g.compilers() {
+		sum += used
+	}
+	return sum
+}
+
+// FavourCompilers lets the JVMs warm up sooner, if the user may raise priorities. Otherwise a compiler gets no more time
+// than each of the many threads that serve the load.
+func (g Group) FavourCompilers() {
+	for thread := range g.compilers() {
+		favour(thread)
+	}
+}
+
+// compilers returns the CPU time of each compiler thread, by its id.
+func (g Group) compilers() map[int]time.Duration {
 	const tick = 10 * time.Millisecond
+	used := map[int]time.Duration{}
 	for _, p := range g {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
 		for _, name := range threads {
 			stat, _ := os.ReadFile(name) // The thread may have ended.
-			if _, rest, compiles := strings.Cut(string(stat), " CompilerThre) "); compiles {
+			if head, rest, compiles := strings.Cut(string(stat), " CompilerThre) "); compiles {
+				id, _ := strconv.Atoi(strings.Fields(head)[0])
 				fields := strings.Fields(rest)
 				user, _ := strconv.Atoi(fields[11])
 				system, _ := strconv.Atoi(fields[12])
-				sum += time.Duration(user+system) * tick
+				used[id] = time.Duration(user+system) * tick
 			}
 		}
 	}
-	return sum
+	return used
 }
 
 // counter returns the number after a name in a file of the server in /proc.
