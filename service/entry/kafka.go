@@ -62,7 +62,14 @@ func FromKafka(batch []byte) (Batch, Producer, error) {
 	b := Batch{Codec: Kafka, Count: be.Uint32(batch[atRecordCount:]), MinTime: math.MaxInt64, MaxTime: math.MinInt64, Payload: batch}
 	s := scan(Entry{Header{Kind: KindRecords, Codec: Kafka, Count: b.Count}, batch})
 	defer s.close()
-	for b.Expanded = atRecords + len(s.rest); s.next(); {
+	b.Expanded = atRecords + len(s.rest)
+	if s.cause == nil {
+		usual := b.skimKafka(s.rest, s.baseTime)
+		if usual {
+			return b, producer, nil
+		}
+	}
+	for s.next() {
 		b.MaxRecord = max(b.MaxRecord, s.size)
 		b.noteTime(s.time, s.untimed)
 	}
