@@ -29,9 +29,14 @@ func NewPool(base FS, most int) *Pool {
 
 // NewStrictPool is NewPool for more written files than descriptors. To stay within most, it also
 // closes a file that it must sync first. A write to another file waits for that sync, and a read never does.
+//
+// If base is a smaller Pool, these files do not count against its limit.
 func NewStrictPool(base FS, most int) *Pool {
 	p := NewPool(base, most)
 	p.strict = true
+	if below, ok := base.(*Pool); ok && most > below.most() {
+		p.below = below.descriptors
+	}
 	return p
 }
 
@@ -111,6 +116,9 @@ type descriptors struct {
 	most   func() int // how many idle files stay open
 	strict bool       // see NewStrictPool
 
+	below  *descriptors // of a smaller Pool that has the same files; nil: there is none
+	exempt atomic.Int64 // the open files of the larger Pools above this one
+
 	turn    chan struct{} // full while a call tries to get a descriptor
 	got     time.Time     // when a call last got one; owned by the call that has filled turn
 	waiting atomic.Int64
@@ -185,8 +193,11 @@ func (d *descriptors) add(f *pooledFile) {
 	f.slot = len(d.open)
 	d.open = append(d.open, f)
 	d.mu.Unlock()
+	if d.below != nil {
+		d.below.exempt.Add(1)
+	}
 	d.use(f)
-	if d.count() > d.most() {
+	if d.count() > d.most()+int(d.exempt.Load()) {
 		d.closeOne(false)
 	}
 }
@@ -205,6 +216,9 @@ func (d *descriptors) remove(f *pooledFile) {
 	d.open[f.slot], d.open[last].slot = d.open[last], f.slot
 	d.open[last] = nil
 	d.open = d.open[:last]
+	if d.below != nil {
+		d.below.exempt.Add(-1)
+	}
 }
 
 // closeOne closes an idle file, and reports whether there was one. If written is true, it also

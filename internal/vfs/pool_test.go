@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -316,4 +317,24 @@ func TestWaivedWritesAloneNeedNoSyncBeforeTheDescriptorIsTaken(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, a.Sync())
 	require.Regexp(t, "(?s)sync b.*sync a", tr.Take(), "a waiver has cancelled a later sync")
+}
+
+func TestSmallerPoolBelowLeavesTheFilesOfAStrictOneOpen(t *testing.T) {
+	below, tr := pooled(memfs.NewMem(), 2)
+	reopens := func(p *vfs.Pool, prefix string) bool {
+		var files []vfs.File
+		for n := range 8 {
+			f := newFile(t, p, fmt.Sprint(prefix, n), "bytes")
+			require.NoError(t, f.Sync())
+			files = append(files, f)
+		}
+		tr.Take()
+		for _, f := range files {
+			require.Equal(t, "bytes", contentOf(t, f))
+			require.NoError(t, f.Close())
+		}
+		return strings.Contains(fmt.Sprint(tr.Take()), "open")
+	}
+	require.False(t, reopens(vfs.NewStrictPool(below, 8), "above"))
+	require.True(t, reopens(below, "below"), "the closed files still raise its limit")
 }
