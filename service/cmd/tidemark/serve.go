@@ -58,6 +58,7 @@ func (c *serveCommand) Run(t *tool) error {
 	front, served := server.New(s.server), make(chan error, 1)
 	defer stop()
 	go func() { served <- front.Serve(ctx, l.clients) }()
+	addThreads()
 	go limitGarbage(ctx, s.server.Limits)
 	closeEngine, err := s.openUnlessInterrupted(t.ctx, l.peers)
 	if closeEngine == nil {
