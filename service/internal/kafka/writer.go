@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -79,11 +80,13 @@ func (w *writer) send(t *turn) error {
 
 // encode returns the frame of an answer, with its length.
 func encode(correlation int32, answer wire.Answer) *wire.Buffer {
-	size := 128
+	const leastFrame = 128
+	size := leastFrame
 	if answer.Batches != nil {
 		size += len(answer.Batches.Bytes)
 	}
 	frame := wire.NewBuffer(size)
+	frame.Bytes = slices.Grow(frame.Bytes, leastFrame)          // a smaller one would return to another pool
 	frame.Bytes = binary.BigEndian.AppendUint32(frame.Bytes, 0) // room for the length
 	if answer.Bare {
 		frame.Bytes = append(frame.Bytes, answer.Token...)
