@@ -120,7 +120,7 @@
 // than it saves in syncs. So the figure of -ceiling is no upper bound there.
 //
 // The flag -minimal adds another ceiling. That broker appends each request to one file, and answers
-// after a shared sync. It checks nothing, and serves no reads.
+// after a shared sync. It serves no reads. Only with -checks does it check and hash the batches.
 //
 // Apache Kafka runs in KRaft mode with its default settings: see apache.go. Maven gets it once, into
 // tidemark-apache in the user's cache directory. Each number of partitions has one topic without a
@@ -202,17 +202,17 @@ type plan struct {
 	cluster bool          // measure the table of clusters instead
 	sync    time.Duration // the delay of each sync in that table
 
-	scale      string        // the table about many partitions to measure instead; "": none
-	rateMiB    int           // a second, of the moves
-	partitions []int         // empty: the default of that table
-	apache     bool          // measure Apache Kafka too
-	flush      bool          // and a single broker also with syncs
-	warmUp     time.Duration // the least of Apache Kafka, in each row
-	minimal    bool          // measure the minimal broker too
-	ceiling    string        // a directory on a tmpfs; "": none
-	baseline   string        // another tidemark program; "": none
-	svg        string        // the file for the chart; "": none
-	profile    string        // the directory for profiles; "": none
+	scale           string        // the table about many partitions to measure instead; "": none
+	rateMiB         int           // a second, of the moves
+	partitions      []int         // empty: the default of that table
+	apache          bool          // measure Apache Kafka too
+	flush           bool          // and a single broker also with syncs
+	warmUp          time.Duration // the least of Apache Kafka, in each row
+	minimal, checks bool          // measure the minimal broker too
+	ceiling         string        // a directory on a tmpfs; "": none
+	baseline        string        // another tidemark program; "": none
+	svg             string        // the file for the chart; "": none
+	profile         string        // the directory for profiles; "": none
 }
 
 func main() {
@@ -235,6 +235,7 @@ func main() {
 	flag.DurationVar(&p.warmUp, "warm-up", 30*time.Second, "with -scale rates, the least time for which Apache Kafka warms up in each heat")
 	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
 	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
+	flag.BoolVar(&p.checks, "checks", false, "with -minimal, that broker also checks and hashes each batch, as Tidemark must")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")
 	flag.StringVar(&p.ceiling, "ceiling", "", "with -scale rates, also measure Tidemark in this `directory` on a tmpfs, where a sync costs nothing")
 	flag.StringVar(&p.svg, "svg", "", "with -scale rates, draw a chart into this `file`")

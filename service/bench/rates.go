@@ -202,7 +202,7 @@ func (p plan) hold(ctx context.Context, c *contest, kafka *brokers, bin, dir str
 		}
 	}
 	if p.minimal && c.servers == 1 {
-		broker, err := peer.Start(dir, filepath.Join(bin, "minimal"))
+		broker, err := peer.Start(dir, filepath.Join(bin, "minimal"), fmt.Sprint("-checks=", p.checks))
 		if err != nil {
 			return err
 		}

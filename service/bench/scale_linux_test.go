@@ -89,3 +89,9 @@ func TestContestJudgesTheMedianOfTheRatiosWithinRounds(t *testing.T) {
 	require.Contains(t, out.String(), "| to one partition |  | 0.40 (0.25–1.00) **misses 0.5** |\n"+
 		"| to Kafka, no sync | 0.25 (0.20–1.00) | 1.00 (1.00–2.00) |\n")
 }
+
+func TestClustersHaveAHeatForEachColumn(t *testing.T) {
+	columns := []int{1, 12, 100}
+	require.Equal(t, [][]int{columns}, (&contest{servers: 1}).heats(columns))
+	require.Equal(t, [][]int{{12}, {1}, {100}}, (&contest{servers: 3}).heats(columns))
+}

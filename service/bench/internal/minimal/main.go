@@ -1,20 +1,28 @@
 // Minimal does the least that a durable Kafka broker must do, for "go run ./bench -scale rates -minimal". It appends the
-// bytes of each produce request to one file, and answers after a shared sync. It checks nothing, and serves no reads.
+// bytes of each produce request to one file, and answers after a shared sync. It serves no reads.
+// Without -checks, it checks nothing.
 package main
 
 import (
 	"bufio"
 	"encoding/binary"
+	"flag"
 	"fmt"
 	"io"
 	"log"
 	"net"
 	"slices"
 
+	"github.com/cespare/xxhash/v2"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/tidemark/tidemark/service/entry"
 )
 
+var checks = flag.Bool("checks", false, "check and hash each batch")
+
 func main() {
+	flag.Parse()
 	file, err := createGroupFile("data")
 	if err != nil {
 		log.Fatal(err)
@@ -71,11 +79,30 @@ func serve(conn net.Conn, b *broker, file *groupFile) error {
 			return err
 		}
 		a := answer{frame: encode(b.respond(request), correlation)}
-		if request.Key() == kmsg.Produce.Int16() {
+		if produce, ok := request.(*kmsg.ProduceRequest); ok {
+			if err := check(produce); err != nil {
+				return err
+			}
 			a.durable = file.append(frame)
 		}
 		answers <- a
 	}
+}
+
+// check does two things that Tidemark cannot avoid. It refuses invalid batches, and computes the hash that a segment stores.
+func check(request *kmsg.ProduceRequest) error {
+	if !*checks {
+		return nil
+	}
+	for _, t := range request.Topics {
+		for _, p := range t.Partitions {
+			if _, _, err := entry.FromKafka(p.Records); err != nil {
+				return err
+			}
+			binary.BigEndian.PutUint64(p.Records, xxhash.Sum64(p.Records)) // in the place of the base offset
+		}
+	}
+	return nil
 }
 
 func decode(frame []byte) (request kmsg.Request, correlation uint32, err error) {
