@@ -36,6 +36,7 @@ type Record struct {
 type (
 	tap       = source.Tap
 	lender    = owner.Lender[*Log]
+	attendant = owner.Attendant
 	ownerPass = owner.Pass
 )
 
@@ -68,8 +69,9 @@ type openLog struct {
 	viewer   *viewer.Viewer // nil unless the log is read-only
 	journals *redo.Journals // nil unless it also reads the bytes that only a journal has
 
-	tap    // for package archive
-	lender // for the packages streams and journal
+	tap       // for package archive
+	lender    // for the packages streams and journal
+	attendant // for the server
 
 	background func(f func()) // runs f on a goroutine
 	holdsFile  holdsFile

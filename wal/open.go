@@ -309,6 +309,7 @@ func newLog(dir string, o Options) *Log {
 		await = l.chain.Keeps.Add(0)
 	}
 	l.lender = func(refusal error) *Log { return &Log{l.openLog, cmp.Or(l.refusal, refusal)} }
+	l.attendant = func() { l.line.Attend() }
 	l.tap = func() *source.Log {
 		return &source.Log{FS: l.fs, Dir: dir, Codec: l.codec, Chain: l.chain, Line: l.line, Viewer: l.viewer, Await: await,
 			Swept: func() { l.heldFrom(math.MaxUint64) },

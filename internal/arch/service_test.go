@@ -71,7 +71,7 @@ var serviceDiagram = []row{
 		ofEngine("replica logset partition catalog storage") + "engine/raft internal/gate " + messages},
 	{"engine/internal/export", ofEngine("logset partition storage") + "internal/backup " + messages},
 	{"engine/internal/restore", ofEngine("partition dedup catalog storage") + "internal/backup " + messages},
-	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate " + messages},
+	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate /internal/owner " + messages},
 	{"engine/internal/replica", ofEngine("peers partition catalog storage") + "engine/raft compact internal/gate internal/plain " + messages},
 	{"engine/internal/inspect", ofEngine(partsOf["partition"]+" catalog storage") + "engine/raft compact " + messages},
 	{"engine/internal/logset", ofEngine("partition catalog storage") + messages},

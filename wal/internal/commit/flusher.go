@@ -30,6 +30,7 @@ type flusher struct {
 	ended sync.WaitGroup
 
 	running, stopped bool // under Line.mu
+	attended         bool // the same: see Attend
 }
 
 // due says when the flusher has work. Each turn updates it.
@@ -160,15 +161,30 @@ func (l *Line) writeAt(now time.Time) (at time.Time, work bool) {
 	case len(q.buf) > HandSize, l.passiveWaits(), l.syncer.Finished():
 		return now, true
 	case len(q.ops) > 0 && q.since.IsZero():
-		return now.Add(HandAfter), true
+		return now.Add(l.handAfter()), true
 	case len(q.ops) > 0:
-		return q.since.Add(HandAfter), true
+		return q.since.Add(l.handAfter()), true
 	case l.mu.syncing:
 		return at, false
 	case l.mu.written == l.mu.synced:
 		return l.mu.due.turned.Add(MarkAfter), l.mu.due.front || l.mu.due.unmarked && l.SyncAfter != 0
 	}
 	return l.mu.due.dirty.Add(l.SyncAfter), l.SyncAfter != 0
+}
+
+// Attend says that a caller soon waits for each append. So the flusher need not hurry to write them.
+func (l *Line) Attend() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.flusher.attended = true
+}
+
+// handAfter returns how long an append stays in the queue if no caller waits for it. Requires mu.
+func (l *Line) handAfter() time.Duration {
+	if l.flusher.attended {
+		return MarkAfter // in a busy log, the timer for the mark ends sooner, so no append has to move it
+	}
+	return HandAfter
 }
 
 // passiveWaits reports whether a waiter that cannot lead needs a leader. Requires mu.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/tidemark/tidemark/internal/owner"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
@@ -27,9 +28,9 @@ type local struct {
 	fileless *storage.Fileless           // of its log
 	first    atomic.Pointer[firstAppend] // nil unless one is under way
 
-	leader  partition.Leader
-	backlog *backlog
-	watched bool // under backlog.mu: settle will look at it
+	leader   partition.Leader
+	backlog  *backlog
+	standing standing // under backlog.mu
 
 	sync.Mutex // is held while an append takes its place, which may wait for the disk
 	header     []byte
@@ -64,6 +65,12 @@ func (p *local) open() error {
 		log.Close()
 	}
 	return err
+}
+
+// SetWAL gives the partition its write-ahead log. The backlog asks for the sync of each append.
+func (p *local) SetWAL(log *wal.Log) {
+	owner.Attend(log)
+	p.Log.SetWAL(log)
 }
 
 // orBroken returns p, unless err has kept it from opening.
@@ -146,13 +153,19 @@ func (p *local) Queue(f *partition.Proposal) {
 
 // Wait returns the outcome of f.
 func (p *local) Wait(ctx context.Context, f *partition.Proposal) error {
+	p.backlog.callers.Add(1)
+	defer p.backlog.callers.Add(-1)
+	return p.wait(ctx, f)
+}
+
+func (p *local) wait(ctx context.Context, f *partition.Proposal) error {
 	if !f.Done() {
 		if err := p.awaitFirst(ctx); err != nil {
 			return err
 		}
 	}
 	if !f.Done() {
-		p.backlog.ask(p)
+		p.backlog.ask(p, f.Pending)
 		switch err := f.Pending.Wait(ctx); {
 		case err == nil:
 			p.Settle()
