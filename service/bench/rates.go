@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/internal/rounds"
+	"github.com/tidemark/tidemark/internal/vfs"
 	"github.com/tidemark/tidemark/service/bench/internal/peer"
 )
 
@@ -228,6 +229,11 @@ func (p plan) hold(ctx context.Context, c *contest, kafka *brokers, bin, dir str
 		if err := p.warmApache(ctx, c, dir); err != nil {
 			return err
 		}
+		for _, n := range p.partitions {
+			if err := c.find(apache, n).renewLargeTopic(ctx, c.traffic); err != nil {
+				return err
+			}
+		}
 	}
 	if err := p.takeTurns(ctx, c, c.entrants[earlier:]); err != nil {
 		return err
@@ -295,6 +301,9 @@ func (p plan) takeTurns(ctx context.Context, c *contest, entrants []*entrant) er
 // play runs the load for d. It then keeps the next turn from paying for the work that this one has
 // put off.
 func (e *entrant) play(ctx context.Context, l traffic, d time.Duration) (t turn, err error) {
+	if err := checkSpace(filepath.Dir(e.topic.group[0].Data), d); err != nil {
+		return t, err
+	}
 	var mu sync.Mutex
 	var times []time.Duration
 	before, beforeErr := peer.ReadMachineTime()
@@ -314,9 +323,22 @@ func (e *entrant) play(ctx context.Context, l traffic, d time.Duration) (t turn,
 		t.p50, t.p99 = times[len(times)/2], times[len(times)*99/100]
 	}
 	err = awaitQuiet(ctx, e.topic.group, d)
+	if e.name == minimal && l.pipelined { // Nothing reads its file, which would fill the disk.
+		err = errors.Join(err, os.Truncate(e.topic.group[0].Data, 0))
+	}
 	peer.SyncDisks()
 	runtime.GC()
 	return t, err
+}
+
+// checkSpace keeps a turn from meeting a full disk, where its clients would try again for minutes.
+func checkSpace(dir string, turn time.Duration) error {
+	least := min(turn.Milliseconds()*(2<<20), 1<<30)
+	space, err := vfs.SpaceOf(vfs.OS(), dir)
+	if err == nil && space.Free < least {
+		return fmt.Errorf("%s has %d MiB free, want %d: lower -for or -rounds", dir, space.Free>>20, least>>20)
+	}
+	return err
 }
 
 // awaitQuiet waits until the servers take less than a fifth of a core, and at most for limit.

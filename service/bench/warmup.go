@@ -3,9 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/tidemark/tidemark/internal/rounds"
 	"github.com/tidemark/tidemark/internal/vfs"
@@ -69,13 +72,13 @@ func (w warmth) String() string {
 }
 
 // warm gives an entrant turns until its rate stops rising. The first appends to a partition make its files, so each must
-// also have had a few. Apache Kafka has had its own warm-up.
+// also have had a few.
 func (p plan) warm(ctx context.Context, c *contest, e *entrant) error {
 	var before float64
 	for range mostWarmUps {
 		t, err := e.play(ctx, c.traffic, p.period)
 		used := e.clients.records.Load() >= leastRecords*int64(e.topic.partitions)
-		if err != nil || e.name == apache || used && t.rate() < levelRise*before {
+		if err != nil || used && t.rate() < levelRise*before {
 			return err
 		}
 		before = t.rate()
@@ -102,6 +105,27 @@ func (p plan) warmApache(ctx context.Context, c *contest, dir string) error {
 		course.passes = append(course.passes, next)
 		course.took = time.Since(began)
 	}
+}
+
+// renewLargeTopic replaces a topic that the warm-up has filled, since the rounds need the space.
+func (e *entrant) renewLargeTopic(ctx context.Context, l traffic) error {
+	const large = 400 << 20 // bytes, with the replicas
+	old := e.topic
+	if e.clients.bytes.Load()*int64(len(old.group)) < large {
+		return nil
+	}
+	e.clients.disconnect()
+	if _, err := kadm.NewClient(old.client).DeleteTopic(ctx, old.topic); err != nil {
+		return err
+	}
+	fresh, err := createWide(ctx, old.group, old.topic+"-again", old.partitions, nil)
+	if err != nil {
+		return err
+	}
+	old.close()
+	e.topic = fresh
+	e.clients, err = l.connect(ctx, fresh)
+	return errors.Join(err, fresh.check(ctx, 0))
 }
 
 func (p plan) makePass(ctx context.Context, c *contest) (pass, error) {
