@@ -81,9 +81,7 @@ func (l *life) run(ctx context.Context, dir string, servers, partitions int, idl
 	steps := []func() error{
 		func() error { return l.footprint("empty", 400, 200) },
 		func() error { return l.restart(ctx, "ready after SIGKILL, empty") },
-		func() error {
-			return l.timed("a first append to each partition", 0, func() error { return l.touch(ctx) })
-		},
+		func() error { return l.touchFirst(ctx) },
 		func() error { return l.rest(ctx, idle) },
 		func() error { return l.footprint("with a record in each partition", 0, 0) },
 		func() error { return l.scrape(ctx) },
@@ -127,6 +125,21 @@ func (l *life) touch(ctx context.Context) error {
 	}
 	l.records += int64(len(records))
 	return l.topic.client.ProduceSync(ctx, records...).FirstErr()
+}
+
+// touchFirst times the first touch, which makes the files. That work must not cost a cluster its leaders.
+func (l *life) touchFirst(ctx context.Context) error {
+	before, err := l.topic.epochs(ctx)
+	if err != nil {
+		return err
+	}
+	err = l.timed("a first append to each partition", 0, func() error { return l.touch(ctx) })
+	if err != nil || len(l.topic.group) == 1 {
+		return err
+	}
+	after, err := l.topic.epochs(ctx)
+	l.print("meanwhile", float64(after-before), "elections", 0)
+	return err
 }
 
 // rest leaves the servers alone for twice d, and prints their CPU time in the second half.

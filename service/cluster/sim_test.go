@@ -63,6 +63,7 @@ package cluster_test
 //	simoperator_test.go  changes of members, and promotions; simend_test.go ends a run
 //	simcheck_test.go     the invariants; simforce_test.go has those of a forced promotion
 //	simvoters_test.go    the invariants of a change of voters; simstatus_test.go has those of the status
+//	simfileless_test.go  the states of replicas without files
 //	simfeatures_test.go  the rare situations, which have files of their own
 
 import (
@@ -103,7 +104,7 @@ var simKinds = []string{
 	"members replaced", "transfers", "promotions", "forced promotions", "crashes in a takeover",
 	"diverged records", "assignments", "cancellations", "rebalances", "drains", "factors set", "replicas removed", "balanced ends",
 	"racks lost in a move", "bits flipped", "segments lost", "directories lost", "damage found", "damage undone", "uncovered partitions",
-	"lags", "changes of voters", "vital racks named",
+	"lags", "changes of voters", "vital racks named", "fileless replicas checked",
 }
 
 func TestSimulation(t *testing.T) {

@@ -84,7 +84,6 @@ type view struct {
 	*history
 	era     *era
 	process *process
-	wal     *wal.Log
 	bounds  engine.Bounds // at the last look
 	leads   bool
 	away    bool // the replica has left, or is damaged
@@ -97,7 +96,11 @@ type view struct {
 
 func (v *view) String() string { return fmt.Sprintf("%v on %v", v.stream, v.process) }
 
-func (v *view) dir() string { return filepath.Dir(filepath.Dir(v.wal.Segments()[0].Path)) }
+func (v *view) wal() *wal.Log { return v.Partition.(interface{ WAL() *wal.Log }).WAL() }
+
+func (v *view) dir() string {
+	return filepath.Dir(v.Partition.(interface{ RunsDir() string }).RunsDir())
+}
 
 // observe checks a process after each step.
 func (p *process) observe() {
@@ -141,7 +144,7 @@ func (p *process) viewOf(id stream, partition engine.Partition, bounds engine.Bo
 		old.away = false
 		return old
 	}
-	v := &view{Partition: partition, stream: id, process: p, wal: partition.Stats().WAL}
+	v := &view{Partition: partition, stream: id, process: p}
 	p.sim.place(v, old, bounds)
 	p.views[id] = v
 	return v

@@ -54,6 +54,7 @@ type simPlan struct {
 	meta            bool   // clients create and delete logs, and commit offsets
 	groups          int    // consumer groups with all kinds of changes
 	width           uint32 // the partitions that the other logs get in the end; 0 means one
+	fileless        bool   // all first replicas begin without files
 }
 
 var simFaults = map[string]func(*actor){

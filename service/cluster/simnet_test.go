@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -177,7 +176,7 @@ func (s *sim) checkPromises(p *process, packet engine.Packet) {
 			continue
 		}
 		stats := v.Stats()
-		stored, err := etcdraft.DecodeMeta(stats.WAL.Meta())
+		stored, err := v.stored()
 		kept := kind == raftpb.MsgVoteResp && stored.Vote == m.GetTo() || kind == raftpb.MsgAppResp && stored.Last >= m.GetIndex()
 		if stats.Err == nil && err == nil && (stored.Term < m.GetTerm() || stored.Term == m.GetTerm() && !kept) {
 			s.check(false, "not durable: %v sends %v for term %d and index %d, and has stored term %d, vote %d and %d entries",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -12,7 +13,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -317,7 +317,7 @@ func loseRack(a *actor) {
 	}
 }
 
-// copies returns the directories and the marks of the main log. Half a mark may stay as long as its directory.
+// copies returns the replicas and the marks of the main log. Half a mark may stay as long as its directory.
 func (server *simServer) copies() (names []string) {
 	list, _ := server.disk.ReadDir(mainDir)
 	for _, file := range list {
@@ -325,7 +325,12 @@ func (server *simServer) copies() (names []string) {
 			names = append(names, file.Name())
 		}
 	}
-	return names
+	for _, n := range slices.Sorted(maps.Keys(server.fileless())) {
+		if !slices.Contains(names, fmt.Sprint(n)) {
+			names = append(names, fmt.Sprint(n))
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return strings.HasPrefix(name, votesFile) })
 }
 
 // copyDir returns the directory of a replica of the main log.
@@ -335,7 +340,7 @@ func copyDir(partition uint32, replica uint64) string {
 
 // noteSeats keeps the newest seats that a leader has stored.
 func (v *view) noteSeats() {
-	stored, err := etcdraft.DecodeMeta(v.wal.Meta())
+	stored, err := v.stored()
 	state, all := new(pb.ReplicaState), v.process.sim.ledger.seats
 	if err == nil && proto.Unmarshal(stored.AppState, state) == nil && state.Seats.GetIndex() >= all[v.stream].GetIndex() {
 		all[v.stream] = state.Seats

@@ -74,7 +74,7 @@ func (a *actor) fillSegments(id stream) (views []*view) {
 
 // wound damages a replica, while it runs or while it is down. It spares the last segment, where damage can look like a torn write.
 func (a *actor) wound(v *view, kind string) wound {
-	p, segments := v.process, v.wal.Segments()
+	p, segments := v.process, v.wal().Segments()
 	p.disk.KillAt(-1)
 	if p.disk.Heal(); a.oneIn(2) {
 		a.note("damage while down", v)
@@ -141,12 +141,12 @@ func (w wound) healed() error {
 
 // verify reads the files of a replica. The engine learns nothing from that, so its scrub has to find the damage.
 func (v *view) verify() error {
-	for _, s := range v.wal.Segments() {
+	for _, s := range v.wal().Segments() {
 		if _, err := v.process.disk.Stat(s.Path); err != nil {
 			return err
 		}
 	}
-	for _, err := range v.wal.Records(v.wal.FirstLSN()) {
+	for _, err := range v.wal().Records(v.wal().FirstLSN()) {
 		if err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@
 //	journal/                          the newest bytes of the other write-ahead logs: see package wal/journal
 //	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
 //	logs/<id>/fileless                the partitions of a single server that have never had an entry, and have no files
+//	logs/<id>/votes-<partition>       the raft states of a member's replicas without files, for 256 partitions from that one on
 //	logs/<id>/<partition>/wal/        the entries
 //	logs/<id>/<partition>/checkpoint  saves Open from reading all entries
 //	logs/<id>/<partition>/runs/       the entries that compaction has kept: see package compact
@@ -28,7 +29,7 @@
 // Until the first append on a single server, the name of an empty file there has the owner instead.
 //
 // [Options.Codec] encrypts all of these except server.json, checked-key-ids, the checkpoints, the manifests of the runs,
-// the lists of fileless partitions and the marks of damage. Those have ids, offsets and times, and no record.
+// the lists of fileless partitions, their votes and the marks of damage. Those have ids, offsets and times, and no record.
 //
 // # What a crash can leave
 //
@@ -62,6 +63,7 @@
 //     consumer groups.
 //   - Any member changes logs and members. Its command names the version of the catalog that it has
 //     seen, and does nothing if another came first. The files follow the command.
+//   - Of more than 16 new partitions, a member stores only the votes, until a first record: see raft.Fileless.
 //   - A member whose disk fails stops as a whole: see [Engine.Down]. Damage stops only one replica. The
 //     others rely on its entries, so the member copies the partition again, under another raft id.
 //   - A member that lacks space or descriptors keeps running, and tries again.

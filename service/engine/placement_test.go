@@ -173,14 +173,19 @@ func TestSixMembersHaveHalfEachAndASeventhGetsItsShare(t *testing.T) {
 		f.dropNothing()
 		f.rest()
 		f.awaitLeads(slices.Repeat([]uint32{6}, 7)...)
-		for _, dirs := range f.copies() {
-			require.Len(t, dirs, 18)
+		stored := func(n *node) int { // with or without files
+			copies, others, err := n.member.Dir.Replicas(1)
+			require.NoError(t, err)
+			return len(copies) + len(others)
+		}
+		for _, n := range f.nodes {
+			require.Equal(t, 18, stored(n))
 		}
 
 		_, err = placement.Rebalance(ctx, &pb.RebalanceRequest{Drain: "b"})
 		require.NoError(t, err)
 		f.rest()
-		require.NotContains(t, f.copies(), "b")
+		require.Zero(t, stored(f.nodes[1]))
 		_, err = a.CreateLog("more", factor(6, 3))
 		require.NoError(t, err)
 		_, replicas = f.spread()

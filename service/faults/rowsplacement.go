@@ -51,7 +51,7 @@ func (r *rig) awaitMoves() {
 	r.await("the files of former replicas to go", func() bool {
 		roster := r.roster()
 		return len(roster) > 0 && !slices.ContainsFunc(roster, func(m *client.Member) bool {
-			dirs, _ := filepath.Glob(filepath.Join(r.dir, m.Id, "logs", "*", "*"))
+			dirs, _ := filepath.Glob(filepath.Join(r.dir, m.Id, "logs", "*", "[0-9]*")) // the writers leave no replica without files
 			return len(dirs) != int(m.Replicas)
 		})
 	})

@@ -27,7 +27,10 @@ func (g *Group) HistoryUpTo(index uint64) []byte {
 // Scan reads all entries, and returns an error if one is damaged. Call it before Load, with the
 // index that Load gets. Otherwise the group's history may lack the entries up to there.
 func (g *Group) Scan(applied uint64) error {
-	log := g.storage.Log()
+	if !g.storage.hasFiles() {
+		return nil
+	}
+	log := g.Storage().Log()
 	for record, err := range log.Records(log.FirstLSN()) {
 		if err != nil {
 			return err

@@ -54,6 +54,8 @@
 //	log.go         the log, with the entries in memory; format.go has their stored form
 //	node.go        the storage and the logger that etcd's raft gets
 //	storage.go     the state beside the entries, and truncation
+//	store.go       the choice between files and none
+//	fileless.go    how a group runs without files, and gets them; bare.go has its state
 //	writes.go      writes, and the answers that wait for them; writers.go has their goroutines
 //	stall.go       a write that waits for space
 //	snapshot.go    snapshots from the leader to a follower

@@ -74,7 +74,7 @@ type Group struct {
 	// Set by Open.
 	Config
 	loop        *Loop
-	storage     *etcdraft.Storage
+	storage     store
 	gatherTimer *time.Timer // schedules the group when a wait for more proposals ends
 
 	// Safe for concurrent use.
@@ -131,6 +131,17 @@ type Group struct {
 
 // Open opens the storage of a group in dir. It sets the Format, Notify, Retry and Go of options.
 func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, error) {
+	g := l.newGroup(c, &options)
+	files, err := etcdraft.Open(dir, &options)
+	if err != nil {
+		return nil, err
+	}
+	g.storage.files.Store(files)
+	return g.finishOpen()
+}
+
+// newGroup returns a group without a storage, and completes the options for one.
+func (l *Loop) newGroup(c Config, options *etcdraft.Options) *Group {
 	g := &Group{
 		Config:  c,
 		loop:    l,
@@ -150,23 +161,24 @@ func (l *Loop) Open(c Config, dir string, options etcdraft.Options) (*Group, err
 	options.Retry = g.waitToRetry
 	options.Go = l.writers.run
 	options.Log.KeepFree = cmp.Or(options.Log.KeepFree, -1) // the engine keeps a reserve of its own
-	storage, err := etcdraft.Open(dir, &options)
-	if err != nil {
-		return nil, err
-	}
+	return g
+}
+
+// finishOpen reads the storage. After an error, that is closed.
+func (g *Group) finishOpen() (*Group, error) {
+	storage := &g.storage
 	state, err := loadState(storage)
 	if err != nil {
 		storage.Close()
 		return nil, err
 	}
-	snapshot, err := storage.Snapshot()
+	snapshot, err := storage.durable().Snapshot()
 	if err != nil {
 		storage.Close()
 		return nil, err
 	}
-	g.storage = storage
 	g.mu.state = state
-	g.log = raftLog{name: c.Name, storage: storage, history: historyIn(snapshot.GetData())}
+	g.log = raftLog{name: g.Name, storage: storage, history: historyIn(snapshot.GetData())}
 	return g, nil
 }
 

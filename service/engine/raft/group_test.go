@@ -31,7 +31,7 @@ func startGroup(t *testing.T, l *Loop, d *waltest.Disk, id uint64) *Group {
 	require.NoError(t, err)
 	t.Cleanup(func() { g.Close() })
 	conf := &pb.Seats{Voters: []uint64{1, 2, 3}}
-	require.NoError(t, g.storage.Save(etcdraft.NewGroup(confState(conf), nil)))
+	require.NoError(t, g.Storage().Save(etcdraft.NewGroup(confState(conf), nil)))
 	require.NoError(t, g.Save(nil, func(s *pb.ReplicaState) { s.Seats = conf }))
 	require.NoError(t, g.Load(idle{}, 1, entry.Header{}))
 	g.Start()

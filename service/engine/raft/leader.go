@@ -69,7 +69,8 @@ func (g *Group) tickLeader(status etcd.BasicStatus) {
 		g.election.eagerTicks = 0
 		g.timers.heardAt = 0
 	}
-	if g.tenure.commit > g.log.applied.index && len(g.writes) > 0 {
+	isExcused := !g.storage.hasFiles() || g.loop.isBusyWithFiles() // new files take many syncs
+	if g.tenure.commit > g.log.applied.index && len(g.writes) > 0 && !isExcused {
 		g.tenure.diskLag.noteLateTick()
 	} else {
 		g.tenure.diskLag.skip(1)

@@ -8,7 +8,6 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/tidemark/tidemark/adapter/etcdraft"
 	"github.com/tidemark/tidemark/service/entry"
 	"github.com/tidemark/tidemark/wal"
 )
@@ -27,7 +26,7 @@ import (
 type raftLog struct {
 	// Set by Open.
 	name    string // of the group
-	storage *etcdraft.Storage
+	storage *store
 
 	machineIndex uint64 // the machine has the entries up to here
 	applied      position
@@ -47,9 +46,9 @@ type position struct {
 
 // load finds the end of the stored log. The machine has applied it up to index.
 func (l *raftLog) load(index uint64, header entry.Header) {
-	term, err := l.storage.Term(index)
+	term, err := l.storage.durable().Term(index)
 	abortOn(err, l.name)
-	l.last, err = l.storage.LastIndex()
+	l.last, err = l.storage.durable().LastIndex()
 	abortOn(err, l.name)
 	l.applied = position{index, term, header}
 	l.machineIndex = index
@@ -112,10 +111,10 @@ func (l *raftLog) lastHeader() entry.Header {
 		}
 	}
 	index := l.firstCached() - 1
-	if index == l.applied.index {
+	if index == l.applied.index || !l.storage.hasFiles() { // raft's own entries change neither
 		return l.applied.header
 	}
-	record, err := l.storage.Log().Read(wal.LSN(index), nil) // from before the start of this process
+	record, err := l.storage.files.Load().Log().Read(wal.LSN(index), nil) // from before the start of this process
 	abortOn(err, l.name)
 	decoded, err := entry.Decode(record)
 	abortOn(err, l.name)
@@ -137,19 +136,19 @@ func (l *raftLog) evictApplied() {
 // FirstIndex, LastIndex, Term and Entries are those of etcd.Storage.
 
 func (l *raftLog) FirstIndex() (uint64, error) {
-	index, err := l.storage.FirstIndex()
+	index, err := l.storage.durable().FirstIndex()
 	l.abortIfUnexpected(err)
 	return index, err
 }
 
 func (l *raftLog) LastIndex() (uint64, error) {
-	index, err := l.storage.LastIndex()
+	index, err := l.storage.durable().LastIndex()
 	l.abortIfUnexpected(err)
 	return index, err
 }
 
 func (l *raftLog) Term(index uint64) (uint64, error) {
-	term, err := l.storage.Term(index)
+	term, err := l.storage.durable().Term(index)
 	l.abortIfUnexpected(err)
 	return term, err
 }
@@ -157,7 +156,7 @@ func (l *raftLog) Term(index uint64) (uint64, error) {
 func (l *raftLog) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	first := l.firstCached()
 	if lo < first || hi > l.last+1 {
-		entries, err := l.storage.Entries(lo, hi, maxSize)
+		entries, err := l.storage.durable().Entries(lo, hi, maxSize)
 		for _, e := range entries {
 			l.bytesRead += len(e.GetData())
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -34,6 +35,9 @@ type Loop struct {
 	fail    func(error)
 	hasWork chan struct{}
 	writers writers
+
+	inLineForFiles atomic.Int32 // the calls that have a turn of Fileless.Turns, or wait for one
+	bytesInLine    atomic.Int64 // of the records that wait for the files of their groups
 
 	// stepMu is held during a step. It guards the fields from here to mu, and most of each Group.
 	// The order of the locks is stepMu, Group.mu, Loop.mu.

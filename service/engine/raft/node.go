@@ -17,7 +17,7 @@ type nodeStorage struct {
 }
 
 func (s nodeStorage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
-	hard, _, err := s.storage.InitialState()
+	hard, _, err := s.storage.durable().InitialState()
 	s.abortIfUnexpected(err)
 	return hard, confState(s.group.members.conf), err
 }

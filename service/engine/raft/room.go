@@ -98,6 +98,9 @@ func (g *Group) takeRoomForAppend(m *raftpb.Message) bool {
 	if g.Stall() != nil { // the answers would pile up
 		return false
 	}
+	if size > 0 && !g.storage.hasFiles() && g.loop.bytesInLine.Load() >= maxBytesInLine {
+		return false
+	}
 	room := g.policy.Room
 	if g.ID == metaGroup {
 		room = g.policy.CommandRoom

@@ -40,7 +40,7 @@ func (o Offer) Install() error {
 
 // snapshotToSend returns the stored snapshot together with the present configuration, and starts its timeout.
 func (g *Group) snapshotToSend() (*raftpb.Snapshot, error) {
-	snapshot, err := g.storage.Snapshot()
+	snapshot, err := g.Stored().Snapshot()
 	if err != nil {
 		return nil, err
 	}

@@ -104,7 +104,7 @@ func (g *Group) End() (end End, err error) {
 	g.loop.stepMu.Lock()
 	defer g.loop.stepMu.Unlock()
 	err = catch(func() {
-		term, _ := g.storage.Term(g.log.last)
+		term, _ := g.Stored().Term(g.log.last)
 		end = End{
 			Fork:      &pb.Fork{Group: g.ID, Index: g.log.last, Term: term, Commit: g.log.applied.index},
 			Next:      g.log.lastHeader().Next(),

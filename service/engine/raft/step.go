@@ -17,6 +17,7 @@ import (
 func (g *Group) tick() {
 	g.handOverIfOutOfRoom()
 	g.tickStall()
+	g.tickFileless()
 
 	g.clock.now++
 	g.probes.beginTick()

@@ -15,9 +15,16 @@ import (
 )
 
 // Storage returns the storage, to read it. Before Load, the caller may also change its entries.
-func (g *Group) Storage() *etcdraft.Storage { return g.storage }
+// It is nil while the group is fileless.
+func (g *Group) Storage() *etcdraft.Storage { return g.storage.files.Load() }
 
-func loadState(s *etcdraft.Storage) (*pb.ReplicaState, error) {
+// Stored returns the durable entries and state, with or without files. Call it again after a write.
+func (g *Group) Stored() etcd.Storage { return g.storage.durable() }
+
+// Sync returns once all earlier writes and the commit index are durable.
+func (g *Group) Sync() error { return g.storage.Sync() }
+
+func loadState(s *store) (*pb.ReplicaState, error) {
 	data, err := s.AppState()
 	if err != nil {
 		return nil, err
@@ -50,7 +57,7 @@ func (g *Group) Save(hard *raftpb.HardState, change func(*pb.ReplicaState)) erro
 }
 
 // submit queues an update, together with a change of the state if there is one.
-func (g *Group) submit(u etcdraft.Update, change func(*pb.ReplicaState)) (etcdraft.Pending, error) {
+func (g *Group) submit(u etcdraft.Update, change func(*pb.ReplicaState)) (pending, error) {
 	if change != nil {
 		g.mu.Lock()
 		defer g.mu.Unlock() // after SaveAsync, so the storage gets the states in their order
@@ -62,15 +69,15 @@ func (g *Group) submit(u etcdraft.Update, change func(*pb.ReplicaState)) (etcdra
 }
 
 // Truncate drops the entries up to index, which must be applied. A member that lacks them gets
-// state as a snapshot instead. state must be a protocol buffer: see [pb.SnapshotHistory].
+// state as a snapshot instead. state must be a protocol buffer: see [pb.SnapshotHistory]. The group must have files.
 func (g *Group) Truncate(index uint64, state []byte) error {
 	g.loop.stepMu.Lock() // after this, raft knows that the entry is applied
 	conf := confState(g.members.conf)
 	history := g.log.history.within(0, index)
 	g.loop.stepMu.Unlock()
-	err := g.storage.CreateSnapshot(index, conf, withHistory(state, history))
+	err := g.Storage().CreateSnapshot(index, conf, withHistory(state, history))
 	if err == nil || errors.Is(err, etcd.ErrSnapOutOfDate) {
-		err = g.storage.Compact(index)
+		err = g.Storage().Compact(index)
 	}
 	if errors.Is(err, etcd.ErrCompacted) {
 		return nil

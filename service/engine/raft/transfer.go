@@ -109,7 +109,7 @@ func (g *Group) handOverIfDue() {
 		g.transfer(g.members.voterOn(g.policy.Favorite))
 	case g.policy.Resign:
 		g.transfer(g.successor())
-	case g.hasSlowDisk():
+	case g.hasSlowDisk() && !g.loop.isBusyWithFiles():
 		begun := g.transfer(g.successor())
 		if begun {
 			g.loop.noteSlowDisk(g.Logger)

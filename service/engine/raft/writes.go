@@ -13,7 +13,7 @@ import (
 
 // write is one save of the storage, with all that waits until it is durable.
 type write struct {
-	etcdraft.Pending
+	pending
 	beganAt   int              // a tick
 	snapshot  *raftpb.Snapshot // to restore afterwards; may be nil
 	conf      *pb.Seats        // durable afterwards
@@ -28,7 +28,7 @@ type writeQueue []write
 
 // add notes a submitted update. The storage may have merged it into the newest write.
 func (q *writeQueue) add(w write) {
-	if len(*q) > 0 && q.newest().Pending == w.Pending {
+	if len(*q) > 0 && q.newest().pending == w.pending {
 		q.newest().conf = w.conf
 		return
 	}
@@ -75,7 +75,7 @@ func (g *Group) beginAppend(m *raftpb.Message) {
 func (g *Group) beginWrite(u etcdraft.Update, change func(*pb.ReplicaState), responses []*raftpb.Message) {
 	pending, err := g.submit(u, change)
 	abortOn(err, g.Name)
-	g.writes.add(write{Pending: pending, beganAt: g.clock.now, snapshot: u.Snapshot, conf: g.members.conf})
+	g.writes.add(write{pending: pending, beganAt: g.clock.now, snapshot: u.Snapshot, conf: g.members.conf})
 	g.writes.hold(responses...)
 }
 

@@ -176,7 +176,8 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 // checkFileless reports damage to a single server's list of empty partitions.
 func (c *partitionCheck) checkFileless() (needsFiles bool) {
 	if c.store.Identity().MemberID != 0 {
-		return true
+		isFileless, _ := c.IsFilelessReplica(c.store) // after an error, the files decide
+		return !isFileless
 	}
 	list := c.store.Fileless(c.slot.Log.LogId)
 	switch flaw := list.Flaw(c.slot.N, int(c.slot.Log.Config.GetPartitions()), c.Location); {

@@ -27,7 +27,7 @@ func (p *Log) checkpointIfDue() error {
 // The caller holds Maintenance.
 func (p *Log) checkpoint() error {
 	s, cost := p.tracker.unsavedState()
-	if cost == 0 {
+	if cost == 0 || !p.HasWAL() {
 		return nil
 	}
 	// After a crash, the checkpoint must not be ahead of the commits that the write-ahead log shows.

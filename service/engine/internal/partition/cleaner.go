@@ -54,7 +54,7 @@ func (c *Cleaner) CompactIfDue(ctx context.Context, p *Log) {
 
 // compact runs one pass over the entries below the LSN that cover returns. lost is Pass.Lost.
 func (c *Cleaner) compact(ctx context.Context, p *Log, cover coverage, lost func(first, end uint64)) error {
-	if !p.HasWAL() { // it has never had an entry
+	if !p.HasWAL() { // it has never had a record
 		return cmp.Or(p.refusal(), checkSetToCompact(p))
 	}
 	select {

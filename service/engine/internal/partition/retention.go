@@ -24,7 +24,7 @@ func SizeLimit(c *pb.LogConfig) int64 {
 // Maintain implements [Managed].
 func (p *Log) Maintain(ctx context.Context) error {
 	config := p.Config()
-	if p.committer.Err() != nil {
+	if !p.HasWAL() || p.committer.Err() != nil {
 		return nil
 	}
 	if bounds, err := p.Bounds(); err == nil && bounds.Start == 0 && !config.GetDelete() && config.GetSegmentMs() == 0 {

@@ -49,7 +49,9 @@ func (r *reader) searchTail(match func(entry.Header) bool) (hit, error) {
 		return hit{}, err
 	}
 	s := bisection{files: r.files, match: match, found: hit{lsn: last + 1, base: bounds.HighWatermark}}
-	_, err = s.narrow(r.files.WAL().FirstLSN(), last+1)
+	if r.files.HasWAL() { // otherwise no entry has a record
+		_, err = s.narrow(r.files.WAL().FirstLSN(), last+1)
+	}
 	return s.found, err
 }
 

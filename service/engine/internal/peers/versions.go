@@ -68,3 +68,11 @@ func (t Versions) AreUpgraded(r *pb.Roster) bool {
 		return p.Id != t.Self().Id && !gone && !(hello.GetKafka4() && hello.GetPlaces())
 	})
 }
+
+// AllHaveOwners is AreUpgraded for Hello.owners. Such members are newer than each release that refuses a raised format.
+func (t Versions) AllHaveOwners(r *pb.Roster) bool {
+	return !slices.ContainsFunc(r.GetMembers(), func(p *pb.Peer) bool {
+		hello, gone := t.Heard(p.Id)
+		return p.Id != t.Self().Id && !gone && !hello.GetOwners()
+	})
+}

@@ -42,6 +42,9 @@ func (p *Replica) catchUp(o raft.Offer) error {
 	if err != nil {
 		return err
 	}
+	if err := p.Group.MakeFiles(p.host.Life); err != nil {
+		return err
+	}
 	defer p.copier.reset()
 	runs, err := p.installOrOpenRuns(o, snapshot)
 	if runs == nil {

@@ -38,6 +38,7 @@ func (c *committer) Ready() error {
 }
 
 func (c *committer) Write(proposal *partition.Proposal, e entry.Entry, _ wal.LSN) error {
+	c.Group.ExpectRecords()
 	proposal.Resolved = make(chan struct{})
 	c.term = e.Term
 	c.encoded = e.Append(make([]byte, 0, e.Size()))
@@ -68,7 +69,7 @@ func (c *committer) SetOwner(owner string) error {
 	return c.Group.Save(nil, func(s *pb.ReplicaState) { s.Owner = owner })
 }
 
-func (c *committer) Sync() error          { return c.Group.Storage().Sync() }
+func (c *committer) Sync() error          { return c.Group.Sync() }
 func (c *committer) NoteDamage(err error) { c.Isolate(err) }
 
 func (c *committer) Settle()                {}               // only the raft loop commits

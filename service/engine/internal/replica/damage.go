@@ -132,7 +132,7 @@ func (p *Replica) Scrub(pace func(size int) error) {
 }
 
 func (p *Replica) readAll(pace func(size int) error) error {
-	if p.refusal() != nil {
+	if p.refusal() != nil || !p.HasWAL() {
 		return nil
 	}
 	if err := p.CheckSegments(p.host.Dir, p.WAL()); err != nil {

@@ -23,8 +23,9 @@ import (
 type Presence int
 
 const (
-	MustExist Presence = iota // it is damage: the replica may have voted, and empty files would forget that
-	MayCreate                 // the replica is new
+	MustExist     Presence = iota // it is damage: the replica may have voted, and empty files would forget that
+	MayCreate                     // the replica is new
+	MayBeFileless                 // it is new, and gets its files with its first record
 )
 
 // OpenReplica opens the replica with that raft id. It does not start the group.
@@ -34,6 +35,9 @@ func (h *Host) OpenReplica(s logs.Slot, id uint64, presence Presence) (*Replica,
 	env := h.Env
 	env.Annex = func(lsn wal.LSN) []byte { return p.Group.HistoryUpTo(uint64(lsn)) }
 	env.Admit = func(where string, size int64, c *pb.LogConfig) error {
+		if !p.HasWAL() {
+			size += storage.NewPartitionSize
+		}
 		return h.Peers.AdmitBytes(where, size, c, p.Group.Voters)
 	}
 	p.Log = partition.New(env, at, s.Log.Config, &committer{Replica: p, Mutex: gate.New()})
@@ -51,6 +55,8 @@ func (h *Host) OpenReplica(s logs.Slot, id uint64, presence Presence) (*Replica,
 		Config:    s.Log.Config,
 		MustExist: presence == MustExist,
 		ExpectLSN: checkpoint.LSN,
+		Fileless:  presence == MayBeFileless,
+		Made:      p.SetWAL,
 		Adopt: func(log *wal.Log) (etcdraft.Adoption, error) {
 			return adoptPartition(h.Dir, at, log, checkpoint)
 		},
@@ -62,7 +68,6 @@ func (h *Host) OpenReplica(s logs.Slot, id uint64, presence Presence) (*Replica,
 	}
 	p.copier = &runCopier{host: h, log: p.Log, group: p.Group}
 	p.Follow(s)
-	p.SetWAL(p.Group.Storage().Log())
 
 	if err := p.load(checkpoint); err != nil {
 		p.CloseRuns()
@@ -85,6 +90,11 @@ func locate(dir *storage.Dir, s logs.Slot, id uint64) storage.Location {
 
 // load builds the committed state from the checkpoint or the snapshot, and the entries after it.
 func (p *Replica) load(checkpoint committed.State) error {
+	if files := p.Group.Storage(); files != nil {
+		p.SetWAL(files.Log())
+	} else if err := p.BeginWithoutWAL(); err != nil {
+		return err
+	}
 	s, err := p.newestState(checkpoint)
 	if err != nil {
 		return err
@@ -105,7 +115,7 @@ func (p *Replica) load(checkpoint committed.State) error {
 
 // newestState returns the checkpoint, or raft's snapshot if that covers more entries.
 func (p *Replica) newestState(checkpoint committed.State) (committed.State, error) {
-	snapshot, err := p.Group.Storage().Snapshot()
+	snapshot, err := p.Group.Stored().Snapshot()
 	if err != nil {
 		return committed.State{}, err
 	}
@@ -205,11 +215,11 @@ func (h *Host) openGroup(c raft.Config, o storage.GroupOptions, f *pb.Founding) 
 // bootstrap gives a group its first voters and its first term, and declares all its entries committed.
 // It does so if the group is new, or if this member has taken it over since it last ran.
 func bootstrap(g *raft.Group, id *storage.Identity, owner string, f *pb.Founding) error {
-	hard, _, err := g.Storage().InitialState()
+	hard, _, err := g.Stored().InitialState()
 	if err != nil {
 		return err
 	}
-	last, err := g.Storage().LastIndex()
+	last, err := g.Stored().LastIndex()
 	if err != nil {
 		return err
 	}

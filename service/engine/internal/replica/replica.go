@@ -74,6 +74,9 @@ func (p *Replica) standIn() *Remote {
 	return nil
 }
 
+// IsFileless reports whether the next append must wait for new files. The Kafka listener looks for this method.
+func (p *Replica) IsFileless() bool { return !p.HasWAL() }
+
 // Bounds implements partition.Partition.
 func (p *Replica) Bounds() (partition.Bounds, error) {
 	if r := p.standIn(); r != nil {

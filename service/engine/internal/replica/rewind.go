@@ -74,7 +74,7 @@ func (h *Host) rewind(s logs.Slot, replicaID uint64, id *storage.Identity) error
 	if err != nil {
 		return err
 	}
-	hard, _, err := p.Group.Storage().InitialState()
+	hard, _, err := p.Group.Stored().InitialState()
 	if err != nil || fork.GetAbsent() && isTermOf(hard.GetTerm(), fork.Incarnation) {
 		closeErr := p.Close(storage.ErrStopping)
 		return cmp.Or(err, closeErr)
@@ -88,7 +88,7 @@ func (h *Host) rewind(s logs.Slot, replicaID uint64, id *storage.Identity) error
 	if cut {
 		return nil
 	}
-	return h.Dir.RemoveAtOnce(p.Dir)
+	return p.RemoveReplica(h.Dir)
 }
 
 func isTermOf(term uint64, incarnation uint32) bool {
@@ -97,6 +97,9 @@ func isTermOf(term uint64, incarnation uint32) bool {
 
 // saveAndCut saves the records that the new leader may lack. It reports whether the log could then be cut before them.
 func (p *Replica) saveAndCut(id *storage.Identity) (cut bool, err error) {
+	if !p.HasWAL() {
+		return false, nil
+	}
 	common, err := p.commonPrefix(id)
 	if err != nil {
 		return false, err
@@ -112,7 +115,7 @@ func (p *Replica) saveAndCut(id *storage.Identity) (cut bool, err error) {
 
 // commonPrefix returns the index up to which the new leader is known to have this member's entries.
 func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
-	stored := p.Group.Storage()
+	stored := p.Group.Stored()
 	fork := takeovers.ForkOf(id.Takeover, p.Group.ID)
 	if fork == nil || fork.Absent || id.Unrelated || p.differs() {
 		return 0, nil

@@ -57,7 +57,7 @@ func (d *delayedTruncation) extend() {
 // TruncateFront makes a snapshot at the entry before first, and drops the entries up to there.
 // In a partition with runs, it may leave some of them to a later Maintain.
 func (p *Replica) TruncateFront(first wal.LSN) error {
-	present, err := p.Group.Storage().FirstIndex()
+	present, err := p.Group.Stored().FirstIndex()
 	if uint64(first) > present && p.Runs() != nil {
 		first = p.truncation.limit(first, wal.LSN(p.Group.Needed()))
 	}

@@ -31,6 +31,10 @@ func (c Copy) String() string {
 	return fmt.Sprint(c.Partition, ".", c.Generation)
 }
 
+func (c Copy) compare(other Copy) int {
+	return cmp.Or(cmp.Compare(c.Partition, other.Partition), cmp.Compare(c.Generation, other.Generation))
+}
+
 // damagedSuffix follows the name of a copy in the name of its mark. The mark is beside the directory, which may be lost.
 const damagedSuffix = ".damaged"
 
@@ -50,9 +54,7 @@ func (d *Dir) Copies(logID uint64) (copies []Copy, others []string, err error) {
 			others = append(others, name)
 		}
 	}
-	slices.SortFunc(copies, func(a, b Copy) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Generation, b.Generation))
-	})
+	slices.SortFunc(copies, Copy.compare)
 	return slices.Compact(copies), others, err
 }
 
@@ -96,7 +98,7 @@ func (p Location) Keep(d *Dir, incarnation uint32) error {
 func (p Location) Remove(d *Dir) error {
 	if err := d.Remove(p.DamageMark() + files.TempSuffix); err != nil {
 		return err
-	} else if err := d.RemoveAtOnce(p.Dir); err != nil {
+	} else if err := p.RemoveReplica(d); err != nil {
 		return err
 	}
 	return d.Remove(p.DamageMark())
@@ -119,7 +121,7 @@ func (p Location) CheckSegments(d *Dir, log *wal.Log) error {
 	return nil
 }
 
-var inCopy = regexp.MustCompile(`\blogs/\d+/[\d.]+(/(wal|runs|checkpoint)\b|$)`)
+var inCopy = regexp.MustCompile(`\blogs/\d+/([\d.]+(/(wal|runs|checkpoint)\b|$)|votes-\d)`)
 
 // IsLoss reports whether err comes from a file or a directory of a partition that is gone.
 func (d *Dir) IsLoss(err error) bool {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -47,6 +48,10 @@ type Dir struct {
 	EmptyLog func() (*wal.Log, error)
 	fileless filelessLists
 
+	votes     voteFiles
+	creations chan struct{} // see raft.Fileless.Turns
+	lobby     chan struct{}
+
 	disk     *Disk            // has no fields set in memory
 	journal  *journal.Journal // nil in memory, and before OpenJournal
 	identity atomic.Pointer[Identity]
@@ -64,6 +69,10 @@ func New(o Options) *Dir {
 	}
 	d.EmptyLog = sync.OnceValues(openEmptyLog)
 	d.fileless.byID = map[uint64]*Fileless{}
+	d.creations = make(chan struct{}, d.Workers(math.MaxInt))
+	d.lobby = make(chan struct{}, cap(d.creations)+1)
+	d.votes.byID = map[uint64]map[int]*voteFile{}
+	d.votes.turns = make(chan struct{}, max(1, cap(d.creations)/4))
 	d.Space = newSpace(o, d.disk)
 	d.identity.Store(new(Identity))
 	return d
@@ -87,6 +96,7 @@ func (d *Dir) LogIDs() (ids []uint64, others []string, err error) {
 // RemoveLog removes the files of a deleted log.
 func (d *Dir) RemoveLog(id uint64) {
 	defer d.fileless.forget(id)
+	defer d.votes.forget(id)
 	err := d.dropJournaled(d.LogDir(id)) // first, since the next start finds the log only by its files
 	if err == nil {
 		err = d.Remove(d.LogDir(id))

@@ -139,7 +139,7 @@ func (f *Fileless) Add(partitions []int) error {
 	if err := f.load(); err != nil {
 		return err
 	}
-	if err := f.makeDir(); err != nil {
+	if err := f.dir.makeFilelessDir(f.id); err != nil {
 		return err
 	}
 	f.mu.Lock()
@@ -151,13 +151,12 @@ func (f *Fileless) Add(partitions []int) error {
 	return f.save()
 }
 
-// makeDir makes the directory of the log, durably.
-func (f *Fileless) makeDir() error {
-	d := f.dir
+// makeFilelessDir makes the directory of a log with fileless partitions, durably.
+func (d *Dir) makeFilelessDir(logID uint64) error {
 	if err := d.RaiseFormat(); err != nil {
 		return err
 	}
-	if err := d.disk.Files.MkdirAll(d.LogDir(f.id), dirPerm); err != nil {
+	if err := d.disk.Files.MkdirAll(d.LogDir(logID), dirPerm); err != nil {
 		return err
 	}
 	if err := d.SyncDir(filepath.Join(d.Path, LogsDir)); err != nil {

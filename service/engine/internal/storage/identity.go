@@ -53,7 +53,8 @@ type Identity struct {
 // HasJournal reports whether the directory is whole only with its journal.
 func (id Identity) HasJournal() bool { return id.Format > memberFormat }
 
-func (id Identity) hasOwners() bool { return id.Format > memberFormat+withJournal }
+// IsRaised reports whether the directory has the format of RaiseFormat.
+func (id Identity) IsRaised() bool { return id.Format > memberFormat+withJournal }
 
 var ErrMember = errors.New("belongs to a member of a cluster")
 
@@ -74,7 +75,7 @@ func (d *Dir) SaveIdentity(id Identity) error {
 	if d.journal != nil {
 		id.Format += withJournal
 	}
-	if d.journal != nil && d.Identity().hasOwners() {
+	if d.journal != nil && d.Identity().IsRaised() {
 		id.Format += withOwners
 	}
 	return d.writeIdentity(id)
@@ -86,7 +87,7 @@ func (d *Dir) RaiseFormat() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
 	id := *d.Identity()
-	if id.hasOwners() || !id.HasJournal() {
+	if id.IsRaised() || !id.HasJournal() {
 		return nil
 	}
 	id.Format += withOwners
@@ -223,6 +224,9 @@ type Location struct {
 	Dir    string
 	WALDir string // the directory of its write-ahead log
 	Owner  string // in the meta of that log, and in its checkpoint
+
+	logID uint64 // 0 for the meta log
+	copy  Copy
 }
 
 // Locate is LocateCopy for the generation 0.
@@ -235,6 +239,8 @@ func (d *Dir) LocateCopy(log *pb.LogCommand, c Copy) Location {
 		Name:  PartitionName(log, c.Partition),
 		Dir:   filepath.Join(d.LogDir(log.LogId), c.String()),
 		Owner: fmt.Sprintf("%s%s log %d partition %v", ownerPrefix, d.Identity().ServerID, log.LogId, c),
+		logID: log.LogId,
+		copy:  c,
 	}
 	p.WALDir = filepath.Join(p.Dir, walDir)
 	return p
@@ -250,7 +256,7 @@ func PartitionName(log *pb.LogCommand, partition int) string {
 
 func (d *Dir) Meta() Location {
 	dir := filepath.Join(d.Path, metaDir)
-	return Location{MetaName, dir, dir, ownerPrefix + d.Identity().ServerID + metaSuffix}
+	return Location{Name: MetaName, Dir: dir, WALDir: dir, Owner: ownerPrefix + d.Identity().ServerID + metaSuffix}
 }
 
 func (p Location) CheckpointFile() string { return filepath.Join(p.Dir, "checkpoint") }

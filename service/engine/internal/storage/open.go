@@ -128,6 +128,9 @@ type GroupOptions struct {
 	MustExist bool
 	ExpectLSN wal.LSN
 	Adopt     func(*wal.Log) (etcdraft.Adoption, error) // for the log of a single server
+
+	Fileless bool           // a new replica of the generation 0 begins without files
+	Made     func(*wal.Log) // see raft.Fileless
 }
 
 // OpenGroup opens the write-ahead log of a raft group, and checks its owner. Group 0 is the meta log.
@@ -140,12 +143,7 @@ func (d *Dir) OpenGroup(loop *raft.Loop, c raft.Config, o GroupOptions) (*raft.G
 	if c.Ballast = &d.Space.Ballast; options.Log.FS != nil {
 		options.Files = d.disk.Files
 	}
-	if !o.MustExist {
-		if err := d.disk.Files.MkdirAll(o.At.WALDir, dirPerm); err != nil {
-			return nil, Translate(c.Name, err)
-		}
-	}
-	g, err := loop.Open(c, o.At.WALDir, options)
+	g, err := d.openReplica(loop, c, o, options)
 	switch {
 	case errors.Is(err, wal.ErrLocked):
 		return nil, d.orInUse(err)

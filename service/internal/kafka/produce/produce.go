@@ -85,7 +85,7 @@ type pending struct {
 func (a *API) Produce(ctx context.Context, req *kmsg.ProduceRequest) (answer func() wire.Answer, hangUp error) {
 	began := time.Now()
 	lone := countBatches(req) == 1 && a.Engine.Clustered() && a.pipeline.isIdle()
-	resp, batches := a.appendAll(ctx, req, a.pacer.limit(began))
+	resp, batches := a.appendAll(ctx, req, began)
 	if req.Acks == 0 {
 		for _, b := range batches {
 			if b.err == nil {
@@ -121,7 +121,8 @@ func countBatches(req *kmsg.ProduceRequest) (n int) {
 }
 
 // appendAll appends the batches of req, within the pacer's window. The response has an unfinished result for each.
-func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, window int) (*kmsg.ProduceResponse, []pending) {
+func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, began time.Time) (*kmsg.ProduceResponse, []pending) {
+	window := a.pacer.limit(began)
 	refusal := checkProduce(req)
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
 	batches := make([]pending, 0, countBatches(req))
@@ -134,7 +135,7 @@ func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, window in
 
 			b := pending{at: wire.At(topic.Topic, p.Partition), result: &results[i], err: refusal}
 			if b.err == nil {
-				b.err = a.appendBatch(ctx, &b, req, p.Records)
+				b.err = a.appendBatch(ctx, &b, req, p.Records, began)
 			}
 			if b.err == nil {
 				a.inFlight.add(ctx, b.ticket, window)
@@ -147,8 +148,11 @@ func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, window in
 }
 
 // appendBatch appends a batch, and sets the fields of b that describe the append.
-func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequest, records []byte) error {
+func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequest, records []byte, began time.Time) error {
 	log, p, err := a.logs.Led(ctx, auth.Append, b.at.Topic, b.at.Partition)
+	if err == nil && isLateForFiles(p, req, began) {
+		err = errNoFilesYet
+	}
 	if r := reason.Of(err); err == nil || r == reason.NotLeader || r == reason.NoSuchLog {
 		b.sequence = sequenceOf(records)
 		err = a.enter(b, p, err)

@@ -33,17 +33,10 @@ func (d *Decider) amendment(roster *pb.Roster) *pb.Command {
 	return d.allowOwners(roster)
 }
 
-// allowOwners returns the command that lets entries have owners, or nil if it is not due. A removed
-// member counts until it has left, since it still gets entries.
+// allowOwners returns the command that lets entries have owners, or nil if it is not due.
 func (d *Decider) allowOwners(roster *pb.Roster) *pb.Command {
-	if roster == nil || roster.Owners || !d.set.HasTenants.Load() {
+	if roster == nil || roster.Owners || !d.set.HasTenants.Load() || !d.versions.AllHaveOwners(roster) {
 		return nil
-	}
-	for _, p := range roster.Members {
-		hello, gone := d.host.Peers.Heard(p.Id)
-		if p.Id != d.host.Peers.Self().Id && !gone && !hello.GetOwners() {
-			return nil
-		}
 	}
 	next := proto.CloneOf(roster)
 	next.Owners = true

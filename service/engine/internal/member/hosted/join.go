@@ -87,7 +87,13 @@ func (g *Groups) rewindLog(view logs.View, name string, id *storage.Identity) er
 		log = &pb.LogCommand{LogId: logID, Log: "@" + name, Config: new(pb.LogConfig)}
 	}
 
-	copies, others, _ := dir.Copies(logID) // it may be a file
+	if _, err := dir.List(dir.LogDir(logID)); err != nil { // it may be a file
+		return nil
+	}
+	copies, others, err := dir.Replicas(logID)
+	if err != nil {
+		return err
+	}
 	for _, other := range others {
 		if err := dir.RemoveAtOnce(filepath.Join(dir.Path, storage.LogsDir, name, other)); err != nil {
 			return err

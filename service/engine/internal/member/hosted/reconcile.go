@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -22,7 +23,7 @@ import (
 //
 // A crash may come after a command is committed, and before its files exist. But a replica that has voted
 // must never start again with empty files. The meta log's ReplicaState.Made tells the two cases apart: each replica
-// from an older version of the catalog has had files. The order of the steps keeps that true:
+// from an older version of the catalog has had files, or a state in a vote file. The order of the steps keeps that true:
 //
 //  1. Close the replicas that are damaged or have left.
 //  2. Open the replicas that must have files, and create the others.
@@ -165,14 +166,34 @@ func (g *Groups) openMissing(view logs.View, made uint64) (opened, created []*re
 	if err := g.host.Dir.Space.MayCreate(len(toCreate)); err != nil {
 		return opened, nil, err
 	}
+	presence := g.presenceOfNew(toCreate)
 	created, undo, err := g.open.Open(toCreate, func(s logs.Slot) (*replica.Replica, error) {
-		return g.openReplica(s, replica.MayCreate)
+		return g.openReplica(s, presence(s))
 	})
 	if err != nil {
 		undo(storage.ErrStopping)
 		return opened, nil, err
 	}
 	return opened, created, nil
+}
+
+// presenceOfNew says which new replicas begin without files. Only the first voters of a partition do, since a later
+// replica is likely to get records at once. During an upgrade none does, so that the member can still go back.
+func (g *Groups) presenceOfNew(slots []logs.Slot) func(logs.Slot) replica.Presence {
+	roster, _ := g.host.Peers.Roster()
+	mayRaise := g.host.Dir.Identity().IsRaised() || roster != nil && peers.Versions{Table: g.host.Peers}.AllHaveOwners(roster)
+	counts := map[uint64]int{}
+	for _, s := range slots {
+		counts[s.Log.LogId]++
+	}
+	return func(s logs.Slot) replica.Presence {
+		id := g.assignedID(s)
+		isFirst := raft.GenerationOf(id) == 0 && slices.Contains(s.Founding().Voters, id)
+		if mayRaise && isFirst && g.host.Dir.IsWorthFileless(counts[s.Log.LogId]) {
+			return replica.MayBeFileless
+		}
+		return replica.MayCreate
+	}
 }
 
 // openReplica returns nil and no error for a damaged replica, since the others go on without it.
@@ -230,7 +251,7 @@ func (g *Groups) notePublished(view logs.View, shortage error) {
 // catalog says that their group is whole without them. The catalog must be durable.
 func (g *Groups) removeObsolete(log *pb.LogCommand) {
 	dir := g.host.Dir
-	copies, others, err := dir.Copies(log.LogId)
+	copies, others, err := dir.Replicas(log.LogId)
 	for _, name := range others {
 		if strings.HasSuffix(name, storage.GoneSuffix) {
 			removeErr := dir.Remove(filepath.Join(dir.LogDir(log.LogId), name))

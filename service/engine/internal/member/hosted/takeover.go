@@ -126,7 +126,7 @@ func (g *Groups) stopAndSync() error {
 	}
 	for _, group := range all {
 		group.Stop()
-		err := group.Storage().Sync()
+		err := group.Sync()
 		if err != nil && g.host.Damages.Of(group.ID) == nil {
 			return err
 		}

@@ -116,6 +116,9 @@ func (f *Files) Scan() error {
 // RecordsAfter yields the batches after the entry with that index. The last ones may never have been acknowledged.
 func (f *Files) RecordsAfter(index uint64) iter.Seq2[entry.Entry, error] {
 	return func(yield func(entry.Entry, error) bool) {
+		if !f.HasWAL() {
+			return
+		}
 		from := max(wal.LSN(index+1), f.Manifest().Tail, f.WAL().FirstLSN())
 		if runs := f.runs.Load(); runs != nil && from > wal.LSN(index+1) {
 			// The offsets of the compacted entries are unknown, so save all records of the runs.
