@@ -40,12 +40,12 @@ type gather struct {
 	half  time.Duration // how long it took until half of the missing committers came; 0: they have not
 	over  bool          // the wait has ended: a waiter or the flusher leads next
 
-	sync    time.Duration // the duration of an fsync, smoothed
-	credit  time.Duration // how much time waits may still lose
-	pause   time.Duration // the length of the last pause; 0 once the credit was full again
-	resume  time.Time     // when the last pause ends
-	granted bool          // see grant
-	crowd   int           // the most committers that have caused a pause
+	sync     time.Duration // the duration of an fsync, smoothed
+	credit   time.Duration // how much time waits may still lose
+	pause    time.Duration // the length of the last pause; 0 once the credit was full again
+	resume   time.Time     // when the last pause ends
+	granted  bool          // see grant
+	pausedBy int           // the most committers that have caused a pause
 
 	slow     int // complete waits in a row in which a crowd took longer than an fsync
 	overlaps int // rounds that are left without waits because of that
@@ -163,17 +163,20 @@ func (g *gather) account(n int, took time.Duration) {
 		won += min(took, running(max(n-g.found, 0)))
 	}
 	if won >= 0 {
-		if g.credit += min(won, max(gatherTime, running(n))) / gatherEarns; g.credit >= gatherCredit {
-			g.credit, g.pause = min(g.credit, g.mostCredit()), 0
+		g.credit += min(won, max(gatherTime, running(n))) / gatherEarns
+		if g.credit >= gatherCredit {
+			g.credit = min(g.credit, g.mostCredit())
+			g.pause = 0
 		}
 		return
 	}
-	if g.credit += won; g.credit < 0 {
+	g.credit += won
+	if g.credit < 0 {
 		g.expected = fallback
 		g.pause = max(gatherPause*min(-won, gatherStop), min(gatherGrows*g.pause, gatherMost))
 		g.credit = min(g.pause/gatherPause, gatherCredit) / 4 // or the smallest loss would begin a longer pause
 		g.resume = time.Now().Add(g.pause)
-		g.crowd = max(g.crowd, g.left)
+		g.pausedBy = max(g.pausedBy, g.left)
 	}
 }
 
@@ -245,5 +248,5 @@ func (g *gather) mayRise() bool {
 	if g.left <= g.expected+g.expected/8 && g.above < gatherSteady {
 		return false
 	}
-	return g.left > 2*max(g.crowd, 2) || !time.Now().Before(g.resume)
+	return g.left > 2*max(g.pausedBy, 2) || !time.Now().Before(g.resume)
 }

@@ -96,3 +96,25 @@ func TestLateRiderFindsItsOwnOutcome(t *testing.T) {
 	require.ErrorIs(t, failed.outcome(2), lost)
 	require.NoError(t, after.outcome(3))
 }
+
+func TestRiderWaitsOnIfItsTurnEndsBeforeTheSync(t *testing.T) {
+	for name, path := range map[string]func(*Line, []byte) (LSN, error){"short": (*Line).AppendRecord, "long": (*Line).appendAsEntry} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, turn, arrive := withRider(t)
+				go arrive()
+				go func() {
+					synctest.Wait()
+					l.mu.Lock()
+					l.begin(turn, want{})
+					l.mu.Unlock()
+					turn.Round.Sync = false
+					l.writeForOthers(turn)
+				}()
+				lsn, err := path(l, []byte("third"))
+				require.NoError(t, err)
+				require.Equal(t, lsn, l.chain.Durable.Load(), "the append has returned before its sync")
+			})
+		})
+	}
+}
