@@ -110,7 +110,7 @@ func clients(n int, do func(client int, s *samples) error) ([]*samples, error) {
 	var wg sync.WaitGroup
 	begin := make(chan struct{})
 	for c := range n {
-		all[c] = newSamples(1 << 16)
+		all[c] = newSamples(1 << 18 / n) // the clock runs, so many clients must not take more memory than few
 		wg.Go(func() {
 			<-begin
 			errs[c] = do(c, all[c])
