@@ -80,6 +80,3 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 func hasNoLinks(string) bool { return false }
 
 func isSparse(fs.FileInfo) bool { return false }
-
-// WithBursts returns fsys. Only Linux can sync a whole file system.
-func WithBursts(fsys FS, _ string) FS { return fsys }

@@ -1,8 +1,6 @@
 package journal
 
 import (
-	"path/filepath"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,44 +25,4 @@ func TestFewDescriptorsCostNoSyncsOfFront(t *testing.T) {
 		time.Sleep(maxPause)
 		require.Equal(t, 2*logs, r.disk.Matched()) // one creates it, and one names the segment
 	})
-}
-
-func TestNewLogSyncsOnlyItsOwnParents(t *testing.T) {
-	r := always(t)
-	r.fill(0, "a")
-	r.disk.Fail(waltest.Fault{At: -1, Match: func(c waltest.Call) bool { return c.Op == waltest.SyncDir && c.Name == root }})
-	require.NoError(t, r.disk.MkdirAll(logDir(1), 0o700))
-	r.fill(1, "b")
-	require.Zero(t, r.disk.Matched())
-	r.losePower()
-	r.start()
-	r.requireRecords(r.openLog(1), "b")
-}
-
-func TestNewLogSyncsAParentThatWasReplaced(t *testing.T) {
-	r := always(t)
-	r.openLog(0)
-	require.NoError(t, r.disk.RemoveAll(filepath.Dir(logDir(0))))
-	require.NoError(t, r.disk.SyncDir(root))
-	require.NoError(t, r.disk.MkdirAll(logDir(1), 0o700))
-	r.fill(1, "b")
-	r.losePower()
-	_, err := r.disk.Stat(logDir(1))
-	require.NoError(t, err, "the new parent is lost")
-}
-
-func TestSegmentsThatFailGiveTheirTurnBack(t *testing.T) {
-	for _, op := range []waltest.Op{waltest.Create, waltest.Allocate} {
-		synctest.Test(t, func(t *testing.T) {
-			r := always(t)
-			log := r.openLog(0)
-			r.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c waltest.Call) bool { return c.Op == op }})
-			_, err := log.Append([]byte("a"))
-			require.ErrorIs(t, err, syscall.ENOSPC)
-			r.disk.Heal()
-			r.fill(1, "b")
-			synctest.Wait()
-			require.Empty(t, r.making)
-		})
-	}
 }

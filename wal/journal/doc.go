@@ -20,10 +20,6 @@
 // A log usually fills new segments with zeros, to make its own syncs faster. That does not speed up
 // the journal, so only the busiest log does it.
 //
-// New files and recoveries need syncs that the journal cannot replace. On Linux with ext4 or XFS, eight or
-// more of them at a time share one call of syncfs. That call also writes the data of other programs on the
-// file system. If it fails, or takes more than 250 ms, each log syncs for itself.
-//
 // # Opening a log without its journal
 //
 // A log that was closed is an ordinary log, and so is a copy of it. A read-only wal.Open finds the

@@ -298,12 +298,7 @@ func (f *file) syncByJournal() error {
 func (f *file) syncFile() error {
 	if err := f.flush(); err != nil {
 		return err
-	}
-	call := f.dir.journal.callInBurst
-	if f.follows {
-		call = f.dir.journal.call
-	}
-	if err := call(f.File.Sync); err != nil {
+	} else if err := f.dir.journal.call(f.File.Sync); err != nil {
 		return f.fail(err)
 	}
 	f.unsynced = false

@@ -35,10 +35,6 @@ const (
 
 	// At most so many calls wait for the disk at a time. Each takes a thread and a descriptor.
 	maxCalls = 32
-
-	// So many logs at a time make a segment, or sync a directory or a file without appends. These syncs come in
-	// bursts, and share a call: see vfs.WithBursts.
-	maxBurst = 128
 )
 
 // Sharing says which small syncs use the journal.
@@ -91,15 +87,11 @@ type Journal struct {
 	files   vfs.FS        // options.FS, with a bound on the descriptors
 	calls   chan struct{} // a semaphore: see maxCalls
 	pins    chan struct{} // the same for files that keep their descriptor; taken before calls
-	making  turn          // a semaphore: see maxBurst; taken before all others
-	syncs   turn          // the same, instead of calls
 
 	sharing  atomic.Int64 // above 0: so many more syncs use the journal
 	refusing atomic.Bool  // the journal has refused a record since the last checkpoint
 	crowded  atomic.Bool  // the logs have more files than descriptors
 	bytes    atomic.Int64 // of the records that no checkpoint has truncated
-
-	newest atomic.Pointer[directory] // of the log that was created last, while that is open
 
 	checkpointing turn
 
@@ -147,10 +139,8 @@ func open(root string, o Options) (j *Journal, err error) {
 	}
 	o.Descriptors = cmp.Or(max(o.Descriptors, 0), vfs.IdleDescriptors())
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	j = &Journal{options: o, checkpointing: make(turn, 1)}
+	j = &Journal{options: o, files: vfs.NewStrictPool(o.FS, o.Descriptors), checkpointing: make(turn, 1)}
 	j.calls, j.mu.dirSyncs = make(chan struct{}, min(maxCalls, 2+o.Descriptors/8)), map[string]*dirSync{}
-	j.making = make(turn, min(maxBurst, max(cap(j.calls), o.Descriptors/2)))
-	j.syncs = make(turn, cap(j.making))
 	j.pins = make(chan struct{}, cap(j.calls))
 	j.mu.dirs, j.mu.pause = map[string]*directory{}, minPause
 	if j.root, err = o.FS.Abs(root); err != nil {
@@ -171,7 +161,6 @@ func open(root string, o Options) (j *Journal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	j.files = vfs.NewStrictPool(vfs.WithBursts(o.FS, j.root), o.Descriptors)
 	j.line = source.Of(j.log).Line
 	j.lent = owner.Lend(j.log, fmt.Errorf("journal: %w: only the Journal may change its log", wal.ErrOwned))
 	j.place, err = redo.ReadRoot(o.FS, j.root)
@@ -304,13 +293,6 @@ func (j *Journal) call(fn func() error) error {
 	j.calls <- struct{}{}
 	defer func() { <-j.calls }()
 	return fn()
-}
-
-// callInBurst is call for a sync that may be one of a burst.
-func (j *Journal) callInBurst(sync func() error) error {
-	j.syncs.Lock()
-	defer j.syncs.Unlock()
-	return sync()
 }
 
 // turn is a lock that is held during I/O. A sync.Mutex would stop the clock of a synctest bubble.

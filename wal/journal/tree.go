@@ -4,12 +4,10 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/internal/vfs"
-	"github.com/tidemark/tidemark/segment"
 	"github.com/tidemark/tidemark/wal/internal/redo"
 )
 
@@ -19,16 +17,8 @@ type tree struct {
 	journal *Journal
 }
 
-// IsRoot spares a new log the syncs of the parents that it has in common with the journal, or with the newest log.
-// A log has made those syncs before it gets its FRONT.
-func (t *tree) IsRoot(dir string) bool {
-	return dir == t.journal.root || t.journal.newest.Load().isBelow(dir) || t.FS.IsRoot(dir)
-}
-
-// isBelow reports whether d, which may be nil, is still at its path below dir.
-func (d *directory) isBelow(dir string) bool {
-	return d != nil && strings.HasPrefix(d.path, dir+string(filepath.Separator)) && d.Check() == nil
-}
+// IsRoot spares each new log the syncs above the root. The journal has made those when it was created.
+func (t *tree) IsRoot(dir string) bool { return dir == t.journal.root || t.FS.IsRoot(dir) }
 
 // dirSync lets the concurrent syncs of one directory share a call. Each new log syncs all its parents.
 type dirSync struct {
@@ -63,7 +53,7 @@ func (t *tree) SyncDir(dir string) error {
 		return nil
 	}
 	n := s.begun.Add(1)
-	err := j.callInBurst(func() error { return t.FS.SyncDir(dir) })
+	err := j.call(func() error { return t.FS.SyncDir(dir) })
 	if err == nil {
 		s.done = n
 	}
@@ -187,7 +177,6 @@ func (d *directory) Check() error {
 }
 
 func (d *directory) Close() (err error) {
-	d.journal.newest.CompareAndSwap(d, nil)
 	d.mu.Lock()
 	settled := len(d.segments) == 0
 	d.mu.Unlock()
@@ -244,6 +233,30 @@ func (d *directory) settled(name string, fn func() error) error {
 	return fn()
 }
 
+// Create implements [vfs.FS]. Only a locked directory gives the file its permissions and its owner.
+func (d *directory) Create(name string) (vfs.File, error) {
+	d.creating.Lock()
+	defer d.creating.Unlock()
+	err := d.journal.call(func() (err error) {
+		lock := d.lock
+		if lock == nil {
+			if lock, err = d.journal.options.FS.Lock(d.lockName); err != nil {
+				return err
+			}
+			defer lock.Close() // it has no data
+		}
+		f, err := lock.Create(name)
+		if err != nil {
+			return err
+		}
+		return f.Close()
+	})
+	if err != nil {
+		return nil, err
+	}
+	return d.Open(name, vfs.ReadWrite)
+}
+
 func (d *directory) Open(name string, mode vfs.Mode) (f vfs.File, err error) {
 	if s := d.segment(name); mode == vfs.ReadOnly && s != nil && !s.isBuffered() {
 		return d.FS.Open(name, mode) // a reader need not wait for a sync
@@ -269,9 +282,6 @@ func (d *directory) Remove(name string) error {
 }
 
 func (d *directory) Rename(from, to string) error {
-	if to == filepath.Join(d.path, segment.FrontName) {
-		d.journal.newest.Store(d)
-	}
 	return d.settled(from, func() error { return d.FS.Rename(from, to) })
 }
 

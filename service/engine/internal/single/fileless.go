@@ -79,10 +79,9 @@ func (p *local) admit(where string, size int64, config *pb.LogConfig) error {
 }
 
 // makeFilesInTurn is makeFiles for any number of concurrent callers. It books no space.
-func (p *local) makeFilesInTurn() error {
-	p.server.makers <- struct{}{}
-	log, err := p.server.dir.CreateAdmittedPartition(p.Location, p.Config())
-	<-p.server.makers
+func (p *local) makeFilesInTurn() (err error) {
+	var log *wal.Log
+	p.server.inTurn(func() { log, err = p.server.dir.CreateAdmittedPartition(p.Location, p.Config()) })
 	if err != nil {
 		return err
 	}
@@ -145,7 +144,7 @@ func (p *local) awaitFirst(ctx context.Context) error {
 // It may use the reserve. No append may run.
 func (s *Server) MakeAllFiles() error {
 	var workers errgroup.Group
-	workers.SetLimit(cap(s.makers))
+	workers.SetLimit(cap(s.turns))
 	for _, managed := range s.logs.All() {
 		if p, ok := managed.(*opening); ok {
 			managed = p.await()

@@ -35,8 +35,7 @@ type Server struct {
 	closed  error
 	newIDs  map[uint64]bool // of the logs whose files are being made
 
-	turns    chan struct{}  // a semaphore for the partitions that open their files, which takes descriptors and memory
-	makers   chan struct{}  // the same for those that make their files
+	turns    chan struct{}  // a semaphore for the partitions that open or make their files, which takes descriptors
 	starting sync.WaitGroup // of openRest
 
 	byPrincipal, byLog gate.Named // see decide; they come before Mutex
@@ -48,7 +47,6 @@ type Server struct {
 func Open(set *logset.Set) (_ *Server, err error) {
 	s := &Server{Mutex: gate.New(), closing: gate.New(), newIDs: map[uint64]bool{}, set: set, dir: set.Dir, logs: logset.NewReconciler[partition.Managed](set)}
 	s.turns = make(chan struct{}, s.dir.Workers(math.MaxInt))
-	s.makers = make(chan struct{}, s.dir.Makers())
 	if s.MetaLog, err = s.dir.Claim(); err != nil {
 		return nil, err
 	}

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"io/fs"
-	"math"
 	"path/filepath"
 
 	"github.com/tidemark/tidemark/service/reason"
@@ -110,14 +109,6 @@ func (d *Dir) Workers(n int) int {
 		most = min(most, limit/8)
 	}
 	return max(1, min(most, n/4))
-}
-
-// Makers returns how many partitions may make their files at a time. They mostly wait for syncs that they share.
-func (d *Dir) Makers() int {
-	if d.Stepped {
-		return 1
-	}
-	return 4 * d.Workers(math.MaxInt)
 }
 
 // logFS returns the file system for the meta log and the partitions.
