@@ -176,6 +176,7 @@ func (s *Set) noteWork(err error) {
 
 // work does all that is due.
 func (s *Set) work(ctx context.Context) error {
+	s.keeper.pace.grown.Store(0)
 	if p := s.newest(); s.relaxed { // a truncation that nobody waits for may be on its way
 		_, _ = s.log.AppendBatch(&s.barrier)
 	} else {

@@ -144,6 +144,7 @@ func (s *Set) try(ctx context.Context, by sender, d *draft, stage func(*draft) e
 		s.order.unseen += len(d.ops[i].Body) + opBytes
 	}
 	if s.order.unseen >= applyEvery {
+		s.keeper.pace.grown.Add(int64(s.order.unseen))
 		s.order.unseen = 0
 		ring(s.keeper.news)
 		if by == waiting && !s.relaxed {

@@ -12,6 +12,8 @@ import (
 type pace struct {
 	last time.Time    // of the last note; under Set.order
 	gap  atomic.Int64 // nanoseconds between the last two notes; 0: the callers may have stopped
+
+	grown atomic.Int64 // about the bytes that the log has accepted since the keeper began its work
 }
 
 // heavyGap is the longest gap of a heavy load.
@@ -35,10 +37,14 @@ func (p *pace) patience() time.Duration {
 	return 2 * gap
 }
 
+// mustHurry reports whether the keeper needs syncs of its own. At one step for each batch of a caller, a long
+// work would let the log grow too much. On a full disk, a step could fail with that batch.
+func (s *Set) mustHurry() bool { return s.keeper.pace.grown.Load() > s.sizes.segment/8 || s.isFull() }
+
 // leaveSync gives the callers time to make p durable. It promises nothing: the keeper must still wait for p.
 func (s *Set) leaveSync(p Pending) {
 	patience := s.keeper.pace.patience()
-	if patience == 0 {
+	if patience == 0 || s.mustHurry() {
 		return
 	}
 	timeout := time.After(patience)

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tidemark/tidemark/wal"
+	"github.com/tidemark/tidemark/wal/waltest"
 )
 
 // loaded returns a set that has had appends at that gap, and a function for one more.
@@ -26,6 +28,9 @@ func loaded(t *testing.T, gap time.Duration) (w *world, again func()) {
 func TestRecapSharesTheSyncOfABusyCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, again := loaded(t, 3*time.Millisecond)
+		for range recapEvery/applyEvery + 2 { // the growth before the last work does not count
+			again()
+		}
 		w.byHand()
 		syncs, result := w.log.Stats().Syncs, make(chan error, 1)
 		go func() { result <- w.recapIfDue(never, true) }()
@@ -59,4 +64,43 @@ func TestReclaimAndCloseWaitForNoCaller(t *testing.T) {
 			require.Less(t, time.Since(start), heavyGap)
 		})
 	}
+}
+
+func TestReclaimKeepsUpWithALoneCaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const segment = 256 * kib
+		w := newWorld(t, wal.Options{SegmentSize: segment})
+		w.fill("idle", 1000, kib)
+		st := w.add("busy")
+		for range 50 {
+			var b Batch
+			b.Stream(st).Add(make([]byte, segment/2))
+			b.Stream(st).TruncateFront(st.LastLSN() + 1)
+			w.ok(w.AppendBatch(&b))
+			time.Sleep(heavyGap / 2)
+			stats := w.Stats()
+			require.Less(t, stats.LogBytes, 2*stats.Bytes+2*segment, "bytes in the log")
+		}
+	})
+}
+
+// With a quota or copy on write, the log accepts an append, and then loses all that shares its write.
+func TestKeeperSharesNoWriteOnAFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := loaded(t, 3*time.Millisecond)
+		w.byHand()
+		w.disk.Fail(waltest.Fault{Sticky: true, Err: syscall.ENOSPC, Match: func(c waltest.Call) bool {
+			return c.Op == waltest.Write && c.Size >= applyEvery
+		}})
+		refused := func() {
+			time.Sleep(100 * time.Microsecond)
+			require.ErrorIs(t, second(w.add("a").Append(make([]byte, applyEvery))), wal.ErrNoSpace)
+		}
+		refused()
+		refused()
+		result := make(chan error, 1)
+		go func() { result <- w.recap(never, w.keeper.root.Start, true) }()
+		refused()
+		require.NoError(t, <-result, "a step has failed with the append of a caller")
+	})
 }
