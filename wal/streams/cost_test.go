@@ -51,6 +51,16 @@ func TestReplayIsNoLongerThanTheLiveRecords(t *testing.T) {
 	})
 }
 
+func TestLargeSegmentsNeedFewerIndexes(t *testing.T) {
+	for segment, indexed := range map[int64]bool{8 << 20: true, wal.DefaultSegmentSize: false} {
+		w := newWorld(t, wal.Options{SegmentSize: segment})
+		w.byHand()
+		w.fill("a", 40_000, 1)
+		w.ok(w.work(never))
+		require.Equal(t, indexed, w.keeper.root.Start > 1, "an index with segments of %d bytes", segment)
+	}
+}
+
 func TestAppendsAllocateNothing(t *testing.T) {
 	s, err := Open(t.TempDir(), &Options{Log: wal.Options{Sync: wal.SyncNone}})
 	require.NoError(t, err)

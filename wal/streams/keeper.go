@@ -189,7 +189,7 @@ func (s *Set) work(ctx context.Context) error {
 	if err := s.declareGivenUp(ctx); err != nil {
 		return err
 	}
-	if s.keeper.fragile || s.indexIsOlder(2, 16<<10) {
+	if s.keeper.fragile || s.indexIsOlder(2, s.spareOps()) {
 		return s.saveIndex(ctx, false)
 	}
 	return s.recapIfDue(ctx, false)
@@ -220,6 +220,10 @@ func (s *Set) indexIsOlder(part, spare int64) bool {
 	ops := int64(min(s.mu.applied+1-s.keeper.root.Start, math.MaxInt64))
 	return ops > index+spare+(s.mu.records+s.mu.described/opBytes)/part
 }
+
+// spareOps returns how many ops are not worth an index while the set runs. After a crash Open reads the newest
+// segment anyway, and their replay takes only a small part of that time.
+func (s *Set) spareOps() int64 { return max(16<<10, s.sizes.segment/512) }
 
 // step appends the ops that stage adds, and returns once they are visible. With kept they may take
 // the space of KeepFree.
