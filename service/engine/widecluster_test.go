@@ -58,6 +58,15 @@ func (n *node) restartWithout(path string) {
 	n.start()
 }
 
+// restartWithTwoTurns leaves a member the descriptors to make the files of two replicas at a time, and to write one vote file.
+func (n *node) restartWithTwoTurns() {
+	n.stop()
+	n.options.Disk = diskOf(n.disk)
+	n.options.Disk.Descriptors = 64
+	n.open()
+	n.fleet.update(func(f *fleet) { f.running[n.name] = n.Engine })
+}
+
 // exported copies a data directory to real files. Read those outside a bubble, since all tests share their descriptors.
 func exported(t *testing.T, image waltest.Image) *rig {
 	n := &node{rig: &rig{t: t, disk: image.Disk(), options: Options{Dir: "data"}}}
@@ -234,11 +243,7 @@ func TestLongLineForFilesCostsNoLeaderAndNoMember(t *testing.T) {
 	const partitions = 60
 	withTunedFleet(t, 3, tuning{}, withPartitions(partitions), func(f *fleet) {
 		c := f.nodes[2]
-		c.stop()
-		c.options.Disk = diskOf(c.disk)
-		c.options.Disk.Descriptors = 64 // for two turns
-		c.open()
-		f.update(func(f *fleet) { f.running[c.name] = c.Engine })
+		c.restartWithTwoTurns()
 		time.Sleep(time.Minute) // it gets its leaderships back
 		ballots := func() (all []string) {
 			for n := range partitions {

@@ -30,6 +30,30 @@ type election struct {
 
 	failoverTerm       uint64 // the term of the leader that it has given up
 	failoverEagerUntil int    // in that term it is eager before this tick; 0: it leaves that to another replica
+
+	patience patience
+}
+
+const maxPatienceTicks = 2 * stuckTicks
+
+// patience lets a candidate wait about twice as long after each campaign that has failed. It is for groups that were
+// opened without files. Their votes do not all share a sync, so those of many logs can take longer than an election
+// timeout. Each new campaign would then add a write, and no vote would ever come in time.
+type patience struct {
+	term      uint64 // of the last campaign
+	until     int    // raft's clock stands still for that candidate before this tick
+	nextTicks int    // the wait in the next campaign
+}
+
+func (p *patience) observe(status etcd.BasicStatus, now int) {
+	switch {
+	case status.Lead != 0:
+		*p = patience{}
+	case status.RaftState == etcd.StateCandidate && status.GetTerm() != p.term:
+		p.term = status.GetTerm()
+		p.until = now + p.nextTicks
+		p.nextTicks = min(2*p.nextTicks+electionTicks, maxPatienceTicks)
+	}
 }
 
 func (e *election) isEager(term uint64, now int) bool {

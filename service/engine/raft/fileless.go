@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -54,6 +53,8 @@ type filelessWriter struct {
 	durable    atomic.Pointer[bareState]
 	awaitsTurn atomic.Bool
 	skipsLobby atomic.Bool
+
+	statesSeen uint64 // Loop.statesSaved at the last tick; only the loop uses it
 
 	mu struct {
 		sync.Mutex
@@ -140,11 +141,18 @@ func (g *Group) ExpectRecords() {
 	})
 }
 
-// tickFileless keeps the wait for a turn from looking like a slow disk. The groups that have the turns notice one.
+// tickFileless keeps a wait for other groups from looking like a slow disk. The groups that have the turns notice one.
+// The calls of Save form a line too, so their time counts only while none of them ends.
 func (g *Group) tickFileless() {
-	if w := g.storage.fileless; w != nil && w.awaitsTurn.Load() {
+	if g.storage.hasFiles() {
+		return
+	}
+	w := g.storage.fileless
+	saved := g.loop.statesSaved.Load()
+	if w.awaitsTurn.Load() || saved != w.statesSeen {
 		g.writes.limitAge(0, g.clock.now)
 	}
+	w.statesSeen = saved
 }
 
 // isBusyWithFiles reports whether several groups are getting their files. All writes are slow then. The other
@@ -222,13 +230,13 @@ func (w *filelessWriter) writeNext() (more bool) {
 		return false
 	}
 	w.durable.Store(state)
+	w.group.loop.statesSaved.Add(1)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, r := range w.mu.queue[:n] {
+	for _, r := range w.take(n) {
 		r.end(nil)
 	}
-	w.mu.queue = slices.Delete(w.mu.queue, 0, n)
 	return len(w.mu.queue) > 0
 }
 
@@ -253,19 +261,19 @@ func (w *filelessWriter) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.mu.refusal = err
-	for _, r := range w.takeQueue() {
+	for _, r := range w.take(len(w.mu.queue)) {
 		r.end(err)
 	}
 }
 
-// takeQueue empties the queue. Records leave it in no other way. Requires mu.
-func (w *filelessWriter) takeQueue() []*request {
-	queue := w.mu.queue
-	w.mu.queue = nil
-	for _, r := range queue {
+// take removes the n oldest requests. They leave the queue in no other way, which keeps bytesInLine exact. Requires mu.
+func (w *filelessWriter) take(n int) []*request {
+	taken := w.mu.queue[:n]
+	w.mu.queue = append([]*request(nil), w.mu.queue[n:]...)
+	for _, r := range taken {
 		w.group.loop.bytesInLine.Add(-payloadBytes(r.Entries))
 	}
-	return queue
+	return taken
 }
 
 // persist repeats a write that lacks space or descriptors.
@@ -366,7 +374,7 @@ func (w *filelessWriter) checkCopy(files *etcdraft.Storage) error {
 // passQueueTo returns once the files have finished all requests. Later updates go straight to them.
 func (w *filelessWriter) passQueueTo(files *etcdraft.Storage) {
 	w.mu.Lock()
-	queue := w.takeQueue()
+	queue := w.take(len(w.mu.queue))
 	saves := make([]etcdraft.Pending, len(queue))
 	for i, r := range queue {
 		saves[i], _ = files.SaveAsync(r.Update) // Wait has the error too

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"log/slog"
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,4 +33,42 @@ func TestFollowerDropsRecordsWhileTooManyWaitForFiles(t *testing.T) {
 	require.True(t, other.takeRoomForAppend(&raftpb.Message{Entries: []*raftpb.Entry{{}}}))
 	require.NoError(t, waiting.Close())
 	require.True(t, other.takeRoomForAppend(records))
+}
+
+func TestElectionsTakeNoRoomInTheLineForFiles(t *testing.T) {
+	l := NewLoop(func(uint64, []Message) {}, func(err error) { t.Error(err) })
+	g, err := l.OpenFileless(Config{ID: 1, Self: 1}, "unused", etcdraft.Options{}, Fileless{Save: func([]byte) error { return nil }})
+	require.NoError(t, err)
+	defer g.Close()
+	_, err = g.storage.SaveAsync(firstWrite())
+	require.NoError(t, err)
+	require.NoError(t, g.Sync())
+	require.Zero(t, l.bytesInLine.Load(), "elections fill the line for good")
+}
+
+// firstWrite returns the update of a new leader.
+func firstWrite() etcdraft.Update {
+	one := new(uint64(1))
+	return etcdraft.Update{
+		HardState: &raftpb.HardState{Term: one, Vote: one, Commit: one},
+		Entries:   new(raftLog).append([]*raftpb.Entry{{Index: one, Term: one}}),
+	}
+}
+
+func FuzzBareState(f *testing.F) {
+	f.Add(new(bareState).after(firstWrite()).encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		s, err := decodeBare(data)
+		if err != nil {
+			return
+		}
+		_, err = s.Term(s.commit)
+		require.NoError(t, err)
+		if entries, err := s.Entries(1, s.last()+1, math.MaxUint64); err == nil {
+			require.Len(t, entries, int(s.last()))
+		}
+		again, err := decodeBare(s.encode())
+		require.NoError(t, err)
+		require.Equal(t, s.encode(), again.encode())
+	})
 }

@@ -27,6 +27,9 @@ func (g *Group) tickRaft() {
 	transfers := status.LeadTransferee != 0 // only raft's clock ends a transfer that fails
 	reliedOnLeases := g.tenure.reliesOnLeases
 	g.tenure.reliesOnLeases = leads && !transfers && g.holdsMajorityOfLeases()
+	if g.storage.fileless != nil {
+		g.election.patience.observe(status, g.clock.now)
+	}
 
 	switch {
 	case g.tenure.reliesOnLeases:
@@ -44,6 +47,8 @@ func (g *Group) tickRaft() {
 		g.giveUpLeader()
 	case g.election.isYielding(status.GetTerm(), g.clock.now):
 		// The preferred leader of a new group campaigns first.
+	case status.RaftState == etcd.StateCandidate && g.clock.now < g.election.patience.until:
+		// The votes may wait in a line.
 	case status.Lead == 0 && len(g.writes) > 0:
 		// A member that timed out before its vote is durable might end each election.
 	default:

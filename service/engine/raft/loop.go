@@ -36,8 +36,9 @@ type Loop struct {
 	hasWork chan struct{}
 	writers writers
 
-	inLineForFiles atomic.Int32 // the calls that have a turn of Fileless.Turns, or wait for one
-	bytesInLine    atomic.Int64 // of the records that wait for the files of their groups
+	inLineForFiles atomic.Int32  // the calls that have a turn of Fileless.Turns, or wait for one
+	bytesInLine    atomic.Int64  // of the records that wait for the files of their groups
+	statesSaved    atomic.Uint64 // by Fileless.Save, for all groups
 
 	// stepMu is held during a step. It guards the fields from here to mu, and most of each Group.
 	// The order of the locks is stepMu, Group.mu, Loop.mu.

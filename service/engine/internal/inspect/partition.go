@@ -173,14 +173,21 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 	return nil
 }
 
-// checkFileless reports damage to a single server's list of empty partitions.
+// checkFileless reports damage to a member's vote file, or to a single server's list of empty partitions.
+// After an error, the files of the partition decide.
 func (c *partitionCheck) checkFileless() (needsFiles bool) {
+	var flaw *storage.FilelessFlaw
+	var isFileless bool
+	partitions := int(c.slot.Log.Config.GetPartitions())
 	if c.store.Identity().MemberID != 0 {
-		isFileless, _ := c.IsFilelessReplica(c.store) // after an error, the files decide
-		return !isFileless
+		flaw = c.VotesFlaw(c.store, partitions)
+		isFileless, _ = c.IsFilelessReplica(c.store)
+	} else {
+		list := c.store.Fileless(c.slot.Log.LogId)
+		flaw = list.Flaw(c.slot.N, partitions, c.Location)
+		isFileless, _ = list.Has(c.slot.N, c.Location)
 	}
-	list := c.store.Fileless(c.slot.Log.LogId)
-	switch flaw := list.Flaw(c.slot.N, int(c.slot.Log.Config.GetPartitions()), c.Location); {
+	switch {
 	case flaw == nil:
 	case flaw.StopsPartition:
 		c.report.add(Finding{Verdict: Damaged, Problem: flaw.Problem, Advice: flaw.Advice})
@@ -188,7 +195,6 @@ func (c *partitionCheck) checkFileless() (needsFiles bool) {
 	default:
 		c.report.add(Finding{Verdict: Doubtful, Problem: flaw.Problem, Advice: flaw.Advice})
 	}
-	isFileless, _ := list.Has(c.slot.N, c.Location) // after an error, the files decide
 	return !isFileless
 }
 

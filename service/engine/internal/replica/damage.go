@@ -123,6 +123,10 @@ const scrubEntryCost = 64 // bytes that an entry counts for, beside its data
 // Scrub reads the runs and the committed entries, and isolates the replica if they are damaged. It calls pace
 // with the bytes of each record, and ends early if that returns an error. A trim may end it early too.
 func (p *Replica) Scrub(pace func(size int) error) {
+	if !p.HasWAL() {
+		p.scrubVotes()
+		return
+	}
 	err := p.readAll(pace)
 	if errors.Is(err, syscall.EIO) { // a sector that cannot be read
 		p.Isolate(reason.New(reason.Corrupt, "%s: %w", p.Name, err))
@@ -131,8 +135,19 @@ func (p *Replica) Scrub(pace func(size int) error) {
 	}
 }
 
+func (p *Replica) scrubVotes() {
+	p.Maintenance.Lock() // Close waits for it, so the file of a deleted log never comes back
+	defer p.Maintenance.Unlock()
+	if p.isClosed() {
+		return
+	}
+	if err := p.ScrubVotes(p.host.Dir); err != nil {
+		p.Logger.Warn("the votes of empty partitions stay damaged; the next scrub tries again", "error", err)
+	}
+}
+
 func (p *Replica) readAll(pace func(size int) error) error {
-	if p.refusal() != nil || !p.HasWAL() {
+	if p.refusal() != nil {
 		return nil
 	}
 	if err := p.CheckSegments(p.host.Dir, p.WAL()); err != nil {

@@ -82,8 +82,11 @@ func (p Location) CheckMark(d *Dir) error {
 	return err
 }
 
-// Keep gives the directory of a closed replica a name under which it stays as long as its log.
+// Keep gives the directory of a closed replica a name under which it stays as long as its log. The replica cannot run again.
 func (p Location) Keep(d *Dir, incarnation uint32) error {
+	if err := p.dropFilelessState(d); err != nil {
+		return err
+	}
 	kept := fmt.Sprint(p.Dir, ".promotion", incarnation, keptSuffix)
 	if err := d.disk.Files.Rename(p.Dir, kept); errors.Is(err, fs.ErrNotExist) {
 		return nil

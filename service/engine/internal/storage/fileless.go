@@ -85,10 +85,17 @@ func (f *Fileless) Has(n int, at Location) (bool, error) {
 	return listed && f.dir.isBlank(at), Translate(at.Name, err)
 }
 
-// FilelessFlaw is damage to a list, as verify reports it.
+// FilelessFlaw is damage to a list or a vote file, as verify reports it.
 type FilelessFlaw struct {
 	Problem, Advice string
 	StopsPartition  bool
+}
+
+func oneDamagedCopy(path string) *FilelessFlaw {
+	return &FilelessFlaw{
+		Problem: "one of the two copies in " + path + " is damaged",
+		Advice:  "No record is lost. The next start repairs it.",
+	}
 }
 
 // Flaw returns the damage that concerns partition n of so many, or nil. The first partition stands for the whole log.
@@ -101,10 +108,7 @@ func (f *Fileless) Flaw(n, partitions int, at Location) *FilelessFlaw {
 	mayBeMissing := f.sound == 0 && partitions > MostMadeAtOnce
 	switch {
 	case f.sound == 1 && n == 0:
-		return &FilelessFlaw{
-			Problem: "one of the two copies in " + f.path() + " is damaged",
-			Advice:  "No record is lost. The next start repairs it.",
-		}
+		return oneDamagedCopy(f.path())
 	case (f.isLost || mayBeMissing) && f.dir.lacksFiles(at):
 		return &FilelessFlaw{
 			StopsPartition: true,

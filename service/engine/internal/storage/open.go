@@ -148,6 +148,9 @@ func (d *Dir) OpenGroup(loop *raft.Loop, c raft.Config, o GroupOptions) (*raft.G
 	case errors.Is(err, wal.ErrLocked):
 		return nil, d.orInUse(err)
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, etcdraft.ErrForeign):
+		if flaw := o.At.VotesFlaw(d, int(o.Config.GetPartitions())); flaw != nil && flaw.StopsPartition {
+			return nil, reason.New(reason.Corrupt, "%s", flaw.Problem)
+		}
 		return nil, reason.New(reason.Corrupt, "%s: its files are missing: %w", c.Name, err)
 	case err != nil:
 		return nil, Translate(c.Name, err)

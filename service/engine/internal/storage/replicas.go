@@ -83,6 +83,13 @@ func (p Location) saveFilelessState(d *Dir, state []byte) error {
 	return f.put(place, state)
 }
 
+func (p Location) dropFilelessState(d *Dir) error {
+	if !p.mayBeFileless() {
+		return nil
+	}
+	return p.saveFilelessState(d, nil)
+}
+
 // IsFilelessReplica reports whether a vote file has a replica, and its directory has nothing newer.
 func (p Location) IsFilelessReplica(d *Dir) (bool, error) {
 	state, err := p.filelessState(d)
@@ -103,7 +110,7 @@ func (d *Dir) Replicas(logID uint64) (copies []Copy, others []string, err error)
 	for _, name := range names {
 		number, hasPrefix := strings.CutPrefix(name, votesPrefix)
 		first, malformed := strconv.ParseUint(number, 10, 16)
-		if !hasPrefix || malformed != nil {
+		if !hasPrefix || malformed != nil || first%votesPerFile != 0 {
 			others = append(others, name)
 			continue
 		}
@@ -120,10 +127,8 @@ func (d *Dir) Replicas(logID uint64) (copies []Copy, others []string, err error)
 
 // RemoveReplica removes the entries and votes of a closed replica. Its mark stays.
 func (p Location) RemoveReplica(d *Dir) error {
-	if p.mayBeFileless() {
-		if err := p.saveFilelessState(d, nil); err != nil {
-			return err
-		}
+	if err := p.dropFilelessState(d); err != nil {
+		return err
 	}
 	return d.RemoveAtOnce(p.Dir)
 }

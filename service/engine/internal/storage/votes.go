@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -34,9 +35,11 @@ type voteFile struct {
 	dir   *Dir
 	logID uint64
 	name  string
+	sound int // the sound halves that load has found; read it only after load
 
-	saving gate.Mutex // is held during all I/O
-	exists bool       // under saving: its directory is durable
+	saving     gate.Mutex // is held during all I/O
+	exists     bool       // under saving: its directory is durable
+	scrubbedAt time.Time  // under saving
 
 	mu struct {
 		sync.Mutex
@@ -185,20 +188,17 @@ func (f *voteFile) load() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	first, second := data[:len(data)/2], data[len(data)/2:]
-	states, sound := f.decode(first)
-	if !sound {
-		states, sound = f.decode(second)
-	}
+	states, sound := f.decodeBoth(data)
+	f.sound = sound
 	f.mu.Lock()
 	f.mu.states = states
 	f.mu.changedIn = map[int]uint64{}
 	f.mu.Unlock()
 
 	switch {
-	case mayWrite && !sound:
+	case mayWrite && sound == 0:
 		f.dir.Logger.Error("the votes of empty partitions are damaged, so those replicas count as lost", "path", f.path())
-	case mayWrite && !bytes.Equal(first, second):
+	case mayWrite && sound == 1:
 		f.dir.Logger.Warn("one copy of the votes of empty partitions is damaged; writing it again", "path", f.path())
 		f.save() // the other copy serves until a write succeeds
 	}

@@ -1,7 +1,10 @@
 package storage
 
 import (
+	"encoding/binary"
+	"hash/crc32"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -68,4 +71,36 @@ func TestVoteThatWasReadIsDurable(t *testing.T) {
 		require.Equal(t, "new", voteIn(t, f))
 		require.Equal(t, "new", voteIn(t, votesOn(t, disk.State().Oldest().Disk())), "a vote is forgotten")
 	}
+}
+
+func TestOnlyTheNamesOfVoteFilesCount(t *testing.T) {
+	f := votesOn(t, waltest.New(512))
+	require.NoError(t, f.put(3, []byte("vote")))
+	strays := []string{"votes-256.tmp", "votes-257"}
+	for _, name := range strays {
+		require.NoError(t, f.dir.Touch(filepath.Join(f.dir.LogDir(1), name)))
+	}
+	copies, others, err := f.dir.Replicas(1)
+	require.NoError(t, err)
+	require.Equal(t, []Copy{{Partition: 259}}, copies)
+	require.Equal(t, strays, others)
+}
+
+func FuzzVotes(f *testing.F) {
+	file, _ := New(Options{Memory: 1}).votesOf(1, 0)
+	half := func(states map[int][]byte) []byte {
+		data := file.encode(states)
+		return data[:len(data)/2]
+	}
+	seed := half(map[int][]byte{3: []byte("vote")})
+	f.Add(seed[:len(seed)-crc32.Size])
+	f.Fuzz(func(t *testing.T, data []byte) {
+		summed := binary.LittleEndian.AppendUint32(slices.Clone(data), crc32.ChecksumIEEE(data))
+		for _, data := range [][]byte{data, summed} {
+			states, sound := file.decode(data)
+			require.True(t, sound || len(states) == 0)
+			again, _ := file.decode(half(states))
+			require.Equal(t, states, again)
+		}
+	})
 }
