@@ -74,7 +74,11 @@ func newFleet(t *testing.T) *fleet {
 // grow founds a cluster of n voters, and creates the log "a". The founder leads it.
 func (f *fleet) grow(n int, config *pb.LogConfig) *fleet {
 	f.t.Helper()
-	_, err := f.found(n).nodes[0].CreateLog("a", config)
+	f.found(n)
+	if config.GetPartitions() >= filelessFrom {
+		f.settle() // a member that has not heard all others would make files
+	}
+	_, err := f.nodes[0].CreateLog("a", config)
 	require.NoError(f.t, err)
 	f.settle()
 	return f

@@ -170,7 +170,7 @@ func TestNewLogGetsNoVotesOfALostOneWithItsID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t)
 		f.manual = true
-		f.found(3)
+		f.found(3).settle()
 		a, c := f.nodes[0], f.nodes[2]
 		c.isolate()
 		_, err := a.CreateLog("lost", withPartitions(filelessFrom))
