@@ -69,8 +69,8 @@ func (t Versions) AreUpgraded(r *pb.Roster) bool {
 	})
 }
 
-// AllHaveOwners is AreUpgraded for Hello.owners. Such members are newer than each release that refuses a raised format.
-func (t Versions) AllHaveOwners(r *pb.Roster) bool {
+// AllHaveOwners is Versions.AreUpgraded for Hello.owners. Such members are newer than each release that refuses a raised format.
+func (t *Table) AllHaveOwners(r *pb.Roster) bool {
 	return !slices.ContainsFunc(r.GetMembers(), func(p *pb.Peer) bool {
 		hello, gone := t.Heard(p.Id)
 		return p.Id != t.Self().Id && !gone && !hello.GetOwners()

@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
-	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/replica"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
@@ -181,7 +180,7 @@ func (g *Groups) openMissing(view logs.View, made uint64) (opened, created []*re
 // replica is likely to get records at once. During an upgrade none does, so that the member can still go back.
 func (g *Groups) presenceOfNew(slots []logs.Slot) func(logs.Slot) replica.Presence {
 	roster, _ := g.host.Peers.Roster()
-	mayRaise := g.host.Dir.Identity().IsRaised() || roster != nil && peers.Versions{Table: g.host.Peers}.AllHaveOwners(roster)
+	mayRaise := g.host.Dir.Identity().IsRaised() || roster != nil && g.host.Peers.AllHaveOwners(roster)
 	counts := map[uint64]int{}
 	for _, s := range slots {
 		counts[s.Log.LogId]++
