@@ -60,7 +60,7 @@ func TestSegmentsGrow(t *testing.T) {
 	}{
 		"small syncs":    {Options{SegmentSize: 10 << 20}, 8 << 10, []made{{128, 0}, {1024, 4}, {2048, 8}, {4096, 16}, {8192, 32}, {10240, 40}, {10240, 40}}},
 		"large syncs":    {Options{SegmentSize: 40 << 20}, 1 << 20, []made{{2048, 0}, {4096, 0}, {4096, 0}, {8192, 0}}},
-		"medium syncs":   {Options{SegmentSize: 10 << 20}, 48 << 10, []made{{128, 0}, {1024, 4}, {2048, 8}}},
+		"medium syncs":   {Options{SegmentSize: 10 << 20}, 48 << 10, []made{{128, 0}, {1024, 4}, {2048, 8}, {2304, 9}, {2560, 10}}},
 		"no syncs":       {Options{SegmentSize: 10 << 20, Sync: SyncNone}, 8 << 10, []made{{128, 0}, {1024, 0}, {2048, 0}, {4096, 0}, {8192, 0}, {10240, 0}}},
 		"small segments": {Options{SegmentSize: 100 << 10}, 8 << 10, []made{{100, 0}, {100, 1}, {100, 1}}},
 	} {

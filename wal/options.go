@@ -93,7 +93,8 @@ type Options struct {
 	// SegmentSize is the size of the largest segment in bytes, from MinSegmentSize to
 	// MaxSegmentSize. The default is 64 MiB.
 	//
-	// After each Open, segments start at 128 KiB, continue with 1 MiB, and then double. A new one
+	// After each Open, segments start at 128 KiB, continue with 1 MiB, and then double. Under heavy load they
+	// grow by an eighth until the first truncation, since the log then fills each one with zeros first. A new one
 	// has at most twice the size of the live data, and at most 1/16 of the free space. Live data
 	// is the records that were appended since Open and are not truncated. If the log had more just
 	// before its last truncation, that counts. So an engine that drops all records at each

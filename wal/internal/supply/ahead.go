@@ -43,20 +43,24 @@ func (s *Supply) zerosAreUrgent() bool {
 
 // MakeAhead begins to make the next segment in the background once w, the active one, is half full.
 // While segments are still growing, it begins at a quarter, because the larger next one takes
-// longer to make. Once w has its full size, it begins at once if appends wait for no sync, or the zeros
-// are urgent. With Config.Early it waits only for the first sync, which it would slow down. Only the leader may call it.
+// longer to make. It begins at once if w is large and the zeros are urgent, or if w has its full size and appends
+// wait for no sync. With Config.Early it waits only for the first sync, which it would slow down. Only the leader may call it.
 func (s *Supply) MakeAhead(w *segment.Writer) {
 	off, size := w.Off(), max(w.Header().Size, s.space.GrowTo)
 	s.filled.Store(off)
+	urgent := size >= min(slowFrom, s.most) && s.zerosAreUrgent()
 	switch full := size >= s.most; {
 	case s.early && (s.perSync > 0 || !s.always):
-	case full && (!s.always || s.zerosAreUrgent()):
+	case urgent, full && !s.always:
 	case off < size/4, off < size/2 && (full || size == s.space.GrowTo):
 		return
 	}
 	s.mu.Lock()
 	wanted := s.mu.ready == nil && !s.mu.preparing && s.mu.err == nil && !s.mu.closed
 	s.mu.preparing = s.mu.preparing || wanted
+	if wanted {
+		s.mu.urgent = urgent
+	}
 	s.mu.Unlock()
 	if !wanted {
 		return
@@ -111,6 +115,7 @@ const fillPause = 2 * time.Millisecond
 // from off to size bytes. It stops filling when the leader waits for the next segment.
 func (s *Supply) spread(off, size int64) fillFunc {
 	began := time.Now()
+	pause := time.NewTimer(fillPause)
 	return func(written, total int64) bool {
 		defer func() { began = time.Now() }()
 		select {
@@ -121,8 +126,7 @@ func (s *Supply) spread(off, size int64) fillFunc {
 		if float64(written)*float64(size-off) <= float64(total)*float64(s.filled.Load()-off) {
 			return true // the active segment fills faster
 		}
-		pause := time.NewTimer(max(fillPause, time.Since(began)))
-		defer pause.Stop()
+		pause.Reset(max(fillPause, time.Since(began)))
 		select {
 		case <-s.hurry:
 			return false

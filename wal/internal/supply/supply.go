@@ -67,7 +67,8 @@ type Supply struct {
 		err       error           // of the last makeAhead, until await returns it or drops it
 		nextID    uint64
 		size      int64    // of the newest segment, in bytes; 0: none was made
-		before    int64    // with early: bytes in the segment before the active one
+		before    int64    // bytes in the segment before the active one
+		urgent    bool     // MakeAhead has begun the next segment at once, for its zeros
 		spares    []string // paths of the files kept for reuse
 		spareSize int64    // about how many bytes each of spares has
 		scarce    bool     // the disk was full: keep no files
@@ -94,11 +95,15 @@ type Supply struct {
 
 // The first segment after each Open is small: the first append waits for it, so it gets no zeros,
 // and its syncs are slower. Each next one is larger, up to [Supply.Limit].
+//
+// While segments double, each byte of records costs two bytes of zeros. So they grow slowly if the zeros are urgent.
 const (
 	FirstSize  = 128 << 10
 	growth     = 2
 	fastGrowth = 8 // up to fastMost
 	fastMost   = 1 << 20
+	slowShare  = 8 // slow growth adds this part of the size
+	slowFrom   = 2 << 20
 )
 
 // OpeningRoom is how many bytes the opening group takes besides its records. A repeated meta takes
@@ -134,11 +139,18 @@ func (s *Supply) NextSize(need int64) int64 {
 }
 
 // sizeFor returns the size for the next segment, if its first group takes need bytes. If the log
-// has used little of the active segment, the next one is not larger. With early it is too soon to
+// has used little of the active segment, the next one is not larger. With early or urgent it is too soon to
 // know that, and the segment before it counts too. Requires mu.
 func (s *Supply) sizeFor(need int64) int64 {
-	size := s.mu.size
-	if max(s.filled.Load(), s.mu.before) >= size/4 {
+	size, used := s.mu.size, s.filled.Load()
+	if s.early || s.mu.urgent {
+		used = max(used, s.mu.before)
+	}
+	switch {
+	case used < size/4:
+	case s.mu.urgent && size >= slowFrom:
+		size += size / slowShare / segment.ZeroPiece * segment.ZeroPiece
+	default:
 		size = max(growth*size, min(fastGrowth*size, fastMost))
 	}
 	return min(s.Limit(need), max(s.first, size, growth*need))
@@ -156,9 +168,8 @@ func (s *Supply) Take(need int64, maxSeals int) (*segment.Writer, error) {
 	defer s.mu.Unlock()
 	w := s.mu.ready
 	s.mu.ready = nil
-	if s.early {
-		s.mu.before = s.filled.Load()
-	}
+	s.mu.urgent = false
+	s.mu.before = s.filled.Load()
 	return w, nil
 }
 
