@@ -117,9 +117,25 @@ func TestLongGatheringSurvivesAShortStall(t *testing.T) {
 			slowWait(&g, 0)
 		}
 		slowWait(&g, 20*time.Millisecond)
-		require.Equal(t, 64, g.expected, "one stall")
+		slowWait(&g, 20*time.Millisecond)
+		require.Equal(t, 64, g.expected, "one stall is free, and savings pay for the other")
 		slowWait(&g, 20*time.Millisecond)
 		require.Equal(t, 1, g.expected, "savings have a limit")
+	})
+}
+
+func TestFewCommittersStayTogetherUnderAQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := gather{expected: 8, sync: 100 * time.Microsecond}
+		for range 10 {
+			for range gatherRun {
+				slowWait(&g, 0)
+			}
+			slowWait(&g, 20*time.Millisecond)
+			require.Equal(t, 8, g.expected, "a stop now and then")
+		}
+		slowWait(&g, 20*time.Millisecond)
+		require.Equal(t, 1, g.expected, "two stops in a row")
 	})
 }
 
