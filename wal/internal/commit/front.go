@@ -40,7 +40,7 @@ func (l *Line) TruncateFront(first LSN) error {
 		return err
 	}
 	defer l.releaseFront(f)
-	return l.leadAndSync(func(t *tail.Tail, q *tail.Request) error {
+	return l.leadAndSyncAfter(f.seq, func(t *tail.Tail, q *tail.Request) error {
 		switch now := t.State(); {
 		case now.Reset > f.seq: // a later Reset has dropped these records already
 			return nil

@@ -3,6 +3,7 @@ package commit
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/tidemark/tidemark/wal/internal/tail"
@@ -143,13 +144,25 @@ func (l *Line) acquire(ctx context.Context, begin func(*lead) error) (*lead, err
 // lead takes the lead, writes the queue, and calls f. Unless the log is relaxed, all earlier
 // appends are durable by then, or have failed. If the log had failed before, or is closed, lead
 // returns that and does not call f. If the log fails now, the error is ErrUnknownOutcome.
-func (l *Line) lead(f func(*tail.Tail) error) error {
+func (l *Line) lead(f func(*tail.Tail) error) error { return l.leadAfter(wholeQueue, f) }
+
+// wholeQueue is a position after all appends.
+const wholeQueue = math.MaxUint64
+
+// leadAfter is lead for an f that only needs the appends up to position seq. If those are durable, it leaves the
+// queue to its committers. They are usually still gathering, so a sync now would serve few of them.
+func (l *Line) leadAfter(seq uint64, f func(*tail.Tail) error) error {
 	if err := l.Ended(); err != nil {
 		return err
 	}
 	t, err := l.acquire(context.Background(), func(t *lead) error {
 		if err := l.ended(); err != nil {
 			return err
+		}
+		if !l.Relaxed && seq <= l.mu.synced {
+			t.beginOther(turn{})
+			l.mu.gather.end(l.mu.waiters.durable)
+			return nil
 		}
 		l.begin(t, want{seq: nothing, durable: !l.Relaxed})
 		return nil
@@ -170,8 +183,13 @@ func (l *Line) lead(f func(*tail.Tail) error) error {
 // leadAndSync calls lead. It returns once all that f wrote is durable, and the request that f got
 // is done. In a relaxed log, appends go on during that sync.
 func (l *Line) leadAndSync(f func(t *tail.Tail, q *tail.Request) error) error {
+	return l.leadAndSyncAfter(wholeQueue, f)
+}
+
+// leadAndSyncAfter is leadAndSync with leadAfter.
+func (l *Line) leadAndSyncAfter(seq uint64, f func(t *tail.Tail, q *tail.Request) error) error {
 	q := tail.NewRequest()
-	err := l.lead(func(t *tail.Tail) error {
+	err := l.leadAfter(seq, func(t *tail.Tail) error {
 		err := f(t, q)
 		if err == nil && t.Failed() == nil {
 			t.Ask(q)
