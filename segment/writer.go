@@ -259,6 +259,7 @@ func (w *Writer) finish(g *Group, b []byte, off int64, next LSN) LSN {
 	if n := len(w.marks); n > 0 {
 		indexed = w.marks[n-1].off
 	}
+	sums := make([]byte, 0, 256) // for w.sums, which is slow with few bytes at a time
 	for len(b) > 0 {
 		var lsn LSN
 		if Type(b[frmType]) == TypeRecord {
@@ -272,10 +273,14 @@ func (w *Writer) finish(g *Group, b []byte, off int64, next LSN) LSN {
 		}
 		sum := frameSum(b, w.head.Salt, off, lsn, binary.LittleEndian.Uint64(b[frmSum:]))
 		binary.LittleEndian.PutUint64(b[frmSum:], sum)
-		w.sums.Write(b[frmSum:FrameHeaderSize])
+		sums = binary.LittleEndian.AppendUint64(sums, sum)
 		g.Frames++
 		size := frameSize(int64(binary.LittleEndian.Uint32(b[frmLength:])))
 		b, off = b[size:], off+size
+		if len(sums) == cap(sums) || len(b) == 0 {
+			w.sums.Write(sums)
+			sums = sums[:0]
+		}
 	}
 	return next
 }
