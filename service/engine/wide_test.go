@@ -451,6 +451,22 @@ func TestRebuiltListExcusesNoLaterLoss(t *testing.T) {
 	})
 }
 
+func TestRebuiltListExcusesNoLostSegments(t *testing.T) {
+	withWide(t, filelessFrom, func(t *testing.T, r *rig) {
+		r.takesFirst(0)
+		require.NoError(t, r.Close())
+		front := dirOfA + "/0/wal/" + segment.FrontName
+		require.NoError(t, r.disk.Rename(front, "data/kept"))
+		require.NoError(t, r.disk.RemoveAll(dirOfA+"/0"))
+		require.NoError(t, r.disk.MkdirAll(dirOfA+"/0/wal", 0o700))
+		require.NoError(t, r.disk.Rename("data/kept", front))
+		replaceFile(t, r.disk, listOfA, []byte("rebuild\n"))
+		r.open()
+		_, err := r.nth(0).Bounds()
+		require.Equal(t, reason.Corrupt, reason.Of(err), "a lost partition passes for an empty one")
+	})
+}
+
 func TestDamagedListSparesAnEmptyPartitionWithFiles(t *testing.T) {
 	withWide(t, 1, func(t *testing.T, r *rig) {
 		replaceFile(t, r.disk, listOfA, []byte("damage"))

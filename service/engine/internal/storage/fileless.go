@@ -221,7 +221,7 @@ func (f *Fileless) load() error {
 	return nil
 }
 
-// rebuild lists all partitions that have no data. It replaces the word, which must not excuse a later loss. Requires saving.
+// rebuild lists all partitions that have no files. It replaces the word, which must not excuse a later loss. Requires saving.
 func (f *Fileless) rebuild() error {
 	names, err := f.dir.List(f.dir.LogDir(f.id))
 	if err != nil {
@@ -231,7 +231,7 @@ func (f *Fileless) rebuild() error {
 	for _, name := range names {
 		dir := filepath.Join(f.dir.LogDir(f.id), name)
 		n, err := strconv.ParseUint(name, 10, 16) // the number of a partition has 16 bits
-		if err == nil && !f.dir.isBlank(Location{Dir: dir, WALDir: filepath.Join(dir, walDir)}) {
+		if err == nil && !f.dir.lacksFiles(Location{Dir: dir, WALDir: filepath.Join(dir, walDir)}) {
 			bits.SetBit(bits, int(n), 0)
 		}
 	}
