@@ -5,8 +5,11 @@
 // Choose the file system with the fastest syncs, since slow ones hide the work of the log.
 //
 // The log is used as an engine uses it. It is truncated 50 times a second, and recycles its files.
-// The minimal commit overwrites one file, and is told how many goroutines append. The two take turns
-// in many short rounds, and the command prints the median and the quartiles of their ratios.
+// The minimal commit overwrites one file, and is told how many goroutines append. The formatted one
+// also writes the log's frames to recycled segments, and syncs a page for each truncation. They take turns in
+// many short rounds. The command prints the median and the quartiles of the ratios to the minimal commit.
+//
+// Two files on one disk can differ in speed by a tenth. So the rounds use several sets of files.
 package main
 
 import (
@@ -15,7 +18,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/tidemark/tidemark/internal/rounds"
@@ -25,7 +27,8 @@ import (
 type plan struct {
 	dir        string
 	goroutines []int
-	rounds     int
+	sets       int
+	rounds     int           // on each set
 	length     time.Duration // of one turn
 	fileSize   int64         // of a segment, and of the file of the minimal commit
 }
@@ -33,7 +36,8 @@ type plan struct {
 func main() {
 	p := plan{goroutines: []int{1, 8, 64, 256, 1024}, fileSize: 64 << 20}
 	flag.StringVar(&p.dir, "dir", ".", "a directory on the file system to measure")
-	flag.IntVar(&p.rounds, "rounds", 41, "how many rounds")
+	flag.IntVar(&p.sets, "sets", 6, "how many sets of files")
+	flag.IntVar(&p.rounds, "rounds", 7, "how many rounds on each set")
 	flag.DurationVar(&p.length, "for", 100*time.Millisecond, "how long a turn takes, after a warm-up of a fifth of that")
 	flag.Parse()
 	if err := p.run(os.Stdout); err != nil {
@@ -42,45 +46,87 @@ func main() {
 	}
 }
 
-func (p plan) run(out io.Writer) (err error) {
-	if p.rounds < 1 || p.length <= 0 {
-		return fmt.Errorf("-rounds is %d and -for is %v, want more than 0", p.rounds, p.length)
+// contestants open the committers. The first one is the measure of the others.
+var contestants = [...]func(dir string, fileSize int64) (committer, error){openMinimal, openTruncated, openFormatted}
+
+// row has the rates of each contestant, round by round.
+type row [len(contestants)][]float64
+
+func (p plan) run(out io.Writer) error {
+	if p.sets < 1 || p.rounds < 1 || p.length <= 0 {
+		return fmt.Errorf("-sets is %d, -rounds is %d and -for is %v, want more than 0", p.sets, p.rounds, p.length)
 	}
+	rows := make([]row, len(p.goroutines))
+	for set := range p.sets {
+		if err := p.measure(set, rows); err != nil {
+			return err
+		}
+	}
+	text := "goroutines  minimal/s  tidemark          formatted\n"
+	for i, r := range rows {
+		text += fmt.Sprintf("%10d  %9.0f  %s  %s\n", p.goroutines[i], rounds.Median(r[0]), r.ratio(1), r.ratio(2))
+	}
+	_, err := io.WriteString(out, text)
+	return err
+}
+
+func (r row) ratio(contestant int) string {
+	ratios := rounds.Ratios(r[contestant], r[0])
+	return fmt.Sprintf("%.2f (%.2f-%.2f)", rounds.Median(ratios), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75))
+}
+
+// measure adds the rounds on one set of new files to rows.
+func (p plan) measure(set int, rows []row) (err error) {
 	dir, err := os.MkdirTemp(p.dir, "ceiling-")
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	least, err := newMinimal(filepath.Join(dir, "minimal"), p.fileSize)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, least.file.Close()) }()
-	log, err := openTruncated(filepath.Join(dir, "log"), p.fileSize)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, log.Close()) }()
-
-	fmt.Fprintln(out, "goroutines  tidemark/s  minimal/s  ratio  quartiles")
-	for _, n := range p.goroutines {
-		if err := p.compare(out, n, log, least); err != nil {
+	var all [len(contestants)]committer
+	defer func() {
+		for _, c := range all {
+			if c != nil {
+				err = errors.Join(err, c.Close())
+			}
+		}
+		err = errors.Join(err, os.RemoveAll(dir))
+	}()
+	for n := range all {
+		i := (n + set) % len(all) // each one is the first in turn
+		if all[i], err = p.open(i, dir); err != nil {
 			return err
+		}
+	}
+	for at, n := range p.goroutines {
+		rates, err := rounds.Measure(rounds.Plan{Contestants: len(all), Rounds: p.rounds}, func(i int) (float64, error) {
+			return rate(all[i], n, p.length)
+		})
+		if err != nil {
+			return err
+		}
+		for i := range rates {
+			rows[at][i] = append(rows[at][i], rates[i]...)
 		}
 	}
 	return nil
 }
 
-// compare prints the row for n goroutines.
-func (p plan) compare(out io.Writer, n int, both ...committer) error {
-	rates, err := rounds.Measure(rounds.Plan{Contestants: len(both), Rounds: p.rounds}, func(i int) (float64, error) {
-		return rate(both[i], n, p.length)
-	})
+// open opens a contestant below dir, and appends five files of records. By then it recycles its files.
+func (p plan) open(contestant int, dir string) (committer, error) {
+	dir, err := os.MkdirTemp(dir, "")
 	if err != nil {
-		return err
+		return nil, err
 	}
-	ratios := rounds.Ratios(rates[0], rates[1])
-	_, err = fmt.Fprintf(out, "%10d  %10.0f  %9.0f  %5.2f  %.2f-%.2f\n", n, rounds.Median(rates[0]), rounds.Median(rates[1]),
-		rounds.Median(ratios), rounds.Quantile(ratios, 0.25), rounds.Quantile(ratios, 0.75))
-	return err
+	c, err := contestants[contestant](dir, p.fileSize)
+	if err != nil {
+		return nil, err
+	}
+	const length = 2 * truncateEvery
+	for bytes := 0.0; bytes < float64(5*p.fileSize); {
+		perSecond, err := rate(c, 256, length)
+		if err != nil {
+			return nil, errors.Join(err, c.Close())
+		}
+		bytes += perSecond * length.Seconds() * recordSize
+	}
+	return c, nil
 }

@@ -9,14 +9,10 @@ import (
 	"time"
 )
 
-const recordSize = 256
-
-// committer makes records durable.
-type committer interface {
-	begin(goroutines int) // before they append
-	append(record []byte) error
-	end() error // once some of them may have stopped
-}
+const (
+	recordSize    = 256
+	truncateEvery = 20 * time.Millisecond
+)
 
 // rate returns how many appends a second n goroutines finish. It does not count their start.
 func rate(c committer, n int, length time.Duration) (float64, error) {
@@ -27,19 +23,27 @@ func rate(c committer, n int, length time.Duration) (float64, error) {
 	)
 	record := make([]byte, recordSize)
 	rand.Read(record)
-	errs := make([]error, n)
-	c.begin(n)
+	errs := make([]error, n+1)
+	if t, ok := c.(truncater); ok {
+		running.Go(func() {
+			for errs[n] == nil && !stopped.Load() {
+				errs[n] = t.truncate()
+				time.Sleep(truncateEvery)
+			}
+		})
+	}
+	c.Expect(n)
 	for i := range n {
 		running.Go(func() {
 			var done int64
-			err := c.append(record)
+			err := c.Append(record)
 			for err == nil && !stopped.Load() {
 				if counting.Load() {
 					done++
 				}
-				err = c.append(record)
+				err = c.Append(record)
 			}
-			errs[i] = err
+			errs[i] = errors.Join(err, c.Leave())
 			total.Add(done)
 		})
 	}
@@ -49,7 +53,6 @@ func rate(c committer, n int, length time.Duration) (float64, error) {
 	time.Sleep(length)
 	stopped.Store(true)
 	took := time.Since(began)
-	err := c.end()
 	running.Wait()
-	return float64(total.Load()) / took.Seconds(), errors.Join(err, cmp.Or(errs...))
+	return float64(total.Load()) / took.Seconds(), cmp.Or(errs...)
 }

@@ -60,11 +60,20 @@ type truncated struct {
 	before  wal.LSN // the newest record at the last truncation; used only while running is set
 }
 
+// One small record counts for so many. Otherwise all goroutines would contend for a counter that no rival has.
+const countEvery = 64
+
 func (t *truncated) Append(data []byte) error {
-	if err := t.tidemark.Append(data); err != nil {
+	lsn, err := t.log.Append(data)
+	switch {
+	case err != nil:
 		return err
+	case len(data) > CommonSize:
+		return t.grew(len(data))
+	case lsn%countEvery == 0:
+		return t.grew(countEvery * len(data))
 	}
-	return t.grew(len(data))
+	return nil
 }
 
 func (t *truncated) AppendBatch(data [][]byte) error {

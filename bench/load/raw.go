@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/tidemark/tidemark/bench/internal/minimal"
 )
 
 // The loops in this file measure the disk: they write and sync like a log, but without one.
@@ -132,5 +134,4 @@ func remove(file *os.File) {
 	_ = os.Remove(file.Name())
 }
 
-// SyncData syncs a file with the call that the log uses.
-func SyncData(file *os.File) error { return syncData(file) }
+func syncData(file *os.File) error { return minimal.SyncData(file) }

@@ -24,7 +24,7 @@ type Plan struct {
 
 	// Pages is how many bytes of memory are taken and freed again before each target works. A
 	// virtual machine may have returned free memory to its host. Then the first write to a page
-	// takes 6 µs instead of 0.8.
+	// takes 6 µs instead of 0.8. Short turns take less, since the disk stalls while the machine returns the rest.
 	Pages int64
 
 	Progress io.Writer // gets a line for each result; nil: none
@@ -84,6 +84,8 @@ func (p Plan) measure(w Workload, rng *rand.Rand) (m Measured, err error) {
 	if w.Targets != nil {
 		p.Targets = w.Targets
 		p.Pages = int64(float64(p.Pages) * min(1, p.For.Seconds()/usual.Seconds()))
+	} else if w.Goroutines > 0 {
+		p.Pages = int64(float64(p.Pages) * min(1, p.For.Seconds()))
 	}
 	for _, t := range w.Targets {
 		m.Targets = append(m.Targets, t.Name)
@@ -205,6 +207,8 @@ func (p Plan) one(w Workload, r *Running) (res Result, left string, err error) {
 		return res, err.Error(), nil
 	case err != nil:
 		r.Log = nil
+	case isCeiling(r.Log) && w.Goroutines == 0:
+		left = "must know how many goroutines append"
 	case w.Lacks != nil && w.Lacks(r.Log) != "":
 		left = w.Lacks(r.Log)
 	default:
