@@ -93,12 +93,14 @@ type Options struct {
 	// SegmentSize is the size of the largest segment in bytes, from MinSegmentSize to
 	// MaxSegmentSize. The default is 64 MiB.
 	//
-	// After each Open, segments start at 128 KiB, continue with 1 MiB, and then double. Under heavy load they
-	// grow by an eighth until the first truncation, since the log then fills each one with zeros first. A new one
+	// After each Open, segments start at 128 KiB, continue with 1 MiB, and then double. A new one
 	// has at most twice the size of the live data, and at most 1/16 of the free space. Live data
 	// is the records that were appended since Open and are not truncated. If the log had more just
 	// before its last truncation, that counts. So an engine that drops all records at each
 	// snapshot keeps its segment size, and reuses its files.
+	//
+	// If the log fills segments with zeros, and its syncs cover 16 KiB or more, the zeros take much of the
+	// disk's time. Until the first truncation, segments of 2 MiB or more then grow only by an eighth.
 	//
 	// Each segment costs syncs. So a log with little live data may have segments of 4 MiB, or
 	// 1/1024 of the free space if that is less. It may have 128 KiB on any disk with room for them.
