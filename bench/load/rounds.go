@@ -85,7 +85,7 @@ func (p Plan) measure(w Workload, rng *rand.Rand) (m Measured, err error) {
 		p.Targets = w.Targets
 		p.Pages = int64(float64(p.Pages) * min(1, p.For.Seconds()/usual.Seconds()))
 	} else if w.Goroutines > 0 {
-		p.Pages = int64(float64(p.Pages) * min(1, p.For.Seconds()))
+		p.Pages = int64(float64(p.Pages) * min(1, max(0.25, p.For.Seconds())))
 	}
 	for _, t := range w.Targets {
 		m.Targets = append(m.Targets, t.Name)
