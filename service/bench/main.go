@@ -121,6 +121,8 @@
 //
 // The flag -minimal adds another ceiling. That broker appends each request to one file, and answers
 // after a shared sync. It serves no reads. Only with -checks does it check and hash the batches.
+// With -files, two such brokers give each partition its own file, as Tidemark's format demands. One syncs
+// these files before it answers. The other syncs a journal, and the files after each 128 MiB.
 //
 // Apache Kafka runs in KRaft mode with its default settings: see apache.go. Maven gets it once, into
 // tidemark-apache in the user's cache directory. Each number of partitions has one topic without a
@@ -202,17 +204,19 @@ type plan struct {
 	cluster bool          // measure the table of clusters instead
 	sync    time.Duration // the delay of each sync in that table
 
-	scale           string        // the table about many partitions to measure instead; "": none
-	rateMiB         int           // a second, of the moves
-	partitions      []int         // empty: the default of that table
-	apache          bool          // measure Apache Kafka too
-	flush           bool          // and a single broker also with syncs
-	warmUp          time.Duration // the least of Apache Kafka, in each row
-	minimal, checks bool          // measure the minimal broker too
-	ceiling         string        // a directory on a tmpfs; "": none
-	baseline        string        // another tidemark program; "": none
-	svg             string        // the file for the chart; "": none
-	profile         string        // the directory for profiles; "": none
+	scale      string        // the table about many partitions to measure instead; "": none
+	rateMiB    int           // a second, of the moves
+	partitions []int         // empty: the default of that table
+	apache     bool          // measure Apache Kafka too
+	flush      bool          // and a single broker also with syncs
+	warmUp     time.Duration // the least of Apache Kafka, in each row
+	minimal    bool          // measure the minimal broker too
+	checks     bool          // it checks and hashes the batches
+	files      bool          // it has a file for each partition
+	ceiling    string        // a directory on a tmpfs; "": none
+	baseline   string        // another tidemark program; "": none
+	svg        string        // the file for the chart; "": none
+	profile    string        // the directory for profiles; "": none
 }
 
 func main() {
@@ -236,6 +240,7 @@ func main() {
 	flag.BoolVar(&p.flush, "flush", true, "with -scale rates, measure a single Apache Kafka also with flush.messages=1")
 	flag.BoolVar(&p.minimal, "minimal", false, "with -scale rates, also measure a broker that only writes and syncs its requests")
 	flag.BoolVar(&p.checks, "checks", false, "with -minimal, that broker also checks and hashes each batch, as Tidemark must")
+	flag.BoolVar(&p.files, "files", false, "with -minimal, that broker has a file for each partition, with and without a journal")
 	flag.StringVar(&p.baseline, "baseline", "", "with -scale rates, another tidemark `program` to compare with")
 	flag.StringVar(&p.ceiling, "ceiling", "", "with -scale rates, also measure Tidemark in this `directory` on a tmpfs, where a sync costs nothing")
 	flag.StringVar(&p.svg, "svg", "", "with -scale rates, draw a chart into this `file`")

@@ -41,6 +41,11 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		require.NoError(t, xml.Unmarshal(picture, &svg))
 		require.Len(t, svg.Lines, 2)
 	})
+	t.Run("files", func(t *testing.T) {
+		t.Parallel()
+		p := plan{scale: "rates", only: "^pipelined", partitions: []int{3}, minimal: true, checks: true, files: true}
+		run(t, p, `with files and a journal \| \d`, `with synced files \| \d`)
+	})
 	t.Run("life", func(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "life", partitions: []int{3}}, `after that scrape \| \d`, `with those records \| \d`, `SIGKILL of the leader of [1-3] \| \d`)

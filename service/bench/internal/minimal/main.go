@@ -1,6 +1,6 @@
 // Minimal does the least that a durable Kafka broker must do, for "go run ./bench -scale rates -minimal". It appends the
 // bytes of each produce request to one file, and answers after a shared sync. It serves no reads.
-// Without -checks, it checks nothing.
+// Without -checks, it checks nothing. With -files, each partition gets its own file.
 package main
 
 import (
@@ -19,14 +19,14 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 )
 
-var checks = flag.Bool("checks", false, "check and hash each batch")
+var (
+	checks = flag.Bool("checks", false, "check and hash each batch")
+	files  = flag.String("files", "one", "one: a shared file; each: a file for each partition; journal: both")
+)
 
 func main() {
 	flag.Parse()
-	file, err := createGroupFile("data")
-	if err != nil {
-		log.Fatal(err)
-	}
+	s := newStore(*files)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		log.Fatal(err)
@@ -40,7 +40,7 @@ func main() {
 		}
 		go func() {
 			defer conn.Close()
-			log.Print(serve(conn, b, file))
+			log.Print(serve(conn, b, s))
 		}()
 	}
 }
@@ -51,7 +51,7 @@ type answer struct {
 	durable <-chan struct{}
 }
 
-func serve(conn net.Conn, b *broker, file *groupFile) error {
+func serve(conn net.Conn, b *broker, s *store) error {
 	answers := make(chan answer, 64)
 	defer close(answers)
 	go func() {
@@ -83,7 +83,7 @@ func serve(conn net.Conn, b *broker, file *groupFile) error {
 			if err := check(produce); err != nil {
 				return err
 			}
-			a.durable = file.append(frame)
+			a.durable = s.append(frame, produce)
 		}
 		answers <- a
 	}
