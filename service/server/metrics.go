@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type metrics struct {
 	tails            prometheus.Gauge
 	connections      prometheus.Gauge
 	kafkaRequests    *prometheus.CounterVec
+	produceRequests  func() prometheus.Counter // of kafkaRequests, without the search for its label
 	kafkaConnections prometheus.Gauge
 	backedUp         prometheus.Gauge
 }
@@ -75,6 +77,7 @@ func newMetrics(s *Server) *metrics {
 	with.NewCounterFunc(prometheus.CounterOpts{
 		Name: "tidemark_refused_connections_total", Help: "Connections that were refused or closed at the limit.",
 	}, func() float64 { return float64(s.slots.refused.Load()) })
+	m.produceRequests = sync.OnceValue(func() prometheus.Counter { return m.kafkaRequests.WithLabelValues(produceAPI) })
 	return m
 }
 
@@ -132,7 +135,16 @@ func (m *metrics) Appended(records uint32, size int, r engine.Result, began time
 
 func (m *metrics) Read(records int) { m.readRecords.Add(float64(records)) }
 
-func (m *metrics) KafkaRequest(api string)     { m.kafkaRequests.WithLabelValues(api).Inc() }
+const produceAPI = "Produce"
+
+func (m *metrics) KafkaRequest(api string) {
+	if api == produceAPI {
+		m.produceRequests().Inc()
+		return
+	}
+	m.kafkaRequests.WithLabelValues(api).Inc()
+}
+
 func (m *metrics) KafkaConnections(change int) { m.kafkaConnections.Add(float64(change)) }
 
 func (m *metrics) Rejected(err error) {

@@ -41,4 +41,5 @@
 // arrive. A decoded array element takes far more memory than its bytes. So shape.go counts the
 // elements before package kmsg decodes them. Requests and answers count against the server's budgets.
 // If a large answer exceeds its caller's share, the connection ends. Produce and Fetch are exempt.
+// No budget counts a tiny answer, or the bytes of a Produce that lie in the connection's own buffer.
 package kafka

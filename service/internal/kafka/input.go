@@ -17,6 +17,7 @@ type input struct {
 	socket   net.Conn
 	buffered *bufio.Reader
 	stall    time.Duration
+	deadline deadline
 }
 
 // await waits for the first byte of a request.
@@ -46,6 +47,16 @@ func (in *input) read(ctx context.Context, p []byte) error {
 	return in.explainTimeout(err)
 }
 
+// lend takes the next size bytes without a copy. They are valid until the next call. It returns nil if they have not all arrived.
+func (in *input) lend(size int) []byte {
+	if size > in.buffered.Buffered() {
+		return nil
+	}
+	data, _ := in.buffered.Peek(size) // it need not read
+	in.buffered.Discard(size)
+	return data[:size:size]
+}
+
 // expect prepares a read of size bytes of a request. Bytes that have already arrived need no deadline.
 func (in *input) expect(ctx context.Context, size int) error {
 	if size <= in.buffered.Buffered() {
@@ -57,7 +68,10 @@ func (in *input) expect(ctx context.Context, size int) error {
 // allow sets the deadline before it looks at ctx. When ctx ends, the connection moves the deadline into the past.
 // So a read either sees that ctx has ended, or is interrupted.
 func (in *input) allow(ctx context.Context, patience time.Duration) error {
-	in.socket.SetReadDeadline(time.Now().Add(patience))
+	moved := in.deadline.renew(patience)
+	if moved {
+		in.socket.SetReadDeadline(in.deadline.at)
+	}
 	return ctx.Err()
 }
 

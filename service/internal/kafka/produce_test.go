@@ -24,12 +24,14 @@ import (
 )
 
 // holdSyncs stops the syncs of the logs and of the journal until the result is called.
-func (r *rig) holdSyncs() (release func()) {
+func (r *rig) holdSyncs() (release func()) { return r.holdSyncsOf(".seg") }
+
+func (r *rig) holdSyncsOf(suffix string) (release func()) {
 	gate := make(chan struct{})
 	release = sync.OnceFunc(func() { close(gate) })
 	r.t.Cleanup(release)
 	r.disk.OnChange(func(c waltest.Call) {
-		if c.Op == waltest.Sync && strings.HasSuffix(c.Name, ".seg") {
+		if c.Op == waltest.Sync && strings.HasSuffix(c.Name, suffix) {
 			<-gate
 		}
 	})
@@ -311,4 +313,21 @@ func TestACutAfterEachByteOfAnAnswerLosesAndRepeatsNothing(t *testing.T) {
 	require.GreaterOrEqual(t, repeated, float64(cut.limit))
 	t.Logf("cut after each of bytes 0 to %d (five answers of %d bytes): %d records in order, 0 lost, 0 duplicates; %.0f batches came again",
 		cut.limit, size, sent, repeated)
+}
+
+func TestASmallBatchOutlivesTheBufferOfItsConnection(t *testing.T) {
+	r := simulate(t)
+	r.create("wide", &pb.LogConfig{Partitions: 20}) // so a first append waits for its files
+	w, release := r.dial(), r.holdSyncsOf("")
+	requests := []*kmsg.ProduceRequest{producing("wide", batchOf("old")), producing("wide", batchOf("new"))}
+	for i, request := range requests {
+		request.Topics[0].Partitions[0].Partition = int32(i)
+		w.send(request)
+		r.awaitMetric(`tidemark_kafka_requests_total{api="Produce"}`, float64(i+1))
+	}
+	release()
+	for _, request := range requests {
+		requireCode(t, nil, produced(w.receive(request)).ErrorCode)
+	}
+	require.Equal(t, []string{"old"}, valuesIn(t, fetched(w.ask(fetching("wide", 0)))[0]), "the next request has changed it")
 }

@@ -83,13 +83,19 @@ func (r *reader) receive(ctx context.Context, t *turn) error {
 			return err
 		}
 	}
+	if key == kmsg.Produce && !r.subjects.login.AwaitsBareToken() { // the only request that does not outlive this call
+		frame := r.in.lend(size)
+		if frame != nil {
+			return r.dispatch(ctx, t, key, frame)
+		}
+	}
 	if size > smallRequest { // all at once, so that a request that has begun can also end
 		if err := t.memory.Reserve(ctx, int64(size), budget.Half); err != nil {
 			return err
 		}
 	}
 	frame := new(wire.Buffer)
-	if key == kmsg.Produce && size > smallRequest { // the only request that does not outlive this call
+	if key == kmsg.Produce && size > smallRequest {
 		frame = wire.NewBuffer(min(size, int(r.Requests.Limit/16)))
 		defer frame.Recycle()
 	}
@@ -105,6 +111,7 @@ func (r *reader) receive(ctx context.Context, t *turn) error {
 
 // dispatch gives the request in a frame to its subject, or refuses it.
 func (r *reader) dispatch(ctx context.Context, t *turn, key kmsg.Key, frame []byte) error {
+	frameCost := t.memory.Size()
 	version := int16(binary.BigEndian.Uint16(frame[atVersion:]))
 	t.correlation = int32(binary.BigEndian.Uint32(frame[atCorrelation:]))
 	a, known := apis[key]
@@ -124,7 +131,7 @@ func (r *reader) dispatch(ctx context.Context, t *turn, key kmsg.Key, frame []by
 	if req, ok := request.(*kmsg.ProduceRequest); ok {
 		answer, hangUp := r.subjects.produce.Produce(ctx, req)
 		t.answer = answer
-		t.memory.Add(-int64(cap(frame)))
+		t.memory.Add(-frameCost)
 		return hangUp
 	}
 	serve := a.serve

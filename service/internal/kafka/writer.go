@@ -20,6 +20,9 @@ import (
 // singleWriteTime is how long the writer tries to send a large answer in one piece.
 const singleWriteTime = 10 * time.Millisecond
 
+// tinyAnswer is the bytes of a frame that no budget counts. A connection has one at a time, and its buffer is far larger.
+const tinyAnswer = 512
+
 // writer answers the requests of one connection.
 type writer struct {
 	socket net.Conn
@@ -27,7 +30,8 @@ type writer struct {
 	memory *budget.Booking // of the present answer. Its subject may book some of it
 	hangUp context.CancelCauseFunc
 
-	served bool // it has had a request other than ApiVersions
+	deadline deadline
+	served   bool // it has had a request other than ApiVersions
 }
 
 // run sends the answers in order. After an error it only releases the remaining turns.
@@ -65,6 +69,7 @@ func (w *writer) send(t *turn) error {
 	switch size := int64(cap(frame.Bytes)); {
 	case answer.Batches != nil: // a Fetch has already waited for its memory
 		w.memory.Add(int64(cap(answer.Batches.Bytes)) + size - w.memory.Size())
+	case size <= tinyAnswer:
 	case t.answered == nil: // the answer to a Produce must not get lost
 		w.memory.Add(size)
 	case len(frame.Bytes) <= wire.SmallAnswer:
@@ -107,12 +112,12 @@ func encode(correlation int32, answer wire.Answer) *wire.Buffer {
 // timeout breaks the connection.
 func (w *writer) transmit(rest []byte) error {
 	if _, secure := w.socket.(*tls.Conn); !secure && len(rest) > progressBytes {
-		w.socket.SetWriteDeadline(time.Now().Add(singleWriteTime))
+		w.allow(singleWriteTime)
 		n, _ := w.socket.Write(rest) // the next write finds any other error again
 		rest = rest[n:]
 	}
 	for len(rest) > 0 {
-		w.socket.SetWriteDeadline(time.Now().Add(w.stall))
+		w.allow(w.stall)
 		n, err := w.socket.Write(rest[:min(len(rest), progressBytes)])
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return reason.New(reason.Stalled, "the client has taken nothing of the answer for %v", w.stall)
@@ -122,4 +127,11 @@ func (w *writer) transmit(rest []byte) error {
 		rest = rest[n:]
 	}
 	return nil
+}
+
+func (w *writer) allow(patience time.Duration) {
+	moved := w.deadline.renew(patience)
+	if moved {
+		w.socket.SetWriteDeadline(w.deadline.at)
+	}
 }
