@@ -10,7 +10,8 @@
 // While only one log syncs at a time, it writes and syncs its own segment. Once syncs overlap, the
 // sync of a segment instead appends the new bytes to one more log, the journal. So all logs share
 // its group commit. On ext4 and XFS the segment gets the bytes later, 64 KiB at a time, and elsewhere
-// at once. A sync of 64 KiB or more bypasses the journal, so large batches are written once.
+// at once. A sync of 64 KiB or more bypasses the journal, so large batches are written once. While 32
+// logs or more sync at a time, that limit is 256 KiB.
 //
 // A checkpoint syncs the segments that have records in the journal, and then truncates the journal. It
 // begins a second after the first record, or at 64 MiB. After a slow checkpoint the pause is longer, up

@@ -33,6 +33,10 @@ const (
 	// After the syncs of two logs have overlapped, so many syncs use the journal.
 	sharedSyncs = 16
 
+	// After the syncs of manyLogs have overlapped, so many syncs use the journal up to largePiece.
+	manyLogs  = 32
+	manySyncs = 8 * manyLogs
+
 	// At most so many calls wait for the disk at a time. Each takes a thread and a descriptor.
 	maxCalls = 32
 )
@@ -89,6 +93,7 @@ type Journal struct {
 	pins    chan struct{} // the same for files that keep their descriptor; taken before calls
 
 	sharing  atomic.Int64 // above 0: so many more syncs use the journal
+	many     atomic.Int64 // the same, up to largePiece
 	refusing atomic.Bool  // the journal has refused a record since the last checkpoint
 	crowded  atomic.Bool  // the logs have more files than descriptors
 	bytes    atomic.Int64 // of the records that no checkpoint has truncated
@@ -223,6 +228,14 @@ func (j *Journal) shares(buffered bool) bool {
 	return wanted && j.bytes.Load() < maxBytes && !j.refusing.Load()
 }
 
+// bypassSize returns the bytes from which a sync bypasses the journal.
+func (j *Journal) bypassSize() int64 {
+	if j.many.Load() > 0 {
+		return largePiece
+	}
+	return piece
+}
+
 // beginSync notes that a segment in d begins a sync. The caller calls endSync.
 func (j *Journal) beginSync(d *directory) {
 	j.mu.Lock()
@@ -232,6 +245,11 @@ func (j *Journal) beginSync(d *directory) {
 		j.sharing.Store(sharedSyncs)
 	} else if j.sharing.Load() > 0 {
 		j.sharing.Add(-1)
+	}
+	if j.mu.syncing >= manyLogs {
+		j.many.Store(manySyncs)
+	} else if j.many.Load() > 0 {
+		j.many.Add(-1)
 	}
 	switch { // the majority vote of Boyer and Moore
 	case j.mu.busiest == d:

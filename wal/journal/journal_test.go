@@ -73,6 +73,43 @@ func TestLoneLogAndLargeAppendsBypassTheJournal(t *testing.T) {
 	require.Zero(t, r.Log().Stats().Records)
 }
 
+func TestLargerAppendsUseTheJournalWhileManyLogsSync(t *testing.T) {
+	r := always(t)
+	log, err := wal.Open(logDir(0), &wal.Options{FS: r.FS(), FirstSegmentSize: 1 << 20})
+	require.NoError(t, err)
+	r.opened = append(r.opened, log)
+	var records []string
+	isJournaled := func(size int) bool {
+		before := r.Log().Stats().Bytes
+		records = append(records, strings.Repeat("x", size))
+		_, err := log.Append([]byte(records[len(records)-1]))
+		require.NoError(t, err)
+		return r.Log().Stats().Bytes-before >= uint64(size)
+	}
+	overlap := func(logs int) {
+		for range logs {
+			d := new(directory)
+			r.beginSync(d)
+			defer r.endSync(d)
+		}
+	}
+	isJournaled(1) // begins the segment
+	overlap(manyLogs - 1)
+	require.False(t, isJournaled(piece))
+	overlap(manyLogs)
+	require.False(t, isJournaled(largePiece))
+	for range manySyncs {
+		overlap(1)
+	}
+	require.False(t, isJournaled(piece), "the other logs have stopped")
+	overlap(manyLogs)
+	require.True(t, isJournaled(3*piece))
+
+	r.losePower()
+	r.start()
+	r.requireRecords(r.openLog(0), records...)
+}
+
 func TestSegmentGetsItsBytesLaterAndTheJournalBecomesEmpty(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := always(t)
