@@ -21,6 +21,7 @@ func TestFewDescriptorsCostNoSyncsOfFront(t *testing.T) {
 		r.count(waltest.Sync, segment.FrontName)
 		for n := range logs {
 			r.fill(n, "a")
+			time.Sleep(time.Millisecond) // or all logs write FRONT at once, and take descriptors before their syncs
 		}
 		time.Sleep(maxPause)
 		require.Equal(t, 2*logs, r.disk.Matched()) // one creates it, and one names the segment
