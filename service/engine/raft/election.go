@@ -36,8 +36,8 @@ type election struct {
 
 const maxPatienceTicks = 2 * stuckTicks
 
-// patience lets a candidate wait about twice as long after each campaign that has failed. It is for groups that were
-// opened without files. Their votes do not all share a sync, so those of many logs can take longer than an election
+// patience lets a candidate wait about twice as long after each campaign that has failed. It is for groups
+// without files. Their votes do not all share a sync, so those of many logs can take longer than an election
 // timeout. Each new campaign would then add a write, and no vote would ever come in time.
 type patience struct {
 	term      uint64 // of the last campaign
@@ -45,9 +45,9 @@ type patience struct {
 	nextTicks int    // the wait in the next campaign
 }
 
-func (p *patience) observe(status etcd.BasicStatus, now int) {
+func (p *patience) observe(status etcd.BasicStatus, hasFiles bool, now int) {
 	switch {
-	case status.Lead != 0:
+	case status.Lead != 0, hasFiles:
 		*p = patience{}
 	case status.RaftState == etcd.StateCandidate && status.GetTerm() != p.term:
 		p.term = status.GetTerm()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/tidemark/tidemark/adapter/etcdraft"
@@ -44,6 +45,19 @@ func TestElectionsTakeNoRoomInTheLineForFiles(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, g.Sync())
 	require.Zero(t, l.bytesInLine.Load(), "elections fill the line for good")
+}
+
+func TestOnlyCandidatesWithoutFilesArePatient(t *testing.T) {
+	var p patience
+	campaign := func(term uint64, hasFiles bool) (ticks int) {
+		status := etcd.BasicStatus{HardState: &raftpb.HardState{Term: &term}}
+		status.RaftState = etcd.StateCandidate
+		p.observe(status, hasFiles, 0)
+		return p.until
+	}
+	require.Zero(t, campaign(1, false))
+	require.Equal(t, electionTicks, campaign(2, false))
+	require.Zero(t, campaign(3, true), "a partition with records waits for its failover")
 }
 
 // firstWrite returns the update of a new leader.

@@ -27,9 +27,7 @@ func (g *Group) tickRaft() {
 	transfers := status.LeadTransferee != 0 // only raft's clock ends a transfer that fails
 	reliedOnLeases := g.tenure.reliesOnLeases
 	g.tenure.reliesOnLeases = leads && !transfers && g.holdsMajorityOfLeases()
-	if g.storage.fileless != nil {
-		g.election.patience.observe(status, g.clock.now)
-	}
+	g.election.patience.observe(status, g.storage.hasFiles(), g.clock.now)
 
 	switch {
 	case g.tenure.reliesOnLeases:
