@@ -28,6 +28,9 @@
 // The target "tidemark" writes new files. The target "tidemark, truncated" recycles its files: it
 // drops old records as it grows, and keeps about two segments.
 //
+// A virtual machine with a memory balloon may stall its disk about two seconds after much memory
+// was freed, as between two turns. That hits any log, and shows in the p99.9 of a short round.
+//
 // The workload "archive, restore" compares a restore with a synced copy of the log's segments. Both
 // read from the page cache. The archive is a directory, so no workload measures S3.
 //
@@ -88,7 +91,11 @@
 //   - Hashing a record in a borrowed buffer is slower than hashing it in its place in the queue.
 //   - Writing a part of a group while the rest gathers gains little, and nothing on ext4 with a journal.
 //   - Two halves that always take turns are faster only for very many committers without work of their own.
-//   - If committers woke one another, their work after the append would stay on one core.
+//   - If committers woke one another, their work after the append would stay on one core. That
+//     gains a few percent, and only for up to 64 committers without such work.
+//   - Zeros that are timed to fall between two syncs are no faster.
+//   - syncfs would let many new logs share a sync. But it writes the data of other programs, and on
+//     XFS it need not flush the cache of the disk.
 //   - Writing large records without a copy is no faster.
 //   - Memory maps would save a copy. But an I/O error would end the process, and a recycled file
 //     would change under its readers.
