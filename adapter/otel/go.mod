@@ -8,8 +8,8 @@ replace (
 )
 
 require (
-	github.com/tidemark/tidemark v0.0.0-20270102203312-1f4bc54c111f
-	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270102203312-1f4bc54c111f
+	github.com/tidemark/tidemark v0.0.0-20270103034819-c8a98f56b15f
+	github.com/tidemark/tidemark/adapter/compress v0.0.0-20270103034819-c8a98f56b15f
 	github.com/stretchr/testify v1.12.1
 	go.opentelemetry.io/collector/component v1.72.0
 	go.opentelemetry.io/collector/component/componentstatus v0.166.0
