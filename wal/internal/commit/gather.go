@@ -42,7 +42,7 @@ type gather struct {
 
 	sync     time.Duration // the duration of an fsync, smoothed
 	credit   time.Duration // how much time waits may still lose
-	gains    int           // waits that gained, since the last one that lost more than gatherTime
+	gains    int           // waits that gained, since the last one that lost more than a full credit
 	pause    time.Duration // the length of the last pause; 0 once the credit was full again
 	resume   time.Time     // when the last pause ends
 	granted  bool          // see grant
@@ -63,14 +63,14 @@ type gather struct {
 // pause. Pauses get longer up to gatherMost, until the credit is full again. So waits lose
 // only a small share of all time. Gains beyond a full credit are saved: a busy machine stops
 // committers for milliseconds, and a pause for that would halve the records of each fsync.
-// One loss after a long run of gains is free: a quota of processor time stops the whole process now and then.
+// One large loss after a long run of gains is free: a quota of processor time stops the whole process now and then.
 const (
 	gatherTime   = 400 * time.Microsecond // the timer ends a wait that is older than this,
 	gatherEach   = 4 * time.Microsecond   // plus this for each waiting committer
 	gatherTick   = time.Millisecond       // the period of the timer
 	gatherProof  = 2                      // complete waits after which one miss is ignored
 	gatherSteady = 32                     // rounds after which a few more committers are expected
-	gatherRun    = 128                    // gains after which one loss is free
+	gatherRun    = 128                    // gains after which one large loss is free
 	gatherEarns  = 8                      // a gain, divided by this, is added to the credit,
 	gatherCredit = 4 * time.Millisecond   // which is full at this,
 	gatherSaves  = 32 * time.Millisecond  // and never more than this
@@ -174,7 +174,7 @@ func (g *gather) account(n int, took time.Duration) {
 		}
 		return
 	}
-	if -won > gatherTime {
+	if -won > gatherCredit {
 		free := g.gains >= gatherRun
 		g.gains = 0
 		if free {
