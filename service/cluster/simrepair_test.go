@@ -62,6 +62,11 @@ func (a *actor) fillSegments(id stream) (views []*view) {
 		if views = a.serving(id); err == nil && len(views) != len(all[id.partition].Members) {
 			return fmt.Errorf("only %v serve", views)
 		}
+		for _, v := range views {
+			if len(v.wal().Segments()) == 0 {
+				return fmt.Errorf("%v has no files yet", v)
+			}
+		}
 		return errors.Join(err, a.everyMember(func(p *process) error {
 			if p.disk.Killed() {
 				return errNoAnswer
