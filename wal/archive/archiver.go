@@ -151,6 +151,9 @@ func (a *Archiver) do(ctx context.Context, f func(context.Context) (again bool, 
 		return a.unfinished(err)
 	}
 	defer a.turn.end()
+	if a.running.Err() != nil { // the last turn has stopped it, and ctx ends only a moment later
+		return context.Cause(a.running)
+	}
 	for try := 1; ; try++ {
 		trusted := a.writer.fresh
 		again, err := f(ctx)

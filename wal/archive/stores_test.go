@@ -97,6 +97,21 @@ func TestStoreThatCannotBeSafeIsRefusedByName(t *testing.T) {
 	}
 }
 
+func TestCallThatWaitsForItsTurnLearnsWhyTheArchiverStopped(t *testing.T) {
+	scenario(t, func(t *testing.T, m *machine) {
+		a, err := Start(m.Log, newBucket(), &Options{Logger: m.archiver.opts.Logger})
+		m.ok(err)
+		go a.do(t.Context(), func(context.Context) (bool, error) {
+			pass(2 * time.Millisecond)
+			return false, errUnsafe
+		})
+		pass(time.Millisecond)
+		err = a.do(t.Context(), func(context.Context) (bool, error) { return false, nil })
+		require.ErrorIs(t, err, errUnsafe, "a stopped Archiver has worked")
+		require.ErrorIs(t, a.Close(t.Context()), errUnsafe)
+	})
+}
+
 type httpError int
 
 func (e httpError) Error() string       { return fmt.Sprint("status ", int(e)) }
