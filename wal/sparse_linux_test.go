@@ -18,7 +18,7 @@ func sparseReady(t *testing.T) (l *testLog, ready string) {
 	file, err := vfs.OS().Open(ready, vfs.ReadWrite)
 	require.NoError(t, err)
 	defer file.Close()
-	if !file.InPlace() {
+	if !file.InPlace() { // elsewhere the log reuses no file, and few blocks need not mean holes
 		t.Skip("NOT TESTED: the temporary directory is neither on ext4 nor on XFS")
 	}
 	require.False(t, first(file.Stat()).Sparse)

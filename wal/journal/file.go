@@ -16,7 +16,7 @@ import (
 // take longer than its own sync. A segment gets the other bytes once it has so many to write.
 const piece = 64 << 10
 
-// largePiece is the bytes that bypass the journal while many logs sync at once. Their own syncs would wait for each other.
+// largePiece replaces that limit for a sync while many logs sync at once. Their own syncs would wait for each other.
 const largePiece = 256 << 10
 
 // file is a file that a log has open for writing. It uses the journal once the log has called
@@ -166,7 +166,8 @@ func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 	}
 	f.from, f.to = min(f.from, off), max(f.to, end)
 	joins := f.buffer.Data == nil || f.buffer.Joins(off)
-	if f.direct = f.direct || !joins || f.to-f.from >= j.bypassSize() || !j.shares(f.buffered); f.direct || !f.inPlace {
+	f.direct = f.direct || !joins || f.to-f.from >= j.bypassSize() || !j.shares(f.buffered)
+	if f.direct || !f.inPlace {
 		if n, err = f.writeThrough(p, off); f.direct || err != nil {
 			if f.direct = true; f.begun && vfs.IsNotOpen(err) { // that error would say that the group is not written
 				err = f.fail(errors.New(err.Error()))

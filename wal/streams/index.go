@@ -33,7 +33,8 @@ func (s *Set) saveIndex(ctx context.Context, kept bool) error {
 	}
 	var ops opList
 	for r := range s.runs(all) { // after the describes are visible, so no place is older than they are
-		if ops.addPlaces(r); ops.size() >= s.indexStep() {
+		ops.addPlaces(r)
+		if ops.size() >= s.indexStep() {
 			if err := s.flush(ctx, &ops, kept); err != nil {
 				return err
 			}

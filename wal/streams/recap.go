@@ -128,7 +128,7 @@ func (s *Set) recapSome(left, most int, end, start LSN, kept bool) (size int, er
 	return size, nil
 }
 
-// firstOps returns the size and the number of the fewest first ops that have at least least bytes.
+// firstOps takes ops from the front until they have least bytes. It returns their size and their number.
 func firstOps(ops []byte, least int) (size int, n LSN) {
 	var o op
 	for rest := ops; size < least; n++ {
