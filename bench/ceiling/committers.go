@@ -23,7 +23,8 @@ type truncater interface{ truncate() error }
 
 func openMinimal(dir string, size int64) (committer, error) { return minimal.OnOneFile(dir, size) }
 
-// formatted is a minimal commit in the format of the log. A truncation syncs one page of a file, and holds up no append.
+// formatted is the ceiling: a minimal commit in the format of the log.
+// A truncation syncs one page of a file, and holds up no append.
 type formatted struct {
 	*minimal.Commit
 	front *os.File

@@ -5,7 +5,7 @@
 // Choose the file system with the fastest syncs, since slow ones hide the work of the log.
 //
 // The log is used as an engine uses it. It is truncated 50 times a second, and recycles its files.
-// The minimal commit overwrites one file, and is told how many goroutines append. The formatted one
+// The minimal commit overwrites one file, and is told how many goroutines append. The ceiling
 // also writes the log's frames to recycled segments, and syncs a page for each truncation. They take turns in
 // many short rounds. The command prints the median and the quartiles of the ratios to the minimal commit.
 //
@@ -62,7 +62,7 @@ func (p plan) run(out io.Writer) error {
 			return err
 		}
 	}
-	text := "goroutines  minimal/s  tidemark          formatted\n"
+	text := "goroutines  minimal/s  tidemark          ceiling\n"
 	for i, r := range rows {
 		text += fmt.Sprintf("%10d  %9.0f  %s  %s\n", p.goroutines[i], rounds.Median(r[0]), r.ratio(1), r.ratio(2))
 	}
