@@ -6,7 +6,7 @@ replace github.com/tidemark/tidemark => ../..
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/tidemark/tidemark v0.0.0-20270103042230-98b2c5e71313
+	github.com/tidemark/tidemark v0.0.0-20270103052140-4b343067c7c1
 	github.com/stretchr/testify v1.12.1
 )
 
