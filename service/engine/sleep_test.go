@@ -175,7 +175,7 @@ func TestAppendTakesThreeMessagesForEachFollower(t *testing.T) {
 func TestOnlyASlowerDiskCostsTheLead(t *testing.T) {
 	withSleepers(t, func(f *fleet, a, _, _ *node) {
 		for _, n := range f.nodes {
-			n.disk.SetSyncTime(2200 * time.Millisecond)
+			n.disk.SetSyncTime(2201 * time.Millisecond) // a tick at the end of the syncs could see one disk ahead
 		}
 		go try(a.a(), batchAt(0, 1), Conditions{})
 		for range 100 {
