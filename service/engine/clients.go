@@ -13,7 +13,9 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
+	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
@@ -34,6 +36,19 @@ func GroupBarrier(ctx context.Context, e *Engine) error {
 	}
 	_, err := e.member.Confirm(ctx)
 	return err
+}
+
+// UseModernGroups prepares the engine for groups with Kafka's consumer protocol (KIP-848). From then on, older
+// versions refuse its directory, and its cluster takes no older member. If it has one, the reason is Unsupported.
+func UseModernGroups(e *Engine) error { return e.useLevel(rosters.ModernGroups) }
+
+func (e *Engine) useLevel(level rosters.Level) error {
+	if e.member != nil {
+		if err := e.member.UseLevel(level); err != nil {
+			return err
+		}
+	}
+	return storage.Translate(storage.MetaName, e.dir.RaiseFormat())
 }
 
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent

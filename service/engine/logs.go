@@ -8,6 +8,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/logset"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/outline"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -19,6 +20,10 @@ func (e *Engine) LogByUUID(id [16]byte) *Log { return e.logs.ByUUID(id) }
 
 // Logs returns all logs, sorted by name.
 func (e *Engine) Logs() []*Log { return e.logs.All() }
+
+// Outline returns the names, ids and partitions of all logs. It returns the same pointer while these stay
+// the same. A member's [Engine.Logs] may lag until it has made the files, and its outline does not.
+func Outline(e *Engine) *outline.Logs { return e.logs.Outline() }
 
 // CreateLog creates a log, and returns once that is durable. A nil config means the defaults. The
 // reasons of an error include Invalid, LogExists, and NoSpace. Beyond Options.PartitionLimit, the

@@ -56,6 +56,15 @@ func (t Tenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
 	return t.e.changeGroup(change.For(t.principal))
 }
 
+// ChangeMembers stores a change of a modern group, and returns once that is durable. The errors are
+// those of [Engine.SetMembership] and [UseModernGroups].
+func (t Tenant) ChangeMembers(c *pb.MembersChange) error {
+	if err := UseModernGroups(t.e); err != nil {
+		return err
+	}
+	return t.e.changeGroup(consumers.ChangeMembers(c).For(t.principal))
+}
+
 // SetMembership is [Engine.SetMembership].
 func (t Tenant) SetMembership(group string, m *pb.Membership) error {
 	return t.e.changeGroup(consumers.SetMembership(group, m).For(t.principal))

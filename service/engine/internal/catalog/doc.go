@@ -29,7 +29,6 @@
 //  4. Add its plans to plans.go, or stage its changes in queue.go, which knows only those of consumer groups.
 //  5. Add its limit to [Usage].
 //
-// An older member stops at a command that it does not know. So refuse the command until all members have announced
-// that they know it. For a plan, do that in planForCluster of package member/decide. The commands of a queue do not
-// pass there, and need a check of their own.
+// An older member stops at a command that it does not know. So give the command a level in package rosters, and
+// call the engine's useLevel before you commit it.
 package catalog

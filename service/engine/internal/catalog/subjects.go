@@ -44,7 +44,8 @@ func newSubjects() *subjects {
 // raisesVersion reports whether a command of a cluster makes the plans that are under way run again.
 func raisesVersion(command *pb.Command) bool {
 	switch command.Command.(type) {
-	case *pb.Command_CommitOffsets, *pb.Command_DeleteOffsets, *pb.Command_SetMembership, *pb.Command_DeleteGroup:
+	case *pb.Command_CommitOffsets, *pb.Command_DeleteOffsets, *pb.Command_DeleteGroup,
+		*pb.Command_SetMembership, *pb.Command_ChangeMembers:
 		return false // no plan can see the groups
 	case *pb.Command_Snapshot:
 		return false // it has its own version
@@ -72,6 +73,8 @@ func (s *subjects) apply(command *pb.Command) error {
 		s.groups.Apply(c.DeleteOffsets.Group, command)
 	case *pb.Command_SetMembership:
 		s.groups.Apply(c.SetMembership.Group, command)
+	case *pb.Command_ChangeMembers:
+		s.groups.Apply(c.ChangeMembers.Group, command)
 	case *pb.Command_DeleteGroup:
 		s.groups.Apply(c.DeleteGroup.Group, command)
 

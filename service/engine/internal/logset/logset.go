@@ -111,7 +111,8 @@ type Set struct {
 
 	HasTenants atomic.Bool // see engine.ExpectTenants
 
-	logs atomic.Pointer[index] // replaced, never changed
+	logs     atomic.Pointer[index] // replaced, never changed
+	outlined outlined
 }
 
 // index finds the logs of one moment.

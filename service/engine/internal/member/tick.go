@@ -56,6 +56,7 @@ func (m *Member) Tick() {
 		if m.Peers.IsShort() || m.Dir.Space.Ballast.Missing() > 0 {
 			m.GoIfIdle(&m.regainingRoom, m.regainRoom)
 		}
+		m.raiseFormatIfDue()
 	}
 	m.Loop.Tick(policy)
 	m.announcer.tick(now)
@@ -73,6 +74,15 @@ func (m *Member) Tick() {
 func (m *Member) regainRoom() {
 	m.Dir.Space.GrowBallast()
 	m.SnapshotIfDue() // Maintain reports a lasting error
+}
+
+// raiseFormatIfDue makes older versions refuse the directory once the cluster uses a level. They would
+// start, and then stop at a command. After an error, a later tick tries again.
+func (m *Member) raiseFormatIfDue() {
+	roster, _ := m.Peers.Roster()
+	if id := m.Dir.Identity(); roster.GetLevel() > 0 && id.HasJournal() && !id.IsRaised() {
+		m.GoIfIdle(&m.raisingFormat, func() { m.Dir.RaiseFormat() })
+	}
 }
 
 // announcer tells the other members and the logger which groups this member leads, whenever that has changed.

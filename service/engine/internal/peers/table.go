@@ -352,7 +352,7 @@ func (t *Table) Prune(r *pb.Roster) {
 func (t *Table) ReadSelf() {
 	o, id := t.options, t.dir.Identity()
 	t.self.Store(&pb.Peer{
-		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID, Rack: o.Rack,
+		Id: id.MemberID, Name: id.Name, ServerId: id.ServerID, Rack: o.Rack, Level: uint32(rosters.OwnLevel),
 		PeerAddress: o.PeerAddress, ClientAddress: o.ClientAddress, KafkaAddress: o.KafkaAddress,
 	})
 }

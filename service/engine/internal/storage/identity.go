@@ -81,8 +81,8 @@ func (d *Dir) SaveIdentity(id Identity) error {
 	return d.writeIdentity(id)
 }
 
-// RaiseFormat comes before a checkpoint gets producers with owners, and before a partition is fileless. An older
-// version would mix up those producers, and take that partition for lost.
+// RaiseFormat comes before a checkpoint gets producers with owners, before a partition is fileless, and before a
+// group is modern. An older version would mix up those producers, take that partition for lost, and stop at that group.
 func (d *Dir) RaiseFormat() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()

@@ -1374,13 +1374,14 @@ func (x *DescribeGroupRequest) GetGroup() string {
 type GroupInfo struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                   // Kafka's: Empty, PreparingRebalance, CompletingRebalance or Stable
+	State         string                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`                                   // Kafka's: Empty, PreparingRebalance, CompletingRebalance, Assigning, Reconciling or Stable
 	ProtocolType  string                 `protobuf:"bytes,3,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"` // "consumer" for consumers
 	Protocol      string                 `protobuf:"bytes,4,opt,name=protocol,proto3" json:"protocol,omitempty"`                             // how the members divide the partitions, such as "range"
 	Generation    int32                  `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	Members       []*GroupMember         `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"`
 	Partitions    []*GroupPartition      `protobuf:"bytes,7,rep,name=partitions,proto3" json:"partitions,omitempty"`          // those with a committed offset or a member, sorted
 	UsedMs        int64                  `protobuf:"zigzag64,8,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"` // the last commit or change of members, to a minute; ms since 1970
+	Type          string                 `protobuf:"bytes,9,opt,name=type,proto3" json:"type,omitempty"`                      // Kafka's: "consumer" if the server assigns the partitions (KIP-848), or else "classic"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1471,12 +1472,20 @@ func (x *GroupInfo) GetUsedMs() int64 {
 	return 0
 }
 
+func (x *GroupInfo) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
 type GroupMember struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	InstanceId    string                 `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"` // of a static member
 	ClientId      string                 `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	Type          string                 `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"` // its group.protocol: "consumer" or "classic"
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1535,6 +1544,13 @@ func (x *GroupMember) GetClientId() string {
 func (x *GroupMember) GetHost() string {
 	if x != nil {
 		return x.Host
+	}
+	return ""
+}
+
+func (x *GroupMember) GetType() string {
+	if x != nil {
+		return x.Type
 	}
 	return ""
 }
@@ -3046,7 +3062,7 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x12ListGroupsResponse\x12/\n" +
 	"\x06groups\x18\x01 \x03(\v2\x17.commitlog.v1.GroupInfoR\x06groups\",\n" +
 	"\x14DescribeGroupRequest\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"\xa4\x02\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"\xb8\x02\n" +
 	"\tGroupInfo\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12#\n" +
@@ -3059,13 +3075,15 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\a \x03(\v2\x1c.commitlog.v1.GroupPartitionR\n" +
 	"partitions\x12\x17\n" +
-	"\aused_ms\x18\b \x01(\x12R\x06usedMs\"o\n" +
+	"\aused_ms\x18\b \x01(\x12R\x06usedMs\x12\x12\n" +
+	"\x04type\x18\t \x01(\tR\x04type\"\x83\x01\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
-	"\x04host\x18\x04 \x01(\tR\x04host\"\xfe\x01\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12\x12\n" +
+	"\x04type\x18\x05 \x01(\tR\x04type\"\xfe\x01\n" +
 	"\x0eGroupPartition\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +

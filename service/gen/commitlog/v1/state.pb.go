@@ -86,6 +86,7 @@ type Command struct {
 	//	*Command_SetRoster
 	//	*Command_FreeNames
 	//	*Command_SetPlacements
+	//	*Command_ChangeMembers
 	Command isCommand_Command `protobuf_oneof:"command"`
 	// In a cluster, a command takes effect only if MetaState.version is still this one.
 	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
@@ -241,6 +242,15 @@ func (x *Command) GetSetPlacements() *Placements {
 	return nil
 }
 
+func (x *Command) GetChangeMembers() *MembersChange {
+	if x != nil {
+		if x, ok := x.Command.(*Command_ChangeMembers); ok {
+			return x.ChangeMembers
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
@@ -321,6 +331,10 @@ type Command_SetPlacements struct {
 	SetPlacements *Placements `protobuf:"bytes,17,opt,name=set_placements,json=setPlacements,proto3,oneof"` // only with Roster.places
 }
 
+type Command_ChangeMembers struct {
+	ChangeMembers *MembersChange `protobuf:"bytes,18,opt,name=change_members,json=changeMembers,proto3,oneof"` // only with Roster.level 1
+}
+
 func (*Command_CreateLog) isCommand_Command() {}
 
 func (*Command_UpdateLog) isCommand_Command() {}
@@ -344,6 +358,8 @@ func (*Command_SetRoster) isCommand_Command() {}
 func (*Command_FreeNames) isCommand_Command() {}
 
 func (*Command_SetPlacements) isCommand_Command() {}
+
+func (*Command_ChangeMembers) isCommand_Command() {}
 
 type LogCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -954,6 +970,7 @@ type Roster struct {
 	Kafka4        bool                   `protobuf:"varint,5,opt,name=kafka4,proto3" json:"kafka4,omitempty"`                     // all members have had Hello.kafka4 at one time
 	Places        bool                   `protobuf:"varint,6,opt,name=places,proto3" json:"places,omitempty"`                     // all members have Hello.places
 	MoveRate      uint64                 `protobuf:"varint,7,opt,name=move_rate,json=moveRate,proto3" json:"move_rate,omitempty"` // the bytes a second that a member takes for new replicas; 0: the default
+	Level         uint32                 `protobuf:"varint,8,opt,name=level,proto3" json:"level,omitempty"`                       // the cluster uses this Peer.level, and takes no member with a lower one
 	Owners        bool                   `protobuf:"varint,30,opt,name=owners,proto3" json:"owners,omitempty"`                    // entries may have an owner, and all members have Hello.owners
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1038,6 +1055,13 @@ func (x *Roster) GetMoveRate() uint64 {
 	return 0
 }
 
+func (x *Roster) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 func (x *Roster) GetOwners() bool {
 	if x != nil {
 		return x.Owners
@@ -1056,6 +1080,7 @@ type Peer struct {
 	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
 	Rack          string                 `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
 	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader. If it is removed: it still has some
+	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`      // of its version. From 1 on, it knows Command.change_members
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,6 +1176,13 @@ func (x *Peer) GetDraining() bool {
 		return x.Draining
 	}
 	return false
+}
+
+func (x *Peer) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
 }
 
 // Takeover is a forced promotion. It begins a new incarnation of the cluster.
@@ -1730,14 +1762,16 @@ func (x *GroupState) GetPrincipal() string {
 	return ""
 }
 
-// Membership is the last stable generation of a group. Its members go on after a restart.
+// Membership has the members of a group, which go on after a restart. For a classic group, it is the
+// last stable generation.
 type Membership struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Generation    int32                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
+	Generation    int32                  `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"` // or the epoch of a modern group
 	ProtocolType  string                 `protobuf:"bytes,2,opt,name=protocol_type,json=protocolType,proto3" json:"protocol_type,omitempty"`
 	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	Leader        string                 `protobuf:"bytes,4,opt,name=leader,proto3" json:"leader,omitempty"` // the id of a member
 	Members       []*MemberState         `protobuf:"bytes,5,rep,name=members,proto3" json:"members,omitempty"`
+	Modern        bool                   `protobuf:"varint,6,opt,name=modern,proto3" json:"modern,omitempty"` // the server assigns the partitions (KIP-848), and the members are sorted by id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1807,13 +1841,22 @@ func (x *Membership) GetMembers() []*MemberState {
 	return nil
 }
 
+func (x *Membership) GetModern() bool {
+	if x != nil {
+		return x.Modern
+	}
+	return false
+}
+
 type MemberState struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Member             *GroupMember           `protobuf:"bytes,1,opt,name=member,proto3" json:"member,omitempty"`
-	SessionTimeoutMs   int32                  `protobuf:"varint,2,opt,name=session_timeout_ms,json=sessionTimeoutMs,proto3" json:"session_timeout_ms,omitempty"`
+	SessionTimeoutMs   int32                  `protobuf:"varint,2,opt,name=session_timeout_ms,json=sessionTimeoutMs,proto3" json:"session_timeout_ms,omitempty"` // only of a classic member
 	RebalanceTimeoutMs int32                  `protobuf:"varint,3,opt,name=rebalance_timeout_ms,json=rebalanceTimeoutMs,proto3" json:"rebalance_timeout_ms,omitempty"`
-	Protocols          []*MemberProtocol      `protobuf:"bytes,4,rep,name=protocols,proto3" json:"protocols,omitempty"` // in the member's order of preference
-	Assignment         []byte                 `protobuf:"bytes,5,opt,name=assignment,proto3" json:"assignment,omitempty"`
+	Protocols          []*MemberProtocol      `protobuf:"bytes,4,rep,name=protocols,proto3" json:"protocols,omitempty"`       // of a classic member, in its order of preference
+	Assignment         []byte                 `protobuf:"bytes,5,opt,name=assignment,proto3" json:"assignment,omitempty"`     // only in a classic group
+	Subscription       *Subscription          `protobuf:"bytes,6,opt,name=subscription,proto3" json:"subscription,omitempty"` // only in a modern group
+	Ownership          *Ownership             `protobuf:"bytes,7,opt,name=ownership,proto3" json:"ownership,omitempty"`       // only in a modern group
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1883,6 +1926,20 @@ func (x *MemberState) GetAssignment() []byte {
 	return nil
 }
 
+func (x *MemberState) GetSubscription() *Subscription {
+	if x != nil {
+		return x.Subscription
+	}
+	return nil
+}
+
+func (x *MemberState) GetOwnership() *Ownership {
+	if x != nil {
+		return x.Ownership
+	}
+	return nil
+}
+
 type MemberProtocol struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -1935,6 +1992,298 @@ func (x *MemberProtocol) GetMetadata() []byte {
 	return nil
 }
 
+// Subscription says what a member of a modern group wants to read.
+type Subscription struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Logs          []string               `protobuf:"bytes,1,rep,name=logs,proto3" json:"logs,omitempty"`         // sorted
+	Pattern       string                 `protobuf:"bytes,2,opt,name=pattern,proto3" json:"pattern,omitempty"`   // a regular expression for the whole names of further logs
+	Assignor      string                 `protobuf:"bytes,3,opt,name=assignor,proto3" json:"assignor,omitempty"` // empty: any
+	Rack          string                 `protobuf:"bytes,4,opt,name=rack,proto3" json:"rack,omitempty"`
+	Principal     string                 `protobuf:"bytes,5,opt,name=principal,proto3" json:"principal,omitempty"` // the member gets only logs that this principal may read
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subscription) Reset() {
+	*x = Subscription{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subscription) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subscription) ProtoMessage() {}
+
+func (x *Subscription) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subscription.ProtoReflect.Descriptor instead.
+func (*Subscription) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Subscription) GetLogs() []string {
+	if x != nil {
+		return x.Logs
+	}
+	return nil
+}
+
+func (x *Subscription) GetPattern() string {
+	if x != nil {
+		return x.Pattern
+	}
+	return ""
+}
+
+func (x *Subscription) GetAssignor() string {
+	if x != nil {
+		return x.Assignor
+	}
+	return ""
+}
+
+func (x *Subscription) GetRack() string {
+	if x != nil {
+		return x.Rack
+	}
+	return ""
+}
+
+func (x *Subscription) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+// Ownership says what a member of a modern group has been given.
+type Ownership struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The member may since have got any epoch up to that of its group, with the same partitions.
+	Epoch         int32              `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	PreviousEpoch int32              `protobuf:"varint,2,opt,name=previous_epoch,json=previousEpoch,proto3" json:"previous_epoch,omitempty"`
+	Assigned      []*OwnedPartitions `protobuf:"bytes,3,rep,name=assigned,proto3" json:"assigned,omitempty"` // sorted by log
+	Revoking      []*OwnedPartitions `protobuf:"bytes,4,rep,name=revoking,proto3" json:"revoking,omitempty"` // it must give these up, and may still read them
+	Away          bool               `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`        // a static member has stopped, and its partitions wait for its next process
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ownership) Reset() {
+	*x = Ownership{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ownership) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ownership) ProtoMessage() {}
+
+func (x *Ownership) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ownership.ProtoReflect.Descriptor instead.
+func (*Ownership) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Ownership) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Ownership) GetPreviousEpoch() int32 {
+	if x != nil {
+		return x.PreviousEpoch
+	}
+	return 0
+}
+
+func (x *Ownership) GetAssigned() []*OwnedPartitions {
+	if x != nil {
+		return x.Assigned
+	}
+	return nil
+}
+
+func (x *Ownership) GetRevoking() []*OwnedPartitions {
+	if x != nil {
+		return x.Revoking
+	}
+	return nil
+}
+
+func (x *Ownership) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
+}
+
+type OwnedPartitions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LogUuid       []byte                 `protobuf:"bytes,1,opt,name=log_uuid,json=logUuid,proto3" json:"log_uuid,omitempty"`
+	Partitions    []int32                `protobuf:"varint,2,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // sorted
+	Epochs        []int32                `protobuf:"varint,3,rep,packed,name=epochs,proto3" json:"epochs,omitempty"`         // for each partition, the member's epoch since which it has it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnedPartitions) Reset() {
+	*x = OwnedPartitions{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnedPartitions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnedPartitions) ProtoMessage() {}
+
+func (x *OwnedPartitions) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnedPartitions.ProtoReflect.Descriptor instead.
+func (*OwnedPartitions) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *OwnedPartitions) GetLogUuid() []byte {
+	if x != nil {
+		return x.LogUuid
+	}
+	return nil
+}
+
+func (x *OwnedPartitions) GetPartitions() []int32 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *OwnedPartitions) GetEpochs() []int32 {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
+// MembersChange changes some members of a modern group.
+type MembersChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Epoch         int32                  `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Members       []*MemberState         `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"` // new and changed ones
+	Removed       []string               `protobuf:"bytes,4,rep,name=removed,proto3" json:"removed,omitempty"` // their ids
+	Whole         bool                   `protobuf:"varint,5,opt,name=whole,proto3" json:"whole,omitempty"`    // there are no other members
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembersChange) Reset() {
+	*x = MembersChange{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembersChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembersChange) ProtoMessage() {}
+
+func (x *MembersChange) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembersChange.ProtoReflect.Descriptor instead.
+func (*MembersChange) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *MembersChange) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *MembersChange) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *MembersChange) GetMembers() []*MemberState {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *MembersChange) GetRemoved() []string {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *MembersChange) GetWhole() bool {
+	if x != nil {
+		return x.Whole
+	}
+	return false
+}
+
 // Checkpoint is the state of a partition after entry lsn. The file has the length (u32) and the
 // CRC-32C (u32) of this message, little-endian, and then the message.
 type Checkpoint struct {
@@ -1955,7 +2304,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	mi := &file_commitlog_v1_state_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2316,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[22]
+	mi := &file_commitlog_v1_state_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2329,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{22}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -2065,7 +2414,7 @@ type ProducerState struct {
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[23]
+	mi := &file_commitlog_v1_state_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2077,7 +2426,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[23]
+	mi := &file_commitlog_v1_state_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2090,7 +2439,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{23}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -2133,7 +2482,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[24]
+	mi := &file_commitlog_v1_state_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2494,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[24]
+	mi := &file_commitlog_v1_state_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2507,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{24}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -2199,7 +2548,7 @@ type Placements_Change struct {
 
 func (x *Placements_Change) Reset() {
 	*x = Placements_Change{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	mi := &file_commitlog_v1_state_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2211,7 +2560,7 @@ func (x *Placements_Change) String() string {
 func (*Placements_Change) ProtoMessage() {}
 
 func (x *Placements_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[25]
+	mi := &file_commitlog_v1_state_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2594,7 @@ var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\x85\a\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xcb\a\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
@@ -2264,7 +2613,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"set_roster\x18\f \x01(\v2\x14.commitlog.v1.RosterH\x00R\tsetRoster\x12<\n" +
 	"\n" +
 	"free_names\x18\x10 \x01(\v2\x1b.commitlog.v1.ProducerNamesH\x00R\tfreeNames\x12A\n" +
-	"\x0eset_placements\x18\x11 \x01(\v2\x18.commitlog.v1.PlacementsH\x00R\rsetPlacements\x12\x18\n" +
+	"\x0eset_placements\x18\x11 \x01(\v2\x18.commitlog.v1.PlacementsH\x00R\rsetPlacements\x12D\n" +
+	"\x0echange_members\x18\x12 \x01(\v2\x1b.commitlog.v1.MembersChangeH\x00R\rchangeMembers\x12\x18\n" +
 	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x0e \x01(\x06R\x05nonce\x12\x17\n" +
 	"\atime_ms\x18\x0f \x01(\x12R\x06timeMs\x12\x1c\n" +
@@ -2324,7 +2674,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
 	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12\x16\n" +
-	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\xf3\x01\n" +
+	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\x89\x02\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
@@ -2332,8 +2682,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\vincarnation\x18\x04 \x01(\rR\vincarnation\x12\x16\n" +
 	"\x06kafka4\x18\x05 \x01(\bR\x06kafka4\x12\x16\n" +
 	"\x06places\x18\x06 \x01(\bR\x06places\x12\x1b\n" +
-	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\x12\x16\n" +
-	"\x06owners\x18\x1e \x01(\bR\x06owners\"\xc0\x02\n" +
+	"\tmove_rate\x18\a \x01(\x04R\bmoveRate\x12\x14\n" +
+	"\x05level\x18\b \x01(\rR\x05level\x12\x16\n" +
+	"\x06owners\x18\x1e \x01(\bR\x06owners\"\xd6\x02\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -2343,7 +2694,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\rkafka_address\x18\x06 \x01(\tR\fkafkaAddress\x12+\n" +
 	"\x04role\x18\a \x01(\x0e2\x17.commitlog.v1.Peer.RoleR\x04role\x12\x12\n" +
 	"\x04rack\x18\b \x01(\tR\x04rack\x12\x1a\n" +
-	"\bdraining\x18\t \x01(\bR\bdraining\"+\n" +
+	"\bdraining\x18\t \x01(\bR\bdraining\x12\x14\n" +
+	"\x05level\x18\n" +
+	" \x01(\rR\x05level\"+\n" +
 	"\x04Role\x12\t\n" +
 	"\x05VOTER\x10\x00\x12\v\n" +
 	"\aLEARNER\x10\x01\x12\v\n" +
@@ -2394,7 +2747,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"membership\x18\x04 \x01(\v2\x18.commitlog.v1.MembershipR\n" +
 	"membership\x12\x17\n" +
 	"\aused_ms\x18\x05 \x01(\x12R\x06usedMs\x12\x1c\n" +
-	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xba\x01\n" +
+	"\tprincipal\x18\x06 \x01(\tR\tprincipal\"\xd2\x01\n" +
 	"\n" +
 	"Membership\x12\x1e\n" +
 	"\n" +
@@ -2403,7 +2756,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\rprotocol_type\x18\x02 \x01(\tR\fprotocolType\x12\x1a\n" +
 	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x16\n" +
 	"\x06leader\x18\x04 \x01(\tR\x06leader\x123\n" +
-	"\amembers\x18\x05 \x03(\v2\x19.commitlog.v1.MemberStateR\amembers\"\xfc\x01\n" +
+	"\amembers\x18\x05 \x03(\v2\x19.commitlog.v1.MemberStateR\amembers\x12\x16\n" +
+	"\x06modern\x18\x06 \x01(\bR\x06modern\"\xf3\x02\n" +
 	"\vMemberState\x121\n" +
 	"\x06member\x18\x01 \x01(\v2\x19.commitlog.v1.GroupMemberR\x06member\x12,\n" +
 	"\x12session_timeout_ms\x18\x02 \x01(\x05R\x10sessionTimeoutMs\x120\n" +
@@ -2411,10 +2765,36 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\tprotocols\x18\x04 \x03(\v2\x1c.commitlog.v1.MemberProtocolR\tprotocols\x12\x1e\n" +
 	"\n" +
 	"assignment\x18\x05 \x01(\fR\n" +
-	"assignment\"@\n" +
+	"assignment\x12>\n" +
+	"\fsubscription\x18\x06 \x01(\v2\x1a.commitlog.v1.SubscriptionR\fsubscription\x125\n" +
+	"\townership\x18\a \x01(\v2\x17.commitlog.v1.OwnershipR\townership\"@\n" +
 	"\x0eMemberProtocol\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
-	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\xbe\x02\n" +
+	"\bmetadata\x18\x02 \x01(\fR\bmetadata\"\x8a\x01\n" +
+	"\fSubscription\x12\x12\n" +
+	"\x04logs\x18\x01 \x03(\tR\x04logs\x12\x18\n" +
+	"\apattern\x18\x02 \x01(\tR\apattern\x12\x1a\n" +
+	"\bassignor\x18\x03 \x01(\tR\bassignor\x12\x12\n" +
+	"\x04rack\x18\x04 \x01(\tR\x04rack\x12\x1c\n" +
+	"\tprincipal\x18\x05 \x01(\tR\tprincipal\"\xd2\x01\n" +
+	"\tOwnership\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12%\n" +
+	"\x0eprevious_epoch\x18\x02 \x01(\x05R\rpreviousEpoch\x129\n" +
+	"\bassigned\x18\x03 \x03(\v2\x1d.commitlog.v1.OwnedPartitionsR\bassigned\x129\n" +
+	"\brevoking\x18\x04 \x03(\v2\x1d.commitlog.v1.OwnedPartitionsR\brevoking\x12\x12\n" +
+	"\x04away\x18\x05 \x01(\bR\x04away\"d\n" +
+	"\x0fOwnedPartitions\x12\x19\n" +
+	"\blog_uuid\x18\x01 \x01(\fR\alogUuid\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\x05R\n" +
+	"partitions\x12\x16\n" +
+	"\x06epochs\x18\x03 \x03(\x05R\x06epochs\"\xa0\x01\n" +
+	"\rMembersChange\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x123\n" +
+	"\amembers\x18\x03 \x03(\v2\x19.commitlog.v1.MemberStateR\amembers\x12\x18\n" +
+	"\aremoved\x18\x04 \x03(\tR\aremoved\x12\x14\n" +
+	"\x05whole\x18\x05 \x01(\bR\x05whole\"\xbe\x02\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03lsn\x18\x01 \x01(\x04R\x03lsn\x12\x12\n" +
@@ -2453,7 +2833,7 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 }
 
 var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_commitlog_v1_state_proto_goTypes = []any{
 	(Peer_Role)(0),               // 0: commitlog.v1.Peer.Role
 	(*Command)(nil),              // 1: commitlog.v1.Command
@@ -2478,58 +2858,68 @@ var file_commitlog_v1_state_proto_goTypes = []any{
 	(*Membership)(nil),           // 20: commitlog.v1.Membership
 	(*MemberState)(nil),          // 21: commitlog.v1.MemberState
 	(*MemberProtocol)(nil),       // 22: commitlog.v1.MemberProtocol
-	(*Checkpoint)(nil),           // 23: commitlog.v1.Checkpoint
-	(*ProducerState)(nil),        // 24: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil),        // 25: commitlog.v1.ProducedBatch
-	(*Placements_Change)(nil),    // 26: commitlog.v1.Placements.Change
-	(*CommitOffsetsRequest)(nil), // 27: commitlog.v1.CommitOffsetsRequest
-	(*DeleteGroupRequest)(nil),   // 28: commitlog.v1.DeleteGroupRequest
-	(*LogConfig)(nil),            // 29: commitlog.v1.LogConfig
-	(*GroupOffset)(nil),          // 30: commitlog.v1.GroupOffset
-	(*GroupMember)(nil),          // 31: commitlog.v1.GroupMember
+	(*Subscription)(nil),         // 23: commitlog.v1.Subscription
+	(*Ownership)(nil),            // 24: commitlog.v1.Ownership
+	(*OwnedPartitions)(nil),      // 25: commitlog.v1.OwnedPartitions
+	(*MembersChange)(nil),        // 26: commitlog.v1.MembersChange
+	(*Checkpoint)(nil),           // 27: commitlog.v1.Checkpoint
+	(*ProducerState)(nil),        // 28: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 29: commitlog.v1.ProducedBatch
+	(*Placements_Change)(nil),    // 30: commitlog.v1.Placements.Change
+	(*CommitOffsetsRequest)(nil), // 31: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 32: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 33: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 34: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 35: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
 	2,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
 	2,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
 	2,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	27, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	28, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	31, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	32, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
 	7,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
 	9,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	27, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	31, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
 	19, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
 	10, // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
 	8,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
 	4,  // 11: commitlog.v1.Command.set_placements:type_name -> commitlog.v1.Placements
-	29, // 12: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	6,  // 13: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
-	5,  // 14: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
-	3,  // 15: commitlog.v1.LogCommand.placements:type_name -> commitlog.v1.Placement
-	26, // 16: commitlog.v1.Placements.changes:type_name -> commitlog.v1.Placements.Change
-	10, // 17: commitlog.v1.Placements.roster:type_name -> commitlog.v1.Roster
-	2,  // 18: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	19, // 19: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
-	7,  // 20: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	10, // 21: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
-	11, // 22: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
-	0,  // 23: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
-	13, // 24: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
-	14, // 25: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
-	16, // 26: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
-	14, // 27: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
-	30, // 28: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
-	20, // 29: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
-	21, // 30: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
-	31, // 31: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
-	22, // 32: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
-	24, // 33: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	25, // 34: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	3,  // 35: commitlog.v1.Placements.Change.to:type_name -> commitlog.v1.Placement
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	26, // 12: commitlog.v1.Command.change_members:type_name -> commitlog.v1.MembersChange
+	33, // 13: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	6,  // 14: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
+	5,  // 15: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
+	3,  // 16: commitlog.v1.LogCommand.placements:type_name -> commitlog.v1.Placement
+	30, // 17: commitlog.v1.Placements.changes:type_name -> commitlog.v1.Placements.Change
+	10, // 18: commitlog.v1.Placements.roster:type_name -> commitlog.v1.Roster
+	2,  // 19: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	19, // 20: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	7,  // 21: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	10, // 22: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
+	11, // 23: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
+	0,  // 24: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
+	13, // 25: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
+	14, // 26: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
+	16, // 27: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
+	14, // 28: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
+	34, // 29: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	20, // 30: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	21, // 31: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	35, // 32: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	22, // 33: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	23, // 34: commitlog.v1.MemberState.subscription:type_name -> commitlog.v1.Subscription
+	24, // 35: commitlog.v1.MemberState.ownership:type_name -> commitlog.v1.Ownership
+	25, // 36: commitlog.v1.Ownership.assigned:type_name -> commitlog.v1.OwnedPartitions
+	25, // 37: commitlog.v1.Ownership.revoking:type_name -> commitlog.v1.OwnedPartitions
+	21, // 38: commitlog.v1.MembersChange.members:type_name -> commitlog.v1.MemberState
+	28, // 39: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	29, // 40: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	3,  // 41: commitlog.v1.Placements.Change.to:type_name -> commitlog.v1.Placement
+	42, // [42:42] is the sub-list for method output_type
+	42, // [42:42] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -2551,6 +2941,7 @@ func file_commitlog_v1_state_proto_init() {
 		(*Command_SetRoster)(nil),
 		(*Command_FreeNames)(nil),
 		(*Command_SetPlacements)(nil),
+		(*Command_ChangeMembers)(nil),
 	}
 	file_commitlog_v1_state_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
@@ -2559,7 +2950,7 @@ func file_commitlog_v1_state_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

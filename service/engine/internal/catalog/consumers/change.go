@@ -76,6 +76,11 @@ func SetMembership(group string, m *pb.Membership) *Change {
 	return &Change{Group: group, Command: command}
 }
 
+// ChangeMembers returns the change that sets and removes some members of a modern group.
+func ChangeMembers(c *pb.MembersChange) *Change {
+	return &Change{Group: c.Group, Command: &pb.Command{Command: &pb.Command_ChangeMembers{ChangeMembers: c}}}
+}
+
 // DeleteGroup returns the change that drops a group. Unless idle is nil, the group must be idle for that long.
 func DeleteGroup(name string, idle *time.Duration) *Change {
 	drop := &pb.DeleteGroupRequest{Group: name}

@@ -40,6 +40,9 @@ func nextContent(old *pb.GroupState, c *pb.Command) *pb.GroupState {
 		return nil
 	case *pb.Command_SetMembership:
 		return newState(c.SetMembership.Group, offsets, c.SetMembership.Membership, now, old.GetPrincipal())
+	case *pb.Command_ChangeMembers:
+		members := withChange(old.GetMembership(), c.ChangeMembers)
+		return newState(c.ChangeMembers.Group, offsets, members, now, old.GetPrincipal())
 	case *pb.Command_CommitOffsets:
 		name = c.CommitOffsets.Group
 		for _, o := range c.CommitOffsets.Offsets {

@@ -5,8 +5,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"google.golang.org/protobuf/proto"
-
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -64,11 +62,7 @@ func tooLarge(group string, size, limit int) error {
 
 // growth returns the size of next minus the size of old, in bytes.
 func growth(old, next *pb.GroupState) int {
-	size := sizeWithoutMembers(next) - sizeWithoutMembers(old)
-	if a, b := old.GetMembership(), next.GetMembership(); a != b {
-		size += proto.Size(b) - proto.Size(a)
-	}
-	return size
+	return sizeWithoutMembers(next) - sizeWithoutMembers(old) + growthOfMembers(old.GetMembership(), next.GetMembership())
 }
 
 func sizeWithoutMembers(g *pb.GroupState) int {

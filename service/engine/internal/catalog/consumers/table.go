@@ -1,5 +1,5 @@
-// Package consumers is the durable state of consumer groups: their committed offsets, and the members of their last
-// stable generation. It does no I/O. The protocol by which members join is in service/internal/group.
+// Package consumers is the durable state of consumer groups: their committed offsets, and their members.
+// It does no I/O. The protocol by which members join is in service/internal/group.
 //
 // A request becomes a [Change]. A [Draft] checks it, and once its command is committed, the [Table] applies it.
 package consumers

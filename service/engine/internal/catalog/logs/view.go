@@ -15,6 +15,11 @@ type View struct {
 	Version   uint64 // of the catalog
 }
 
+// Is reports whether no log has changed between two views of a [Table]. It takes constant time.
+func (v View) Is(other View) bool {
+	return len(v.Logs) == len(other.Logs) && (len(v.Logs) == 0 || &v.Logs[0] == &other.Logs[0])
+}
+
 // ByID returns the log with that id, or nil.
 func (v View) ByID(id uint64) *pb.LogCommand {
 	if i, found := slices.BinarySearchFunc(v.Logs, id, compareID); found {

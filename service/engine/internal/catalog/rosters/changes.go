@@ -74,6 +74,9 @@ func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *pb.Identify) (b
 	case !listed && req.Replace:
 		return false, noSuchMember
 	}
+	if err := checkLevel(r, p); err != nil {
+		return false, err
+	}
 	p.Id = r.Members[len(r.Members)-1].Id + 1
 	p.Role = pb.Peer_VOTER
 	if req.Learner || req.Replace && old.Role == pb.Peer_LEARNER {
@@ -90,7 +93,8 @@ func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *pb.Identify) (b
 }
 
 // Amendment returns the command that brings a roster up to date, or nil if there is nothing to do. A roster needs
-// one after a takeover, and after the member self has founded the cluster, or has got new addresses or another rack.
+// one after a takeover, and after the member self has founded the cluster, or has got new addresses, another rack
+// or another level.
 func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command {
 	listed := PeerByID(old, self.Id)
 	switch {
@@ -98,13 +102,14 @@ func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command
 		return NextVersion(afterTakeover(old, takeover))
 	case old == nil:
 		return NextVersion(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true, Places: true})
-	case listed != nil && listed.ServerId == self.ServerId && !sameLocation(listed, self):
+	case listed != nil && listed.ServerId == self.ServerId && (!sameLocation(listed, self) || listed.Level != self.Level):
 		r := proto.CloneOf(old)
 		p := PeerByID(r, self.Id)
 		p.PeerAddress = self.PeerAddress
 		p.ClientAddress = self.ClientAddress
 		p.KafkaAddress = self.KafkaAddress
 		p.Rack = self.Rack
+		p.Level = self.Level
 		return NextVersion(r)
 	}
 	return nil

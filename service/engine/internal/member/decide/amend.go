@@ -42,3 +42,14 @@ func (d *Decider) allowOwners(roster *pb.Roster) *pb.Command {
 	next.Owners = true
 	return rosters.NextVersion(next)
 }
+
+// UseLevel returns once the roster says that the cluster uses a level.
+func (d *Decider) UseLevel(level rosters.Level) error {
+	if _, roster := d.host.Catalog.Current(); rosters.Level(roster.GetLevel()) >= level {
+		return nil
+	}
+	_, err := d.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
+		return rosters.UseLevel(c.Roster, level, d.host.Peers.Heard)
+	})
+	return err
+}
