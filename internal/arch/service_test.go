@@ -19,7 +19,7 @@ import (
 // may pair a library with a newer core.
 var serviceDiagram = []row{
 	{".", ""},
-	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/backup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
+	{"cmd/tidemark", "client cluster server engine compact auth/devcert auth internal/group internal/backup internal/mounts internal/plain internal/rollout internal/seeds /internal/human " + messages},
 	{"faults", "client engine internal/check internal/servertest/daemon " + messages},
 	{"examples/grpc", messages},
 	{"examples/orders", "client " + messages},
@@ -38,7 +38,8 @@ var serviceDiagram = []row{
 		"engine internal/budget auth " + messages},
 	{"internal/kafka/fetch", ofKafka("recreated lookup caller wire") + "engine internal/budget internal/expand " + messages},
 	{"internal/kafka/offsets", ofKafka("lookup caller wire") + "engine internal/expand auth " + messages},
-	{"internal/kafka/groups", ofKafka("recreated lookup caller wire") + "internal/group engine auth " + messages},
+	{"internal/kafka/groups", ofKafka("recreated lookup caller wire") +
+		"internal/group internal/group/modern internal/group/assign engine internal/outline auth " + messages},
 	{"internal/kafka/transactions", ofKafka("lookup caller wire") + "engine internal/budget auth " + messages},
 	{"internal/kafka/topics", ofKafka("settings replication lookup caller wire") +
 		"engine internal/budget auth internal/gate internal/plain " + messages},
@@ -52,9 +53,12 @@ var serviceDiagram = []row{
 	{"internal/kafka/caller", ofKafka("wire") + "internal/budget auth reason"},
 	{"internal/kafka/wire", "reason"},
 	{"internal/kafka/listtest", ""}, // for tests
-	{"internal/group", "engine internal/share " + messages},
+	{"internal/group", below("internal/group/", "modern assign payload") + "engine internal/outline internal/share " + messages},
+	{"internal/group/modern", below("internal/group/", "assign payload") + "internal/outline " + messages},
+	{"internal/group/assign", "internal/outline"},
+	{"internal/group/payload", ""},
 
-	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup " + messages},
+	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup internal/outline " + messages},
 	{"engine/internal/member",
 		ofEngine(partsOf["member"]+" single replica export logset peers partition catalog storage") +
 			"engine/raft internal/gate " + messages},
@@ -74,7 +78,7 @@ var serviceDiagram = []row{
 	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate /internal/owner " + messages},
 	{"engine/internal/replica", ofEngine("peers partition catalog storage") + "engine/raft compact internal/gate internal/plain " + messages},
 	{"engine/internal/inspect", ofEngine(partsOf["partition"]+" catalog storage") + "engine/raft compact " + messages},
-	{"engine/internal/logset", ofEngine("partition catalog storage") + messages},
+	{"engine/internal/logset", ofEngine("partition catalog storage") + "internal/outline " + messages},
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
 	{"engine/internal/partition", ofEngine(partsOf["partition"]+" dedup storage") + "compact internal/expand " + messages},
 	{"engine/internal/partition/ondisk", ofEngine("partition/committed storage") + "compact internal/gate " + messages},
@@ -104,6 +108,7 @@ var serviceDiagram = []row{
 	{"internal/mounts", ""},
 	{"internal/rollout", ""},
 	{"internal/share", ""},
+	{"internal/outline", ""},
 	{"internal/gather", ""},
 	{"deploy", ""},                      // only tests
 	{"internal/access", ""},             // for tests

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -31,6 +32,11 @@ func (a api) coordinate(ctx context.Context, name string) error {
 
 func (a api) mayRead(c *call, log string) bool {
 	return a.config.Guard.Allow(c.principal, auth.Read, log) == nil
+}
+
+// tenantMayRead checks the right of a principal that is given by its [auth.Principal.Tenant].
+func (s *Server) tenantMayRead(tenant, log string) bool {
+	return s.config.Guard.Allow(cmp.Or(auth.Principal(tenant), auth.Anonymous), auth.Read, log) == nil
 }
 
 func (a api) CommitOffsets(ctx context.Context, req *pb.CommitOffsetsRequest) (*pb.CommitOffsetsResponse, error) {

@@ -48,6 +48,11 @@ type Config struct {
 	// NumPartitions is the number of partitions of a topic whose Kafka client names none. 0 means 1.
 	NumPartitions int
 
+	// ConsumerSession is the session timeout of Kafka consumers with group.protocol=consumer, which cannot choose
+	// their own. They send a heartbeat nine times as often, and at least every 5 s. 0 means 45 s. New keeps it
+	// within 1 s and 30 minutes.
+	ConsumerSession time.Duration
+
 	AutoCreate bool   // the first append to an unknown log creates it
 	Reflection bool   // serve gRPC's server reflection
 	Insecure   bool   // without TLS, serve addresses and host names beyond loopback too
@@ -163,6 +168,7 @@ func New(config Config) *Server {
 	if config.Guard == nil {
 		config.Guard, _ = auth.Load(auth.Config{}) // reads no file
 	}
+	config.ConsumerSession = min(max(cmp.Or(config.ConsumerSession, group.DefaultSession), group.MinSession), group.MaxSession)
 	limits := &config.Limits
 	limits.Connections = connectionLimit(limits.Connections, descriptors.Limit(), config.Logger)
 	limits.Calls = cmp.Or(limits.Calls, 20_000)
@@ -198,7 +204,8 @@ func New(config Config) *Server {
 func (s *Server) Attach(e *engine.Engine) { s.opened <- e }
 
 func (s *Server) attach(e *engine.Engine) {
-	s.config.Engine, s.groups = e, group.New(e, s.config.Logger)
+	s.config.Engine = e
+	s.groups = group.New(e, group.Config{Logger: s.config.Logger, Session: s.config.ConsumerSession, MayRead: s.tenantMayRead})
 	if s.hasTenants() {
 		engine.ExpectTenants(e)
 	}

@@ -27,7 +27,8 @@ func (*groupsCommand) Help() string {
 		"the server refuses new ones. Existing groups may grow until the total is 18 MiB, or 20 MiB if they have members. " +
 		"Past the limit, a commit gets TOO_LARGE, and a joining consumer GROUP_MAX_SIZE_REACHED. " +
 		"A group can always move the offsets that it has. \"tidemark status\" warns from 80 % of the 16 MiB on.\n\n" +
-		"A group may have 1,000 members, with 4 MiB of subscriptions and assignments. The members of all groups may take 12 MiB, in 10,000 groups. " +
+		"A group may have 1,000 members, with 4 MiB of subscriptions and assignments. " +
+		"With group.protocol=consumer, a partition counts 32 bytes. The members of all groups may take 12 MiB, in 10,000 groups. " +
 		"Beyond that, a consumer gets COORDINATOR_NOT_AVAILABLE, and tries again. A session timeout may be from 1 s to 30 minutes."
 }
 
@@ -100,7 +101,7 @@ func (*describeGroupCommand) Help() string {
 	return "COMMITTED is the offset of the next record that the group reads, and LAG is its distance from the end. " +
 		"A partition without a commit shows \"-\", and does not count in the group's lag, even if its consumer is stuck. " +
 		"Trimmed and compacted offsets do count. " +
-		"Only Kafka consumers are members. The logs that you may not read are left out."
+		"Only Kafka consumers are members, and TYPE is their group.protocol. The logs that you may not read are left out."
 }
 
 func (c *describeGroupCommand) Run(t *tool) error {
@@ -118,9 +119,9 @@ func describeGroup(g *client.GroupInfo) string {
 	if len(g.Members) > 0 {
 		head = append(head, fmt.Sprintf("Protocol\t%s, %s", cell(g.ProtocolType), cell(g.Protocol)), fmt.Sprint("Generation\t", g.Generation))
 	}
-	members := []string{"MEMBER\tCLIENT\tHOST\tINSTANCE"}
+	members := []string{"MEMBER\tCLIENT\tHOST\tINSTANCE\tTYPE"}
 	for _, m := range g.Members {
-		members = append(members, fmt.Sprintf("%s\t%s\t%s\t%s", cell(m.Id), cell(m.ClientId), cell(m.Host), cell(m.InstanceId)))
+		members = append(members, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", cell(m.Id), cell(m.ClientId), cell(m.Host), cell(m.InstanceId), cell(m.Type)))
 	}
 	partitions := []string{"LOG\tPARTITION\tCOMMITTED\tEND\tLAG\tMEMBER\tMETADATA"}
 	for _, p := range g.Partitions {

@@ -20,6 +20,7 @@ import (
 	"github.com/tidemark/tidemark/internal/human"
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/server"
 )
 
@@ -44,6 +45,8 @@ type serveFlags struct {
 	KafkaListen    string `group:"Kafka" env:"TIDEMARK_KAFKA_LISTEN" placeholder:"ADDRESS" help:"The address for Kafka clients, or off. The default is 127.0.0.1:9092, or any free port if --listen has port 0. It is off for a member whose peers are beyond loopback."`
 	KafkaAdvertise string `group:"Kafka" env:"TIDEMARK_KAFKA_ADVERTISE" placeholder:"HOST:PORT" help:"The address that Kafka clients use after their first request. Set it if a port is forwarded. By default, each client gets the address that it has connected to."`
 	NumPartitions  uint32 `group:"Kafka" env:"TIDEMARK_NUM_PARTITIONS" default:"1" placeholder:"N" help:"The number of partitions of a topic whose Kafka client names none, as with --auto-create. This is Kafka's num.partitions. The default is 1."`
+
+	ConsumerSession time.Duration `group:"Kafka" env:"TIDEMARK_CONSUMER_SESSION" default:"45s" placeholder:"TIME" help:"A consumer with group.protocol=consumer loses its partitions after that time without a heartbeat. This is Kafka's group.consumer.session.timeout.ms. Give all members the same value. The default is 45s."`
 
 	Data        string `group:"Storage" env:"TIDEMARK_DATA" default:"./tidemark-data" predictor:"dir" help:"The data directory. It is created if there is none."`
 	Name        string `group:"Storage" env:"TIDEMARK_NAME" help:"The name of this server, which a cluster knows it by. A directory that was used under another name is refused."`
@@ -107,6 +110,8 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 		return nil, fmt.Errorf("--max-partitions is %d, want 1 to %d", f.MaxPartitions, engine.MaxPartitionLimit)
 	case f.NumPartitions == 0 || uint64(f.NumPartitions) > uint64(f.MaxPartitions):
 		return nil, fmt.Errorf("--num-partitions is %d, want 1 to --max-partitions, %d", f.NumPartitions, f.MaxPartitions)
+	case f.ConsumerSession < group.MinSession || f.ConsumerSession > group.MaxSession:
+		return nil, fmt.Errorf("--consumer-session is %v, want %v to %v", f.ConsumerSession, group.MinSession, group.MaxSession)
 	case f.StallTimeout < time.Second:
 		return nil, fmt.Errorf("--stall-timeout is %v, want 1s or more", f.StallTimeout)
 	}
@@ -136,6 +141,7 @@ func (f *serveFlags) settings(logs io.Writer) (*settings, error) {
 			AutoCreate: *cmp.Or(f.AutoCreate, &loopback),
 			Reflection: f.Reflection, Insecure: f.Insecure, Version: version(), Logger: logger, KafkaAdvertise: f.KafkaAdvertise,
 			Metrics: metricsDetails[f.MetricsPer], NumPartitions: int(f.NumPartitions), IntegerEventIDs: f.IntegerEventIDs,
+			ConsumerSession: f.ConsumerSession,
 			Limits: server.Limits{
 				Connections: int(f.MaxConnections), Calls: int(f.MaxCalls),
 				RequestBytes: int64(f.RequestBudget), AnswerBytes: int64(f.AnswerBudget),

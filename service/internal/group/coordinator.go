@@ -11,17 +11,19 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/modern"
+	"github.com/tidemark/tidemark/service/internal/outline"
 )
 
 const (
 	InitialDelay = 100 * time.Millisecond // lets consumers that start together share a rebalance
 	MinSession   = time.Second
 	MaxSession   = 30 * time.Minute
-	maxRebalance = 24 * time.Hour // a longer timeout is lowered, since some clients send 2^31-1 ms
+	MaxRebalance = 24 * time.Hour // a longer timeout is lowered, since some clients send 2^31-1 ms
 	maxPending   = time.Minute    // for an offered id. It takes room, and no listing shows it to the operator
 
 	maxProtocols = 32  // of one member
-	maxName      = 255 // bytes of an instance id, a client id, a protocol or a protocol type
+	MaxName      = 255 // bytes of an id, a protocol, a protocol type or a rack
 
 	// memberCost is about the bytes of a member's structures and timer. It counts against the limits.
 	memberCost = 512
@@ -44,6 +46,8 @@ type store interface {
 	Coordinator() engine.Leader
 	Barrier(context.Context) error
 	Log(name string) (*engine.Log, error)
+	Outline() *outline.Logs
+	UseModernGroups() error
 	Groups() []*pb.GroupState
 	Group(name string) *pb.GroupState
 	For(principal string) tenant
@@ -55,6 +59,7 @@ type store interface {
 type tenant interface {
 	CommitOffsets(group string, offsets []*pb.GroupOffset) error
 	SetMembership(group string, m *pb.Membership) error
+	ChangeMembers(*pb.MembersChange) error
 }
 
 type engineStore struct{ *engine.Engine }
@@ -63,16 +68,29 @@ func (e engineStore) Barrier(ctx context.Context) error { return engine.GroupBar
 
 func (e engineStore) For(principal string) tenant { return engine.TenantOf(e.Engine, principal) }
 
+func (e engineStore) Outline() *outline.Logs { return engine.Outline(e.Engine) }
+
+func (e engineStore) UseModernGroups() error { return engine.UseModernGroups(e.Engine) }
+
+// Config configures a [Coordinator]. No field is required.
+type Config struct {
+	Logger  *slog.Logger   // nil: no lines
+	Session time.Duration  // of a modern member; 0: DefaultSession
+	MayRead modern.MayRead // nil: every principal may read every log
+}
+
 // Coordinator coordinates all groups of an engine. Its methods are safe for concurrent use. They
 // keep no byte slice of a request. The caller must not change the byte slices of an answer.
 //
-// An error is a [*kerr.Error] if only Kafka's protocol can cause it. Any other error has a reason.
+// An error wraps a [*kerr.Error] if only Kafka's protocol can cause it. Any other error has a reason.
 // If another server coordinates, the reason is NotLeader, and the code is NOT_COORDINATOR.
 type Coordinator struct {
 	// Set by New.
 	store     store
 	logger    *slog.Logger
 	limits    limits
+	session   time.Duration
+	mayRead   modern.MayRead
 	stopWatch func()
 	running   sync.WaitGroup // the writes and watch
 
@@ -88,14 +106,23 @@ type Coordinator struct {
 	closed  bool
 }
 
-// New returns a coordinator with the members that e has saved. Close it before e. If logger is nil,
-// the coordinator logs nothing.
-func New(e *engine.Engine, logger *slog.Logger) *Coordinator {
-	return start(engineStore{e}, logger, defaultLimits)
+// New returns a coordinator with the members that e has saved. Close it before e.
+func New(e *engine.Engine, config Config) *Coordinator {
+	return start(engineStore{e}, config, defaultLimits)
 }
 
-func start(s store, logger *slog.Logger, l limits) *Coordinator {
-	c := &Coordinator{store: s, logger: cmp.Or(logger, slog.New(slog.DiscardHandler)), limits: l, groups: map[string]*group{}}
+func start(s store, config Config, l limits) *Coordinator {
+	c := &Coordinator{
+		store:   s,
+		logger:  cmp.Or(config.Logger, slog.New(slog.DiscardHandler)),
+		limits:  l,
+		session: cmp.Or(config.Session, DefaultSession),
+		mayRead: config.MayRead,
+		groups:  map[string]*group{},
+	}
+	if c.mayRead == nil {
+		c.mayRead = func(_, _ string) bool { return true }
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	c.stopWatch = stop
 	c.Err() // the sessions of the saved members start now
@@ -123,13 +150,14 @@ func (c *Coordinator) Close() {
 func (c *Coordinator) open(name string) *group {
 	g := c.groups[name]
 	if g == nil {
-		saved := c.store.Group(name).GetMembership()
+		saved := c.store.Group(name)
 		g = &group{
-			c: c, name: name, state: Empty, generation: saved.GetGeneration(), protocolType: saved.GetProtocolType(),
+			c: c, name: name, state: Empty, principal: saved.GetPrincipal(), newestWrites: new(sync.WaitGroup),
 			byID: map[string]*member{}, byInstance: map[string]*member{}, pending: map[string]*alarm{},
-			principal: c.store.Group(name).GetPrincipal(),
 		}
-		if left, ok := c.emptied.get(name); ok && saved == nil {
+		if left := c.emptied.newest(name, saved.GetMembership()); left.modern {
+			g.modern = runModern(modern.New(left.generation, c.session))
+		} else {
 			g.generation, g.protocolType = left.generation, left.protocolType
 		}
 		c.groups[name] = g
@@ -159,16 +187,13 @@ type Caller struct {
 	InstanceID *string
 }
 
-// identify returns the caller's group and member, if the caller is in the current generation.
-func (c *Coordinator) identify(caller Caller) (*group, *member, *kerr.Error) {
-	g, refusal := c.find(caller.Group)
-	if refusal != nil {
-		return nil, nil, refusal
-	}
-	m, refusal := g.identify(caller)
-	return g, m, refusal
+// Committer is the sender of an OffsetCommit in that version.
+type Committer struct {
+	Caller
+	Version int16
 }
 
+// identify returns the caller's member, if the caller is in the current generation.
 func (g *group) identify(caller Caller) (*member, *kerr.Error) {
 	m, refusal := g.member(caller.MemberID, text(caller.InstanceID))
 	if refusal == nil && caller.Generation != g.generation {
@@ -195,6 +220,8 @@ func (a *alarm) set(g *group, after time.Duration, f func()) {
 	})
 	a.timer = timer
 }
+
+func (a *alarm) isSet() bool { return a.timer != nil }
 
 func (a *alarm) stop() {
 	if a.timer != nil {

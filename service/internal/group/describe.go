@@ -2,19 +2,29 @@ package group
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/modern"
+	"github.com/tidemark/tidemark/service/internal/group/payload"
 	"github.com/tidemark/tidemark/service/reason"
+)
+
+// The types of a group or a member, with Kafka's names.
+const (
+	ClassicType = "classic"
+	ModernType  = "consumer"
 )
 
 // View is a group at one moment. Do not change its messages.
 type View struct {
 	Name       string
 	State      string
-	Membership *pb.Membership // never nil; the assignments count only in Stable
+	Membership *pb.Membership      // never nil; the assignments count only in a classic group, in Stable
+	Modern     *modern.Description // nil for a classic group
 	Offsets    []*pb.GroupOffset
 	UsedMs     int64 // see pb.GroupInfo
 }
@@ -22,28 +32,63 @@ type View struct {
 // Unused reports whether the group has neither members nor offsets. Only Kafka's clients see such a group.
 func (v View) Unused() bool { return v.State == Empty && len(v.Offsets) == 0 }
 
+func (v View) Type() string {
+	if v.Modern != nil {
+		return ModernType
+	}
+	return ClassicType
+}
+
 // View returns the group with that name. The reason of an error is NoSuchGroup, Invalid or
 // NotLeader.
 func (c *Coordinator) View(name string) (View, error) {
 	saved := c.store.Group(name)
-	v := View{Name: name, State: Empty, Offsets: saved.GetOffsets(), UsedMs: saved.GetUsedMs()}
 	c.mu.Lock()
-	err := c.follow()
-	if g := c.groups[name]; g != nil {
-		v.State, v.Membership = g.state, g.membership()
-	} else {
-		v.Membership = &pb.Membership{Generation: saved.GetMembership().GetGeneration(), ProtocolType: saved.GetMembership().GetProtocolType()}
-	}
-	left, emptied := c.emptied.get(name)
-	c.mu.Unlock()
-	if err != nil {
+	defer c.mu.Unlock()
+	if err := c.follow(); err != nil {
 		return View{}, err
-	} else if emptied {
+	}
+	var v View
+	if g := c.groups[name]; g != nil {
+		v = g.view()
+	} else {
+		left := c.emptied.newest(name, saved.GetMembership())
+		v = viewOfSaved(&pb.Membership{Modern: left.modern, Generation: left.generation, ProtocolType: left.protocolType})
+	}
+	v.Name, v.Offsets, v.UsedMs = name, saved.GetOffsets(), saved.GetUsedMs()
+	if left, emptied := c.emptied.get(name); emptied {
 		v.Membership.ProtocolType = cmp.Or(v.Membership.ProtocolType, left.protocolType)
 	} else if v.Unused() {
 		return View{}, cmp.Or(engine.CheckGroupName(name), noSuchGroup(name))
 	}
 	return v, nil
+}
+
+// view has only the state and the members, like the next two.
+func (g *group) view() View {
+	if g.modern != nil {
+		return viewOfModern(g.modern.Describe())
+	}
+	return View{State: g.state, Membership: g.membership()}
+}
+
+func viewOfModern(d *modern.Description) View {
+	s := &pb.Membership{Generation: d.Epoch, ProtocolType: payload.ProtocolType}
+	for _, m := range d.Members {
+		s.Protocol = d.Assignor
+		s.Members = append(s.Members, m.Profile)
+	}
+	return View{State: d.State, Membership: s, Modern: d}
+}
+
+func viewOfSaved(saved *pb.Membership) View {
+	switch {
+	case saved.Modern:
+		return viewOfModern(modern.DescribeSaved(saved))
+	case len(saved.Members) > 0:
+		return View{State: Stable, Membership: saved}
+	}
+	return View{State: Empty, Membership: saved}
 }
 
 // Views returns all groups, sorted by name. The reason of an error is
@@ -81,31 +126,33 @@ func (c *Coordinator) Describe(name string) (*pb.GroupInfo, error) {
 	return c.info(v), nil
 }
 
-// DescribeSaved describes a group as it was after its last complete rebalance. It works on any member.
+// DescribeSaved describes a group as it was at its last save. It works on any member.
 func (c *Coordinator) DescribeSaved(saved *pb.GroupState) *pb.GroupInfo {
-	v := View{Name: saved.Group, State: Empty, Membership: cmp.Or(saved.Membership, new(pb.Membership)), Offsets: saved.Offsets, UsedMs: saved.UsedMs}
-	if len(v.Membership.Members) > 0 {
-		v.State = Stable
-	}
+	v := viewOfSaved(cmp.Or(saved.Membership, new(pb.Membership)))
+	v.Name, v.Offsets, v.UsedMs = saved.Group, saved.Offsets, saved.UsedMs
 	return c.info(v)
 }
 
 func (c *Coordinator) info(v View) *pb.GroupInfo {
 	s := v.Membership
-	info := &pb.GroupInfo{Group: v.Name, State: v.State, ProtocolType: s.ProtocolType, Protocol: s.Protocol, Generation: s.Generation, UsedMs: v.UsedMs}
+	info := &pb.GroupInfo{
+		Group: v.Name, Type: v.Type(), State: v.State, UsedMs: v.UsedMs,
+		ProtocolType: s.ProtocolType, Protocol: s.Protocol, Generation: s.Generation,
+	}
 	rows := partitionRows{}
 	for _, o := range v.Offsets {
 		if row := rows.get(c.store, o.Log, o.Partition); row != nil && o.Negative == nil {
 			row.Offset, row.Metadata = new(o.Offset), o.Metadata
 		}
 	}
-	for _, m := range s.Members {
+	for i, m := range s.Members {
 		id := m.Member
-		info.Members = append(info.Members, &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost()})
-		if v.State != Stable || s.ProtocolType != consumerType {
-			continue
+		described := &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost(), Type: ClassicType}
+		if v.Modern != nil && !modern.IsClassic(m) {
+			described.Type = ModernType
 		}
-		for log, n := range assigned(m.Assignment) {
+		info.Members = append(info.Members, described)
+		for log, n := range c.readBy(v, i) {
 			if row := rows.get(c.store, log, n); row != nil {
 				row.MemberId = id.GetId()
 			}
@@ -115,6 +162,24 @@ func (c *Coordinator) info(v View) *pb.GroupInfo {
 		return cmp.Or(cmp.Compare(a.Log, b.Log), cmp.Compare(a.Partition, b.Partition))
 	})
 	return info
+}
+
+// readBy yields the logs and partitions that member i reads, as far as they are known.
+func (c *Coordinator) readBy(v View, i int) iter.Seq2[string, uint32] {
+	if v.Modern == nil {
+		if v.State != Stable || v.Membership.ProtocolType != payload.ProtocolType {
+			return payload.Assigned(nil)
+		}
+		return payload.Assigned(v.Membership.Members[i].Assignment)
+	}
+	return func(yield func(string, uint32) bool) {
+		logs, m := c.store.Outline(), v.Modern.Members[i]
+		for _, p := range m.Assigned.With(m.Revoking) {
+			if !yield(logs.ByID(p.Log).Name, uint32(p.Index)) {
+				return
+			}
+		}
+	}
 }
 
 type place struct {

@@ -1,7 +1,14 @@
-// Package group coordinates consumer groups with Kafka's classic protocol. The members divide the
-// work themselves. The coordinator only keeps the list of members, and passes their messages on.
+// Package group coordinates consumer groups, with both of Kafka's protocols.
 //
-// A group goes through Kafka's four states:
+// In a modern group (KIP-848), the server assigns the partitions. Its rules are in package modern. These files run them:
+//
+//	modern.go     its alarms and saves
+//	visit.go      the steps of a request
+//	heartbeat.go  its modern members; mixed.go has its classic ones
+//	convert.go    the changes between the two types
+//
+// In a classic group, the members divide the work themselves. The coordinator only keeps the list of members, and
+// passes their messages on. Such a group goes through Kafka's four states:
 //
 //	Empty                no members; any client may commit offsets
 //	PreparingRebalance   waits for the JoinGroup of every member, and then begins a generation
@@ -17,17 +24,18 @@
 // A generation is durable before any member gets its assignment. After a restart the members go on
 // with their ids and their generation, and their sessions start again.
 //
-// A group saves a generation only when none of its commits is in flight, and CompletingRebalance
+// A classic group saves a generation only when none of its commits is in flight, and CompletingRebalance
 // accepts no commit. So the next owner of a partition sees every commit that the group has accepted
 // from an earlier owner. In the same way, the new process of a static member waits for the commits
 // of the old one.
 //
-// One mutex guards all groups, and is never held during a write. So no heartbeat waits for the disk.
+// One mutex guards all groups, and is never held during a write or an assignment. So a heartbeat waits
+// for the disk only if its answer has a change.
 //
 // # In a cluster
 //
 // The leader of the meta log coordinates all groups. When a server takes the lead, it loads the
-// saved generations, as after a restart. When it loses the lead, it forgets its groups and saves
+// saved members, as after a restart. When it loses the lead, it forgets its groups and saves
 // nothing more. Waiting requests then get NOT_COORDINATOR.
 //
 // # Differences from Kafka

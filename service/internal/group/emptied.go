@@ -3,6 +3,8 @@ package group
 import (
 	"maps"
 	"time"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
 
 // emptiedLife is the time between two passes in which Kafka drops groups without members and offsets.
@@ -16,8 +18,9 @@ type emptied struct {
 }
 
 type remains struct {
+	modern       bool
 	protocolType string
-	generation   int32
+	generation   int32 // or epoch
 	since        time.Time
 }
 
@@ -31,8 +34,23 @@ func (e *emptied) add(g *group, limit int) {
 		maps.DeleteFunc(e.groups, func(_ string, r remains) bool { return time.Since(r.since) > emptiedLife })
 	}
 	if _, known := e.groups[g.name]; known || len(e.groups) < limit {
-		e.groups[g.name] = remains{g.protocolType, g.generation, time.Now()}
+		e.groups[g.name] = remainsOf(g)
 	}
+}
+
+func remainsOf(g *group) remains {
+	if g.modern != nil {
+		return remains{modern: true, generation: g.modern.Epoch(), since: time.Now()}
+	}
+	return remains{protocolType: g.protocolType, generation: g.generation, since: time.Now()}
+}
+
+// newest returns what is known of a group that is not in use. saved is its stored membership, or nil.
+func (e *emptied) newest(name string, saved *pb.Membership) remains {
+	if left, ok := e.get(name); ok && (saved == nil || saved.Modern != left.modern) {
+		return left
+	}
+	return remains{modern: saved.GetModern(), protocolType: saved.GetProtocolType(), generation: saved.GetGeneration()}
 }
 
 func (e *emptied) get(name string) (r remains, ok bool) {

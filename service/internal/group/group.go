@@ -3,6 +3,7 @@ package group
 import (
 	"math"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,7 +12,7 @@ import (
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// The states of a group, with Kafka's names.
+// The states of a classic group, with Kafka's names.
 const (
 	Empty               = "Empty"
 	PreparingRebalance  = "PreparingRebalance"
@@ -24,6 +25,9 @@ const (
 type group struct {
 	c    *Coordinator
 	name string
+
+	// If modern is not nil, it has the members. The classic state is then Empty, and only pending has ids.
+	modern *modernGroup
 
 	state        string
 	generation   int32
@@ -44,9 +48,12 @@ type group struct {
 	unsaved bool // the membership needs a save that has not started
 	saving  bool // at most one save is in flight, so saves reach the disk in order
 	writes  int  // changes of offsets in flight
+
+	newestWrites *sync.WaitGroup // those of them that have begun after the last modern save began
 }
 
 func (g *group) restore(saved *pb.Membership) {
+	g.generation, g.protocolType = saved.Generation, saved.ProtocolType
 	g.state, g.protocol, g.assigned = Stable, saved.Protocol, true
 	for _, s := range saved.Members {
 		m := g.add(s)
@@ -56,12 +63,14 @@ func (g *group) restore(saved *pb.Membership) {
 	if g.leader = g.byID[saved.Leader]; g.leader == nil {
 		g.rebalance()
 	}
-	g.advance()
 }
 
 // advance takes the steps that have become possible.
 func (g *group) advance() {
 	c := g.c
+	if g.modern != nil {
+		g.advanceModern()
+	}
 	if g.state == PreparingRebalance && !c.closed && (len(g.members) == 0 || g.allJoined()) {
 		g.beginGeneration()
 	}
@@ -73,10 +82,22 @@ func (g *group) advance() {
 	for _, m := range g.members {
 		size += m.size
 	}
+	if g.modern != nil {
+		size += g.modern.Size()
+	}
 	g.book(g.principal, size)
-	if size == 0 && !g.saving && g.writes == 0 {
+	if size == 0 && !g.saving && g.writes == 0 && (g.modern == nil || !g.modern.isUnsaved()) {
+		g.dropModern()
 		delete(c.groups, g.name)
 	}
+}
+
+// memberCount counts the members of both types of group.
+func (g *group) memberCount() int {
+	if g.modern != nil {
+		return g.modern.Members()
+	}
+	return len(g.members)
 }
 
 // maySave reports whether the members that wait for a save would see all commits that concern them.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/payload"
 )
 
 // Client describes the connection of a member.
@@ -24,7 +25,7 @@ func (c *Coordinator) Join(ctx context.Context, client Client, req *kmsg.JoinGro
 	w := &joinWait{answer: make(chan *kmsg.JoinGroupResponse, 1), version: req.Version, principal: client.Principal, memberID: req.MemberID}
 	refusal := checkJoin(req)
 	if refusal == nil {
-		refusal = c.join(w, req.Group, req.ProtocolType, stateOf(client, req))
+		refusal = c.joinEither(ctx, w, req.Group, req.ProtocolType, stateOf(client, req))
 	}
 	if refusal != nil {
 		w.refuse(refusal)
@@ -38,8 +39,17 @@ func (c *Coordinator) Join(ctx context.Context, client Client, req *kmsg.JoinGro
 	}
 }
 
+// IsName reports whether a text may be an id, a protocol or a rack of a member.
+func IsName(name string) bool { return name != "" && len(name) <= MaxName && utf8.ValidString(name) }
+
+// Member returns the description of a member on that connection.
+func (c Client) Member(id, instance string) *pb.GroupMember {
+	clientID := strings.Clone(strings.ToValidUTF8(c.ID[:min(len(c.ID), MaxName)], "?"))
+	return &pb.GroupMember{Id: id, InstanceId: instance, ClientId: clientID, Host: c.Host}
+}
+
 func checkJoin(req *kmsg.JoinGroupRequest) *kerr.Error {
-	illegal := func(name string) bool { return name == "" || len(name) > maxName || !utf8.ValidString(name) }
+	illegal := func(name string) bool { return !IsName(name) }
 	switch session := milliseconds(req.SessionTimeoutMillis); {
 	case engine.CheckGroupName(req.Group) != nil:
 		return kerr.InvalidGroupID
@@ -56,11 +66,10 @@ func checkJoin(req *kmsg.JoinGroupRequest) *kerr.Error {
 
 // stateOf copies the member out of a request. It gives a new member its id.
 func stateOf(client Client, req *kmsg.JoinGroupRequest) *pb.MemberState {
-	clientID := strings.Clone(strings.ToValidUTF8(client.ID[:min(len(client.ID), maxName)], "?"))
 	s := &pb.MemberState{
-		Member:             &pb.GroupMember{Id: req.MemberID, InstanceId: text(req.InstanceID), ClientId: clientID, Host: client.Host},
+		Member:             client.Member(req.MemberID, text(req.InstanceID)),
 		SessionTimeoutMs:   req.SessionTimeoutMillis,
-		RebalanceTimeoutMs: min(req.RebalanceTimeoutMillis, int32(maxRebalance.Milliseconds())),
+		RebalanceTimeoutMs: min(req.RebalanceTimeoutMillis, int32(MaxRebalance.Milliseconds())),
 	}
 	if req.Version == 0 || s.RebalanceTimeoutMs <= 0 {
 		s.RebalanceTimeoutMs = s.SessionTimeoutMs
@@ -69,7 +78,7 @@ func stateOf(client Client, req *kmsg.JoinGroupRequest) *pb.MemberState {
 	if m := s.Member; m.Id == "" && m.InstanceId != "" {
 		m.Id = m.InstanceId + "-" + rand.Text()
 	} else if m.Id == "" {
-		m.Id = clientID + "-" + rand.Text()
+		m.Id = m.ClientId + "-" + rand.Text()
 	}
 	for _, p := range req.Protocols {
 		s.Protocols = append(s.Protocols, &pb.MemberProtocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
@@ -77,16 +86,36 @@ func stateOf(client Client, req *kmsg.JoinGroupRequest) *pb.MemberState {
 	return s
 }
 
-// join either refuses w, or attaches it to a member.
-func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberState) *kerr.Error {
+// joinEither passes w to a classic or a modern group. If it returns nil, w gets an answer.
+func (c *Coordinator) joinEither(ctx context.Context, w *joinWait, name, protocolType string, s *pb.MemberState) *kerr.Error {
+	for {
+		refusal, isModern := c.joinClassic(w, name, protocolType, s)
+		if !isModern {
+			return refusal
+		}
+		if err := c.joinModern(ctx, w, name, protocolType, s); err != errReplaced {
+			return refusalOf(err)
+		}
+	}
+}
+
+// joinClassic does nothing if the group is modern, and has members.
+func (c *Coordinator) joinClassic(w *joinWait, name, protocolType string, s *pb.MemberState) (_ *kerr.Error, isModern bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed || c.follow() != nil {
-		return kerr.NotCoordinator
+		return kerr.NotCoordinator, false
 	}
 	g := c.open(name)
+	if g.hasModernMembers() {
+		return nil, true
+	}
 	defer g.advance()
+	return g.join(w, protocolType, s), false
+}
 
+// join either refuses w, or attaches it to a member.
+func (g *group) join(w *joinWait, protocolType string, s *pb.MemberState) *kerr.Error {
 	id, instance := s.Member.Id, s.Member.InstanceId
 	m := g.byInstance[instance] // the member that s follows, if any
 	var stranger *kerr.Error
@@ -109,7 +138,11 @@ func (c *Coordinator) join(w *joinWait, name, protocolType string, s *pb.MemberS
 		return kerr.GroupMaxSizeReached
 	case m != nil:
 		return g.rejoin(w, m, s)
-	case w.memberID == "" && instance == "" && w.version >= 4:
+	}
+	if refusal := g.makeClassic(); refusal != nil {
+		return refusal
+	}
+	if w.needsID(s) {
 		return g.offerID(w, s)
 	}
 	return g.enter(w, protocolType, s)
@@ -175,7 +208,7 @@ func (g *group) rejoin(w *joinWait, m *member, s *pb.MemberState) *kerr.Error {
 // keepsAssignments reports whether the assignments still fit, now that a static member has a new
 // process. Its metadata may differ, since consumers put their present partitions there.
 func (g *group) keepsAssignments(old, s *pb.MemberState) bool {
-	return g.vote() == g.protocol && (g.protocolType != consumerType || sameTopics(Metadata(old, g.protocol), Metadata(s, g.protocol)))
+	return g.vote() == g.protocol && (g.protocolType != payload.ProtocolType || payload.SameTopics(Metadata(old, g.protocol), Metadata(s, g.protocol)))
 }
 
 // answerJoin answers the JoinGroup of m, if one waits, with the present generation.

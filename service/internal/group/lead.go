@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark/tidemark/service/engine"
+	"github.com/tidemark/tidemark/service/internal/group/modern"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -72,14 +73,24 @@ func (c *Coordinator) follow() error {
 
 func (c *Coordinator) load() {
 	for _, saved := range c.store.Groups() {
-		if len(saved.GetMembership().GetMembers()) > 0 {
-			c.open(saved.Group).restore(saved.Membership)
+		if len(saved.GetMembership().GetMembers()) == 0 {
+			continue
 		}
+		g := c.open(saved.Group)
+		if saved.Membership.Modern {
+			g.modern = runModern(modern.Restore(saved.Membership, c.session, time.Now()))
+		} else {
+			g.restore(saved.Membership)
+		}
+		g.advance()
 	}
 }
 
 // halt stops the alarms of g, and sends its waiting members to the next coordinator.
 func (g *group) halt() {
+	if g.modern != nil {
+		g.modern.halt(kerr.NotCoordinator)
+	}
 	g.phase.stop()
 	for _, expiry := range g.pending {
 		expiry.stop()
@@ -93,6 +104,7 @@ func (g *group) halt() {
 // drop forgets the members without a save. They stay members for the next coordinator.
 func (g *group) drop() {
 	g.halt()
+	g.dropModern()
 	g.state, g.unsaved, g.members, g.pending = Empty, false, nil, nil
 	g.advance()
 }

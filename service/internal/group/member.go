@@ -41,6 +41,11 @@ func (w *joinWait) refuse(refusal *kerr.Error) {
 	w.answer <- &kmsg.JoinGroupResponse{Version: w.version, ErrorCode: refusal.Code, Generation: -1, MemberID: w.memberID}
 }
 
+// needsID reports whether the client must first come back with the id of s.
+func (w *joinWait) needsID(s *pb.MemberState) bool {
+	return w.memberID == "" && s.Member.InstanceId == "" && w.version >= 4
+}
+
 func sizeOf(s *pb.MemberState) int { return memberCost + proto.Size(s) }
 
 func (m *member) id() string       { return m.state.GetMember().GetId() }
@@ -123,8 +128,12 @@ func (g *group) remove(m *member, why string) {
 	if g.leader == m {
 		g.leader = nil
 	}
-	g.c.logger.Info("a member is out of its group", "group", g.name, "member", m.id(), "why", why)
+	g.logRemoval(m.id(), why)
 	g.rebalance()
+}
+
+func (g *group) logRemoval(id, why string) {
+	g.c.logger.Info("a member is out of its group", "group", g.name, "member", id, "why", why)
 }
 
 // renew starts the session of m again. A member that waits for an answer cannot send heartbeats,

@@ -1,12 +1,16 @@
 package group
 
 import (
+	"iter"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/assign"
+	"github.com/tidemark/tidemark/service/internal/group/modern"
+	"github.com/tidemark/tidemark/service/internal/group/payload"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -18,15 +22,19 @@ func (c *Coordinator) Commit(principal, name string, offsets []*pb.GroupOffset) 
 
 // CommitAs stores offsets for an OffsetCommit, and returns once that is durable.
 // A member of the present generation may commit, except in CompletingRebalance. Any other caller
-// may commit while the group is empty.
-func (c *Coordinator) CommitAs(principal string, caller Caller, offsets []*pb.GroupOffset) error {
+// may commit while the group is empty. For a modern group, see [modern.Group.CheckCommit].
+func (c *Coordinator) CommitAs(principal string, caller Committer, offsets []*pb.GroupOffset) error {
 	var committer *member
 	check := func(g *group) error {
-		if caller.Generation < 0 && g.state == Empty {
+		if caller.Generation < 0 && g.memberCount() == 0 {
 			g.keep()
 			return nil
 		}
-		m, refusal := g.identify(caller)
+		if g.modern != nil {
+			sender := modern.Committer{MemberID: caller.MemberID, Epoch: caller.Generation, KnowsEpochs: caller.Version >= 9}
+			return g.modern.CheckCommit(sender, c.partitionsOf(offsets))
+		}
+		m, refusal := g.identify(caller.Caller)
 		if refusal != nil {
 			return refusal
 		} else if g.state == CompletingRebalance {
@@ -52,6 +60,36 @@ func (c *Coordinator) CommitAs(principal string, caller Caller, offsets []*pb.Gr
 	})
 }
 
+// partitionsOf yields the partitions of offsets. That of a deleted log has the zero id.
+func (c *Coordinator) partitionsOf(offsets []*pb.GroupOffset) iter.Seq[assign.Partition] {
+	return func(yield func(assign.Partition) bool) {
+		for _, o := range offsets {
+			p := assign.Partition{Index: int32(o.Partition)}
+			if log, err := c.store.Log(o.Log); err == nil {
+				p.Log = log.UUID
+			}
+			if !yield(p) {
+				return
+			}
+		}
+	}
+}
+
+// CheckFetch checks the member and the epoch that an OffsetFetch names. Only a modern group cares for them.
+func (c *Coordinator) CheckFetch(name, memberID string, epoch int32) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed || c.follow() != nil {
+		return kerr.NotCoordinator
+	}
+	g := c.open(name)
+	defer g.advance()
+	if g.modern == nil {
+		return nil
+	}
+	return g.modern.CheckFetch(memberID, epoch)
+}
+
 // DeleteOffsets deletes offsets by log and partition, and returns once that is durable. If a member
 // subscribes to a log, the offsets of that log stay. DeleteOffsets returns the set of such logs.
 // The reason is GroupInUse if it cannot tell what the members read, and NoSuchGroup for an unknown
@@ -59,9 +97,13 @@ func (c *Coordinator) CommitAs(principal string, caller Caller, offsets []*pb.Gr
 func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (subscribed map[string]bool, err error) {
 	subscribed = map[string]bool{}
 	var present *pb.Membership
+	var presentModern *modern.Description
 	var inUse error
 	check := func(g *group) error {
 		present, inUse = g.membership(), g.checkEmpty()
+		if g.modern != nil {
+			presentModern = g.modern.Describe()
+		}
 		if err := g.checkExists(); err != nil {
 			return err
 		}
@@ -69,9 +111,12 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (sub
 		return nil
 	}
 	err = c.write(name, check, func() error {
+		if presentModern != nil {
+			subscribed = presentModern.Subscribed(c.store.Outline())
+		}
 		for _, m := range present.Members { // up to 4 MiB, so not under mu
 			for _, p := range m.Protocols {
-				if present.ProtocolType != consumerType || !addTopics(subscribed, p.Metadata) {
+				if present.ProtocolType != payload.ProtocolType || !payload.AddTopics(subscribed, p.Metadata) {
 					return inUse
 				}
 			}
@@ -111,24 +156,17 @@ func (c *Coordinator) delete(name string, ensureEmpty func(*group) error) error 
 }
 
 // write runs check under mu. If that succeeds, it runs change without mu. Until change returns, no
-// member gets an assignment of a new generation.
+// member gets a partition from another.
 func (c *Coordinator) write(name string, check func(*group) error, change func() error) error {
-	g, err := c.beginWrite(name, check)
+	end, err := c.beginWrite(name, check)
 	if err != nil {
 		return err
 	}
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.follow() // may drop g, which then saves nothing
-		g.writes--
-		g.advance()
-		c.running.Done()
-	}()
+	defer end()
 	return change()
 }
 
-func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group, error) {
+func (c *Coordinator) beginWrite(name string, check func(*group) error) (end func(), _ error) {
 	if err := engine.CheckGroupName(name); err != nil {
 		return nil, err
 	}
@@ -145,20 +183,30 @@ func (c *Coordinator) beginWrite(name string, check func(*group) error) (*group,
 		return nil, err
 	}
 	g.writes++
+	writes := g.newestWrites
+	writes.Add(1)
 	c.running.Add(1)
-	return g, nil
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.follow() // may drop g, which then saves nothing
+		g.writes--
+		g.advance()
+		writes.Done()
+		c.running.Done()
+	}, nil
 }
 
 func (g *group) checkEmpty() error {
-	if len(g.members) > 0 {
-		return reason.New(reason.GroupInUse, "group %q has members, such as %q on %s: stop its consumers first",
-			g.name, g.members[0].id(), g.members[0].state.Member.GetHost())
+	if g.memberCount() == 0 {
+		return nil
 	}
-	return nil
+	m := g.view().Membership.Members[0].Member
+	return reason.New(reason.GroupInUse, "group %q has members, such as %q on %s: stop its consumers first", g.name, m.GetId(), m.GetHost())
 }
 
 func (g *group) checkExists() error {
-	if _, emptied := g.c.emptied.get(g.name); !emptied && len(g.members) == 0 && len(g.c.store.Group(g.name).GetOffsets()) == 0 {
+	if _, emptied := g.c.emptied.get(g.name); !emptied && g.memberCount() == 0 && len(g.c.store.Group(g.name).GetOffsets()) == 0 {
 		return noSuchGroup(g.name)
 	}
 	return nil

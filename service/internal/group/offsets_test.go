@@ -103,7 +103,7 @@ func TestOffsetsOfSubscribedLogsAreNotDeleted(t *testing.T) {
 		worker.leave()
 
 		greedy := r.consumer()
-		greedy.req.Protocols[0].Metadata = subscription("", make([]string, maxTopics+1)...)
+		greedy.req.Protocols[0].Metadata = subscription("", make([]string, 10_001)...)
 		r.settle(greedy)
 		_, err = r.DeleteOffsets("g", both)
 		require.Equal(t, reason.GroupInUse, reason.Of(err), "too many topics to read")
@@ -150,36 +150,5 @@ func TestDescribeShowsOwnersOffsetsAndHighWatermarks(t *testing.T) {
 		}, info)
 		_, err = r.Describe("other")
 		require.Equal(t, reason.NoSuchGroup, reason.Of(err))
-	})
-}
-
-// FuzzConsumerProtocol compares the readers of metadata and assignments with those of kmsg.
-func FuzzConsumerProtocol(f *testing.F) {
-	f.Add(subscription("user data", "a", "b"))
-	f.Add(assignment(kmsg.ConsumerMemberAssignmentTopic{Topic: "a", Partitions: []int32{0, 7}}))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		topics := map[string]bool{}
-		ok := addTopics(topics, data)
-		if m := new(kmsg.ConsumerMemberMetadata); m.ReadFrom(data) == nil && len(m.Topics) <= maxTopics {
-			want := map[string]bool{}
-			for _, topic := range m.Topics {
-				want[topic] = true
-			}
-			require.True(t, ok)
-			require.Equal(t, want, topics)
-		}
-		var got, want []place
-		for topic, n := range assigned(data) {
-			got = append(got, place{topic, n})
-		}
-		require.LessOrEqual(t, len(got), len(data)/4)
-		if a := new(kmsg.ConsumerMemberAssignment); a.ReadFrom(data) == nil {
-			for _, topic := range a.Topics {
-				for _, n := range topic.Partitions {
-					want = append(want, place{topic.Topic, uint32(n)})
-				}
-			}
-			require.Equal(t, want, got)
-		}
 	})
 }

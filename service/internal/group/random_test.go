@@ -215,7 +215,7 @@ func (s *storm) work(ctx context.Context, caller Caller, role string) bool {
 		if role == "owner" && committing.TryLock() {
 			s.running.Go(func() {
 				defer committing.Unlock()
-				if s.current.Load().CommitAs("", caller, at("a", counter+1)) == nil {
+				if s.current.Load().CommitAs("", Committer{Caller: caller}, at("a", counter+1)) == nil {
 					counter++
 					s.acknowledge(counter)
 				}

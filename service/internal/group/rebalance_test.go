@@ -240,7 +240,7 @@ func TestAMalformedJoinIsRefused(t *testing.T) {
 		refused(kerr.InvalidGroupID, func(req *request) { req.Group = "" })
 		refused(kerr.InvalidSessionTimeout, func(req *request) { req.SessionTimeoutMillis = 999 })
 		refused(kerr.InvalidSessionTimeout, func(req *request) { req.SessionTimeoutMillis = 1_800_001 })
-		refused(kerr.InvalidRequest, func(req *request) { req.InstanceID = new(strings.Repeat("i", maxName+1)) })
+		refused(kerr.InvalidRequest, func(req *request) { req.InstanceID = new(strings.Repeat("i", MaxName+1)) })
 		refused(kerr.InconsistentGroupProtocol, func(req *request) { req.ProtocolType = "" })
 		refused(kerr.InconsistentGroupProtocol, func(req *request) { req.Protocols = nil })
 		refused(kerr.InconsistentGroupProtocol, func(req *request) { req.Protocols[0].Name = "\xff" })
@@ -251,7 +251,7 @@ func TestAMalformedJoinIsRefused(t *testing.T) {
 }
 
 func TestTheRebalanceTimeoutHasADefaultAndALimit(t *testing.T) {
-	for sent, want := range map[int32]time.Duration{-1: session, 5000: 5 * time.Second, math.MaxInt32: maxRebalance} {
+	for sent, want := range map[int32]time.Duration{-1: session, 5000: 5 * time.Second, math.MaxInt32: MaxRebalance} {
 		s := stateOf(Client{}, &kmsg.JoinGroupRequest{Version: 1, SessionTimeoutMillis: 10_000, RebalanceTimeoutMillis: sent})
 		require.Equal(t, want, milliseconds(s.RebalanceTimeoutMs))
 	}

@@ -21,7 +21,7 @@ func (g *group) admit(principal string, members, bytes int) (refusal *kerr.Error
 	var what string
 	var limit int
 	switch {
-	case members > 0 && len(g.members)+len(g.pending)+members > c.limits.members:
+	case members > 0 && g.memberCount()+len(g.pending)+members > c.limits.members:
 		refusal, what, limit = kerr.GroupMaxSizeReached, "members of a group", c.limits.members
 	case bytes <= 0:
 		g.book(cmp.Or(g.principal, principal), g.size) // an older version has saved no principal
@@ -103,8 +103,12 @@ func (g *group) evict() error {
 	for id := range g.pending {
 		g.dropPending(id)
 	}
+	const why = "its group is deleted by force"
+	if g.modern != nil {
+		g.noteRemoved(g.modern.RemoveAll(), why)
+	}
 	for len(g.members) > 0 {
-		g.remove(g.members[0], "its group is deleted by force")
+		g.remove(g.members[0], why)
 	}
 	if g.state != Empty {
 		g.beginGeneration()

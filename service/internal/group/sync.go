@@ -28,13 +28,23 @@ func (c *Coordinator) Sync(ctx context.Context, req *kmsg.SyncGroupRequest) *kms
 }
 
 func (c *Coordinator) sync(answer chan *kmsg.SyncGroupResponse, req *kmsg.SyncGroupRequest) *kerr.Error {
+	logs := c.store.Outline()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g, m, refusal := c.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
+	g, refusal := c.find(req.Group)
+	if refusal != nil {
+		return refusal
+	}
+	if g.modern != nil {
+		return g.syncModern(answer, req, logs)
+	}
+	m, refusal := g.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
 	switch {
 	case refusal != nil:
 		return refusal
-	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType, req.Protocol != nil && *req.Protocol != g.protocol:
+	case req.ProtocolType != nil && *req.ProtocolType != g.protocolType:
+		return kerr.InconsistentGroupProtocol
+	case req.Protocol != nil && g.protocol != "" && *req.Protocol != g.protocol: // a group that was modern has none yet
 		return kerr.InconsistentGroupProtocol
 	case g.state == PreparingRebalance:
 		return kerr.RebalanceInProgress
@@ -91,16 +101,28 @@ func (g *group) answerSync(m *member) {
 
 // Heartbeat answers a Heartbeat, and starts the member's session again.
 func (c *Coordinator) Heartbeat(req *kmsg.HeartbeatRequest) *kmsg.HeartbeatResponse {
+	return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: codeOf(c.heartbeat(req))}
+}
+
+func (c *Coordinator) heartbeat(req *kmsg.HeartbeatRequest) *kerr.Error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	g, m, refusal := c.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
-	if refusal == nil {
-		g.renew(m)
-		if g.state == PreparingRebalance {
-			refusal = kerr.RebalanceInProgress
-		}
+	g, refusal := c.find(req.Group)
+	if refusal != nil {
+		return refusal
 	}
-	return &kmsg.HeartbeatResponse{Version: req.Version, ErrorCode: codeOf(refusal)}
+	if g.modern != nil {
+		return g.heartbeatModern(req)
+	}
+	m, refusal := g.identify(Caller{req.Group, req.Generation, req.MemberID, req.InstanceID})
+	if refusal != nil {
+		return refusal
+	}
+	g.renew(m)
+	if g.state == PreparingRebalance {
+		return kerr.RebalanceInProgress
+	}
+	return nil
 }
 
 // Leave answers a LeaveGroup. It does not wait for the disk: after a crash the members may be back
@@ -119,13 +141,25 @@ func (c *Coordinator) Leave(req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupRespons
 	}
 	defer g.advance()
 	if req.Version < 3 {
-		resp.ErrorCode = codeOf(g.leave(req.MemberID, ""))
+		resp.ErrorCode = codeOf(g.leaveAll([]kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}})[0])
+		return resp
 	}
-	for _, m := range req.Members {
-		code := codeOf(g.leave(m.MemberID, text(m.InstanceID)))
-		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: code})
+	for i, refusal := range g.leaveAll(req.Members) {
+		m := req.Members[i]
+		resp.Members = append(resp.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: codeOf(refusal)})
 	}
 	return resp
+}
+
+// leaveAll returns a refusal or nil for each member.
+func (g *group) leaveAll(members []kmsg.LeaveGroupRequestMember) (refusals []*kerr.Error) {
+	if g.modern != nil {
+		return g.dismiss(members)
+	}
+	for _, m := range members {
+		refusals = append(refusals, g.leave(m.MemberID, text(m.InstanceID)))
+	}
+	return refusals
 }
 
 func (g *group) leave(id, instance string) *kerr.Error {

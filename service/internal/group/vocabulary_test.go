@@ -13,6 +13,8 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/payload"
+	"github.com/tidemark/tidemark/service/internal/outline"
 )
 
 const (
@@ -40,6 +42,10 @@ func (d *disk) Coordinator() engine.Leader {
 }
 
 func (d *disk) Barrier(context.Context) error { return d.before("barrier", "g") }
+
+func (d *disk) Outline() *outline.Logs { return engine.Outline(d.Engine) }
+
+func (d *disk) UseModernGroups() error { return d.before("use", "g") }
 
 func (d *disk) before(write, group string) error {
 	d.mu.Lock()
@@ -71,6 +77,17 @@ func (d hookedTenant) SetMembership(group string, m *pb.Membership) error {
 		return err
 	}
 	return d.tenant.SetMembership(group, m)
+}
+
+// ChangeMembers also calls the hook afterwards, so that a save can fail with an unknown outcome.
+func (d hookedTenant) ChangeMembers(c *pb.MembersChange) error {
+	if err := d.before("save", c.Group); err != nil {
+		return err
+	}
+	if err := d.tenant.ChangeMembers(c); err != nil {
+		return err
+	}
+	return d.before("saved", c.Group)
 }
 
 func (d hookedTenant) CommitOffsets(group string, offsets []*pb.GroupOffset) error {
@@ -106,8 +123,9 @@ func (d *disk) stall(write string) (resume func(error)) {
 // rig is a coordinator in a bubble, with the logs "a" and "b" of two partitions each.
 type rig struct {
 	*Coordinator
-	t    *testing.T
-	disk *disk
+	t      *testing.T
+	disk   *disk
+	config Config // of the next restart
 }
 
 func run(t *testing.T, test func(t *testing.T, r *rig)) {
@@ -120,7 +138,7 @@ func run(t *testing.T, test func(t *testing.T, r *rig)) {
 			require.NoError(t, err)
 		}
 		r := &rig{t: t, disk: &disk{Engine: e, leader: e.Coordinator(), ended: make(chan struct{})}}
-		r.Coordinator = start(r.disk, nil, defaultLimits)
+		r.Coordinator = start(r.disk, r.config, defaultLimits)
 		defer func() { r.Close() }()
 		defer close(r.disk.ended)
 		test(t, r)
@@ -129,7 +147,7 @@ func run(t *testing.T, test func(t *testing.T, r *rig)) {
 
 func (r *rig) restart() {
 	r.Close()
-	r.Coordinator = start(r.disk, nil, r.limits)
+	r.Coordinator = start(r.disk, r.config, r.limits)
 }
 
 // pass lets time pass, while the consumers send a heartbeat each second.
@@ -248,7 +266,7 @@ type consumer struct {
 // consumer returns a dynamic consumer of group "g" that reads log "a".
 func (r *rig) consumer(protocols ...string) *consumer {
 	c := &consumer{r: r, ctx: context.Background(), req: kmsg.JoinGroupRequest{
-		Version: 9, Group: "g", ProtocolType: consumerType,
+		Version: 9, Group: "g", ProtocolType: payload.ProtocolType,
 		SessionTimeoutMillis: int32(session.Milliseconds()), RebalanceTimeoutMillis: int32(rebalance.Milliseconds()),
 	}}
 	if len(protocols) == 0 {
@@ -321,7 +339,7 @@ func (c *consumer) leave() int16 {
 
 func (c *consumer) commit(offset uint64) call[error] {
 	caller, coordinator := Caller{c.req.Group, c.generation, c.id, c.req.InstanceID}, c.r.Coordinator
-	return begin(c.r.t, func() error { return coordinator.CommitAs(c.principal, caller, at("a", offset)) }, nil)
+	return begin(c.r.t, func() error { return coordinator.CommitAs(c.principal, Committer{Caller: caller}, at("a", offset)) }, nil)
 }
 
 // at returns an offset for partition 0.

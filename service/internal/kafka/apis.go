@@ -62,6 +62,7 @@ func init() {
 	add(toGroups, (*groups.API).Leave, 0, 5, text, until(2, text), since(3, objects(text, text, since(5, text))))
 	add(toGroups, (*groups.API).ConsumerHeartbeat, 0, 1,
 		text, text, i32, text, text, i32, array(text), since(1, text), text, objects(uuid, array(i32)))
+	add(toGroups, (*groups.API).ConsumerDescribe, 0, 1, array(text), i8)
 	add(toGroups, (*groups.API).CommitOffsets, 2, 9,
 		text, i32, text, since(7, text), until(4, i64), objects(text, objects(i32, i64, since(6, i32), text)))
 	add(toGroups, (*groups.API).FetchOffsets, 1, 9,

@@ -32,7 +32,7 @@ func TestWhatIsNotSupportedGetsKafkasOwnError(t *testing.T) {
 	requireCode(t, kerr.UnsupportedVersion, versions.ErrorCode)
 	require.Equal(t, w.ask(new(kmsg.ApiVersionsRequest)).(*kmsg.ApiVersionsResponse).ApiKeys, versions.ApiKeys)
 
-	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.ConsumerGroupHeartbeatRequest)).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, "KIP-848")
+	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.ShareGroupHeartbeatRequest)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
 	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.EndTxnRequest)).(*kmsg.EndTxnResponse).ErrorCode)
 	requireCode(t, kerr.TransactionalIDAuthorizationFailed, w.ask(&kmsg.InitProducerIDRequest{TransactionalID: new("t")}).(*kmsg.InitProducerIDResponse).ErrorCode)
 	require.ErrorIs(t, r.franz(kgo.TransactionalID("t")).BeginTransaction(), kerr.TransactionalIDAuthorizationFailed)

@@ -65,7 +65,7 @@ func bareBroker(t testing.TB) *broker {
 	require.NoError(t, err)
 	guard, _ := auth.Load(auth.Config{})
 	logger := slog.New(slog.DiscardHandler)
-	groups := group.New(e, logger)
+	groups := group.New(e, group.Config{Logger: logger})
 	t.Cleanup(func() { groups.Close(); e.Close() })
 	return newBroker(Config{
 		Engine: e, Groups: groups, Guard: guard, Logger: logger, Metrics: failures{t},

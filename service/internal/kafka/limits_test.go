@@ -155,11 +155,11 @@ func TestEachHiddenRefusalGetsOneLineForAllConnections(t *testing.T) {
 	b.callers.Logger = slog.New(slog.NewTextHandler(&lines, nil))
 	for range 3 {
 		c := b.connect(t.Context(), nil)
-		c.ask(&kmsg.ConsumerGroupHeartbeatRequest{Group: "billing"})
+		c.ask(&kmsg.ConsumerGroupHeartbeatRequest{Group: "billing", MemberID: "m", MemberEpoch: 1, ServerAssignor: new("sticky")})
 		c.ask(&kmsg.InitProducerIDRequest{TransactionalID: new("t")})
 		c.caller.Code(c.broker.Answers.Exhausted())
 	}
-	require.Regexp(t, `^.*billing.*group.protocol=classic.*\n.*transactional.id.*\n.*used up.*\n$`, lines.String())
+	require.Regexp(t, `^.*billing.*group.remote.assignor.*\n.*transactional.id.*\n.*used up.*\n$`, lines.String())
 }
 
 func TestWithoutMemoryOnlyASmallListOfConfigsIsBuilt(t *testing.T) {

@@ -40,6 +40,7 @@ func newSharedSubjects(c Config) *sharedSubjects {
 	reached := new(recreated.Marks)
 	brokerConfigs := &settings.Broker{
 		Engine:        c.Engine,
+		Groups:        c.Groups,
 		Logger:        c.Logger,
 		NumPartitions: c.NumPartitions,
 		AutoCreate:    c.AutoCreate,

@@ -19,6 +19,9 @@ const (
 	metadataLevel   = 25
 )
 
+// From level 1 of this feature on, a broker has the consumer protocol (KIP-848).
+const groupVersion = "group.version"
+
 func apiVersions(_ context.Context, _ *subjects, req kmsg.Request) wire.Answer {
 	return wire.Answer{Response: listAPIs(req.GetVersion())}
 }
@@ -32,10 +35,17 @@ func listAPIs(version int16) *kmsg.ApiVersionsResponse {
 		MinVersion: metadataLevel,
 		MaxVersion: metadataLevel,
 	}}
+	if version >= 4 { // the clients of earlier versions cannot read a range that begins at 0
+		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: groupVersion, MaxVersion: 1})
+	}
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{
 		Name:            metadataVersion,
 		MinVersionLevel: metadataLevel,
 		MaxVersionLevel: metadataLevel,
+	}, {
+		Name:            groupVersion,
+		MinVersionLevel: 1,
+		MaxVersionLevel: 1,
 	}}
 	for _, key := range slices.Sorted(maps.Keys(apis)) {
 		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{

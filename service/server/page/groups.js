@@ -22,7 +22,10 @@ const groupLink = (g, limit) => link("#group=" + encodeURIComponent(g.group), na
 const lagCell = ({lag}) => cell(lag ? "lag" : "faint", lag === undefined ? "–" : number(lag));
 const logsOf = g => [...new Set(g.partitions.map(p => p.log))];
 const largestLagFirst = (a, b) => (b.lag ?? 0) - (a.lag ?? 0);
-const states = {Empty: "no members", Stable: "stable", PreparingRebalance: "rebalancing", CompletingRebalance: "rebalancing"};
+const states = {
+  Empty: "no members", Stable: "stable",
+  PreparingRebalance: "rebalancing", CompletingRebalance: "rebalancing", Assigning: "rebalancing", Reconciling: "rebalancing",
+};
 
 // cut returns the items that get a row. In a long list, those are the ones with the largest lag.
 const cut = items => items.length <= maxListed ? items : [...items].sort(largestLagFirst).slice(0, maxListed);

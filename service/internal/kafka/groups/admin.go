@@ -3,7 +3,6 @@ package groups
 import (
 	"cmp"
 	"context"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,7 +17,7 @@ import (
 // groupOperations is the set of Kafka's operations that the action group stands for.
 const groupOperations = 1<<kmsg.ACLOperationRead | 1<<kmsg.ACLOperationDelete | 1<<kmsg.ACLOperationDescribe
 
-// Describe returns the states and the members of groups.
+// Describe returns the states and the members of classic groups. As in Kafka, it does not know modern ones.
 func (a *API) Describe(ctx context.Context, req *kmsg.DescribeGroupsRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeGroupsResponse)
 	noMemory := a.caller.Answer.Wait(ctx)
@@ -40,7 +39,7 @@ func (a *API) Describe(ctx context.Context, req *kmsg.DescribeGroupsRequest) kms
 
 func (a *API) describeGroup(g *kmsg.DescribeGroupsResponseGroup) error {
 	v, err := a.Coordinator.View(g.Group)
-	if reason.Of(err) == reason.NoSuchGroup {
+	if reason.Of(err) == reason.NoSuchGroup || v.Modern != nil {
 		g.State = "Dead" // up to version 5, an unknown group is no error
 		return nil
 	} else if err != nil {
@@ -72,12 +71,10 @@ func (a *API) List(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Respon
 		resp.ErrorCode = a.groupCode(err)
 		return resp
 	}
-	const classic = "classic" // the type of all groups, without KIP-848
-	isClassic := func(kind string) bool { return strings.EqualFold(kind, classic) }
-	if len(req.TypesFilter) > 0 && !slices.ContainsFunc(req.TypesFilter, isClassic) {
-		return resp
+	wanted, wantedTypes := map[string]bool{}, map[string]bool{}
+	for _, kind := range req.TypesFilter {
+		wantedTypes[strings.ToLower(kind)] = true
 	}
-	wanted := map[string]bool{}
 	for _, state := range req.StatesFilter {
 		wanted[strings.ToLower(strings.TrimSpace(state))] = true
 	}
@@ -87,12 +84,13 @@ func (a *API) List(ctx context.Context, req *kmsg.ListGroupsRequest) kmsg.Respon
 		resp.ErrorCode = a.caller.Code(wire.As(kerr.CoordinatorNotAvailable, err))
 	}
 	for _, v := range views {
-		if (len(wanted) == 0 || wanted[strings.ToLower(v.State)]) && a.caller.Allow(auth.Group, v.Name) == nil {
+		matches := (len(wanted) == 0 || wanted[strings.ToLower(v.State)]) && (len(wantedTypes) == 0 || wantedTypes[v.Type()])
+		if matches && a.caller.Allow(auth.Group, v.Name) == nil {
 			resp.Groups = append(resp.Groups, kmsg.ListGroupsResponseGroup{
 				Group:        v.Name,
 				ProtocolType: v.Membership.ProtocolType,
 				GroupState:   v.State,
-				GroupType:    classic,
+				GroupType:    v.Type(),
 			})
 		}
 	}

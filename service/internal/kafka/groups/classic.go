@@ -4,8 +4,6 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/tidemark/tidemark/service/internal/group"
 )
 
 // Join may wait for the other members to join.
@@ -18,8 +16,7 @@ func (a *API) Join(ctx context.Context, req *kmsg.JoinGroupRequest) kmsg.Respons
 			MemberID:   req.MemberID,
 		}
 	}
-	client := group.Client{ID: a.caller.ClientID, Host: a.caller.Host(), Principal: a.caller.Principal().Tenant()}
-	return a.Coordinator.Join(ctx, client, req)
+	return a.Coordinator.Join(ctx, a.client(), req)
 }
 
 // Sync may wait for the assignment from the group's leader.

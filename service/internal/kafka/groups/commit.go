@@ -69,7 +69,7 @@ func (a *API) CommitOffsets(_ context.Context, req *kmsg.OffsetCommitRequest) km
 // commit stores offsets for the member that req names, and returns the code for all of them.
 func (a *API) commit(req *kmsg.OffsetCommitRequest, offsets []*pb.GroupOffset) int16 {
 	member := group.Caller{Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
-	err := a.Coordinator.CommitAs(a.caller.Principal().Tenant(), member, offsets)
+	err := a.Coordinator.CommitAs(a.caller.Principal().Tenant(), group.Committer{Caller: member, Version: req.Version}, offsets)
 	code := a.groupCode(err)
 	if code != kerr.UnknownMemberID.Code {
 		return code

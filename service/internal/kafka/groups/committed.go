@@ -24,7 +24,11 @@ func (a *API) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchRequest) km
 	unable := cmp.Or(noMemory, unconfirmed)
 	if req.Version >= 8 {
 		for _, g := range wire.Distinct(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			result := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: a.groupCode(cmp.Or(a.allowGroup(g.Group), unable))}
+			err := cmp.Or(a.allowGroup(g.Group), unable)
+			if id := wire.TextOf(g.MemberID); err == nil && (id != "" || g.MemberEpoch >= 0) {
+				err = a.Coordinator.CheckFetch(g.Group, id, g.MemberEpoch)
+			}
+			result := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: a.groupCode(err)}
 			if result.ErrorCode == 0 {
 				result.Topics = a.committed(g, 0)
 			}

@@ -2,7 +2,7 @@
 // groups themselves, with their rules, are in package group.
 //
 //	classic.go   the members of the classic protocol
-//	consumer.go  the members of the consumer protocol (KIP-848), which the server refuses
+//	consumer.go  the members of the consumer protocol (KIP-848); consumerdescribe.go describes their groups
 //	admin.go     describes, lists and deletes groups
 //	commit.go    commits and deletes offsets; committed.go returns them
 //
@@ -42,6 +42,10 @@ type API struct {
 
 func New(shared *Shared, c *caller.Caller, logs *lookup.Logs) *API {
 	return &API{Shared: shared, caller: c, logs: logs}
+}
+
+func (a *API) client() group.Client {
+	return group.Client{ID: a.caller.ClientID, Host: a.caller.Host(), Principal: a.caller.Principal().Tenant()}
 }
 
 // allowGroup checks the name of a group, and the client's right to it.

@@ -24,6 +24,7 @@ const advertised = "advertised.listeners"
 // Broker has the facts that a listener reports as the configs of a broker. No client can change them.
 type Broker struct {
 	Engine *engine.Engine
+	Groups *group.Coordinator
 	Logger *slog.Logger
 
 	NumPartitions int  // of a topic whose client names none
@@ -48,25 +49,28 @@ func (b *Broker) Describe(self wire.Address) (all []Description) {
 		}
 	}
 	for name, value := range map[string]int64{
-		"broker.id":                        int64(b.Engine.Self().Id),
-		"node.id":                          int64(b.Engine.Self().Id),
-		"num.partitions":                   int64(b.NumPartitions),
-		"default.replication.factor":       int64(replication.Shown(b.Engine, replication.DefaultFactor(b.Engine))),
-		"log.retention.hours":              -1,
-		"offsets.retention.minutes":        cmp.Or(int64(b.Engine.Usage().ExpireGroups.Minutes()), math.MaxInt32),
-		"offset.metadata.max.bytes":        engine.MaxOffsetMetadata,
-		"group.initial.rebalance.delay.ms": group.InitialDelay.Milliseconds(),
-		"group.min.session.timeout.ms":     group.MinSession.Milliseconds(),
-		"group.max.session.timeout.ms":     group.MaxSession.Milliseconds(),
-		"socket.request.max.bytes":         b.MaxProduce,
-		"fetch.max.bytes":                  wire.MaxFetch,
+		"broker.id":                            int64(b.Engine.Self().Id),
+		"node.id":                              int64(b.Engine.Self().Id),
+		"num.partitions":                       int64(b.NumPartitions),
+		"default.replication.factor":           int64(replication.Shown(b.Engine, replication.DefaultFactor(b.Engine))),
+		"log.retention.hours":                  -1,
+		"offsets.retention.minutes":            cmp.Or(int64(b.Engine.Usage().ExpireGroups.Minutes()), math.MaxInt32),
+		"offset.metadata.max.bytes":            engine.MaxOffsetMetadata,
+		"group.initial.rebalance.delay.ms":     group.InitialDelay.Milliseconds(),
+		"group.min.session.timeout.ms":         group.MinSession.Milliseconds(),
+		"group.max.session.timeout.ms":         group.MaxSession.Milliseconds(),
+		"group.consumer.session.timeout.ms":    b.Groups.Session().Milliseconds(),
+		"group.consumer.heartbeat.interval.ms": b.Groups.Interval().Milliseconds(),
+		"socket.request.max.bytes":             b.MaxProduce,
+		"fetch.max.bytes":                      wire.MaxFetch,
 	} {
 		put(name, kmsg.ConfigTypeInt, fmt.Sprint(value))
 	}
 	put("connections.max.idle.ms", kmsg.ConfigTypeLong, fmt.Sprint(b.Idle.Milliseconds()))
 	put("auto.create.topics.enable", kmsg.ConfigTypeBoolean, fmt.Sprint(b.AutoCreate))
 	put("delete.topic.enable", kmsg.ConfigTypeBoolean, "true")
-	put("group.coordinator.rebalance.protocols", kmsg.ConfigTypeList, "classic")
+	put("group.coordinator.rebalance.protocols", kmsg.ConfigTypeList, "classic,consumer")
+	put("group.consumer.assignors", kmsg.ConfigTypeList, "uniform,range")
 	put("log.dirs", kmsg.ConfigTypeList, wire.LogDir)
 	if rack := b.Engine.Self().Rack; rack != "" {
 		put("broker.rack", kmsg.ConfigTypeString, rack)

@@ -1,0 +1,122 @@
+package modern
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+	"time"
+
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/internal/group/assign"
+	"github.com/tidemark/tidemark/service/internal/outline"
+)
+
+// MayRead reports whether a principal may read a log.
+type MayRead func(principal, log string) bool
+
+// A Plan computes the targets of a group. It shares nothing with the group that the group changes.
+type Plan struct {
+	logs     *outline.Logs
+	began    time.Time
+	includes uint64 // see targets
+	assignor string
+	seats    []seat
+}
+
+// A seat is one member in a plan.
+type seat struct {
+	member       *member // only for Install
+	subscription *pb.Subscription
+	assignee     *assign.Member
+}
+
+// Run computes the targets. A member gets only partitions that its principal may read.
+func (p *Plan) Run(mayRead MayRead) {
+	slices.SortFunc(p.seats, func(a, b seat) int { return compareInterest(a.subscription, b.subscription) })
+	var teams []assign.Team
+	for i, s := range p.seats {
+		if i == 0 || compareInterest(p.seats[i-1].subscription, s.subscription) != 0 {
+			teams = append(teams, assign.Team{Logs: resolve(s.subscription, p.logs, mayRead)})
+		}
+		last := &teams[len(teams)-1]
+		last.Members = append(last.Members, s.assignee)
+	}
+	assign.ByName(p.assignor)(teams)
+}
+
+// compareInterest is 0 for subscriptions that resolve to the same logs.
+func compareInterest(a, b *pb.Subscription) int {
+	return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Pattern, b.Pattern), slices.Compare(a.Logs, b.Logs))
+}
+
+// resolve returns the existing logs of a subscription.
+func resolve(s *pb.Subscription, logs *outline.Logs, mayRead MayRead) (found []outline.Log) {
+	for _, name := range s.Logs {
+		if log := logs.ByName(name); log.Partitions > 0 && mayRead(s.Principal, name) {
+			found = append(found, log)
+		}
+	}
+	pattern, err := compile(s.Pattern)
+	if s.Pattern == "" || err != nil { // CheckPattern has accepted it
+		return found
+	}
+	for _, log := range logs.All() {
+		_, named := slices.BinarySearch(s.Logs, log.Name)
+		if !named && mayRead(s.Principal, log.Name) && matchesWhole(pattern, log.Name) {
+			found = append(found, log)
+		}
+	}
+	return found
+}
+
+// A pattern meets the name of each log, so its size has limits. A counted repetition makes many steps of few bytes.
+const (
+	maxPattern      = 8192 // bytes
+	maxPatternSteps = 10_000
+)
+
+// CheckPattern returns an error unless a member may subscribe with that pattern. The syntax is RE2's, as in Kafka.
+func CheckPattern(pattern string) error {
+	if len(pattern) > maxPattern {
+		return fmt.Errorf("it has %d bytes, and the limit is %d", len(pattern), maxPattern)
+	}
+	tree, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return err
+	}
+	if stepsOf(tree) > maxPatternSteps {
+		return fmt.Errorf("it has more than %d steps once its repetitions are written out", maxPatternSteps)
+	}
+	return nil
+}
+
+// stepsOf returns about the size of the compiled pattern. The parser limits the product of nested counts to 1,000.
+func stepsOf(tree *syntax.Regexp) int {
+	steps := 1
+	if tree.Op == syntax.OpLiteral {
+		steps = len(tree.Rune)
+	}
+	for _, part := range tree.Sub {
+		steps += stepsOf(part)
+	}
+	if tree.Op == syntax.OpRepeat {
+		steps *= max(tree.Min, tree.Max, 1)
+	}
+	return steps
+}
+
+// compile returns a pattern for matchesWhole. Anchors around the text would fail after an open \Q.
+func compile(pattern string) (*regexp.Regexp, error) {
+	compiled, err := regexp.Compile(pattern)
+	if err == nil {
+		compiled.Longest()
+	}
+	return compiled, err
+}
+
+func matchesWhole(pattern *regexp.Regexp, name string) bool {
+	match := pattern.FindStringIndex(name)
+	return match != nil && match[0] == 0 && match[1] == len(name)
+}
