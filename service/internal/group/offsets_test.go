@@ -144,8 +144,11 @@ func TestDescribeShowsOwnersOffsetsAndHighWatermarks(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, &pb.GroupInfo{
 			UsedMs: r.disk.Group("g").UsedMs,
-			Group:  "g", State: Stable, ProtocolType: "consumer", Protocol: "range", Generation: 2,
-			Members:    []*pb.GroupMember{{Id: a.id, ClientId: "test", Host: "::1"}, {Id: b.id, InstanceId: "b", ClientId: "test", Host: "::1"}},
+			Group:  "g", Type: "classic", State: Stable, ProtocolType: "consumer", Protocol: "range", Generation: 2,
+			Members: []*pb.GroupMember{
+				{Id: a.id, ClientId: "test", Host: "::1", Type: "classic"},
+				{Id: b.id, InstanceId: "b", ClientId: "test", Host: "::1", Type: "classic"},
+			},
 			Partitions: []*pb.GroupPartition{{Log: "a", Partition: 1, MemberId: a.id}, {Log: "b", Offset: new(uint64(2)), HighWatermark: 3}},
 		}, info)
 		_, err = r.Describe("other")
