@@ -4,7 +4,7 @@
 // The server assigns the partitions. It computes a target for each member, and leads each member there by the
 // answers to its heartbeats. No step involves the whole group, so the partitions that stay are read all the time.
 //
-//	the group's epoch rises   a member joins, leaves or changes its subscription, or a log changes
+//	the group's epoch rises   a member subscribes, leaves or changes its logs, or the assignor or a log changes
 //	Assigning                 the targets are older than that epoch
 //	Reconciling               a member has not reached its target
 //	Stable                    each member has its target, and the group's epoch

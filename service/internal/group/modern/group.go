@@ -148,12 +148,12 @@ func (g *Group) setProfile(m *member, profile *pb.MemberState, room Room) error 
 	if refusal := room(newMembers, sizeOf(profile)-sizeOf(old)); refusal != nil {
 		return refusal
 	}
+	g.noteSubscription(old.GetSubscription(), profile.Subscription)
 	if old != nil {
 		g.unlist(m)
 	}
 	g.list(m, profile)
 	g.touch(m)
-	g.noteSubscription(old.GetSubscription(), profile.Subscription)
 	return nil
 }
 

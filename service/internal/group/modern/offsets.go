@@ -29,12 +29,12 @@ func (g *Group) CheckCommit(c Committer, partitions iter.Seq[assign.Partition]) 
 		return fmt.Errorf("%w A member with group.protocol=consumer needs version 9 of OffsetCommit.", kerr.UnsupportedVersion)
 	}
 	g.learnEpoch(m, c.Epoch)
-	if m.isClassic() || m.away || c.Epoch >= m.epoch {
+	if m.away || c.Epoch >= m.epoch {
 		return m.checkEpoch(c.Epoch)
 	}
 	for p := range partitions {
 		if h := g.held[p]; h.holder != m || h.since > c.Epoch {
-			return kerr.StaleMemberEpoch
+			return m.wrongEpoch()
 		}
 	}
 	return nil
@@ -54,10 +54,14 @@ func (g *Group) CheckFetch(id string, epoch int32) error {
 }
 
 func (m *member) checkEpoch(epoch int32) error {
-	switch {
-	case epoch == m.epoch && !m.away:
+	if epoch == m.epoch && !m.away {
 		return nil
-	case m.isClassic():
+	}
+	return m.wrongEpoch()
+}
+
+func (m *member) wrongEpoch() error {
+	if m.isClassic() {
 		return kerr.IllegalGeneration
 	}
 	return kerr.StaleMemberEpoch

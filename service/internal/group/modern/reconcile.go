@@ -25,6 +25,7 @@ func (g *Group) reconcile(m *member, report Report, now time.Time) {
 	hasRevoked := len(m.revoking) > 0
 	if hasRevoked {
 		if report.mayReadAny(m.revoking) {
+			g.revokeUnsubscribed(m)
 			return
 		}
 		g.endRevocation(m)
@@ -49,6 +50,23 @@ func (g *Group) reconcile(m *member, report Report, now time.Time) {
 	if free, _ := m.target.Split(g.isFree); len(free) > 0 {
 		g.hold(m, free, m.epoch)
 		g.setAssigned(m, m.assigned.With(free))
+	}
+}
+
+// revokeUnsubscribed adds to an open revocation the logs that m no longer names, and the deleted ones. So the answer
+// assigns no log that the client cannot look up. A member with a pattern waits for the next step, which needs no matching.
+func (g *Group) revokeUnsubscribed(m *member) {
+	logs, subscription := g.targets.logs, m.profile.Subscription
+	if logs == nil || subscription.GetPattern() != "" {
+		return
+	}
+	kept, dropped := m.assigned.Split(func(p assign.Partition) bool {
+		_, named := slices.BinarySearch(subscription.GetLogs(), logs.ByID(p.Log).Name)
+		return named
+	})
+	if len(dropped) > 0 {
+		g.setAssigned(m, kept)
+		m.revoking = m.revoking.With(dropped)
 	}
 }
 

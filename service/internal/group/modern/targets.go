@@ -27,12 +27,12 @@ type targets struct {
 
 func (t *targets) outdate() { t.wanted++ }
 
-// noteSubscription handles a member's new subscription. A new member has no old one.
+// noteSubscription handles a member's next subscription, while the member still has the old one. A new member has none.
 func (g *Group) noteSubscription(old, next *pb.Subscription) {
-	if old == nil || old.Pattern != next.Pattern || !slices.Equal(old.Logs, next.Logs) {
+	if old.GetPattern() != next.Pattern || !slices.Equal(old.GetLogs(), next.Logs) || g.changesAssignor(old.GetAssignor(), next.Assignor) {
 		g.raiseEpoch()
 		g.targets.outdate()
-	} else if old.Assignor != next.Assignor || old.Principal != next.Principal {
+	} else if old == nil || old.Principal != next.Principal {
 		g.targets.outdate() // the epoch rises only if a target changes
 	}
 }
@@ -57,17 +57,34 @@ func (g *Group) Plan(logs *outline.Logs, now time.Time) *Plan {
 	return p
 }
 
-// assignor returns the assignor that most members name. The first in the alphabet breaks a tie.
-func (g *Group) assignor() string {
+// assignor returns the assignor that most members name.
+func (g *Group) assignor() string { return elect(g.votes()) }
+
+// changesAssignor reports whether the group gets another assignor if one member changes its vote.
+func (g *Group) changesAssignor(from, to string) bool {
+	if from == to {
+		return false
+	}
+	votes := g.votes()
+	before := elect(votes)
+	votes[from]--
+	votes[to]++
+	return elect(votes) != before
+}
+
+func (g *Group) votes() map[string]int {
 	votes := map[string]int{}
 	for _, m := range g.members {
-		if name := m.profile.Subscription.GetAssignor(); assign.ByName(name) != nil {
-			votes[name]++
-		}
+		votes[m.profile.Subscription.GetAssignor()]++
 	}
+	return votes
+}
+
+// elect returns the known assignor with the most votes. The first in the alphabet breaks a tie.
+func elect(votes map[string]int) string {
 	winner, most := assign.Default, 0
 	for _, name := range slices.Sorted(maps.Keys(votes)) {
-		if votes[name] > most {
+		if votes[name] > most && assign.ByName(name) != nil {
 			winner, most = name, votes[name]
 		}
 	}

@@ -60,7 +60,7 @@ func (a *API) describeModern(g *kmsg.ConsumerGroupDescribeResponseGroup) error {
 			ClientHost:           who.GetHost(),
 			SubscribedTopics:     subscription.GetLogs(),
 			SubscribedTopicRegex: new(subscription.GetPattern()),
-			Assignment:           a.visible(m.Assigned, logs),
+			Assignment:           a.visible(m.Assigned.With(m.Revoking), logs),
 			TargetAssignment:     a.visible(m.Target, logs),
 			MemberType:           modernMember,
 		}
