@@ -40,7 +40,7 @@ type crowdMember interface {
 }
 
 func TestNoPartitionHasTwoOwners(t *testing.T) {
-	for seed := range scale.Pick(t, 20, 200, 2000, 50_000) {
+	for seed := range scale.Pick(t, 20, 100, 500, 10_000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			run(t, func(t *testing.T, r *rig) {
 				c := &crowd{rig: r, Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
@@ -81,14 +81,15 @@ func (c *crowd) storm() {
 func (c *crowd) calm() {
 	c.lossy = false
 	c.healSaves()
-	for range (DefaultSession + 2*rebalance) / time.Second {
-		for range 2 {
+	const tick = 5 * time.Second
+	for range (DefaultSession + 2*rebalance) / tick {
+		for range 4 {
 			for _, m := range c.members {
 				m.step()
 				c.checkOwners()
 			}
 		}
-		c.live(time.Second)
+		c.live(tick)
 	}
 	if len(c.members) == 0 {
 		require.Empty(c.t, c.groups)

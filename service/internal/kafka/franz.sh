@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs TestGroupETL, from franz-go's own suite, against tidemark serve.
+# Runs TestGroupETL and TestGroupSimple, from franz-go's own suite, against tidemark serve. Both use
+# the classic protocol and KIP-848.
 #
 #	franz.sh [N [SERVERS]]
 #
@@ -44,10 +45,10 @@ stop() {
 # suite runs the test. A cached result would say nothing about the server, so -count=1 forbids one.
 suite() {
 	KGO_SEEDS=$address KGO_TEST_RF=$servers KGO_TEST_MAX_TOPIC_PARTS=3 KGO_TEST_RECORDS=50000 KGO_TEST_CHAOS=$1 \
-		go test -count=1 -v -run TestGroupETL github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
+		go test -count=1 -v -run 'TestGroupETL|TestGroupSimple' github.com/twmb/franz-go/pkg/kgo >"$work/test.log" 2>&1
 }
 
-subtests() { grep -c -e "--- $1: TestGroupETL/" "$work/test.log" || true; }
+subtests() { grep -c -e "--- $1: TestGroup.*/" "$work/test.log" || true; }
 
 go build -o "$work/tidemark" ./cmd/tidemark
 status=0
@@ -57,7 +58,7 @@ for chaos in 0 1; do
 		began=$SECONDS result=ok
 		suite $chaos || result=FAIL
 		stop || result=FAIL
-		[[ $(subtests PASS) -gt 0 ]] || result=FAIL
+		[[ $(subtests PASS) -gt 0 && $(subtests SKIP) == 0 ]] || result=FAIL
 		line="$result: chaos $chaos, run $run of $runs, $((SECONDS - began)) s, $(subtests PASS) subtests passed, $(subtests SKIP) skipped"
 		if [[ $result == FAIL ]]; then
 			kept=$(mktemp -d "${TMPDIR:-/tmp}/franz.XXXXXX")
