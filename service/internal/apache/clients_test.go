@@ -37,7 +37,9 @@ func TestJavaClientsWork(t *testing.T) {
 	Need(t)
 	t.Parallel()
 	java, c := startJVM(t), startCluster(t, "a", "b", "c")
-	for _, method := range []string{"groupResumes", "adminSeesTopics", "adminSeesCluster", "refusalsAreClear", "streamsRestoresItsStore"} {
+	for _, method := range []string{
+		"groupResumes", "groupChangesItsProtocol", "adminSeesTopics", "adminSeesCluster", "refusalsAreClear", "streamsRestoresItsStore",
+	} {
 		t.Run(method, func(t *testing.T) { java(t, method, c.brokers()) })
 	}
 }

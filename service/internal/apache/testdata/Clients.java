@@ -111,11 +111,53 @@ public class Clients {
         try (var producer = producer(brokers, "transactional.id", "payments")) {
             refused(TransactionalIdAuthorizationException.class, producer::initTransactions);
         }
-        try (var consumer = consumer(brokers, "group.id", "modern", "group.protocol", "consumer")) {
+        try (var consumer = consumer(brokers, "group.id", "odd", "group.protocol", "consumer", "group.remote.assignor", "sticky")) {
             consumer.subscribe(List.of("default"));
-            String message = refused(UnsupportedVersionException.class, () -> consumer.poll(Duration.ofMinutes(1)));
-            equal(true, message.contains("group.protocol=classic"));
+            String message = refused(UnsupportedAssignorException.class, () -> consumer.poll(Duration.ofMinutes(1)));
+            equal(true, message.contains("want uniform or range"));
         }
+        try (var consumer = consumer(brokers, "group.id", "odd", "group.protocol", "consumer")) {
+            consumer.subscribe(new SubscriptionPattern("("));
+            refused(InvalidRegularExpression.class, () -> consumer.poll(Duration.ofMinutes(1)));
+        }
+    }
+
+    /** The members of a running group change to the consumer protocol one by one, and back. Each record arrives once. */
+    public static void groupChangesItsProtocol(String brokers) throws Exception {
+        create(brokers, new NewTopic("rolling", 4, (short) 3));
+        var members = new ArrayDeque<KafkaConsumer<String, String>>();
+        try (var producer = producer(brokers); var admin = admin(brokers)) {
+            for (String step : "classic classic consumer pattern classic classic".split(" ")) {
+                if (members.size() == 2) members.remove().close();
+                members.add(member(brokers, step));
+                var got = new ArrayList<String>();
+                for (int i = 0; i < 4; i++) producer.send(new ProducerRecord<>("rolling", i, null, "" + i)).get();
+                Callable<Boolean> shared = () -> got.size() >= 4 && members.stream().allMatch(m -> m.assignment().size() == 4 / members.size());
+                for (var end = Instant.now().plusSeconds(60); !shared.call() && Instant.now().isBefore(end); ) {
+                    for (var m : members) m.poll(Duration.ofMillis(50)).forEach(r -> got.add(r.value()));
+                }
+                equal(true, shared.call());
+                equal(List.of("0", "1", "2", "3"), got.stream().sorted().toList());
+
+                var group = admin.describeConsumerGroups(List.of("rolling")).all().get().get("rolling");
+                long upgraded = group.members().stream().filter(m -> m.upgraded().orElse(false)).count();
+                equal(members.size(), group.members().size());
+                equal(upgraded > 0 ? GroupType.CONSUMER : GroupType.CLASSIC, group.type());
+                equal(true, upgraded > 0 || step.equals("classic"));
+            }
+        } finally {
+            members.forEach(KafkaConsumer::close);
+        }
+    }
+
+    /** A member commits by itself when it gives up a partition, and when it is closed. */
+    static KafkaConsumer<String, String> member(String brokers, String kind) {
+        var member = kind.equals("classic")
+            ? consumer(brokers, "group.id", "rolling", "heartbeat.interval.ms", "200")
+            : consumer(brokers, "group.id", "rolling", "group.protocol", "consumer");
+        if (kind.equals("pattern")) member.subscribe(new SubscriptionPattern("roll.*"));
+        else member.subscribe(List.of("rolling"));
+        return member;
     }
 
     /** The second run has no local state, so it can only count on from the changelog. */
