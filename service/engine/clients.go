@@ -48,7 +48,7 @@ func (e *Engine) useLevel(level rosters.Level) error {
 			return err
 		}
 	}
-	return storage.Translate(storage.MetaName, e.dir.RaiseFormat())
+	return storage.Translate(storage.MetaName, e.dir.RaiseLevel(uint32(level)))
 }
 
 // CommitOffsets stores all of the offsets or none, and returns once that is durable. Concurrent

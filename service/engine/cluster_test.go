@@ -34,6 +34,7 @@ type fleet struct {
 	isolated map[string]bool
 	cut      map[[2]string]bool                        // no packet passes from the first to the second
 	old      map[string]bool                           // it has no bonds, like an older release
+	outdated map[string]bool                           // it announces the level 0, like an older release
 	tamper   func(to string, m Message) (deliver bool) // may be nil, and may change m
 }
 
@@ -68,7 +69,10 @@ func withTunedFleet(t *testing.T, n int, limits tuning, config *pb.LogConfig, te
 }
 
 func newFleet(t *testing.T) *fleet {
-	return &fleet{t: t, running: map[string]*Engine{}, isolated: map[string]bool{}, cut: map[[2]string]bool{}, old: map[string]bool{}}
+	return &fleet{
+		t: t, running: map[string]*Engine{}, isolated: map[string]bool{}, cut: map[[2]string]bool{},
+		old: map[string]bool{}, outdated: map[string]bool{},
+	}
 }
 
 // grow founds a cluster of n voters, and creates the log "a". The founder leads it.
@@ -201,6 +205,10 @@ func (l link) Send(to *pb.Peer, p Packet) {
 			p.Hello = proto.CloneOf(p.Hello)
 			p.Hello.Bond = 0
 		}
+		if f.outdated[l.from] {
+			p.Hello = proto.CloneOf(p.Hello)
+			p.Hello.From.Level = 0
+		}
 		if f.tamper != nil {
 			p.Messages = slices.DeleteFunc(p.Messages, func(m Message) bool { return !f.tamper(to.Name, m) })
 		}
@@ -211,10 +219,18 @@ func (l link) Send(to *pb.Peer, p Packet) {
 }
 
 func (l link) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
-	if e := l.fleet.reach(l.from, to.PeerAddress); e != nil {
-		return e.Answer(ctx, req), nil
+	e := l.fleet.reach(l.from, to.PeerAddress)
+	if e == nil {
+		return nil, errors.New("no route")
 	}
-	return nil, errors.New("no route")
+	response := e.Answer(ctx, req)
+	l.fleet.update(func(f *fleet) {
+		if f.outdated[to.Name] && response.GetIdentify() != nil {
+			response = proto.CloneOf(response)
+			response.GetIdentify().Peer.Level = 0
+		}
+	})
+	return response, nil
 }
 
 // await waits for up to a minute. Call it from the goroutine of the test.

@@ -56,7 +56,7 @@ type Member struct {
 	// Only Tick and its goroutines use these.
 	announcer     announcer
 	regainingRoom atomic.Bool
-	raisingFormat atomic.Bool
+	raisingLevel  atomic.Bool
 
 	// The lock is held while consumer groups change, and during Close.
 	gate.Mutex

@@ -56,7 +56,7 @@ func (m *Member) Tick() {
 		if m.Peers.IsShort() || m.Dir.Space.Ballast.Missing() > 0 {
 			m.GoIfIdle(&m.regainingRoom, m.regainRoom)
 		}
-		m.raiseFormatIfDue()
+		m.raiseLevelIfDue()
 	}
 	m.Loop.Tick(policy)
 	m.announcer.tick(now)
@@ -76,12 +76,12 @@ func (m *Member) regainRoom() {
 	m.SnapshotIfDue() // Maintain reports a lasting error
 }
 
-// raiseFormatIfDue makes older versions refuse the directory once the cluster uses a level. They would
+// raiseLevelIfDue makes older versions refuse the directory once the cluster uses a level. They would
 // start, and then stop at a command. After an error, a later tick tries again.
-func (m *Member) raiseFormatIfDue() {
+func (m *Member) raiseLevelIfDue() {
 	roster, _ := m.Peers.Roster()
-	if id := m.Dir.Identity(); roster.GetLevel() > 0 && id.HasJournal() && !id.IsRaised() {
-		m.GoIfIdle(&m.raisingFormat, func() { m.Dir.RaiseFormat() })
+	if roster.GetLevel() > m.Dir.Identity().Level {
+		m.GoIfIdle(&m.raisingLevel, func() { m.Dir.RaiseLevel(roster.Level) })
 	}
 }
 

@@ -39,8 +39,9 @@ const (
 // Identity is the content of server.json.
 type Identity struct {
 	Format   int    `json:"format"`
-	ServerID string `json:"server_id"`      // random
-	Name     string `json:"name,omitempty"` // see Options.Name
+	ServerID string `json:"server_id"`       // random
+	Name     string `json:"name,omitempty"`  // see Options.Name
+	Level    uint32 `json:"level,omitempty"` // see RaiseLevel
 
 	// Only a member of a cluster has these.
 	ClusterID string       `json:"cluster_id,omitempty"`
@@ -65,7 +66,7 @@ func NeedsCluster(dir string) error {
 // Identity returns the content of server.json, as it was last read or written. Do not change it.
 func (d *Dir) Identity() *Identity { return d.identity.Load() }
 
-// SaveIdentity replaces server.json, durably. It sets the format.
+// SaveIdentity replaces server.json, durably. It sets the format, and never lowers the level.
 func (d *Dir) SaveIdentity(id Identity) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
@@ -75,14 +76,15 @@ func (d *Dir) SaveIdentity(id Identity) error {
 	if d.journal != nil {
 		id.Format += withJournal
 	}
-	if d.journal != nil && d.Identity().IsRaised() {
+	id.Level = max(id.Level, d.Identity().Level)
+	if d.journal != nil && (d.Identity().IsRaised() || id.Level > 0) {
 		id.Format += withOwners
 	}
 	return d.writeIdentity(id)
 }
 
-// RaiseFormat comes before a checkpoint gets producers with owners, before a partition is fileless, and before a
-// group is modern. An older version would mix up those producers, take that partition for lost, and stop at that group.
+// RaiseFormat comes before a checkpoint gets producers with owners, and before a partition is fileless. An older
+// version would mix up those producers, and take that partition for lost.
 func (d *Dir) RaiseFormat() error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
@@ -92,6 +94,22 @@ func (d *Dir) RaiseFormat() error {
 	}
 	id.Format += withOwners
 	return d.writeIdentity(id)
+}
+
+// RaiseLevel notes, durably, that the meta log may have the commands of a level of package rosters. It also raises
+// the format, since an older version would stop at them. A directory without a journal gets that format with its migration.
+func (d *Dir) RaiseLevel(level uint32) error {
+	if d.Identity().Level >= level {
+		return nil
+	}
+	d.saving.Lock()
+	defer d.saving.Unlock()
+	id := *d.Identity()
+	id.Level = max(id.Level, level)
+	if id.HasJournal() && !id.IsRaised() {
+		id.Format += withOwners
+	}
+	return d.Space.Ballast.Lend(ForMaintenance, func() error { return d.writeIdentity(id) })
 }
 
 func (d *Dir) writeIdentity(id Identity) error {

@@ -95,13 +95,18 @@ func AddMember(r *pb.Roster, req *pb.AddMemberRequest, newcomer *pb.Identify) (b
 // Amendment returns the command that brings a roster up to date, or nil if there is nothing to do. A roster needs
 // one after a takeover, and after the member self has founded the cluster, or has got new addresses, another rack
 // or another level.
-func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover) *pb.Command {
+//
+// used is the level that self has used. New members get the commands from a founder's time as a single server,
+// so the first roster has that level.
+func Amendment(old *pb.Roster, self *pb.Peer, takeover *pb.Takeover, used Level) *pb.Command {
 	listed := PeerByID(old, self.Id)
 	switch {
 	case old.GetIncarnation() < takeover.GetIncarnation():
 		return NextVersion(afterTakeover(old, takeover))
 	case old == nil:
-		return NextVersion(&pb.Roster{Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true, Places: true})
+		return NextVersion(&pb.Roster{
+			Members: []*pb.Peer{self}, Promoted: self.Id, Kafka4: true, Places: true, Level: uint32(used),
+		})
 	case listed != nil && listed.ServerId == self.ServerId && (!sameLocation(listed, self) || listed.Level != self.Level):
 		r := proto.CloneOf(old)
 		p := PeerByID(r, self.Id)

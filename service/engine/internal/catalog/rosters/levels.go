@@ -3,6 +3,7 @@ package rosters
 import (
 	"google.golang.org/protobuf/proto"
 
+	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -29,16 +30,17 @@ func (l Level) String() string {
 
 // UseLevel returns the command after which the cluster may use a level, or nil if it does so already.
 //
-// heard returns the last hello of a member or nil, and whether the member has left. An older version
-// does not lower its level in the roster, so its hello counts too.
-func UseLevel(r *pb.Roster, l Level, heard func(id uint64) (*pb.Hello, bool)) (*pb.Command, error) {
+// A removed member gets commands until it has lost its seat in the meta log, so it counts until then.
+// heard returns the last hello of a member, or nil. An older version does not lower its level in the
+// roster, so its hello counts too.
+func UseLevel(r *pb.Roster, l Level, metaSeats *pb.Seats, heard func(id uint64) *pb.Hello) (*pb.Command, error) {
 	if Level(r.Level) >= l {
 		return nil, nil
 	}
 	for _, p := range r.Members {
-		hello, gone := heard(p.Id)
+		gone := p.Role == pb.Peer_REMOVED && !IsEmptying(p) && raft.Seat(metaSeats, p.Id) == pb.Peer_REMOVED
 		level := p.Level
-		if hello != nil {
+		if hello := heard(p.Id); hello != nil {
 			level = hello.From.GetLevel()
 		}
 		if !gone && Level(level) < l {

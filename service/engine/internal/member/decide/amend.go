@@ -1,6 +1,8 @@
 package decide
 
 import (
+	"context"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
@@ -23,7 +25,8 @@ func (d *Decider) AmendIfDue() {
 // amendment returns a change of the roster that is due without a caller, or nil. This member may have a new
 // address, for example, or all members may have been upgraded.
 func (d *Decider) amendment(roster *pb.Roster) *pb.Command {
-	command := rosters.Amendment(roster, d.host.Peers.Self(), d.host.Dir.Identity().Takeover)
+	id := d.host.Dir.Identity()
+	command := rosters.Amendment(roster, d.host.Peers.Self(), id.Takeover, rosters.Level(id.Level))
 	if command != nil {
 		return command
 	}
@@ -48,8 +51,16 @@ func (d *Decider) UseLevel(level rosters.Level) error {
 	if _, roster := d.host.Catalog.Current(); rosters.Level(roster.GetLevel()) >= level {
 		return nil
 	}
-	_, err := d.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
-		return rosters.UseLevel(c.Roster, level, d.host.Peers.Heard)
+	meta, err := d.host.Confirm(context.Background())
+	if err != nil {
+		return err
+	}
+	heard := func(id uint64) *pb.Hello {
+		hello, _ := d.host.Peers.Heard(id)
+		return hello
+	}
+	_, err = d.Decide(func(c *catalog.Catalog) (*pb.Command, error) {
+		return rosters.UseLevel(c.Roster, level, meta.Group.State().Seats, heard)
 	})
 	return err
 }
