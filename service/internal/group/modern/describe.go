@@ -73,18 +73,18 @@ func DescribeSaved(saved *pb.Membership) *Description {
 	return g.Describe()
 }
 
-// Subscribed returns the logs that the members name, or have got through a pattern.
+// Subscribed returns the logs that the members name, or that match one of their patterns. Call it without a lock.
 func (d *Description) Subscribed(logs *outline.Logs) map[string]bool {
-	names := map[string]bool{}
+	names, patterns := map[string]bool{}, map[string]bool{}
 	for _, m := range d.Members {
 		for _, name := range m.Profile.Subscription.GetLogs() {
 			names[name] = true
 		}
-		if m.Profile.Subscription.GetPattern() == "" {
-			continue
-		}
-		for log := range m.Target.With(m.Assigned).With(m.Revoking).ByLog() {
-			names[logs.ByID(log).Name] = true
+		patterns[m.Profile.Subscription.GetPattern()] = true
+	}
+	for pattern := range patterns {
+		for _, log := range resolve(&pb.Subscription{Pattern: pattern}, logs, func(_, _ string) bool { return true }) {
+			names[log.Name] = true
 		}
 	}
 	return names
