@@ -17,11 +17,11 @@ var accepted = []exception{
 	{"", `.*: UNKNOWN_SERVER_ERROR \| .*`, "Kafka has thrown an exception"},
 	{"Metadata", `.*crash.* \.(Brokers\S*|ClusterID|ControllerID|Topics\S+): .*`, "after an exception, Kafka describes nothing"},
 
-	// Tidemark has no transactions, no KIP-848, and no controller.
+	// Tidemark has no transactions and no controller.
 	{"ApiVersions", `.* \.ApiKeys\[\d+\](: .* \| absent|\.MaxVersion: .*)`, "it serves fewer APIs and versions"},
-	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only feature is the metadata.version of Kafka 4.0"},
+	{"ApiVersions", `.* \.\w+Features\[(.*: .* \| absent|metadata.version\]\..*)`, "its only features are group.version, and the metadata.version of Kafka 4.0"},
 	{"Produce InitProducerID FindCoordinator", `.*transaction\b.*\.ErrorCode: \w+ \| TRANSACTIONAL_ID_AUTHORIZATION_FAILED`, "it refuses any transactional id"},
-	{"Metadata DescribeCluster DescribeGroups", `.*AuthorizedOperations: (8096 \| 5536|3400 \| 328)`, "nobody may alter the cluster's configs or act as a broker, and groups have no configs"},
+	{"Metadata DescribeCluster DescribeGroups ConsumerGroupDescribe", `.*AuthorizedOperations: (8096 \| 5536|3400 \| 328)`, "nobody may alter the cluster's configs or act as a broker, and groups have no configs"},
 	{"ListTransactions", `.* \.ErrorCode: INVALID_REGULAR_EXPRESSION \| NONE`, "it has nothing to match with a pattern"},
 	{"AlterClientQuotas", `.*ErrorCode: \w+ \| INVALID_REQUEST`, "its quotas are flags"},
 	{"AlterUserSCRAMCredentials", `.*ErrorCode: \w+ \| POLICY_VIOLATION`, "its users are in the tokens file"},
@@ -31,12 +31,12 @@ var accepted = []exception{
 	{"CreateTopics DescribeConfigs", `.*\.Configs\[(retention.ms|segment.ms|segment.bytes|message.timestamp.after.max.ms)\]\S*\.Value: "(604800000|1073741824|3600000)" \| .*`, "it has other defaults"},
 	{"DescribeConfigs", `.*\.ConfigSynonyms\[log\.(retention|roll|roll.jitter|flush.interval)\.ms\]: absent \| .*`, "Kafka has these defaults under other names"},
 	{"DescribeConfigs", `.* \.Resources\[BROKER\]\.Configs\S+: absent \| .*`, "the broker without a name has the configs of any broker"},
-	{"IncrementalAlterConfigs DescribeGroups DeleteGroups OffsetFetch", `.*twice.*'\S*: .* \| absent`, "a repeated name gets one answer, so a small request cannot take much memory"},
+	{"IncrementalAlterConfigs DescribeGroups ConsumerGroupDescribe DeleteGroups OffsetFetch", `.*twice.*'\S*: .* \| absent`, "a repeated name gets one answer, so a small request cannot take much memory"},
 	{"Produce Fetch DeleteRecords", `.*twice.*`, "it serves each mention of a partition; Kafka drops all but the last, even a batch"},
 	{"DeleteTopics", `v6 .*twice.*`, "a request may have both the name and the id of a topic"},
 	{"", `.*none.* \.Topics\[[^\]]*\]'*: absent \| \{(Topic=[^{]*)?Partitions=\{\}\}`, "it repeats a topic that has no partitions in the request"},
 	{"", `.*illegal.*ErrorCode: \w+ \| INVALID_GROUP_ID`, "the name of a group must be printable, and not empty"},
-	{"DescribeGroups", `.*\.ClientHost: "/127.0.0.1" \| "127.0.0.1"`, "the slash is Java's way to print an address"},
+	{"DescribeGroups ConsumerGroupDescribe", `.*\.ClientHost: "/127.0.0.1" \| "127.0.0.1"`, "the slash is Java's way to print an address"},
 	{"Metadata", `.*creates.*\.ErrorCode: UNKNOWN_TOPIC_OR_PARTITION \| NONE`, "it creates a topic before it answers"},
 	{"Produce", `v[012] .* : closed \| .*`, "it answers the versions that it lists"},
 	{"Produce", `.*ErrorCode: UNKNOWN_TOPIC_OR_PARTITION \| INVALID_TOPIC_EXCEPTION`, "a producer with an illegal name gives up at once"},
@@ -68,6 +68,28 @@ var accepted = []exception{
 	{"JoinGroup", `.*resubscribed.* \.(Generation|LeaderID|SkipAssignment|Members\S+): .*`, "a static member with other topics causes a rebalance"},
 	{"CreateTopics", `.*\[x[._]y\]\.ErrorCode: INVALID_TOPIC_EXCEPTION \| \w+`, "two names may differ only in . and _"},
 	{"SASLAuthenticate", `.*early.* : closed \| \{ErrorCode=ILLEGAL_SASL_STATE.*`, "it says why it closes the connection"},
+
+	// Modern groups. modern_test.go explains the traits.
+	{"ConsumerGroupHeartbeat", `.*\bgroupless\b.* \.ErrorCode: GROUP_ID_NOT_FOUND \| UNKNOWN_MEMBER_ID`, "the member of a missing or classic group joins again, and does not end"},
+	{"ConsumerGroupHeartbeat", `.*\bwaits\b.* \.HeartbeatIntervalMillis: 5000 \| 500`, "a member that has not reached its target asks again soon"},
+	{"ConsumerGroupHeartbeat", `.*\brebalancing\b.* \.ErrorCode: (NONE|GROUP_ID_NOT_FOUND) \| COORDINATOR_LOAD_IN_PROGRESS`, "during a classic rebalance, it does not know the owners of the partitions"},
+	{"ConsumerGroupHeartbeat", `.*\bnameless\b.* \.ErrorCode: INVALID_REQUEST \| (NONE|UNKNOWN_MEMBER_ID)`, "a leave with -2 needs no instance id, since franz-go sends none"},
+	{"ConsumerGroupHeartbeat", `.*\brepeated\b.* \.ErrorCode: UNRELEASED_INSTANCE_ID \| NONE`, "a static member may repeat its join"},
+	{"ConsumerGroupHeartbeat", `.*\boutdated\b.* \.ErrorCode: NONE \| FENCED_MEMBER_EPOCH`, "the previous epoch counts only until the member has shown the present one"},
+	{"ConsumerGroupHeartbeat", `.*\blost (twice|revoking)\b.* \.ErrorCode: FENCED_MEMBER_EPOCH \| NONE`, "the previous epoch also counts after two lost answers, and with revoking partitions"},
+	{"ConsumerGroupHeartbeat", `.*\bclassic\b.* \.ErrorCode: (NONE|FENCED_MEMBER_EPOCH) \| UNKNOWN_MEMBER_ID`, "a member cannot change its protocol and keep its id"},
+	{"ConsumerGroupHeartbeat", `.*\bunresolved\b.* \.(MemberEpoch|Assignment\.Topics\S+|HeartbeatIntervalMillis): .*`, "it resolves a new pattern before it answers"},
+	{"ConsumerGroupHeartbeat JoinGroup", `.*\brevokesAgain\b.* \.(MemberEpoch|Generation): \d+ \| \d+`, "the epoch rises between two revocations, so a late commit for the first one fails"},
+	{"ConsumerGroupDescribe", `.*\bforgetful\b.*\.RackID: "r" \| null`, "a join without a rack has none, and does not inherit one"},
+	{"OffsetCommit OffsetFetch", `.*\baway\b.*ErrorCode: NONE \| STALE_MEMBER_EPOCH`, "a member that has left with -2 has no valid epoch"},
+	{"OffsetCommit", `.*\bolder inherited\b.*ErrorCode: NONE \| (STALE_MEMBER_EPOCH|ILLEGAL_GENERATION)`, "a partition keeps the epoch of its assignment when a static member restarts"},
+	{"JoinGroup", `.*\binvented\b.* \.(ErrorCode: NONE \| UNKNOWN_MEMBER_ID|MemberID: "" \| "invented")`, "a classic member of a modern group needs an id from the server, and a refusal repeats the id"},
+	{"Heartbeat SyncGroup", `.*\bAssigning\b.* \.ErrorCode: NONE \| REBALANCE_IN_PROGRESS`, "a classic member does not wait for a modern one to start the next assignment"},
+	{"ConsumerGroupDescribe", `.*\bgenerations\b.*ErrorCode: GROUP_ID_NOT_FOUND \| NONE`, "a group becomes classic only once its members have the same generation"},
+	{"DescribeGroups", `.*\bdowngraded\b.*\.MemberAssignment: ".*"\S*( bytes, \w+\))? \| ""`, "after a downgrade, members have no assignment until their rebalance ends"},
+	{"JoinGroup", `.*\breplaced\b.* \.Generation: \d+ \| \d+`, "a classic member does not inherit the assignor of the modern one that it replaces"},
+	{"SyncGroup", `.*\botherType\b.* \.ErrorCode: (UNKNOWN_MEMBER_ID|FENCED_INSTANCE_ID|ILLEGAL_GENERATION) \| INCONSISTENT_GROUP_PROTOCOL`, "a modern group checks the protocol type before the member"},
+	{"JoinGroup", `.*\bbehind\b.* \.Generation: \d+ \| \d+`, "a downgraded group has the generation of its members, so their commits still pass"},
 }
 
 // neverSucceed has the APIs that Tidemark always answers with an error.

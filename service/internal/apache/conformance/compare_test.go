@@ -52,7 +52,8 @@ func (s *side) translate(req kmsg.Request) kmsg.Request {
 		case name == "TopicID":
 			alias := idText(f.Interface().([16]byte))
 			f.Set(reflect.ValueOf(idOf(cmp.Or(s.ids[alias], alias))))
-		case name == "MemberID" && f.Kind() == reflect.String:
+		case name == "MemberID" && reflect.Indirect(f).Kind() == reflect.String:
+			f = reflect.Indirect(f)
 			f.SetString(cmp.Or(s.ids[f.String()], f.String()))
 		case name == "SessionID" && f.Int() == 1:
 			f.SetInt(int64(s.session))
@@ -93,9 +94,16 @@ func (s *side) normalize(resp kmsg.Response) {
 				f.Set(reflect.ValueOf(idOf(s.alias(textOf(parent, "Topic"), id))))
 			}
 		case "MemberID", "LeaderID":
+			f = reflect.Indirect(f)
 			if f.Kind() == reflect.String && f.Len() > 20 {
 				f.SetString(s.alias("member", f.String()))
 			}
+		case "Partitions":
+			if indexes, ok := f.Interface().([]int32); ok && strings.HasPrefix(kmsg.NameForKey(resp.Key()), "ConsumerGroup") {
+				slices.Sort(indexes)
+			}
+		case "MemberAssignment":
+			f.SetBytes(sortAssignment(f.Bytes()))
 		case "SessionID":
 			if f.Int() != 0 {
 				s.session = int32(f.Int())
@@ -115,7 +123,7 @@ func (s *side) normalize(resp kmsg.Response) {
 					return *cmp.Or(q.Entity[0].Name, new("")) == markerName
 				})
 			}
-		case "SupportedMechanisms":
+		case "SupportedMechanisms", "SubscribedTopics":
 			slices.Sort(f.Interface().([]string))
 		case "ErrorMessage", "Documentation":
 			f.SetZero()
@@ -127,6 +135,17 @@ func (s *side) normalize(resp kmsg.Response) {
 			f.SetInt(min(max(f.Int(), -1), 0))
 		}
 	})
+}
+
+// sortAssignment sorts the topics of a consumer's assignment. It also drops the version, since all versions have the same fields.
+func sortAssignment(assignment []byte) []byte {
+	var a kmsg.ConsumerMemberAssignment
+	if a.ReadFrom(assignment) != nil {
+		return assignment
+	}
+	a.Version = 0
+	slices.SortFunc(a.Topics, func(a, b kmsg.ConsumerMemberAssignmentTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	return a.AppendTo(nil)
 }
 
 // merge adds the partitions of a topic to an earlier entry of that topic, and reports whether there
@@ -348,6 +367,6 @@ func (d difference) changesState(req kmsg.Request) bool {
 }
 
 var (
-	readOnly = regexp.MustCompile(`^(Metadata|Describe|List|Find|Api|SASL|Init|Elect|Heartbeat|OffsetFetch|OffsetFor)`)
+	readOnly = regexp.MustCompile(`^(Metadata|ConsumerGroupDescribe|Describe|List|Find|Api|SASL|Init|Elect|Heartbeat|OffsetFetch|OffsetFor)`)
 	outcome  = regexp.MustCompile(`NONE|MEMBER_ID_REQUIRED|^closed`)
 )

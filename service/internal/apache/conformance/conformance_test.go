@@ -42,8 +42,9 @@ func setting(name string, standard int) int {
 }
 
 const (
-	episodeLength = 400 // requests
-	lanes         = 8   // episodes at a time
+	episodeLength = 400  // requests
+	lanes         = 8    // episodes at a time
+	firstModern   = 1000 // the episodes from this number on are about modern groups
 )
 
 // generator sends a request of its API in the version v, and any others that must go with it.
@@ -60,6 +61,7 @@ type run struct {
 	marker          *marker
 	versions        map[kmsg.Key]kmsg.ApiVersionsResponseApiKey // as Tidemark lists them
 	deck            []kmsg.Key                                  // each API as often as its weight
+	modernDeck      []kmsg.Key
 
 	mu       sync.Mutex
 	requests int
@@ -71,11 +73,10 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	r.marker = newMarker(t, r.kafka.plain)
 	for _, api := range ask[*kmsg.ApiVersionsResponse](t, dial(t, r.tidemark.plain), &kmsg.ApiVersionsRequest{}).ApiKeys {
 		key := kmsg.Key(api.ApiKey)
-		if key == kmsg.ConsumerGroupHeartbeat { // Tidemark lists it only to refuse it
-			continue
-		}
-		require.Contains(t, generators, key, "%s has no generator", key.Name())
-		r.versions[key], r.deck = api, append(r.deck, slices.Repeat([]kmsg.Key{key}, generators[key].weight)...)
+		require.NotZero(t, generators[key].weight+modernGenerators[key].weight, "%s has no generator", key.Name())
+		r.versions[key] = api
+		r.deck = append(r.deck, slices.Repeat([]kmsg.Key{key}, generators[key].weight)...)
+		r.modernDeck = append(r.modernDeck, slices.Repeat([]kmsg.Key{key}, modernGenerators[key].weight)...)
 	}
 	if only >= 0 {
 		r.play(t, only)
@@ -83,11 +84,17 @@ func TestAnswersEqualKafkas(t *testing.T) {
 	}
 	var episodes errgroup.Group
 	episodes.SetLimit(lanes)
-	for n := range scale.Pick(t, 16, 16, 16, 100_000/episodeLength) {
+	start := func(n int) {
 		episodes.Go(func() error {
 			t.Run(fmt.Sprint(n), func(t *testing.T) { r.play(t, n) })
 			return nil
 		})
+	}
+	for n := range scale.Pick(t, 16, 16, 16, 100_000/episodeLength) {
+		start(n)
+	}
+	for n := range scale.Pick(t, 8, 8, 8, 24_000/episodeLength) {
+		start(firstModern + n)
 	}
 	episodes.Wait()
 
@@ -108,6 +115,12 @@ func TestAnswersEqualKafkas(t *testing.T) {
 		}
 	}
 	t.Logf("seed %d: compared the answers to %d requests of %d APIs", seed, r.requests, len(r.versions))
+	t.Logf("%d of them were for modern groups, and %d of those succeeded", r.seen[modernRequest], r.seen[modernSuccess])
+	for _, key := range slices.Sorted(maps.Keys(modernGenerators)) {
+		if n := r.seen[modernRequest+key.Name()]; n > 0 {
+			t.Logf("%6d %s, %d succeeded", n, key.Name(), r.seen[modernSuccess+key.Name()])
+		}
+	}
 }
 
 // count counts an event, and reports whether it is the first of its kind.
@@ -145,6 +158,7 @@ type scene struct {
 	session   session
 	joins     map[string]*kmsg.JoinGroupRequest // the last one of each member
 	groups    map[string]*kmsg.JoinGroupResponse
+	modern    *modernScene // nil in the other episodes
 }
 
 // diverged is the panic that ends a scene.
@@ -174,6 +188,10 @@ func (e *episode) playScene(prefix string) {
 		e.sides[1].clean()
 	}()
 	e.calm = true
+	if e.number >= firstModern {
+		e.playModern()
+		return
+	}
 	e.create(e.version(kmsg.CreateTopics), e.newTopic(prefix+"a"), e.newTopic(prefix+pick(e, "b", stamped, wild)))
 	for e.sent < episodeLength {
 		key := pick(e, e.deck...)
@@ -193,6 +211,8 @@ type exchange struct {
 	request kmsg.Request
 	traits  []string
 	answers [2]chan kmsg.Response // nil is a closed connection
+
+	hindsight func() // may add traits once both servers have answered
 }
 
 // begin sends a request on the connections with that name.
@@ -221,22 +241,30 @@ func (e *episode) finish(x *exchange) kmsg.Response {
 	if key == kmsg.Metadata && strings.Contains(theirTree.String(), kerr.UnknownServerError.Message) {
 		x.traits = append(x.traits, "crash")
 	}
-	if e.sent++; only >= 0 {
+	if x.hindsight != nil {
+		x.hindsight()
+	}
+	e.sent++
+	if only >= 0 {
 		e.t.Log("\n" + report())
 	}
-	if e.count(title); ours != nil && !ourTree.failed() && !slices.Contains(x.traits, "none") {
+	e.count(title)
+	succeeded := ours != nil && !ourTree.failed() && !slices.Contains(x.traits, "none")
+	if succeeded {
 		e.count(key.Name())
 	}
+	e.countModern(key, succeeded)
 	apart := false
 	for _, d := range compare("", theirTree, ourTree) {
 		line := strings.ReplaceAll(fmt.Sprintf("%s %v %s: %s | %s", title, x.traits, d.path, d.kafka, d.ours), e.prefix, "")
-		if a := acceptance(key.Name(), strings.TrimPrefix(line, key.Name()+" ")); a != nil {
+		a := acceptance(key.Name(), strings.TrimPrefix(line, key.Name()+" "))
+		if a != nil {
 			e.count(a.pattern)
 		} else if e.count(fmt.Sprintf("%s %s", key.Name(), d.kind())) {
 			e.t.Errorf("seed %d, episode %d, request %d:\n%s\n%s\nrepeat: CONFORMANCE_SEED=%[1]d CONFORMANCE_EPISODE=%[2]d service/internal/apache/run.sh -run AnswersEqualKafkas",
 				seed, e.number, e.sent, line, report())
 		}
-		apart = apart || d.changesState(req)
+		apart = apart || d.changesState(req) || e.modern != nil && (a == nil || lasting.MatchString(line))
 	}
 	if apart || hiddenChange.MatchString(fmt.Sprint(title, x.traits)) {
 		panic(diverged{})

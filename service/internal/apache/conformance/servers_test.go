@@ -37,7 +37,7 @@ const (
 // endpoint has the addresses of a server. The second one demands SASL.
 type endpoint struct{ plain, sasl string }
 
-// properties describe a broker that never lingers, and does no retention, compaction or expiry.
+// properties describe a broker that never lingers, assigns within the heartbeat, and does no retention, compaction or expiry.
 const properties = `listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
 sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512
 listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_%s="%s";
@@ -46,6 +46,10 @@ listener.name.sasl_plaintext.scram-sha-512.sasl.jaas.config=org.apache.kafka.com
 connection.failed.authentication.delay.ms=0
 controller.quorum.append.linger.ms=0
 group.coordinator.append.linger.ms=0
+group.consumer.session.timeout.ms=1200000
+group.consumer.max.session.timeout.ms=1200000
+group.consumer.assignment.interval.ms=0
+group.consumer.assignor.offload.enable=false
 broker.session.timeout.ms=600000
 log.cleaner.enable=false
 log.initial.task.delay.ms=86400000
@@ -71,7 +75,8 @@ func startKafka(t *testing.T) *endpoint {
 func startTidemark(t *testing.T) *endpoint {
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	require.NoError(t, os.WriteFile(tokens, fmt.Appendf(nil, "%s %x\n", user, sha256.Sum256([]byte(password))), 0o600))
-	open := servertest.Start(t, servertest.Options{Engine: engine.Options{MaintainEvery: 24 * time.Hour, Reserve: -1}, Server: server.Config{AutoCreate: true}})
+	config := server.Config{AutoCreate: true, ConsumerSession: longTime * time.Millisecond}
+	open := servertest.Start(t, servertest.Options{Engine: engine.Options{MaintainEvery: 24 * time.Hour, Reserve: -1}, Server: config})
 	return &endpoint{open.KafkaAddr, servertest.Start(t, servertest.Options{Auth: auth.Config{TokensFile: tokens, TokensWithoutTLS: true}}).KafkaAddr}
 }
 
@@ -255,12 +260,17 @@ func (s *side) receive(answer chan kmsg.Response) kmsg.Response {
 func (s *side) clean() {
 	conn := s.conn("clean")
 	groups, topics := &kmsg.DeleteGroupsRequest{}, &kmsg.DeleteTopicsRequest{Version: 1, TimeoutMillis: timeout}
-	groups.Groups = []string{s.prefix + "g", s.prefix + "h"}
+	groups.Groups = []string{s.prefix + "g", s.prefix + "h", s.prefix + modernName}
 	for _, g := range ask[*kmsg.DescribeGroupsResponse](s.t, conn, &kmsg.DescribeGroupsRequest{Groups: groups.Groups}).Groups {
 		for _, m := range g.Members {
 			ask[kmsg.Response](s.t, conn, &kmsg.LeaveGroupRequest{Group: g.Group, MemberID: m.MemberID})
 		}
 	}
+	leave := &kmsg.LeaveGroupRequest{Version: 3, Group: s.prefix + modernName}
+	for _, m := range s.modernGroup().Members {
+		leave.Members = append(leave.Members, kmsg.LeaveGroupRequestMember{MemberID: m.MemberID})
+	}
+	ask[kmsg.Response](s.t, conn, leave)
 	ask[kmsg.Response](s.t, conn, groups)
 	for _, name := range append([]string{"x.y", "x_y"}, topicNames...) {
 		topics.TopicNames = append(topics.TopicNames, s.prefix+name)
