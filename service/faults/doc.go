@@ -59,7 +59,8 @@
 //
 //	main.go     the flags, and the namespaces of a row
 //	rows.go     the table, and the rows about processes and networks; rowsdisk.go, rowsmembers.go,
-//	            rowslogs.go, rowslinks.go, rowsroom.go, rowsplacement.go and rowsoperator.go have the others
+//	            rowslogs.go, rowsgroups.go, rowslinks.go, rowsroom.go, rowsplacement.go and rowsoperator.go
+//	            have the others
 //	rig.go      what all rows share: bars, waiting, and the command
 //	member.go   starts and stops the servers
 //	network.go  cuts links; disk.go slows, fails and damages disks

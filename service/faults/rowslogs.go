@@ -6,14 +6,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/tidemark/tidemark/service/client"
 	"github.com/tidemark/tidemark/service/reason"
@@ -135,101 +131,4 @@ func (r *rig) checkWide(m *member, marks map[string]string, records int) {
 		dirs, err := os.ReadDir(filepath.Join(m.data, "logs"))
 		return err == nil && len(dirs) == len(marks)+2+min(len(r.mu.wide), 1) // with the default log and those of the load
 	})
-}
-
-// team is the Kafka consumers of one group.
-type team struct {
-	mu        sync.Mutex
-	seen      map[string]int    // by value
-	committed map[uint32]uint64 // by partition: the highest commit that was acknowledged
-}
-
-const teamName = "team"
-
-// join starts a consumer. It commits after each poll, and before it lets the group rebalance.
-func (t *team) join(r *rig, log string) (leave func()) {
-	k := r.kafkaClient(kgo.AlwaysRetryEOF(), kgo.ConsumerGroup(teamName), kgo.ConsumeTopics(log), kgo.DisableAutoCommit(),
-		kgo.BlockRebalanceOnPoll(), kgo.SessionTimeout(6*time.Second), kgo.HeartbeatInterval(300*time.Millisecond),
-		kgo.FetchMaxWait(200*time.Millisecond))
-	ctx, stop := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() {
-		defer k.CloseAllowingRebalance()
-		for ctx.Err() == nil {
-			records := k.PollFetches(ctx).Records()
-			t.note(records, len(records) > 0 && k.CommitRecords(ctx, records...) == nil)
-			k.AllowRebalance()
-		}
-	})
-	return func() { stop(); running.Wait() }
-}
-
-func (t *team) note(records []*kgo.Record, committed bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, record := range records {
-		if t.seen[string(record.Value)]++; committed {
-			p := uint32(record.Partition)
-			t.committed[p] = max(t.committed[p], uint64(record.Offset)+1)
-		}
-	}
-}
-
-func (t *team) progress() (values, deliveries int, committed map[uint32]uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, n := range t.seen {
-		deliveries += n
-	}
-	return len(t.seen), deliveries, maps.Clone(t.committed)
-}
-
-// consumerGroups lets Kafka consumers share a log under kills and partitions. The group must get every
-// record, and lose no acknowledged commit.
-func consumerGroups(r *rig) {
-	const name, records = "shared", 10
-	r.crowd = 4
-	r.begin(3)
-	c := r.cluster()
-	defer c.Close()
-	r.tidemark("logs", "create", name, "--partitions", fmt.Sprint(width))
-	t := &team{seen: map[string]int{}, committed: map[uint32]uint64{}}
-	consumers := []func(){t.join(r, name), t.join(r, name), t.join(r, name)}
-	rounds := r.scaled(20)
-	for round := range rounds {
-		r.disturbed(func(ctx context.Context) error { return spread(ctx, c.Log(name), fmt.Sprint("round", round), records) })
-		r.checkCommits(c, t)
-		i := r.random.IntN(len(consumers))
-		consumers[i]()
-		consumers[i] = t.join(r, name)
-	}
-	want := rounds * width * records
-	complete := r.within(patience, func() bool { got, _, _ := t.progress(); return got == want })
-	for _, leave := range consumers {
-		leave()
-	}
-	r.kill(r.members...)
-	r.start(r.members...)
-	r.checkCommits(c, t)
-	got, deliveries, committed := t.progress()
-	r.bar(complete && len(committed) == width, "%d faults and rebalances: the group got %d of %d records, and no commit in %d partitions was lost",
-		rounds, got, want, len(committed))
-	r.figure("%d records came again, after a commit had failed", deliveries-got)
-	r.finish()
-}
-
-// checkCommits ends the row if a stored offset is below an acknowledged commit.
-func (r *rig) checkCommits(c *client.Client, t *team) {
-	_, _, acknowledged := t.progress()
-	offsets, err := c.FetchOffsets(context.Background(), teamName)
-	r.must(err)
-	stored := map[uint32]uint64{}
-	for _, o := range offsets {
-		stored[o.Partition] = o.Offset
-	}
-	for p, want := range acknowledged {
-		if stored[p] < want {
-			r.fatal("the group has offset %d in partition %d, after a commit of %d", stored[p], p, want)
-		}
-	}
 }
