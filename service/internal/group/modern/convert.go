@@ -52,7 +52,7 @@ func FromClassic(classic *pb.Membership, principal string, logs *outline.Logs, s
 }
 
 func cannotConvert(format, detail string) error {
-	return fmt.Errorf("%w The group has classic members, and %s. Stop them, or set group.protocol=classic.",
+	return fmt.Errorf("%w The group has classic members, and %s. Stop them, or set group.protocol=classic",
 		kerr.GroupIDNotFound, fmt.Sprintf(format, detail))
 }
 

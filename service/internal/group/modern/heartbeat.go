@@ -95,7 +95,7 @@ func (g *Group) findSender(h *Heartbeat) (*member, error) {
 	holdsAll := !slices.ContainsFunc(h.Report.Owned, func(p assign.Partition) bool { return g.held[p].holder != m })
 	lostAnswer := h.Epoch == m.previous && h.Report.Given && holdsAll
 	if m.away || h.Epoch != m.epoch && !lostAnswer {
-		return nil, fmt.Errorf("%w The member has sent epoch %d, want %d.", kerr.FencedMemberEpoch, h.Epoch, m.shownEpoch())
+		return nil, fmt.Errorf("%w The member has sent epoch %d, want %d", kerr.FencedMemberEpoch, h.Epoch, m.shownEpoch())
 	}
 	return m, nil
 }
@@ -114,7 +114,7 @@ func (g *Group) findSeat(h *Heartbeat) (*member, error) {
 	known, static := g.members[id], g.byInstance[instance]
 	switch {
 	case known != nil && (known.isClassic() || instance != "" && static != known):
-		return nil, fmt.Errorf("%w Another member has the id %q.", kerr.InvalidRequest, id)
+		return nil, fmt.Errorf("%w Another member has the id %q", kerr.InvalidRequest, id)
 	case known != nil:
 		return known, nil
 	case static == nil:
@@ -122,7 +122,7 @@ func (g *Group) findSeat(h *Heartbeat) (*member, error) {
 	case static.away || static.isClassic(): // a classic static member stops without a word
 		return static, nil
 	}
-	return nil, fmt.Errorf("%w Member %q on %s has the instance id %q, and has not left.",
+	return nil, fmt.Errorf("%w Member %q on %s has the instance id %q, and has not left",
 		kerr.UnreleasedInstanceID, static.id(), static.profile.Member.Host, instance)
 }
 
@@ -192,7 +192,7 @@ func (g *Group) Leave(h *Heartbeat, now time.Time) (Revision, error) {
 	case h.Epoch == Leaving:
 		g.remove(m)
 	case m.instance() == "": // franz-go sends no instance id here, so the member's own counts
-		return 0, fmt.Errorf("%w Only a static member may send the epoch -2.", kerr.InvalidRequest)
+		return 0, fmt.Errorf("%w Only a static member may send the epoch -2", kerr.InvalidRequest)
 	default:
 		m.away = true
 		g.endRevocation(m)

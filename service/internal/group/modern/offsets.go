@@ -26,7 +26,7 @@ func (g *Group) CheckCommit(c Committer, partitions iter.Seq[assign.Partition]) 
 		return err
 	}
 	if !m.isClassic() && !c.KnowsEpochs {
-		return fmt.Errorf("%w A member with group.protocol=consumer needs version 9 of OffsetCommit.", kerr.UnsupportedVersion)
+		return fmt.Errorf("%w A member with group.protocol=consumer needs version 9 of OffsetCommit", kerr.UnsupportedVersion)
 	}
 	g.learnEpoch(m, c.Epoch)
 	if m.away || c.Epoch >= m.epoch {
