@@ -97,7 +97,7 @@ for n in 0 1 2 3 4 5 6 7 8 9; do
 	long_part seeds-$((n + 1)) '10,000 seeds of the cluster' \
 		"go test -C service ./cluster -timeout 0 -v -run ^TestSimulation\$ -sim.first $((n * 10000 + 1)) -sim.seeds 10000" service/cluster "$below_service service"
 done
-long_part conformance "100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
+long_part conformance "over 100,000 requests, compared with Apache Kafka's answers" long_conformance 'service/internal/apache service/internal/kafka' "$below_service service"
 long_part full-rig 'each row of the fault rig, at its full size' 'rig -row all' service/faults "$below_service service"
 
 mutants() {

@@ -121,7 +121,11 @@ func describeGroup(g *client.GroupInfo) string {
 	}
 	members := []string{"MEMBER\tCLIENT\tHOST\tINSTANCE\tTYPE"}
 	for _, m := range g.Members {
-		members = append(members, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", cell(m.Id), cell(m.ClientId), cell(m.Host), cell(m.InstanceId), cell(m.Type)))
+		instance := cell(m.InstanceId)
+		if m.Away {
+			instance += " (away)"
+		}
+		members = append(members, fmt.Sprintf("%s\t%s\t%s\t%s\t%s", cell(m.Id), cell(m.ClientId), cell(m.Host), instance, cell(m.Type)))
 	}
 	partitions := []string{"LOG\tPARTITION\tCOMMITTED\tEND\tLAG\tMEMBER\tMETADATA"}
 	for _, p := range g.Partitions {

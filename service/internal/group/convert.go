@@ -16,7 +16,7 @@ import (
 // A group changes its type only in memory. Its next save replaces the stored members, and comes before any member
 // gets a partition. Until then, a new coordinator loads the earlier type, which still has the true owners.
 
-var errRebalancing = fmt.Errorf("%w The group's classic members are in a rebalance.", kerr.CoordinatorLoadInProgress)
+var errRebalancing = fmt.Errorf("%w The group's classic members are in a rebalance", kerr.CoordinatorLoadInProgress)
 
 // upgradeDraft is a classic group as a modern one. It holds while the classic members stay the same.
 type upgradeDraft struct {

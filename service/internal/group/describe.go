@@ -150,6 +150,7 @@ func (c *Coordinator) info(v View) *pb.GroupInfo {
 		described := &pb.GroupMember{Id: id.GetId(), InstanceId: id.GetInstanceId(), ClientId: id.GetClientId(), Host: id.GetHost(), Type: ClassicType}
 		if v.Modern != nil && !modern.IsClassic(m) {
 			described.Type = ModernType
+			described.Away = v.Modern.Members[i].Epoch == modern.Away
 		}
 		info.Members = append(info.Members, described)
 		for log, n := range c.readBy(v, i) {

@@ -47,6 +47,33 @@ func TestAnUpgradeWaitsForACooperativeRevocation(t *testing.T) {
 	})
 }
 
+func TestEachRevocationEndsWithAnEpoch(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.setPartitions("a", 4)
+		classic, x := r.consumer().owning(0, 1, 2, 3).lead(1, 2, 3), r.reader("x").beat()
+		first := classic.generation
+		classic.owning(1, 2, 3).rejoins("a1 a2")
+		second := classic.generation
+		classic.owning(1, 2).rejoins("a1 a2")
+		x.beat().has("a0 a3")
+		for partition, generation := range map[uint32]int32{0: first, 3: second} {
+			late := r.reader(classic.id).commitWith(generation, partition)
+			require.ErrorIs(t, late.answer(), kerr.IllegalGeneration)
+		}
+	})
+}
+
+func TestTheUserDataOfLibrdkafkasStickyAssignorDoesNotStopAnUpgrade(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		a, b := r.stable(r.consumer("cooperative-sticky"), r.consumer("cooperative-sticky"))
+		r.rejoin(a, b)
+		req, echo := a.syncRequest(), kmsg.ConsumerMemberAssignment{UserData: []byte("its own")}
+		req.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: b.id, MemberAssignment: echo.AppendTo(nil)}}
+		a.sendSync(req).answer()
+		r.reader("x").beat()
+	})
+}
+
 func TestAnUpgradeWaitsForTheEndOfARebalance(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		classic, x := r.consumer().lead(0, 1), r.reader("x")

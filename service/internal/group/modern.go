@@ -168,7 +168,7 @@ func (g *group) savedModern(change *pb.MembersChange, err error) {
 		mg.answer(nil, func(w waiter) bool { return mg.IsSaved(w.revision) })
 		return
 	}
-	mg.FailSave(change)
+	mg.FailSave()
 	if reason.Of(err) == reason.TooLarge {
 		refused := mg.RemoveUnstored()
 		g.noteRemoved(refused, "no room")

@@ -155,6 +155,9 @@ func TestTheNextProcessOfAStaticMemberGetsItsPartitions(t *testing.T) {
 		require.ErrorIs(t, x.commitWith(epoch, 0).answer(), kerr.StaleMemberEpoch)
 		r.restart()
 		y.beat().has("a1")
+		info, err := r.Describe("g")
+		require.NoError(t, err)
+		require.Equal(t, []bool{true, false}, []bool{info.Members[0].Away, info.Members[1].Away})
 
 		next.lose(next.full()).answer() // apache/kafka#23542
 		next.beat().has("a0")
@@ -253,25 +256,46 @@ func TestARefusedMemberLearnsThatItsSessionHasEnded(t *testing.T) {
 	})
 }
 
-// twmb/franz-go#1256
-func TestASlowAssignmentStopsNoOtherGroupAndMissesNoLog(t *testing.T) {
-	run(t, func(t *testing.T, r *rig) {
-		resume := make(chan struct{})
-		r.config.MayRead = func(principal, _ string) bool {
-			if principal == "slow" {
-				<-resume
+// slowPlans restarts the coordinator. A plan for the principal "slow" then waits until the channel is closed.
+func (r *rig) slowPlans() (resume chan struct{}) {
+	resume = make(chan struct{})
+	r.config.MayRead = func(principal, _ string) bool {
+		if principal == "slow" {
+			select {
+			case <-resume:
+			case <-r.disk.ended:
 			}
-			return true
 		}
-		r.restart()
-		slow, other := r.reader("x"), r.reader("y")
-		slow.principal, slow.pattern, other.group = "slow", new("c"), "h"
+		return true
+	}
+	r.restart()
+	return resume
+}
+
+func TestASlowPlanStopsNoOtherMemberAndMissesNoLog(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		resume := r.slowPlans()
+		old, slow, other := r.reader("old").beat(), r.reader("slow"), r.reader("other")
+		slow.principal, slow.logs, slow.pattern, other.group = "slow", nil, new("c"), "h"
 		join := slow.send(slow.full()).waits()
+		old.beat().has("a0 a1")
 		other.beat().has("a0 a1")
-		r.setPartitions("c", 1)
+		r.setPartitions("c", 1) // twmb/franz-go#1256
 		close(resume)
 		require.NoError(t, join.answer().err)
-		slow.beat().has("a0 a1 c0")
+		slow.beat().has("c0")
+	})
+}
+
+func TestARemovedMemberCannotCommitWhileItJoinsAgain(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		x, y := r.pair(r.reader("x"), r.reader("y"))
+		old := x.epoch
+		r.slowPlans()
+		r.live(DefaultSession+time.Second, y)
+		x.principal = "slow"
+		x.forget().send(x.full()).waits()
+		require.ErrorIs(t, x.commitWith(old, 0).answer(), kerr.StaleMemberEpoch)
 	})
 }
 

@@ -42,7 +42,7 @@ func TestNoPartitionIsGivenBeforeItsSave(t *testing.T) {
 func TestNoEpochIsGivenBeforeItsSave(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		x, idle := r.reader("x").beat(), r.reader("idle")
-		idle.logs = []string{}
+		idle.logs = []string{"missing"}
 		resume := r.disk.stall("save")
 		idle.send(idle.full()).waits()
 		beat := x.send(x.full()).waits()
@@ -178,16 +178,18 @@ func TestWithoutRoomOnlyTheNewMemberIsRefused(t *testing.T) {
 	}
 }
 
-func TestAGroupWithoutRoomForNewPartitionsKeepsItsOldOnes(t *testing.T) {
+func TestAGroupWithoutRoomForNewPartitionsSharesItsOldOnes(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		x := r.reader("x").beat()
+		x, y := r.pair(r.reader("x"), r.reader("y"))
 		r.limits.groupBytes = r.size
-		r.setPartitions("a", 3)
+		r.setPartitions("a", 100)
+		x.beat().has("a0")
+		y.leave(modern.Leaving).answer()
 		x.beat().has("a0 a1")
+
 		r.limits = defaultLimits
 		r.live(modern.RightsEvery+time.Second, x)
-		x.has("a0 a1 a2")
-
+		require.Len(t, x.told, 100)
 		x.leave(modern.Leaving).answer()
 		require.Zero(t, r.size)
 	})

@@ -20,15 +20,16 @@ var errReplaced = errors.New("the group has changed during the request")
 // It has three steps. It changes the group under mu. It computes the targets
 // without mu, if they are out of date. It then reconciles its member under mu, and waits until that is saved.
 type visit struct {
-	g         *group
-	mg        *modernGroup
-	memberID  string
-	needsPlan bool
+	g          *group
+	mg         *modernGroup
+	memberID   string
+	needsPlan  bool // the targets may be out of date
+	awaitsPlan bool // they lack the member's own subscription
 }
 
 // visit must follow the first step of a request at once.
 func (g *group) visit(memberID string, logs *outline.Logs) visit {
-	return visit{g, g.modern, memberID, g.modern.NeedsPlan(logs, time.Now())}
+	return visit{g, g.modern, memberID, g.modern.NeedsPlan(logs, time.Now()), g.modern.AwaitsPlan(memberID)}
 }
 
 // locked runs a step under mu, unless the group is no longer the one that the request has begun with.
@@ -67,14 +68,31 @@ func (v visit) finish(ctx context.Context, last func() (modern.Revision, error))
 	return await(ctx, saved)
 }
 
-// plan computes the targets without mu. Requests that arrive meanwhile share the next plan.
-func (v visit) plan(ctx context.Context) error {
+// takeTurn reports whether v may plan now. While another request plans, only a member without a target waits.
+// The others go on, so that a slow plan cannot end their sessions.
+func (v visit) takeTurn(ctx context.Context) (bool, error) {
 	select {
 	case v.mg.planning <- struct{}{}:
-		defer func() { <-v.mg.planning }()
-	case <-ctx.Done():
-		return kerr.NotCoordinator
+		return true, nil
+	default:
 	}
+	if !v.awaitsPlan {
+		return false, nil
+	}
+	select {
+	case v.mg.planning <- struct{}{}:
+		return true, nil
+	case <-ctx.Done():
+		return false, kerr.NotCoordinator
+	}
+}
+
+// plan computes the targets without mu. The requests that wait meanwhile share the next plan.
+func (v visit) plan(ctx context.Context) error {
+	if hasTurn, err := v.takeTurn(ctx); !hasTurn {
+		return err
+	}
+	defer func() { <-v.mg.planning }()
 	c := v.g.c
 	logs := c.store.Outline()
 	var plan *modern.Plan
@@ -91,17 +109,13 @@ func (v visit) plan(ctx context.Context) error {
 	return v.locked(func() error { return v.install(plan) })
 }
 
-// install gives the members their targets. Without room for those, it refuses the new members, and the others go on as they are.
+// install gives the members their targets. It returns an error if the group has no room for the member of v.
 func (v visit) install(plan *modern.Plan) error {
 	g, mg := v.g, v.mg
-	changed, refusal := mg.Install(plan, g.roomFor(g.principal))
+	changed, refused, refusal := mg.Install(plan, g.roomFor(g.principal))
 	if changed {
 		g.c.logger.Info("a group has a new assignment", "group", g.name, "epoch", mg.Epoch(), "members", mg.Members())
 	}
-	if refusal == nil {
-		return nil
-	}
-	refused := mg.RemoveUnanswered()
 	g.noteRemoved(refused, "no room")
 	if slices.Contains(refused, v.memberID) {
 		return refusal

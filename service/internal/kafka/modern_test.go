@@ -1,6 +1,7 @@
 package kafka_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -119,13 +120,13 @@ func TestAModernMemberNeedsTheRightsToItsGroupAndItsLogs(t *testing.T) {
 	requireCode(t, kerr.GroupAuthorizationFailed, as("eve").beat(joining("e")).ErrorCode)
 	requireCode(t, kerr.TopicAuthorizationFailed, as("ann").beat(joining("a", "anns", "default")).ErrorCode)
 	requireCode(t, kerr.TopicAuthorizationFailed, as("ann").beat(joining("a", "missing")).ErrorCode)
-	all := joining("a")
+	all := joining("a", "anns")
 	all.SubscribedTopicRegex = new(".*")
 	assigned := as("ann").beat(all).Assignment.Topics
 	require.Len(t, assigned, 1)
 	require.Equal(t, anns.UUID, assigned[0].TopicID)
 
 	require.Equal(t, "anns", as("ann").describeModern().Members[0].Assignment.TopicPartitions[0].Topic)
-	require.Empty(t, as("bob").describeModern().Members[0].Assignment.TopicPartitions)
+	require.NotContains(t, fmt.Sprint(as("bob").describeModern()), "anns")
 	requireCode(t, kerr.GroupAuthorizationFailed, as("eve").describeModern().ErrorCode)
 }

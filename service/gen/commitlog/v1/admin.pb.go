@@ -1485,7 +1485,8 @@ type GroupMember struct {
 	InstanceId    string                 `protobuf:"bytes,2,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"` // of a static member
 	ClientId      string                 `protobuf:"bytes,3,opt,name=client_id,json=clientId,proto3" json:"client_id,omitempty"`
 	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
-	Type          string                 `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"` // its group.protocol: "consumer" or "classic"
+	Type          string                 `protobuf:"bytes,5,opt,name=type,proto3" json:"type,omitempty"`  // its group.protocol: "consumer" or "classic"
+	Away          bool                   `protobuf:"varint,6,opt,name=away,proto3" json:"away,omitempty"` // a static member of the type "consumer" has stopped. Its partitions wait until its session ends
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1553,6 +1554,13 @@ func (x *GroupMember) GetType() string {
 		return x.Type
 	}
 	return ""
+}
+
+func (x *GroupMember) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
 }
 
 type GroupPartition struct {
@@ -3076,14 +3084,15 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"partitions\x18\a \x03(\v2\x1c.commitlog.v1.GroupPartitionR\n" +
 	"partitions\x12\x17\n" +
 	"\aused_ms\x18\b \x01(\x12R\x06usedMs\x12\x12\n" +
-	"\x04type\x18\t \x01(\tR\x04type\"\x83\x01\n" +
+	"\x04type\x18\t \x01(\tR\x04type\"\x97\x01\n" +
 	"\vGroupMember\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vinstance_id\x18\x02 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\tclient_id\x18\x03 \x01(\tR\bclientId\x12\x12\n" +
 	"\x04host\x18\x04 \x01(\tR\x04host\x12\x12\n" +
-	"\x04type\x18\x05 \x01(\tR\x04type\"\xfe\x01\n" +
+	"\x04type\x18\x05 \x01(\tR\x04type\x12\x12\n" +
+	"\x04away\x18\x06 \x01(\bR\x04away\"\xfe\x01\n" +
 	"\x0eGroupPartition\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1b\n" +

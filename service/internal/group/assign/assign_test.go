@@ -57,6 +57,10 @@ func ownersOf(t *testing.T, teams []Team) map[Partition]*Member {
 	return owners
 }
 
+func TestASetKeepsNoMemoryForRepetitions(t *testing.T) {
+	require.Less(t, cap(SetOf(make([]Partition, 1000))), 10)
+}
+
 func TestRangeCutsLogsOfOneSizeAlike(t *testing.T) {
 	members := membersOf("m", 3)
 	Range([]Team{{logsOf(5, 5, 1), members}})

@@ -21,10 +21,10 @@ func comparePartitions(a, b Partition) int {
 // Partitions is a set, sorted by log and index. It is replaced and never changed, so it can be shared.
 type Partitions []Partition
 
-// SetOf sorts a list in place, and drops repetitions.
+// SetOf sorts a list in place, and drops repetitions. The result keeps no memory for them.
 func SetOf(list []Partition) Partitions {
 	slices.SortFunc(list, comparePartitions)
-	return slices.Compact(list)
+	return slices.Clone(slices.Compact(list))
 }
 
 func (s Partitions) Has(p Partition) bool {

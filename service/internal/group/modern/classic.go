@@ -37,7 +37,7 @@ func ReadJoin(s *pb.MemberState, principal string, logs *outline.Logs) *Join {
 	names := slices.Sorted(maps.Keys(subscription.Topics))
 	names = slices.DeleteFunc(names, func(name string) bool { return name != reason.Text(name) }) // no log has such a name
 	profile := withoutOwnership(s)
-	profile.Subscription = &pb.Subscription{Logs: names, Rack: reason.Text(subscription.Rack), Principal: principal}
+	profile.Subscription = &pb.Subscription{Logs: slices.Clone(names), Rack: reason.Text(subscription.Rack), Principal: principal}
 	return &Join{profile, Report{Given: true, Owned: existing(subscription.Owned, logs)}}
 }
 

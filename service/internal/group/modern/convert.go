@@ -15,6 +15,9 @@ import (
 	"github.com/tidemark/tidemark/service/internal/outline"
 )
 
+// With this assignor, librdkafka repeats a member's user data in its assignment. No member needs that data.
+const cooperativeSticky = "cooperative-sticky"
+
 // FromClassic returns a modern group with the members of a classic one. That group must be stable:
 // during a rebalance, the coordinator does not know which partitions its members read.
 //
@@ -28,7 +31,7 @@ func FromClassic(classic *pb.Membership, principal string, logs *outline.Logs, s
 	reports := make([]Report, len(classic.Members))
 	for i, s := range classic.Members {
 		j := ReadJoin(s, principal, logs)
-		if j == nil || !payload.HasOnlyPartitions(s.Assignment) {
+		if j == nil || classic.Protocol != cooperativeSticky && !payload.HasOnlyPartitions(s.Assignment) {
 			return nil, cannotConvert("its assignor %q sends data of its own", classic.Protocol)
 		}
 		m := &member{epoch: g.epoch, previous: g.epoch, isStored: true, assigned: existing(payload.Assigned(s.Assignment), logs)}
@@ -37,16 +40,22 @@ func FromClassic(classic *pb.Membership, principal string, logs *outline.Logs, s
 		}
 		g.list(m, j.profile)
 		g.hold(m, m.assigned, m.epoch)
-		g.setTarget(m, m.assigned)
+		m.target = m.assigned
 		g.renew(m, now)
 		g.touch(m)
 		reports[i] = j.report
 	}
+	assigned := len(g.held)
 	// A cooperative assignor leaves a partition out until its owner has given it up.
 	for i, s := range classic.Members {
 		m := g.members[s.Member.Id]
 		m.revoking, _ = reports[i].Owned.Split(g.isFree)
 		g.hold(m, m.revoking, m.epoch)
+	}
+	g.bookTargets()
+	if len(g.held) > assigned { // that revocation must end with an epoch of its own, as any other does
+		g.raiseEpoch()
+		g.targetEpoch = g.epoch
 	}
 	return g, nil
 }

@@ -15,6 +15,7 @@ import (
 const (
 	memberCost    = 512
 	partitionCost = 32
+	nameCost      = 16 // of a subscribed log, beside its text
 )
 
 // firstEpoch is that of a new group, as in Kafka.
@@ -28,10 +29,9 @@ type Room func(members, bytes int) *kerr.Error
 type Group struct {
 	session time.Duration // of a modern member
 
-	// restoredEpoch <= targetEpoch <= epoch, and no member's epoch is above targetEpoch.
-	epoch         int32
-	targetEpoch   int32
-	restoredEpoch int32 // an earlier coordinator may have given out the epochs up to it
+	// targetEpoch <= epoch, and no member's epoch is above targetEpoch.
+	epoch       int32
+	targetEpoch int32
 
 	members       map[string]*member // by id
 	byInstance    map[string]*member
@@ -55,6 +55,7 @@ type member struct {
 
 	epoch    int32 // 0 until its first answer
 	previous int32 // the epoch that it has last shown. It lacks the present one if an answer is lost
+	mayHave  int32 // an earlier coordinator may have given it the epochs up to this one
 	away     bool  // see pb.Ownership
 
 	target   assign.Partitions
@@ -65,6 +66,7 @@ type member struct {
 	dueBy       time.Time // for its revocation, or for its next JoinGroup or SyncGroup; zero: nothing is due
 
 	revision Revision // of its last change
+	wants    uint64   // the value of targets.wanted after its last change of a subscription
 	isStored bool     // some save has had it
 	untold   bool     // it may not know its assigned partitions
 }
@@ -104,7 +106,7 @@ func sizeOf(profile *pb.MemberState) int {
 	if profile == nil {
 		return 0
 	}
-	return memberCost + proto.Size(profile)
+	return memberCost + proto.Size(profile) + nameCost*len(profile.Subscription.GetLogs())
 }
 
 // raiseEpoch stops at the highest epoch. The group goes on there, since ownership does not depend on epochs.
@@ -129,8 +131,8 @@ func (g *Group) find(id, instance string) (*member, error) {
 }
 
 // learnEpoch believes an epoch that the member may have got from an earlier coordinator without a save.
-func (g *Group) learnEpoch(m *member, shown int32) {
-	if m.epoch < shown && shown <= g.restoredEpoch && !m.away {
+func (m *member) learnEpoch(shown int32) {
+	if m.epoch < shown && shown <= m.mayHave && !m.away {
 		m.epoch = shown
 	}
 }
@@ -138,7 +140,7 @@ func (g *Group) learnEpoch(m *member, shown int32) {
 // setProfile makes m a member with that profile, if there is room. If the id is another, m takes its partitions along.
 func (g *Group) setProfile(m *member, profile *pb.MemberState, room Room) error {
 	old := m.profile
-	if old != nil && proto.Equal(old, profile) {
+	if old != nil && sameProfile(old, profile) {
 		return nil
 	}
 	newMembers := 0
@@ -148,13 +150,23 @@ func (g *Group) setProfile(m *member, profile *pb.MemberState, room Room) error 
 	if refusal := room(newMembers, sizeOf(profile)-sizeOf(old)); refusal != nil {
 		return refusal
 	}
-	g.noteSubscription(old.GetSubscription(), profile.Subscription)
+	g.noteSubscription(m, profile.Subscription)
 	if old != nil {
 		g.unlist(m)
 	}
 	g.list(m, profile)
 	g.touch(m)
 	return nil
+}
+
+// sameProfile runs for each heartbeat, under the coordinator's lock. So it avoids reflection on the logs, which may be thousands.
+func sameProfile(a, b *pb.MemberState) bool {
+	if IsClassic(a) || IsClassic(b) {
+		return proto.Equal(a, b)
+	}
+	x, y := a.Subscription, b.Subscription
+	return proto.Equal(a.Member, b.Member) && a.RebalanceTimeoutMs == b.RebalanceTimeoutMs &&
+		compareInterest(x, y) == 0 && x.Assignor == y.Assignor && x.Rack == y.Rack
 }
 
 func (g *Group) list(m *member, profile *pb.MemberState) {
@@ -188,12 +200,12 @@ func (g *Group) remove(members ...*member) {
 		g.unlist(m)
 		g.release(m.assigned)
 		g.release(m.revoking)
-		g.setTarget(m, nil)
 	}
 	g.raiseEpoch()
 	g.targets.outdate()
 	if len(g.members) == 0 {
 		g.targetEpoch = g.epoch
+		g.bookTargets()
 	}
 }
 

@@ -80,6 +80,7 @@ func (g *Group) Hear(h *Heartbeat, now time.Time, room Room) error {
 // restart makes m a new process, which has the partitions of the old one.
 func (g *Group) restart(m *member) {
 	m.epoch = 0
+	m.mayHave = 0
 	m.away = false
 	m.dueBy = time.Time{}
 	g.touch(m)
@@ -91,7 +92,7 @@ func (g *Group) findSender(h *Heartbeat) (*member, error) {
 	if err != nil {
 		return nil, err
 	}
-	g.learnEpoch(m, h.Epoch)
+	m.learnEpoch(h.Epoch)
 	holdsAll := !slices.ContainsFunc(h.Report.Owned, func(p assign.Partition) bool { return g.held[p].holder != m })
 	lostAnswer := h.Epoch == m.previous && h.Report.Given && holdsAll
 	if m.away || h.Epoch != m.epoch && !lostAnswer {

@@ -28,7 +28,7 @@ func (g *Group) CheckCommit(c Committer, partitions iter.Seq[assign.Partition]) 
 	if !m.isClassic() && !c.KnowsEpochs {
 		return fmt.Errorf("%w A member with group.protocol=consumer needs version 9 of OffsetCommit", kerr.UnsupportedVersion)
 	}
-	g.learnEpoch(m, c.Epoch)
+	m.learnEpoch(c.Epoch)
 	if m.away || c.Epoch >= m.epoch {
 		return m.checkEpoch(c.Epoch)
 	}
@@ -46,7 +46,7 @@ func (g *Group) CheckFetch(id string, epoch int32) error {
 	if err != nil {
 		return err
 	}
-	g.learnEpoch(m, epoch)
+	m.learnEpoch(epoch)
 	if epoch == m.previous && !m.away && !g.IsSaved(m.revision) { // it cannot know the new epoch yet
 		return nil
 	}

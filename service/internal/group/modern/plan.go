@@ -2,9 +2,6 @@ package modern
 
 import (
 	"cmp"
-	"fmt"
-	"regexp"
-	"regexp/syntax"
 	"slices"
 	"time"
 
@@ -69,54 +66,4 @@ func resolve(s *pb.Subscription, logs *outline.Logs, mayRead MayRead) (found []o
 		}
 	}
 	return found
-}
-
-// A pattern meets the name of each log, so its size has limits. A counted repetition makes many steps of few bytes.
-const (
-	maxPattern      = 8192 // bytes
-	maxPatternSteps = 10_000
-)
-
-// CheckPattern returns an error unless a member may subscribe with that pattern. The syntax is RE2's, as in Kafka.
-func CheckPattern(pattern string) error {
-	if len(pattern) > maxPattern {
-		return fmt.Errorf("it has %d bytes, and the limit is %d", len(pattern), maxPattern)
-	}
-	tree, err := syntax.Parse(pattern, syntax.Perl)
-	if err != nil {
-		return err
-	}
-	if stepsOf(tree) > maxPatternSteps {
-		return fmt.Errorf("it has more than %d steps once its repetitions are written out", maxPatternSteps)
-	}
-	return nil
-}
-
-// stepsOf returns about the size of the compiled pattern. The parser limits the product of nested counts to 1,000.
-func stepsOf(tree *syntax.Regexp) int {
-	steps := 1
-	if tree.Op == syntax.OpLiteral {
-		steps = len(tree.Rune)
-	}
-	for _, part := range tree.Sub {
-		steps += stepsOf(part)
-	}
-	if tree.Op == syntax.OpRepeat {
-		steps *= max(tree.Min, tree.Max, 1)
-	}
-	return steps
-}
-
-// compile returns a pattern for matchesWhole. Anchors around the text would fail after an open \Q.
-func compile(pattern string) (*regexp.Regexp, error) {
-	compiled, err := regexp.Compile(pattern)
-	if err == nil {
-		compiled.Longest()
-	}
-	return compiled, err
-}
-
-func matchesWhole(pattern *regexp.Regexp, name string) bool {
-	match := pattern.FindStringIndex(name)
-	return match != nil && match[0] == 0 && match[1] == len(name)
 }

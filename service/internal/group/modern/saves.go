@@ -21,7 +21,7 @@ type saves struct {
 
 	epochRevision Revision        // of the group's present epoch
 	changed       map[string]bool // the ids of the members that are changed or removed since the last save began
-	whole         bool            // the store may have members that this group has never had
+	whole         bool            // it is unknown which members the store has, so the next save has all
 }
 
 func (s *saves) next() Revision {
@@ -46,7 +46,11 @@ func (g *Group) IsSaved(r Revision) bool { return r <= g.saves.saved }
 func (g *Group) BeginSave() *pb.MembersChange {
 	s := &g.saves
 	c := &pb.MembersChange{Epoch: g.epoch, Whole: s.whole}
-	for _, id := range slices.Sorted(maps.Keys(s.changed)) {
+	ids := maps.Keys(s.changed)
+	if s.whole {
+		ids = maps.Keys(g.members)
+	}
+	for _, id := range slices.Sorted(ids) {
 		if m := g.members[id]; m != nil {
 			c.Members = append(c.Members, g.stateOf(m))
 		} else {
@@ -69,18 +73,11 @@ func (g *Group) EndSave(c *pb.MembersChange) {
 	}
 }
 
-// FailSave notes that a save may or may not be durable. The next one repeats it. The caller drops the answers that wait.
-func (g *Group) FailSave(c *pb.MembersChange) {
-	for _, s := range c.Members {
-		g.saves.changed[s.Member.Id] = true
-	}
-	for _, id := range c.Removed {
-		g.saves.changed[id] = true
-	}
-	for id := range g.saves.changed {
-		if m := g.members[id]; m != nil {
-			m.untold = true
-		}
+// FailSave notes that a save may or may not be durable. The caller drops the answers that wait.
+func (g *Group) FailSave() {
+	g.saves.whole = true
+	for _, m := range g.members {
+		m.untold = m.untold || !g.IsSaved(m.revision)
 	}
 }
 
@@ -126,21 +123,22 @@ func (g *Group) encode(partitions assign.Partitions) (encoded []*pb.OwnedPartiti
 // Restore returns a saved group. The sessions of its members, and their time to revoke, start again.
 func Restore(saved *pb.Membership, session time.Duration, now time.Time) *Group {
 	g := New(saved.Generation, session)
-	g.restoredEpoch = g.epoch
 	g.saves.whole = false
 	g.targets.outdate()
 	for _, s := range saved.Members {
 		o := s.Ownership
 		m := &member{epoch: o.GetEpoch(), previous: o.GetPreviousEpoch(), away: o.GetAway(), isStored: true, untold: true}
+		m.mayHave = g.epoch
 		g.list(m, withoutOwnership(s))
 		m.assigned = g.restoreHeld(m, o.GetAssigned())
 		m.revoking = g.restoreHeld(m, o.GetRevoking())
-		g.setTarget(m, m.assigned)
+		m.target = m.assigned
 		g.renew(m, now)
 		if len(m.revoking) > 0 {
 			g.demand(m, now)
 		}
 	}
+	g.bookTargets()
 	return g
 }
 

@@ -20,21 +20,32 @@ type targets struct {
 	wanted   uint64 // counts the changes of members and subscriptions
 	included uint64 // the targets include that many
 
-	logs       *outline.Logs // of the last plan
-	plannedAt  time.Time
-	partitions int // in all targets
+	logs      *outline.Logs // of the last plan
+	plannedAt time.Time
+
+	// The group has room for that many partitions of each log. A removed member's stay booked until the next plan.
+	booked     map[outline.ID]int32
+	partitions int // their sum
 }
 
 func (t *targets) outdate() { t.wanted++ }
 
 // noteSubscription handles a member's next subscription, while the member still has the old one. A new member has none.
-func (g *Group) noteSubscription(old, next *pb.Subscription) {
+func (g *Group) noteSubscription(m *member, next *pb.Subscription) {
+	old := m.profile.GetSubscription()
 	if old.GetPattern() != next.Pattern || !slices.Equal(old.GetLogs(), next.Logs) || g.changesAssignor(old.GetAssignor(), next.Assignor) {
 		g.raiseEpoch()
-		g.targets.outdate()
-	} else if old == nil || old.Principal != next.Principal {
-		g.targets.outdate() // the epoch rises only if a target changes
+	} else if old != nil && old.Principal == next.Principal {
+		return
 	}
+	g.targets.outdate()
+	m.wants = g.targets.wanted
+}
+
+// AwaitsPlan reports whether the targets lack the subscription of that member.
+func (g *Group) AwaitsPlan(id string) bool {
+	m := g.members[id]
+	return m != nil && m.wants > g.targets.included
 }
 
 // NeedsPlan reports whether the targets may be out of date.
@@ -93,40 +104,57 @@ func elect(votes map[string]int) string {
 
 // Install takes the targets of a plan that has run. It reports whether any has changed.
 //
-// If they have no room, the old targets stay until the next change, or for [RightsEvery].
-func (g *Group) Install(p *Plan, room Room) (changed bool, refusal *kerr.Error) {
+// If the group has no room for them, Install returns that refusal. It then removes the new members, and returns
+// their ids. If there are none, it leaves out the partitions that the group did not have before.
+func (g *Group) Install(p *Plan, room Room) (changed bool, refused []string, refusal *kerr.Error) {
+	present := slices.DeleteFunc(p.seats, func(s seat) bool { return g.members[s.member.id()] != s.member })
+	more := -max(g.targets.partitions, len(g.held))
+	for _, s := range present {
+		more += len(s.assignee.Partitions)
+	}
+	if more > 0 {
+		refusal = room(0, partitionCost*more)
+	}
+	if refusal != nil {
+		refused = g.removeIf(func(m *member) bool { return m.epoch == 0 && len(m.assigned)+len(m.revoking) == 0 })
+		if len(refused) > 0 {
+			return false, refused, refusal
+		}
+	}
+
 	t := &g.targets
+	for _, s := range present {
+		target := s.assignee.Partitions
+		if refusal != nil {
+			target, _ = target.Split(t.isBooked)
+		}
+		changed = changed || !slices.Equal(target, s.member.target)
+		s.member.target = target
+	}
+	g.bookTargets()
 	t.included = p.includes
 	t.logs = p.logs
 	t.plannedAt = p.began
-
-	present := slices.DeleteFunc(p.seats, func(s seat) bool { return g.members[s.member.id()] != s.member })
-	partitions := 0
-	for _, s := range present {
-		partitions += len(s.assignee.Partitions)
-		changed = changed || !slices.Equal(s.assignee.Partitions, s.member.target)
-	}
-	if more := partitions - max(t.partitions, len(g.held)); more > 0 {
-		if refusal := room(0, partitionCost*more); refusal != nil {
-			return false, refusal
-		}
-	}
-	for _, s := range present {
-		g.setTarget(s.member, s.assignee.Partitions)
-	}
 	if changed && g.epoch == g.targetEpoch {
 		g.raiseEpoch()
 	}
 	g.targetEpoch = g.epoch
-	return changed, nil
+	return changed, nil, refusal
 }
 
-func (g *Group) setTarget(m *member, target assign.Partitions) {
-	g.targets.partitions += len(target) - len(m.target)
-	m.target = target
-}
+func (t *targets) isBooked(p assign.Partition) bool { return p.Index < t.booked[p.Log] }
 
-// RemoveUnanswered removes the new members that have not had an answer, and returns their ids. It makes room after Install has found none.
-func (g *Group) RemoveUnanswered() []string {
-	return g.removeIf(func(m *member) bool { return m.epoch == 0 && len(m.assigned)+len(m.revoking) == 0 })
+// bookTargets books the partitions of all targets, and the lower ones of their logs.
+func (g *Group) bookTargets() {
+	t := &g.targets
+	t.booked = map[outline.ID]int32{}
+	for _, m := range g.members {
+		for _, p := range m.target {
+			t.booked[p.Log] = max(t.booked[p.Log], p.Index+1)
+		}
+	}
+	t.partitions = 0
+	for _, n := range t.booked {
+		t.partitions += int(n)
+	}
 }

@@ -138,7 +138,7 @@ func (a *API) heartbeatOf(req *kmsg.ConsumerGroupHeartbeatRequest) *modern.Heart
 			}
 		}
 		slices.Sort(h.Logs)
-		h.Logs = slices.Compact(h.Logs)
+		h.Logs = slices.Clone(slices.Compact(h.Logs)) // the group keeps it, and counts only its names
 	}
 	return h
 }

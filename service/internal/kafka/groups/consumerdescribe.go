@@ -3,6 +3,7 @@ package groups
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -45,6 +46,7 @@ func (a *API) describeModern(g *kmsg.ConsumerGroupDescribeResponseGroup) error {
 		return err
 	}
 	d, logs := v.Modern, engine.Outline(a.Engine)
+	isHidden := func(log string) bool { return !a.caller.Sees(log) }
 	g.State = d.State
 	g.Epoch = d.Epoch
 	g.AssignmentEpoch = d.TargetEpoch
@@ -58,7 +60,7 @@ func (a *API) describeModern(g *kmsg.ConsumerGroupDescribeResponseGroup) error {
 			MemberEpoch:          m.Epoch,
 			ClientID:             who.GetClientId(),
 			ClientHost:           who.GetHost(),
-			SubscribedTopics:     subscription.GetLogs(),
+			SubscribedTopics:     slices.DeleteFunc(slices.Clone(subscription.GetLogs()), isHidden),
 			SubscribedTopicRegex: new(subscription.GetPattern()),
 			Assignment:           a.visible(m.Assigned.With(m.Revoking), logs),
 			TargetAssignment:     a.visible(m.Target, logs),

@@ -10,11 +10,12 @@ import (
 )
 
 func TestAPatternPastItsLimitsIsRefused(t *testing.T) {
-	require.NoError(t, CheckPattern(strings.Repeat("orders-[0-9]{1,4}|", 300)))
-	require.ErrorContains(t, CheckPattern(strings.Repeat("a", maxPattern+1)), "the limit is 8192")
-	require.ErrorContains(t, CheckPattern(strings.Repeat("(.*){1000}", 20)), "more than 10000 steps")
+	require.NoError(t, CheckPattern(strings.Repeat("orders-[0-9]{1,4}|", 100)))
+	require.ErrorContains(t, CheckPattern(strings.Repeat("a", maxPattern+1)), "the limit is 2048")
+	require.ErrorContains(t, CheckPattern(strings.Repeat("(.*){1000}", 2)), "more than 2500 steps")
 	require.ErrorContains(t, CheckPattern("(?=a)"), "unsupported Perl syntax")
-	require.ErrorContains(t, CheckPattern("\xff"), "invalid UTF-8")
+	require.ErrorContains(t, CheckPattern("\xff"), "beyond ASCII")
+	require.ErrorContains(t, CheckPattern(`(?i)[B-\x{1E942}]`), "beyond ASCII")
 }
 
 // FuzzPattern checks that an accepted pattern compiles to a bounded program, and matches as one with anchors does.
