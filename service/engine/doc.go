@@ -7,7 +7,7 @@
 //
 // # Files
 //
-//	server.json                       the version of this layout, the server's id and name, and its cluster
+//	server.json                       the version of this layout, the server's id and name, its cluster, and the level of its commands
 //	journal/                          the newest bytes of the other write-ahead logs: see package wal/journal
 //	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
 //	logs/<id>/fileless                the partitions of a single server that have never had an entry, and have no files

@@ -51,13 +51,15 @@ func TestEachRevocationEndsWithAnEpoch(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.setPartitions("a", 4)
 		classic, x := r.consumer().owning(0, 1, 2, 3).lead(1, 2, 3), r.reader("x").beat()
-		first := classic.generation
-		classic.owning(1, 2, 3).rejoins("a1 a2")
-		second := classic.generation
-		classic.owning(1, 2).rejoins("a1 a2")
-		x.beat().has("a0 a3")
-		for partition, generation := range map[uint32]int32{0: first, 3: second} {
-			late := r.reader(classic.id).commitWith(generation, partition)
+		for _, step := range []struct {
+			owned []int32
+			given uint32
+			xGets string
+		}{{[]int32{1, 2, 3}, 0, "a0"}, {[]int32{1, 2}, 3, "a0 a3"}} {
+			before := classic.generation
+			classic.owning(step.owned...).rejoins("a1 a2")
+			x.beat().has(step.xGets)
+			late := r.reader(classic.id).commitWith(before, step.given)
 			require.ErrorIs(t, late.answer(), kerr.IllegalGeneration)
 		}
 	})

@@ -112,7 +112,7 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (sub
 	}
 	err = c.write(name, check, func() error {
 		if presentModern != nil {
-			subscribed = presentModern.Subscribed(c.store.Outline())
+			subscribed = presentModern.Subscribed(logsOf(offsets))
 		}
 		for _, m := range present.Members { // up to 4 MiB, so not under mu
 			for _, p := range m.Protocols {
@@ -124,6 +124,14 @@ func (c *Coordinator) DeleteOffsets(name string, offsets []*pb.GroupOffset) (sub
 		return c.deleteOffsets(name, slices.DeleteFunc(slices.Clone(offsets), func(o *pb.GroupOffset) bool { return subscribed[o.Log] }))
 	})
 	return subscribed, err
+}
+
+func logsOf(offsets []*pb.GroupOffset) map[string]bool {
+	logs := map[string]bool{}
+	for _, o := range offsets {
+		logs[o.Log] = true
+	}
+	return logs
 }
 
 func (c *Coordinator) deleteOffsets(name string, offsets []*pb.GroupOffset) error {

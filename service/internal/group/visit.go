@@ -17,8 +17,8 @@ var errReplaced = errors.New("the group has changed during the request")
 
 // A visit is a request that may change the partitions of a modern group.
 //
-// It has three steps. It changes the group under mu. It computes the targets
-// without mu, if they are out of date. It then reconciles its member under mu, and waits until that is saved.
+// It has three steps. It changes the group under mu. It computes the targets without mu, if they are out of date.
+// It then reconciles its member under mu, and waits until that is saved.
 type visit struct {
 	g          *group
 	mg         *modernGroup

@@ -7,7 +7,6 @@ import (
 
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/group/assign"
-	"github.com/tidemark/tidemark/service/internal/outline"
 )
 
 // The states of a group, with Kafka's names.
@@ -73,8 +72,9 @@ func DescribeSaved(saved *pb.Membership) *Description {
 	return g.Describe()
 }
 
-// Subscribed returns the logs that the members name, or that match one of their patterns. Call it without a lock.
-func (d *Description) Subscribed(logs *outline.Logs) map[string]bool {
+// Subscribed returns the logs that the members name, and those candidates that match one of their patterns.
+// Call it without a lock.
+func (d *Description) Subscribed(candidates map[string]bool) map[string]bool {
 	names, patterns := map[string]bool{}, map[string]bool{}
 	for _, m := range d.Members {
 		for _, name := range m.Profile.Subscription.GetLogs() {
@@ -83,8 +83,11 @@ func (d *Description) Subscribed(logs *outline.Logs) map[string]bool {
 		patterns[m.Profile.Subscription.GetPattern()] = true
 	}
 	for pattern := range patterns {
-		for _, log := range resolve(&pb.Subscription{Pattern: pattern}, logs, func(_, _ string) bool { return true }) {
-			names[log.Name] = true
+		matches := matcherOf(pattern)
+		for name := range candidates {
+			if matches(name) {
+				names[name] = true
+			}
 		}
 	}
 	return names

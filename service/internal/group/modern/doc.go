@@ -22,8 +22,8 @@
 //
 // # What is saved
 //
-// A save has the group's epoch, and the members that have changed. Two things would make each join cost the
-// size of the group, and are left out:
+// A save has the group's epoch, and the members that have changed. After a failure it has all members. Two things
+// would make each join cost the size of the group, and are left out:
 //
 //   - The targets. [Restore] takes what each member has, and the next heartbeat assigns from there.
 //   - A member's new epoch, if its partitions stay. A restored member may show any epoch from its saved one

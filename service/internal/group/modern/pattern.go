@@ -49,16 +49,15 @@ func stepsOf(tree *syntax.Regexp) int {
 	return steps
 }
 
-// compile returns a pattern for matchesWhole. Anchors around the text would fail after an open \Q.
-func compile(pattern string) (*regexp.Regexp, error) {
-	compiled, err := regexp.Compile(pattern)
-	if err == nil {
-		compiled.Longest()
+// matcherOf returns the test whether a pattern matches a whole name. The pattern has passed CheckPattern.
+func matcherOf(pattern string) func(name string) bool {
+	compiled, err := regexp.Compile(pattern) // anchors around the text would fail after an open \Q
+	if err != nil {
+		return func(string) bool { return false }
 	}
-	return compiled, err
-}
-
-func matchesWhole(pattern *regexp.Regexp, name string) bool {
-	match := pattern.FindStringIndex(name)
-	return match != nil && match[0] == 0 && match[1] == len(name)
+	compiled.Longest()
+	return func(name string) bool {
+		match := compiled.FindStringIndex(name)
+		return match != nil && match[0] == 0 && match[1] == len(name)
+	}
 }

@@ -27,12 +27,10 @@ func FuzzPattern(f *testing.F) {
 		if CheckPattern(pattern) != nil {
 			return
 		}
-		compiled, err := compile(pattern)
-		require.NoError(t, err)
 		tree, _ := syntax.Parse(pattern, syntax.Perl)
 		anchored, err := regexp.Compile(`\A(?:` + tree.String() + `)\z`)
 		if err == nil { // the anchors may exceed a limit of the parser
-			require.Equal(t, anchored.MatchString(name), matchesWhole(compiled, name))
+			require.Equal(t, anchored.MatchString(name), matcherOf(pattern)(name))
 		}
 		program, _ := syntax.Compile(tree.Simplify())
 		require.Less(t, len(program.Inst), 4*maxPatternSteps)

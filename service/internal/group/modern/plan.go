@@ -55,13 +55,13 @@ func resolve(s *pb.Subscription, logs *outline.Logs, mayRead MayRead) (found []o
 			found = append(found, log)
 		}
 	}
-	pattern, err := compile(s.Pattern)
-	if s.Pattern == "" || err != nil { // CheckPattern has accepted it
+	if s.Pattern == "" {
 		return found
 	}
+	matches := matcherOf(s.Pattern)
 	for _, log := range logs.All() {
 		_, named := slices.BinarySearch(s.Logs, log.Name)
-		if !named && mayRead(s.Principal, log.Name) && matchesWhole(pattern, log.Name) {
+		if !named && mayRead(s.Principal, log.Name) && matches(log.Name) {
 			found = append(found, log)
 		}
 	}
