@@ -24,8 +24,9 @@ node.id=%d
 listeners=PLAINTEXT://%s,CONTROLLER://%s
 controller.listener.names=CONTROLLER
 controller.quorum.voters=%s
-default.replication.factor=%d
-min.insync.replicas=%d
+default.replication.factor=%[5]d
+offsets.topic.replication.factor=%[5]d
+min.insync.replicas=%[6]d
 log.dirs=data
 log.segment.delete.delay.ms=100
 `

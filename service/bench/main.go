@@ -168,6 +168,15 @@
 //
 // All members share the machine, so the receivers of a step divide -rate among them. The run fails
 // if a writer gets an error, or if an offset is not acknowledged exactly once.
+//
+// # Join
+//
+// A consumer joins a group of 200 on one server. They are clients of franz-go, and the topic has five partitions for each.
+//
+//	go run ./bench -scale join
+//
+// A partition pauses from the moment when its reader gives it up until a client gets it. The run fails if a partition
+// has two readers. The servers have their default heartbeat intervals, and take their turns one after the other.
 package main
 
 import (
@@ -231,7 +240,7 @@ func main() {
 		"kafka-latency, kafka-pipelined, kafka-consume, kafka-old-reader")
 	flag.BoolVar(&p.cluster, "cluster", false, "measure clusters of three: the rows latency, clients, shared and disk, also with kafka-")
 	flag.DurationVar(&p.sync, "sync", 4*time.Millisecond, "with -cluster, how long strace delays each sync; 0: no strace")
-	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections or moves.\n"+
+	flag.StringVar(&p.scale, "scale", "", "measure a `table` about many partitions: rates, life, elections, moves or join.\n"+
 		"The rows of rates are closed, pipelined, members-closed, members-pipelined, large and latency; those of life are single and members")
 	flag.Func("partitions", "with -scale, the `numbers` of partitions (default: 1,12,100,1000 for rates, 10000 for life, 1000 for elections, 42 for moves)", p.setPartitions)
 	flag.IntVar(&p.rateMiB, "rate", 4, "with -scale moves, the `MiB` a second that all members together take for new replicas")

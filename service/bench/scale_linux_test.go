@@ -50,6 +50,10 @@ func TestTablesOfManyPartitionsRun(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "life", partitions: []int{3}}, `after that scrape \| \d`, `with those records \| \d`, `SIGKILL of the leader of [1-3] \| \d`)
 	})
+	t.Run("join", func(t *testing.T) {
+		t.Parallel()
+		run(t, plan{scale: "join", partitions: []int{15}}, `consumer \| 5.000 \| 0.000 \|`, `range \| [\d.]+ \| [1-9]`)
+	})
 	t.Run("elections", func(t *testing.T) {
 		t.Parallel()
 		run(t, plan{scale: "elections", partitions: []int{3}}, `\| 10ms( \| \d+){4} \|`)

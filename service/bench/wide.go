@@ -52,6 +52,8 @@ func (p plan) scaleTable() (table, error) {
 		return nil, errors.New("-scale moves wants a -rate above 0, and one number of -partitions")
 	case p.scale == "moves":
 		return p.movesTable, nil
+	case p.scale == "join":
+		return p.joinTable, nil
 	case p.scale == "elections":
 		return func(ctx context.Context, w io.Writer, bin, root string) error {
 			for _, n := range p.partitionsOr(1000) {
@@ -62,7 +64,7 @@ func (p plan) scaleTable() (table, error) {
 			return nil
 		}, nil
 	}
-	return nil, fmt.Errorf("-scale is %q, want rates, life, elections or moves", p.scale)
+	return nil, fmt.Errorf("-scale is %q, want rates, life, elections, moves or join", p.scale)
 }
 
 // startEmpty starts one server or three members in a new directory below root. They have no log.
