@@ -36,7 +36,7 @@ func TestGroupRoutes(t *testing.T) {
 	is("200 "+offsets, "GET /v1/groups/g/offsets", "")
 	const g = `{"group":"g","state":"Empty","protocol_type":"","protocol":"","generation":0,"members":[],"partitions":[` +
 		`{"log":"default","partition":0,"offset":1,"metadata":",\"partitions\":[","high_watermark":3,"member_id":"","lag":2},` +
-		`{"log":"other","partition":0,"offset":0,"metadata":"","high_watermark":1,"member_id":"","lag":1}],"used_ms":T,"lag":3}`
+		`{"log":"other","partition":0,"offset":0,"metadata":"","high_watermark":1,"member_id":"","lag":1}],"used_ms":T,"type":"classic","lag":3}`
 	is("200 "+g, "GET /v1/groups/g", "")
 	is("204 ", "POST /v1/groups/h/offsets", offsets)
 	is(`200 {"groups":[`+g+","+strings.Replace(g, `"g"`, `"h"`, 1)+"]}", "GET /v1/groups", "")

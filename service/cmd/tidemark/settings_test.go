@@ -38,6 +38,7 @@ func TestP14EveryServeFlagReachesTheConfiguration(t *testing.T) {
 		"listen":             {`"127.0.0.2:9"`, "127.0.0.2:9", func(s *settings) any { return s.address }},
 		"kafka-listen":       {`"127.0.0.2:7"`, "127.0.0.2:7", func(s *settings) any { return s.kafka }},
 		"kafka-advertise":    {`"k:7"`, "k:7", func(s *settings) any { return s.server.KafkaAdvertise }},
+		"consumer-session":   {`"9s"`, "9s", func(s *settings) any { return s.server.ConsumerSession }},
 		"num-partitions":     {`4`, "4", func(s *settings) any { return s.server.NumPartitions }},
 		"auto-create":        {`false`, "false", func(s *settings) any { return s.server.AutoCreate }},
 		"integer-event-ids":  {`true`, "true", func(s *settings) any { return s.server.IntegerEventIDs }},
