@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -36,6 +37,9 @@ func TestLogsArePlacedRebalancedAndDrained(t *testing.T) {
 	d.note("members", "drain", "b")
 	d.note("transfer", "b")
 	c.Settle()
+	// A move ends before its first replica has claimed the lead.
+	thirdLeadsTwo := func() bool { return findMember(c.Members[0].Engine.Status(t.Context()), "c").GetLeads() == 2 }
+	require.Eventually(t, thirdLeadsTwo, time.Minute, 10*time.Millisecond)
 	d.note("status")
 	d.note("rebalance", "--cancel")
 	d.note("members", "remove", "a", "--dry-run")
