@@ -21,6 +21,8 @@ type Batch struct {
 
 	MinTime  int64 // the lowest timestamp that a record has; math.MaxInt64 if none has one
 	Expanded int   // bytes of the payload without its compression
+
+	Transactional bool // a Kafka producer has sent it as part of a transaction
 }
 
 // noteTime notes the timestamp of a record.

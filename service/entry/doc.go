@@ -11,9 +11,9 @@
 //
 //	at  size  field
 //	 0     1  format: 1
-//	 1     1  kind: 1 records, 2 noop, 3 conf, 4 trim, 5 command
+//	 1     1  kind: 1 records, 2 noop, 3 conf, 4 trim, 5 command, 6 marker
 //	 2     1  codec of the payload: 0 none, 1 protobuf, 2 Kafka
-//	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression, bit 5 owner
+//	 3     1  flags: bit 0 compacted, bit 1 producer, bits 2 to 4 compression, bit 5 owner, bit 6 transaction
 //	 4     4  count: the number of offsets that the entry takes; below 2^31
 //	 8     8  term of the leader that wrote the entry; 1 on a single server
 //	16     8  base: the first offset that it takes, or the next offset if it takes none
@@ -30,6 +30,10 @@
 //
 //	56     8  owner of the producer; never 0. Producers with one id and different owners are unrelated
 //
+// The same holds for the transaction flag. If it is set, 8 more bytes follow, at 56 or at 64:
+//
+//	8  number of the producer's transaction; never 0. See section 8
+//
 // The rest of the entry is the payload.
 //
 // Along a log, each base is the base plus the count of the entry before. Time and max time never
@@ -44,8 +48,10 @@
 //	conf     a raftpb.ConfChangeV2 of at least 1 byte, which changes the members of the group
 //	trim     8 bytes: the new start offset of the log, at most base
 //	command  a commitlog.v1.Command. Only the meta log has these
+//	marker   the end of a transaction; see section 8
 //
-// An entry of records has a count above 0. All other kinds have codec 0, flags 0 and count 0.
+// An entry of records has a count above 0. A marker has the count 1, codec 0, no compression, and the flags for
+// a producer and a transaction. All other kinds have codec 0, flags 0 and count 0.
 //
 // A batch has at least one record. The offset of a record is base plus its offset delta. The deltas
 // rise, and are below count. Unless the entry is compacted, it has a record for each offset.
@@ -79,7 +85,7 @@
 //	12     4  leader epoch; ignored
 //	16     1  magic: 2
 //	17     4  CRC-32C of the bytes after this field
-//	21     2  attributes: the compression, numbered as in section 3; bit 3 append time
+//	21     2  attributes: the compression, numbered as in section 3; bit 3 append time; bit 4 transaction
 //	23     4  last offset delta
 //	27     8  base timestamp
 //	35     8  max timestamp; ignored, since some producers do not set it
@@ -102,10 +108,9 @@
 //
 //  1. the magic is 2, and the length and the CRC are right;
 //  2. it has at most [MaxKafkaBatch] bytes, and expands to at most [MaxKafkaExpanded];
-//  3. the attributes have only a compression. The other bits are for transactions or for the
-//     broker;
+//  3. the attributes have only a compression, and maybe bit 4. The other bits are for the broker;
 //  4. it has at least one record, and the last offset delta is one less than their number;
-//  5. the producer is -1, or it is above 0 and neither epoch nor sequence is negative;
+//  5. the producer is -1 outside a transaction, or it is above 0 and neither epoch nor sequence is negative;
 //  6. it expands to exactly that many records, with the offset deltas 0, 1, 2 and so on;
 //  7. in each record, the fields fill the length exactly, the timestamp does not overflow, there
 //     are at most [MaxItems] headers, and no header has a null key.
@@ -134,7 +139,7 @@
 //
 // With the bit for append time, the max timestamp is the time of the append. A Kafka batch is
 // otherwise unchanged. A protobuf batch becomes an uncompressed one with producer -1. The empty
-// entry becomes a batch without records.
+// entry becomes a batch without records, and a marker becomes a control batch.
 //
 // # 7. Valid entries
 //
@@ -143,13 +148,37 @@
 //  1. it is at least as long as its header;
 //  2. format, kind, codec and flags have values that section 1 defines;
 //  3. base plus count is below 2^63;
-//  4. the producer, if there is one, has its id, its sequence and its owner in range;
+//  4. the producer, if there is one, has its id, its sequence, its owner and its transaction in range;
 //  5. count is below 2^31, and codec, flags, count and payload are as section 2 says for its kind.
 //
 // If rule 2 fails, the error is [ErrVersion], and otherwise [ErrMalformed]. Decode does not look
 // into a batch.
 //
-// # 8. Worked bytes
+// # 8. Transactions
+//
+// The batches of a transaction have its number. A marker with that number follows them, and says whether they
+// count. A producer has at most one open transaction in a partition. Compaction drops the aborted batches,
+// so a compacted entry of records is always committed. The payload of a marker is:
+//
+//	at  size  field
+//	 0     1  outcome: 0 abort, 1 commit
+//	 1     8  first: the offset of the transaction's first record in this partition, or base if it has none
+//	 9     8  the number of the decision in the meta log
+//	17        any number of links, of 41 bytes each
+//
+// The markers that abort records form trees, which are the index of the aborted ranges. A link
+// names a child of its marker:
+//
+//	 0     8  LSN of the child
+//	 8     8  its base; below that of the parent
+//	16     8  id of its producer
+//	24     8  its first
+//	32     8  the lowest first of the child and all its descendants
+//	40     1  its level: 0 if it has no links, and otherwise one more than theirs
+//
+// The links of a marker in compaction's runs mean nothing.
+//
+// # 9. Worked bytes
 //
 // Producer 7 appends two records at offset 5. The first has the key "k", the value "hi" and no
 // timestamp. The second has the value "!" and the timestamp 2000.
@@ -196,4 +225,18 @@
 //	14 00 00 00              | 10 bytes, unused, timestamp delta 0, offset delta 0
 //	02 6b 01                 | key "k", value null
 //	02 02 68 00              | one header: key "h", value empty
+//
+// Transaction 5 of producer 7 has begun at offset 10, and is aborted at offset 12.
+//
+//	01 06 00 42 01 00 00 00  | format 1, marker, codec 0, producer and transaction, count 1
+//	01 00 00 00 00 00 00 00  | term 1
+//	0c 00 00 00 00 00 00 00  | base 12
+//	ba 0b 00 00 00 00 00 00  | time 3002
+//	b8 0b 00 00 00 00 00 00  | max time 3000
+//	07 00 00 00 00 00 00 00  | producer 7
+//	02 00 00 00 00 00 00 00  | epoch 2, sequence 0
+//	05 00 00 00 00 00 00 00  | transaction 5
+//	00                       | abort
+//	0a 00 00 00 00 00 00 00  | first 10
+//	06 00 00 00 00 00 00 00  | decision 6
 package entry

@@ -37,9 +37,10 @@ const (
 	KindConf    Kind = 3
 	KindTrim    Kind = 4
 	KindCommand Kind = 5
+	KindMarker  Kind = 6
 )
 
-// String returns "records", "noop", "conf", "trim" or "command".
+// String returns "records", "noop", "conf", "trim", "command" or "marker".
 func (k Kind) String() string {
 	switch k {
 	case KindRecords:
@@ -52,6 +53,8 @@ func (k Kind) String() string {
 		return "trim"
 	case KindCommand:
 		return "command"
+	case KindMarker:
+		return "marker"
 	}
 	return fmt.Sprintf("kind %d", uint8(k))
 }
@@ -95,7 +98,11 @@ type Header struct {
 	MaxTime     int64
 	Producer    Producer
 	Owner       uint64 // of the producer; 0: it has none
+	Transaction uint64 // the number of the producer's transaction; 0: the entry is in none
 }
+
+// IsGap reports whether this is the empty entry, which stands for offsets that compaction has dropped.
+func (h Header) IsGap() bool { return h.Kind == KindRecords && h.Codec == NoCodec }
 
 // Next returns the offset after the last one that the entry takes.
 func (h Header) Next() uint64 { return h.Base + uint64(h.Count) }
@@ -111,6 +118,7 @@ const (
 	headerSize   = 40
 	producerSize = 16
 	ownerSize    = 8
+	numberSize   = 8 // of a transaction
 	trimSize     = 8
 
 	flagCompacted    = 1 << 0
@@ -118,6 +126,7 @@ const (
 	compressionShift = 2
 	flagsCompression = 7 << compressionShift
 	flagOwner        = 1 << 5
+	flagTransaction  = 1 << 6
 )
 
 var le = binary.LittleEndian
@@ -138,16 +147,21 @@ func (e Entry) Start() uint64 {
 
 // Size returns the number of bytes that Append adds.
 func (e Entry) Size() int {
-	if e.hasOwner() {
-		return headerSize + producerSize + ownerSize + len(e.Payload)
-	}
+	size := headerSize + len(e.Payload)
 	if e.Producer.ID != 0 {
-		return headerSize + producerSize + len(e.Payload)
+		size += producerSize
 	}
-	return headerSize + len(e.Payload)
+	if e.hasOwner() {
+		size += ownerSize
+	}
+	if e.hasTransaction() {
+		size += numberSize
+	}
+	return size
 }
 
-func (h Header) hasOwner() bool { return h.Producer.ID != 0 && h.Owner != 0 }
+func (h Header) hasOwner() bool       { return h.Producer.ID != 0 && h.Owner != 0 }
+func (h Header) hasTransaction() bool { return h.Producer.ID != 0 && h.Transaction != 0 }
 
 // Append appends the encoded entry to dst and returns the result.
 func (e Entry) Append(dst []byte) []byte {
@@ -157,6 +171,9 @@ func (e Entry) Append(dst []byte) []byte {
 	}
 	if e.hasOwner() {
 		flags |= flagOwner
+	}
+	if e.hasTransaction() {
+		flags |= flagTransaction
 	}
 	if e.Compacted {
 		flags |= flagCompacted
@@ -174,6 +191,9 @@ func (e Entry) Append(dst []byte) []byte {
 	}
 	if e.hasOwner() {
 		dst = le.AppendUint64(dst, e.Owner)
+	}
+	if e.hasTransaction() {
+		dst = le.AppendUint64(dst, e.Transaction)
 	}
 	return append(dst, e.Payload...)
 }
@@ -196,9 +216,9 @@ func Decode(data []byte) (Entry, error) {
 		Time:        int64(le.Uint64(data[24:])),
 		MaxTime:     int64(le.Uint64(data[32:])),
 	}}
-	knownKind := KindRecords <= e.Kind && e.Kind <= KindCommand
-	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression|flagOwner) == 0 && e.Compression <= Zstd &&
-		flags&(flagProducer|flagOwner) != flagOwner
+	knownKind := KindRecords <= e.Kind && e.Kind <= KindMarker
+	knownFlags := flags&^(flagCompacted|flagProducer|flagsCompression|flagOwner|flagTransaction) == 0 &&
+		e.Compression <= Zstd && (flags&flagProducer != 0 || flags&(flagOwner|flagTransaction) == 0)
 	if data[0] != format || !knownKind || e.Codec > Kafka || !knownFlags { // rule 2
 		return Entry{}, fmt.Errorf("%w: it starts with % x", ErrVersion, data[:4])
 	}
@@ -221,6 +241,12 @@ func Decode(data []byte) (Entry, error) {
 		}
 		e.Owner, e.Payload = le.Uint64(e.Payload), e.Payload[ownerSize:]
 	}
+	if flags&flagTransaction != 0 {
+		if len(e.Payload) < numberSize || le.Uint64(e.Payload) == 0 { // rules 1 and 4
+			return Entry{}, malformed("producer %d lacks the number of its transaction", e.Producer.ID)
+		}
+		e.Transaction, e.Payload = le.Uint64(e.Payload), e.Payload[numberSize:]
+	}
 	if !e.fitsKind() { // rule 5
 		return Entry{}, malformed("%s with codec %d, flags %#x, count %d, base %d and a payload of %d bytes",
 			e.Kind, e.Codec, flags, e.Count, e.Base, len(e.Payload))
@@ -233,6 +259,9 @@ func (e Entry) fitsKind() bool {
 		empty := e.Compacted && len(e.Payload) == 0
 		return e.Count > 0 && e.Count <= MaxCount && (e.Codec == NoCodec) == empty &&
 			(e.Codec == Protobuf || e.Compression == None)
+	}
+	if e.Kind == KindMarker {
+		return e.fitsMarker()
 	}
 	if e.Codec != NoCodec || e.Compacted || e.Compression != None || e.Producer.ID != 0 || e.Count != 0 {
 		return false

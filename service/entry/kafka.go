@@ -38,7 +38,8 @@ const (
 
 	attributeCompression = 7
 	attributeAppendTime  = 1 << 3
-	attributeTransaction = 1<<4 | 1<<5 // transactional, control
+	attributeTransaction = 1 << 4
+	attributeControl     = 1 << 5
 )
 
 var (
@@ -49,7 +50,7 @@ var (
 // FromKafka checks a producer's RecordBatch by all rules of section 4 of the format. The payload of
 // the result is batch itself. FromKafka allocates nothing for a valid, uncompressed batch.
 //
-// The reason of an error is Unsupported for an older message format or a transaction, TooLarge
+// The reason of an error is Unsupported for an older message format, TooLarge
 // beyond MaxKafkaBatch, MaxKafkaExpanded or MaxItems, and otherwise Invalid. See also [ErrChecksum].
 func FromKafka(batch []byte) (Batch, Producer, error) {
 	if err := checkKafkaHeader(batch); err != nil {
@@ -60,6 +61,7 @@ func FromKafka(batch []byte) (Batch, Producer, error) {
 		return Batch{}, Producer{}, err
 	}
 	b := Batch{Codec: Kafka, Count: be.Uint32(batch[atRecordCount:]), MinTime: math.MaxInt64, MaxTime: math.MinInt64, Payload: batch}
+	b.Transactional = IsTransactional(batch)
 	s := scan(Entry{Header{Kind: KindRecords, Codec: Kafka, Count: b.Count}, batch})
 	defer s.close()
 	b.Expanded = atRecords + len(s.rest)
@@ -93,7 +95,7 @@ func RestampKafka(b Batch, c Compression, appendTime bool) Batch {
 		defer s.close()
 		b.Payload = c.appendKafka(old[:atRecords:atRecords], s.rest)
 	}
-	attributes := uint16(c)
+	attributes := uint16(c) | be.Uint16(old[atAttributes:])&attributeTransaction
 	if appendTime {
 		attributes |= attributeAppendTime
 		b.MinTime, b.MaxTime, b.Untimed = math.MaxInt64, math.MinInt64, true
@@ -101,6 +103,11 @@ func RestampKafka(b Batch, c Compression, appendTime bool) Batch {
 	be.PutUint16(b.Payload[atAttributes:], attributes)
 	sealKafka(b.Payload)
 	return b
+}
+
+// IsTransactional reports whether the header of a Kafka batch says that it is part of a transaction.
+func IsTransactional(batch []byte) bool {
+	return len(batch) >= atRecords && be.Uint16(batch[atAttributes:])&attributeTransaction != 0
 }
 
 func hasAppendTime(batch []byte) bool {
@@ -131,10 +138,9 @@ func checkKafkaHeader(batch []byte) error {
 			uint64(len(batch))-size)
 	case size > MaxKafkaBatch:
 		return tooManyBytes(len(batch), MaxKafkaBatch)
-	case attributes&attributeTransaction != 0:
-		return reason.New(reason.Unsupported, "the Kafka batch is part of a transaction, and this server has no transactions")
-	case attributes > uint16(Zstd):
-		return reason.New(reason.Invalid, "the Kafka batch has the attributes %#x; a producer may only set a compression from 0 to 4",
+	case attributes&^attributeTransaction > uint16(Zstd):
+		return reason.New(reason.Invalid,
+			"the Kafka batch has the attributes %#x; a producer may only set a compression from 0 to 4, and the bit for a transaction",
 			attributes)
 	case count < 1 || last != count-1:
 		return reason.New(reason.Invalid, "the Kafka batch has %d records and the last offset delta %d; want records with deltas from 0 up",
@@ -147,7 +153,7 @@ func checkKafkaHeader(batch []byte) error {
 func kafkaProducer(batch []byte) (Producer, error) {
 	id := int64(be.Uint64(batch[atProducer:]))
 	epoch, sequence := int16(be.Uint16(batch[atEpoch:])), int32(be.Uint32(batch[atSequence:]))
-	if id == absent { // clients differ in what they put in the other two fields
+	if id == absent && !IsTransactional(batch) { // clients differ in what they put in the other two fields
 		return Producer{}, nil
 	}
 	if id < 1 || epoch < 0 || sequence < 0 {
@@ -173,11 +179,13 @@ func KafkaRecords(batch []byte) int { return int(be.Uint32(batch[atRecordCount:]
 // AppendKafka appends e to dst as one RecordBatch for a Kafka consumer, by section 6 of the format.
 // It appends nothing for a trim or a command. With [ErrMalformed] it returns dst as it was.
 func AppendKafka(dst []byte, e Entry) ([]byte, error) {
-	if e.Kind != KindRecords {
+	if e.Kind != KindRecords && e.Kind != KindMarker {
 		return dst, nil
 	}
 	var out []byte
-	if e.Codec != Kafka {
+	if e.Kind == KindMarker {
+		out = appendControlBatch(dst, e)
+	} else if e.Codec != Kafka {
 		var err error
 		if out, err = transcode(dst, e); err != nil {
 			return dst, err
