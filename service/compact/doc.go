@@ -18,7 +18,8 @@
 // # Promises
 //
 //   - An item is dropped in only three cases: a newer, durable item has its key; it is an expired
-//     tombstone; or [Log.Trim] drops it. So only a trim drops items without a key.
+//     tombstone; or [Log.Trim] drops it. So only a trim drops items without a key. The caller can
+//     add two more cases: Item.Transient and Pass.Void.
 //   - A damaged record stops a compaction, unless the caller gives it up with Pass.Lost.
 //   - A key occurs at most once in the runs. So no older item outlives a tombstone.
 //   - A tombstone stays for Pass.KeepTombstones, counted from the moment when it enters a run. A

@@ -21,6 +21,7 @@ type Record struct {
 
 	cleaned int64 // when it first entered a run, in ms; 0 in the tail
 	damaged bool  // it stands for records of the tail that cannot be read
+	void    bool  // see Pass.Void
 }
 
 // Item is the part of an item that compaction must know.
@@ -28,6 +29,7 @@ type Item struct {
 	Position  uint64
 	Key       []byte // nil: it has none. An empty key is a key
 	Tombstone bool   // means nothing without a key
+	Transient bool   // it needs no key, and expires like a tombstone
 }
 
 // Format reads the caller's records. Its methods may be called concurrently. An error stops the
@@ -59,7 +61,7 @@ func (Keyed) Span(r wal.Record) (first, end uint64, err error) {
 func (k Keyed) Items(r Record) iter.Seq2[Item, error] {
 	return func(yield func(Item, error) bool) {
 		key, tombstone := k(r.Data)
-		yield(Item{r.First, key, tombstone}, nil)
+		yield(Item{Position: r.First, Key: key, Tombstone: tombstone}, nil)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"slices"
 	"time"
 
@@ -56,6 +57,10 @@ type Pass struct {
 	// with their positions, [first, end), before it commits that. Their keys are unknown. So an item
 	// stays if only a lost one has replaced it.
 	Lost func(first, end uint64)
+
+	// Void is optional. It reports whether a record of the tail counts for nothing. Compact drops such a record,
+	// and its items replace none. Void may get a record twice, and an error from it ends the pass.
+	Void func(Record) (bool, error)
 }
 
 // Expiry returns the earliest time at which a pass would drop a tombstone from the runs. ok is
@@ -201,7 +206,7 @@ func (r *round) noteKeys() error {
 		} else if record.damaged {
 			return true, nil
 		}
-		for item, err := range r.format.Items(record) {
+		for item, err := range r.items(record) {
 			if err != nil {
 				return false, err
 			}
@@ -241,6 +246,9 @@ func (r *round) eachDirty(before wal.LSN, visit func(wal.LSN, Record) (more bool
 			return err
 		}
 		record, err := r.span(reader.Record())
+		if err == nil && r.Void != nil {
+			record.void, err = r.Void(record)
+		}
 		if err != nil {
 			return err
 		}
@@ -280,12 +288,12 @@ func (r *round) copy(record Record) error {
 	expired := record.cleaned != 0 && !r.began.Before(expiry(record.cleaned, r.KeepTombstones))
 	items, tombstones := 0, false
 	r.kept = r.kept[:0]
-	for item, err := range r.format.Items(record) {
+	for item, err := range r.items(record) {
 		if err != nil {
 			return err
 		}
 		items++
-		expires := item.Tombstone && item.Key != nil && item.Position+1 < r.end
+		expires := (item.Transient || item.Tombstone && item.Key != nil) && item.Position+1 < r.end
 		switch {
 		case item.Position < start || r.keys.replaces(item):
 		case expires && expired:
@@ -313,6 +321,13 @@ func (r *round) copy(record Record) error {
 		r.out.noteTombstone(record.cleaned)
 	}
 	return r.out.add(record)
+}
+
+func (r *round) items(record Record) iter.Seq2[Item, error] {
+	if record.void {
+		return func(func(Item, error) bool) {}
+	}
+	return r.format.Items(record)
 }
 
 func (r *round) worked(record Record) error {

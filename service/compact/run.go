@@ -86,7 +86,7 @@ func (r Run) Decode(record wal.Record) (Record, error) {
 	if first < r.First || first > r.End || count == 0 || count > r.End-first || gap > r.End-first-count || cleaned > math.MaxInt64 {
 		return Record{}, damaged(r.Name, "LSN %d has %d+%d positions from %d on, want %d to %d", record.LSN, count, gap, first, r.First, r.End-1)
 	}
-	return Record{first, first + count, first + count + gap, data, cmp.Or(int64(cleaned), r.Cleaned), false}, nil
+	return Record{First: first, End: first + count, Next: first + count + gap, Data: data, cleaned: cmp.Or(int64(cleaned), r.Cleaned)}, nil
 }
 
 // scan yields the records that end after from. It reports whether it has reached the end of the run.
