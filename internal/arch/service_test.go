@@ -33,12 +33,12 @@ var serviceDiagram = []row{
 
 	{"internal/kafka", ofKafka("metadata produce fetch offsets groups transactions topics replicas login security") +
 		ofKafka("settings recreated lookup caller wire") + "internal/group engine internal/budget auth reason"},
-	{"internal/kafka/metadata", ofKafka("topics transactions lookup caller wire") + "engine auth " + messages},
+	{"internal/kafka/metadata", ofKafka("topics lookup caller wire") + "engine auth " + messages},
 	{"internal/kafka/produce", ofKafka("transactions settings replication lookup caller wire") +
 		"engine internal/budget auth " + messages},
 	{"internal/kafka/fetch", ofKafka("recreated lookup caller wire") + "engine internal/budget internal/expand " + messages},
 	{"internal/kafka/offsets", ofKafka("lookup caller wire") + "engine internal/expand auth " + messages},
-	{"internal/kafka/groups", ofKafka("recreated lookup caller wire") +
+	{"internal/kafka/groups", ofKafka("transactions recreated lookup caller wire") +
 		"internal/group internal/group/modern internal/group/assign engine internal/outline auth " + messages},
 	{"internal/kafka/transactions", ofKafka("lookup caller wire") + "engine internal/budget auth " + messages},
 	{"internal/kafka/topics", ofKafka("settings replication lookup caller wire") +
@@ -50,7 +50,7 @@ var serviceDiagram = []row{
 	{"internal/kafka/replication", ofKafka("wire") + "engine " + messages},
 	{"internal/kafka/recreated", ofKafka("wire") + "engine " + messages},
 	{"internal/kafka/lookup", ofKafka("caller wire") + "engine auth " + messages},
-	{"internal/kafka/caller", ofKafka("wire") + "internal/budget auth reason"},
+	{"internal/kafka/caller", ofKafka("wire") + "engine internal/budget auth reason"},
 	{"internal/kafka/wire", "reason"},
 	{"internal/kafka/listtest", ""}, // for tests
 	{"internal/group", below("internal/group/", "modern assign payload") + "engine internal/outline internal/share " + messages},
@@ -58,7 +58,7 @@ var serviceDiagram = []row{
 	{"internal/group/assign", "internal/outline"},
 	{"internal/group/payload", ""},
 
-	{"engine", ofEngine("member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup internal/outline " + messages},
+	{"engine", ofEngine("transact member single replica inspect export restore logset peers partition dedup catalog storage") + "engine/raft internal/backup internal/outline " + messages},
 	{"engine/internal/member",
 		ofEngine(partsOf["member"]+" single replica export logset peers partition catalog storage") +
 			"engine/raft internal/gate " + messages},
@@ -73,6 +73,7 @@ var serviceDiagram = []row{
 	{"engine/internal/member/probe", ofEngine("member/hosted replica logset catalog") + messages},
 	{"engine/internal/member/hosted",
 		ofEngine("replica logset partition catalog storage") + "engine/raft internal/gate " + messages},
+	{"engine/internal/transact", ofEngine("logset partition catalog storage") + messages},
 	{"engine/internal/export", ofEngine("logset partition storage") + "internal/backup " + messages},
 	{"engine/internal/restore", ofEngine("partition dedup catalog storage") + "internal/backup " + messages},
 	{"engine/internal/single", ofEngine("logset partition catalog storage") + "internal/gate /internal/owner " + messages},
@@ -81,11 +82,13 @@ var serviceDiagram = []row{
 	{"engine/internal/logset", ofEngine("partition catalog storage") + "internal/outline " + messages},
 	{"engine/internal/peers", ofEngine("catalog storage") + "engine/raft internal/descriptors " + messages},
 	{"engine/internal/partition", ofEngine(partsOf["partition"]+" dedup storage") + "compact internal/expand " + messages},
-	{"engine/internal/partition/ondisk", ofEngine("partition/committed storage") + "compact internal/gate " + messages},
-	{"engine/internal/partition/committed", ofEngine("dedup storage") + messages},
+	{"engine/internal/partition/ondisk", ofEngine("partition/committed partition/aborts storage") + "compact internal/gate " + messages},
+	{"engine/internal/partition/committed", ofEngine("partition/aborts dedup storage") + messages},
+	{"engine/internal/partition/aborts", "entry"},
 	{"engine/internal/dedup", ofEngine("catalog/producers") + "internal/share " + messages},
 	{"engine/internal/catalog", ofEngine(partsOf["catalog"]) + "internal/share " + messages},
 	{"engine/internal/catalog/moves", ofEngine("catalog/logs catalog/rosters placement") + "engine/raft " + messages},
+	{"engine/internal/catalog/transactors", ofEngine("catalog/consumers") + "internal/share " + messages},
 	{"engine/internal/catalog/consumers", ofEngine("catalog/logs") + "internal/share " + messages},
 	{"engine/internal/catalog/producers", "internal/share " + messages},
 	{"engine/internal/catalog/logs", ofEngine("catalog/rosters catalog/takeovers") + "engine/raft internal/share " + messages},
@@ -128,9 +131,9 @@ const messages = "entry reason gen/commitlog/v1"
 
 // partsOf has the packages below some packages of the engine. A row that allows the whole also allows its parts.
 var partsOf = map[string]string{
-	"catalog":   "catalog/moves catalog/consumers catalog/producers catalog/logs catalog/rosters catalog/takeovers",
+	"catalog":   "catalog/moves catalog/transactors catalog/consumers catalog/producers catalog/logs catalog/rosters catalog/takeovers",
 	"member":    "member/admin member/mover member/repair member/audit member/decide member/probe member/hosted",
-	"partition": "partition/ondisk partition/committed",
+	"partition": "partition/ondisk partition/committed partition/aborts",
 }
 
 func ofEngine(names string) string { return below("engine/internal/", names) }

@@ -38,7 +38,8 @@ type (
 // is durable. [Cluster].Bootstrap can found a cluster on it.
 //
 // The records keep their offsets. The server has a new id, and so has each log. Groups keep their
-// offsets, and lose their members. Named producers are fenced. If the caller is root, the owner of the directory gets the files.
+// offsets, and lose their members. Named and transactional producers are fenced, and each
+// transaction is committed or aborted in all its partitions. If the caller is root, the owner of the directory gets the files.
 //
 // After an error the directory is empty. After a crash [Open] refuses it. If a piece is damaged or
 // missing, the reason is Corrupt. If the codec lacks a key, the error is wal.ErrKey.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
+	"github.com/tidemark/tidemark/service/engine/internal/transact"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -103,7 +104,9 @@ func (e *Engine) Receive(p Packet) { e.member.Receive(p) }
 
 // Answer answers a call from another server. It needs Options.Cluster.
 func (e *Engine) Answer(_ context.Context, req *pb.PeerRequest) *pb.PeerResponse {
-	response, err := e.member.Answer(req)
+	response, err := e.member.Answer(req, func(call *pb.TransactionCall) *pb.TransactionAnswer {
+		return transact.Answer(e.transactions, call)
+	})
 	if err != nil {
 		return &pb.PeerResponse{Error: reason.Text(err.Error())}
 	}

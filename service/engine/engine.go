@@ -16,6 +16,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/peers"
 	"github.com/tidemark/tidemark/service/engine/internal/single"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
+	"github.com/tidemark/tidemark/service/engine/internal/transact"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
@@ -105,6 +106,8 @@ type Engine struct {
 	stop    context.CancelFunc
 	working sync.WaitGroup
 	tidying tidying
+
+	transactions *Transactions
 
 	pieceSize int // see tuning
 
@@ -196,7 +199,9 @@ func open(options Options, t tuning) (_ *Engine, err error) {
 		options.Logger.Warn("the next start checks the keys again", "error", err)
 	}
 	e.queue = catalog.NewQueue(e.meta, e.mode)
+	e.transactions = e.newTransactions(ctx)
 	if !stepped {
+		e.working.Go(func() { transact.Run(e.transactions) })
 		maintain := func(ctx context.Context) {
 			if err := e.Maintain(ctx); err != nil && ctx.Err() == nil {
 				options.Logger.Warn("retention or a checkpoint failed; trying again soon", "error", err)
@@ -242,10 +247,10 @@ func repeat(ctx context.Context, every time.Duration, work func(context.Context)
 	}
 }
 
-// Maintain applies retention to all logs, and writes the checkpoints that are due. The engine calls
-// it by itself: see Options.MaintainEvery.
+// Maintain applies retention to all logs, and writes the checkpoints that are due. It also ends the
+// transactions that have exceeded their timeouts. The engine calls it by itself: see Options.MaintainEvery.
 func (e *Engine) Maintain(ctx context.Context) error {
-	return errors.Join(e.mode.SnapshotIfDue(), e.tidying.tidy(e), e.logs.Maintain(ctx))
+	return errors.Join(e.mode.SnapshotIfDue(), e.tidying.tidy(e), transact.Maintain(ctx, e.transactions), e.logs.Maintain(ctx))
 }
 
 // Identity returns the content of server.json.
@@ -265,6 +270,7 @@ func (e *Engine) Close() error {
 	e.stop()
 	e.mode.Halt()
 	e.working.Wait()
+	transact.Close(e.transactions)
 	return cmp.Or(e.mode.Close(), e.dir.Close())
 }
 

@@ -5,7 +5,6 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
-	"github.com/tidemark/tidemark/service/reason"
 )
 
 // ExpectTenants announces that appends will set Conditions.Owner. A cluster ignores that field until
@@ -21,7 +20,7 @@ type Tenant struct {
 
 // TenantOf returns the tenant of a principal. The principal "" gets no reserve, like the methods of [Engine].
 func TenantOf(e *Engine, principal string) Tenant {
-	return Tenant{e, reason.Text(principal[:min(len(principal), catalog.MaxPrincipal)])}
+	return Tenant{e, catalog.StoredPrincipal(principal)}
 }
 
 // CreateLog is [Engine.CreateLog] if members is nil, and otherwise [Placement.CreateLog].

@@ -59,13 +59,13 @@ func decode(e *raftpb.Entry, previous entry.Header) (entry.Entry, error) {
 }
 
 // payloadBytes returns the size of the entries with records and commands. No limit counts the other
-// entries, since elections and trims need them.
+// entries, since elections, trims and the ends of transactions need them.
 func payloadBytes(entries []*raftpb.Entry) (size int64) {
 	for _, e := range entries {
 		if isRaftsOwn(e) {
 			continue
 		}
-		if decoded, err := entry.Decode(e.GetData()); err == nil && decoded.Kind != entry.KindTrim {
+		if decoded, err := entry.Decode(e.GetData()); err == nil && decoded.Kind != entry.KindTrim && decoded.Kind != entry.KindMarker {
 			size += int64(len(e.GetData()))
 		}
 	}

@@ -2,12 +2,13 @@
 //
 // Each subject has a package below this one, and none of them imports this one:
 //
-//	logs       the logs, their settings, and the members that have each partition
-//	consumers  the offsets and the members of consumer groups
-//	producers  the names of producers, and their epochs
-//	rosters    the members of a cluster
-//	moves      the rules by which a partition gets other members
-//	takeovers  the effects of a forced promotion on terms, versions and voters
+//	logs         the logs, their settings, and the members that have each partition
+//	consumers    the offsets and the members of consumer groups
+//	producers    the names of producers, and their epochs
+//	transactors  the transactional ids, and their transactions
+//	rosters      the members of a cluster
+//	moves        the rules by which a partition gets other members
+//	takeovers    the effects of a forced promotion on terms, versions and voters
 //
 // [State] joins them: it passes each command to its subject, and makes one snapshot of all.
 //
@@ -26,7 +27,7 @@
 //     Follow package producers if plans change it, and package consumers if a queue does.
 //  3. Connect the table in subjects.go. No other file applies commands or lists the parts of a snapshot.
 //     If a queue commits the commands, also list them in raisesVersion.
-//  4. Add its plans to plans.go, or stage its changes in queue.go, which knows only those of consumer groups.
+//  4. Add its plans to plans.go, or stage its changes in queue.go.
 //  5. Add its limit to [Usage].
 //
 // An older member stops at a command that it does not know. So give the command a level in package rosters, and

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
@@ -21,15 +23,16 @@ type GroupLog interface {
 	GroupWriter() (write func([][]byte) error, epoch uint64, err error)
 }
 
-// A Queue lets concurrent changes of consumer groups share a sync. It has no goroutine. A change has three states:
+// A Queue lets concurrent changes of consumer groups and of transactions share a sync. It has no goroutine. A change
+// has three states:
 //
 //   - Waiting. The caller that has found the queue empty waits for the lock of the log. Others join meanwhile.
 //   - Staged. That caller has the lock, and has taken all waiting changes. It checks each against a draft
 //     with those before it, and writes their commands. If these are overtaken, it stages them again.
 //   - Done. The change is refused, or its write has returned.
 //
-// While changes wait, exactly one of their callers waits for the lock. So none is left behind. The draft is
-// thrown away: the groups change only when the [State] applies the commands, and so readers see only durable changes.
+// While changes wait, exactly one of their callers waits for the lock. So none is left behind. The drafts are
+// thrown away: the tables change only when the [State] applies the commands, and so readers see only durable changes.
 type Queue struct {
 	state *State
 	log   GroupLog
@@ -40,13 +43,18 @@ type Queue struct {
 	}
 }
 
-// A request is a change in a queue.
+// A request is a change in a queue. It has either a change of a group, or a rule.
 type request struct {
 	change  *consumers.Change
-	payload []byte     // its command, encoded
-	epoch   uint64     // of the coordinator that was asked for it
-	done    chan error // gets one outcome
+	payload []byte // its command, encoded
+	rule    Rule
+
+	epoch uint64     // of the coordinator that was asked for it
+	done  chan error // gets one outcome
 }
+
+// A Rule changes transactions. It may run again, and only its last run counts. It must not change the groups.
+type Rule func(*transactors.Draft, *consumers.Draft)
 
 // NewQueue returns a queue for a log that applies its commands to state.
 func NewQueue(state *State, log GroupLog) *Queue { return &Queue{state: state, log: log} }
@@ -57,8 +65,16 @@ func (q *Queue) Commit(change *consumers.Change, epoch uint64) error {
 	if err != nil {
 		return err
 	}
-	r := request{change: change, payload: payload, epoch: epoch, done: make(chan error, 1)}
+	return q.submit(request{change: change, payload: payload, epoch: epoch})
+}
 
+// Run is Commit for a rule. After it returns nil, all that the rule has seen or changed is durable.
+func (q *Queue) Run(rule Rule, epoch uint64) error {
+	return q.submit(request{rule: rule, epoch: epoch})
+}
+
+func (q *Queue) submit(r request) error {
+	r.done = make(chan error, 1)
 	q.mu.Lock()
 	q.mu.waiting = append(q.mu.waiting, r)
 	isFirst := len(q.mu.waiting) == 1
@@ -88,37 +104,76 @@ func (q *Queue) commitBatch(requests []request) []request {
 		answer(requests, err)
 		return nil
 	}
-	draft := q.state.Groups().Draft()
+	b := batch{state: q.state, groups: q.state.Groups().Draft()}
 	var staged []request
-	var payloads [][]byte
-	size := 0
-	for len(requests) > 0 && size < fullBatch {
+	for len(requests) > 0 && b.size < fullBatch {
 		r := requests[0]
 		requests = requests[1:]
-		if r.epoch != epoch { // another coordinator may have changed the group in between
-			r.done <- reason.New(reason.NotLeader, "%s has changed its leader while the change of group %q was waiting",
-				logName, r.change.Group)
+		if r.epoch != epoch { // another coordinator may have come in between
+			r.done <- reason.New(reason.NotLeader, "%s has changed its leader while a change was waiting", logName)
 			continue
 		}
-		changed, err := draft.Stage(r.change, q.state.Find)
-		if err != nil {
+		if err := b.stage(r); err != nil {
 			r.done <- err
 			continue
 		}
 		staged = append(staged, r)
-		if changed { // an idle consumer commits the same offsets again and again
-			payloads = append(payloads, r.payload)
-			size += len(r.payload)
-		}
 	}
-	if len(payloads) > 0 {
-		err = write(payloads) // the commit point
+	if len(b.payloads) > 0 {
+		err = write(b.payloads) // the commit point
 	}
 	if err == ErrOvertaken {
 		return append(staged, requests...)
 	}
-	answer(staged, err)
+	rulesAreOvertaken := err == nil && b.transactors != nil && !b.transactors.TookEffect()
+	for _, r := range staged {
+		if r.rule != nil && rulesAreOvertaken {
+			requests = append(requests, r)
+		} else {
+			r.done <- err
+		}
+	}
 	return requests
+}
+
+// A batch is the commands of one append, and the drafts that have them.
+type batch struct {
+	state       *State
+	groups      *consumers.Draft
+	transactors *transactors.Draft // nil before the first rule
+	payloads    [][]byte
+	size        int // of the payloads, in bytes
+}
+
+func (b *batch) stage(r request) error {
+	if r.rule != nil {
+		b.run(r.rule)
+		return nil
+	}
+	changed, err := b.groups.Stage(r.change, b.state.Find)
+	if changed { // an idle consumer commits the same offsets again and again
+		b.add(r.payload)
+	}
+	return err
+}
+
+func (b *batch) run(rule Rule) {
+	if b.transactors == nil {
+		b.transactors = b.state.Transactors().Draft(time.Now(), RandomID)
+	}
+	rule(b.transactors, b.groups)
+	for _, c := range b.transactors.TakeCommands() {
+		payload, err := Encode(&pb.Command{Command: &pb.Command_ChangeTransactor{ChangeTransactor: c}})
+		if err != nil {
+			panic(err) // the rules have checked each string
+		}
+		b.add(payload)
+	}
+}
+
+func (b *batch) add(payload []byte) {
+	b.payloads = append(b.payloads, payload)
+	b.size += len(payload)
 }
 
 func answer(requests []request, outcome error) {

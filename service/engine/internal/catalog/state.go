@@ -10,6 +10,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/wal"
@@ -138,6 +139,9 @@ func (s *State) ProducerNames(noteAppends func(map[uint64]int64)) []producers.Na
 
 // Groups returns the consumer groups, for reading. Change them through a [Queue].
 func (s *State) Groups() *consumers.Table { return s.subjects.groups }
+
+// Transactors returns the transactional ids, for reading. Change them through a [Queue].
+func (s *State) Transactors() *transactors.Table { return s.subjects.transactors }
 
 // Epochs returns the epochs of the named producers.
 func (s *State) Epochs() *producers.Epochs { return s.subjects.epochs }

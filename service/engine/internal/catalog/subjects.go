@@ -9,6 +9,7 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 )
@@ -20,6 +21,7 @@ type subjects struct {
 
 	// Changes of these need that lock too, but reads do not. So appends do not wait for a plan.
 	groups       *consumers.Table
+	transactors  *transactors.Table
 	epochs       *producers.Epochs // catalog.Producers keeps them up to date
 	allowsOwners atomic.Bool       // Roster.owners
 }
@@ -35,9 +37,10 @@ type Catalog struct {
 func newSubjects() *subjects {
 	epochs := new(producers.Epochs)
 	return &subjects{
-		catalog: Catalog{Logs: logs.NewTable(), Producers: producers.NewTable(epochs)},
-		groups:  consumers.NewTable(),
-		epochs:  epochs,
+		catalog:     Catalog{Logs: logs.NewTable(), Producers: producers.NewTable(epochs)},
+		groups:      consumers.NewTable(),
+		transactors: transactors.NewTable(),
+		epochs:      epochs,
 	}
 }
 
@@ -45,8 +48,8 @@ func newSubjects() *subjects {
 func raisesVersion(command *pb.Command) bool {
 	switch command.Command.(type) {
 	case *pb.Command_CommitOffsets, *pb.Command_DeleteOffsets, *pb.Command_DeleteGroup,
-		*pb.Command_SetMembership, *pb.Command_ChangeMembers:
-		return false // no plan can see the groups
+		*pb.Command_SetMembership, *pb.Command_ChangeMembers, *pb.Command_ChangeTransactor:
+		return false // no plan can see the groups or the transactions
 	case *pb.Command_Snapshot:
 		return false // it has its own version
 	}
@@ -63,6 +66,7 @@ func (s *subjects) apply(command *pb.Command) error {
 	case *pb.Command_DeleteLog:
 		s.catalog.Logs.Delete(c.DeleteLog.Log)
 		s.groups.DropLog(c.DeleteLog.Log)
+		s.transactors.DropLog(c.DeleteLog.Log)
 	case *pb.Command_SetPlacements:
 		s.catalog.Logs.SetPlacements(c.SetPlacements.Changes)
 		s.catalog.Roster = cmp.Or(c.SetPlacements.Roster, s.catalog.Roster)
@@ -78,6 +82,9 @@ func (s *subjects) apply(command *pb.Command) error {
 	case *pb.Command_DeleteGroup:
 		s.groups.Apply(c.DeleteGroup.Group, command)
 
+	case *pb.Command_ChangeTransactor:
+		s.transactors.Apply(c.ChangeTransactor, s.commitPending)
+
 	case *pb.Command_NamedProducer:
 		s.catalog.Producers.Set(c.NamedProducer)
 	case *pb.Command_FreeNames:
@@ -85,6 +92,7 @@ func (s *subjects) apply(command *pb.Command) error {
 
 	case *pb.Command_SetRoster:
 		s.setRoster(c.SetRoster)
+		s.transactors.FollowRoster(c.SetRoster.Incarnation)
 		if c.SetRoster.Places {
 			s.catalog.Version = max(s.catalog.Version, takeovers.FirstVersion(c.SetRoster.Incarnation))
 		}
@@ -97,6 +105,12 @@ func (s *subjects) apply(command *pb.Command) error {
 	return nil
 }
 
+// commitPending stores the offsets of a transaction that commits.
+func (s *subjects) commitPending(t *pb.Transactor, pending *pb.PendingOffsets) {
+	commit := &pb.Command_CommitOffsets{CommitOffsets: &pb.CommitOffsetsRequest{Group: pending.Group, Offsets: pending.Offsets}}
+	s.groups.Apply(pending.Group, &pb.Command{Command: commit, TimeMs: t.UsedMs, Principal: t.Principal})
+}
+
 func (s *subjects) setRoster(r *pb.Roster) {
 	s.allowsOwners.Store(r.GetOwners())
 	s.catalog.Roster = r
@@ -107,6 +121,7 @@ func (s *subjects) save() *pb.MetaState {
 	s.catalog.Logs.Save(snapshot)
 	s.catalog.Producers.Save(snapshot)
 	s.groups.Save(snapshot)
+	s.transactors.Save(snapshot)
 	return snapshot
 }
 
@@ -116,4 +131,5 @@ func (s *subjects) restore(snapshot *pb.MetaState) {
 	s.catalog.Logs.Restore(snapshot)
 	s.catalog.Producers.Restore(snapshot)
 	s.groups.Restore(snapshot)
+	s.transactors.Restore(snapshot)
 }

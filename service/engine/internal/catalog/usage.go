@@ -7,30 +7,38 @@ import (
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/consumers"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/producers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/internal/share"
+	"github.com/tidemark/tidemark/service/reason"
 )
 
 // MaxPrincipal is how many bytes of a principal a log or a group stores. The size of a group allows for them.
 const MaxPrincipal = 200
 
-// Usage says how much room the logs, the consumer groups and the names of producers take.
+// StoredPrincipal returns the part of a principal that the catalog stores.
+func StoredPrincipal(p string) string { return reason.Text(p[:min(len(p), MaxPrincipal)]) }
+
+// Usage says how much room the logs, the consumer groups, the names of producers and the transactional ids take.
 // They stay after their clients have gone.
 type Usage struct {
 	GroupBytes, GroupBytesLimit       int // at the limit, new groups are refused
 	ProducerNames, ProducerNamesLimit int // see Engine.InitProducer
 	Partitions, PartitionLimit        int // of all logs together
 
+	TransactionBytes, TransactionBytesLimit int // at the limit, a new id replaces idle ones, or is refused
+
 	ExpireGroups time.Duration // see Options.ExpireGroups
 
 	settingsBytes int
-	largest       struct{ groups, names, partitions, settings string } // see share.Ledger.Largest
+	largest       struct{ groups, names, partitions, settings, transactions string } // see share.Ledger.Largest
 }
 
 // Usage leaves PartitionLimit and ExpireGroups to the caller.
 func (s *State) Usage() Usage {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	u := Usage{GroupBytesLimit: consumers.MaxBytes, ProducerNamesLimit: producers.MaxNames}
+	u := Usage{GroupBytesLimit: consumers.MaxBytes, ProducerNamesLimit: producers.MaxNames, TransactionBytesLimit: transactors.MaxBytes}
+	u.TransactionBytes, u.largest.transactions = s.subjects.transactors.Usage()
 	u.GroupBytes, u.largest.groups = s.subjects.groups.Usage()
 	u.ProducerNames, u.largest.names = s.subjects.catalog.Producers.Usage()
 	u.Partitions, u.largest.partitions = s.subjects.catalog.Logs.PartitionUsage()
@@ -50,6 +58,11 @@ func (u Usage) Warnings() (warnings []error) {
 		warnings = append(warnings, fmt.Errorf(
 			"the server has %d of %d producer names%s, and at that limit a new name fences unused ones, or is refused; %s",
 			u.ProducerNames, u.ProducerNamesLimit, u.largest.names, producers.Advice))
+	}
+	if share.Crowded(u.TransactionBytes, u.TransactionBytesLimit) {
+		warnings = append(warnings, fmt.Errorf(
+			"the transactional ids take %d %% of their %d MiB%s, and at that limit a new id replaces idle ones, or is refused; %s",
+			percent(u.TransactionBytes, u.TransactionBytesLimit), u.TransactionBytesLimit>>20, u.largest.transactions, transactors.Advice))
 	}
 	if share.Crowded(u.settingsBytes, logs.MaxBytes) {
 		warnings = append(warnings, fmt.Errorf(

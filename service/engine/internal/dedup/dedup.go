@@ -31,8 +31,9 @@ type Batch struct {
 
 // Producer is what a partition remembers of one producer. The zero value is an unknown one.
 type Producer struct {
-	epoch   uint32
-	batches [rememberedBatches]Batch // newest first; unused ones have the count 0
+	epoch         uint32
+	transactional bool                     // its last batch was in a transaction
+	batches       [rememberedBatches]Batch // newest first; unused ones have the count 0
 }
 
 // Last returns the newest batch.
@@ -43,6 +44,7 @@ func (p Producer) With(h entry.Header) Producer {
 	if h.Producer.Epoch != p.epoch {
 		p = Producer{epoch: h.Producer.Epoch}
 	}
+	p.transactional = h.Transaction != 0
 	copy(p.batches[1:], p.batches[:])
 	p.batches[0] = Batch{h.Producer.Sequence, h.Count, h.Base, h.Time}
 	return p
@@ -71,8 +73,13 @@ func (p Producer) Check(where string, ref entry.Producer, count uint32) (origina
 // Key identifies a producer.
 type Key struct{ ID, Owner uint64 }
 
-// KeyOf returns the key of the producer of an entry.
-func KeyOf(h entry.Header) Key { return Key{h.Producer.ID, h.Owner} }
+// KeyOf returns the key of the producer of a batch. A marker is no batch, and has the zero key.
+func KeyOf(h entry.Header) Key {
+	if h.Kind == entry.KindMarker {
+		return Key{}
+	}
+	return Key{h.Producer.ID, h.Owner}
+}
 
 // Table has the producers of a partition. They depend only on the entries, so a replay builds the same ones.
 //
@@ -87,10 +94,10 @@ func (all Table) Apply(h entry.Header, before int64) {
 		expired := h.Time - Life.Milliseconds()
 		maps.DeleteFunc(all, func(k Key, p Producer) bool { return p.batches[0].Time < expired && k.ID != h.Producer.ID })
 	}
-	if h.Producer.ID == 0 {
+	key := KeyOf(h)
+	if key.ID == 0 {
 		return
 	}
-	key := KeyOf(h)
 	p, known := all[key]
 	if !known {
 		p = all[Key{ID: key.ID}]
@@ -143,7 +150,7 @@ func (all Table) Encode() (list []*pb.ProducerState) {
 	byID := func(a, b Key) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Owner, b.Owner)) }
 	for _, key := range slices.SortedFunc(maps.Keys(all), byID) {
 		p := all[key]
-		saved := &pb.ProducerState{Id: key.ID, Owner: key.Owner, Epoch: p.epoch}
+		saved := &pb.ProducerState{Id: key.ID, Owner: key.Owner, Epoch: p.epoch, Transactional: p.transactional}
 		for _, b := range slices.Backward(p.batches[:]) {
 			if b.count > 0 {
 				saved.Batches = append(saved.Batches, &pb.ProducedBatch{Sequence: b.sequence, Count: b.count, BaseOffset: b.Base, TimeMs: b.Time})
@@ -161,7 +168,9 @@ func Decode(list []*pb.ProducerState) Table {
 		key := Key{p.Id, p.Owner}
 		for _, b := range p.Batches {
 			h := entry.Header{Producer: entry.Producer{Epoch: p.Epoch, Sequence: b.Sequence}, Count: b.Count, Base: b.BaseOffset, Time: b.TimeMs}
-			all[key] = all[key].With(h)
+			producer := all[key].With(h)
+			producer.transactional = p.Transactional
+			all[key] = producer
 		}
 	}
 	return all

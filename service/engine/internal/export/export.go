@@ -21,6 +21,7 @@ import (
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/internal/backup"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 )
 
 // barriersAtOnce is the number of partitions that ask their leaders together.
@@ -153,6 +154,16 @@ type source struct {
 	*partition.Log
 	barrier func(context.Context) error
 	err     error
+
+	replica interface{ LastSeenByRuns() uint64 } // nil on a single server
+}
+
+// seen returns the last entry that may have replaced a record in the runs.
+func (s source) seen() wal.LSN {
+	if s.replica != nil {
+		return wal.LSN(s.replica.LastSeenByRuns())
+	}
+	return s.Manifest().Seen
 }
 
 // An opener returns a source for each position.
@@ -166,6 +177,7 @@ func (p *piece) catchUp(ctx context.Context, positions []*pb.BackupPosition) []s
 		found, err := p.find(at)
 		if s.err = err; err == nil {
 			s.barrier = found.ReadBarrier
+			s.replica, _ = found.(interface{ LastSeenByRuns() uint64 })
 			s.Log, s.err = found.Opened()
 		}
 		if s.err == nil {

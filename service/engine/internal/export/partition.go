@@ -6,7 +6,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
-	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
 )
@@ -27,6 +26,7 @@ type copying struct {
 func (c *copying) run(ctx context.Context) error {
 	c.part = &pb.BackupPart{LogId: c.at.LogId, Partition: c.at.Partition}
 	defer c.noteCompaction()
+	defer c.noteMerged()
 	defer func() {
 		if c.part.State != nil || len(c.part.Entries) > 0 {
 			c.data.Parts, c.room = append(c.data.Parts, c.part), c.room-proto.Size(c.part.State)
@@ -69,6 +69,21 @@ func (c *copying) noteCompaction() {
 	}
 }
 
+// noteMerged lets a restore see whether compaction has dropped records for a transaction that the restore must abort.
+func (c *copying) noteMerged() {
+	if c.Manifest().End == 0 || !c.HasHadTransactions() {
+		return
+	}
+	merged := c.Manifest().End
+	if seen := c.seen(); seen >= c.Manifest().Tail { // a pass is under way, or the runs are a copy
+		merged = c.Committed().Next
+		if h, err := c.Header(seen, new([]byte)); err == nil {
+			merged = h.Next()
+		}
+	}
+	c.at.Merged = max(c.at.Merged, merged)
+}
+
 // raiseEnd makes the copy reach the records that have replaced the dropped ones.
 func (c *copying) raiseEnd(ctx context.Context) error {
 	if err := c.barrier(ctx); err != nil {
@@ -106,7 +121,7 @@ func (c *copying) hasForked() bool {
 		return false
 	}
 	for e, err := range last.Entries() {
-		return err == nil && e.Codec != entry.NoCodec && e.Time > c.at.TimeMs
+		return err == nil && !e.IsGap() && e.Time > c.at.TimeMs
 	}
 	return false
 }
@@ -116,7 +131,7 @@ func (c *copying) restart() {
 	clean, state := c.Manifest().End, c.CommittedState()
 	at := c.at
 	at.Start, at.Next, at.Since, at.Clean, at.Overtaken, at.TimeMs = state.StartOffset, state.StartOffset, c.cursor.Number, clean, false, state.TimeMs
-	at.Compacted, at.Purged = nil, 0
+	at.Compacted, at.Purged, at.Merged = nil, 0, 0
 	c.part.First, c.part.State, c.part.Entries = &state.StartOffset, state, nil
 	if c.cursor.End == nil || *c.cursor.End > state.NextOffset {
 		c.cursor.End = &state.NextOffset

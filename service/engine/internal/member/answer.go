@@ -19,7 +19,8 @@ func (m *Member) Receive(p peers.Packet) {
 }
 
 // Answer answers a call. Any server may ask who this one is. All other requests are only for members.
-func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
+// Those about transactions go to transact.
+func (m *Member) Answer(req *pb.PeerRequest, transact func(*pb.TransactionCall) *pb.TransactionAnswer) (*pb.PeerResponse, error) {
 	if req.GetIdentify() != nil {
 		return &pb.PeerResponse{Identify: m.identify()}, nil
 	}
@@ -45,6 +46,8 @@ func (m *Member) Answer(req *pb.PeerRequest) (*pb.PeerResponse, error) {
 		response.Report = m.Prober.AnswerProbe(req.GetProbe())
 	case req.GetClaim() != nil:
 		response.Report = m.Prober.AnswerClaim(req.GetClaim())
+	case req.GetTransaction() != nil:
+		response.Transaction = transact(req.GetTransaction())
 	default:
 		err = errors.New("this version does not know the request")
 	}

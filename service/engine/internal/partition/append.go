@@ -20,10 +20,18 @@ func (p *Log) Append(b entry.Batch, c Conditions) (Ticket, error) {
 	if c.Producer != (entry.Producer{}) && (c.Producer.ID == 0 || c.Producer.Sequence > entry.MaxSequence) {
 		return nil, reason.New(reason.Invalid, "%s: a producer needs an id above 0, and a sequence below 2^31", p.Name)
 	}
+	if b.Transactional != (c.Transaction != nil) {
+		return nil, reason.New(reason.Invalid, "%s: a batch has the bit for a transaction if and only if its append names one", p.Name)
+	}
 	e := entry.Entry{Payload: b.Payload, Header: entry.Header{
 		Kind: entry.KindRecords, Codec: b.Codec, Compression: b.Compression, Count: b.Count, Producer: c.Producer,
 	}}
 	return p.submit(func(at committed.Position, now int64) (entry.Entry, *ticket, error) {
+		var err error
+		e.Transaction, err = p.transactionOf(c) // first, so that an aborted batch is not acknowledged as a repetition
+		if err != nil {
+			return e, nil, err
+		}
 		e.Owner = p.ownerOf(c)
 		repeated, err := p.admit(e, c, at)
 		if repeated != nil || err != nil {
@@ -104,7 +112,7 @@ func (p *Log) trySubmit(prepare preparation) (Ticket, error) {
 	e.Term = lead.Term
 	e.Base = at.Next
 	e.Time = now
-	proposal := &Proposal{header: e.Header, start: e.Start(), size: e.Size()}
+	proposal := newProposal(e)
 	if err := p.committer.Write(proposal, e, at.LSN+1); err != nil {
 		return p.answerIfLeading(lead, nil, err)
 	}

@@ -101,7 +101,7 @@ func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err er
 		return pass, err
 	}
 	// The pass drops trim entries and the batches of producers. Start and the checkpoint replace them.
-	bounds, _, _ := p.view()
+	bounds, _, roots, _ := p.viewWithAborts()
 	config := p.Config()
 	pass = compact.Pass{
 		Before:         before,
@@ -112,6 +112,12 @@ func (c *Cleaner) preparePass(p *Log, cover coverage) (pass compact.Pass, err er
 		Room: func(size int64) error {
 			return cmp.Or(checkSetToCompact(p), p.env.Dir.Space.RoomToCompact(p.Name, size))
 		},
+	}
+	if p.HasHadTransactions() {
+		pass.Void, err = p.Void(roots, before)
+		if err != nil {
+			return pass, err
+		}
 	}
 	return pass, p.checkpoint()
 }

@@ -98,15 +98,15 @@ func coverAll(p *Log) (before wal.LSN, err error) {
 	return before, err
 }
 
-// olderThan returns the end of the entries in the tail that are at least that old. It reports whether
+// olderThan returns the end of the entries in the tail that are stable, and at least that old. It reports whether
 // these have records that compaction has not covered.
 func olderThan(p *Log, age time.Duration) (end wal.LSN, dirty bool, err error) {
 	bounds, last, err := p.view()
 	found := hit{lsn: last + 1, base: bounds.HighWatermark}
 	clean := max(p.Manifest().End, bounds.Start)
-	if err == nil && age > 0 && clean < bounds.HighWatermark {
+	if err == nil && clean < bounds.HighWatermark && (age > 0 || bounds.Unstable > 0) {
 		newest := time.Now().Add(-age).UnixMilli()
-		found, err = p.searchTail(func(h entry.Header) bool { return h.Time >= newest })
+		found, err = p.searchTail(func(h entry.Header) bool { return age > 0 && h.Time >= newest || h.Next() > bounds.Stable() })
 	}
 	return found.lsn, found.base > clean, cmp.Or(err, found.damage)
 }

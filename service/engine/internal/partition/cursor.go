@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/tidemark/tidemark/service/engine/internal/partition/aborts"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -20,7 +21,21 @@ type cursor struct {
 	reader *reader
 	offset uint64
 	lsn    wal.LSN // no entry before it has offset or a later one; 0 if the cursor has only been in the runs
+
+	// These are only for a [CommittedCursor].
+	isCommitted bool
+	aborts      aborts.Finder
+	abortedBy   entry.Link // the marker for the entry of the present step, or zero
 }
+
+// Committed turns a cursor of a partition into one for committed records.
+func Committed(of Cursor) CommittedCursor {
+	c := of.(*cursor)
+	c.isCommitted = true
+	return c
+}
+
+func (c *cursor) Aborted() (uint64, bool) { return c.abortedBy.First, c.abortedBy.Offset != 0 }
 
 func (c *cursor) Offset() uint64      { return c.offset }
 func (c *cursor) Advance(next uint64) { c.offset = max(c.offset, next) }
@@ -47,22 +62,27 @@ func (c *cursor) Entries() iter.Seq2[entry.Entry, error] {
 func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 	files := c.reader.files
 	for {
-		bounds, last, err := c.reader.tracker.view()
+		bounds, last, roots, err := c.reader.tracker.viewWithAborts()
 		if err != nil {
 			return err
 		}
 		m := files.Manifest()
+		end := bounds.HighWatermark
+		if c.isCommitted {
+			end = bounds.Stable()
+			c.useIndex(roots)
+		}
 		// The runs of a leader's snapshot are in place a moment before its bounds.
 		bounds.HighWatermark = max(bounds.HighWatermark, m.End)
 		if err := outOfRange(files.Name, c.offset, bounds); err != nil {
 			return err
 		}
-		if c.offset == bounds.HighWatermark {
+		if c.offset >= max(end, m.End) {
 			return nil
 		}
 		if c.offset >= m.End {
 			c.lsn = max(c.lsn, m.Tail)
-			return c.scanTail(last, yield)
+			return c.scanTail(last, end, yield)
 		}
 		more, err := c.scanRuns(m.End, yield)
 		if !more {
@@ -71,8 +91,29 @@ func (c *cursor) scan(yield func(entry.Entry, error) bool) error {
 	}
 }
 
-// scanTail is scan for the entries of the write-ahead log, up to last.
-func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) error {
+func (c *cursor) useIndex(roots aborts.Roots) {
+	c.abortedBy = entry.Link{}
+	c.aborts.Use(roots)
+	if len(roots) > 0 && c.aborts.Children == nil { // so a log without aborts allocates nothing
+		c.aborts.Children = c.reader.files.Children
+	}
+}
+
+// judge finds the outcome of an entry of the tail.
+func (c *cursor) judge(e entry.Entry) (err error) {
+	if e.Kind != entry.KindMarker {
+		c.abortedBy, _, err = c.aborts.Find(e.Header)
+		return err
+	}
+	c.abortedBy = entry.Link{}
+	if m := e.Marker(); !m.Commit && m.First < e.Base {
+		c.abortedBy = entry.Link{Offset: e.Base, First: m.First}
+	}
+	return nil
+}
+
+// scanTail is scan for the entries of the write-ahead log, up to last, and for the offsets below end.
+func (c *cursor) scanTail(last wal.LSN, end uint64, yield func(entry.Entry, error) bool) error {
 	files := c.reader.files
 	r, err := c.reader.dir.Readers.Take(files.WAL(), c.lsn)
 	if err != nil {
@@ -87,6 +128,14 @@ func (c *cursor) scanTail(last wal.LSN, yield func(entry.Entry, error) bool) err
 			return err
 		} else if e.Base > c.offset {
 			return c.gapError(record.LSN, e.Base)
+		}
+		if e.Count > 0 && e.Base >= end {
+			return nil
+		}
+		if c.isCommitted && e.Next() > c.offset {
+			if err := c.judge(e); err != nil {
+				return err
+			}
 		}
 		more := true
 		if e.Next() > c.offset {

@@ -12,11 +12,12 @@
 //
 // A [Log] consists of these parts. Each uses only parts that are listed before it:
 //
+//	aborts.Roots     the index of the aborted transactions
 //	committed.State  the result of the committed entries, and its encoding
 //	ondisk.Files     the write-ahead log, the runs and the checkpoint
 //	tracker          the committed state and the proposals in memory, under one lock
 //	reader           cursors and searches
 //
-// The Log itself has the operations that need several parts: appends, checkpoints, trims and retention.
+// The Log itself has the operations that need several parts: appends, markers, checkpoints, trims and retention.
 // The [Cleaner] compacts the Logs of a server.
 package partition

@@ -70,6 +70,9 @@ type Conditions struct {
 	// Resume lets a producer that the partition does not know begin at any sequence. It does not
 	// count for two minutes after a change of the leader, since an earlier batch may still be on its way.
 	Resume bool
+
+	// Transaction is nil outside a transaction. Only the engine sets it.
+	Transaction Membership
 }
 
 // Ticket is an append that has its offsets, and may not be durable yet. The caller may ignore it.
@@ -98,7 +101,11 @@ type Bounds struct {
 	HighWatermark uint64 // records below it are durable, and readers see them
 	Next          uint64 // of the next append
 	Epoch         uint64 // of the leader; 1 on a single server
+	Unstable      uint64 // the number of offsets from the first record of an open transaction up to HighWatermark
 }
+
+// Stable returns the last stable offset. No record below it belongs to an open transaction.
+func (b Bounds) Stable() uint64 { return b.HighWatermark - b.Unstable }
 
 // Cursor is a position in a partition, for one goroutine at a time. It holds no buffer between two
 // loops, and does not protect records from a trim.
@@ -110,6 +117,8 @@ type Cursor interface {
 	// one may begin before Offset. The loop goes on only if its body calls Advance with the end of
 	// the entry. A payload is valid until the next step. If there is an error, such as Trimmed or
 	// Corrupt, the last step has it.
+	//
+	// The batches include those of open and aborted transactions, and their markers: see [Committed].
 	Entries() iter.Seq2[entry.Entry, error]
 
 	// Advance moves the cursor to next, which is at most the end of the last entry that it yielded.
@@ -118,6 +127,15 @@ type Cursor interface {
 
 	// Close tells the partition where the cursor has stopped. A new cursor there needs no search.
 	Close()
+}
+
+// A CommittedCursor ends at the last stable offset, and knows the outcome of each batch that it yields.
+type CommittedCursor interface {
+	Cursor
+
+	// Aborted reports whether the entry of the present step is an aborted batch, or the marker after such
+	// batches. first is the offset at which their transaction has begun.
+	Aborted() (first uint64, aborted bool)
 }
 
 // Stats describe a partition.

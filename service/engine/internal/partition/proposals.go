@@ -15,12 +15,19 @@ type Proposal struct {
 	Pending  wal.Pending   // a local committer sets it in Write
 	Resolved chan struct{} // if Write sets it, it is closed with the outcome
 
-	header entry.Header
-	start  uint64 // of a trim
-	size   int    // of the entry, in bytes
+	entry entry.Entry // without the payload of a batch, which belongs to the caller
+	size  int         // with it, in bytes
 
 	done atomic.Bool
 	err  error // written before done
+}
+
+func newProposal(e entry.Entry) *Proposal {
+	p := &Proposal{entry: e, size: e.Size()}
+	if e.Kind == entry.KindRecords {
+		p.entry.Payload = nil
+	}
+	return p
 }
 
 // Done reports whether the outcome is known.
@@ -52,13 +59,13 @@ func (q *proposals) end(s *committed.State) committed.Position {
 		return s.Position
 	}
 	newest := q.list[len(q.list)-1]
-	return committed.After(newest.Pending.Last, newest.header)
+	return committed.After(newest.Pending.Last, newest.entry.Header)
 }
 
 // batchAt returns the proposal whose records begin at an offset, or nil.
 func (q *proposals) batchAt(base uint64) *Proposal {
 	for _, p := range slices.Backward(q.list) {
-		if p.header.Base == base && p.header.Count > 0 {
+		if p.entry.Base == base && p.entry.Count > 0 {
 			return p
 		}
 	}
@@ -84,8 +91,8 @@ func (q *proposals) producer(s *committed.State, key dedup.Key) dedup.Producer {
 }
 
 func (q *proposals) add(s *committed.State, p *Proposal) {
-	if key := dedup.KeyOf(p.header); key.ID != 0 {
-		q.producers[key] = q.producer(s, key).With(p.header)
+	if key := dedup.KeyOf(p.entry.Header); key.ID != 0 {
+		q.producers[key] = q.producer(s, key).With(p.entry.Header)
 	}
 	q.list = append(q.list, p)
 	q.bytes += p.size

@@ -99,7 +99,7 @@ func (r *reader) FirstOfTerm(match func(term uint64) bool) (uint64, error) {
 	}
 	c := &cursor{reader: r, lsn: found.lsn, offset: max(found.base, r.tracker.Committed().Start)}
 	for e, err := range c.Entries() { // in the runs, a gap may come first, and a consumer may have read into it
-		if err != nil || e.Codec != entry.NoCodec && match(e.Term) {
+		if err != nil || !e.IsGap() && match(e.Term) {
 			return c.offset, err
 		}
 		c.Advance(e.Next())

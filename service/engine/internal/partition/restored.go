@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/compact"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/aborts"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -22,6 +23,7 @@ type Restored struct {
 	Config *pb.LogConfig
 	Copied *pb.BackupPosition // nil: the partition is newer than the point
 	Point  time.Time
+	Aborts aborts.Roots // no transaction is open
 
 	files *ondisk.Files
 }
@@ -104,5 +106,9 @@ func (p *Restored) purge(ctx context.Context, covers prefix) error {
 
 // pass makes runs of the default size. Many small ones would add their headers to the size of the partition.
 func (p *Restored) pass(ctx context.Context, before wal.LSN, keepTombstones time.Duration) error {
-	return p.files.Runs().Compact(ctx, compact.Pass{Before: before, Start: p.Copied.GetStart(), KeepTombstones: keepTombstones})
+	void, err := p.files.Void(p.Aborts, before)
+	if err != nil {
+		return err
+	}
+	return p.files.Runs().Compact(ctx, compact.Pass{Before: before, Start: p.Copied.GetStart(), KeepTombstones: keepTombstones, Void: void})
 }

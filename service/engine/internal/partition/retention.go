@@ -42,12 +42,14 @@ func (p *Log) Maintain(ctx context.Context) error {
 }
 
 // trimExpired applies retention, if this server leads. The other replicas follow its trim entry.
+// The records of an open transaction stay.
 func (p *Log) trimExpired(ctx context.Context) error {
 	before, err := p.expiredBelow()
 	if err != nil || !p.Leader().Here {
 		return err
 	}
-	_, err = p.Trim(ctx, before)
+	bounds, _, _ := p.view()
+	_, err = p.Trim(ctx, min(before, bounds.Stable()))
 	if reason.Of(err) == reason.NotLeader { // the next leader does it
 		return nil
 	}

@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/aborts"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/ondisk"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
 	"github.com/tidemark/tidemark/wal"
 )
 
@@ -142,6 +144,10 @@ func (t *tracker) checkSequence(where string, c Conditions, count uint32) (*dedu
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	known := t.mu.proposals.producer(&t.mu.committed, dedup.Key{ID: c.Producer.ID, Owner: c.Owner})
+	if known == (dedup.Producer{}) && c.Transaction != nil && t.mu.committed.Transactions.OpenOf(c.Producer.ID).Number != 0 {
+		return nil, nil, reason.New(reason.SequenceGap,
+			"%s has too many producers, and has forgotten this one within its transaction: abort that", where)
+	}
 	if c.Resume && known == (dedup.Producer{}) && time.Since(t.mu.leaderLostAt) > deliveryTime {
 		return nil, nil, nil
 	}
@@ -179,7 +185,7 @@ func (t *tracker) CommitUpTo(durable wal.LSN) {
 		if oldest == nil || oldest.Pending.Last > durable {
 			return
 		}
-		t.commit(oldest.header, oldest.start, oldest.size)
+		t.commit(oldest.entry, oldest.size)
 		t.mu.proposals.resolveOldest(nil)
 	}
 }
@@ -191,24 +197,24 @@ func (t *tracker) apply(at storage.Location, lsn wal.LSN, e entry.Entry, notLead
 	if err := t.mu.committed.CheckNext(at, lsn, e); err != nil {
 		return err
 	}
-	t.commit(e.Header, e.Start(), e.Size())
+	t.commit(e, e.Size())
 	oldest := t.mu.proposals.oldest()
 	if oldest == nil {
 		return nil
 	}
 	switch {
-	case e.Term > oldest.header.Term: // terms never fall along a log, so no proposal can be committed now
+	case e.Term > oldest.entry.Term: // terms never fall along a log, so no proposal can be committed now
 		t.mu.proposals.abort(func(*Proposal) error { return notLeader(t.mu.lead) })
-	case e.Term == oldest.header.Term && e.Kind == oldest.header.Kind: // raft's own entries have other kinds
+	case e.Term == oldest.entry.Term && e.Kind == oldest.entry.Kind: // raft's own entries have other kinds
 		t.mu.proposals.resolveOldest(nil)
 	}
 	return nil
 }
 
 // commit shows the next entry to readers. The caller holds mu.
-func (t *tracker) commit(h entry.Header, start uint64, size int) {
-	t.mu.committed.Apply(h, start)
-	t.mu.proposals.noteCommit(h)
+func (t *tracker) commit(e entry.Entry, size int) {
+	t.mu.committed.Apply(e)
+	t.mu.proposals.noteCommit(e.Header)
 	t.mu.unsavedCost += ondisk.ReplayCost(size)
 	t.mu.waiters.wake()
 }
@@ -259,11 +265,23 @@ func (t *tracker) Bounds() (Bounds, error) {
 
 // view returns the bounds, the last entry that readers may see, and the cause of Refuse.
 func (t *tracker) view() (bounds Bounds, last wal.LSN, closed error) {
+	bounds, last, _, closed = t.viewWithAborts()
+	return bounds, last, closed
+}
+
+// viewWithAborts also returns the index with all aborts of records below Bounds.Stable.
+func (t *tracker) viewWithAborts() (bounds Bounds, last wal.LSN, roots aborts.Roots, closed error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	s := &t.mu.committed
-	bounds = Bounds{Start: s.Start, HighWatermark: s.Next, Next: t.mu.proposals.end(s).Next, Epoch: t.mu.epoch}
-	return bounds, s.LSN, t.mu.closed
+	bounds = Bounds{
+		Start:         s.Start,
+		HighWatermark: s.Next,
+		Next:          t.mu.proposals.end(s).Next,
+		Epoch:         t.mu.epoch,
+		Unstable:      s.Next - s.Stable(),
+	}
+	return bounds, s.LSN, s.Transactions.Aborts, t.mu.closed
 }
 
 // Committed returns the committed state, without the producers.

@@ -122,15 +122,15 @@ func (p *Replica) CopyIsPaused() bool { return p.copier.paused.Load() || p.Group
 func (p *Replica) ReadChunk(req *pb.CopyRuns) (*pb.RunRecords, error) {
 	p.truncation.extend()
 	chunk, err := p.Runs().Chunk(req.From, req.End, cmp.Or(p.host.ChunkSize, defaultChunkSize))
-	records := &pb.RunRecords{Next: chunk.Next, Start: chunk.Start, Seen: p.lastSeenByRuns()}
+	records := &pb.RunRecords{Next: chunk.Next, Start: chunk.Start, Seen: p.LastSeenByRuns()}
 	for _, r := range chunk.Records {
 		records.Records = append(records.Records, &pb.RunRecord{First: r.First, End: r.End, Data: r.Data})
 	}
 	return records, p.Explain(err)
 }
 
-// lastSeenByRuns returns the index of the last entry that may have replaced a record in the runs. After a
+// LastSeenByRuns returns the index of the last entry that may have replaced a record in the runs. After a
 // copy, this member may not have that entry yet.
-func (p *Replica) lastSeenByRuns() uint64 {
+func (p *Replica) LastSeenByRuns() uint64 {
 	return max(uint64(p.Manifest().Seen), p.Group.State().Seen)
 }

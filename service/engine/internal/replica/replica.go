@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	"github.com/tidemark/tidemark/service/entry"
@@ -127,6 +128,9 @@ func (p *Replica) ReadBarrier(ctx context.Context) error {
 func (p *Replica) Append(b entry.Batch, c partition.Conditions) (partition.Ticket, error) {
 	epoch := p.Leader().Epoch
 	ticket, err := p.Log.Append(b, c)
+	if transactors.RefusalOf(err) != 0 { // that rests on the catalog, which the caller confirms
+		return nil, err
+	}
 	switch reason.Of(err) {
 	case reason.Conflict, reason.SequenceGap, reason.Fenced:
 		return nil, cmp.Or(p.confirmRefusal(epoch), err)

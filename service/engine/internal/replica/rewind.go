@@ -27,7 +27,7 @@ func (p *Replica) End() (*pb.Fork, *pb.Loss, error) {
 		FirstLost:     end.Next,
 		FirstDoubtful: end.Committed, // even a lone voter sends an entry before it has synced it
 	}
-	if p.lastSeenByRuns() > end.Fork.GetIndex() {
+	if p.LastSeenByRuns() > end.Fork.GetIndex() {
 		loss.FirstDoubtful = min(p.Committed().Start, end.Committed)
 	}
 	if err != nil {
@@ -133,7 +133,7 @@ func (p *Replica) commonPrefix(id *storage.Identity) (uint64, error) {
 func (p *Replica) mayCutAfter(index uint64) bool {
 	snapshot, err := p.Group.Storage().Snapshot()
 	trimmed := p.Manifest().Start > 0 && uint64(p.WAL().LastLSN()) > index // a lost entry may have set the start of the runs
-	if err != nil || index == 0 || p.lastSeenByRuns() > index || trimmed {
+	if err != nil || index == 0 || p.LastSeenByRuns() > index || trimmed {
 		return false
 	}
 	if snapshot.GetMetadata().GetIndex() == 0 {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/entry"
@@ -31,7 +33,7 @@ type Options struct {
 	Codec *wal.Codec // reads an encrypted backup, and encrypts the directory
 
 	// At, unless it is zero, leaves out the records that were appended later. Settings, groups and
-	// start offsets are those of the newest point that is not after At.
+	// start offsets are those of the newest point that is not after At. Later transactions are aborted.
 	At time.Time
 
 	// NoRetention sets retention_ms to 0 in all logs. Otherwise the server drops the records that are too old by now.
@@ -57,6 +59,9 @@ type Result struct {
 	Oversized   []string `json:"oversized,omitempty"`     // the logs with records beyond their retention_bytes
 	OwnedByRoot bool     `json:"owned_by_root,omitempty"` // a server of another user cannot open the files
 
+	// Aborted counts the transactions that the restore has aborted, once for each partition. They were not decided at the point.
+	Aborted int `json:"aborted,omitempty"`
+
 	// Older is the end of an older series that may have more of an unreadable partition. It is zero if there is none.
 	Older time.Time `json:"older,omitzero"`
 }
@@ -74,6 +79,7 @@ const (
 	unreadable = "the backup could not read it"
 	overtaken  = "a trim, a compaction or a forced promotion came before the next run of the backup"
 	deleted    = "the log was deleted before the next run of the backup"
+	merged     = "compaction had merged a transaction that was committed only during the backup; it is partly there, and older values of its keys may be missing"
 )
 
 // epochsPerRestore fences the named producers of the lost server, also those that the backup does not know.
@@ -86,6 +92,7 @@ type restoring struct {
 	writes  writes
 	point   *pb.BackupCursor
 	catalog *pb.MetaState
+	decided transactors.Point         // of that catalog
 	later   map[uint64]*pb.LogCommand // the logs of a catalog after the point
 	targets map[backup.Partition]*target
 	asOf    int64
@@ -176,6 +183,11 @@ func (r *restoring) write(ctx context.Context, point *backup.Point) (err error) 
 			return fmt.Errorf("%w; with --no-size-limit, the restore needs no compaction", err)
 		}
 	}
+	if r.catalog.Transactors != nil {
+		if err := r.dir.RaiseLevel(uint32(rosters.Transactions)); err != nil {
+			return storage.Translate(r.Dir, err)
+		}
+	}
 	payload, err := catalog.Encode(&pb.Command{Command: &pb.Command_Snapshot{Snapshot: r.catalog}})
 	if err == nil {
 		header := entry.Header{Kind: entry.KindCommand, Term: partition.LocalTerm, Time: time.Now().UnixMilli()}
@@ -196,6 +208,7 @@ func (r *restoring) each(do func(*target) error) error {
 
 // plan makes a target for each partition of the point.
 func (r *restoring) plan() {
+	r.decided = transactors.PointOf(r.catalog)
 	gone := map[uint64]bool{}
 	for _, at := range r.point.Positions {
 		gone[at.LogId] = gone[at.LogId] || at.State == pb.BackupPosition_DELETED
@@ -210,7 +223,7 @@ func (r *restoring) plan() {
 func (r *restoring) addTargets(c *pb.LogCommand, positions map[backup.Partition]*pb.BackupPosition) {
 	for n := range c.Config.Partitions {
 		if key := (backup.Partition{Log: c.LogId, N: n}); r.targets[key] == nil {
-			r.targets[key] = newTarget(r.dir, &r.writes, c, n, positions[key])
+			r.targets[key] = newTarget(r.dir, &r.writes, c, n, positions[key], r.decided)
 		}
 	}
 }
@@ -332,7 +345,7 @@ func (r *restoring) settleCatalog() {
 	for _, c := range s.Logs {
 		ends := make([]uint64, c.Config.Partitions)
 		for n := range ends {
-			ends[n] = r.targets[backup.Partition{Log: c.LogId, N: uint32(n)}].next
+			ends[n] = r.targets[backup.Partition{Log: c.LogId, N: uint32(n)}].restoredEnd
 		}
 		logs.NoteRestore(c, r.point.ClusterId, r.point.Incarnation, ends, time.Now())
 		if c.Foundings, c.Placements = nil, nil; r.NoRetention {
@@ -346,6 +359,7 @@ func (r *restoring) settleCatalog() {
 	for _, p := range s.Producers {
 		p.Epoch = max(p.Epoch, p.Epoch+epochsPerRestore)
 	}
+	r.settleTransactors()
 	s.Groups = slices.DeleteFunc(s.Groups, func(g *pb.GroupState) bool {
 		g.Membership, g.UsedMs = nil, time.Now().UnixMilli() // the group must not expire before its consumers are back
 		g.Offsets = slices.DeleteFunc(g.Offsets, func(o *pb.GroupOffset) bool {
@@ -362,14 +376,31 @@ func (r *restoring) settleCatalog() {
 	})
 }
 
+// settleTransactors drops all transactional ids, which fences their producers. New transactions get numbers that no partition has.
+func (r *restoring) settleTransactors() {
+	var highest uint64
+	for _, t := range r.targets {
+		highest = max(highest, t.transactions.highest)
+	}
+	r.catalog.Transactors = nil
+	if highest > 0 {
+		r.catalog.Transactors = &pb.Transactors{Counter: highest}
+	}
+}
+
 func (r *restoring) result() Result {
 	result := Result{ServerID: r.dir.Identity().ServerID, AsOf: time.UnixMilli(r.asOf).UTC(), Logs: len(r.catalog.Logs), Groups: len(r.catalog.Groups)}
 	for _, c := range r.catalog.Logs {
 		expired, oversized := false, false
 		for n := range c.Config.Partitions {
 			t := r.targets[backup.Partition{Log: c.LogId, N: n}]
-			if result.Offsets += t.next - t.at.GetStart(); t.short != "" {
-				result.Short = append(result.Short, Short{c.Log, n, t.next, t.short})
+			result.Offsets += t.next - t.at.GetStart()
+			result.Aborted += t.transactions.undone
+			if t.short == "" && t.transactions.isTorn {
+				t.short = merged
+			}
+			if t.short != "" {
+				result.Short = append(result.Short, Short{c.Log, n, t.restoredEnd, t.short})
 			}
 			expired = expired || t.oldest != 0 && time.Now().UnixMilli()-t.oldest > int64(c.Config.RetentionMs)
 			oversized = oversized || t.oversized

@@ -7,6 +7,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/engine/internal/dedup"
 	"github.com/tidemark/tidemark/service/engine/internal/partition"
 	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
@@ -37,12 +38,15 @@ type target struct {
 	wal           *wal.Log // nil before the first write
 	lsn           wal.LSN  // of the next entry
 	next          uint64   // offset
+	restoredEnd   uint64   // next, before finish has added markers
 	lastBase      uint64   // the first offset of the last entry
 	time, maxTime int64
 	oldest        int64 // the time of the first record, or 0
 
 	producers dedup.Table
 	covered   uint64 // producers has the entries below this offset
+
+	transactions settling
 
 	// A later series copies the partition again. The target takes new entries from that copy only after it
 	// has seen its own last entry there. Otherwise the server may have gone back, and have another history.
@@ -53,10 +57,11 @@ type target struct {
 	short     string // see Short.Why
 }
 
-func newTarget(dir *storage.Dir, w *writes, log *pb.LogCommand, n uint32, at *pb.BackupPosition) *target {
+func newTarget(dir *storage.Dir, w *writes, log *pb.LogCommand, n uint32, at *pb.BackupPosition, point transactors.Point) *target {
 	return &target{
 		Location: dir.Locate(log, int(n)), dir: dir, writes: w, log: log, at: at,
 		lsn: firstLSN, next: at.GetStart(), maxTime: math.MinInt64, producers: dedup.Table{},
+		transactions: newSettling(point, at),
 	}
 }
 
@@ -88,7 +93,7 @@ func (t *target) applyUntil(part *pb.BackupPart, ms int64) error {
 		t.awaitsMatch = t.next > t.at.GetStart() || *part.First < t.next
 	}
 	return t.add(t.skipKnown(part.Entries), func(e entry.Entry) bool {
-		if e.Time > ms && e.Codec != entry.NoCodec { // a gap has no time of its own
+		if e.Time > ms && !e.IsGap() { // a gap has no time of its own
 			t.stop("")
 		} else if e.Compacted || t.awaitsMatch {
 			t.stop(overtaken)
@@ -101,13 +106,13 @@ func (t *target) applyUntil(part *pb.BackupPart, ms int64) error {
 func (t *target) skipKnown(entries [][]byte) [][]byte {
 	for ; t.awaitsMatch && len(entries) > 0; entries = entries[1:] {
 		e, err := entry.Decode(entries[0])
-		if err == nil && e.Base < t.next && e.Time > t.time && e.Codec != entry.NoCodec {
+		if err == nil && e.Base < t.next && e.Time > t.time && !e.IsGap() {
 			t.stop(overtaken)
 		}
 		if err != nil || e.Next() > t.next { // add reports the error
 			break
 		}
-		t.awaitsMatch = e.Base != t.lastBase || e.Next() != t.next || e.Time != t.time || e.Codec == entry.NoCodec
+		t.awaitsMatch = e.Base != t.lastBase || e.Next() != t.next || e.Time != t.time || e.IsGap()
 	}
 	return entries
 }
@@ -122,22 +127,27 @@ func (t *target) add(entries [][]byte, wanted func(entry.Entry) bool) error {
 		} else if !wanted(e) {
 			break
 		}
+		counted := e.Header
 		if e.Compacted { // its count no longer says how far the sequence has got
-			e.Producer = entry.Producer{}
+			counted.Producer = entry.Producer{}
+		}
+		if e.Transaction == 0 {
+			e.Producer = counted.Producer
 		}
 		if e.Base >= t.covered {
-			t.producers.Apply(e.Header, cmp.Or(t.time, e.Time))
+			t.producers.Apply(counted, cmp.Or(t.time, e.Time))
 		}
 		if t.time = max(t.time, e.Time); e.Next() <= t.at.GetStart() {
 			continue
-		} else if isFirst := t.next == t.at.GetStart(); e.Kind != entry.KindRecords || e.Base > t.next || e.Base < t.next && !isFirst {
+		} else if isFirst := t.next == t.at.GetStart(); e.Count == 0 || e.Base > t.next || e.Base < t.next && !isFirst {
 			return fmt.Errorf("%w: %s has %v at offset %d, want records at %d", entry.ErrMalformed, t.Name, e.Kind, e.Base, t.next)
 		} else if e.Codec != entry.NoCodec {
 			t.oldest = cmp.Or(t.oldest, t.time)
 		}
 		t.lastBase = e.Base
 		t.next, t.maxTime = e.Next(), max(t.maxTime, e.MaxTime)
-		if t.stamp(&t.writes.batch, e); t.writes.batch.Size() >= limit {
+		t.stamp(&t.writes.batch, t.transactions.settle(t.lsn, e))
+		if t.writes.batch.Size() >= limit {
 			if err := t.flush(); err != nil {
 				return err
 			}
@@ -176,10 +186,14 @@ func (t *target) open() (err error) {
 	return err
 }
 
-// finish sets the start offset, and saves the producers. If the partition has no entry, its trim gets the time now.
+// finish ends the open transactions, sets the start offset, and saves the producers. If the partition has no entry, its trim gets the time now.
 func (t *target) finish(now int64) error {
 	if err := t.open(); err != nil || t.next == 0 {
 		return err
+	}
+	t.restoredEnd = t.next
+	if err := t.endTransactions(); err != nil {
+		return storage.Translate(t.Name, err)
 	}
 	if c := t.log.Config; c.Compact && partition.SizeLimit(c) > 0 { // so that fit can free the last segment
 		if err := t.wal.Rotate(); err != nil {
@@ -194,18 +208,33 @@ func (t *target) finish(now int64) error {
 	if err != nil {
 		return storage.Translate(t.Name, err)
 	}
-	t.producers.ForgetFrom(t.next)
+	t.producers.ForgetFrom(t.restoredEnd)
 	c := &pb.Checkpoint{
 		Lsn: uint64(lsn), Term: partition.LocalTerm, StartOffset: trim.Start(), NextOffset: t.next,
 		TimeMs: t.time, MaxTimeMs: t.maxTime, Producers: t.producers.Encode(),
 	}
+	t.transactions.state.Save(c)
 	return storage.Translate(t.Name, t.dir.Replace(t.CheckpointFile(), committed.CheckpointFile(c, t.Owner)))
+}
+
+// endTransactions appends the markers that the backup lacks.
+func (t *target) endTransactions() error {
+	var b wal.Batch
+	for _, open := range t.transactions.state.AllOpen() {
+		t.stamp(&b, t.transactions.end(t.lsn, t.next, open))
+		t.next++
+	}
+	if b.Len() == 0 {
+		return nil
+	}
+	_, err := t.wal.AppendBatch(&b)
+	return err
 }
 
 // fit brings a finished partition back to the size that it had on the old server.
 func (t *target) fit(ctx context.Context, point time.Time) (err error) {
 	if t.next > 0 {
-		p := partition.Restored{Config: t.log.Config, Copied: t.at, Point: point}
+		p := partition.Restored{Config: t.log.Config, Copied: t.at, Point: point, Aborts: t.transactions.state.Aborts}
 		t.oversized, err = p.Fit(ctx, t.dir, t.Location, t.wal)
 	}
 	return err

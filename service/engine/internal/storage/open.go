@@ -26,8 +26,9 @@ const (
 	growTo = 1 << 20 // bytes
 
 	// MaxMetaRecord has room for the largest snapshot: 20 MiB of groups, 10.6 MiB of named
-	// producers and freed ids, 32 MiB for the logs, and one more eighth for their reserves.
-	MaxMetaRecord = 72 << 20 // bytes
+	// producers and freed ids, 32 MiB for the logs, 8 MiB of transactions, as much again for the offsets
+	// that these commit, and one more eighth for the reserves.
+	MaxMetaRecord = 90 << 20 // bytes
 
 	// maxEntry has room for the largest batch, its header, and the state that raft writes beside it.
 	maxEntry = entry.MaxKafkaExpanded + 1<<20 // bytes

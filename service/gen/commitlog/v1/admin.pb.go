@@ -2543,8 +2543,11 @@ type Loss struct {
 	// lack the old value of a key, although the new value is lost too.
 	FirstDoubtful uint64 `protobuf:"varint,4,opt,name=first_doubtful,json=firstDoubtful,proto3" json:"first_doubtful,omitempty"`
 	Uncovered     bool   `protobuf:"varint,5,opt,name=uncovered,proto3" json:"uncovered,omitempty"` // the member has no whole replica. The partition loses nothing, and needs its own majority
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The transactions that are unfinished in this partition, by their transactional ids, or as "producer N". Each may
+	// get another outcome here than in other partitions, and than its producer was told.
+	DoubtfulTransactions []string `protobuf:"bytes,6,rep,name=doubtful_transactions,json=doubtfulTransactions,proto3" json:"doubtful_transactions,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *Loss) Reset() {
@@ -2610,6 +2613,13 @@ func (x *Loss) GetUncovered() bool {
 		return x.Uncovered
 	}
 	return false
+}
+
+func (x *Loss) GetDoubtfulTransactions() []string {
+	if x != nil {
+		return x.DoubtfulTransactions
+	}
+	return nil
 }
 
 type RebalanceRequest struct {
@@ -3177,14 +3187,15 @@ const file_commitlog_v1_admin_proto_rawDesc = "" +
 	"\x0fPromoteResponse\x12,\n" +
 	"\x06status\x18\x01 \x01(\v2\x14.commitlog.v1.StatusR\x06status\x12*\n" +
 	"\x06losses\x18\x02 \x03(\v2\x12.commitlog.v1.LossR\x06losses\x120\n" +
-	"\tuncovered\x18\x03 \x03(\v2\x12.commitlog.v1.LossR\tuncovered\"\x9a\x01\n" +
+	"\tuncovered\x18\x03 \x03(\v2\x12.commitlog.v1.LossR\tuncovered\"\xcf\x01\n" +
 	"\x04Loss\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x1d\n" +
 	"\n" +
 	"first_lost\x18\x03 \x01(\x04R\tfirstLost\x12%\n" +
 	"\x0efirst_doubtful\x18\x04 \x01(\x04R\rfirstDoubtful\x12\x1c\n" +
-	"\tuncovered\x18\x05 \x01(\bR\tuncovered\"\xa0\x01\n" +
+	"\tuncovered\x18\x05 \x01(\bR\tuncovered\x123\n" +
+	"\x15doubtful_transactions\x18\x06 \x03(\tR\x14doubtfulTransactions\"\xa0\x01\n" +
 	"\x10RebalanceRequest\x12\x17\n" +
 	"\adry_run\x18\x01 \x01(\bR\x06dryRun\x12(\n" +
 	"\x10bytes_per_second\x18\x02 \x01(\x04R\x0ebytesPerSecond\x12\x14\n" +

@@ -408,8 +408,10 @@ type BackupPosition struct {
 	Overtaken bool                   `protobuf:"varint,8,opt,name=overtaken,proto3" json:"overtaken,omitempty"`           // compaction has dropped records, and the copy may still lack their successors
 	State     BackupPosition_State   `protobuf:"varint,9,opt,name=state,proto3,enum=commitlog.v1.BackupPosition_State" json:"state,omitempty"`
 	// How far the server had got. Only a compacted log with a limit on its size has these, and older servers leave them out.
-	Compacted     *uint64 `protobuf:"varint,10,opt,name=compacted,proto3,oneof" json:"compacted,omitempty"` // it had compacted the offsets below this one
-	Purged        uint64  `protobuf:"varint,11,opt,name=purged,proto3" json:"purged,omitempty"`             // no tombstone had expired from this offset on
+	Compacted *uint64 `protobuf:"varint,10,opt,name=compacted,proto3,oneof" json:"compacted,omitempty"` // it had compacted the offsets below this one
+	Purged    uint64  `protobuf:"varint,11,opt,name=purged,proto3" json:"purged,omitempty"`             // no tombstone had expired from this offset on
+	// Only in a partition with transactions: the records below this offset may have replaced older ones that the copy lacks.
+	Merged        uint64 `protobuf:"varint,12,opt,name=merged,proto3" json:"merged,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -517,6 +519,13 @@ func (x *BackupPosition) GetCompacted() uint64 {
 func (x *BackupPosition) GetPurged() uint64 {
 	if x != nil {
 		return x.Purged
+	}
+	return 0
+}
+
+func (x *BackupPosition) GetMerged() uint64 {
+	if x != nil {
+		return x.Merged
 	}
 	return 0
 }
@@ -690,7 +699,7 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\apending\x18\x0f \x01(\rR\apending\x12\x15\n" +
 	"\x03end\x18\x10 \x01(\x04H\x00R\x03end\x88\x01\x01\x12\x12\n" +
 	"\x04laps\x18\x11 \x01(\rR\x04lapsB\x06\n" +
-	"\x04_end\"\x86\x03\n" +
+	"\x04_end\"\x9e\x03\n" +
 	"\x0eBackupPosition\x12\x15\n" +
 	"\x06log_id\x18\x01 \x01(\x04R\x05logId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x14\n" +
@@ -703,7 +712,8 @@ const file_commitlog_v1_backup_proto_rawDesc = "" +
 	"\x05state\x18\t \x01(\x0e2\".commitlog.v1.BackupPosition.StateR\x05state\x12!\n" +
 	"\tcompacted\x18\n" +
 	" \x01(\x04H\x00R\tcompacted\x88\x01\x01\x12\x16\n" +
-	"\x06purged\x18\v \x01(\x04R\x06purged\"/\n" +
+	"\x06purged\x18\v \x01(\x04R\x06purged\x12\x16\n" +
+	"\x06merged\x18\f \x01(\x04R\x06merged\"/\n" +
 	"\x05State\x12\t\n" +
 	"\x05WHOLE\x10\x00\x12\x0e\n" +
 	"\n" +

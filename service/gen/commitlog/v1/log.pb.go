@@ -77,7 +77,7 @@ type Consistency int32
 const (
 	Consistency_CONSISTENCY_UNSPECIFIED  Consistency = 0 // as COMMITTED
 	Consistency_CONSISTENCY_COMMITTED    Consistency = 1 // the records that this server knows to be durable
-	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // at least those durable before the request; the same on one server
+	Consistency_CONSISTENCY_LINEARIZABLE Consistency = 2 // at least those durable before the request; the same on one server. It waits for open transactions
 )
 
 // Enum value maps for Consistency.
@@ -176,7 +176,8 @@ const (
 	ErrorInfo_NO_SUCH_GROUP ErrorInfo_Reason = 21
 	// FAILED_PRECONDITION, 409. The group has members. Stop its consumers first.
 	ErrorInfo_GROUP_IN_USE ErrorInfo_Reason = 22
-	// 404, only over plain HTTP. Compaction has removed the one record that a GET names. Read a later offset.
+	// 404, only over plain HTTP. Compaction has removed the one record that a GET names, or that offset is aborted
+	// or ends a transaction. Read a later offset.
 	ErrorInfo_COMPACTED ErrorInfo_Reason = 23
 )
 
@@ -522,17 +523,18 @@ func (x *AppendStreamResponse) GetAnswers() []*AppendStreamResponse_Answer {
 }
 
 type ReadRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offset        uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
-	MaxRecords    uint32                 `protobuf:"varint,4,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"` // 0: no bound
-	MaxBytes      uint32                 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`       // of keys, values and headers; 0: 1 MiB; more than 2 MiB means 2 MiB
-	MinBytes      uint32                 `protobuf:"varint,6,opt,name=min_bytes,json=minBytes,proto3" json:"min_bytes,omitempty"`
-	MaxWaitMs     uint32                 `protobuf:"varint,7,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"` // at most 60,000
-	Consistency   Consistency            `protobuf:"varint,8,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Log             string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition       uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset          uint64                 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	MaxRecords      uint32                 `protobuf:"varint,4,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"` // 0: no bound
+	MaxBytes        uint32                 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`       // of keys, values and headers; 0: 1 MiB; more than 2 MiB means 2 MiB
+	MinBytes        uint32                 `protobuf:"varint,6,opt,name=min_bytes,json=minBytes,proto3" json:"min_bytes,omitempty"`
+	MaxWaitMs       uint32                 `protobuf:"varint,7,opt,name=max_wait_ms,json=maxWaitMs,proto3" json:"max_wait_ms,omitempty"` // at most 60,000
+	Consistency     Consistency            `protobuf:"varint,8,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`
+	ReadUncommitted bool                   `protobuf:"varint,9,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"` // also return the records of open and aborted transactions
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
@@ -621,15 +623,23 @@ func (x *ReadRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *ReadRequest) GetReadUncommitted() bool {
+	if x != nil {
+		return x.ReadUncommitted
+	}
+	return false
+}
+
 type ReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // in the order of their offsets, which have gaps after a compaction
+	Records       []*Record              `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`                                   // in the order of their offsets, which have gaps after a compaction or a transaction
 	NextOffset    uint64                 `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`          // the offset for the next read; it may advance even if there is no record
 	StartOffset   uint64                 `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`       // the lowest offset that can be read
 	HighWatermark uint64                 `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"` // the offset after the last readable record
 	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                      // of the leader, not of a producer; 1 on a single server
 	LogId         string                 `protobuf:"bytes,6,opt,name=log_id,json=logId,proto3" json:"log_id,omitempty"`                          // differs if the log was deleted and made again, or lost with --memory
 	Leaderless    *bool                  `protobuf:"varint,7,opt,name=leaderless,proto3,oneof" json:"leaderless,omitempty"`                      // this member has lost touch with the leader, and may lag
+	DurableEnd    *uint64                `protobuf:"varint,8,opt,name=durable_end,json=durableEnd,proto3,oneof" json:"durable_end,omitempty"`    // only if an open transaction holds high_watermark back: the offset after the last durable record
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -713,6 +723,13 @@ func (x *ReadResponse) GetLeaderless() bool {
 	return false
 }
 
+func (x *ReadResponse) GetDurableEnd() uint64 {
+	if x != nil && x.DurableEnd != nil {
+		return *x.DurableEnd
+	}
+	return 0
+}
+
 type TailRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Log       string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
@@ -723,12 +740,13 @@ type TailRequest struct {
 	//	*TailRequest_TimestampMs
 	//	*TailRequest_Last
 	//	*TailRequest_Earliest
-	Start         isTailRequest_Start `protobuf_oneof:"start"`
-	StopAt        *uint64             `protobuf:"varint,7,opt,name=stop_at,json=stopAt,proto3,oneof" json:"stop_at,omitempty"`          // the stream ends before this offset
-	MaxBytes      uint32              `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`          // of one message; 0: 1 MiB
-	HeartbeatMs   uint32              `protobuf:"varint,9,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"` // 0: 5,000
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Start           isTailRequest_Start `protobuf_oneof:"start"`
+	StopAt          *uint64             `protobuf:"varint,7,opt,name=stop_at,json=stopAt,proto3,oneof" json:"stop_at,omitempty"`                       // the stream ends before this offset
+	MaxBytes        uint32              `protobuf:"varint,8,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`                       // of one message; 0: 1 MiB
+	HeartbeatMs     uint32              `protobuf:"varint,9,opt,name=heartbeat_ms,json=heartbeatMs,proto3" json:"heartbeat_ms,omitempty"`              // 0: 5,000
+	ReadUncommitted bool                `protobuf:"varint,10,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"` // as in ReadRequest
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *TailRequest) Reset() {
@@ -839,6 +857,13 @@ func (x *TailRequest) GetHeartbeatMs() uint32 {
 	return 0
 }
 
+func (x *TailRequest) GetReadUncommitted() bool {
+	if x != nil {
+		return x.ReadUncommitted
+	}
+	return false
+}
+
 type isTailRequest_Start interface {
 	isTailRequest_Start()
 }
@@ -868,13 +893,14 @@ func (*TailRequest_Last) isTailRequest_Start() {}
 func (*TailRequest_Earliest) isTailRequest_Start() {}
 
 type GetOffsetsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Log           string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
-	Partition     uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	TimestampMs   *int64                 `protobuf:"zigzag64,3,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
-	Consistency   Consistency            `protobuf:"varint,4,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Log             string                 `protobuf:"bytes,1,opt,name=log,proto3" json:"log,omitempty"`
+	Partition       uint32                 `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	TimestampMs     *int64                 `protobuf:"zigzag64,3,opt,name=timestamp_ms,json=timestampMs,proto3,oneof" json:"timestamp_ms,omitempty"`
+	Consistency     Consistency            `protobuf:"varint,4,opt,name=consistency,proto3,enum=commitlog.v1.Consistency" json:"consistency,omitempty"`
+	ReadUncommitted bool                   `protobuf:"varint,5,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"` // as in ReadRequest
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *GetOffsetsRequest) Reset() {
@@ -935,6 +961,13 @@ func (x *GetOffsetsRequest) GetConsistency() Consistency {
 	return Consistency_CONSISTENCY_UNSPECIFIED
 }
 
+func (x *GetOffsetsRequest) GetReadUncommitted() bool {
+	if x != nil {
+		return x.ReadUncommitted
+	}
+	return false
+}
+
 type GetOffsetsResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	StartOffset       uint64                 `protobuf:"varint,1,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
@@ -942,6 +975,7 @@ type GetOffsetsResponse struct {
 	NextOffset        uint64                 `protobuf:"varint,3,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"` // of an append that would come now
 	Epoch             uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	OffsetAtTimestamp *uint64                `protobuf:"varint,5,opt,name=offset_at_timestamp,json=offsetAtTimestamp,proto3,oneof" json:"offset_at_timestamp,omitempty"`
+	DurableEnd        *uint64                `protobuf:"varint,6,opt,name=durable_end,json=durableEnd,proto3,oneof" json:"durable_end,omitempty"` // as in ReadResponse
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -1007,6 +1041,13 @@ func (x *GetOffsetsResponse) GetEpoch() uint64 {
 func (x *GetOffsetsResponse) GetOffsetAtTimestamp() uint64 {
 	if x != nil && x.OffsetAtTimestamp != nil {
 		return *x.OffsetAtTimestamp
+	}
+	return 0
+}
+
+func (x *GetOffsetsResponse) GetDurableEnd() uint64 {
+	if x != nil && x.DurableEnd != nil {
+		return *x.DurableEnd
 	}
 	return 0
 }
@@ -1452,7 +1493,7 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x06Answer\x12:\n" +
 	"\bappended\x18\x01 \x01(\v2\x1c.commitlog.v1.AppendResponseH\x00R\bappended\x12/\n" +
 	"\x05error\x18\x02 \x01(\v2\x17.commitlog.v1.ErrorInfoH\x00R\x05errorB\b\n" +
-	"\x06result\"\x8d\x02\n" +
+	"\x06result\"\xb8\x02\n" +
 	"\vReadRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +
@@ -1462,7 +1503,8 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x05 \x01(\rR\bmaxBytes\x12\x1b\n" +
 	"\tmin_bytes\x18\x06 \x01(\rR\bminBytes\x12\x1e\n" +
 	"\vmax_wait_ms\x18\a \x01(\rR\tmaxWaitMs\x12;\n" +
-	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\"\x8a\x02\n" +
+	"\vconsistency\x18\b \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\x12)\n" +
+	"\x10read_uncommitted\x18\t \x01(\bR\x0freadUncommitted\"\xc0\x02\n" +
 	"\fReadResponse\x12.\n" +
 	"\arecords\x18\x01 \x03(\v2\x14.commitlog.v1.RecordR\arecords\x12\x1f\n" +
 	"\vnext_offset\x18\x02 \x01(\x04R\n" +
@@ -1473,8 +1515,11 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\x06log_id\x18\x06 \x01(\tR\x05logId\x12#\n" +
 	"\n" +
 	"leaderless\x18\a \x01(\bH\x00R\n" +
-	"leaderless\x88\x01\x01B\r\n" +
-	"\v_leaderless\"\xa3\x02\n" +
+	"leaderless\x88\x01\x01\x12$\n" +
+	"\vdurable_end\x18\b \x01(\x04H\x01R\n" +
+	"durableEnd\x88\x01\x01B\r\n" +
+	"\v_leaderlessB\x0e\n" +
+	"\f_durable_end\"\xce\x02\n" +
 	"\vTailRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x18\n" +
@@ -1484,24 +1529,30 @@ const file_commitlog_v1_log_proto_rawDesc = "" +
 	"\bearliest\x18\x06 \x01(\bH\x00R\bearliest\x12\x1c\n" +
 	"\astop_at\x18\a \x01(\x04H\x01R\x06stopAt\x88\x01\x01\x12\x1b\n" +
 	"\tmax_bytes\x18\b \x01(\rR\bmaxBytes\x12!\n" +
-	"\fheartbeat_ms\x18\t \x01(\rR\vheartbeatMsB\a\n" +
+	"\fheartbeat_ms\x18\t \x01(\rR\vheartbeatMs\x12)\n" +
+	"\x10read_uncommitted\x18\n" +
+	" \x01(\bR\x0freadUncommittedB\a\n" +
 	"\x05startB\n" +
 	"\n" +
-	"\b_stop_at\"\xb9\x01\n" +
+	"\b_stop_at\"\xe4\x01\n" +
 	"\x11GetOffsetsRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12&\n" +
 	"\ftimestamp_ms\x18\x03 \x01(\x12H\x00R\vtimestampMs\x88\x01\x01\x12;\n" +
-	"\vconsistency\x18\x04 \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistencyB\x0f\n" +
-	"\r_timestamp_ms\"\xe2\x01\n" +
+	"\vconsistency\x18\x04 \x01(\x0e2\x19.commitlog.v1.ConsistencyR\vconsistency\x12)\n" +
+	"\x10read_uncommitted\x18\x05 \x01(\bR\x0freadUncommittedB\x0f\n" +
+	"\r_timestamp_ms\"\x98\x02\n" +
 	"\x12GetOffsetsResponse\x12!\n" +
 	"\fstart_offset\x18\x01 \x01(\x04R\vstartOffset\x12%\n" +
 	"\x0ehigh_watermark\x18\x02 \x01(\x04R\rhighWatermark\x12\x1f\n" +
 	"\vnext_offset\x18\x03 \x01(\x04R\n" +
 	"nextOffset\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x123\n" +
-	"\x13offset_at_timestamp\x18\x05 \x01(\x04H\x00R\x11offsetAtTimestamp\x88\x01\x01B\x16\n" +
-	"\x14_offset_at_timestamp\"U\n" +
+	"\x13offset_at_timestamp\x18\x05 \x01(\x04H\x00R\x11offsetAtTimestamp\x88\x01\x01\x12$\n" +
+	"\vdurable_end\x18\x06 \x01(\x04H\x01R\n" +
+	"durableEnd\x88\x01\x01B\x16\n" +
+	"\x14_offset_at_timestampB\x0e\n" +
+	"\f_durable_end\"U\n" +
 	"\vTrimRequest\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\rR\tpartition\x12\x16\n" +

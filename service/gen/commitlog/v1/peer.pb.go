@@ -69,6 +69,61 @@ func (Room_Disk) EnumDescriptor() ([]byte, []int) {
 	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{3, 0}
 }
 
+type TransactionCall_Action int32
+
+const (
+	TransactionCall_ACTION_UNSPECIFIED TransactionCall_Action = 0
+	TransactionCall_ADD                TransactionCall_Action = 1 // to the coordinator: add the partitions to the transaction of this name and producer
+	TransactionCall_ABORT              TransactionCall_Action = 2 // to the coordinator: abort the transaction with this number
+	TransactionCall_COMMIT_MARKERS     TransactionCall_Action = 3 // to a leader: end the transaction with this number and decision in the partitions
+	TransactionCall_ABORT_MARKERS      TransactionCall_Action = 4 // the same
+)
+
+// Enum value maps for TransactionCall_Action.
+var (
+	TransactionCall_Action_name = map[int32]string{
+		0: "ACTION_UNSPECIFIED",
+		1: "ADD",
+		2: "ABORT",
+		3: "COMMIT_MARKERS",
+		4: "ABORT_MARKERS",
+	}
+	TransactionCall_Action_value = map[string]int32{
+		"ACTION_UNSPECIFIED": 0,
+		"ADD":                1,
+		"ABORT":              2,
+		"COMMIT_MARKERS":     3,
+		"ABORT_MARKERS":      4,
+	}
+)
+
+func (x TransactionCall_Action) Enum() *TransactionCall_Action {
+	p := new(TransactionCall_Action)
+	*p = x
+	return p
+}
+
+func (x TransactionCall_Action) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TransactionCall_Action) Descriptor() protoreflect.EnumDescriptor {
+	return file_commitlog_v1_peer_proto_enumTypes[1].Descriptor()
+}
+
+func (TransactionCall_Action) Type() protoreflect.EnumType {
+	return &file_commitlog_v1_peer_proto_enumTypes[1]
+}
+
+func (x TransactionCall_Action) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TransactionCall_Action.Descriptor instead.
+func (TransactionCall_Action) EnumDescriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6, 0}
+}
+
 // Hello says who sends a packet or a call, and whom it means.
 type Hello struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -482,7 +537,9 @@ type PeerRequest struct {
 	//	*PeerRequest_Probe
 	//	*PeerRequest_Claim
 	//	*PeerRequest_Backup
+	//	*PeerRequest_Transaction
 	Request       isPeerRequest_Request `protobuf_oneof:"request"`
+	Call          uint64                `protobuf:"varint,9,opt,name=call,proto3" json:"call,omitempty"` // above 0: the connection carries many calls, and the response repeats this number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -603,6 +660,22 @@ func (x *PeerRequest) GetBackup() *BackupShare {
 	return nil
 }
 
+func (x *PeerRequest) GetTransaction() *TransactionCall {
+	if x != nil {
+		if x, ok := x.Request.(*PeerRequest_Transaction); ok {
+			return x.Transaction
+		}
+	}
+	return nil
+}
+
+func (x *PeerRequest) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
+}
+
 type isPeerRequest_Request interface {
 	isPeerRequest_Request()
 }
@@ -639,6 +712,10 @@ type PeerRequest_Backup struct {
 	Backup *BackupShare `protobuf:"bytes,50,opt,name=backup,proto3,oneof"`
 }
 
+type PeerRequest_Transaction struct {
+	Transaction *TransactionCall `protobuf:"bytes,8,opt,name=transaction,proto3,oneof"` // only with Roster.level 2
+}
+
 func (*PeerRequest_Identify) isPeerRequest_Request() {}
 
 func (*PeerRequest_Report) isPeerRequest_Request() {}
@@ -655,6 +732,8 @@ func (*PeerRequest_Claim) isPeerRequest_Request() {}
 
 func (*PeerRequest_Backup) isPeerRequest_Request() {}
 
+func (*PeerRequest_Transaction) isPeerRequest_Request() {}
+
 type PeerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Error         string                 `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
@@ -663,6 +742,8 @@ type PeerResponse struct {
 	RunRecords    *RunRecords            `protobuf:"bytes,4,opt,name=run_records,json=runRecords,proto3" json:"run_records,omitempty"`
 	Histories     *Histories             `protobuf:"bytes,5,opt,name=histories,proto3" json:"histories,omitempty"`
 	Backup        *BackupShare           `protobuf:"bytes,50,opt,name=backup,proto3" json:"backup,omitempty"`
+	Transaction   *TransactionAnswer     `protobuf:"bytes,6,opt,name=transaction,proto3" json:"transaction,omitempty"`
+	Call          uint64                 `protobuf:"varint,7,opt,name=call,proto3" json:"call,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -739,6 +820,165 @@ func (x *PeerResponse) GetBackup() *BackupShare {
 	return nil
 }
 
+func (x *PeerResponse) GetTransaction() *TransactionAnswer {
+	if x != nil {
+		return x.Transaction
+	}
+	return nil
+}
+
+func (x *PeerResponse) GetCall() uint64 {
+	if x != nil {
+		return x.Call
+	}
+	return 0
+}
+
+// TransactionCall goes between the coordinator and the leader of a partition. It is safe to repeat.
+type TransactionCall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Action        TransactionCall_Action `protobuf:"varint,1,opt,name=action,proto3,enum=commitlog.v1.TransactionCall_Action" json:"action,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Producer      *ProducerEpoch         `protobuf:"bytes,3,opt,name=producer,proto3" json:"producer,omitempty"`
+	Number        uint64                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"`
+	Decision      uint64                 `protobuf:"varint,5,opt,name=decision,proto3" json:"decision,omitempty"`
+	Partitions    []uint64               `protobuf:"varint,6,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // the ids of their raft groups
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransactionCall) Reset() {
+	*x = TransactionCall{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactionCall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactionCall) ProtoMessage() {}
+
+func (x *TransactionCall) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactionCall.ProtoReflect.Descriptor instead.
+func (*TransactionCall) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *TransactionCall) GetAction() TransactionCall_Action {
+	if x != nil {
+		return x.Action
+	}
+	return TransactionCall_ACTION_UNSPECIFIED
+}
+
+func (x *TransactionCall) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TransactionCall) GetProducer() *ProducerEpoch {
+	if x != nil {
+		return x.Producer
+	}
+	return nil
+}
+
+func (x *TransactionCall) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *TransactionCall) GetDecision() uint64 {
+	if x != nil {
+		return x.Decision
+	}
+	return 0
+}
+
+func (x *TransactionCall) GetPartitions() []uint64 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type TransactionAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Error         *ErrorInfo             `protobuf:"bytes,1,opt,name=error,proto3" json:"error,omitempty"`
+	Refusal       uint32                 `protobuf:"varint,2,opt,name=refusal,proto3" json:"refusal,omitempty"`          // a transactors.Refusal
+	Unmarked      []uint64               `protobuf:"varint,3,rep,packed,name=unmarked,proto3" json:"unmarked,omitempty"` // the partitions that may still lack their marker
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransactionAnswer) Reset() {
+	*x = TransactionAnswer{}
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactionAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactionAnswer) ProtoMessage() {}
+
+func (x *TransactionAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactionAnswer.ProtoReflect.Descriptor instead.
+func (*TransactionAnswer) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *TransactionAnswer) GetError() *ErrorInfo {
+	if x != nil {
+		return x.Error
+	}
+	return nil
+}
+
+func (x *TransactionAnswer) GetRefusal() uint32 {
+	if x != nil {
+		return x.Refusal
+	}
+	return 0
+}
+
+func (x *TransactionAnswer) GetUnmarked() []uint64 {
+	if x != nil {
+		return x.Unmarked
+	}
+	return nil
+}
+
 // BackupShare asks a member to copy some partitions for a piece of a backup. The answer says how far it has come.
 type BackupShare struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -754,7 +994,7 @@ type BackupShare struct {
 
 func (x *BackupShare) Reset() {
 	*x = BackupShare{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -766,7 +1006,7 @@ func (x *BackupShare) String() string {
 func (*BackupShare) ProtoMessage() {}
 
 func (x *BackupShare) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[6]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -779,7 +1019,7 @@ func (x *BackupShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupShare.ProtoReflect.Descriptor instead.
 func (*BackupShare) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupShare) GetCursor() *BackupCursor {
@@ -829,7 +1069,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +1081,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[7]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +1094,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Probe) GetGroups() []uint64 {
@@ -888,7 +1128,7 @@ type Claim struct {
 
 func (x *Claim) Reset() {
 	*x = Claim{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -900,7 +1140,7 @@ func (x *Claim) String() string {
 func (*Claim) ProtoMessage() {}
 
 func (x *Claim) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[8]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -913,7 +1153,7 @@ func (x *Claim) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Claim.ProtoReflect.Descriptor instead.
 func (*Claim) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Claim) GetGroups() []uint64 {
@@ -937,7 +1177,7 @@ type Identify struct {
 
 func (x *Identify) Reset() {
 	*x = Identify{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -949,7 +1189,7 @@ func (x *Identify) String() string {
 func (*Identify) ProtoMessage() {}
 
 func (x *Identify) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[9]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -962,7 +1202,7 @@ func (x *Identify) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identify.ProtoReflect.Descriptor instead.
 func (*Identify) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Identify) GetPeer() *Peer {
@@ -1009,7 +1249,7 @@ type Join struct {
 
 func (x *Join) Reset() {
 	*x = Join{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1261,7 @@ func (x *Join) String() string {
 func (*Join) ProtoMessage() {}
 
 func (x *Join) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[10]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1274,7 @@ func (x *Join) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Join.ProtoReflect.Descriptor instead.
 func (*Join) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 // Report says how far a member is in each raft group.
@@ -1051,7 +1291,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1303,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[11]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1316,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Report) GetGroups() []*GroupReport {
@@ -1132,7 +1372,7 @@ type GroupReport struct {
 
 func (x *GroupReport) Reset() {
 	*x = GroupReport{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1144,7 +1384,7 @@ func (x *GroupReport) String() string {
 func (*GroupReport) ProtoMessage() {}
 
 func (x *GroupReport) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[12]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1157,7 +1397,7 @@ func (x *GroupReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupReport.ProtoReflect.Descriptor instead.
 func (*GroupReport) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GroupReport) GetGroup() uint64 {
@@ -1235,7 +1475,7 @@ type Histories struct {
 
 func (x *Histories) Reset() {
 	*x = Histories{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1487,7 @@ func (x *Histories) String() string {
 func (*Histories) ProtoMessage() {}
 
 func (x *Histories) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[13]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1500,7 @@ func (x *Histories) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Histories.ProtoReflect.Descriptor instead.
 func (*Histories) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Histories) GetGroups() []*GroupHistory {
@@ -1296,7 +1536,7 @@ type GroupHistory struct {
 
 func (x *GroupHistory) Reset() {
 	*x = GroupHistory{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1548,7 @@ func (x *GroupHistory) String() string {
 func (*GroupHistory) ProtoMessage() {}
 
 func (x *GroupHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[14]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1561,7 @@ func (x *GroupHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupHistory.ProtoReflect.Descriptor instead.
 func (*GroupHistory) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GroupHistory) GetGroup() uint64 {
@@ -1364,7 +1604,7 @@ type CopyRuns struct {
 
 func (x *CopyRuns) Reset() {
 	*x = CopyRuns{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1616,7 @@ func (x *CopyRuns) String() string {
 func (*CopyRuns) ProtoMessage() {}
 
 func (x *CopyRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[15]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1629,7 @@ func (x *CopyRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRuns.ProtoReflect.Descriptor instead.
 func (*CopyRuns) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CopyRuns) GetGroup() uint64 {
@@ -1425,7 +1665,7 @@ type RunRecords struct {
 
 func (x *RunRecords) Reset() {
 	*x = RunRecords{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1677,7 @@ func (x *RunRecords) String() string {
 func (*RunRecords) ProtoMessage() {}
 
 func (x *RunRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[16]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1690,7 @@ func (x *RunRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecords.ProtoReflect.Descriptor instead.
 func (*RunRecords) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{16}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RunRecords) GetRecords() []*RunRecord {
@@ -1492,7 +1732,7 @@ type RunRecord struct {
 
 func (x *RunRecord) Reset() {
 	*x = RunRecord{}
-	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1744,7 @@ func (x *RunRecord) String() string {
 func (*RunRecord) ProtoMessage() {}
 
 func (x *RunRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_peer_proto_msgTypes[17]
+	mi := &file_commitlog_v1_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1757,7 @@ func (x *RunRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RunRecord.ProtoReflect.Descriptor instead.
 func (*RunRecord) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{17}
+	return file_commitlog_v1_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RunRecord) GetFirst() uint64 {
@@ -1545,7 +1785,7 @@ var File_commitlog_v1_peer_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x18commitlog/v1/state.proto\"\x9b\x05\n" +
+	"\x17commitlog/v1/peer.proto\x12\fcommitlog.v1\x1a\x19commitlog/v1/backup.proto\x1a\x16commitlog/v1/log.proto\x1a\x18commitlog/v1/state.proto\"\x9b\x05\n" +
 	"\x05Hello\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12&\n" +
@@ -1591,7 +1831,7 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04Disk\x12\t\n" +
 	"\x05ROOMY\x10\x00\x12\t\n" +
 	"\x05SHORT\x10\x01\x12\b\n" +
-	"\x04FULL\x10\x02\"\xd2\x03\n" +
+	"\x04FULL\x10\x02\"\xa9\x04\n" +
 	"\vPeerRequest\x12)\n" +
 	"\x05hello\x18\x01 \x01(\v2\x13.commitlog.v1.HelloR\x05hello\x124\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyH\x00R\bidentify\x12.\n" +
@@ -1601,8 +1841,10 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\x04join\x18( \x01(\v2\x12.commitlog.v1.JoinH\x00R\x04join\x12+\n" +
 	"\x05probe\x18\x06 \x01(\v2\x13.commitlog.v1.ProbeH\x00R\x05probe\x12+\n" +
 	"\x05claim\x18\a \x01(\v2\x13.commitlog.v1.ClaimH\x00R\x05claim\x123\n" +
-	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareH\x00R\x06backupB\t\n" +
-	"\arequest\"\xab\x02\n" +
+	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareH\x00R\x06backup\x12A\n" +
+	"\vtransaction\x18\b \x01(\v2\x1d.commitlog.v1.TransactionCallH\x00R\vtransaction\x12\x12\n" +
+	"\x04call\x18\t \x01(\x04R\x04callB\t\n" +
+	"\arequest\"\x82\x03\n" +
 	"\fPeerResponse\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x122\n" +
 	"\bidentify\x18\x02 \x01(\v2\x16.commitlog.v1.IdentifyR\bidentify\x12,\n" +
@@ -1610,7 +1852,28 @@ const file_commitlog_v1_peer_proto_rawDesc = "" +
 	"\vrun_records\x18\x04 \x01(\v2\x18.commitlog.v1.RunRecordsR\n" +
 	"runRecords\x125\n" +
 	"\thistories\x18\x05 \x01(\v2\x17.commitlog.v1.HistoriesR\thistories\x121\n" +
-	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareR\x06backup\"\xb5\x01\n" +
+	"\x06backup\x182 \x01(\v2\x19.commitlog.v1.BackupShareR\x06backup\x12A\n" +
+	"\vtransaction\x18\x06 \x01(\v2\x1f.commitlog.v1.TransactionAnswerR\vtransaction\x12\x12\n" +
+	"\x04call\x18\a \x01(\x04R\x04call\"\xcd\x02\n" +
+	"\x0fTransactionCall\x12<\n" +
+	"\x06action\x18\x01 \x01(\x0e2$.commitlog.v1.TransactionCall.ActionR\x06action\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x127\n" +
+	"\bproducer\x18\x03 \x01(\v2\x1b.commitlog.v1.ProducerEpochR\bproducer\x12\x16\n" +
+	"\x06number\x18\x04 \x01(\x04R\x06number\x12\x1a\n" +
+	"\bdecision\x18\x05 \x01(\x04R\bdecision\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\x06 \x03(\x04R\n" +
+	"partitions\"[\n" +
+	"\x06Action\x12\x16\n" +
+	"\x12ACTION_UNSPECIFIED\x10\x00\x12\a\n" +
+	"\x03ADD\x10\x01\x12\t\n" +
+	"\x05ABORT\x10\x02\x12\x12\n" +
+	"\x0eCOMMIT_MARKERS\x10\x03\x12\x11\n" +
+	"\rABORT_MARKERS\x10\x04\"x\n" +
+	"\x11TransactionAnswer\x12-\n" +
+	"\x05error\x18\x01 \x01(\v2\x17.commitlog.v1.ErrorInfoR\x05error\x12\x18\n" +
+	"\arefusal\x18\x02 \x01(\rR\arefusal\x12\x1a\n" +
+	"\bunmarked\x18\x03 \x03(\x04R\bunmarked\"\xb5\x01\n" +
 	"\vBackupShare\x122\n" +
 	"\x06cursor\x18\x01 \x01(\v2\x1a.commitlog.v1.BackupCursorR\x06cursor\x12\x12\n" +
 	"\x04room\x18\x02 \x01(\x12R\x04room\x12\x12\n" +
@@ -1690,74 +1953,84 @@ func file_commitlog_v1_peer_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_peer_proto_rawDescData
 }
 
-var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_commitlog_v1_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_commitlog_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_commitlog_v1_peer_proto_goTypes = []any{
-	(Room_Disk)(0),       // 0: commitlog.v1.Room.Disk
-	(*Hello)(nil),        // 1: commitlog.v1.Hello
-	(*KeyIds)(nil),       // 2: commitlog.v1.KeyIds
-	(*Leads)(nil),        // 3: commitlog.v1.Leads
-	(*Room)(nil),         // 4: commitlog.v1.Room
-	(*PeerRequest)(nil),  // 5: commitlog.v1.PeerRequest
-	(*PeerResponse)(nil), // 6: commitlog.v1.PeerResponse
-	(*BackupShare)(nil),  // 7: commitlog.v1.BackupShare
-	(*Probe)(nil),        // 8: commitlog.v1.Probe
-	(*Claim)(nil),        // 9: commitlog.v1.Claim
-	(*Identify)(nil),     // 10: commitlog.v1.Identify
-	(*Join)(nil),         // 11: commitlog.v1.Join
-	(*Report)(nil),       // 12: commitlog.v1.Report
-	(*GroupReport)(nil),  // 13: commitlog.v1.GroupReport
-	(*Histories)(nil),    // 14: commitlog.v1.Histories
-	(*GroupHistory)(nil), // 15: commitlog.v1.GroupHistory
-	(*CopyRuns)(nil),     // 16: commitlog.v1.CopyRuns
-	(*RunRecords)(nil),   // 17: commitlog.v1.RunRecords
-	(*RunRecord)(nil),    // 18: commitlog.v1.RunRecord
-	nil,                  // 19: commitlog.v1.Leads.RelayedEntry
-	nil,                  // 20: commitlog.v1.Report.AppendedMsEntry
-	(*Peer)(nil),         // 21: commitlog.v1.Peer
-	(*Takeover)(nil),     // 22: commitlog.v1.Takeover
-	(*BackupCursor)(nil), // 23: commitlog.v1.BackupCursor
-	(*BackupPart)(nil),   // 24: commitlog.v1.BackupPart
-	(*History)(nil),      // 25: commitlog.v1.History
+	(Room_Disk)(0),              // 0: commitlog.v1.Room.Disk
+	(TransactionCall_Action)(0), // 1: commitlog.v1.TransactionCall.Action
+	(*Hello)(nil),               // 2: commitlog.v1.Hello
+	(*KeyIds)(nil),              // 3: commitlog.v1.KeyIds
+	(*Leads)(nil),               // 4: commitlog.v1.Leads
+	(*Room)(nil),                // 5: commitlog.v1.Room
+	(*PeerRequest)(nil),         // 6: commitlog.v1.PeerRequest
+	(*PeerResponse)(nil),        // 7: commitlog.v1.PeerResponse
+	(*TransactionCall)(nil),     // 8: commitlog.v1.TransactionCall
+	(*TransactionAnswer)(nil),   // 9: commitlog.v1.TransactionAnswer
+	(*BackupShare)(nil),         // 10: commitlog.v1.BackupShare
+	(*Probe)(nil),               // 11: commitlog.v1.Probe
+	(*Claim)(nil),               // 12: commitlog.v1.Claim
+	(*Identify)(nil),            // 13: commitlog.v1.Identify
+	(*Join)(nil),                // 14: commitlog.v1.Join
+	(*Report)(nil),              // 15: commitlog.v1.Report
+	(*GroupReport)(nil),         // 16: commitlog.v1.GroupReport
+	(*Histories)(nil),           // 17: commitlog.v1.Histories
+	(*GroupHistory)(nil),        // 18: commitlog.v1.GroupHistory
+	(*CopyRuns)(nil),            // 19: commitlog.v1.CopyRuns
+	(*RunRecords)(nil),          // 20: commitlog.v1.RunRecords
+	(*RunRecord)(nil),           // 21: commitlog.v1.RunRecord
+	nil,                         // 22: commitlog.v1.Leads.RelayedEntry
+	nil,                         // 23: commitlog.v1.Report.AppendedMsEntry
+	(*Peer)(nil),                // 24: commitlog.v1.Peer
+	(*Takeover)(nil),            // 25: commitlog.v1.Takeover
+	(*ProducerEpoch)(nil),       // 26: commitlog.v1.ProducerEpoch
+	(*ErrorInfo)(nil),           // 27: commitlog.v1.ErrorInfo
+	(*BackupCursor)(nil),        // 28: commitlog.v1.BackupCursor
+	(*BackupPart)(nil),          // 29: commitlog.v1.BackupPart
+	(*History)(nil),             // 30: commitlog.v1.History
 }
 var file_commitlog_v1_peer_proto_depIdxs = []int32{
-	21, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
-	22, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
-	21, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
-	4,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
-	3,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
-	2,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
-	19, // 6: commitlog.v1.Leads.relayed:type_name -> commitlog.v1.Leads.RelayedEntry
+	24, // 0: commitlog.v1.Hello.from:type_name -> commitlog.v1.Peer
+	25, // 1: commitlog.v1.Hello.takeover:type_name -> commitlog.v1.Takeover
+	24, // 2: commitlog.v1.Hello.moved:type_name -> commitlog.v1.Peer
+	5,  // 3: commitlog.v1.Hello.room:type_name -> commitlog.v1.Room
+	4,  // 4: commitlog.v1.Hello.leads:type_name -> commitlog.v1.Leads
+	3,  // 5: commitlog.v1.Hello.keys:type_name -> commitlog.v1.KeyIds
+	22, // 6: commitlog.v1.Leads.relayed:type_name -> commitlog.v1.Leads.RelayedEntry
 	0,  // 7: commitlog.v1.Room.disk:type_name -> commitlog.v1.Room.Disk
-	1,  // 8: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
-	10, // 9: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
-	12, // 10: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
-	16, // 11: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
-	14, // 12: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
-	11, // 13: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
-	8,  // 14: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
-	9,  // 15: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
-	7,  // 16: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
-	10, // 17: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
-	12, // 18: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
-	17, // 19: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
-	14, // 20: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
-	7,  // 21: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
-	23, // 22: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
-	24, // 23: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
-	21, // 24: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
-	2,  // 25: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
-	13, // 26: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
-	20, // 27: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
-	15, // 28: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
-	25, // 29: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
-	18, // 30: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
-	3,  // 31: commitlog.v1.Leads.RelayedEntry.value:type_name -> commitlog.v1.Leads
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	2,  // 8: commitlog.v1.PeerRequest.hello:type_name -> commitlog.v1.Hello
+	13, // 9: commitlog.v1.PeerRequest.identify:type_name -> commitlog.v1.Identify
+	15, // 10: commitlog.v1.PeerRequest.report:type_name -> commitlog.v1.Report
+	19, // 11: commitlog.v1.PeerRequest.copy_runs:type_name -> commitlog.v1.CopyRuns
+	17, // 12: commitlog.v1.PeerRequest.histories:type_name -> commitlog.v1.Histories
+	14, // 13: commitlog.v1.PeerRequest.join:type_name -> commitlog.v1.Join
+	11, // 14: commitlog.v1.PeerRequest.probe:type_name -> commitlog.v1.Probe
+	12, // 15: commitlog.v1.PeerRequest.claim:type_name -> commitlog.v1.Claim
+	10, // 16: commitlog.v1.PeerRequest.backup:type_name -> commitlog.v1.BackupShare
+	8,  // 17: commitlog.v1.PeerRequest.transaction:type_name -> commitlog.v1.TransactionCall
+	13, // 18: commitlog.v1.PeerResponse.identify:type_name -> commitlog.v1.Identify
+	15, // 19: commitlog.v1.PeerResponse.report:type_name -> commitlog.v1.Report
+	20, // 20: commitlog.v1.PeerResponse.run_records:type_name -> commitlog.v1.RunRecords
+	17, // 21: commitlog.v1.PeerResponse.histories:type_name -> commitlog.v1.Histories
+	10, // 22: commitlog.v1.PeerResponse.backup:type_name -> commitlog.v1.BackupShare
+	9,  // 23: commitlog.v1.PeerResponse.transaction:type_name -> commitlog.v1.TransactionAnswer
+	1,  // 24: commitlog.v1.TransactionCall.action:type_name -> commitlog.v1.TransactionCall.Action
+	26, // 25: commitlog.v1.TransactionCall.producer:type_name -> commitlog.v1.ProducerEpoch
+	27, // 26: commitlog.v1.TransactionAnswer.error:type_name -> commitlog.v1.ErrorInfo
+	28, // 27: commitlog.v1.BackupShare.cursor:type_name -> commitlog.v1.BackupCursor
+	29, // 28: commitlog.v1.BackupShare.parts:type_name -> commitlog.v1.BackupPart
+	24, // 29: commitlog.v1.Identify.peer:type_name -> commitlog.v1.Peer
+	3,  // 30: commitlog.v1.Identify.keys:type_name -> commitlog.v1.KeyIds
+	16, // 31: commitlog.v1.Report.groups:type_name -> commitlog.v1.GroupReport
+	23, // 32: commitlog.v1.Report.appended_ms:type_name -> commitlog.v1.Report.AppendedMsEntry
+	18, // 33: commitlog.v1.Histories.groups:type_name -> commitlog.v1.GroupHistory
+	30, // 34: commitlog.v1.GroupHistory.history:type_name -> commitlog.v1.History
+	21, // 35: commitlog.v1.RunRecords.records:type_name -> commitlog.v1.RunRecord
+	4,  // 36: commitlog.v1.Leads.RelayedEntry.value:type_name -> commitlog.v1.Leads
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_peer_proto_init() }
@@ -1766,6 +2039,7 @@ func file_commitlog_v1_peer_proto_init() {
 		return
 	}
 	file_commitlog_v1_backup_proto_init()
+	file_commitlog_v1_log_proto_init()
 	file_commitlog_v1_state_proto_init()
 	file_commitlog_v1_peer_proto_msgTypes[4].OneofWrappers = []any{
 		(*PeerRequest_Identify)(nil),
@@ -1776,15 +2050,16 @@ func file_commitlog_v1_peer_proto_init() {
 		(*PeerRequest_Probe)(nil),
 		(*PeerRequest_Claim)(nil),
 		(*PeerRequest_Backup)(nil),
+		(*PeerRequest_Transaction)(nil),
 	}
-	file_commitlog_v1_peer_proto_msgTypes[11].OneofWrappers = []any{}
+	file_commitlog_v1_peer_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_peer_proto_rawDesc), len(file_commitlog_v1_peer_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   20,
+			NumEnums:      2,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -69,7 +69,66 @@ func (Peer_Role) EnumDescriptor() ([]byte, []int) {
 	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{10, 0}
 }
 
-// Command is an entry of the meta log, which keeps the logs, the groups and the named producers.
+// These are the states of Kafka.
+type Transactor_State int32
+
+const (
+	Transactor_EMPTY           Transactor_State = 0
+	Transactor_ONGOING         Transactor_State = 1
+	Transactor_PREPARE_COMMIT  Transactor_State = 2
+	Transactor_PREPARE_ABORT   Transactor_State = 3
+	Transactor_COMPLETE_COMMIT Transactor_State = 4
+	Transactor_COMPLETE_ABORT  Transactor_State = 5
+)
+
+// Enum value maps for Transactor_State.
+var (
+	Transactor_State_name = map[int32]string{
+		0: "EMPTY",
+		1: "ONGOING",
+		2: "PREPARE_COMMIT",
+		3: "PREPARE_ABORT",
+		4: "COMPLETE_COMMIT",
+		5: "COMPLETE_ABORT",
+	}
+	Transactor_State_value = map[string]int32{
+		"EMPTY":           0,
+		"ONGOING":         1,
+		"PREPARE_COMMIT":  2,
+		"PREPARE_ABORT":   3,
+		"COMPLETE_COMMIT": 4,
+		"COMPLETE_ABORT":  5,
+	}
+)
+
+func (x Transactor_State) Enum() *Transactor_State {
+	p := new(Transactor_State)
+	*p = x
+	return p
+}
+
+func (x Transactor_State) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Transactor_State) Descriptor() protoreflect.EnumDescriptor {
+	return file_commitlog_v1_state_proto_enumTypes[1].Descriptor()
+}
+
+func (Transactor_State) Type() protoreflect.EnumType {
+	return &file_commitlog_v1_state_proto_enumTypes[1]
+}
+
+func (x Transactor_State) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Transactor_State.Descriptor instead.
+func (Transactor_State) EnumDescriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{26, 0}
+}
+
+// Command is an entry of the meta log, which keeps the logs, the groups, the named producers and the transactions.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Command:
@@ -87,6 +146,7 @@ type Command struct {
 	//	*Command_FreeNames
 	//	*Command_SetPlacements
 	//	*Command_ChangeMembers
+	//	*Command_ChangeTransactor
 	Command isCommand_Command `protobuf_oneof:"command"`
 	// In a cluster, a command takes effect only if MetaState.version is still this one.
 	Version       uint64 `protobuf:"varint,13,opt,name=version,proto3" json:"version,omitempty"`
@@ -251,6 +311,15 @@ func (x *Command) GetChangeMembers() *MembersChange {
 	return nil
 }
 
+func (x *Command) GetChangeTransactor() *TransactorChange {
+	if x != nil {
+		if x, ok := x.Command.(*Command_ChangeTransactor); ok {
+			return x.ChangeTransactor
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetVersion() uint64 {
 	if x != nil {
 		return x.Version
@@ -335,6 +404,10 @@ type Command_ChangeMembers struct {
 	ChangeMembers *MembersChange `protobuf:"bytes,18,opt,name=change_members,json=changeMembers,proto3,oneof"` // only with Roster.level 1
 }
 
+type Command_ChangeTransactor struct {
+	ChangeTransactor *TransactorChange `protobuf:"bytes,19,opt,name=change_transactor,json=changeTransactor,proto3,oneof"` // only with Roster.level 2
+}
+
 func (*Command_CreateLog) isCommand_Command() {}
 
 func (*Command_UpdateLog) isCommand_Command() {}
@@ -360,6 +433,8 @@ func (*Command_FreeNames) isCommand_Command() {}
 func (*Command_SetPlacements) isCommand_Command() {}
 
 func (*Command_ChangeMembers) isCommand_Command() {}
+
+func (*Command_ChangeTransactor) isCommand_Command() {}
 
 type LogCommand struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -869,6 +944,7 @@ type MetaState struct {
 	Roster        *Roster                `protobuf:"bytes,7,opt,name=roster,proto3" json:"roster,omitempty"`
 	FreedIds      []uint64               `protobuf:"fixed64,8,rep,packed,name=freed_ids,json=freedIds,proto3" json:"freed_ids,omitempty"` // of the producers whose names were freed last, oldest first
 	Placed        bool                   `protobuf:"varint,9,opt,name=placed,proto3" json:"placed,omitempty"`                             // some command has had a placement
+	Transactors   *Transactors           `protobuf:"bytes,10,opt,name=transactors,proto3" json:"transactors,omitempty"`                   // absent if there never was one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +1033,13 @@ func (x *MetaState) GetPlaced() bool {
 		return x.Placed
 	}
 	return false
+}
+
+func (x *MetaState) GetTransactors() *Transactors {
+	if x != nil {
+		return x.Transactors
+	}
+	return nil
 }
 
 // Roster has the members that the operator wants. The leader of each raft group changes its
@@ -1080,7 +1163,7 @@ type Peer struct {
 	Role          Peer_Role              `protobuf:"varint,7,opt,name=role,proto3,enum=commitlog.v1.Peer_Role" json:"role,omitempty"`
 	Rack          string                 `protobuf:"bytes,8,opt,name=rack,proto3" json:"rack,omitempty"`
 	Draining      bool                   `protobuf:"varint,9,opt,name=draining,proto3" json:"draining,omitempty"` // it gets no placed partition, and is no preferred leader. If it is removed: it still has some
-	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`      // of its version. From 1 on, it knows Command.change_members
+	Level         uint32                 `protobuf:"varint,10,opt,name=level,proto3" json:"level,omitempty"`      // of its version. From 1 on, it knows Command.change_members, and from 2 on transactions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2284,27 +2367,415 @@ func (x *MembersChange) GetWhole() bool {
 	return false
 }
 
+// Transactor is the state of a transactional id.
+type Transactor struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Name      string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Principal string                 `protobuf:"bytes,2,opt,name=principal,proto3" json:"principal,omitempty"` // of the last InitProducerId. It counts for the share of that principal
+	Producer  *ProducerEpoch         `protobuf:"bytes,3,opt,name=producer,proto3" json:"producer,omitempty"`
+	Previous  *ProducerEpoch         `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"` // may repeat the request that has replaced it
+	Retired   bool                   `protobuf:"varint,5,opt,name=retired,proto3" json:"retired,omitempty"`  // a takeover has fenced the producer, and the next one gets a new id
+	TimeoutMs uint32                 `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	UsedMs    int64                  `protobuf:"zigzag64,7,opt,name=used_ms,json=usedMs,proto3" json:"used_ms,omitempty"`
+	// The last transaction.
+	State         Transactor_State  `protobuf:"varint,8,opt,name=state,proto3,enum=commitlog.v1.Transactor_State" json:"state,omitempty"`
+	Number        uint64            `protobuf:"varint,9,opt,name=number,proto3" json:"number,omitempty"`
+	BeganMs       int64             `protobuf:"zigzag64,10,opt,name=began_ms,json=beganMs,proto3" json:"began_ms,omitempty"`
+	Decision      uint64            `protobuf:"varint,11,opt,name=decision,proto3" json:"decision,omitempty"`                // a number too, once it has its outcome
+	MarkedAs      *ProducerEpoch    `protobuf:"bytes,12,opt,name=marked_as,json=markedAs,proto3" json:"marked_as,omitempty"` // for its markers, from then on
+	Partitions    []uint64          `protobuf:"varint,13,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`     // the sorted ids of their raft groups, until it is complete
+	Pending       []*PendingOffsets `protobuf:"bytes,14,rep,name=pending,proto3" json:"pending,omitempty"`                   // sorted by group, while it is ongoing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transactor) Reset() {
+	*x = Transactor{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transactor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transactor) ProtoMessage() {}
+
+func (x *Transactor) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transactor.ProtoReflect.Descriptor instead.
+func (*Transactor) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Transactor) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Transactor) GetPrincipal() string {
+	if x != nil {
+		return x.Principal
+	}
+	return ""
+}
+
+func (x *Transactor) GetProducer() *ProducerEpoch {
+	if x != nil {
+		return x.Producer
+	}
+	return nil
+}
+
+func (x *Transactor) GetPrevious() *ProducerEpoch {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *Transactor) GetRetired() bool {
+	if x != nil {
+		return x.Retired
+	}
+	return false
+}
+
+func (x *Transactor) GetTimeoutMs() uint32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *Transactor) GetUsedMs() int64 {
+	if x != nil {
+		return x.UsedMs
+	}
+	return 0
+}
+
+func (x *Transactor) GetState() Transactor_State {
+	if x != nil {
+		return x.State
+	}
+	return Transactor_EMPTY
+}
+
+func (x *Transactor) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *Transactor) GetBeganMs() int64 {
+	if x != nil {
+		return x.BeganMs
+	}
+	return 0
+}
+
+func (x *Transactor) GetDecision() uint64 {
+	if x != nil {
+		return x.Decision
+	}
+	return 0
+}
+
+func (x *Transactor) GetMarkedAs() *ProducerEpoch {
+	if x != nil {
+		return x.MarkedAs
+	}
+	return nil
+}
+
+func (x *Transactor) GetPartitions() []uint64 {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *Transactor) GetPending() []*PendingOffsets {
+	if x != nil {
+		return x.Pending
+	}
+	return nil
+}
+
+type ProducerEpoch struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProducerEpoch) Reset() {
+	*x = ProducerEpoch{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProducerEpoch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProducerEpoch) ProtoMessage() {}
+
+func (x *ProducerEpoch) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProducerEpoch.ProtoReflect.Descriptor instead.
+func (*ProducerEpoch) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ProducerEpoch) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ProducerEpoch) GetEpoch() uint32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type PendingOffsets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Offsets       []*GroupOffset         `protobuf:"bytes,2,rep,name=offsets,proto3" json:"offsets,omitempty"` // sorted by log and partition
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PendingOffsets) Reset() {
+	*x = PendingOffsets{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PendingOffsets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PendingOffsets) ProtoMessage() {}
+
+func (x *PendingOffsets) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PendingOffsets.ProtoReflect.Descriptor instead.
+func (*PendingOffsets) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *PendingOffsets) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *PendingOffsets) GetOffsets() []*GroupOffset {
+	if x != nil {
+		return x.Offsets
+	}
+	return nil
+}
+
+// TransactorChange changes one transactional id, or forgets some.
+type TransactorChange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	After uint64                 `protobuf:"fixed64,1,opt,name=after,proto3" json:"after,omitempty"` // it takes effect only if this is still Transactors.stamp
+	Stamp uint64                 `protobuf:"fixed64,2,opt,name=stamp,proto3" json:"stamp,omitempty"` // random
+	// Its partitions and pending offsets are only the added ones. Those of the same transaction stay.
+	Next          *Transactor `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`
+	Forget        []string    `protobuf:"bytes,4,rep,name=forget,proto3" json:"forget,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TransactorChange) Reset() {
+	*x = TransactorChange{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TransactorChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TransactorChange) ProtoMessage() {}
+
+func (x *TransactorChange) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TransactorChange.ProtoReflect.Descriptor instead.
+func (*TransactorChange) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *TransactorChange) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+func (x *TransactorChange) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *TransactorChange) GetNext() *Transactor {
+	if x != nil {
+		return x.Next
+	}
+	return nil
+}
+
+func (x *TransactorChange) GetForget() []string {
+	if x != nil {
+		return x.Forget
+	}
+	return nil
+}
+
+type Transactors struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	All           []*Transactor          `protobuf:"bytes,1,rep,name=all,proto3" json:"all,omitempty"`
+	Counter       uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"` // the last number of a transaction or a decision
+	Stamp         uint64                 `protobuf:"fixed64,3,opt,name=stamp,proto3" json:"stamp,omitempty"`    // of the last change
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Transactors) Reset() {
+	*x = Transactors{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transactors) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transactors) ProtoMessage() {}
+
+func (x *Transactors) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transactors.ProtoReflect.Descriptor instead.
+func (*Transactors) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Transactors) GetAll() []*Transactor {
+	if x != nil {
+		return x.All
+	}
+	return nil
+}
+
+func (x *Transactors) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
+func (x *Transactors) GetStamp() uint64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
 // Checkpoint is the state of a partition after entry lsn. The file has the length (u32) and the
 // CRC-32C (u32) of this message, little-endian, and then the message.
 type Checkpoint struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lsn           uint64                 `protobuf:"varint,1,opt,name=lsn,proto3" json:"lsn,omitempty"`
-	Term          uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	NextOffset    uint64                 `protobuf:"varint,3,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
-	TimeMs        int64                  `protobuf:"zigzag64,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
-	MaxTimeMs     int64                  `protobuf:"zigzag64,5,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
-	StartOffset   uint64                 `protobuf:"varint,6,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
-	Producers     []*ProducerState       `protobuf:"bytes,7,rep,name=producers,proto3" json:"producers,omitempty"`
-	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`          // the server, the log and the partition
-	Covered       uint64                 `protobuf:"varint,12,opt,name=covered,proto3" json:"covered,omitempty"`     // if it is above lsn, the producers include all entries up to it
-	Compacted     bool                   `protobuf:"varint,13,opt,name=compacted,proto3" json:"compacted,omitempty"` // in a snapshot: runs have the records from start_offset up to next_offset
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Lsn          uint64                 `protobuf:"varint,1,opt,name=lsn,proto3" json:"lsn,omitempty"`
+	Term         uint64                 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	NextOffset   uint64                 `protobuf:"varint,3,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
+	TimeMs       int64                  `protobuf:"zigzag64,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	MaxTimeMs    int64                  `protobuf:"zigzag64,5,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
+	StartOffset  uint64                 `protobuf:"varint,6,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	Producers    []*ProducerState       `protobuf:"bytes,7,rep,name=producers,proto3" json:"producers,omitempty"`
+	Owner        string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`                                    // the server, the log and the partition
+	Covered      uint64                 `protobuf:"varint,12,opt,name=covered,proto3" json:"covered,omitempty"`                               // if it is above lsn, the producers include all entries up to it
+	Compacted    bool                   `protobuf:"varint,13,opt,name=compacted,proto3" json:"compacted,omitempty"`                           // in a snapshot: runs have the records from start_offset up to next_offset
+	LastDecision uint64                 `protobuf:"varint,14,opt,name=last_decision,json=lastDecision,proto3" json:"last_decision,omitempty"` // the highest one in any marker
+	// A snapshot lacks these. Its entries are gone, and the later ones build all that matters.
+	Open          []*OpenTransaction `protobuf:"bytes,15,rep,name=open,proto3" json:"open,omitempty"`     // by first offset
+	Aborts        []*AbortLink       `protobuf:"bytes,16,rep,name=aborts,proto3" json:"aborts,omitempty"` // the roots of the index
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[26]
+	mi := &file_commitlog_v1_state_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2787,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[26]
+	mi := &file_commitlog_v1_state_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2800,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{26}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Checkpoint) GetLsn() uint64 {
@@ -2402,19 +2873,186 @@ func (x *Checkpoint) GetCompacted() bool {
 	return false
 }
 
+func (x *Checkpoint) GetLastDecision() uint64 {
+	if x != nil {
+		return x.LastDecision
+	}
+	return 0
+}
+
+func (x *Checkpoint) GetOpen() []*OpenTransaction {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+func (x *Checkpoint) GetAborts() []*AbortLink {
+	if x != nil {
+		return x.Aborts
+	}
+	return nil
+}
+
+type OpenTransaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Producer      *ProducerEpoch         `protobuf:"bytes,1,opt,name=producer,proto3" json:"producer,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	FirstOffset   uint64                 `protobuf:"varint,3,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OpenTransaction) Reset() {
+	*x = OpenTransaction{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OpenTransaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OpenTransaction) ProtoMessage() {}
+
+func (x *OpenTransaction) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OpenTransaction.ProtoReflect.Descriptor instead.
+func (*OpenTransaction) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *OpenTransaction) GetProducer() *ProducerEpoch {
+	if x != nil {
+		return x.Producer
+	}
+	return nil
+}
+
+func (x *OpenTransaction) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *OpenTransaction) GetFirstOffset() uint64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+// AbortLink is a link of package entry.
+type AbortLink struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lsn           uint64                 `protobuf:"varint,1,opt,name=lsn,proto3" json:"lsn,omitempty"`
+	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Producer      uint64                 `protobuf:"fixed64,3,opt,name=producer,proto3" json:"producer,omitempty"`
+	First         uint64                 `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
+	Lowest        uint64                 `protobuf:"varint,5,opt,name=lowest,proto3" json:"lowest,omitempty"`
+	Level         uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AbortLink) Reset() {
+	*x = AbortLink{}
+	mi := &file_commitlog_v1_state_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AbortLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AbortLink) ProtoMessage() {}
+
+func (x *AbortLink) ProtoReflect() protoreflect.Message {
+	mi := &file_commitlog_v1_state_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AbortLink.ProtoReflect.Descriptor instead.
+func (*AbortLink) Descriptor() ([]byte, []int) {
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *AbortLink) GetLsn() uint64 {
+	if x != nil {
+		return x.Lsn
+	}
+	return 0
+}
+
+func (x *AbortLink) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *AbortLink) GetProducer() uint64 {
+	if x != nil {
+		return x.Producer
+	}
+	return 0
+}
+
+func (x *AbortLink) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *AbortLink) GetLowest() uint64 {
+	if x != nil {
+		return x.Lowest
+	}
+	return 0
+}
+
+func (x *AbortLink) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
+	}
+	return 0
+}
+
 type ProducerState struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Epoch         uint32                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Batches       []*ProducedBatch       `protobuf:"bytes,3,rep,name=batches,proto3" json:"batches,omitempty"` // the last five, oldest first
-	Owner         uint64                 `protobuf:"fixed64,4,opt,name=owner,proto3" json:"owner,omitempty"`   // see package entry
+	Batches       []*ProducedBatch       `protobuf:"bytes,3,rep,name=batches,proto3" json:"batches,omitempty"`              // the last five, oldest first
+	Owner         uint64                 `protobuf:"fixed64,4,opt,name=owner,proto3" json:"owner,omitempty"`                // see package entry
+	Transactional bool                   `protobuf:"varint,5,opt,name=transactional,proto3" json:"transactional,omitempty"` // its last batch was in a transaction
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ProducerState) Reset() {
 	*x = ProducerState{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[27]
+	mi := &file_commitlog_v1_state_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2426,7 +3064,7 @@ func (x *ProducerState) String() string {
 func (*ProducerState) ProtoMessage() {}
 
 func (x *ProducerState) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[27]
+	mi := &file_commitlog_v1_state_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2439,7 +3077,7 @@ func (x *ProducerState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducerState.ProtoReflect.Descriptor instead.
 func (*ProducerState) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{27}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ProducerState) GetId() uint64 {
@@ -2470,6 +3108,13 @@ func (x *ProducerState) GetOwner() uint64 {
 	return 0
 }
 
+func (x *ProducerState) GetTransactional() bool {
+	if x != nil {
+		return x.Transactional
+	}
+	return false
+}
+
 type ProducedBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sequence      uint32                 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
@@ -2482,7 +3127,7 @@ type ProducedBatch struct {
 
 func (x *ProducedBatch) Reset() {
 	*x = ProducedBatch{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[28]
+	mi := &file_commitlog_v1_state_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +3139,7 @@ func (x *ProducedBatch) String() string {
 func (*ProducedBatch) ProtoMessage() {}
 
 func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[28]
+	mi := &file_commitlog_v1_state_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +3152,7 @@ func (x *ProducedBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProducedBatch.ProtoReflect.Descriptor instead.
 func (*ProducedBatch) Descriptor() ([]byte, []int) {
-	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{28}
+	return file_commitlog_v1_state_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ProducedBatch) GetSequence() uint32 {
@@ -2548,7 +3193,7 @@ type Placements_Change struct {
 
 func (x *Placements_Change) Reset() {
 	*x = Placements_Change{}
-	mi := &file_commitlog_v1_state_proto_msgTypes[29]
+	mi := &file_commitlog_v1_state_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2560,7 +3205,7 @@ func (x *Placements_Change) String() string {
 func (*Placements_Change) ProtoMessage() {}
 
 func (x *Placements_Change) ProtoReflect() protoreflect.Message {
-	mi := &file_commitlog_v1_state_proto_msgTypes[29]
+	mi := &file_commitlog_v1_state_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +3239,7 @@ var File_commitlog_v1_state_proto protoreflect.FileDescriptor
 
 const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
-	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\xcb\a\n" +
+	"\x18commitlog/v1/state.proto\x12\fcommitlog.v1\x1a\x18commitlog/v1/admin.proto\"\x9a\b\n" +
 	"\aCommand\x129\n" +
 	"\n" +
 	"create_log\x18\x01 \x01(\v2\x18.commitlog.v1.LogCommandH\x00R\tcreateLog\x129\n" +
@@ -2614,7 +3259,8 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\n" +
 	"free_names\x18\x10 \x01(\v2\x1b.commitlog.v1.ProducerNamesH\x00R\tfreeNames\x12A\n" +
 	"\x0eset_placements\x18\x11 \x01(\v2\x18.commitlog.v1.PlacementsH\x00R\rsetPlacements\x12D\n" +
-	"\x0echange_members\x18\x12 \x01(\v2\x1b.commitlog.v1.MembersChangeH\x00R\rchangeMembers\x12\x18\n" +
+	"\x0echange_members\x18\x12 \x01(\v2\x1b.commitlog.v1.MembersChangeH\x00R\rchangeMembers\x12M\n" +
+	"\x11change_transactor\x18\x13 \x01(\v2\x1e.commitlog.v1.TransactorChangeH\x00R\x10changeTransactor\x12\x18\n" +
 	"\aversion\x18\r \x01(\x04R\aversion\x12\x14\n" +
 	"\x05nonce\x18\x0e \x01(\x06R\x05nonce\x12\x17\n" +
 	"\atime_ms\x18\x0f \x01(\x12R\x06timeMs\x12\x1c\n" +
@@ -2665,7 +3311,7 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\rR\x05epoch\x12\x19\n" +
 	"\bbegan_ms\x18\x04 \x01(\x12R\abeganMs\"%\n" +
 	"\rProducerNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xc9\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x86\x03\n" +
 	"\tMetaState\x12,\n" +
 	"\x04logs\x18\x01 \x03(\v2\x18.commitlog.v1.LogCommandR\x04logs\x120\n" +
 	"\x06groups\x18\x02 \x03(\v2\x18.commitlog.v1.GroupStateR\x06groups\x129\n" +
@@ -2674,7 +3320,9 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\aversion\x18\x06 \x01(\x04R\aversion\x12,\n" +
 	"\x06roster\x18\a \x01(\v2\x14.commitlog.v1.RosterR\x06roster\x12\x1b\n" +
 	"\tfreed_ids\x18\b \x03(\x06R\bfreedIds\x12\x16\n" +
-	"\x06placed\x18\t \x01(\bR\x06placedJ\x04\bd\x10e\"\x89\x02\n" +
+	"\x06placed\x18\t \x01(\bR\x06placed\x12;\n" +
+	"\vtransactors\x18\n" +
+	" \x01(\v2\x19.commitlog.v1.TransactorsR\vtransactorsJ\x04\bd\x10e\"\x89\x02\n" +
 	"\x06Roster\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\amembers\x18\x02 \x03(\v2\x12.commitlog.v1.PeerR\amembers\x12\x1a\n" +
@@ -2794,7 +3442,49 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\x05epoch\x18\x02 \x01(\x05R\x05epoch\x123\n" +
 	"\amembers\x18\x03 \x03(\v2\x19.commitlog.v1.MemberStateR\amembers\x12\x18\n" +
 	"\aremoved\x18\x04 \x03(\tR\aremoved\x12\x14\n" +
-	"\x05whole\x18\x05 \x01(\bR\x05whole\"\xbe\x02\n" +
+	"\x05whole\x18\x05 \x01(\bR\x05whole\"\x8a\x05\n" +
+	"\n" +
+	"Transactor\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1c\n" +
+	"\tprincipal\x18\x02 \x01(\tR\tprincipal\x127\n" +
+	"\bproducer\x18\x03 \x01(\v2\x1b.commitlog.v1.ProducerEpochR\bproducer\x127\n" +
+	"\bprevious\x18\x04 \x01(\v2\x1b.commitlog.v1.ProducerEpochR\bprevious\x12\x18\n" +
+	"\aretired\x18\x05 \x01(\bR\aretired\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x06 \x01(\rR\ttimeoutMs\x12\x17\n" +
+	"\aused_ms\x18\a \x01(\x12R\x06usedMs\x124\n" +
+	"\x05state\x18\b \x01(\x0e2\x1e.commitlog.v1.Transactor.StateR\x05state\x12\x16\n" +
+	"\x06number\x18\t \x01(\x04R\x06number\x12\x19\n" +
+	"\bbegan_ms\x18\n" +
+	" \x01(\x12R\abeganMs\x12\x1a\n" +
+	"\bdecision\x18\v \x01(\x04R\bdecision\x128\n" +
+	"\tmarked_as\x18\f \x01(\v2\x1b.commitlog.v1.ProducerEpochR\bmarkedAs\x12\x1e\n" +
+	"\n" +
+	"partitions\x18\r \x03(\x04R\n" +
+	"partitions\x126\n" +
+	"\apending\x18\x0e \x03(\v2\x1c.commitlog.v1.PendingOffsetsR\apending\"o\n" +
+	"\x05State\x12\t\n" +
+	"\x05EMPTY\x10\x00\x12\v\n" +
+	"\aONGOING\x10\x01\x12\x12\n" +
+	"\x0ePREPARE_COMMIT\x10\x02\x12\x11\n" +
+	"\rPREPARE_ABORT\x10\x03\x12\x13\n" +
+	"\x0fCOMPLETE_COMMIT\x10\x04\x12\x12\n" +
+	"\x0eCOMPLETE_ABORT\x10\x05\"5\n" +
+	"\rProducerEpoch\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\rR\x05epoch\"[\n" +
+	"\x0ePendingOffsets\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x123\n" +
+	"\aoffsets\x18\x02 \x03(\v2\x19.commitlog.v1.GroupOffsetR\aoffsets\"\x84\x01\n" +
+	"\x10TransactorChange\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x06R\x05after\x12\x14\n" +
+	"\x05stamp\x18\x02 \x01(\x06R\x05stamp\x12,\n" +
+	"\x04next\x18\x03 \x01(\v2\x18.commitlog.v1.TransactorR\x04next\x12\x16\n" +
+	"\x06forget\x18\x04 \x03(\tR\x06forget\"i\n" +
+	"\vTransactors\x12*\n" +
+	"\x03all\x18\x01 \x03(\v2\x18.commitlog.v1.TransactorR\x03all\x12\x18\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\x12\x14\n" +
+	"\x05stamp\x18\x03 \x01(\x06R\x05stamp\"\xc7\x03\n" +
 	"\n" +
 	"Checkpoint\x12\x10\n" +
 	"\x03lsn\x18\x01 \x01(\x04R\x03lsn\x12\x12\n" +
@@ -2807,12 +3497,27 @@ const file_commitlog_v1_state_proto_rawDesc = "" +
 	"\tproducers\x18\a \x03(\v2\x1b.commitlog.v1.ProducerStateR\tproducers\x12\x14\n" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12\x18\n" +
 	"\acovered\x18\f \x01(\x04R\acovered\x12\x1c\n" +
-	"\tcompacted\x18\r \x01(\bR\tcompactedJ\x04\bd\x10e\"\x82\x01\n" +
+	"\tcompacted\x18\r \x01(\bR\tcompacted\x12#\n" +
+	"\rlast_decision\x18\x0e \x01(\x04R\flastDecision\x121\n" +
+	"\x04open\x18\x0f \x03(\v2\x1d.commitlog.v1.OpenTransactionR\x04open\x12/\n" +
+	"\x06aborts\x18\x10 \x03(\v2\x17.commitlog.v1.AbortLinkR\x06abortsJ\x04\bd\x10e\"\x85\x01\n" +
+	"\x0fOpenTransaction\x127\n" +
+	"\bproducer\x18\x01 \x01(\v2\x1b.commitlog.v1.ProducerEpochR\bproducer\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12!\n" +
+	"\ffirst_offset\x18\x03 \x01(\x04R\vfirstOffset\"\x95\x01\n" +
+	"\tAbortLink\x12\x10\n" +
+	"\x03lsn\x18\x01 \x01(\x04R\x03lsn\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1a\n" +
+	"\bproducer\x18\x03 \x01(\x06R\bproducer\x12\x14\n" +
+	"\x05first\x18\x04 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06lowest\x18\x05 \x01(\x04R\x06lowest\x12\x14\n" +
+	"\x05level\x18\x06 \x01(\rR\x05level\"\xa8\x01\n" +
 	"\rProducerState\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x125\n" +
 	"\abatches\x18\x03 \x03(\v2\x1b.commitlog.v1.ProducedBatchR\abatches\x12\x14\n" +
-	"\x05owner\x18\x04 \x01(\x06R\x05owner\"{\n" +
+	"\x05owner\x18\x04 \x01(\x06R\x05owner\x12$\n" +
+	"\rtransactional\x18\x05 \x01(\bR\rtransactional\"{\n" +
 	"\rProducedBatch\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\rR\bsequence\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1f\n" +
@@ -2832,94 +3537,115 @@ func file_commitlog_v1_state_proto_rawDescGZIP() []byte {
 	return file_commitlog_v1_state_proto_rawDescData
 }
 
-var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_commitlog_v1_state_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_commitlog_v1_state_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_commitlog_v1_state_proto_goTypes = []any{
 	(Peer_Role)(0),               // 0: commitlog.v1.Peer.Role
-	(*Command)(nil),              // 1: commitlog.v1.Command
-	(*LogCommand)(nil),           // 2: commitlog.v1.LogCommand
-	(*Placement)(nil),            // 3: commitlog.v1.Placement
-	(*Placements)(nil),           // 4: commitlog.v1.Placements
-	(*Restore)(nil),              // 5: commitlog.v1.Restore
-	(*Founding)(nil),             // 6: commitlog.v1.Founding
-	(*NamedProducer)(nil),        // 7: commitlog.v1.NamedProducer
-	(*ProducerNames)(nil),        // 8: commitlog.v1.ProducerNames
-	(*MetaState)(nil),            // 9: commitlog.v1.MetaState
-	(*Roster)(nil),               // 10: commitlog.v1.Roster
-	(*Peer)(nil),                 // 11: commitlog.v1.Peer
-	(*Takeover)(nil),             // 12: commitlog.v1.Takeover
-	(*Fork)(nil),                 // 13: commitlog.v1.Fork
-	(*Seats)(nil),                // 14: commitlog.v1.Seats
-	(*ReplicaState)(nil),         // 15: commitlog.v1.ReplicaState
-	(*History)(nil),              // 16: commitlog.v1.History
-	(*SnapshotHistory)(nil),      // 17: commitlog.v1.SnapshotHistory
-	(*GroupSnapshot)(nil),        // 18: commitlog.v1.GroupSnapshot
-	(*GroupState)(nil),           // 19: commitlog.v1.GroupState
-	(*Membership)(nil),           // 20: commitlog.v1.Membership
-	(*MemberState)(nil),          // 21: commitlog.v1.MemberState
-	(*MemberProtocol)(nil),       // 22: commitlog.v1.MemberProtocol
-	(*Subscription)(nil),         // 23: commitlog.v1.Subscription
-	(*Ownership)(nil),            // 24: commitlog.v1.Ownership
-	(*OwnedPartitions)(nil),      // 25: commitlog.v1.OwnedPartitions
-	(*MembersChange)(nil),        // 26: commitlog.v1.MembersChange
-	(*Checkpoint)(nil),           // 27: commitlog.v1.Checkpoint
-	(*ProducerState)(nil),        // 28: commitlog.v1.ProducerState
-	(*ProducedBatch)(nil),        // 29: commitlog.v1.ProducedBatch
-	(*Placements_Change)(nil),    // 30: commitlog.v1.Placements.Change
-	(*CommitOffsetsRequest)(nil), // 31: commitlog.v1.CommitOffsetsRequest
-	(*DeleteGroupRequest)(nil),   // 32: commitlog.v1.DeleteGroupRequest
-	(*LogConfig)(nil),            // 33: commitlog.v1.LogConfig
-	(*GroupOffset)(nil),          // 34: commitlog.v1.GroupOffset
-	(*GroupMember)(nil),          // 35: commitlog.v1.GroupMember
+	(Transactor_State)(0),        // 1: commitlog.v1.Transactor.State
+	(*Command)(nil),              // 2: commitlog.v1.Command
+	(*LogCommand)(nil),           // 3: commitlog.v1.LogCommand
+	(*Placement)(nil),            // 4: commitlog.v1.Placement
+	(*Placements)(nil),           // 5: commitlog.v1.Placements
+	(*Restore)(nil),              // 6: commitlog.v1.Restore
+	(*Founding)(nil),             // 7: commitlog.v1.Founding
+	(*NamedProducer)(nil),        // 8: commitlog.v1.NamedProducer
+	(*ProducerNames)(nil),        // 9: commitlog.v1.ProducerNames
+	(*MetaState)(nil),            // 10: commitlog.v1.MetaState
+	(*Roster)(nil),               // 11: commitlog.v1.Roster
+	(*Peer)(nil),                 // 12: commitlog.v1.Peer
+	(*Takeover)(nil),             // 13: commitlog.v1.Takeover
+	(*Fork)(nil),                 // 14: commitlog.v1.Fork
+	(*Seats)(nil),                // 15: commitlog.v1.Seats
+	(*ReplicaState)(nil),         // 16: commitlog.v1.ReplicaState
+	(*History)(nil),              // 17: commitlog.v1.History
+	(*SnapshotHistory)(nil),      // 18: commitlog.v1.SnapshotHistory
+	(*GroupSnapshot)(nil),        // 19: commitlog.v1.GroupSnapshot
+	(*GroupState)(nil),           // 20: commitlog.v1.GroupState
+	(*Membership)(nil),           // 21: commitlog.v1.Membership
+	(*MemberState)(nil),          // 22: commitlog.v1.MemberState
+	(*MemberProtocol)(nil),       // 23: commitlog.v1.MemberProtocol
+	(*Subscription)(nil),         // 24: commitlog.v1.Subscription
+	(*Ownership)(nil),            // 25: commitlog.v1.Ownership
+	(*OwnedPartitions)(nil),      // 26: commitlog.v1.OwnedPartitions
+	(*MembersChange)(nil),        // 27: commitlog.v1.MembersChange
+	(*Transactor)(nil),           // 28: commitlog.v1.Transactor
+	(*ProducerEpoch)(nil),        // 29: commitlog.v1.ProducerEpoch
+	(*PendingOffsets)(nil),       // 30: commitlog.v1.PendingOffsets
+	(*TransactorChange)(nil),     // 31: commitlog.v1.TransactorChange
+	(*Transactors)(nil),          // 32: commitlog.v1.Transactors
+	(*Checkpoint)(nil),           // 33: commitlog.v1.Checkpoint
+	(*OpenTransaction)(nil),      // 34: commitlog.v1.OpenTransaction
+	(*AbortLink)(nil),            // 35: commitlog.v1.AbortLink
+	(*ProducerState)(nil),        // 36: commitlog.v1.ProducerState
+	(*ProducedBatch)(nil),        // 37: commitlog.v1.ProducedBatch
+	(*Placements_Change)(nil),    // 38: commitlog.v1.Placements.Change
+	(*CommitOffsetsRequest)(nil), // 39: commitlog.v1.CommitOffsetsRequest
+	(*DeleteGroupRequest)(nil),   // 40: commitlog.v1.DeleteGroupRequest
+	(*LogConfig)(nil),            // 41: commitlog.v1.LogConfig
+	(*GroupOffset)(nil),          // 42: commitlog.v1.GroupOffset
+	(*GroupMember)(nil),          // 43: commitlog.v1.GroupMember
 }
 var file_commitlog_v1_state_proto_depIdxs = []int32{
-	2,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
-	2,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
-	2,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
-	31, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	32, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
-	7,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
-	9,  // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
-	31, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
-	19, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
-	10, // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
-	8,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
-	4,  // 11: commitlog.v1.Command.set_placements:type_name -> commitlog.v1.Placements
-	26, // 12: commitlog.v1.Command.change_members:type_name -> commitlog.v1.MembersChange
-	33, // 13: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
-	6,  // 14: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
-	5,  // 15: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
-	3,  // 16: commitlog.v1.LogCommand.placements:type_name -> commitlog.v1.Placement
-	30, // 17: commitlog.v1.Placements.changes:type_name -> commitlog.v1.Placements.Change
-	10, // 18: commitlog.v1.Placements.roster:type_name -> commitlog.v1.Roster
-	2,  // 19: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
-	19, // 20: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
-	7,  // 21: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
-	10, // 22: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
-	11, // 23: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
-	0,  // 24: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
-	13, // 25: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
-	14, // 26: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
-	16, // 27: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
-	14, // 28: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
-	34, // 29: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
-	20, // 30: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
-	21, // 31: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
-	35, // 32: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
-	22, // 33: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
-	23, // 34: commitlog.v1.MemberState.subscription:type_name -> commitlog.v1.Subscription
-	24, // 35: commitlog.v1.MemberState.ownership:type_name -> commitlog.v1.Ownership
-	25, // 36: commitlog.v1.Ownership.assigned:type_name -> commitlog.v1.OwnedPartitions
-	25, // 37: commitlog.v1.Ownership.revoking:type_name -> commitlog.v1.OwnedPartitions
-	21, // 38: commitlog.v1.MembersChange.members:type_name -> commitlog.v1.MemberState
-	28, // 39: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
-	29, // 40: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
-	3,  // 41: commitlog.v1.Placements.Change.to:type_name -> commitlog.v1.Placement
-	42, // [42:42] is the sub-list for method output_type
-	42, // [42:42] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	3,  // 0: commitlog.v1.Command.create_log:type_name -> commitlog.v1.LogCommand
+	3,  // 1: commitlog.v1.Command.update_log:type_name -> commitlog.v1.LogCommand
+	3,  // 2: commitlog.v1.Command.delete_log:type_name -> commitlog.v1.LogCommand
+	39, // 3: commitlog.v1.Command.commit_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	40, // 4: commitlog.v1.Command.delete_group:type_name -> commitlog.v1.DeleteGroupRequest
+	8,  // 5: commitlog.v1.Command.named_producer:type_name -> commitlog.v1.NamedProducer
+	10, // 6: commitlog.v1.Command.snapshot:type_name -> commitlog.v1.MetaState
+	39, // 7: commitlog.v1.Command.delete_offsets:type_name -> commitlog.v1.CommitOffsetsRequest
+	20, // 8: commitlog.v1.Command.set_membership:type_name -> commitlog.v1.GroupState
+	11, // 9: commitlog.v1.Command.set_roster:type_name -> commitlog.v1.Roster
+	9,  // 10: commitlog.v1.Command.free_names:type_name -> commitlog.v1.ProducerNames
+	5,  // 11: commitlog.v1.Command.set_placements:type_name -> commitlog.v1.Placements
+	27, // 12: commitlog.v1.Command.change_members:type_name -> commitlog.v1.MembersChange
+	31, // 13: commitlog.v1.Command.change_transactor:type_name -> commitlog.v1.TransactorChange
+	41, // 14: commitlog.v1.LogCommand.config:type_name -> commitlog.v1.LogConfig
+	7,  // 15: commitlog.v1.LogCommand.foundings:type_name -> commitlog.v1.Founding
+	6,  // 16: commitlog.v1.LogCommand.restores:type_name -> commitlog.v1.Restore
+	4,  // 17: commitlog.v1.LogCommand.placements:type_name -> commitlog.v1.Placement
+	38, // 18: commitlog.v1.Placements.changes:type_name -> commitlog.v1.Placements.Change
+	11, // 19: commitlog.v1.Placements.roster:type_name -> commitlog.v1.Roster
+	3,  // 20: commitlog.v1.MetaState.logs:type_name -> commitlog.v1.LogCommand
+	20, // 21: commitlog.v1.MetaState.groups:type_name -> commitlog.v1.GroupState
+	8,  // 22: commitlog.v1.MetaState.producers:type_name -> commitlog.v1.NamedProducer
+	11, // 23: commitlog.v1.MetaState.roster:type_name -> commitlog.v1.Roster
+	32, // 24: commitlog.v1.MetaState.transactors:type_name -> commitlog.v1.Transactors
+	12, // 25: commitlog.v1.Roster.members:type_name -> commitlog.v1.Peer
+	0,  // 26: commitlog.v1.Peer.role:type_name -> commitlog.v1.Peer.Role
+	14, // 27: commitlog.v1.Takeover.forks:type_name -> commitlog.v1.Fork
+	15, // 28: commitlog.v1.ReplicaState.seats:type_name -> commitlog.v1.Seats
+	17, // 29: commitlog.v1.SnapshotHistory.history:type_name -> commitlog.v1.History
+	15, // 30: commitlog.v1.GroupSnapshot.seats:type_name -> commitlog.v1.Seats
+	42, // 31: commitlog.v1.GroupState.offsets:type_name -> commitlog.v1.GroupOffset
+	21, // 32: commitlog.v1.GroupState.membership:type_name -> commitlog.v1.Membership
+	22, // 33: commitlog.v1.Membership.members:type_name -> commitlog.v1.MemberState
+	43, // 34: commitlog.v1.MemberState.member:type_name -> commitlog.v1.GroupMember
+	23, // 35: commitlog.v1.MemberState.protocols:type_name -> commitlog.v1.MemberProtocol
+	24, // 36: commitlog.v1.MemberState.subscription:type_name -> commitlog.v1.Subscription
+	25, // 37: commitlog.v1.MemberState.ownership:type_name -> commitlog.v1.Ownership
+	26, // 38: commitlog.v1.Ownership.assigned:type_name -> commitlog.v1.OwnedPartitions
+	26, // 39: commitlog.v1.Ownership.revoking:type_name -> commitlog.v1.OwnedPartitions
+	22, // 40: commitlog.v1.MembersChange.members:type_name -> commitlog.v1.MemberState
+	29, // 41: commitlog.v1.Transactor.producer:type_name -> commitlog.v1.ProducerEpoch
+	29, // 42: commitlog.v1.Transactor.previous:type_name -> commitlog.v1.ProducerEpoch
+	1,  // 43: commitlog.v1.Transactor.state:type_name -> commitlog.v1.Transactor.State
+	29, // 44: commitlog.v1.Transactor.marked_as:type_name -> commitlog.v1.ProducerEpoch
+	30, // 45: commitlog.v1.Transactor.pending:type_name -> commitlog.v1.PendingOffsets
+	42, // 46: commitlog.v1.PendingOffsets.offsets:type_name -> commitlog.v1.GroupOffset
+	28, // 47: commitlog.v1.TransactorChange.next:type_name -> commitlog.v1.Transactor
+	28, // 48: commitlog.v1.Transactors.all:type_name -> commitlog.v1.Transactor
+	36, // 49: commitlog.v1.Checkpoint.producers:type_name -> commitlog.v1.ProducerState
+	34, // 50: commitlog.v1.Checkpoint.open:type_name -> commitlog.v1.OpenTransaction
+	35, // 51: commitlog.v1.Checkpoint.aborts:type_name -> commitlog.v1.AbortLink
+	29, // 52: commitlog.v1.OpenTransaction.producer:type_name -> commitlog.v1.ProducerEpoch
+	37, // 53: commitlog.v1.ProducerState.batches:type_name -> commitlog.v1.ProducedBatch
+	4,  // 54: commitlog.v1.Placements.Change.to:type_name -> commitlog.v1.Placement
+	55, // [55:55] is the sub-list for method output_type
+	55, // [55:55] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_commitlog_v1_state_proto_init() }
@@ -2942,6 +3668,7 @@ func file_commitlog_v1_state_proto_init() {
 		(*Command_FreeNames)(nil),
 		(*Command_SetPlacements)(nil),
 		(*Command_ChangeMembers)(nil),
+		(*Command_ChangeTransactor)(nil),
 	}
 	file_commitlog_v1_state_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
@@ -2949,8 +3676,8 @@ func file_commitlog_v1_state_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_commitlog_v1_state_proto_rawDesc), len(file_commitlog_v1_state_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   30,
+			NumEnums:      2,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

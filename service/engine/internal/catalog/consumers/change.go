@@ -51,7 +51,7 @@ func CommitOffsets(findLog FindLog, group string, offsets []*pb.GroupOffset) (*C
 			Negative:    o.Negative,
 		})
 	}
-	commit := &pb.CommitOffsetsRequest{Group: group, Offsets: lastOfEach(kept)}
+	commit := &pb.CommitOffsetsRequest{Group: group, Offsets: LastOfEach(kept)}
 	command := &pb.Command{Command: &pb.Command_CommitOffsets{CommitOffsets: commit}}
 	return &Change{Group: group, Command: command, logIDs: logIDs}, nil
 }
@@ -64,7 +64,7 @@ func DeleteOffsets(findLog FindLog, group string, offsets []*pb.GroupOffset) *Ch
 			known = append(known, &pb.GroupOffset{Log: log.Log, Partition: o.Partition})
 		}
 	}
-	drop := &pb.CommitOffsetsRequest{Group: group, Offsets: lastOfEach(known)}
+	drop := &pb.CommitOffsetsRequest{Group: group, Offsets: LastOfEach(known)}
 	command := &pb.Command{Command: &pb.Command_DeleteOffsets{DeleteOffsets: drop}}
 	return &Change{Group: group, Command: command}
 }
@@ -110,8 +110,8 @@ func (c *Change) Encode(now time.Time) ([]byte, error) {
 	return payload, nil
 }
 
-// lastOfEach sorts offsets in place, and keeps the last one of each partition.
-func lastOfEach(offsets []*pb.GroupOffset) []*pb.GroupOffset {
+// LastOfEach sorts offsets in place, and keeps the last one of each partition.
+func LastOfEach(offsets []*pb.GroupOffset) []*pb.GroupOffset {
 	slices.Reverse(offsets)
 	slices.SortStableFunc(offsets, byPartition)
 	return slices.CompactFunc(offsets, func(a, b *pb.GroupOffset) bool { return byPartition(a, b) == 0 })

@@ -17,27 +17,43 @@ type Draft struct {
 
 // Stage checks a change, and adds it to the draft. If it reports no change, the command need not be written.
 func (d *Draft) Stage(c *Change, findLog FindLog) (changed bool, err error) {
+	next, err := d.outcome(c, findLog)
+	if err != nil {
+		return false, err
+	}
+	changed = next != d.find(c.Group)
+	d.set(c.Group, next)
+	return changed, nil
+}
+
+// Check is Stage for a change that is not due yet. It leaves the draft as it is.
+func (d *Draft) Check(c *Change, findLog FindLog) error {
+	_, err := d.outcome(c, findLog)
+	return err
+}
+
+// outcome returns the group after a change.
+func (d *Draft) outcome(c *Change, findLog FindLog) (*pb.GroupState, error) {
 	for name, id := range c.logIDs {
 		if findLog(name).GetLogId() != id {
-			return false, logs.WasDeleted(name)
+			return nil, logs.WasDeleted(name)
 		}
 	}
 	old := d.find(c.Group)
 	if old == nil && c.Command.GetDeleteGroup() != nil {
-		return false, reason.New(reason.NoSuchGroup, "there is no group %q", c.Group)
+		return nil, reason.New(reason.NoSuchGroup, "there is no group %q", c.Group)
 	}
 	if c.idleFor != nil && !IsIdle(old, *c.idleFor) {
-		return false, reason.New(reason.GroupInUse, "group %q has members, or was used within the last %v", c.Group, *c.idleFor)
+		return nil, reason.New(reason.GroupInUse, "group %q has members, or was used within the last %v", c.Group, *c.idleFor)
 	}
 	next := nextState(old, c.Command)
 	size := d.size + growth(old, next)
 	limit, weight := limitFor(old, next)
 	growsPastLimit := size > max(d.size, limit)
 	if growsPastLimit && !share.InReserve(next.Principal, weight*d.heldWith(old, next), size, maxActiveBytes) {
-		return false, tooLarge(c.Group, size, limit)
+		return nil, tooLarge(c.Group, size, limit)
 	}
-	d.set(c.Group, next)
-	return next != old, nil
+	return next, nil
 }
 
 func (d *Draft) find(name string) *pb.GroupState {

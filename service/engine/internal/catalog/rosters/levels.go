@@ -16,14 +16,18 @@ type Level uint32
 
 const (
 	ModernGroups Level = 1 // Command.change_members
+	Transactions Level = 2 // Command.change_transactor, the entries of transactions, and PeerRequest.transaction
 
-	OwnLevel = ModernGroups // of this version
+	OwnLevel = Transactions // of this version
 )
 
 // String names the feature that needs the level.
 func (l Level) String() string {
-	if l == ModernGroups {
+	switch l {
+	case ModernGroups:
 		return "group.protocol=consumer (KIP-848)"
+	case Transactions:
+		return "transactions"
 	}
 	return "a feature of a newer version"
 }

@@ -2,12 +2,14 @@ package hosted
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/logs"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/rosters"
 	"github.com/tidemark/tidemark/service/engine/internal/catalog/takeovers"
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
 	"github.com/tidemark/tidemark/service/engine/internal/storage"
 	"github.com/tidemark/tidemark/service/engine/raft"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
@@ -99,6 +101,10 @@ func (g *Groups) beginIncarnation() ([]*pb.Loss, error) {
 		Forks:       forks,
 	}
 	for _, loss := range losses {
+		if len(loss.DoubtfulTransactions) > 0 {
+			g.host.Dir.Logger.Warn("forced promotion: transactions may be torn", "log", loss.Log, "partition", loss.Partition,
+				"transactions", loss.DoubtfulTransactions)
+		}
 		if !loss.Uncovered {
 			g.host.Dir.Logger.Warn("forced promotion: later records may be lost", "log", loss.Log, "partition", loss.Partition,
 				"first_lost", loss.FirstLost, "first_doubtful", loss.FirstDoubtful)
@@ -184,6 +190,29 @@ func (g *Groups) ends(uncovered map[uint64]logs.Slot) (forks []*pb.Fork, losses 
 		forks = append(forks, s.AbsentFork(g.host.Dir.Identity().Takeover))
 		losses = append(losses, &pb.Loss{Log: s.Log.Log, Partition: uint32(s.N), Uncovered: true})
 	}
+	g.noteDoubtfulTransactions(losses)
 	slices.SortFunc(forks, func(a, b *pb.Fork) int { return cmp.Compare(a.GetGroup(), b.GetGroup()) })
 	return forks, losses, err
+}
+
+// noteDoubtfulTransactions lists for each loss the transactions that the catalog or the partition has as unfinished.
+func (g *Groups) noteDoubtfulTransactions(losses []*pb.Loss) {
+	byGroup := map[uint64][]string{}
+	listed := map[uint64]*pb.Transactor{}
+	for _, t := range g.host.Catalog.Transactors().Unfinished() {
+		listed[t.Number] = t
+		for _, group := range t.Partitions {
+			byGroup[group] = append(byGroup[group], t.Name)
+		}
+	}
+	for _, p := range g.open.All() {
+		for _, open := range p.OpenTransactions() {
+			if t := listed[open.Number]; !transactors.HasPartition(t, p.Group.ID) {
+				byGroup[p.Group.ID] = append(byGroup[p.Group.ID], cmp.Or(t.GetName(), fmt.Sprint("producer ", open.Producer.ID)))
+			}
+		}
+	}
+	for _, loss := range losses {
+		loss.DoubtfulTransactions = byGroup[logs.GroupID(g.host.Catalog.Find(loss.Log).GetLogId(), int(loss.Partition))]
+	}
 }

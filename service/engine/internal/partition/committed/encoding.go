@@ -25,6 +25,7 @@ func (s *State) Message() *pb.Checkpoint {
 		StartOffset: s.Start,
 		Producers:   s.Producers.Encode(),
 	}
+	s.Transactions.Save(c)
 	if s.Covered > s.LSN {
 		c.Covered = uint64(s.Covered)
 	}
@@ -42,6 +43,8 @@ func fromMessage(c *pb.Checkpoint) (State, error) {
 		Covered:     wal.LSN(max(c.Lsn, c.Covered)),
 		coveredTerm: c.Term,
 		Annex:       c.ProtoReflect().GetUnknown(),
+
+		Transactions: savedTransactions(c),
 	}, nil
 }
 
@@ -50,6 +53,7 @@ func (s *State) SnapshotAt(at Position) []byte {
 	earlier := *s
 	earlier.Position = at
 	earlier.Start = min(s.Start, at.Next)
+	earlier.Transactions = Transactions{LastDecision: s.Transactions.LastDecision}
 	c := earlier.Message()
 	c.Compacted = earlier.Start < at.Next
 	data, _ := proto.Marshal(c) // it has only numbers

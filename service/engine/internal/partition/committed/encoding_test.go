@@ -12,7 +12,7 @@ import (
 
 func FuzzCheckpoint(f *testing.F) {
 	s := Empty()
-	s.Apply(entry.Header{Count: 2, Producer: entry.Producer{ID: 7}}, 0)
+	s.Apply(entry.Entry{Header: entry.Header{Count: 2, Producer: entry.Producer{ID: 7}, Transaction: 1}})
 	f.Add(EncodeCheckpoint(s, "me")[checkpointHeader:])
 	f.Fuzz(func(t *testing.T, message []byte) {
 		DecodeCheckpoint(message, "me")

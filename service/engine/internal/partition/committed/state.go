@@ -1,5 +1,5 @@
-// Package committed is the state that the committed entries of a partition build: its offsets, its times and
-// its producers. It also encodes that state, for a checkpoint file and for a snapshot of raft. It does no I/O.
+// Package committed is the state that the committed entries of a partition build: its offsets, its times,
+// its producers and its transactions. It also encodes that state, for a checkpoint file and for a snapshot of raft. It does no I/O.
 //
 // If a partition must remember something else about its entries, add a field to [State] and to pb.Checkpoint.
 // [State.Apply] updates it, [State.Clone] copies it, and [State.Message] and fromMessage convert it.
@@ -55,6 +55,8 @@ type State struct {
 	Position
 	Start uint64 // the offset of the oldest record that is not trimmed
 
+	Transactions Transactions // they go with the position, not with Covered
+
 	Producers   dedup.Table
 	Covered     wal.LSN // the last entry that Producers include
 	coveredTerm uint64  // the term of that entry
@@ -71,6 +73,7 @@ func Empty() State {
 func (s *State) Clone() State {
 	clone := *s
 	clone.Producers = maps.Clone(s.Producers)
+	clone.Transactions.open = maps.Clone(s.Transactions.open)
 	return clone
 }
 
@@ -83,8 +86,9 @@ func (s *State) CheckNext(at storage.Location, lsn wal.LSN, e entry.Entry) error
 	return nil
 }
 
-// Apply adds the next entry. start is its [entry.Entry.Start].
-func (s *State) Apply(h entry.Header, start uint64) {
+// Apply adds the next entry. It does not look at the payload of a batch.
+func (s *State) Apply(e entry.Entry) {
+	h := e.Header
 	if s.LSN < s.Covered && h.Term > s.coveredTerm { // a takeover has lost the other entries
 		s.Producers.ForgetFrom(s.Next)
 		s.Covered = s.LSN
@@ -95,7 +99,8 @@ func (s *State) Apply(h entry.Header, start uint64) {
 		s.coveredTerm = h.Term
 	}
 	s.Position = After(s.LSN+1, h)
-	s.Start = max(s.Start, start)
+	s.Start = max(s.Start, e.Start())
+	s.Transactions.Apply(s.LSN, e)
 }
 
 // Follow checks that a record of the log is the entry after s, and applies it. The empty state
@@ -112,6 +117,6 @@ func (s *State) Follow(at storage.Location, record wal.Record) (entry.Entry, err
 	if err := s.CheckNext(at, record.LSN, e); err != nil {
 		return e, err
 	}
-	s.Apply(e.Header, e.Start())
+	s.Apply(e)
 	return e, nil
 }

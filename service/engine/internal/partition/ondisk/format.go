@@ -27,6 +27,10 @@ func (entryFormat) Items(r compact.Record) iter.Seq2[compact.Item, error] {
 			yield(compact.Item{}, err)
 			return
 		}
+		if e.Kind == entry.KindMarker {
+			yield(compact.Item{Position: e.Base, Transient: true}, nil)
+			return
+		}
 		for k, err := range entry.Keys(e) {
 			if err != nil {
 				err = fmt.Errorf("the entry at offset %d: %w", e.Base, err)
@@ -61,10 +65,12 @@ func DecodeKept(r compact.Record) (entry.Entry, error) {
 	return e, nil
 }
 
-// Stretched returns the entry in r. The entry also covers the offsets of the dropped entries after it.
+// Stretched returns the entry in a record of a run. A batch also covers the offsets of the dropped entries after it.
+// An entry of a transaction counts as compacted, since its outcome is settled.
 func Stretched(r compact.Record) (entry.Entry, error) {
 	e, err := DecodeKept(r)
-	if r.Next > r.End {
+	e.Compacted = e.Compacted || e.Transaction != 0
+	if r.Next > r.End && e.Kind == entry.KindRecords {
 		e.Count = uint32(min(r.Next-r.First, entry.MaxCount))
 		e.Compacted = true
 	}

@@ -1,0 +1,51 @@
+package transact
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/tidemark/tidemark/service/engine/internal/catalog/transactors"
+	"github.com/tidemark/tidemark/service/engine/internal/partition"
+	"github.com/tidemark/tidemark/service/engine/internal/partition/committed"
+	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
+	"github.com/tidemark/tidemark/service/reason"
+)
+
+// An orphan is open in a partition, although the catalog has passed its number and does not list it as unfinished.
+// The catalog drops a transaction only after its markers are committed. So a forced promotion or a repair has lost
+// the marker, or the catalog's part of the transaction.
+
+// endOrphans ends the orphans in the partitions that this server leads.
+func (c *Coordinator) endOrphans(ctx context.Context) (err error) {
+	for p := range c.config.Logs.Opened {
+		for _, open := range p.OpenTransactions() {
+			if open.Number <= c.table.Counter() && c.table.ByNumber(open.Number) == nil && p.Leader().Here {
+				err = errors.Join(err, c.endOrphan(ctx, p, open))
+			}
+		}
+	}
+	return err
+}
+
+// endOrphan commits it if the catalog still knows that outcome. Otherwise it aborts it.
+func (c *Coordinator) endOrphan(ctx context.Context, p *partition.Log, open committed.Open) error {
+	isCommitted := slices.ContainsFunc(c.table.All(), func(t *pb.Transactor) bool {
+		return t.Number == open.Number && transactors.IsCommitted(t)
+	})
+	end := partition.Ending{Producer: open.Producer, Number: open.Number, Decision: c.table.Counter(), Commit: isCommitted, OnlyIfOpen: true}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	ticket, err := p.Mark(end)
+	if err == nil {
+		err = ticket.Wait(ctx)
+	}
+	if r := reason.Of(err); r == reason.NotLeader || r == reason.NoSuchLog || r == reason.Stopping {
+		return nil
+	}
+	if err == nil && !ticket.Result().Duplicate { // otherwise its own marker has just come
+		p.Logger.Warn("a transaction had lost its marker, and is ended in this partition; it may have another outcome in others",
+			"producer", open.Producer.ID, "first_offset", open.First, "committed", isCommitted)
+	}
+	return err
+}
