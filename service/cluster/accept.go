@@ -70,11 +70,18 @@ func (t *Transport) serve(raw net.Conn, m Member) error {
 	}
 	raw.SetDeadline(time.Time{})
 	if kind == kindRequest {
+		req, err := t.parseRequest(conn, body)
+		if err != nil {
+			return err
+		}
+		if req.Call != 0 {
+			return t.answerLine(ctx, conn, req, m)
+		}
 		t.working.Go(func() { // the caller sends nothing more, so Read returns when it has gone
 			conn.Read(make([]byte, 1))
 			cancel()
 		})
-		return t.answer(ctx, conn, body, m)
+		return t.answer(ctx, conn, req, m)
 	}
 	hello, err := t.parseHello(conn, body)
 	if err != nil {
@@ -138,16 +145,18 @@ func (t *Transport) receive(conn net.Conn, hello *pb.Hello, m Member) error {
 	}
 }
 
-func (t *Transport) answer(ctx context.Context, conn net.Conn, body []byte, m Member) error {
+func (t *Transport) parseRequest(conn net.Conn, body []byte) (*pb.PeerRequest, error) {
 	req := new(pb.PeerRequest)
 	if err := proto.Unmarshal(body, req); err != nil {
-		return fmt.Errorf("%w: %w", errMalformed, err)
+		return nil, fmt.Errorf("%w: %w", errMalformed, err)
 	}
-	if req.Hello != nil || req.GetIdentify() == nil {
-		if err := t.verify(conn, req.Hello.GetFrom().GetName()); err != nil {
-			return err
-		}
+	if req.Hello == nil && req.GetIdentify() != nil {
+		return req, nil
 	}
+	return req, t.verify(conn, req.Hello.GetFrom().GetName())
+}
+
+func (t *Transport) answer(ctx context.Context, conn net.Conn, req *pb.PeerRequest, m Member) error {
 	select {
 	case t.calls <- struct{}{}:
 		defer func() { <-t.calls }()

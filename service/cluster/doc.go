@@ -6,7 +6,9 @@
 // A member dials two connections to each other member. One carries the heartbeats, the votes and
 // the signs of life. The other carries the entries and all else. So megabytes of one partition
 // cannot delay the heartbeats of another, and cause an election. Each call has a connection of its
-// own. Two members that stay in touch need almost no heartbeats: their pings stand for those of all
+// own, except that the calls about transactions share a third one: see line.go.
+//
+// Two members that stay in touch need almost no heartbeats: their pings stand for those of all
 // partitions, as engine/raft/sleep.go explains.
 //
 // Packets go from the dialer to the acceptor only. The acceptor sends back the byte 0 every 500 ms.
@@ -31,7 +33,7 @@
 //	body
 //
 // The first frame is a request or a hello. A request (kind 1) is a PeerRequest, and gets one
-// response (kind 2). A hello (kind 3) is a Hello, and holds for all packets up to the next hello. A
+// response (kind 2). If it has a call number, further requests may follow, and their responses come in any order. A hello (kind 3) is a Hello, and holds for all packets up to the next hello. A
 // packet (kind 4) is a row of messages. A message has these unsigned varints:
 //
 //	group, type, to, from, term, log term, index, commit, vote, reject, reject hint

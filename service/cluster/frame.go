@@ -36,7 +36,7 @@ const (
 const (
 	headerSize = 9
 	maxSmall   = 4 << 20  // of a request or a hello, in bytes. Each has up to 65,537 forks of at most 46 bytes
-	maxLarge   = 80 << 20 // of a response or a packet. A snapshot has up to 64 MiB
+	maxLarge   = 96 << 20 // of a response or a packet. A snapshot has up to 90 MiB
 	writeSize  = 1 << 20  // at which a sender stops collecting messages, and writes
 
 	maxUnfinished = maxQueuedBytes + quietReserve + maxLarge // a backlog never holds more

@@ -24,7 +24,7 @@ const (
 	callTimeout = time.Minute
 	quietFor    = 30 * time.Second // between two warnings of one kind
 
-	maxConnections = 256 // accepted; further ones wait
+	maxConnections = 384 // accepted; further ones wait
 	maxCalls       = 32  // that are answered at one time; further ones wait
 )
 
@@ -58,6 +58,7 @@ type Transport struct {
 	mu struct {
 		sync.Mutex
 		senders map[route]*sender
+		lines   map[route]*line
 		refused time.Time // of the last warning about an accepted connection
 	}
 }
@@ -71,6 +72,7 @@ func New(config Config) *Transport {
 	t := &Transport{config: config, calls: make(chan struct{}, maxCalls)}
 	t.ctx, t.stop = context.WithCancel(context.Background())
 	t.mu.senders = map[route]*sender{}
+	t.mu.lines = map[route]*line{}
 	return t
 }
 
@@ -149,6 +151,9 @@ func (t *Transport) Call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) 
 }
 
 func (t *Transport) call(ctx context.Context, to *pb.Peer, req *pb.PeerRequest) (*pb.PeerResponse, error) {
+	if req.GetTransaction() != nil {
+		return t.lineTo(to).call(ctx, req)
+	}
 	frame, err := appendFrame(nil, kindRequest, req)
 	if err != nil {
 		return nil, err
