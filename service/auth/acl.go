@@ -20,23 +20,28 @@ const (
 	Group   Action = "group"   // join, describe or delete a consumer group, and use its offsets
 	Cluster Action = "cluster" // manage the members of the cluster; has no log
 	Backup  Action = "backup"  // copy all logs and groups; has no log. No wildcard allows it
+
+	Transaction Action = "transaction" // use, describe or abort the transactions of a transactional id
 )
 
-var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster, Backup}
+var actions = []Action{Append, Read, Trim, Admin, Monitor, Group, Cluster, Backup, Transaction}
 
 func (a Action) serverWide() bool { return a == Monitor || a == Cluster || a == Backup }
-func (a Action) hasLog() bool     { return !a.serverWide() && a != Group }
+func (a Action) hasLog() bool     { return !a.serverWide() && a != Group && a != Transaction }
 
 func (a Action) object() string {
-	if a == Group {
+	switch a {
+	case Group:
 		return "group"
+	case Transaction:
+		return "transactional id"
 	}
 	return "log"
 }
 
 // Allow returns nil if p may do a on the log with that name, and otherwise an error with
-// [reason.Denied]. For the action Group, name is the name of a group. The name must be empty for
-// Monitor, Cluster and Backup, and only for them. An ACL denies anything else.
+// [reason.Denied]. For the action Group, name is the name of a group, and for Transaction a transactional id.
+// The name must be empty for Monitor, Cluster and Backup, and only for them. An ACL denies anything else.
 func (g *Guard) Allow(p Principal, a Action, name string) error {
 	switch {
 	case p != "" && g.acl.Load().allows(p, a, name):
@@ -67,14 +72,17 @@ type acl struct {
 }
 
 type rule struct {
-	principals, logs, groups patterns
-	actions                  []Action
+	principals, logs, groups, transactionalIDs patterns
+	actions                                    []Action
 }
 
 // names returns the patterns that limit action a.
 func (r *rule) names(a Action) patterns {
-	if a == Group {
+	switch a {
+	case Group:
 		return r.groups
+	case Transaction:
+		return r.transactionalIDs
 	}
 	return r.logs
 }

@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,8 +16,9 @@ import (
 
 // The lengths of the longest names.
 const (
-	maxLogName   = 249 // characters
-	maxGroupName = 255 // bytes
+	maxLogName         = 249  // characters
+	maxGroupName       = 255  // bytes
+	maxTransactionalID = 1024 // bytes
 )
 
 var logPattern = regexp.MustCompile(`^[a-zA-Z0-9._*-]+$`)
@@ -85,7 +87,7 @@ func (p *aclParser) file() error {
 func (p *aclParser) nextRule() error {
 	p.rule++
 	var d draft
-	err := p.object([]string{"principals", "actions", "logs", "groups", "effect"}, func(field string) error {
+	err := p.object([]string{"principals", "actions", "logs", "groups", "transactional_ids", "effect"}, func(field string) error {
 		switch field {
 		case "principals":
 			return p.texts(field, d.addPrincipal)
@@ -95,6 +97,8 @@ func (p *aclParser) nextRule() error {
 			return p.texts(field, d.addLog)
 		case "groups":
 			return p.texts(field, d.addGroup)
+		case "transactional_ids":
+			return p.texts(field, d.addTransactionalID)
 		}
 		return p.text(field, d.setEffect)
 	})
@@ -204,6 +208,8 @@ type draft struct {
 	serverWide  Action // an action without a log that the rule names in full, if any
 	namesGroup  bool   // the rule names the action group in full
 	namesBackup bool   // the action "backup" is there by its name
+
+	namesTransaction bool // as namesGroup
 }
 
 func (d *draft) addPrincipal(s string) error {
@@ -241,6 +247,8 @@ func (d *draft) addAction(s string) error {
 		d.serverWide, d.namesBackup = a, d.namesBackup || a == Backup
 	} else if a == Group {
 		d.namesGroup = true
+	} else if a == Transaction {
+		d.namesTransaction = true
 	}
 	return nil
 }
@@ -256,15 +264,21 @@ func (d *draft) addLog(s string) error {
 	return nil
 }
 
-func (d *draft) addGroup(s string) error {
+func (d *draft) addGroup(s string) error { return d.groups.addName(s, maxGroupName) }
+
+func (d *draft) addTransactionalID(s string) error {
+	return d.transactionalIDs.addName(s, maxTransactionalID)
+}
+
+func (ps *patterns) addName(s string, maxSize int) error {
 	unprintable := func(r rune) bool { return !unicode.IsPrint(r) || r == '\uFFFD' }
 	if s == "" || strings.ContainsFunc(s, unprintable) {
 		return errors.New("want a name of printable characters in UTF-8, with * as the only wildcard")
 	}
-	if len(s)-strings.Count(s, "*") > maxGroupName {
-		return fmt.Errorf("want a name of at most %d bytes", maxGroupName)
+	if len(s)-strings.Count(s, "*") > maxSize {
+		return fmt.Errorf("want a name of at most %d bytes", maxSize)
 	}
-	d.groups = append(d.groups, newPattern(s))
+	*ps = append(*ps, newPattern(s))
 	return nil
 }
 
@@ -294,7 +308,7 @@ func (d *draft) finish() error {
 		return fmt.Errorf(`got the action %q for some logs, but it concerns the whole server: `+
 			`want it in a rule without "logs"`, d.serverWide)
 	}
-	if err := d.finishGroups(); err != nil {
+	if err := cmp.Or(d.finishGroups(), d.finishTransactionalIDs()); err != nil {
 		return err
 	}
 	if d.logs == nil {
@@ -318,9 +332,27 @@ func (d *draft) finishGroups() error {
 		d.groups = patterns{newPattern("*")}
 	case d.groups == nil && hasGroup && (d.namesGroup || onlyGroup):
 		return errors.New(`got no field "groups", want a list such as ["billing"] or ["*"]`)
-	case onlyGroup && d.logs != nil && !allLogs:
+	case onlyGroup && hasGroup && d.logs != nil && !allLogs:
 		return errors.New(`got the field "logs", which does not limit the action "group": ` +
 			`want it in a rule with an action on logs, such as "read"`)
+	}
+	return nil
+}
+
+// finishTransactionalIDs is finishGroups for the field "transactional_ids".
+func (d *draft) finishTransactionalIDs() error {
+	onlyTransaction := !slices.ContainsFunc(d.actions, func(a Action) bool { return a != Transaction })
+	allLogs := d.logs.match("")
+	switch {
+	case d.transactionalIDs != nil && !slices.Contains(d.actions, Transaction):
+		return errors.New(`got the field "transactional_ids" without the action "transaction", want both or neither`)
+	case d.transactionalIDs == nil && allLogs:
+		d.transactionalIDs = patterns{newPattern("*")}
+	case d.transactionalIDs == nil && (d.namesTransaction || onlyTransaction):
+		return errors.New(`got no field "transactional_ids", want a list such as ["billing-*"] or ["*"]`)
+	case d.transactionalIDs != nil && d.logs != nil && !allLogs && !slices.ContainsFunc(d.actions, Action.hasLog):
+		return errors.New(`got the field "logs", which does not limit the action "transaction": ` +
+			`want it in a rule with an action on logs, such as "append"`)
 	}
 	return nil
 }

@@ -59,6 +59,9 @@
 // pattern * in "logs" and no "groups", it covers all groups. To commit, fetch or delete the offsets
 // of a log, a caller also needs read on that log.
 //
+// The action transaction applies in the same way to the ids in "transactional_ids". A transactional producer needs it
+// beside append, and for offsets also group and read. With it, a caller can fence the producer of that id.
+//
 // The action admin includes a change of the log's replication factor. That moves its replicas, and
 // does not need the action cluster.
 //
