@@ -25,10 +25,10 @@ import (
 // mountHTTP serves api over plain HTTP. Each route lists its query parameters.
 func (s *Server) mountHTTP() {
 	s.route("POST /v1/logs/{log}/records", (*exchange).append, "partition", "key", "ack")
-	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait", "consistency", "log_id")
-	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition", "consistency", "log_id")
-	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "from", "last", "timestamp_ms", "stop_at", "log_id")
-	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms", "consistency")
+	s.route("GET /v1/logs/{log}/records", (*exchange).read, "partition", "from", "limit", "max_bytes", "min_bytes", "wait", "consistency", "log_id", "isolation")
+	s.route("GET /v1/logs/{log}/records/{offset}", (*exchange).readOne, "partition", "consistency", "log_id", "isolation")
+	s.route("GET /v1/logs/{log}/tail", (*exchange).tail, "partition", "from", "last", "timestamp_ms", "stop_at", "log_id", "isolation")
+	s.route("GET /v1/logs/{log}/offsets", (*exchange).offsets, "partition", "timestamp_ms", "consistency", "isolation")
 	s.route("POST /v1/logs/{log}/trim", (*exchange).trim, "partition", "before")
 	s.route("GET /v1/logs", (*exchange).listLogs, "prefix")
 	s.route("GET /v1/logs/{log}", (*exchange).getLog)
@@ -200,6 +200,14 @@ func (x *exchange) consistency() pb.Consistency {
 	return pb.Consistency_CONSISTENCY_COMMITTED
 }
 
+func (x *exchange) readUncommitted() bool {
+	text := x.query.Get("isolation")
+	if text != "" && text != "read_committed" && text != "read_uncommitted" {
+		x.invalid("isolation is %.40q, want read_committed or read_uncommitted", text)
+	}
+	return text == "read_uncommitted"
+}
+
 func (x *exchange) body() ([]byte, error) {
 	if encoding := x.r.Header.Get("Content-Encoding"); encoding != "" && encoding != "identity" {
 		x.refusal = http.StatusUnsupportedMediaType
@@ -217,7 +225,7 @@ func (x *exchange) body() ([]byte, error) {
 
 func (x *exchange) read() error {
 	req := &pb.ReadRequest{
-		Log: x.log, Partition: x.uint32("partition"), Consistency: x.consistency(),
+		Log: x.log, Partition: x.uint32("partition"), Consistency: x.consistency(), ReadUncommitted: x.readUncommitted(),
 		MaxRecords: x.uint32("limit"), MaxBytes: x.uint32("max_bytes"), MinBytes: x.uint32("min_bytes"),
 	}
 	if x.query.Has("wait") {
@@ -252,13 +260,19 @@ func (x *exchange) page(req *pb.ReadRequest, stopAt uint64) (*pb.ReadResponse, e
 
 func (x *exchange) readOne() error {
 	offset := x.number("the offset", x.r.PathValue("offset"), math.MaxUint64)
-	req := &pb.ReadRequest{Log: x.log, Partition: x.uint32("partition"), Offset: offset, MaxRecords: 1, Consistency: x.consistency()}
+	req := &pb.ReadRequest{Log: x.log, Partition: x.uint32("partition"), Offset: offset, MaxRecords: 1, Consistency: x.consistency(), ReadUncommitted: x.readUncommitted()}
 	answer, err := x.page(req, offset+1)
 	switch {
 	case err != nil:
 		return err
 	case len(answer.Records) == 0 && answer.NextOffset > offset:
-		return reason.New(reason.Compacted, "log %s: compaction has removed the record at offset %d", x.log, offset)
+		return reason.New(reason.Compacted,
+			"log %s: compaction has removed the record at offset %d, or that offset is aborted or ends a transaction", x.log, offset)
+	case len(answer.Records) == 0 && offset < answer.GetDurableEnd():
+		e := reason.New(reason.BeyondEnd, "log %s: offset %d waits for the transaction that is open since offset %d",
+			x.log, offset, answer.HighWatermark)
+		e.Info.StartOffset, e.Info.HighWatermark = answer.StartOffset, answer.HighWatermark
+		return e
 	case len(answer.Records) == 0:
 		e := reason.New(reason.BeyondEnd, "log %s: offset %d is the end, and has no record yet", x.log, offset)
 		e.Info.StartOffset, e.Info.HighWatermark = answer.StartOffset, offset
@@ -280,7 +294,7 @@ func (x *exchange) readOne() error {
 }
 
 func (x *exchange) offsets() error {
-	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp(), Consistency: x.consistency()}
+	req := &pb.GetOffsetsRequest{Log: x.log, Partition: x.uint32("partition"), TimestampMs: x.timestamp(), Consistency: x.consistency(), ReadUncommitted: x.readUncommitted()}
 	if x.err != nil {
 		return x.err
 	}

@@ -106,7 +106,7 @@ func (x *exchange) send(format feed, answer *pb.ReadResponse) (err error) {
 }
 
 func (x *exchange) tailRequest() *pb.TailRequest {
-	req := &pb.TailRequest{Log: x.log, Partition: x.uint32("partition")}
+	req := &pb.TailRequest{Log: x.log, Partition: x.uint32("partition"), ReadUncommitted: x.readUncommitted()}
 	if x.query.Has("stop_at") {
 		req.StopAt = new(x.uint64("stop_at"))
 	}

@@ -39,6 +39,9 @@ type reading struct {
 	cursor    engine.Cursor
 	stopAt    uint64
 
+	isolation
+	committed engine.CommittedCursor // the same cursor, unless the reader wants all records
+
 	largeBatches bool // a stored batch may exceed the buffers that a read books
 
 	// The limits of an answer.
@@ -56,7 +59,7 @@ type reading struct {
 // for the next answer.
 func (r *reading) fill() error {
 	bounds, err := r.partition.Bounds()
-	if r.full = r.cursor.Offset() >= r.stopAt; err != nil || r.full || r.cursor.Offset() == bounds.HighWatermark {
+	if r.full = r.cursor.Offset() >= r.stopAt; err != nil || r.full || r.cursor.Offset() >= r.end(bounds) {
 		return err
 	}
 	c := r.call
@@ -77,21 +80,27 @@ func (r *reading) fill() error {
 	return err
 }
 
-// collect adds records until the answer is full. It moves the cursor over offsets that compaction
-// has left without a record, but not beyond stopAt.
+// collect adds records until the answer is full. It moves the cursor over offsets without a record
+// for this reader, but not beyond stopAt.
 func (r *reading) collect(room *budget.Room) error {
 	r.full = false
 	maxBytes := r.call.server.readRate.Trim(r.maxBytes)
+	skipped := 0
 	for e, err := range r.cursor.Entries() {
 		if err != nil {
 			return err
 		}
-		r.call.out.Borrow(context.Background(), entry.ExpansionCost(e), func() { err = r.add(e, maxBytes, room) })
+		if r.isAborted() {
+			skipped += e.Size()
+		} else {
+			r.call.out.Borrow(context.Background(), entry.ExpansionCost(e), func() { err = r.add(e, maxBytes, room) })
+		}
 		if err != nil || r.full {
 			return err
 		}
 		r.cursor.Advance(min(e.Next(), r.stopAt))
-		if r.full = r.cursor.Offset() >= r.stopAt; r.full {
+		r.full = r.cursor.Offset() >= r.stopAt || skipped >= maxSkipped
+		if r.full {
 			return nil
 		}
 	}
@@ -126,7 +135,7 @@ func (r *reading) take() *pb.ReadResponse {
 	b, _ := r.partition.Bounds() // the next fill returns an error
 	answer := &pb.ReadResponse{
 		Records: r.records, NextOffset: r.cursor.Offset(), LogId: r.logID,
-		StartOffset: b.Start, HighWatermark: b.HighWatermark, Epoch: b.Epoch,
+		StartOffset: b.Start, HighWatermark: r.end(b), DurableEnd: r.durableEnd(b), Epoch: b.Epoch,
 	}
 	if !r.call.server.inTouch(r.partition.Leader()) {
 		answer.Leaderless = new(true)
@@ -175,7 +184,7 @@ func search[T any](c *call, log *engine.Log, find func() (T, error)) (found T, e
 }
 
 // readable returns a partition once it is as fresh as the caller wants.
-func (a api) readable(ctx context.Context, name string, n uint32, level pb.Consistency) (*engine.Log, engine.Partition, error) {
+func (a api) readable(ctx context.Context, name string, n uint32, level pb.Consistency, i isolation) (*engine.Log, engine.Partition, error) {
 	log, p, err := a.partition(callOf(ctx), auth.Read, name, n)
 	switch {
 	case err != nil:
@@ -183,6 +192,9 @@ func (a api) readable(ctx context.Context, name string, n uint32, level pb.Consi
 		err = reason.New(reason.Invalid, "unknown consistency %d", level)
 	case level == pb.Consistency_CONSISTENCY_LINEARIZABLE:
 		err = p.ReadBarrier(ctx)
+		if err == nil && !i.uncommitted {
+			err = awaitStable(ctx, log.Name, p)
+		}
 	}
 	return log, p, err
 }
@@ -194,7 +206,8 @@ func (a api) Read(ctx context.Context, req *pb.ReadRequest) (*pb.ReadResponse, e
 // read is like Read, but only for the offsets before stopAt.
 func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.ReadResponse, error) {
 	c := callOf(ctx)
-	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
+	i := isolation{req.ReadUncommitted}
+	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency, i)
 	if err != nil {
 		return nil, err
 	}
@@ -202,11 +215,13 @@ func (a api) read(ctx context.Context, req *pb.ReadRequest, stopAt uint64) (*pb.
 	if wait > maxWait {
 		return nil, reason.New(reason.Invalid, "the read would wait %v, and the limit is %v", wait, maxWait)
 	}
-	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords}
-	if r.cursor, err = search(c, log, func() (engine.Cursor, error) { return p.Cursor(req.Offset) }); err != nil {
+	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: stopAt, maxBytes: maxBytes(req.MaxBytes), maxRecords: req.MaxRecords, isolation: i}
+	cursor, err := search(c, log, func() (engine.Cursor, error) { return p.Cursor(req.Offset) })
+	if err != nil {
 		return nil, err
 	}
-	defer r.cursor.Close()
+	defer cursor.Close()
+	r.setCursor(cursor)
 
 	if wait == 0 {
 		if err = a.readRate.Take(ctx, c.out.Caller, 0, a.answers.Patience); err == nil {
@@ -239,10 +254,13 @@ func (a api) tail(ctx context.Context, req *pb.TailRequest, send func(*pb.ReadRe
 		return err
 	}
 	r := &reading{call: c, logID: log.ID, largeBatches: log.Config.MaxRecordBytes > entry.MaxPayload, partition: p, stopAt: math.MaxUint64, maxBytes: maxBytes(req.MaxBytes)}
-	if r.cursor, err = search(c, log, func() (engine.Cursor, error) { return startOfTail(expand.With(ctx, &c.out), p, req) }); err != nil {
+	r.uncommitted = req.ReadUncommitted
+	cursor, err := search(c, log, func() (engine.Cursor, error) { return startOfTail(expand.With(ctx, &c.out), p, req) })
+	if err != nil {
 		return err
 	}
-	defer r.cursor.Close()
+	defer cursor.Close()
+	r.setCursor(cursor)
 	if req.StopAt != nil {
 		r.stopAt = *req.StopAt
 	}
@@ -278,14 +296,14 @@ func untilHeartbeat(now time.Time, pause time.Duration) time.Duration {
 func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (engine.Cursor, error) {
 	for {
 		b, err := p.Bounds()
-		offset := b.HighWatermark
+		offset := isolation{req.ReadUncommitted}.end(b)
 		switch start := req.Start.(type) {
 		case *pb.TailRequest_Offset:
 			return p.Cursor(start.Offset)
 		case *pb.TailRequest_TimestampMs:
 			offset, err = p.FindTime(ctx, start.TimestampMs)
 		case *pb.TailRequest_Last:
-			offset -= min(start.Last, b.HighWatermark-b.Start)
+			offset -= min(start.Last, offset-b.Start)
 		case *pb.TailRequest_Earliest:
 			if start.Earliest {
 				offset = b.Start
@@ -301,7 +319,8 @@ func startOfTail(ctx context.Context, p engine.Partition, req *pb.TailRequest) (
 }
 
 func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.GetOffsetsResponse, error) {
-	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency)
+	i := isolation{req.ReadUncommitted}
+	log, p, err := a.readable(ctx, req.Log, req.Partition, req.Consistency, i)
 	if err != nil {
 		return nil, err
 	}
@@ -318,6 +337,7 @@ func (a api) GetOffsets(ctx context.Context, req *pb.GetOffsetsRequest) (*pb.Get
 	if err != nil {
 		return nil, err
 	}
-	answer.StartOffset, answer.HighWatermark, answer.NextOffset, answer.Epoch = b.Start, b.HighWatermark, b.Next, b.Epoch
+	answer.StartOffset, answer.HighWatermark, answer.NextOffset, answer.Epoch = b.Start, i.end(b), b.Next, b.Epoch
+	answer.DurableEnd = i.durableEnd(b)
 	return answer, nil
 }
