@@ -24,39 +24,61 @@ func (c *Coordinator) Commit(principal, name string, offsets []*pb.GroupOffset) 
 // A member of the present generation may commit, except in CompletingRebalance. Any other caller
 // may commit while the group is empty. For a modern group, see [modern.Group.CheckCommit].
 func (c *Coordinator) CommitAs(principal string, caller Committer, offsets []*pb.GroupOffset) error {
-	var committer *member
-	check := func(g *group) error {
-		if caller.Generation < 0 && g.memberCount() == 0 {
-			g.keep()
-			return nil
-		}
-		if g.modern != nil {
-			sender := modern.Committer{MemberID: caller.MemberID, Epoch: caller.Generation, KnowsEpochs: caller.Version >= 9}
-			return g.modern.CheckCommit(sender, c.partitionsOf(offsets))
-		}
-		m, refusal := g.identify(caller.Caller)
-		if refusal != nil {
-			return refusal
-		} else if g.state == CompletingRebalance {
-			return kerr.RebalanceInProgress
-		}
-		g.renew(m)
-		committer = m
-		m.writes++
-		return nil
-	}
-	return c.write(caller.Group, check, func() error {
-		if committer != nil {
-			defer func() {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				committer.writes--
-			}()
-		}
+	return c.commitFor(committer{Caller: caller.Caller, knowsEpochs: caller.Version >= 9}, offsets, func() error {
 		if len(offsets) == 0 {
 			return nil
 		}
 		return c.store.For(principal).CommitOffsets(caller.Group, offsets)
+	})
+}
+
+// CommitInTransaction checks the sender of a TxnOffsetCommit, and then calls add, which gives the offsets to its transaction.
+// Until add returns, no member gets a partition from another. The next owner then finds the offsets as pending.
+//
+// A member may commit in any state of its group. A producer from before KIP-447 names no member, and may always commit.
+func (c *Coordinator) CommitInTransaction(caller Caller, offsets []*pb.GroupOffset, add func() error) error {
+	return c.commitFor(committer{Caller: caller, knowsEpochs: true, inTransaction: true}, offsets, add)
+}
+
+type committer struct {
+	Caller
+	knowsEpochs   bool // see modern.Committer
+	inTransaction bool
+}
+
+// commitFor calls store if the sender may commit the offsets.
+func (c *Coordinator) commitFor(sender committer, offsets []*pb.GroupOffset, store func() error) error {
+	var classic *member
+	check := func(g *group) error {
+		namesNoMember := sender.MemberID == "" && sender.InstanceID == nil
+		if sender.Generation < 0 && (g.memberCount() == 0 || sender.inTransaction && namesNoMember) {
+			g.keep()
+			return nil
+		}
+		if g.modern != nil {
+			return g.modern.CheckCommit(modern.Committer{MemberID: sender.MemberID, Epoch: sender.Generation, KnowsEpochs: sender.knowsEpochs},
+				c.partitionsOf(offsets))
+		}
+		m, refusal := g.identify(sender.Caller)
+		if refusal != nil {
+			return refusal
+		} else if g.state == CompletingRebalance && !sender.inTransaction {
+			return kerr.RebalanceInProgress
+		}
+		g.renew(m)
+		classic = m
+		m.writes++
+		return nil
+	}
+	return c.write(sender.Group, check, func() error {
+		if classic != nil {
+			defer func() {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				classic.writes--
+			}()
+		}
+		return store()
 	})
 }
 

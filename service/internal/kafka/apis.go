@@ -10,7 +10,6 @@ import (
 	"github.com/tidemark/tidemark/service/internal/kafka/login"
 	"github.com/tidemark/tidemark/service/internal/kafka/metadata"
 	"github.com/tidemark/tidemark/service/internal/kafka/offsets"
-	"github.com/tidemark/tidemark/service/internal/kafka/produce"
 	"github.com/tidemark/tidemark/service/internal/kafka/replicas"
 	"github.com/tidemark/tidemark/service/internal/kafka/security"
 	"github.com/tidemark/tidemark/service/internal/kafka/topics"
@@ -38,8 +37,8 @@ func init() {
 	// as in Kafka 4, because librdkafka does not compress otherwise (KAFKA-18659).
 	apis[kmsg.Produce] = api{oldest: 0, newest: 12, shape: object(since(3, text), i16, i32, objects(text, objects(i32, blob)))}
 
-	toProduce := func(s *subjects) *produce.API { return s.produce }
-	add(toProduce, (*produce.API).InitProducerID, 0, 5, text, i32, since(3, fixed(10)))
+	toAll := func(s *subjects) *subjects { return s }
+	add(toAll, (*subjects).initProducerID, 0, 5, text, i32, since(3, fixed(10)))
 
 	toFetch := func(s *subjects) *fetch.API { return s.fetch }
 	addAnswer(toFetch, (*fetch.API).Fetch, 4, 18,
@@ -65,6 +64,8 @@ func init() {
 	add(toGroups, (*groups.API).ConsumerDescribe, 0, 1, array(text), i8)
 	add(toGroups, (*groups.API).CommitOffsets, 2, 9,
 		text, i32, text, since(7, text), until(4, i64), objects(text, objects(i32, i64, since(6, i32), text)))
+	add(toGroups, (*groups.API).CommitInTransaction, 0, 5,
+		text, text, fixed(10), since(3, i32), since(3, text), since(3, text), objects(text, objects(i32, i64, since(2, i32), text)))
 	add(toGroups, (*groups.API).FetchOffsets, 1, 9,
 		until(7, text), until(7, partitionsOfTopics),
 		since(8, objects(text, since(9, text), since(9, i32), partitionsOfTopics)), since(7, i8))
@@ -74,6 +75,10 @@ func init() {
 	add(toGroups, (*groups.API).Delete, 0, 2, array(text))
 
 	toTransactions := func(s *subjects) *transactions.API { return s.transactions }
+	add(toTransactions, (*transactions.API).AddPartitions, 0, 3, text, fixed(10), partitionsOfTopics) // later versions are for brokers
+	add(toTransactions, (*transactions.API).AddGroup, 0, 4, text, fixed(10), text)
+	add(toTransactions, (*transactions.API).End, 0, 5, text, fixed(10), i8)
+	add(toTransactions, (*transactions.API).WriteMarkers, 1, 2, objects(fixed(11), partitionsOfTopics, i32, since(2, i8)))
 	add(toTransactions, (*transactions.API).List, 0, 2, array(text), array(i64), since(1, i64), since(2, text))
 	add(toTransactions, (*transactions.API).Describe, 0, 0, array(text))
 	add(toTransactions, (*transactions.API).DescribeProducers, 0, 0, partitionsOfTopics)

@@ -1,8 +1,10 @@
 package kafka
 
 import (
+	"context"
 	"crypto/tls"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/tidemark/tidemark/service/internal/budget"
@@ -84,11 +86,19 @@ func (b *broker) newSubjects(c *caller.Caller, self wire.Address, secure *tls.Co
 		fetch:        fetchAPI,
 		offsets:      offsets.New(c, logs, b.shared.searches),
 		groups:       groups.New(&b.shared.groups, c, logs),
-		transactions: transactions.New(c, logs),
+		transactions: transactions.New(b.Engine, c, logs),
 		metadata:     metadata.New(b.Engine, c, logs, topicsAPI, self),
 		topics:       topicsAPI,
 		replicas:     replicas.New(b.Engine, c, logs),
 		login:        login.New(b.Guard, c, secure, fetchAPI.EndSession),
 		security:     security.New(b.Guard, c, b.AppendRate, b.ReadRate),
 	}
+}
+
+// initProducerID is the one request that two subjects share.
+func (s *subjects) initProducerID(ctx context.Context, req *kmsg.InitProducerIDRequest) kmsg.Response {
+	if req.TransactionalID != nil {
+		return s.transactions.Init(ctx, req)
+	}
+	return s.produce.InitProducerID(ctx, req)
 }

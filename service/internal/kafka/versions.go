@@ -19,8 +19,14 @@ const (
 	metadataLevel   = 25
 )
 
-// From level 1 of this feature on, a broker has the consumer protocol (KIP-848).
-const groupVersion = "group.version"
+// features are the other features, which begin at level 0.
+var features = []struct {
+	name  string
+	level int16
+}{
+	{"group.version", 1},       // the consumer protocol (KIP-848)
+	{"transaction.version", 2}, // each transaction has its own epoch, and Produce adds its partitions (KIP-890)
+}
 
 func apiVersions(_ context.Context, _ *subjects, req kmsg.Request) wire.Answer {
 	return wire.Answer{Response: listAPIs(req.GetVersion())}
@@ -35,18 +41,21 @@ func listAPIs(version int16) *kmsg.ApiVersionsResponse {
 		MinVersion: metadataLevel,
 		MaxVersion: metadataLevel,
 	}}
-	if version >= 4 { // the clients of earlier versions cannot read a range that begins at 0
-		resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: groupVersion, MaxVersion: 1})
-	}
 	resp.FinalizedFeatures = []kmsg.ApiVersionsResponseFinalizedFeature{{
 		Name:            metadataVersion,
 		MinVersionLevel: metadataLevel,
 		MaxVersionLevel: metadataLevel,
-	}, {
-		Name:            groupVersion,
-		MinVersionLevel: 1,
-		MaxVersionLevel: 1,
 	}}
+	for _, f := range features {
+		if version >= 4 { // the clients of earlier versions cannot read a range that begins at 0
+			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{Name: f.name, MaxVersion: f.level})
+		}
+		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
+			Name:            f.name,
+			MinVersionLevel: f.level,
+			MaxVersionLevel: f.level,
+		})
+	}
 	for _, key := range slices.Sorted(maps.Keys(apis)) {
 		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{
 			ApiKey:     key.Int16(),

@@ -56,7 +56,7 @@ func (r *request) readWithin(s *source, log *engine.Log, p engine.Partition, roo
 		r.batches = wire.NewBuffer(min(r.likelySize, max(r.maxBytes, 0)))
 	}
 	sizeBefore := r.size
-	err = r.collect(log, cursor, r.left(s), room)
+	err = r.collect(s, log, cursor, room)
 	s.nextOffset = int64(cursor.Offset())
 	if r.size == 0 { // a fetch that waits must hold no memory
 		r.batches.Recycle()
@@ -73,11 +73,20 @@ func (r *request) readWithin(s *source, log *engine.Log, p engine.Partition, roo
 	return err
 }
 
-// collect appends up to left bytes of batches to r.batches.
-func (r *request) collect(log *engine.Log, cursor engine.Cursor, left int, room *budget.Room) error {
+// collect appends to r.batches as many batches as the answer may take from s.
+func (r *request) collect(s *source, log *engine.Log, cursor engine.Cursor, room *budget.Room) error {
+	left := r.left(s)
+	var committed engine.CommittedCursor
+	if r.onlyCommitted {
+		committed = engine.Committed(cursor)
+	}
 	for e, err := range cursor.Entries() {
 		if err != nil {
 			return err
+		}
+		if s.mayLackMarker(e) {
+			r.answerNow = true
+			return nil
 		}
 		if e.Compacted && !r.hasRecord(e, cursor.Offset()) {
 			cursor.Advance(e.Next())
@@ -107,6 +116,9 @@ func (r *request) collect(log *engine.Log, cursor engine.Cursor, left int, room 
 		r.batches.Bytes = batches
 		r.size += size
 		left -= size
+		if committed != nil {
+			s.noteAborted(committed, e)
+		}
 		cursor.Advance(e.Next())
 		if size > left { // the next batch is probably as large, so do not read it
 			r.answerNow = true
@@ -135,7 +147,7 @@ func (r *request) withBatch(e entry.Entry) ([]byte, error) {
 // last record of a partition, so a consumer reaches the end without such a batch.
 func (r *request) hasRecord(e entry.Entry, from uint64) bool {
 	if from <= e.Base {
-		return e.Codec != entry.NoCodec
+		return !e.IsGap()
 	}
 	for range expand.Records(&r.caller.Answer, e, from) {
 		return true

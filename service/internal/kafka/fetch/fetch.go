@@ -3,6 +3,7 @@
 //	request.go   one request, which reads in rounds until it has enough or its time is up
 //	source.go    what a request checks and reports for one partition
 //	batches.go   copies batches into the answer, within the limits and the budget
+//	aborted.go   lists the aborted transactions of those batches
 //	session.go   the partitions that a consumer fetches; interest.go has one of them
 package fetch
 
@@ -28,8 +29,6 @@ const (
 	fetchByID     = 13 // it names topics by their ids
 	replicaState  = 15 // the id of the replica is in a tagged field
 )
-
-const readCommitted = 1 // an isolation level
 
 // Shared is what the connections of a listener share.
 type Shared struct {
@@ -83,9 +82,8 @@ func (a *API) Fetch(ctx context.Context, req *kmsg.FetchRequest) wire.Answer {
 		servedBy:    serversOf(req),
 		likelySize:  a.lastSize,
 		maxBytes:    a.Rate.Trim(min(int(req.MaxBytes), wire.MaxFetch)),
-	}
-	if req.IsolationLevel == readCommitted {
-		r.aborted = []kmsg.FetchResponseTopicPartitionAbortedTransaction{}
+
+		onlyCommitted: req.IsolationLevel == wire.ReadCommitted,
 	}
 	wait := min(time.Duration(req.MaxWaitMillis)*time.Millisecond, maxWait)
 	revoked := r.run(ctx, int(req.MinBytes), wait)

@@ -38,8 +38,9 @@ type interest struct {
 	lastFetchedEpoch int32 // of the record before fetchOffset; consumers leave it at wire.NoEpoch
 
 	// The bounds in the last answer.
-	reportedEnd   int64 // -1 before the first answer, and after an error
-	reportedStart int64
+	reportedEnd    int64 // -1 before the first answer, and after an error
+	reportedStart  int64
+	reportedStable int64
 
 	rank      uint64 // the lowest is read first
 	forgotten bool
@@ -111,10 +112,11 @@ func (in *interest) endRequest() bool {
 	if len(r.RecordBatches) > 0 { // so a busy partition cannot fill every answer
 		in.moveBack()
 	}
-	moved := r.HighWatermark != in.reportedEnd || r.LogStartOffset != in.reportedStart
+	moved := r.HighWatermark != in.reportedEnd || r.LogStartOffset != in.reportedStart || r.LastStableOffset != in.reportedStable
 	news := moved || len(r.RecordBatches) > 0 || r.ErrorCode != 0 || r.DivergingEpoch.EndOffset >= 0
 	in.reportedEnd = r.HighWatermark
 	in.reportedStart = r.LogStartOffset
+	in.reportedStable = r.LastStableOffset
 	if r.ErrorCode != 0 {
 		in.reportedEnd = -1 // the end of the error is news too
 	}

@@ -24,8 +24,9 @@ type request struct {
 	session     *session
 	byID        bool
 	servedBy    lookup.ServedBy
-	aborted     []kmsg.FetchResponseTopicPartitionAbortedTransaction // empty for read_committed, otherwise null
-	likelySize  int                                                  // chooses the buffer for batches
+	likelySize  int // chooses the buffer for batches
+
+	onlyCommitted bool // the isolation level is read_committed
 
 	// The rounds change these.
 	sources   []*source

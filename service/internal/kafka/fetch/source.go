@@ -19,6 +19,8 @@ type source struct {
 	nextOffset int64 // after the batches in result
 	result     kmsg.FetchResponseTopicPartition
 	atEnd      bool // there is nothing for the consumer until the partition changes
+
+	listedFrom map[uint64]uint64 // by producer: the first offset of its last transaction in result.AbortedTransactions
 }
 
 // resetResult gives s a result without batches and bounds.
@@ -61,8 +63,12 @@ func (r *request) fill(ctx context.Context, s *source) error {
 		return err
 	}
 	diverged := s.result.DivergingEpoch.EndOffset >= 0
+	readable := bounds.HighWatermark
+	if r.onlyCommitted {
+		readable = bounds.Stable()
+	}
 	switch at := uint64(s.nextOffset); {
-	case at == bounds.HighWatermark || r.starved || diverged:
+	case readable <= at && at <= bounds.HighWatermark || r.starved || diverged:
 	case r.size > 0 && r.left(s) <= 0 && at >= bounds.Start && at < bounds.HighWatermark: // otherwise read reports the error
 		r.answerNow = true
 	default:
@@ -71,15 +77,22 @@ func (r *request) fill(ctx context.Context, s *source) error {
 	if !leader.Here && reason.Of(err) == reason.Corrupt { // the leader may have the batch
 		return wire.As(kerr.NotLeaderForPartition, err)
 	}
-	end := int64(bounds.HighWatermark)
+	if s.nextOffset > max(s.fetchOffset, int64(readable)) { // the cursor has seen later appends
+		if later, closed := p.Bounds(); closed == nil {
+			bounds = later
+		}
+	}
+	end, stable := int64(bounds.HighWatermark), int64(bounds.Stable())
 	if err == nil && !r.starved && !diverged {
-		s.result.AbortedTransactions = r.aborted
+		if r.onlyCommitted && s.result.AbortedTransactions == nil {
+			s.result.AbortedTransactions = []abortedTransaction{}
+		}
 		r.Reached.Raise(wire.At(log.Name, s.Partition), log, s.nextOffset)
-		end = max(end, s.nextOffset)                  // the cursor may have seen later appends
-		s.atEnd = s.fetchOffset == end && leader.Here // nothing tells a session that a follower has fallen behind
+		isBehind := s.nextOffset > s.fetchOffset || s.fetchOffset < int64(readable)
+		s.atEnd = !isBehind && leader.Here // nothing tells a session that a follower has fallen behind
 	}
 	s.result.HighWatermark = end
-	s.result.LastStableOffset = end
+	s.result.LastStableOffset = stable
 	s.result.LogStartOffset = int64(bounds.Start)
 	return err
 }

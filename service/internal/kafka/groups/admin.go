@@ -24,7 +24,7 @@ func (a *API) Describe(ctx context.Context, req *kmsg.DescribeGroupsRequest) kms
 	for _, name := range wire.Distinct(req.Groups, wire.Itself) {
 		g := kmsg.NewDescribeGroupsResponseGroup()
 		g.Group = name
-		err := cmp.Or(a.allowGroup(name), noMemory)
+		err := cmp.Or(a.caller.AllowGroup(name), noMemory)
 		if err == nil {
 			err = a.describeGroup(&g)
 		}
@@ -108,7 +108,7 @@ func (a *API) Delete(ctx context.Context, req *kmsg.DeleteGroupsRequest) kmsg.Re
 }
 
 func (a *API) deleteGroup(ctx context.Context, name string) error {
-	if err := cmp.Or(a.allowGroup(name), ctx.Err(), a.Coordinator.Err()); err != nil {
+	if err := cmp.Or(a.caller.AllowGroup(name), ctx.Err(), a.Coordinator.Err()); err != nil {
 		return err
 	}
 	for _, o := range a.Engine.Group(name).GetOffsets() {

@@ -19,10 +19,19 @@ import (
 // CommitOffsets commits all acceptable partitions of the request in one write.
 func (a *API) CommitOffsets(_ context.Context, req *kmsg.OffsetCommitRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetCommitResponse)
-	denied := cmp.Or(a.allowGroup(req.Group), a.Coordinator.Err())
+	store := func(offsets []*pb.GroupOffset) int16 { return a.commit(req, offsets) }
+	resp.Topics = a.commitAll(a.caller.AllowGroup(req.Group), req.Generation, req.Topics, store)
+	return resp
+}
+
+// commitAll checks each partition, and passes the offsets of the acceptable ones to store, which returns their code.
+func (a *API) commitAll(
+	denied error, generation int32, topics []kmsg.OffsetCommitRequestTopic, store func([]*pb.GroupOffset) int16,
+) (answers []kmsg.OffsetCommitResponseTopic) {
+	denied = cmp.Or(denied, a.Coordinator.Err())
 	accepted := map[wire.TopicPartition]kmsg.OffsetCommitRequestTopicPartition{} // the last of each counts
 	anyAllowed := false
-	for _, topic := range req.Topics {
+	for _, topic := range topics {
 		results := kmsg.OffsetCommitResponseTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
 			err := denied
@@ -34,7 +43,7 @@ func (a *API) CommitOffsets(_ context.Context, req *kmsg.OffsetCommitRequest) km
 				err = checkMetadata(p.Metadata)
 			}
 			if err == nil {
-				err = a.checkCommit(req.Generation, wire.At(topic.Topic, p.Partition), p.Offset)
+				err = a.checkCommit(generation, wire.At(topic.Topic, p.Partition), p.Offset)
 			}
 			if err == nil {
 				accepted[wire.At(topic.Topic, p.Partition)] = p
@@ -44,18 +53,18 @@ func (a *API) CommitOffsets(_ context.Context, req *kmsg.OffsetCommitRequest) km
 				ErrorCode: a.groupCode(err),
 			})
 		}
-		resp.Topics = append(resp.Topics, results)
+		answers = append(answers, results)
 	}
 	if !anyAllowed {
-		return resp
+		return answers
 	}
 
 	var offsets []*pb.GroupOffset
 	for at, p := range accepted {
 		offsets = append(offsets, storedOffset(at, p))
 	}
-	code := a.commit(req, offsets)
-	for _, topic := range resp.Topics {
+	code := store(offsets)
+	for _, topic := range answers {
 		for i, p := range topic.Partitions {
 			// Kafka checks the member before the metadata.
 			if code != 0 && (p.ErrorCode == 0 || p.ErrorCode == kerr.OffsetMetadataTooLarge.Code) {
@@ -63,7 +72,7 @@ func (a *API) CommitOffsets(_ context.Context, req *kmsg.OffsetCommitRequest) km
 			}
 		}
 	}
-	return resp
+	return answers
 }
 
 // commit stores offsets for the member that req names, and returns the code for all of them.
@@ -71,16 +80,18 @@ func (a *API) commit(req *kmsg.OffsetCommitRequest, offsets []*pb.GroupOffset) i
 	member := group.Caller{Group: req.Group, Generation: req.Generation, MemberID: req.MemberID, InstanceID: req.InstanceID}
 	err := a.Coordinator.CommitAs(a.caller.Principal().Tenant(), group.Committer{Caller: member, Version: req.Version}, offsets)
 	code := a.groupCode(err)
-	if code != kerr.UnknownMemberID.Code {
-		return code
-	}
-	if _, err := a.Coordinator.View(req.Group); reason.Of(err) != reason.NoSuchGroup {
+	if code != kerr.UnknownMemberID.Code || !a.isMissing(req.Group) {
 		return code
 	}
 	if req.Version < 9 {
 		return kerr.IllegalGeneration.Code
 	}
 	return kerr.GroupIDNotFound.Code
+}
+
+func (a *API) isMissing(name string) bool {
+	_, err := a.Coordinator.View(name)
+	return reason.Of(err) == reason.NoSuchGroup
 }
 
 func storedOffset(at wire.TopicPartition, p kmsg.OffsetCommitRequestTopicPartition) *pb.GroupOffset {
@@ -152,7 +163,7 @@ func (a *API) noteGroupLog(at wire.TopicPartition) {
 // DeleteOffsets deletes offsets of a group, except in the topics to which its members subscribe.
 func (a *API) DeleteOffsets(_ context.Context, req *kmsg.OffsetDeleteRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.OffsetDeleteResponse)
-	resp.ErrorCode = a.groupCode(cmp.Or(a.allowGroup(req.Group), a.Coordinator.Err()))
+	resp.ErrorCode = a.groupCode(cmp.Or(a.caller.AllowGroup(req.Group), a.Coordinator.Err()))
 	if resp.ErrorCode != 0 {
 		return resp
 	}

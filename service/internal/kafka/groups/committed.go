@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -24,13 +25,13 @@ func (a *API) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchRequest) km
 	unable := cmp.Or(noMemory, unconfirmed)
 	if req.Version >= 8 {
 		for _, g := range wire.Distinct(req.Groups, func(g kmsg.OffsetFetchRequestGroup) string { return g.Group }) {
-			err := cmp.Or(a.allowGroup(g.Group), unable)
+			err := cmp.Or(a.caller.AllowGroup(g.Group), unable)
 			if id := wire.TextOf(g.MemberID); err == nil && (id != "" || g.MemberEpoch >= 0) {
 				err = a.Coordinator.CheckFetch(g.Group, id, g.MemberEpoch)
 			}
 			result := kmsg.OffsetFetchResponseGroup{Group: g.Group, ErrorCode: a.groupCode(err)}
 			if result.ErrorCode == 0 {
-				result.Topics = a.committed(g, 0)
+				result.Topics = a.committed(req, g, 0)
 			}
 			resp.Groups = append(resp.Groups, result)
 		}
@@ -45,11 +46,11 @@ func (a *API) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchRequest) km
 	for _, topic := range req.Topics {
 		g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: topic.Topic, Partitions: topic.Partitions})
 	}
-	resp.ErrorCode = a.groupCode(cmp.Or(a.allowGroup(g.Group), unable))
+	resp.ErrorCode = a.groupCode(cmp.Or(a.caller.AllowGroup(g.Group), unable))
 	if resp.ErrorCode != 0 && req.Version >= 2 { // version 1 has errors only for partitions
 		return resp
 	}
-	for _, topic := range a.committed(g, resp.ErrorCode) {
+	for _, topic := range a.committed(req, g, resp.ErrorCode) {
 		results := kmsg.OffsetFetchResponseTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
 			results.Partitions = append(results.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
@@ -61,7 +62,11 @@ func (a *API) FetchOffsets(ctx context.Context, req *kmsg.OffsetFetchRequest) km
 
 // committed returns the offsets that g asks for, each of them once. Nil topics mean all that the
 // client may read. If refusal is not 0, each partition gets that code instead.
-func (a *API) committed(g kmsg.OffsetFetchRequestGroup, refusal int16) (topics []kmsg.OffsetFetchResponseGroupTopic) {
+func (a *API) committed(req *kmsg.OffsetFetchRequest, g kmsg.OffsetFetchRequestGroup, refusal int16) (topics []kmsg.OffsetFetchResponseGroupTopic) {
+	var unstable map[wire.TopicPartition]bool
+	if req.RequireStable {
+		unstable = a.unstable(g.Group) // first, since a commit moves offsets from there to the group
+	}
 	offsets := a.Engine.Group(g.Group).GetOffsets()
 	if g.Topics == nil {
 		g.Topics = a.readable(offsets)
@@ -89,7 +94,10 @@ func (a *API) committed(g kmsg.OffsetFetchRequestGroup, refusal int16) (topics [
 				Metadata:    new(""),
 				ErrorCode:   code,
 			}
-			if i, found := slices.BinarySearchFunc(offsets, at, compareOffset); found && code == 0 {
+			if code == 0 && unstable[at] {
+				p.ErrorCode = kerr.UnstableOffsetCommit.Code
+			}
+			if i, found := slices.BinarySearchFunc(offsets, at, compareOffset); found && p.ErrorCode == 0 {
 				o := offsets[i]
 				p.Offset = cmp.Or(o.GetNegative(), int64(min(o.Offset, math.MaxInt64)))
 				p.Metadata = &o.Metadata

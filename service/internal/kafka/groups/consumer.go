@@ -34,7 +34,7 @@ func (a *API) ConsumerHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHear
 }
 
 func (a *API) consumerHeartbeat(ctx context.Context, req *kmsg.ConsumerGroupHeartbeatRequest, resp *kmsg.ConsumerGroupHeartbeatResponse) error {
-	if err := a.allowGroup(req.Group); err != nil {
+	if err := a.caller.AllowGroup(req.Group); err != nil {
 		return err
 	}
 	if err := checkHeartbeat(req); err != nil {

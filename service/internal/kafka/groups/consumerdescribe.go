@@ -24,7 +24,7 @@ func (a *API) ConsumerDescribe(ctx context.Context, req *kmsg.ConsumerGroupDescr
 	for _, name := range wire.Distinct(req.Groups, wire.Itself) {
 		g := kmsg.NewConsumerGroupDescribeResponseGroup()
 		g.Group = name
-		err := cmp.Or(a.allowGroup(name), noMemory)
+		err := cmp.Or(a.caller.AllowGroup(name), noMemory)
 		if err == nil {
 			err = a.describeModern(&g)
 		}

@@ -4,7 +4,7 @@
 //	classic.go   the members of the classic protocol
 //	consumer.go  the members of the consumer protocol (KIP-848); consumerdescribe.go describes their groups
 //	admin.go     describes, lists and deletes groups
-//	commit.go    commits and deletes offsets; committed.go returns them
+//	commit.go    commits and deletes offsets; committed.go returns them, and transactional.go adds them to a transaction
 //
 // The server saves each assignment, so members keep their partitions when it restarts. franz-go is an
 // exception if it sends a heartbeat while the server is down. It then joins the group again by itself.
@@ -15,13 +15,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
 	"github.com/tidemark/tidemark/service/internal/group"
 	"github.com/tidemark/tidemark/service/internal/kafka/caller"
 	"github.com/tidemark/tidemark/service/internal/kafka/lookup"
 	"github.com/tidemark/tidemark/service/internal/kafka/recreated"
-	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 )
 
 // Shared is what the connections of a listener share.
@@ -46,14 +44,6 @@ func New(shared *Shared, c *caller.Caller, logs *lookup.Logs) *API {
 
 func (a *API) client() group.Client {
 	return group.Client{ID: a.caller.ClientID, Host: a.caller.Host(), Principal: a.caller.Principal().Tenant()}
-}
-
-// allowGroup checks the name of a group, and the client's right to it.
-func (a *API) allowGroup(name string) error {
-	if err := engine.CheckGroupName(name); err != nil {
-		return wire.As(kerr.InvalidGroupID, err)
-	}
-	return wire.As(kerr.GroupAuthorizationFailed, a.caller.Allow(auth.Group, name))
 }
 
 // groupCode returns Kafka's code for an error in the answer of a coordinator. There, clients treat

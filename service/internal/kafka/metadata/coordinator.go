@@ -8,12 +8,11 @@ import (
 
 	"github.com/tidemark/tidemark/service/auth"
 	"github.com/tidemark/tidemark/service/engine"
-	"github.com/tidemark/tidemark/service/internal/kafka/transactions"
 	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
-// FindCoordinator names the leader of the meta log, which coordinates all groups.
+// FindCoordinator names the leader of the meta log, which coordinates all groups and all transactions.
 func (a *API) FindCoordinator(_ context.Context, req *kmsg.FindCoordinatorRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.FindCoordinatorResponse)
 	if req.Version < 4 {
@@ -41,7 +40,12 @@ func (a *API) coordinator(kind int8, key string) kmsg.FindCoordinatorResponseCoo
 			found, err = a.groupCoordinator()
 		}
 	case ofTransaction:
-		err = transactions.Unsupported()
+		if key != "" { // InitProducerId refuses that id, with a clearer error
+			err = wire.As(kerr.TransactionalIDAuthorizationFailed, a.caller.Allow(auth.Transaction, key))
+		}
+		if err == nil {
+			found, err = a.groupCoordinator()
+		}
 	default:
 		err = wire.Invalid(kerr.InvalidRequest, "FindCoordinator: the server has no coordinator of type %d", kind)
 	}

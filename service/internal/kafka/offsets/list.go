@@ -66,7 +66,7 @@ func (a *API) List(ctx context.Context, req *kmsg.ListOffsetsRequest) kmsg.Respo
 				epoch, err = lookup.CheckEpoch(log, p.Leader(), asked.CurrentLeaderEpoch)
 			}
 			if err == nil {
-				found, err = a.locate(ctx, p, asked.Timestamp)
+				found, err = a.locate(ctx, p, asked.Timestamp, req.IsolationLevel)
 			}
 			if found == nowhere {
 				epoch = wire.NoEpoch
@@ -98,13 +98,27 @@ func hasTimestamp(version int16, ms int64) bool {
 }
 
 // locate returns the place of a timestamp. If a trim overtakes the search, it begins again.
-func (a *API) locate(ctx context.Context, p engine.Partition, ms int64) (place, error) {
-	for {
-		found, err := a.locateOnce(ctx, p, ms)
-		if reason.Of(err) != reason.Trimmed {
-			return found, err
-		}
+//
+// With read_committed, the partition ends at its last stable offset.
+func (a *API) locate(ctx context.Context, p engine.Partition, ms int64, isolation int8) (place, error) {
+	found, err := a.locateOnce(ctx, p, ms)
+	for reason.Of(err) == reason.Trimmed {
+		found, err = a.locateOnce(ctx, p, ms)
 	}
+	if err != nil || isolation != wire.ReadCommitted {
+		return found, err
+	}
+	bounds, err := p.Bounds()
+	stable := int64(bounds.Stable())
+	switch {
+	case err != nil:
+		return nowhere, err
+	case ms == latest:
+		return place{stable, -1}, nil
+	case found.offset >= stable && (ms >= 0 || ms == maxTimestamp):
+		return nowhere, nil
+	}
+	return found, nil
 }
 
 func (a *API) locateOnce(ctx context.Context, p engine.Partition, ms int64) (place, error) {

@@ -14,19 +14,15 @@ import (
 	"github.com/tidemark/tidemark/service/internal/budget"
 	"github.com/tidemark/tidemark/service/internal/kafka/replication"
 	"github.com/tidemark/tidemark/service/internal/kafka/settings"
-	"github.com/tidemark/tidemark/service/internal/kafka/transactions"
 	"github.com/tidemark/tidemark/service/internal/kafka/wire"
 	"github.com/tidemark/tidemark/service/reason"
 )
 
 func checkProduce(req *kmsg.ProduceRequest) error {
-	switch {
-	case req.Version < oldestProduce:
+	if req.Version < oldestProduce {
 		return reason.New(reason.Unsupported,
 			"the client has sent Produce in version %d, want %d or later: it must use the protocol of Kafka 0.11 or later",
 			req.Version, oldestProduce)
-	case req.TransactionID != nil:
-		return transactions.Unsupported()
 	}
 	return nil
 }

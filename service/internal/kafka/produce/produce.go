@@ -1,4 +1,4 @@
-// Package produce serves Produce and InitProducerId.
+// Package produce serves Produce, and InitProducerId without a transactional id.
 //
 // The server checks each record of a batch. It then stores the batch as the client has sent it, unless
 // a topic config asks for another compression or for the time of the append.
@@ -8,6 +8,7 @@
 package produce
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -68,6 +69,7 @@ type pending struct {
 	partition engine.Partition                    // nil if the result gets no start offset
 	ticket    engine.Ticket
 	err       error
+	unjoined  error // the request could not join its transaction
 
 	sequence   sequence
 	inPipeline bool
@@ -124,6 +126,10 @@ func countBatches(req *kmsg.ProduceRequest) (n int) {
 func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, began time.Time) (*kmsg.ProduceResponse, []pending) {
 	window := a.pacer.limit(began)
 	refusal := checkProduce(req)
+	var unjoined error
+	if refusal == nil && req.TransactionID != nil {
+		unjoined = a.join(ctx, req)
+	}
 	resp := req.ResponseKind().(*kmsg.ProduceResponse)
 	batches := make([]pending, 0, countBatches(req))
 	for _, topic := range req.Topics {
@@ -135,6 +141,7 @@ func (a *API) appendAll(ctx context.Context, req *kmsg.ProduceRequest, began tim
 
 			b := pending{at: wire.At(topic.Topic, p.Partition), result: &results[i], err: refusal}
 			if b.err == nil {
+				b.unjoined = unjoined
 				b.err = a.appendBatch(ctx, &b, req, p.Records, began)
 			}
 			if b.err == nil {
@@ -157,7 +164,7 @@ func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequ
 		b.sequence = sequenceOf(records)
 		err = a.enter(b, p, err)
 	}
-	if err != nil {
+	if err := cmp.Or(err, b.unjoined); err != nil {
 		return err
 	}
 	if err := a.checkBatch(req, log, b.at.Partition, records); err != nil {
@@ -170,7 +177,7 @@ func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequ
 		}
 		return refusedBatch(err, records)
 	}
-	if producer.ID != 0 {
+	if producer.ID != 0 && !batch.Transactional {
 		producer.ID = a.caller.Principal().ScopeProducer(producer.ID)
 	}
 	b.partition = p
@@ -178,7 +185,11 @@ func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequ
 	b.size = len(batch.Payload)
 	b.appendTime = log.Config.GetAppendTime()
 	conditions := engine.Conditions{Producer: producer, Owner: a.caller.Principal().Owner(), Resume: b.mayResume}
-	b.ticket, err = p.Append(batch, conditions)
+	if batch.Transactional {
+		b.ticket, err = a.appendInTransaction(ctx, req, engine.TransactionPartition{Log: log, N: uint32(b.at.Partition)}, batch, conditions)
+	} else {
+		b.ticket, err = p.Append(batch, conditions)
+	}
 	if reason.Of(err) == reason.NotLeader {
 		a.pipeline.fail(b.at)
 	}

@@ -17,12 +17,10 @@ func (a *API) InitProducerID(_ context.Context, req *kmsg.InitProducerIDRequest)
 	resp := req.ResponseKind().(*kmsg.InitProducerIDResponse)
 	var producer entry.Producer
 	err := wire.As(kerr.ClusterAuthorizationFailed, a.caller.AllowSome(auth.Append))
-	if req.TransactionalID != nil {
-		err = transactions.Unsupported()
-	} else if err == nil && (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
-		err = wire.Invalid(kerr.InvalidRequest,
-			"InitProducerId: got the producer %d with the epoch %d, want both or neither", req.ProducerID, req.ProducerEpoch)
-	} else if err == nil {
+	if err == nil {
+		err = transactions.CheckProducer(req)
+	}
+	if err == nil {
 		producer, err = a.Engine.InitProducer("")
 	}
 	resp.ErrorCode = a.caller.Code(err)

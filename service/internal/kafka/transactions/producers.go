@@ -17,7 +17,7 @@ import (
 
 type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
 
-// DescribeProducers lists the idempotent producers of partitions.
+// DescribeProducers lists the idempotent producers of partitions, and where their open transactions begin.
 func (a *API) DescribeProducers(ctx context.Context, req *kmsg.DescribeProducersRequest) kmsg.Response {
 	resp := req.ResponseKind().(*kmsg.DescribeProducersResponse)
 	for _, topic := range req.Topics {
@@ -49,7 +49,12 @@ func (a *API) producersOf(p engine.Partition) (active []activeProducer, err erro
 	} else if err := a.caller.Answer.Grow(int64(stats.Producers)*producerCost, budget.TwoThirds); err != nil {
 		return nil, err
 	}
-	all := opened.CommittedState().Producers
+	state := opened.CommittedState()
+	openAt := map[uint64]int64{}
+	for _, open := range state.Open {
+		openAt[open.Producer.Id] = int64(open.FirstOffset)
+	}
+	all := state.Producers
 	owner := a.caller.Principal().Owner()
 	for i, producer := range all {
 		// Clients keep one producer for each id: their own, or the heir of one without an owner.
@@ -60,10 +65,18 @@ func (a *API) producersOf(p engine.Partition) (active []activeProducer, err erro
 			active = active[:len(active)-1]
 		}
 		last := producer.Batches[len(producer.Batches)-1]
+		id := producer.Id
+		if !producer.Transactional {
+			id = a.caller.Principal().ScopeProducer(id)
+		}
+		firstOpen, isOpen := openAt[producer.Id]
+		if !isOpen || !producer.Transactional {
+			firstOpen = -1
+		}
 		active = append(active, activeProducer{
-			ProducerID: int64(a.caller.Principal().ScopeProducer(producer.Id)), ProducerEpoch: int32(producer.Epoch),
+			ProducerID: int64(id), ProducerEpoch: int32(producer.Epoch),
 			LastSequence: int32((last.Sequence + last.Count - 1) & entry.MaxSequence), LastTimestamp: last.TimeMs,
-			CoordinatorEpoch: -1, CurrentTxnStartOffset: -1,
+			CoordinatorEpoch: -1, CurrentTxnStartOffset: firstOpen,
 		})
 	}
 	return active, nil

@@ -16,8 +16,12 @@ const (
 	AtLength      = 8
 	AtLeaderEpoch = 12
 	AtProducer    = 43
+	AtEpoch       = 51
 	AtSequence    = 53
 )
+
+// ReadCommitted is the isolation level of a consumer that skips aborted transactions, and waits for open ones.
+const ReadCommitted = 1
 
 // Answer is the outcome of a request. With the zero value, the client gets nothing.
 type Answer struct {
