@@ -59,7 +59,8 @@ type Report struct {
 	Uncommitted *Uncommitted `json:"uncommitted,omitempty"`
 	Generation  uint64       `json:"generation,omitempty"` // of the copy; a move or a repair gives it a new one
 	Partial     bool         `json:"partial,omitempty"`    // the copy may lack records, because of a move or a repair
-	Notes       []string     `json:"notes,omitempty"`      // about moves and repairs; they are no findings
+
+	Notes []string `json:"notes,omitempty"` // about moves, repairs and transactions; they are no findings
 
 	// Partitions is the number of partitions in the cluster, of which a member may have only some. It is
 	// set in the report on a member's meta log, if that log is readable.
@@ -156,7 +157,7 @@ func Dump(ctx context.Context, dir string, codec *wal.Codec, log string, partiti
 	}
 	c := d.newCheck(found, held)
 	err = c.run(ctx, func(lsn wal.LSN, e entry.Entry) error {
-		if e.Kind == entry.KindRecords && e.Next() <= c.report.Start {
+		if e.Count > 0 && e.Next() <= c.report.Start {
 			return nil
 		}
 		return visit(c.report.Start, lsn, e)

@@ -110,6 +110,8 @@ type partitionCheck struct {
 	clean    uint64          // the offsets below it are checked
 	inRuns   uint64          // the offsets below it are checked, and compaction has covered them
 
+	hasTransactions bool // some entry has one
+
 	missingKey error // once it is set, only the checksums are checked
 }
 
@@ -170,6 +172,7 @@ func (c *partitionCheck) run(ctx context.Context, visit func(wal.LSN, entry.Entr
 			c.report.excuseTrimmed()
 		}
 	}
+	c.noteTransactions()
 	return nil
 }
 
@@ -252,6 +255,9 @@ func (c *partitionCheck) lose() *Span {
 
 // check reports whether the record is the next entry, and whether its batch decodes.
 func (c *partitionCheck) check(record wal.Record) (e entry.Entry, ok bool) {
+	if e, err := entry.Decode(record.Data); err == nil { // Follow reports the error
+		c.checkMarker(e)
+	}
 	e, err := c.state.Follow(c.Location, record)
 	if err != nil {
 		c.report.add(findingOf(err, c.lose()))
