@@ -86,6 +86,9 @@ func (e *Engine) DeleteGroup(name string) error {
 // DeleteIdleGroup is like [Engine.DeleteGroup], but fails with GroupInUse if the group has members,
 // or was used within that time. No commit comes between that check and the deletion.
 func (e *Engine) DeleteIdleGroup(name string, idle time.Duration) error {
+	if len(e.meta.Transactors().Pending(name)) > 0 {
+		return reason.New(reason.GroupInUse, "an open transaction has offsets of group %q", name)
+	}
 	return e.changeGroup(consumers.DeleteGroup(name, &idle))
 }
 

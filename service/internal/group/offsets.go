@@ -49,10 +49,15 @@ type committer struct {
 // commitFor calls store if the sender may commit the offsets.
 func (c *Coordinator) commitFor(sender committer, offsets []*pb.GroupOffset, store func() error) error {
 	var classic *member
+	var unkept *group
 	check := func(g *group) error {
 		namesNoMember := sender.MemberID == "" && sender.InstanceID == nil
 		if sender.Generation < 0 && (g.memberCount() == 0 || sender.inTransaction && namesNoMember) {
-			g.keep()
+			if sender.inTransaction { // store has yet to check the producer
+				unkept = g
+			} else {
+				g.keep()
+			}
 			return nil
 		}
 		if g.modern != nil {
@@ -71,14 +76,16 @@ func (c *Coordinator) commitFor(sender committer, offsets []*pb.GroupOffset, sto
 		return nil
 	}
 	return c.write(sender.Group, check, func() error {
+		err := store()
+		c.mu.Lock()
+		defer c.mu.Unlock()
 		if classic != nil {
-			defer func() {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				classic.writes--
-			}()
+			classic.writes--
 		}
-		return store()
+		if unkept != nil && err == nil {
+			unkept.keep()
+		}
+		return err
 	})
 }
 

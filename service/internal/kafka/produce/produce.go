@@ -184,6 +184,9 @@ func (a *API) appendBatch(ctx context.Context, b *pending, req *kmsg.ProduceRequ
 	b.recordCount = batch.Count
 	b.size = len(batch.Payload)
 	b.appendTime = log.Config.GetAppendTime()
+	if batch.Transactional && req.Version >= joinsTransaction { // each transaction begins at sequence 0
+		b.mayResume = false
+	}
 	conditions := engine.Conditions{Producer: producer, Owner: a.caller.Principal().Owner(), Resume: b.mayResume}
 	if batch.Transactional {
 		b.ticket, err = a.appendInTransaction(ctx, req, engine.TransactionPartition{Log: log, N: uint32(b.at.Partition)}, batch, conditions)

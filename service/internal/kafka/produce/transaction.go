@@ -58,9 +58,6 @@ func (a *API) appendInTransaction(
 		return nil, wire.As(kerr.TransactionalIDAuthorizationFailed,
 			reason.New(reason.Invalid, "the batch is part of a transaction, and the request has no transactional id"))
 	}
-	if req.Version >= joinsTransaction { // each transaction begins at sequence 0
-		c.Resume = false
-	}
 	ticket, err := engine.TransactionsOf(a.Engine).Append(ctx, *req.TransactionID, to, batch, c)
 	return ticket, transactions.OfAppend(err, req)
 }
