@@ -20,7 +20,7 @@ import (
 
 var algorithms = []Compression{None, Gzip, Snappy, LZ4, Zstd}
 
-// worked returns an example in section 8 of the package comment, counted from 0.
+// worked returns an example in section 9 of the package comment, counted from 0.
 func worked(t testing.TB, example int) []byte {
 	doc, err := os.ReadFile("doc.go")
 	require.NoError(t, err)
@@ -74,6 +74,7 @@ func TestWorkedBytesDecodeAndEncode(t *testing.T) {
 
 func TestEachRuleRefuses(t *testing.T) {
 	with := func(at int, value byte) []byte { data := worked(t, 0); data[at] = value; return data }
+	marker := func(at int, value byte) []byte { data := worked(t, 3); data[at] = value; return data }
 	for name, c := range map[string]struct {
 		data []byte
 		want error
@@ -81,13 +82,20 @@ func TestEachRuleRefuses(t *testing.T) {
 		"1 short":                {worked(t, 0)[:39], ErrMalformed},
 		"1 short producer":       {worked(t, 0)[:55], ErrMalformed},
 		"2 format":               {with(0, 2), ErrVersion},
-		"2 kind":                 {with(1, 6), ErrVersion},
+		"2 kind":                 {with(1, 7), ErrVersion},
 		"5 noop with bytes":      {Entry{Header{Kind: KindNoop}, []byte{0}}.Append(nil), ErrMalformed},
 		"5 conf without bytes":   {Entry{Header{Kind: KindConf}, nil}.Append(nil), ErrMalformed},
 		"5 noop with a count":    {Entry{Header{Kind: KindNoop, Count: 1}, nil}.Append(nil), ErrMalformed},
 		"2 codec":                {with(2, 3), ErrVersion},
 		"2 flag":                 {with(3, 1<<5), ErrVersion},
 		"2 compression":          {with(3, 5<<2), ErrVersion},
+		"2 transaction alone":    {with(3, 1<<6), ErrVersion},
+		"4 transaction":          {marker(56, 0), ErrMalformed},
+		"5 marker with a count":  {marker(4, 2), ErrMalformed},
+		"5 marker's outcome":     {marker(64, 2), ErrMalformed},
+		"5 marker's first":       {marker(65, 13), ErrMalformed},
+		"5 part of a link":       {append(worked(t, 3), 0), ErrMalformed},
+		"5 link to itself":       {Mark(Producer{ID: 7}, 5, Marker{Children: []Link{{}}}).Append(nil), ErrMalformed},
 		"3 base":                 {with(23, 0x80), ErrMalformed},
 		"4 id":                   {with(40, 0), ErrMalformed},
 		"4 sequence":             {with(55, 0x80), ErrMalformed},

@@ -116,10 +116,8 @@ func TestEachKafkaRuleRefuses(t *testing.T) {
 	admitted(t, fields(0, 0, 0, 1, 1, 2, 0, 1))
 	for want, cases := range map[reason.Reason]map[string][]byte{
 		reason.Unsupported: {
-			"1 magic":         with(func(b *B) { b.Magic = 1 }),
-			"1 short magic":   with(func(b *B) { b.Magic = 0 })[:26],
-			"3 transactional": with(func(b *B) { b.Attributes = 1 << 4 }),
-			"3 control":       with(func(b *B) { b.Attributes = 1 << 5 }),
+			"1 magic":       with(func(b *B) { b.Magic = 1 }),
+			"1 short magic": with(func(b *B) { b.Magic = 0 })[:26],
 		},
 		reason.TooLarge: {
 			"2 bytes":   plain.batch(kmsg.Record{Value: make([]byte, MaxKafkaBatch)}),
@@ -130,6 +128,8 @@ func TestEachKafkaRuleRefuses(t *testing.T) {
 			"3 compression":     with(func(b *B) { b.Attributes = 5 }),
 			"3 log append time": with(func(b *B) { b.Attributes = 1 << 3 }),
 			"3 delete horizon":  with(func(b *B) { b.Attributes = 1 << 6 }),
+			"3 control":         with(func(b *B) { b.Attributes = 1 << 5 }),
+			"5 transaction":     with(func(b *B) { b.Attributes = 1 << 4 }),
 			"3 unknown":         with(func(b *B) { b.Attributes = math.MinInt16 }),
 			"4 empty":           plain.wrap(0, nil),
 			"4 negative":        plain.wrap(-1, one),

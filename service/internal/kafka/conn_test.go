@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/tidemark/tidemark/service/auth"
@@ -33,9 +32,6 @@ func TestWhatIsNotSupportedGetsKafkasOwnError(t *testing.T) {
 	require.Equal(t, w.ask(new(kmsg.ApiVersionsRequest)).(*kmsg.ApiVersionsResponse).ApiKeys, versions.ApiKeys)
 
 	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.ShareGroupHeartbeatRequest)).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode)
-	requireCode(t, kerr.UnsupportedVersion, w.ask(new(kmsg.EndTxnRequest)).(*kmsg.EndTxnResponse).ErrorCode)
-	requireCode(t, kerr.TransactionalIDAuthorizationFailed, w.ask(&kmsg.InitProducerIDRequest{TransactionalID: new("t")}).(*kmsg.InitProducerIDResponse).ErrorCode)
-	require.ErrorIs(t, r.franz(kgo.TransactionalID("t")).BeginTransaction(), kerr.TransactionalIDAuthorizationFailed)
 
 	w.send(&kmsg.ProduceRequest{Version: 13}) // its response has no field for an error
 	w.requireClosed()

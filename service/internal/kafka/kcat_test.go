@@ -214,11 +214,12 @@ func TestKcatReadsACompactedLog(t *testing.T) {
 	})
 }
 
-func TestKcatIsToldThatThereAreNoTransactions(t *testing.T) {
+func TestKcatWritesInATransaction(t *testing.T) {
 	t.Parallel()
 	k := kcatStart(t, servertest.Options{}, nil)
-	require.Contains(t, k.with("transactional.id=pay").fail("x\n", "-P", "-t", "orders"), "Tidemark has no transactions")
-	require.Empty(t, k.stored(entry.None))
+	k.with("transactional.id=pay").produce("a:1\nb:2\n")
+	k.with("transactional.id=pay").produce("c:3\n")
+	require.Equal(t, "0 a,1 b,3 c,", k.with("isolation.level=read_committed").consume("beginning", "%o %k,"))
 }
 
 // kcatStartTLS starts a server that accepts the token of ann, and the certificate in the settings.

@@ -141,11 +141,11 @@ func TestEachRefusedBatchHasKafkasError(t *testing.T) {
 		{kerr.InvalidRecord, batch(func(b *kmsg.RecordBatch) { b.NumRecords, b.LastOffsetDelta = 2, 1 })},
 		{kerr.InvalidTimestamp, batch(func(b *kmsg.RecordBatch) { b.FirstTimestamp = time.Now().UnixMicro() })},
 		{kerr.UnsupportedForMessageFormat, batch(func(b *kmsg.RecordBatch) { b.Magic = 1 })},
-		{kerr.UnsupportedForMessageFormat, batch(func(b *kmsg.RecordBatch) { b.Attributes = 1 << 4 })},
+		{kerr.InvalidRecord, batch(func(b *kmsg.RecordBatch) { b.Attributes = 1 << 4 })},
 		{kerr.CorruptMessage, request(func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Records[62] ^= 1 })},
 		{kerr.UnknownTopicOrPartition, request(func(r *kmsg.ProduceRequest) { r.Topics[0].Partitions[0].Partition = -1 })},
 		{kerr.InvalidRequiredAcks, request(func(r *kmsg.ProduceRequest) { r.Acks = 2 })},
-		{kerr.TransactionalIDAuthorizationFailed, request(func(r *kmsg.ProduceRequest) { r.TransactionID = new("t") })},
+		{kerr.TransactionalIDAuthorizationFailed, batch(func(b *kmsg.RecordBatch) { b.Attributes, b.ProducerID = 1<<4, 7 })},
 		{kerr.UnsupportedVersion, request(func(r *kmsg.ProduceRequest) { r.Version = 2 })},
 	} {
 		result := produced(w.ask(c.request))

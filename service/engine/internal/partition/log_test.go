@@ -145,7 +145,7 @@ func TestOnlyAnEntryOfItsOwnTermCommitsAProposal(t *testing.T) {
 		m := openOn(t, waltest.New(512))
 		m.propose(Conditions{})
 		f := m.Newest()
-		h := f.header
+		h := f.entry.Header
 		h.Term = term
 		require.NoError(t, m.Apply(1, entry.Entry{Header: h}))
 		require.True(t, f.Done())
