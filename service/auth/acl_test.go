@@ -106,6 +106,21 @@ func TestGroupsHaveTheirOwnPatterns(t *testing.T) {
 	require.EqualError(t, g.Allow("user:ann", Group, "b"), `the ACL does not allow "user:ann" the action group on group "b" (DENIED)`)
 }
 
+func TestTransactionalIDsHaveTheirOwnPatterns(t *testing.T) {
+	on := func(ids, rule string) string { return strings.Replace(rule, "{", `{"transactional_ids":[`+ids+`],`, 1) }
+	g := guardOf(t, aclOf(
+		ruleOf("allow", "user:root", "*", "*"),
+		ruleOf("allow", "user:logs", "*", "a*"),
+		on(`"a*"`, ruleOf("allow", "user:ann", "append transaction", "b")),
+		on(`"ab"`, ruleOf("deny", "*", "transaction", ""))))
+	for p, want := range map[Principal][]string{"user:root": {"a", "b"}, "user:logs": {}, "user:ann": {"a"}} {
+		got := slices.DeleteFunc([]string{"", "a", "ab", "b"}, func(id string) bool { return g.Allow(p, Transaction, id) != nil })
+		require.Equal(t, want, got, p)
+	}
+	require.NoError(t, g.Allow("user:root", Group, "ab"))
+	require.ErrorContains(t, g.Allow("user:ann", Transaction, "b"), `the action transaction on transactional id "b"`)
+}
+
 func TestAllowSomeAgreesWithTryingEveryName(t *testing.T) {
 	some := []string{"*", "a", "ab", "a*", "*a", "*a*", "a*b", "ab*", "a*a", "*a*b*", "b*"}
 	names := []string{"a", "b", "x"}
@@ -183,6 +198,10 @@ var badACLs = map[string]string{
 	typo("{", "{\"groups\":[\"\xe4\"],"):        "want a name of printable",
 
 	typo("{", `{"groups":["`+strings.Repeat("é", 128)+`"],`): "at most 255 bytes",
+
+	typo("read", `read","transaction`):                        `got no field "transactional_ids"`,
+	typo("{", `{"transactional_ids":["a"],`):                  `"transactional_ids" without the action "transaction"`,
+	typo(`read"]`, `transaction"],"transactional_ids":["a"]`): `does not limit the action "transaction"`,
 }
 
 func TestTypingErrorIsExplained(t *testing.T) {

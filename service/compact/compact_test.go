@@ -73,6 +73,16 @@ func (r *rig) compactTo(want string, pass Pass) {
 	require.Equal(r.t, want, r.read(0))
 }
 
+func TestAVoidRecordReplacesNothing(t *testing.T) {
+	r := start(t, wal.SyncAlways)
+	r.put("a=1 b=1 a=void =void b=2")
+	r.compactTo("1a=1 5b=2", Pass{Void: func(r Record) (bool, error) { return bytes.HasSuffix(r.Data, []byte("void")), nil }})
+
+	r.put("a=2")
+	require.ErrorIs(t, r.Compact(ctx, Pass{Void: func(Record) (bool, error) { return false, context.Canceled }}), context.Canceled)
+	require.Equal(t, "1a=1 5b=2 6a=2", r.read(0))
+}
+
 func TestRecordsBeginAtAnyPosition(t *testing.T) {
 	r := start(t, wal.SyncAlways)
 	r.put("a=1 =x b=1 a=2 c=1 c=2")

@@ -75,8 +75,12 @@ func (p *transactor) add(topics ...string) (errs []error) {
 
 // writing returns the request for the producer's next batch.
 func (p *transactor) writing(topic string, values ...string) *kmsg.ProduceRequest {
+	return p.sending(topic, batchOf(values...))
+}
+
+func (p *transactor) sending(topic string, b kmsg.RecordBatch) *kmsg.ProduceRequest {
 	const transactional = 1 << 4
-	b := from(p.id, p.epoch, p.sequences[topic], batchOf(values...))
+	b = from(p.id, p.epoch, p.sequences[topic], b)
 	b.Attributes |= transactional
 	req := producing(topic, b)
 	req.TransactionID = &p.name
@@ -322,6 +326,33 @@ func TestBadRequestsOfTransactionsChangeNothing(t *testing.T) {
 	state := p.describeTransaction("app")
 	require.Equal(t, []any{"Empty", p.epoch}, []any{state.State, state.ProducerEpoch})
 	require.Zero(t, r.stats("default").Next)
+}
+
+func TestAZombieOfAGroupCommitsNoOffsets(t *testing.T) {
+	r := simulate(t)
+	p := r.dial().transactor("app")
+	epoch := p.beat(joining("ann", "default")).MemberEpoch
+	as := func(member string, epoch int32) error {
+		req := p.offering(1)
+		req.MemberID, req.Generation = member, epoch
+		return offered(p.ask(req))
+	}
+	require.Equal(t, kerr.UnknownMemberID, as("bob", epoch))
+	require.Equal(t, kerr.IllegalGeneration, as("ann", epoch+1))
+	require.Equal(t, "Empty", p.describeTransaction("app").State)
+	require.NoError(t, as("ann", epoch))
+}
+
+func TestARefusedOffsetCreatesNoGroup(t *testing.T) {
+	p := simulate(t).dial().classicTransactor("app")
+	require.Error(t, offered(p.ask(p.offering(1))))
+	require.Empty(t, p.ask(new(kmsg.ListGroupsRequest)).(*kmsg.ListGroupsResponse).Groups)
+}
+
+func TestATransactionThatLacksItsFirstBatchDoesNotGoOn(t *testing.T) {
+	p := simulate(t).dial().transactor("app")
+	p.sequences["default"] = 1
+	require.Equal(t, kerr.OutOfOrderSequenceNumber, p.tryWrite("default", "second"))
 }
 
 func TestFranzCopiesExactlyOnceWhileMembersRestart(t *testing.T) {

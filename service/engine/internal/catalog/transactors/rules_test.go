@@ -105,13 +105,71 @@ func TestCommandsDoNothingAfterAProposalThatTheyHaveNotSeen(t *testing.T) {
 	require.Nil(t, c.Find("y"))
 }
 
-func TestAProducerThatHasUsedAllEpochsGetsANewID(t *testing.T) {
+// exhausted returns a producer with the last epoch.
+func (c *coordinator) exhausted(name string) Producer {
+	p := c.init(name)
+	for p.Epoch < lastEpoch {
+		p = c.init(name)
+	}
+	return p
+}
+
+// failOver leaves only what a snapshot has.
+func (c *coordinator) failOver() {
+	snapshot := new(pb.MetaState)
+	c.Save(snapshot)
+	c.Table = NewTable()
+	c.Restore(snapshot)
+}
+
+// KAFKA-20357
+func TestTheNextCoordinatorRepeatsTheAnswerWithANewID(t *testing.T) {
+	c := newCoordinator(t)
+	p := c.exhausted("x")
+	next, err := c.tryInit("", p)
+	require.NoError(t, err)
+	require.NotEqual(t, p.ID, next.ID)
+	c.failOver()
+	again, err := c.tryInit("", p)
+	require.NoError(t, err)
+	require.Equal(t, next, again)
+}
+
+// KAFKA-20090
+func TestAProducerGoesOnAfterATimeoutInItsLastEpoch(t *testing.T) {
+	c := newCoordinator(t)
+	p := c.exhausted("x")
+	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
+	d := c.draft()
+	require.NoError(t, d.Abort("x", c.Find("x").Number))
+	c.apply(d)
+	c.mark("x")
+
+	next, err := c.end(p, false)
+	require.NoError(t, err)
+	require.Zero(t, next.Epoch)
+	require.NoError(t, c.add(next, Addition{Partitions: []uint64{1}}))
+	_, err = c.end(next, true)
+	require.NoError(t, err)
+}
+
+// KAFKA-9666
+func TestAFenceThatIsNotWrittenUsesNoEpoch(t *testing.T) {
 	c := newCoordinator(t)
 	p := c.init("x")
-	first := p.ID
-	for p.Epoch < lastEpoch {
-		p = c.init("x")
+	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
+	for range 3 {
+		c.draft().Init(Start{Producer: Producer{Name: "x"}, Timeout: time.Minute})
 	}
+	require.Equal(t, p, producerOf(c.Find("x")))
+	require.True(t, IsOngoing(c.Find("x")))
+}
+
+// KAFKA-18660
+func TestAProducerThatHasUsedAllEpochsGetsANewID(t *testing.T) {
+	c := newCoordinator(t)
+	p := c.exhausted("x")
+	first := p.ID
 	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
 	next, err := c.end(p, true)
 	require.NoError(t, err)
