@@ -9,7 +9,7 @@
 //
 //	server.json                       the version of this layout, the server's id and name, its cluster, and the level of its commands
 //	journal/                          the newest bytes of the other write-ahead logs: see package wal/journal
-//	meta/                             a write-ahead log of commands: the logs, their settings, and the groups
+//	meta/                             a write-ahead log of commands: the logs, their settings, the groups and the transactions
 //	logs/<id>/fileless                the partitions of a single server that have never had an entry, and have no files
 //	logs/<id>/votes-<partition>       the raft states of a member's replicas without files, for 256 partitions from that one on
 //	logs/<id>/<partition>/wal/        the entries
@@ -47,6 +47,7 @@
 //     partition off the list, and only then writes the entry. So lost files never look like an empty partition.
 //   - DeleteLog writes its command, and then removes the files. Open removes leftover ones.
 //   - A change of a consumer group is one command. The command of DeleteLog drops the log's offsets.
+//   - One command decides a transaction, and commits its offsets. After a crash, the server appends the markers that are missing.
 //
 // If a single server cannot open a partition, every call of it returns the cause. The other partitions work.
 // Its Open waits for the first 256 partitions. The others open in the background, or when a call needs them.
@@ -60,7 +61,7 @@
 //   - An entry is committed once a majority of the voters has synced it. A member shows it to
 //     readers once it has synced it too.
 //   - Only the leader of a partition appends and trims. Only the leader of the meta log changes
-//     consumer groups.
+//     consumer groups and transactions.
 //   - Any member changes logs and members. Its command names the version of the catalog that it has
 //     seen, and does nothing if another came first. The files follow the command.
 //   - Of more than 16 new partitions, a member stores only the votes, until a first record: see raft.Fileless.

@@ -9,7 +9,7 @@
 //	fetch         Fetch, and its sessions
 //	offsets       ListOffsets, OffsetForLeaderEpoch and DeleteRecords
 //	groups        consumer groups, and their committed offsets
-//	transactions  transactions, of which the server has none
+//	transactions  a producer's requests to its coordinator, and those of Kafka's tool for transactions
 //	metadata      Metadata, DescribeCluster and FindCoordinator
 //	topics        creates, grows and deletes topics, and has the requests for configs
 //	replicas      moves partitions, elects their preferred leaders, and reports their sizes
@@ -32,7 +32,7 @@
 //
 // Each member is a broker, and knows the leaders of all partitions. Only the leader of a partition takes Produce,
 // ListOffsets and DeleteRecords. A follower may serve Fetch. The leader of the meta log
-// coordinates the groups. Any member changes topics. A member may lag, so it asks a majority before
+// coordinates the groups and the transactions. Any member changes topics. A member may lag, so it asks a majority before
 // it calls a topic unknown.
 //
 // # Memory
