@@ -51,7 +51,7 @@ func Sweep(c *Coordinator) error {
 		}
 	})
 	for _, t := range overdue {
-		if after := c.table.Find(t.Name); !transactors.IsOngoing(after) && !transactors.IsCommitted(after) {
+		if after := c.table.Find(t.Name); after.GetNumber() == t.Number && !transactors.IsOngoing(after) && !transactors.IsCommitted(after) {
 			c.config.Logs.Dir.Logger.Info("a transaction has exceeded its timeout, and is aborted",
 				"transactional_id", t.Name, "timeout", time.Duration(t.TimeoutMs)*time.Millisecond)
 		}

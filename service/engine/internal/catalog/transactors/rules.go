@@ -182,11 +182,12 @@ func (d *Draft) endNothing(old *pb.Transactor, e End) (Producer, error) {
 }
 
 // Abort aborts the transaction with that number against the will of its producer, which it fences. It refuses one that
-// is committed. It does nothing if the id has gone on to another transaction.
+// is committed, or whose id has gone on to another transaction.
 func (d *Draft) Abort(name string, number uint64) error {
 	old := d.find(name)
 	switch {
 	case old.GetNumber() != number:
+		return WrongState.err(name, "its transaction has ended meanwhile")
 	case IsOngoing(old):
 		d.decide(old, pb.Transactor_PREPARE_ABORT, raiseEpoch(old.Producer))
 	case IsCommitted(old):

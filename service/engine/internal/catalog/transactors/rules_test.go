@@ -105,6 +105,19 @@ func TestCommandsDoNothingAfterAProposalThatTheyHaveNotSeen(t *testing.T) {
 	require.Nil(t, c.Find("y"))
 }
 
+func TestAnAbortOfAnEarlierTransactionIsRefused(t *testing.T) {
+	c := newCoordinator(t)
+	p := c.init("x")
+	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
+	earlier := c.Find("x").Number
+	p, _ = c.end(p, true)
+	c.mark("x")
+	require.NoError(t, c.add(p, Addition{Partitions: []uint64{1}}))
+	d := c.draft()
+	require.Equal(t, WrongState, RefusalOf(d.Abort("x", earlier)))
+	require.Empty(t, d.TakeCommands())
+}
+
 // exhausted returns a producer with the last epoch.
 func (c *coordinator) exhausted(name string) Producer {
 	p := c.init(name)
