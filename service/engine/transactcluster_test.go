@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -219,5 +220,29 @@ func TestAnOlderMemberBlocksTransactionsUntilItsUpgrade(t *testing.T) {
 		f.app("x").write("a", "x").commit()
 		f.show("a", "x")
 		c.awaitFormat(6)
+	})
+}
+
+func TestAnAppendBesideTransactionsSendsOnlyItsOwnEntry(t *testing.T) {
+	withFleet(t, 3, func(f *fleet) {
+		f.app("x").write("a", "x").abort().write("a", "open")
+		leader := f.leader()
+		f.settle()
+		var entries, ofMeta atomic.Int32
+		f.update(func(f *fleet) {
+			f.tamper = func(_ string, m Message) bool {
+				entries.Add(int32(len(m.Entries)))
+				if m.Group == 0 && m.GetType() != raftpb.MsgHeartbeat && m.GetType() != raftpb.MsgHeartbeatResp {
+					ofMeta.Add(1)
+				}
+				return true
+			}
+		})
+		for range 10 {
+			leader.set("k")
+		}
+		f.settle()
+		require.EqualValues(t, 2*10, entries.Load())
+		require.Zero(t, ofMeta.Load())
 	})
 }

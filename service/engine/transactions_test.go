@@ -17,6 +17,7 @@ import (
 	"github.com/tidemark/tidemark/service/entry"
 	pb "github.com/tidemark/tidemark/service/gen/commitlog/v1"
 	"github.com/tidemark/tidemark/service/reason"
+	"github.com/tidemark/tidemark/wal"
 	"github.com/tidemark/tidemark/wal/waltest"
 )
 
@@ -257,6 +258,8 @@ func TestWritersAreNotIsolatedFromOneAnother(t *testing.T) {
 		x, y := r.app("x").write("a", "x"), r.app("y").write("a", "y").write("b", "y")
 		x.write("b", "x")
 		y.commit()
+		require.Empty(t, r.committed("a"))
+		require.Equal(t, "y", r.committed("b"))
 		x.commit()
 		r.shows("a", "x y")
 		r.shows("b", "y x")
@@ -602,4 +605,23 @@ func TestVerifyNamesTheOpenTransactions(t *testing.T) {
 	require.Equal(t, Sound, reports[1].Verdict)
 	require.Len(t, reports[1].Notes, 1)
 	require.Contains(t, reports[1].Notes[0], "open since offset 2")
+}
+
+func TestVerifyReportsAnAbortThatMissesRecords(t *testing.T) {
+	r := onFiles(t, nil)
+	x := r.app("x").write("a", "missed").write("a", "covered")
+	marker := entry.Mark(entry.Producer{ID: x.ID}, r.transactions.Find("x").Number, entry.Marker{First: 1, Decision: 2})
+	last := r.log().Committed()
+	marker.Base, marker.Term, marker.Time, marker.MaxTime = last.Next, r.bounds().Epoch, last.Time, last.MaxTime
+	require.NoError(t, r.Close())
+	log, err := wal.Open(r.path("wal"), nil)
+	require.NoError(t, err)
+	_, err = log.Append(marker.Append(nil))
+	require.NoError(t, err)
+	require.NoError(t, log.Close())
+
+	reports, err := Verify(ctx, r.options.Dir, func(_, _ int64) {})
+	require.NoError(t, err)
+	require.Equal(t, Damaged, reports[1].Verdict)
+	require.Contains(t, reports[1].Findings[0].Problem, "but its transaction begins at 0")
 }
